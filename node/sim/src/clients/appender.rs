@@ -17,6 +17,7 @@ use crate::scenario::Draw;
 /// The maximum number of operations that await their replies on one connection.
 const PIPELINE_DEPTH: usize = 3;
 const SCRIPT: &str = "return redis.call('RPUSH', KEYS[1], ARGV[1])";
+const READ_SCRIPT: &str = "return redis.call('LRANGE', KEYS[1], 0, -1)";
 
 /// The user and the password of [`Workload::LoggedIn`].
 pub(crate) const LOGIN: [&str; 2] = ["app", "app-password"];
@@ -30,6 +31,8 @@ pub(crate) enum Workload {
     Mixed,
     /// Like `Mixed`, after `CLIENT SYNC-REPLICATION ON`.
     OptedIn,
+    /// Reads on the primary, also in transactions and scripts, after `CLIENT SYNC-REPLICATION ON`.
+    Reads,
     /// `RPUSH` and `WAIT`, after `CLIENT SYNC-REPLICATION OFF`.
     OptedOut,
     /// Reads on any node of the shard, after `READONLY`.
@@ -50,7 +53,7 @@ impl Workload {
         const OPT_IN: &[&str] = &["CLIENT", "SYNC-REPLICATION", "ON"];
         match self {
             Self::Appends | Self::Mixed => &[&["READWRITE"]],
-            Self::OptedIn => &[OPT_IN],
+            Self::OptedIn | Self::Reads => &[OPT_IN],
             Self::LoggedIn => &[&["AUTH", LOGIN[0], LOGIN[1]]],
             Self::OptedOut => &[&["CLIENT", "SYNC-REPLICATION", "OFF"]],
             Self::ReplicaReads => &[&["READONLY"]],
@@ -70,6 +73,8 @@ enum Operation {
     /// An append that counts as acknowledged only if `WAIT` confirms it.
     AppendAndWait(u64),
     Read,
+    /// A transaction with only a read.
+    ReadTransaction,
 }
 
 impl Operation {
@@ -79,7 +84,7 @@ impl Operation {
             | Self::Script(entry)
             | Self::Transaction(entry)
             | Self::AppendAndWait(entry) => Some(entry),
-            Self::Setup | Self::Read => None,
+            Self::Setup | Self::Read | Self::ReadTransaction => None,
         }
     }
 }
@@ -100,6 +105,8 @@ pub(crate) struct Appender {
     think: Duration,
     draw: Draw,
     connection: Option<Connection>,
+    /// The node that this client has dialed last.
+    peer: HostId,
     /// Whether the connection is established and configured.
     is_ready: bool,
     pending: VecDeque<Request>,
@@ -125,6 +132,7 @@ impl Appender {
             think,
             draw: Draw::new(seed),
             connection: None,
+            peer: HostId(0),
             is_ready: false,
             pending: VecDeque::new(),
             redirect: None,
@@ -135,7 +143,13 @@ impl Appender {
 
     pub(super) fn handle_timeout(&mut self, context: &mut ClientContext<'_>, list: &mut List) {
         if self.connection.is_none() {
-            return self.dial(context);
+            return self.dial(context, list);
+        }
+        if list
+            .deposed
+            .is_some_and(|it| (it == self.peer) != (self.workload == Workload::Reads))
+        {
+            return self.disconnect(context, list);
         }
         let is_late = |request: &Request| request.sent + self.reply_timeout <= context.now;
         // A client that moves to a random node can reach a deposed primary after its successor.
@@ -152,14 +166,15 @@ impl Appender {
         self.pause(context.now, self.think / if is_burst { 50 } else { 1 });
     }
 
-    fn dial(&mut self, context: &mut ClientContext<'_>) {
+    fn dial(&mut self, context: &mut ClientContext<'_>, list: &List) {
         let random = HostId(self.draw.below(context.nodes));
-        let to = self.redirect.take().unwrap_or(random);
+        let pinned = list.deposed.filter(|_| self.workload == Workload::Reads);
+        self.peer = pinned.or(self.redirect.take()).unwrap_or(random);
         self.connection = Some(Connection::dial(
             context.network,
             context.now,
             self.host,
-            to,
+            self.peer,
         ));
         // Long timeouts see replies that a node releases late. Short ones keep the load up.
         self.reply_timeout = Duration::from_millis(self.draw.pick(&[300, 300, 5000]));
@@ -184,9 +199,19 @@ impl Appender {
             | (Workload::Mixed | Workload::OptedIn | Workload::LoggedIn, 0..4) => {
                 self.send(context, Operation::Append(entry), &[append]);
             }
-            (Workload::ReplicaReads | Workload::OptedInReplicaReads, _) | (_, 4..8) => {
-                self.send(context, Operation::Read, &[read])
+            (Workload::Reads, 0) => {
+                self.send(
+                    context,
+                    Operation::Read,
+                    &[&["EVAL", READ_SCRIPT, "1", key]],
+                );
             }
+            (Workload::Reads, 1) => {
+                let commands = [&["MULTI"], read, &["EXEC"]];
+                self.send(context, Operation::ReadTransaction, &commands);
+            }
+            (Workload::Reads | Workload::ReplicaReads | Workload::OptedInReplicaReads, _)
+            | (_, 4..8) => self.send(context, Operation::Read, &[read]),
             (_, 8) => {
                 let commands = [&["MULTI"], append, read, &["EXEC"]];
                 self.send(context, Operation::Transaction(entry), &commands);
@@ -263,7 +288,7 @@ impl Appender {
         let (sent, answered) = (request.sent - Instant::ORIGIN, now - Instant::ORIGIN);
         let replies = request.replies.as_slice();
         let reply = match request.operation {
-            Operation::Transaction(_) => &replies[replies.len() - 1],
+            Operation::Transaction(_) | Operation::ReadTransaction => &replies[replies.len() - 1],
             _ => &replies[0],
         };
         if let Some(error) = refusal(reply) {
@@ -286,6 +311,10 @@ impl Appender {
                     list.append(entry, length, sent, answered);
                     list.read(entries, sent, answered);
                 }
+                _ => list.reject(reply),
+            },
+            Operation::ReadTransaction => match reply.as_items() {
+                Some([entries]) => list.read(entries, sent, answered),
                 _ => list.reject(reply),
             },
             Operation::Read if self.workload.reads_replicas() => {

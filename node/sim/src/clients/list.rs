@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use shoal_resp::Frame;
+use shoal_simnet::HostId;
 use shoal_slots::Slot;
 
 use super::write::number;
@@ -10,6 +11,9 @@ use crate::linearizability::LogHistory;
 
 pub(crate) struct List {
     pub(crate) key: String,
+    /// A node to which the readers stay connected, and which the writers avoid. A replaced primary
+    /// with a read lease then has no uncommitted write that would stop its replies.
+    pub(crate) deposed: Option<HostId>,
     history: LogHistory,
     last_entry: u64,
     /// Each acknowledged entry, with the length of the list that its reply reported.
@@ -24,6 +28,7 @@ impl List {
     pub(crate) fn new(key: String) -> Self {
         Self {
             key,
+            deposed: None,
             history: LogHistory::default(),
             last_entry: 0,
             acknowledged: Vec::new(),

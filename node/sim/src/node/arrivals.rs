@@ -56,7 +56,7 @@ impl Node {
         };
         match process.data.connect(world.now, peer) {
             Ok(client) => process.wires.add(conn, Wire::Client(client)),
-            Err(_) => world.network.close(world.now.instant, conn, self.host),
+            Err(_) => world.network.close(world.true_now, conn, self.host),
         }
         self.flush(world);
     }
@@ -106,7 +106,7 @@ impl Node {
                     .is_err_and(|error| error.is_fatal());
                 if fatal {
                     process.wires.remove(conn);
-                    world.network.close(world.now.instant, conn, self.host);
+                    world.network.close(world.true_now, conn, self.host);
                     process
                         .control
                         .handle_link(world.now, link, LinkChange::Closed);
@@ -115,10 +115,10 @@ impl Node {
             }
             Some(Wire::Primary) => {
                 if contains(payload, b"+FULLRESYNC ") {
-                    self.changed = world.now.instant;
+                    self.changed = world.true_now;
                     self.full_resyncs += 1;
                     world.log.add(
-                        world.now.instant,
+                        world.true_now,
                         self.host,
                         format_args!("full resync started"),
                     );

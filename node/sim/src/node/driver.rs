@@ -80,7 +80,7 @@ impl Driver<'_, '_> {
         let Some(conn) = self.process.wires.link(link) else {
             return;
         };
-        let now = self.world.now.instant;
+        let now = self.world.true_now;
         match packet.get(12..14) {
             Some(AUTH_ACK) => {
                 let to = self.world.network.peer(conn, self.host);
@@ -126,12 +126,12 @@ impl Driver<'_, '_> {
 
     pub(super) fn send(&mut self, conn: ConnId, bytes: Bytes) {
         self.world.log.digest(&bytes);
-        let now = self.world.now.instant;
+        let now = self.world.true_now;
         self.world.network.send(now, conn, self.host, bytes);
     }
 
     pub(super) fn dial(&mut self, to: HostId, port: u16, transport: Transport, wire: Wire) {
-        let now = self.world.now.instant;
+        let now = self.world.true_now;
         let network = &mut self.world.network;
         let conn = network.dial(now, self.host, to, port, transport);
         self.process.wires.add(conn, wire);
@@ -140,7 +140,7 @@ impl Driver<'_, '_> {
     pub(super) fn disconnect(&mut self, conn: Option<ConnId>) {
         if let Some(conn) = conn {
             self.process.wires.remove(conn);
-            let now = self.world.now.instant;
+            let now = self.world.true_now;
             self.world.network.close(now, conn, self.host);
         }
     }
@@ -150,13 +150,13 @@ impl Driver<'_, '_> {
             self.trace.log.push(text.to_owned());
         }
         if level >= LogLevel::Notice {
-            let now = self.world.now.instant;
+            let now = self.world.true_now;
             self.world.log.add(now, self.host, format_args!("{text}"));
         }
     }
 
     fn die(&mut self, reason: String) {
-        let now = self.world.now.instant;
+        let now = self.world.true_now;
         let line = format_args!("fatal: {reason}");
         self.world.log.add(now, self.host, line);
         self.process.died = Some(reason);
@@ -197,7 +197,7 @@ impl DataEventHandler for Driver<'_, '_> {
             if let Some(held) = &mut self.process.held_for_primary {
                 return held.push((conn, bytes));
             }
-            let now = self.world.now.instant;
+            let now = self.world.true_now;
             self.world.network.send(now, conn, self.host, bytes);
         }
     }

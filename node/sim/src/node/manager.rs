@@ -190,7 +190,7 @@ impl Driver<'_, '_> {
                     && let Some(activity) = thread.set_info(info)
                 {
                     let event = || ScenarioEvent::Autopilot(self.host, activity);
-                    self.world.log.emit(now.instant, event);
+                    self.world.log.emit(self.world.true_now, event);
                 }
                 data.handle_manager(now, message);
             }

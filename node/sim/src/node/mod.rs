@@ -2,6 +2,7 @@
 
 mod addresses;
 mod arrivals;
+mod clock;
 pub(crate) mod config;
 mod driver;
 mod local;
@@ -24,6 +25,8 @@ use crate::trace::{Trace, TraceEvent};
 use crate::wires::Wires;
 use crate::world::InjectedBug;
 pub(crate) use addresses::Addresses;
+use clock::Clock;
+pub(crate) use clock::EXACT;
 use driver::Driver;
 use local::LocalClients;
 use manager::ManagerThread;
@@ -41,7 +44,10 @@ pub(crate) struct NodeContext<'a> {
     pub(crate) traffic: &'a mut Traffic,
     /// A counter that increases whenever a node's view of the cluster changes.
     pub(crate) views: &'a mut u64,
+    /// The time on the machine's own clocks, which its process and its disk use.
     pub(crate) now: Now,
+    /// The simulation's time, which the network and the log use.
+    pub(crate) true_now: Instant,
     pub(crate) disk_delay: Duration,
     pub(crate) bug: InjectedBug,
     /// Whether cluster bus packets are compressed in flight. See [`crate::packed`].
@@ -166,8 +172,7 @@ pub(crate) struct Node {
     /// The time of the node's last start or of the beginning of its last full resync, whichever is
     /// later. Either event can discard data.
     pub(crate) changed: Instant,
-    /// The offset of this machine's wall clock from the simulation's time, in microseconds.
-    pub(crate) clock: i64,
+    pub(crate) clock: Clock,
     /// How long the simulated data thread takes to wake up after an I/O thread has executed
     /// commands.
     pub(crate) wake_delay: Duration,
@@ -190,7 +195,7 @@ impl Node {
             process: None,
             conf: conf.to_owned(),
             changed: Instant::ORIGIN,
-            clock: 0,
+            clock: Clock::default(),
             wake_delay: Duration::ZERO,
             starts: 0,
             full_resyncs: 0,
@@ -211,7 +216,7 @@ impl Node {
         self.has_failed_to_load = false;
         self.trace.events.clear();
         self.trace.log.clear();
-        self.changed = world.now.instant;
+        self.changed = world.true_now;
         let seed = self
             .seed
             .wrapping_add(self.starts.wrapping_mul(0x9E37_79B9));
@@ -252,11 +257,9 @@ impl Node {
         });
         world.network.listen(self.host, CLIENT_PORT);
         world.network.listen(self.host, BUS_PORT);
-        world.log.add(
-            world.now.instant,
-            self.host,
-            format_args!("process started"),
-        );
+        world
+            .log
+            .add(world.true_now, self.host, format_args!("process started"));
         self.flush(world);
         while let Some(answer) = self.disk.answer_now() {
             if let Some(process) = &mut self.process {
@@ -312,9 +315,7 @@ impl Node {
             return Vec::new();
         };
         for (conn, bytes) in process.held_for_primary.take().unwrap_or_default() {
-            world
-                .network
-                .send(world.now.instant, conn, self.host, bytes);
+            world.network.send(world.true_now, conn, self.host, bytes);
         }
         core::mem::take(&mut process.deferred)
     }
@@ -337,6 +338,7 @@ impl Node {
         }
     }
 
+    /// Returns the simulation's time at which the node has work.
     pub(crate) fn next_timeout(&self) -> Option<Instant> {
         let process = self.process.as_ref().filter(|it| !it.is_suspended)?;
         [
@@ -349,6 +351,7 @@ impl Node {
         .into_iter()
         .flatten()
         .min()
+        .map(|local| self.clock.when(local))
     }
 
     pub(crate) fn handle_timeout(&mut self, world: &mut NodeContext<'_>) {

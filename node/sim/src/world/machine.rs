@@ -261,12 +261,25 @@ impl World {
         self.with(host, |node, _| node.set_suspended(true));
     }
 
+    /// Like [`Self::suspend_process`], but the monotonic clock stops too, as when a machine sleeps.
+    pub(crate) fn suspend_machine(&mut self, host: HostId) {
+        if self.is_running(host) {
+            self.suspend_process(host);
+            self.with(host, |node, world| {
+                node.clock.set_asleep(world.true_now, true)
+            });
+        }
+    }
+
     /// Resumes a suspended process, including its data plane, and delivers the queued input.
     ///
     /// # Errors
     /// The same as [`Self::run_for`].
     pub fn resume_process(&mut self, host: HostId) -> Result<(), SimError> {
-        self.with(host, |node, _| node.set_suspended(false));
+        self.with(host, |node, world| {
+            node.clock.set_asleep(world.true_now, false);
+            node.set_suspended(false);
+        });
         self.resume_data_plane(host)
     }
 

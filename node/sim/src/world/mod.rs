@@ -23,7 +23,7 @@ use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use shoal_resp::Frame;
 use shoal_simnet::{Arrival, HostId, Network};
-use shoal_slots::{Instant, Now};
+use shoal_slots::Instant;
 
 pub use connection::Connection;
 pub use error::SimError;
@@ -268,7 +268,7 @@ impl World {
     /// operations.
     pub(crate) fn disk_busy_until(&self, host: HostId) -> Instant {
         let node = self.node(host);
-        let busy = node.and_then(|node| node.disk.busy_until());
+        let busy = node.and_then(|node| Some(node.clock.when(node.disk.busy_until()?)));
         busy.unwrap_or(self.now)
     }
 
@@ -284,6 +284,7 @@ impl World {
         };
         if node.stop() {
             node.disk.crash(loss, &mut self.rng);
+            node.clock.set_asleep(self.now, false);
             self.views += 1;
             self.schedule.set(host, None);
             self.network.crash(self.now, host);
@@ -351,14 +352,18 @@ impl World {
 
     /// Moves the wall clock of a node forward or back.
     pub(crate) fn set_clock(&mut self, host: HostId, jump: Jump) {
-        let micros = |time: Duration| i64::try_from(time.as_micros()).unwrap_or(i64::MAX);
         if let Some(node) = self.node_mut(host) {
-            node.clock = match jump {
-                Jump::Forward(by) => node.clock.saturating_add(micros(by)),
-                Jump::Back(by) => node.clock.saturating_sub(micros(by)),
-            };
+            node.clock.jump(jump);
         }
         self.note(host, format_args!("wall clock changed: {jump:?}"));
+    }
+
+    /// Makes both clocks of a node run at `percent` of the true rate.
+    pub(crate) fn set_clock_rate(&mut self, host: HostId, percent: u32) {
+        self.with(host, |node, world| {
+            node.clock.set_rate(world.true_now, percent)
+        });
+        self.note(host, format_args!("clocks run at {percent}%"));
     }
 
     /// Swaps the addresses of two stopped nodes. A simulated machine has a fixed address, so this
@@ -637,9 +642,10 @@ impl World {
         sent_votes: &mut Vec<(Option<HostId>, Bytes)>,
         f: impl FnOnce(&mut Node, &mut NodeContext<'_>) -> T,
     ) -> Option<T> {
-        let clock = self.nodes.get(host.0 as usize).map_or(0, |node| node.clock);
-        let unix_micros =
-            (self.origin_unix_micros + self.now.as_micros()).saturating_add_signed(clock);
+        let now = self
+            .node(host)?
+            .clock
+            .read(self.now, self.origin_unix_micros);
         let mut context = NodeContext {
             packs: self.is_large(),
             network: &mut self.network,
@@ -648,10 +654,8 @@ impl World {
             log: &mut self.log,
             traffic: &mut self.traffic,
             views: &mut self.views,
-            now: Now {
-                instant: self.now,
-                unix_micros,
-            },
+            now,
+            true_now: self.now,
             disk_delay: self.options.disk_delay,
             bug: self.options.sabotage,
             sent_votes,

@@ -6,6 +6,7 @@ mod consumers;
 mod copies;
 mod failover;
 mod fault_runs;
+mod leases;
 mod lost_nodes_conf;
 mod membership;
 mod migration;

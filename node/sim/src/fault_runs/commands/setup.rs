@@ -74,6 +74,7 @@ const OPTIONS: &[(&str, &[&str])] = &[
     ("slowlog-entry-max-string-len", &["1", "128"]),
     ("stream-idmp-duration", &["100", "900"]),
     ("stream-idmp-maxsize", &["2", "100"]),
+    ("sync-read-lease", &["0", "0", "100", "400"]),
 ];
 
 #[derive(Clone, Copy, Debug)]
@@ -181,11 +182,12 @@ impl Setup {
     pub(super) fn for_proxies(draw: &mut Draw, is_synchronous: bool, conf: &str) -> Self {
         let (shards, copies) = draw.pick(&[(1, 2), (1, 3), (2, 2), (2, 2), (2, 2), (3, 2)]);
         let mode = if is_synchronous { "yes" } else { "no" };
+        let lease = if shards == 2 { 0 } else { 200 };
         let conf = format!(
             "appendonly yes\nappendfsync always\nsave \"\"\nshutdown-timeout 1\n\
              cluster-allow-replica-migration no\nsync-replication {mode}\n\
              sync-replica-timeout 300\nmin-sync-replicas {}\ncluster-require-full-coverage {}\n\
-             cluster-allow-reads-when-down {}\n{conf}",
+             cluster-allow-reads-when-down {}\nsync-read-lease {lease}\n{conf}",
             draw.below(2),
             draw.pick(&["yes", "no"]),
             draw.pick(&["yes", "no"]),

@@ -123,7 +123,11 @@ impl Setup {
             Persistence::AofAlways => "appendonly yes\nappendfsync always\n",
         };
         let sync = self.min_sync_replicas.map_or(String::new(), |count| {
-            format!("sync-replication yes\nmin-sync-replicas {count}\nsync-replica-timeout 300\n")
+            let lease = if self.has_hostnames { 250 } else { 0 };
+            format!(
+                "sync-replication yes\nmin-sync-replicas {count}\nsync-replica-timeout 300\n\
+                 sync-read-lease {lease}\n"
+            )
         });
         // With a validity factor, a long partition would leave a shard to the operator.
         format!(

@@ -41,6 +41,11 @@ impl Run {
     }
 
     fn inject_fault(&mut self) -> Result<(), SimError> {
+        if let Some(slowest) = self.setup.slowest_clock
+            && self.draw.below(4) == 0
+        {
+            return self.inject_lease_fault(slowest);
+        }
         let mut hosts = self.shuffled_hosts();
         let list = self.draw.below(self.owners.len() as u32) as usize;
         let primary = self.owners[list].host;

@@ -2,6 +2,7 @@
 
 mod copies;
 mod faults;
+mod leases;
 mod setup;
 
 use core::time::Duration;
@@ -11,6 +12,7 @@ use shoal_slots::{ShardId, SlotSet, SyncMode};
 
 use super::{Outcome, check_replicas_converge};
 use crate::clients::{List, Workload};
+use crate::node::EXACT;
 use crate::scenario::Draw;
 use crate::world::{SimError, World};
 use copies::Machine;
@@ -42,6 +44,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub struct SyncRun {
     seed: u64,
     is_synchronous: bool,
+    slowest_clock: Option<u32>,
 }
 
 /// The result and statistics of a [`SyncRun`].
@@ -66,6 +69,7 @@ impl SyncRun {
         Self {
             seed,
             is_synchronous: true,
+            slowest_clock: None,
         }
     }
 
@@ -73,6 +77,15 @@ impl SyncRun {
     #[must_use]
     pub const fn with_mode_off(mut self) -> Self {
         self.is_synchronous = false;
+        self
+    }
+
+    /// Returns the run with `sync-read-lease`, and with machines that sleep. Each node's clocks run up
+    /// to `drift_percent` slower than the true time, and at least at 1% of it. Above a drift of 10,
+    /// reads can be stale, but writes must still survive.
+    #[must_use]
+    pub fn with_read_leases(mut self, drift_percent: u32) -> Self {
+        self.slowest_clock = Some(EXACT.saturating_sub(drift_percent).max(1));
         self
     }
 
@@ -84,6 +97,7 @@ impl SyncRun {
         if !self.is_synchronous {
             setup.mode = SyncMode::No;
         }
+        setup.slowest_clock = self.slowest_clock;
         let options = setup.options(&mut draw);
         let mut run = Run {
             machines: vec![Machine::default(); options.nodes as usize],
@@ -154,7 +168,8 @@ impl Run {
     fn simulate(&mut self) -> Result<(), SimError> {
         self.start_cluster()?;
         self.start_clients();
-        for _ in 0..ROUNDS {
+        // A round with leases has more clients and longer faults.
+        for _ in 0..self.setup.slowest_clock.map_or(ROUNDS, |_| 1) {
             self.world.clients.appenders.resume();
             self.inject_faults()?;
             self.repair()?;
@@ -174,6 +189,13 @@ impl Run {
         let mut voters = self.shuffled_hosts();
         voters.truncate(3);
         self.world.add_voters(&voters)?;
+        if let Some(slowest) = self.setup.slowest_clock {
+            let lease = self.draw_lease().to_string();
+            self.world.set_cluster_option("sync-read-lease", &lease)?;
+            for host in self.world.hosts() {
+                self.draw_clock_rate(host, slowest);
+            }
+        }
         self.world.set_sync_replication(self.setup.mode)
     }
 
@@ -195,6 +217,9 @@ impl Run {
                 self.world.add_appender(list.into(), workload, THINK);
             }
         }
+        if self.setup.slowest_clock.is_some() {
+            self.start_lease_clients();
+        }
         let lists = self.world.clients.appenders.lists.iter();
         self.owners = lists.filter_map(|it| Owner::of(&self.world, it)).collect();
     }
@@ -205,7 +230,11 @@ impl Run {
             .note(HostId(0), format_args!("all faults are repaired"));
         *self.world.network_mut().faults_mut() = Faults::default();
         self.world.network_mut().heal();
+        self.separate_clients(None);
         for host in self.world.hosts() {
+            if self.setup.slowest_clock.is_some() {
+                self.world.set_clock_rate(host, EXACT);
+            }
             self.revive(host)?;
         }
         // Let pending shutdowns complete.
@@ -289,10 +318,12 @@ impl Run {
 
     fn check_lists(&mut self, abandoned: &SlotSet) -> Result<(), SimError> {
         self.world.stop_appenders();
+        // A lost write is the worse fault, so a stale read of one list must not hide it in another.
+        let mut anomaly = Ok(());
         for index in 0..self.owners.len() {
             let list = &mut self.world.clients.appenders.lists[index];
             if abandoned.contains(list.slot()) {
-                list.check().map_err(SimError::Wrong)?;
+                anomaly = anomaly.and(list.check());
                 self.totals.count(list);
                 // The hash tag keeps the new key in the same slot.
                 *list = List::new(format!("{}+", list.key));
@@ -300,14 +331,14 @@ impl Run {
             }
             let lost = self.world.find_lost_entries(index)?;
             let list = &self.world.clients.appenders.lists[index];
-            list.check().map_err(SimError::Wrong)?;
             if !lost.is_empty() {
                 let text = format!("{} lost the acknowledged entries {lost:?}", list.key);
                 return Err(SimError::Wrong(text));
             }
+            anomaly = anomaly.and(list.check());
             self.totals.verified += 1;
         }
-        Ok(())
+        anomaly.map_err(SimError::Wrong)
     }
 
     /// Advances time, and then counts failovers and migrations.

@@ -32,6 +32,8 @@ pub(super) struct Setup {
     pub(super) mode: SyncMode,
     pub(super) min_replicas: u32,
     pub(super) node_timeout: Duration,
+    /// In a run with read leases, the lowest rate of any clock, in percent.
+    pub(super) slowest_clock: Option<u32>,
 }
 
 impl Setup {
@@ -59,6 +61,7 @@ impl Setup {
                 Topology::Arbiter | Topology::Sharded { .. } => draw.below(2),
             },
             node_timeout: Duration::from_millis(draw.pick(&[500, 1000])),
+            slowest_clock: None,
         }
     }
 

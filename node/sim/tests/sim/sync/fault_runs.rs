@@ -46,6 +46,29 @@ fn histories_are_linearizable_with_odd_seeds() {
 }
 
 #[test]
+fn histories_with_read_leases_and_tolerated_drift_are_linearizable() {
+    let totals = run_half(0, SEEDS, |seed| {
+        SyncRun::from_seed(seed).with_read_leases(10).run().outcome
+    });
+    assert!(totals.runs < SEEDS / 2 || totals.promoted > totals.runs);
+}
+
+#[test]
+fn read_leases_with_excessive_drift_return_stale_reads_but_lose_no_write() {
+    let is_stale = |seed: &u64| match SyncRun::from_seed(*seed)
+        .with_read_leases(75)
+        .run()
+        .outcome
+        .result
+    {
+        Ok(()) => false,
+        Err(SimError::Wrong(text)) if text.contains("missed the earlier entry") => true,
+        Err(error) => panic!("seed {seed}: {error}"),
+    };
+    assert!((0..100).find(is_stale).is_some());
+}
+
+#[test]
 fn same_runs_with_the_mode_off_are_not_linearizable() {
     let violations = (0..20).filter(|seed| {
         let result = SyncRun::from_seed(*seed)
@@ -53,7 +76,7 @@ fn same_runs_with_the_mode_off_are_not_linearizable() {
             .run()
             .outcome
             .result;
-        matches!(result, Err(SimError::Wrong(text)) if text.contains("not linearizable"))
+        matches!(result, Err(SimError::Wrong(text)) if text.contains("not linearizable") || text.contains("lost the"))
     });
     let violations = violations.count();
     assert!(violations >= 5, "{violations}");

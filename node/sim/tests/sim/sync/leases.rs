@@ -1,0 +1,205 @@
+//! `sync-read-lease`: reads that do not wait, and successors that do.
+
+use core::time::Duration;
+
+use super::*;
+
+/// Half of the node timeout.
+const LEASE: &str = "sync-read-lease 1000\nsync-replica-timeout 300\n";
+/// A lease that outlasts the detection of a failure.
+const LONG_LEASE: &str = "sync-read-lease 6000\nsync-replica-timeout 300\n";
+
+/// Returns [`shard`] with the keys `a` and `b` in different slots. The promises that the replicas made
+/// when they learned of the lease have ended.
+fn leased(conf: &str) -> World {
+    let mut world = shard(conf);
+    ok(&mut world, A, "SET a 1");
+    ok(&mut world, A, "SET b 1");
+    world.advance_ms(6000);
+    world
+}
+
+/// Returns the replies that arrive without advancing time.
+fn immediate(world: &mut World, host: HostId, commands: &[&str]) -> String {
+    let client = world.client(host);
+    commands.iter().map(|it| world.ask(client, it)).collect()
+}
+
+/// Returns the time until one of `hosts` acknowledges a write.
+fn time_to_write(world: &mut World, hosts: &[HostId]) -> Duration {
+    let (start, mut clients) = (world.elapsed(), Vec::new());
+    until(world, |world| {
+        clients.extend(hosts.iter().map(|host| world.client(*host)));
+        let new = &clients[clients.len() - hosts.len()..];
+        new.iter().for_each(|it| world.send(*it, b"SET a 2\r\n"));
+        clients.iter().any(|it| world.read(*it) == OK)
+    });
+    world.elapsed() - start
+}
+
+#[test]
+fn read_waits_only_if_it_can_see_an_uncommitted_write() {
+    let mut world = leased(LEASE);
+    world.suspend_data_plane(B);
+    let writer = world.client(A);
+    assert_eq!(world.ask(writer, "SET a 2"), "");
+    let script = "EVAL return(redis.call('GET',ARGV[1])) 0";
+    let (clean, dirty) = (format!("{script} b"), format!("{script} a"));
+    let unaffected: [&[&str]; 5] = [
+        &["GET b"],
+        &["MGET b {b}x"],
+        &[&clean],
+        &["MULTI", "GET b", "EXEC"],
+        &["WATCH b", "MULTI", "GET b", "EXEC"],
+    ];
+    for commands in unaffected {
+        let replies = immediate(&mut world, A, commands);
+        assert!(replies.contains(&bulk("1")), "{commands:?}: {replies}");
+    }
+    let affected: [(&[&str], &str); 7] = [
+        (&["GET a"], ""),
+        (&["EXISTS {a}x"], ""),
+        (&["DBSIZE"], ""),
+        (&[&dirty], ""),
+        (&["MULTI", "DBSIZE", "EXEC"], "+OK\r\n+QUEUED\r\n"),
+        (&["MULTI", "PUBLISH c m", "EXEC"], "+OK\r\n+QUEUED\r\n"),
+        (&["WATCH a", "MULTI", "EXEC"], "+OK\r\n+OK\r\n"),
+    ];
+    for (commands, replies) in affected {
+        assert_eq!(immediate(&mut world, A, commands), replies, "{commands:?}");
+    }
+    assert_eq!(world.ask(writer, "GET b"), "");
+    resume(&mut world, B);
+    assert_eq!(world.read(writer), format!("{OK}{}", bulk("1")));
+    assert_eq!(immediate(&mut world, A, &["GET a"]), bulk("2"));
+    assert_eq!(immediate(&mut world, A, &["DBSIZE"]), ":2\r\n");
+}
+
+#[test]
+fn flush_expiry_eviction_and_functions_count_as_uncommitted_writes() {
+    for change in [
+        "FLUSHALL",
+        "FUNCTION FLUSH",
+        "PEXPIRE b 100",
+        "HPEXPIRE {b}h 100 FIELDS 1 f",
+        "",
+    ] {
+        let mut world = leased(LEASE);
+        call(&mut world, A, "HSET {b}h f 1");
+        let is_delayed = change.contains("EXPIRE");
+        if is_delayed {
+            call(&mut world, A, change);
+        }
+        world.suspend_data_plane(B);
+        if change.is_empty() {
+            ok(
+                &mut world,
+                A,
+                "CONFIG SET maxmemory-policy allkeys-random maxmemory 1",
+            );
+        } else if !is_delayed {
+            assert_eq!(immediate(&mut world, A, &[change]), "");
+        }
+        world.advance_ms(250);
+        assert_eq!(field(&mut world, A, "sync_lease_state"), "held");
+        assert_eq!(immediate(&mut world, A, &["EXISTS b {b}h"]), "", "{change}");
+    }
+}
+
+#[test]
+fn idle_primary_keeps_its_lease_until_it_is_cut_off() {
+    let mut world = leased(LEASE);
+    assert_eq!(immediate(&mut world, A, &["GET a"]), bulk("1"));
+    world.isolate(A);
+    world.advance_ms(900);
+    assert_eq!(field(&mut world, A, "sync_lease_state"), "none");
+    assert!(!immediate(&mut world, A, &["GET a"]).starts_with('$'));
+}
+
+#[test]
+fn lease_of_half_the_node_timeout_does_not_delay_a_failover() {
+    let faults: [fn(&mut World); 2] = [|world| world.kill(A), |world| world.isolate(A)];
+    for fault in faults {
+        let mut world = leased(LEASE);
+        fault(&mut world);
+        let successor = await_primary(&mut world, &[B, C]);
+        assert_ne!(
+            field(&mut world, successor, "sync_lease_state"),
+            "awaiting-predecessor"
+        );
+    }
+}
+
+#[test]
+fn planned_failover_releases_the_lease() {
+    for (host, command) in [(B, "CLUSTER FAILOVER"), (A, "SHUTDOWN FAILOVER")] {
+        let mut world = leased(LONG_LEASE);
+        immediate(&mut world, host, &[command]);
+        let time = time_to_write(&mut world, &[B, C]);
+        assert!(time < Duration::from_secs(1), "{command}: {time:?}");
+    }
+}
+
+#[test]
+fn successor_waits_for_the_lease_even_after_a_restart_and_a_shorter_option() {
+    for (restarts, shortens) in [(false, false), (true, false), (true, true)] {
+        let mut world = leased(&format!("{LONG_LEASE}{ALWAYS}min-sync-replicas 0\n"));
+        world.isolate(A);
+        let start = world.elapsed();
+        if shortens {
+            ok(&mut world, B, "CLUSTER CONFIG-SET sync-read-lease 0");
+        }
+        if restarts {
+            world.reboot(B);
+            world.reboot(C);
+        }
+        let successor = await_primary(&mut world, &[B, C]);
+        assert_eq!(
+            field(&mut world, successor, "sync_lease_state"),
+            "awaiting-predecessor"
+        );
+        time_to_write(&mut world, &[successor]);
+        // The last renewal can be a quarter of the lease old.
+        assert!(world.elapsed() - start >= Duration::from_millis(4500));
+        assert_eq!(field(&mut world, A, "sync_lease_state"), "none");
+    }
+}
+
+#[test]
+fn successor_gives_away_no_slot_while_its_predecessor_has_a_lease() {
+    let mut world = plain_cluster(6, 2, LONG_LEASE);
+    enable(&mut world, SyncMode::Yes);
+    world.isolate(A);
+    let successor = await_primary(&mut world, &[C, E]);
+    let command = migrate_slot(3300, &id(&world, B));
+    let operator = opted_out(&mut world, successor);
+    assert_eq!(world.ask_and_advance(operator, &command, 100), OK);
+    until(&mut world, |world| call(world, B, "SET b 2") == OK);
+    assert_eq!(field(&mut world, A, "sync_lease_state"), "none");
+}
+
+#[test]
+fn option_changes_only_cluster_wide_and_zero_restores_the_earlier_format() {
+    let mut world = shard("");
+    let format = |world: &World| {
+        let conf = world.nodes_conf(B).unwrap();
+        conf.split_once("clusterRecord ").unwrap().1[..2].to_owned()
+    };
+    fails(
+        &mut world,
+        A,
+        "CONFIG SET sync-read-lease 5",
+        "cluster-wide",
+    );
+    for value in ["-1", "60001", "1s"] {
+        let command = format!("CLUSTER CONFIG-SET sync-read-lease {value}");
+        fails(&mut world, A, &command, "between 0 and 60000");
+    }
+    ok(&mut world, C, "CLUSTER CONFIG-SET sync-read-lease 500");
+    await_field(&mut world, A, "sync_lease_state", "held");
+    assert!(call(&mut world, A, "CONFIG GET sync-read-lease").ends_with(&bulk("500")));
+    until(&mut world, |world| format(world) == "04");
+    ok(&mut world, C, "CLUSTER CONFIG-SET sync-read-lease 0");
+    until(&mut world, |world| format(world) == "02");
+    assert_eq!(immediate(&mut world, A, &["GET a"]), "");
+}
