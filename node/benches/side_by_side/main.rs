@@ -14,7 +14,8 @@
 //! runs one short round. Environment variables:
 //!
 //! - `SIDE_BY_SIDE=GET,zset` selects rows by a part of their name. The filters `commands`,
-//!   `families`, `memory`, `threads`, `scenarios`, `sync-replication`, `self-management` and `proxy`
+//!   `families`, `memory`, `threads`, `scenarios`, `sync-replication`, `read-leases`,
+//!   `self-management` and `proxy`
 //!   each select a whole section.
 //! - `SIDE_BY_SIDE_SHOAL=path` measures another build.
 //! - `SIDE_BY_SIDE_PEER=redis8,valkey` lists the servers to compare with. Each is `redis` (the
@@ -28,12 +29,14 @@ mod chart;
 mod clients;
 mod cluster_proxy;
 mod datasets;
+mod delay;
 mod families;
 mod load;
 mod operations;
 #[path = "../parts/mod.rs"]
 mod parts;
 mod proxy;
+mod read_leases;
 mod scenarios;
 mod self_management;
 mod sessions;
@@ -116,8 +119,12 @@ fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
     scenarios::compare(scale)?;
     threads::compare(scale)?;
     sync_replication::compare(scale)?;
-    // In a smoke test, both sections mostly wait for their clusters to start.
-    let sections = [self_management::compare, cluster_proxy::compare];
+    // In a smoke test, these sections mostly wait for their clusters to start.
+    let sections = [
+        read_leases::compare,
+        self_management::compare,
+        cluster_proxy::compare,
+    ];
     parts::for_each(&sections, scale.concurrency, |compare| compare(scale))?;
     compare_memory(scale)?;
     let _pinned = OneCore::pin()?;

@@ -28,18 +28,20 @@ const SET_AND_WAIT: Operation = Operation {
 
 /// The method by which a write reaches the replica before its client continues.
 #[derive(Clone, Copy, Eq, PartialEq)]
-enum Durability {
+pub(crate) enum Durability {
     SyncReplication,
+    /// Synchronous replication with `sync-read-lease`.
+    ReadLease,
     None,
     Wait,
 }
 
 /// A primary and its replica, with the connections to the primary.
-struct Pair {
-    servers: Vec<Server>,
+pub(crate) struct Pair {
+    pub(crate) servers: Vec<Server>,
     durability: Durability,
     load: Load,
-    single: Connection,
+    pub(crate) single: Connection,
 }
 
 pub(crate) fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
@@ -93,14 +95,21 @@ fn compare_on(cores: &str, scale: Scale) -> Result<(), Box<dyn Error>> {
 }
 
 impl Pair {
-    fn start(
+    pub(crate) fn start(
         program: Program,
         durability: Durability,
         scale: Scale,
     ) -> Result<Self, Box<dyn Error>> {
         let mut options = vec!["--repl-diskless-sync-delay", "0"];
-        if durability == Durability::SyncReplication {
+        let is_sync = matches!(
+            durability,
+            Durability::SyncReplication | Durability::ReadLease
+        );
+        if is_sync {
             options.extend(["--sync-replication", "yes"]);
+        }
+        if durability == Durability::ReadLease {
+            options.extend(["--sync-read-lease", "1000"]);
         }
         let servers = cluster::create(program, &options, 1, 1)?;
         let primary = &servers[0];
@@ -111,7 +120,7 @@ impl Pair {
                 Ok(reply.as_error().is_none())
             })?;
         }
-        if durability == Durability::SyncReplication {
+        if is_sync {
             primary.wait_until("a sync set", |admin| {
                 Ok(admin.info("replication", "sync_state")? == "ok")
             })?;
@@ -136,14 +145,14 @@ impl Pair {
     }
 
     /// Waits until the replica is current, so that its work does not disturb the next run.
-    fn wait_for_replica(&mut self) -> Result<(), Box<dyn Error>> {
+    pub(crate) fn wait_for_replica(&mut self) -> Result<(), Box<dyn Error>> {
         let commands: [&[&str]; 2] = [&["SET", "last", "1"], &["WAIT", "1", "0"]];
         Ok(self.single.run_all(&commands)?)
     }
 
     /// Returns the primary's CPU time per command in microseconds, and the number of commands per
     /// millisecond.
-    fn measure_load(
+    pub(crate) fn measure_load(
         &mut self,
         operation: Operation,
         pipeline: usize,
@@ -174,7 +183,7 @@ impl Pair {
 }
 
 /// Returns the median time in microseconds until all replies to the request from `write` arrive.
-fn median_latency(
+pub(crate) fn median_latency(
     connection: &mut Connection,
     samples: u64,
     write: impl Fn(&mut Vec<u8>) -> usize,
