@@ -8,13 +8,22 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use shoal_slots::{Epoch, Incarnation, Instant, NodeId, ReplOffset};
+use shoal_slots::{Epoch, Incarnation, Instant, NodeId, Now, ReplOffset};
 
 use super::replication::{SyncIdentity, SyncMembers, SyncNode, SyncRequest};
 use super::stream::{Clients, Reply, Stream};
 
 /// `sync-replica-timeout`
 const TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Returns the clocks of a node whose wall clock never jumps.
+pub fn clocks(instant: Instant) -> Now {
+    let unix_micros = instant.as_micros();
+    Now {
+        instant,
+        unix_micros,
+    }
+}
 
 #[derive(Clone)]
 pub struct SyncDriver {
@@ -106,6 +115,7 @@ impl SyncDriver {
         {
             stream.push(epoch, None);
             set.marker_appended(start..stream.end());
+            set.request_lease(clocks(now), stream.end());
         }
     }
 
@@ -144,7 +154,8 @@ impl SyncDriver {
         if let SyncRequest::SetMembers(members) = &request {
             let earlier = self.leader.proposal.replace((revision, members.clone()));
             assert!(earlier.is_none_or(|(earlier, _)| earlier != revision));
-            assert!(members.contains_key(&shard.primary) && *members != shard.members);
+            assert!(members.contains_key(&shard.primary));
+            assert!(*members != shard.members || shard.read_lease < shard.longest_lease);
             let may_be_small = !shard.members.is_empty() && members.len() >= shard.members.len();
             assert!(
                 members.len() > shard.min_replicas || may_be_small,

@@ -7,6 +7,7 @@
 //! liveness. Besides the rules of `sync_driver`, these properties must hold:
 //!
 //! - The replies are linearizable.
+//! - A primary with a read lease has all acknowledged writes, even if it has been replaced.
 //! - The primary, and every node that is or may become electable, has all acknowledged writes.
 //! - Once the faults end, the shard either has no electable member, or all replicas join, all
 //!   replies are sent, and the markers stop.
@@ -33,6 +34,7 @@
 //! | `pA` | Makes A propose its promotion |
 //! | `dN`, `D` | Commits the Nth undecided proposal, or invalidates all of them |
 //! | `mN` | Sets `min-sync-replicas` in the record |
+//! | `RN` | Sets `sync-read-lease` in the record to N ticks, modulo 4 |
 //! | `lA` | Lets A learn the record |
 //! | `WA` | Makes A delete its data |
 //! | `qA`, `QA` | Starts or cancels a clean shutdown of A |
@@ -57,7 +59,7 @@ use shoal_slots::NodeId;
 
 use node::{Node, Recovery};
 use script::Script;
-use shard::{Shard, Stalls};
+use shard::{Shard, Stalls, TICK};
 
 /// The number of nodes.
 const SIZE: usize = 4;
@@ -92,6 +94,7 @@ fn step(shard: &mut Shard, letter: u8, script: &mut Script<'_>) -> bool {
         b'd' => _ = shard.voters.decide(script.digit()),
         b'D' => shard.voters.invalidate(),
         b'm' => shard.voters.state.min_replicas = script.index(SIZE),
+        b'R' => shard.voters.set_lease(TICK * script.index(4) as u32),
         b'l' => _ = shard.learn(node()),
         b'W' => shard.input(node(), Node::delete_data),
         b'q' => shard.input(node(), Node::begin_shutdown),

@@ -181,6 +181,11 @@ impl Node {
     /// or stopped leading.
     pub fn advance(&mut self, now: Instant, clients: &mut Clients) -> bool {
         let is_primary = self.is_primary() && !self.is_starting;
+        if !self.is_primary() {
+            self.driver
+                .node
+                .handle_stream(now, self.stream.end(), false);
+        }
         let has_new_role = self.driver.update_role(now, is_primary);
         self.driver.append_marker(now, &mut self.stream);
 

@@ -8,16 +8,17 @@ use shoal_slots::{Instant, ReplOffset};
 
 use super::node::{Node, Recovery};
 use super::stream::{Clients, Stream};
+use super::sync_driver::clocks;
 use super::voters::Voters;
 use super::{SIZE, id};
 
-const TICK: Duration = Duration::from_millis(100);
+pub const TICK: Duration = Duration::from_millis(100);
 /// The number of links above which the oldest one is closed.
 const LINKS_MAX: usize = 16;
 /// The number of rounds within which all pending work must end without time advancing.
 const ROUNDS_MAX: usize = 50;
 /// The number of ticks within which the shard must recover after all faults are repaired.
-const RECOVERY_TICKS: usize = 10;
+const RECOVERY_TICKS: usize = 16;
 
 /// A replica and a primary.
 type Pair = (usize, usize);
@@ -344,6 +345,11 @@ impl Shard {
             assert!(
                 !node.driver.leads_in(state.epoch),
                 "the primary {index} lacks an acknowledged write"
+            );
+            let set = node.driver.node.set();
+            assert!(
+                !set.is_some_and(|set| set.has_lease(clocks(self.now))),
+                "the primary {index} has a lease, but lacks an acknowledged write"
             );
             let mut states = self.voters.proposals.iter().chain([state]);
             assert!(

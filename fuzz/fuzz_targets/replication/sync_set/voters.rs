@@ -1,5 +1,7 @@
 //! An ideal cluster record with one entry, which changes by compare-and-set.
 
+use std::time::Duration;
+
 use shoal_replication::{ShardState, SyncRequest};
 use shoal_slots::{Epoch, NodeId, ShardId};
 
@@ -25,7 +27,9 @@ impl Voters {
     pub fn propose(&mut self, node: NodeId, revision: u64, request: SyncRequest) {
         let mut next = self.state.clone();
         match request {
-            SyncRequest::SetMembers(members) => next.members = members,
+            SyncRequest::SetMembers(members) => {
+                (next.members, next.longest_lease) = (members, next.read_lease)
+            }
             SyncRequest::Reelect(_) => {
                 (next.primary, next.is_vacant) = (node, false);
                 next.epoch.0 += 1;
@@ -47,6 +51,12 @@ impl Voters {
         self.state = next;
         self.invalidate();
         true
+    }
+
+    pub fn set_lease(&mut self, lease: Duration) {
+        self.state.read_lease = lease;
+        self.state.longest_lease = self.state.longest_lease.max(lease);
+        self.invalidate();
     }
 
     pub fn invalidate(&mut self) {
