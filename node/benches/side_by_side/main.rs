@@ -29,7 +29,6 @@ mod chart;
 mod clients;
 mod cluster_proxy;
 mod datasets;
-mod delay;
 mod families;
 mod load;
 mod operations;

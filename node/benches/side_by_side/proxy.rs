@@ -1,10 +1,13 @@
-//! A TCP proxy that can interrupt the link between a replica and its primary.
+//! A TCP proxy that can delay and interrupt the link between a replica and its primary.
 
-use std::io;
+use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
+
+/// The number of chunks in flight in one direction.
+const WINDOW: usize = 64;
 
 /// A proxy that forwards connections to another port until it is dropped.
 pub(crate) struct Proxy {
@@ -20,8 +23,9 @@ struct State {
 }
 
 impl Proxy {
-    /// Starts a proxy to the port `target`, listening on a free port.
-    pub(crate) fn start(target: u16) -> io::Result<Self> {
+    /// Starts a proxy to the port `target`, listening on a free port. It adds `round_trip` to
+    /// each exchange.
+    pub(crate) fn start(target: u16, round_trip: Duration) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         let port = listener.local_addr()?.port();
         let state = Arc::new(Mutex::new(State::default()));
@@ -30,7 +34,7 @@ impl Proxy {
         thread::spawn(move || {
             for caller in listener.incoming().flatten() {
                 // On failure the client's connection is closed, and the client reconnects.
-                let _ = join(caller, target, &shared);
+                let _ = join(caller, target, round_trip / 2, &shared);
             }
         });
         Ok(Self { port, state })
@@ -67,7 +71,7 @@ impl Drop for Proxy {
 }
 
 /// Connects `caller` to the target, or drops it if the link is interrupted.
-fn join(caller: TcpStream, target: u16, state: &Mutex<State>) -> io::Result<()> {
+fn join(caller: TcpStream, target: u16, delay: Duration, state: &Mutex<State>) -> io::Result<()> {
     let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
     if state.cut {
         return Ok(());
@@ -76,16 +80,29 @@ fn join(caller: TcpStream, target: u16, state: &Mutex<State>) -> io::Result<()> 
     state
         .ends
         .extend([caller.try_clone()?, called.try_clone()?]);
-    forward(caller.try_clone()?, called.try_clone()?);
-    forward(called, caller);
-    Ok(())
+    forward(caller.try_clone()?, called.try_clone()?, delay)?;
+    forward(called, caller, delay)
 }
 
-/// Spawns a thread that copies bytes in one direction until the connection closes.
-fn forward(mut from: TcpStream, mut to: TcpStream) {
+/// Spawns the threads that copy bytes in one direction until the connection closes.
+fn forward(mut from: TcpStream, mut to: TcpStream, delay: Duration) -> io::Result<()> {
+    to.set_nodelay(true)?;
+    let (sender, receiver) = mpsc::sync_channel(WINDOW);
     thread::spawn(move || {
-        // Errors are expected when the link is interrupted.
-        let _ = io::copy(&mut from, &mut to);
+        let mut buffer = vec![0; 64 << 10];
+        while let Ok(len @ 1..) = from.read(&mut buffer)
+            && sender
+                .send((Instant::now() + delay, buffer[..len].to_vec()))
+                .is_ok()
+        {}
+    });
+    // Errors are expected when the link is interrupted.
+    thread::spawn(move || {
+        let _ = receiver.iter().try_for_each(|(due, bytes)| {
+            thread::sleep(due.saturating_duration_since(Instant::now()));
+            to.write_all(&bytes)
+        });
         let _ = to.shutdown(Shutdown::Both);
     });
+    Ok(())
 }

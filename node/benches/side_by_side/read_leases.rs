@@ -13,8 +13,9 @@ use shoal_testkit::command;
 use crate::operations::GET;
 use crate::parts::comparison::Comparison;
 use crate::program::Program;
+use crate::proxy::Proxy;
 use crate::sync_replication::{Durability, Pair, median_latency};
-use crate::{Scale, chosen, delay};
+use crate::{Scale, chosen};
 
 const ROUND_TRIP: Duration = Duration::from_millis(2);
 /// The writer sends this many commands per interval, so that its load is the same in every mode.
@@ -34,10 +35,12 @@ pub(crate) fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
         ),
     ];
     sides.extend(Program::peers().map(|peer| (peer.label(), peer, Durability::None)));
-    let (mut names, mut pairs) = (Vec::new(), Vec::new());
+    let (mut names, mut pairs, mut proxies) = (Vec::new(), Vec::new(), Vec::new());
     for (name, program, durability) in sides {
         names.push(name);
-        pairs.push(start(program, durability, scale)?);
+        let mut pair = Pair::start(program, durability, scale)?;
+        proxies.push(delay_replica(&mut pair)?);
+        pairs.push(pair);
     }
     println!("\n{}", Comparison::header_of("2 ms to the replica", &names));
     let samples = scale.commands / 400;
@@ -64,18 +67,18 @@ pub(crate) fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Starts a pair, and makes the replica connect through a relay.
-fn start(program: Program, durability: Durability, scale: Scale) -> Result<Pair, Box<dyn Error>> {
-    let mut pair = Pair::start(program, durability, scale)?;
-    let port = delay::relay(pair.servers[0].port(), ROUND_TRIP)?.to_string();
+/// Makes the replica connect through a proxy that delays its link.
+fn delay_replica(pair: &mut Pair) -> Result<Proxy, Box<dyn Error>> {
+    let proxy = Proxy::start(pair.servers[0].port(), ROUND_TRIP)?;
+    let port = proxy.port().to_string();
     let announce: &[&str] = &["CONFIG", "SET", "cluster-announce-port", &port];
     pair.single.run_all(&[announce])?;
-    pair.servers[1].wait_until("a link through the relay", |admin| {
+    pair.servers[1].wait_until("a link through the proxy", |admin| {
         Ok(admin.info("replication", "master_port")? == port
             && admin.info("replication", "master_link_status")? == "up")
     })?;
     pair.wait_for_replica()?;
-    Ok(pair)
+    Ok(proxy)
 }
 
 fn read_latency(pair: &mut Pair, samples: u64) -> Result<f64, Box<dyn Error>> {

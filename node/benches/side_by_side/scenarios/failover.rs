@@ -13,6 +13,7 @@ use crate::program::Program;
 use crate::server::Server;
 
 const SHARDS: usize = 3;
+const SYNC_REPLICATION: &str = "--sync-replication";
 const MEASURES: &[&str] = &["s, median", "s, longest"];
 const INTERVAL: Duration = Duration::from_millis(1);
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -42,6 +43,37 @@ pub(super) const SHORT: Scenario = Scenario {
     run: |program, scale| failovers(program, scale, "500", &[]),
 };
 
+pub(super) const SYNCHRONOUS: Scenario = Scenario {
+    name: "synchronous failover",
+    measures: MEASURES,
+    run: |program, scale| synchronous_failovers(program, scale, "0"),
+};
+
+/// Uses a lease of half the node timeout.
+pub(super) const WITH_READ_LEASE: Scenario = Scenario {
+    name: "synchronous failover, read lease",
+    measures: MEASURES,
+    run: |program, scale| synchronous_failovers(program, scale, "1000"),
+};
+
+/// Only Shoal has synchronous replication, so the peers fail over as usual.
+fn synchronous_failovers(program: Program, scale: Scale, lease: &str) -> Measured {
+    let sync = [
+        SYNC_REPLICATION,
+        "yes",
+        "--min-sync-replicas",
+        "0",
+        "--sync-read-lease",
+        lease,
+    ];
+    let options = if program == Program::Shoal {
+        &sync[..]
+    } else {
+        &[]
+    };
+    failovers(program, scale, "2000", options)
+}
+
 /// A primary and its replica. The roles swap with every failover.
 struct Shard {
     primary: Server,
@@ -55,9 +87,20 @@ fn failovers(program: Program, scale: Scale, timeout: &str, more: &[&str]) -> Me
     options.extend(["--repl-diskless-sync-delay", "0"]);
     options.extend(more);
     let mut shards = create(program, &options)?;
+    let is_synchronous = more.contains(&SYNC_REPLICATION);
+    if is_synchronous {
+        add_voters(&shards)?;
+    }
     let mut times = Vec::new();
     for run in 0..scale.failovers {
         wait_until_healthy(&shards)?;
+        for shard in shards.iter().filter(|_| is_synchronous) {
+            shard
+                .replica
+                .wait_until("a member of the sync set", |admin| {
+                    Ok(admin.info("replication", "sync_state")? == "member")
+                })?;
+        }
         if let Some(shard) = shards.get_mut(run % SHARDS) {
             times.push(shard.fail_over()?);
         }
@@ -86,6 +129,17 @@ fn create(program: Program, options: &[&str]) -> Result<Vec<Shard>, Box<dyn Erro
         }
     });
     Ok(shards.collect())
+}
+
+fn add_voters(shards: &[Shard]) -> Result<(), Box<dyn Error>> {
+    let ids = shards.iter().map(|shard| shard.primary.node_id());
+    let ids = ids.collect::<Result<Vec<_>, _>>()?;
+    let mut command = vec!["CLUSTER", "ADDVOTER"];
+    command.extend(ids.iter().map(String::as_str));
+    let primary = &shards[0].primary;
+    primary.wait_until("the voters", |admin| {
+        Ok(admin.ask(&command)?.as_error().is_none())
+    })
 }
 
 fn wait_until_healthy(shards: &[Shard]) -> Result<(), Box<dyn Error>> {

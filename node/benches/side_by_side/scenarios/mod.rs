@@ -39,7 +39,7 @@ struct Scenario {
     run: fn(Program, Scale) -> Measured,
 }
 
-const SCENARIOS: [Scenario; 31] = [
+const SCENARIOS: [Scenario; 33] = [
     applications::CACHE,
     applications::SESSIONS,
     applications::JOBS,
@@ -69,6 +69,8 @@ const SCENARIOS: [Scenario; 31] = [
     failover::BY_TIMEOUT,
     failover::BY_REFUSALS,
     failover::SHORT,
+    failover::SYNCHRONOUS,
+    failover::WITH_READ_LEASE,
     sentinel::ONE_SECOND,
     sentinel::FIVE_SECONDS,
 ];

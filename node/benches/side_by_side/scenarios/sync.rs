@@ -70,7 +70,7 @@ fn full(program: Program, scale: Scale) -> Measured {
 
 fn partial(program: Program, scale: Scale) -> Measured {
     let (primary, replica) = pair(program, scale)?;
-    let proxy = Proxy::start(primary.port())?;
+    let proxy = Proxy::start(primary.port(), Duration::ZERO)?;
     attach(&replica, proxy.port(), scale.keys)?;
     proxy.cut_for(CUT, || {
         let mut load = Load::connect(primary.port(), 1, scale.keys)?;
