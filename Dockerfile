@@ -9,11 +9,14 @@
 ARG BINARY=compiled
 
 FROM docker.io/library/rust:1-bookworm AS compiled
+# The build is trained with the benchmarks, which need these programs.
+RUN rustup component add llvm-tools \
+ && apt-get update && apt-get install -y --no-install-recommends redis-server redis-tools
 WORKDIR /source
 COPY . .
 # The build context has no .git directory.
 ARG SHOAL_COMMIT
-RUN cargo build --release --locked && strip -o /shoal target/release/shoal
+RUN node/packaging/optimize && strip -o /shoal target/tuned/shoal
 
 FROM docker.io/library/debian:bookworm-slim AS ready
 COPY target/release/shoal /shoal

@@ -10,7 +10,7 @@ permissions:
 jobs:
   build:
     runs-on: ubuntu-latest
-    timeout-minutes: 30
+    timeout-minutes: 90
     # The image's glibc is the oldest that the binary is sure to run on.
     container: rust:1.95-bookworm
     steps:
@@ -25,6 +25,10 @@ jobs:
             exit 1
           fi
       - run: cargo install --locked cargo-deb@3.8.0
+      - name: Install the tools for profile-guided optimization
+        run: |
+          rustup component add llvm-tools
+          apt-get update && apt-get install -y redis-server redis-tools
       - name: Build the package and the tarball
         run: |
           git config --global --add safe.directory '*'

@@ -41,6 +41,19 @@ pub(crate) fn run(compare: impl FnOnce(bool) -> Result<(), Box<dyn Error>>) -> E
     }
 }
 
+/// Returns whether the servers record a profile for `node/packaging/optimize`.
+pub(crate) fn is_training() -> bool {
+    std::env::var_os("LLVM_PROFILE_FILE").is_some()
+}
+
+/// Stops a server during training, because it writes its profile only if it exits normally.
+pub(crate) fn save_profile(server: &mut shoal_testkit::Server) {
+    if is_training() && matches!(server.process.try_wait(), Ok(None)) {
+        server.signal("TERM");
+        server.wait_for_exit();
+    }
+}
+
 /// Runs `job` for every item on `concurrency` threads. Measurements use one thread. Smoke tests use
 /// several, because they mostly wait for servers.
 pub(crate) fn for_each<T: Sync>(

@@ -25,7 +25,7 @@ static PEERS: LazyLock<String> =
 impl Program {
     /// Returns the servers that Shoal is compared with, as listed in `SIDE_BY_SIDE_PEER`.
     pub(crate) fn peers() -> impl Iterator<Item = Self> {
-        PEERS.split(',').map(|name| match name {
+        PEERS.split_terminator(',').map(|name| match name {
             "redis" => Self::Redis,
             "redis8" => Self::Redis8,
             "valkey" => Self::Valkey,

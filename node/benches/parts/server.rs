@@ -18,6 +18,12 @@ pub(crate) struct Server {
     server: shoal_testkit::Server,
 }
 
+impl Drop for Server {
+    fn drop(&mut self) {
+        super::save_profile(&mut self.server);
+    }
+}
+
 impl Server {
     /// Starts a single-node cluster without persistence, and waits until it serves all slots.
     pub(crate) fn start(program: Program, options: &[&str]) -> Result<Self, Box<dyn Error>> {

@@ -158,3 +158,9 @@ impl Proxy {
         })
     }
 }
+
+impl Drop for Proxy {
+    fn drop(&mut self) {
+        crate::parts::save_profile(&mut self.server);
+    }
+}

@@ -19,7 +19,7 @@
 //!   each select a whole section.
 //! - `SIDE_BY_SIDE_SHOAL=path` measures another build.
 //! - `SIDE_BY_SIDE_PEER=redis8,valkey` lists the servers to compare with. Each is `redis` (the
-//!   default), `redis8`, `valkey` or a path.
+//!   default), `redis8`, `valkey` or a path. An empty list measures only Shoal.
 //! - `SIDE_BY_SIDE_CHART=path` writes an SVG chart of the command benchmarks.
 
 #![allow(clippy::print_stdout)]
@@ -108,10 +108,24 @@ const SMOKE: Scale = Scale {
     concurrency: 8,
     settle_time: Duration::ZERO,
 };
+/// Long enough for loops to outweigh the setup in a profile of the server.
+const TRAINING: Scale = Scale {
+    keys: 50_000,
+    connections: 50,
+    commands: 30_000,
+    time: 0.3,
+    concurrency: 2,
+    ..SMOKE
+};
 const PIPELINES: [usize; 3] = [1, 16, 64];
 
 fn main() -> ExitCode {
-    parts::run(|is_measured| compare(if is_measured { FULL } else { SMOKE }))
+    let unmeasured = if parts::is_training() {
+        TRAINING
+    } else {
+        SMOKE
+    };
+    parts::run(|is_measured| compare(if is_measured { FULL } else { unmeasured }))
 }
 
 fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
