@@ -76,6 +76,18 @@ fn read_waits_only_if_it_can_see_an_uncommitted_write() {
 }
 
 #[test]
+fn exec_aborted_by_an_uncommitted_write_waits_for_it() {
+    let mut world = leased(LEASE);
+    let watcher = world.client(A);
+    assert_eq!(world.ask(watcher, "WATCH a"), OK);
+    assert_eq!(world.ask(watcher, "MULTI"), OK);
+    world.suspend_data_plane(B);
+    assert_eq!(immediate(&mut world, A, &["SET a 2"]), "");
+    assert_eq!(world.ask(watcher, "EXEC"), "");
+    assert_waits_for(&mut world, B, watcher, "*-1\r\n");
+}
+
+#[test]
 fn flush_expiry_eviction_and_functions_count_as_uncommitted_writes() {
     for change in [
         "FLUSHALL",

@@ -85,7 +85,12 @@ impl SyncReplication {
     ) {
         // The commands of a script or a transaction are accounted for as they run.
         if let Some(transaction) = transaction {
-            self.note_read(Extent::NoSlot);
+            // An aborted transaction has forgotten its keys, but its reply reveals a write to one.
+            self.note_read(if transaction.is_touched() {
+                Extent::Everything
+            } else {
+                Extent::NoSlot
+            });
             for key in transaction.watched_keys() {
                 self.note_read(Extent::Slot(Slot::of_key(key)));
             }
