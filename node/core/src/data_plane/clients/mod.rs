@@ -480,6 +480,7 @@ impl Clients {
         {
             self.reply(client).raw(&pushes);
             self.announce(client, outbox);
+            self.note_deferred_push(client);
         }
     }
 

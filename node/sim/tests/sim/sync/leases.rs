@@ -88,6 +88,22 @@ fn exec_aborted_by_an_uncommitted_write_waits_for_it() {
 }
 
 #[test]
+fn notification_of_an_eviction_waits_even_if_a_confirmed_read_caused_it() {
+    let mut world = leased(&format!("{LEASE}notify-keyspace-events Ee\n"));
+    ok(&mut world, A, "SET a 1 EX 100");
+    let reader = world.client(A);
+    world.call(reader, "HELLO 3");
+    world.call(reader, "SUBSCRIBE __keyevent@0__:evicted");
+    world.suspend_data_plane(B);
+    let limit = "CONFIG SET maxmemory-policy volatile-random maxmemory 1";
+    assert_eq!(immediate(&mut world, A, &[limit]), OK);
+    assert_eq!(world.ask(reader, "GET b"), "");
+    resume(&mut world, B);
+    let output = world.read(reader);
+    assert!(output.ends_with(&(bulk("a") + &bulk("1"))), "{output}");
+}
+
+#[test]
 fn flush_expiry_eviction_and_functions_count_as_uncommitted_writes() {
     for change in [
         "FLUSHALL",

@@ -108,9 +108,18 @@ impl Clients {
             && !session.flags.suppresses_reply()
         {
             let held = session.held.get_or_insert_default();
-            if start <= held.marked().max(held.exempt) {
+            if start <= held.marked().max(held.exempt) && !held.has_deferred_push {
                 held.exempt = session.output.len();
             }
+        }
+    }
+
+    /// Keeps the exemption of a reply from covering the submitted push messages that its command
+    /// has caused, such as the notification of an eviction.
+    pub(in crate::data_plane::clients) fn note_deferred_push(&mut self, client: ClientId) {
+        let session = self.sessions.get_mut(client);
+        if let Some(held) = session.and_then(|it| it.held.as_mut()) {
+            held.has_deferred_push = true;
         }
     }
 

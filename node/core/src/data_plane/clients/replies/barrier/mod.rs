@@ -119,6 +119,8 @@ pub(crate) struct HeldOutput {
     /// The offset up to which the output after the last mark is independent of the data, and so
     /// needs no commit.
     exempt: usize,
+    /// Whether the unmarked output has a deferred push message, which no exemption may cover.
+    has_deferred_push: bool,
     /// Whether the unmarked output needs a commit even though the client has since opted out.
     has_waited: bool,
     /// Whether the output buffer is exempt from `maxmemory`, because it was withheld.
@@ -323,6 +325,7 @@ impl Clients {
                 progress.in_flight,
             );
             (held.submitted, held.has_waited, held.exempt) = (false, false, 0);
+            held.has_deferred_push = false;
             if held.marks.is_empty() {
                 if core::mem::take(&mut held.defers_close) {
                     outbox.push(DataEvent::Close(*client));
