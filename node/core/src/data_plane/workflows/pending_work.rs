@@ -188,7 +188,11 @@ pub(crate) fn find_pending_work(plane: &DataPlane) -> PendingWork {
 
 /// Runs `work` as one call into the data plane on the data thread, and then all pending work.
 pub(crate) fn run_call(plane: &mut DataPlane, now: Now, work: impl FnOnce(&mut DataPlane)) {
-    if plane.schedule.deferred == PendingWork::Execute {
+    // The replies of an I/O thread need their commit marker before `work` can pause the stream.
+    let deferred = plane.schedule.deferred;
+    if deferred == PendingWork::Execute
+        || (deferred == PendingWork::Propagate && Step::Sync.is_pending(plane))
+    {
         catch_up(plane, now);
     }
     plane.outbox.now = now;

@@ -2,6 +2,8 @@
 
 use core::time::Duration;
 
+use shoal_core::{ClientInput, PeerInfo, ToData};
+
 use super::*;
 
 /// Half of the node timeout.
@@ -101,6 +103,28 @@ fn notification_of_an_eviction_waits_even_if_a_confirmed_read_caused_it() {
     resume(&mut world, B);
     let output = world.read(reader);
     assert!(output.ends_with(&(bulk("a") + &bulk("1"))), "{output}");
+}
+
+#[test]
+fn command_on_an_io_thread_is_answered_if_a_failover_pauses_the_stream_next() {
+    for (command, reply) in [("SET a 2\r\n", OK), ("GET a\r\n", NIL)] {
+        let mut world = shard("");
+        let client = world.with_planes(A, |_, data, now| {
+            let peer = PeerInfo {
+                unix: true,
+                ..PeerInfo::default()
+            };
+            let (client, range) = (data.connect(now, peer).unwrap(), 0..command.len());
+            assert!(data.can_execute_inline());
+            data.handle_inputs_inline(now, command.as_bytes(), &[ClientInput { client, range }]);
+            let until = now.instant + Duration::from_secs(10);
+            data.handle_control(now, ToData::PauseWrites { until });
+            client
+        });
+        world.advance_ms(50);
+        let output = world.data(A).unwrap().output(client.unwrap());
+        assert_eq!(String::from_utf8_lossy(output), reply);
+    }
 }
 
 #[test]
