@@ -44,6 +44,15 @@ pub(super) fn check_lease_support(
     })
 }
 
+/// Returns `false` if `record` has a read lease, and `node` has reported that it cannot decode that.
+/// Such a node can join, because no capability in the packet header announces leases.
+pub(super) fn supports_lease_of(agreement: &Agreement, record: &Record, node: &NodeId) -> bool {
+    record.sync_options().read_lease_ms == 0
+        || agreement
+            .status_of(node)
+            .is_none_or(|it| it.supports_leases)
+}
+
 /// Checks that every member can decode `record` once it has a register. While it has one,
 /// no node without that support can join, so a member that is down does not block writes.
 pub(super) fn check_register_support(gossip: &Gossip, record: &Record) -> Result<(), RequestError> {

@@ -153,7 +153,7 @@ impl Voters {
     }
 
     /// Handles a message from a member. A malformed message is ignored, and so is a request that
-    /// conflicts with a member's lack of support for registers.
+    /// conflicts with a member's lack of support for registers or read leases.
     pub(crate) fn handle_message(
         &mut self,
         now: Instant,
@@ -178,7 +178,10 @@ impl Voters {
             // The writer has checked this too, but a member may have joined since.
             Message::Write(_) => founding::check_register_support(gossip, record).is_ok(),
             // The proposer would never learn that it has received slots.
-            Message::Propose(..) => founding::supports_registers_of(gossip, record, from),
+            Message::Propose(..) => {
+                founding::supports_registers_of(gossip, record, from)
+                    && founding::supports_lease_of(&self.agreement, record, &from)
+            }
             _ => true,
         })
     }

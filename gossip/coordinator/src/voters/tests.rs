@@ -432,3 +432,19 @@ fn request_that_ends_with_voter_mode_may_have_taken_effect() {
     assert_eq!(error, RequestError::ModeEnded);
     assert!(error.to_string().contains("may have taken effect"));
 }
+
+#[test]
+fn read_lease_is_refused_while_a_member_lacks_support() {
+    let mut bus = Bus::start(&[WRITER, THIRD], false);
+    let (third, now) = (bus.id(THIRD), bus.now);
+    let status = bus.nodes[THIRD]
+        .voters()
+        .unwrap()
+        .agreement()
+        .status()
+        .encode();
+    let voters = bus.nodes[WRITER].voters.as_mut().unwrap();
+    voters.handle_heartbeat(third, Some(&status[..status.len() - 1]));
+    let result = bus.nodes[WRITER].set_cluster_option(now, crate::ClusterOption::SyncReadLease(5));
+    assert_eq!(result, Err(RequestError::MemberLacksLeaseSupport(third)));
+}

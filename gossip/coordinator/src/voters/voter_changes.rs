@@ -79,6 +79,9 @@ pub(super) fn add_voter(
             (None, Some(_)) if !founding::supports_registers_of(gossip, record, *node) => {
                 return Err(RequestError::MemberLacksRegisterSupport(*node));
             }
+            (None, _) if !founding::supports_lease_of(agreement, record, node) => {
+                return Err(RequestError::MemberLacksLeaseSupport(*node));
+            }
             (None, Some(status)) => Step::Propose(Change::AddVoter(*node, status.token)),
             (None, None) => Step::Probe(Vec::from([*node])),
         });

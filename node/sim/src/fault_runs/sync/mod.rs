@@ -190,6 +190,8 @@ impl Run {
         voters.truncate(3);
         self.world.add_voters(&voters)?;
         if let Some(slowest) = self.setup.slowest_clock {
+            self.world
+                .set_wake_delay(Duration::from_millis(self.draw.below(2).into()));
             let lease = self.draw_lease().to_string();
             self.world.set_cluster_option("sync-read-lease", &lease)?;
             for host in self.world.hosts() {
