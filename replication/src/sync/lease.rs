@@ -75,7 +75,7 @@ impl Lease {
     }
 }
 
-/// A node's promise to commit nothing as a primary while a predecessor may hold a lease.
+/// A node's promise to remove no member as a primary while that member may still hold a lease.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(super) struct Promise {
     /// The offset of the replication stream when it was last seen.

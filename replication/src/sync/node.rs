@@ -149,7 +149,7 @@ impl SyncNode {
     /// [`is_lease_released`](crate::Replica::is_lease_released) after each batch of the stream, and
     /// before the link is dropped. `now` must be later than the arrival of the batch (S10).
     ///
-    /// Without this call, a promoted replica waits for a whole read lease before it commits.
+    /// Without this call, a promoted replica waits for a whole read lease before it changes the set.
     pub fn handle_stream(&mut self, now: Instant, offset: ReplOffset, is_lease_released: bool) {
         if let Some(promise) = &mut self.promise {
             promise.handle_stream(now, offset, is_lease_released);

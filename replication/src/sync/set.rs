@@ -245,7 +245,7 @@ impl SyncSet {
         self.lease.is_held(now)
     }
 
-    /// Returns whether an earlier primary may still hold a read lease. This primary commits nothing
+    /// Returns whether an earlier primary may still hold a read lease. This primary proposes no set
     /// meanwhile, and the driver must not let another shard take slots.
     #[must_use]
     pub const fn awaits_predecessor(&self) -> bool {
@@ -290,18 +290,22 @@ impl SyncSet {
         timeout: Duration,
     ) {
         self.update_replicas(now, end, timeout);
+        // S10: an earlier primary with a lease is still a member, and blocks commits until it follows
+        // this one. It must not be removed before its lease has ended.
         self.promise_end.take_if(|end| *end <= now);
-        // S10: a new set lowers the longest lease, which an earlier primary may still hold.
         if self.proposed.is_none() && !self.awaits_predecessor() {
             self.proposed = self.next_members();
             self.is_proposal_sent = false;
         }
         // S1: the primary waits for all nodes that are or may become electable.
-        if self.is_complete() && !self.awaits_predecessor() {
+        if self.is_complete() {
             let awaited = self.replicas.iter().filter(|it| self.is_awaited(it));
             let offset = awaited.map(|it| it.acked).fold(stored, Ord::min);
             self.committed = self.committed.max(offset);
             self.lease.handle_commit(self.committed);
+        }
+        if self.committed > ReplOffset(0) {
+            self.promise_end = None;
         }
         self.markers.advance(now, end, self.committed);
 

@@ -445,6 +445,13 @@ fn read_lease_is_refused_while_a_member_lacks_support() {
         .encode();
     let voters = bus.nodes[WRITER].voters.as_mut().unwrap();
     voters.handle_heartbeat(third, Some(&status[..status.len() - 1]));
-    let result = bus.nodes[WRITER].set_cluster_option(now, crate::ClusterOption::SyncReadLease(5));
-    assert_eq!(result, Err(RequestError::MemberLacksLeaseSupport(third)));
+    let option = crate::ClusterOption::SyncReadLease(5);
+    bus.nodes[WRITER].set_cluster_option(now, option).unwrap();
+    bus.run_for(1);
+    let error = format!("{:?}", RequestError::MemberLacksLeaseSupport(third));
+    assert!(
+        format!("{:?}", bus.events).contains(&error),
+        "{:?}",
+        bus.events
+    );
 }

@@ -295,7 +295,7 @@ fn restarted_member_keeps_its_promise() {
         changes: 3,
         ..one_lease()
     };
-    leased(2, budget).check(5_043, &[LeaseAfterFailover, WriteAfterFailover]);
+    leased(2, budget).check(5_037, &[LeaseAfterFailover, WriteAfterFailover]);
 }
 
 #[test]
@@ -313,7 +313,7 @@ fn shortened_lease_returns_no_stale_read() {
         ..leased(2, budget)
     };
     scenario.check(
-        71_587,
+        72_611,
         &[LeaseAfterFailover, WriteAfterFailover, LeaseEnded],
     );
 }
@@ -347,5 +347,5 @@ fn second_successor_awaits_the_first_lease() {
         slow_acks: false,
         ..leased(3, budget)
     };
-    scenario.check(589_138, &[LeaseAfterFailover, WriteWithoutWait]);
+    scenario.check(590_212, &[LeaseAfterFailover, WriteWithoutWait]);
 }
