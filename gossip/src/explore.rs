@@ -80,6 +80,7 @@ fn digest_peer(peer: &Peer, state: &mut impl Hasher) {
         supports_voters: _,
         supports_sync_replication: _,
         supports_registers: _,
+        supports_read_leases: _,
         arbiter: _,
         replica_priority: _,
         sentinel: _,

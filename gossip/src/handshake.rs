@@ -143,8 +143,7 @@ pub(crate) enum Admission {
 /// Refuses a heartbeat from an unknown node that has a different cluster name or ID, or that lacks
 /// the voter mode which this cluster uses.
 pub(crate) fn admit(cluster: &mut Cluster, kind: u16, link: LinkId, header: &Header) -> Admission {
-    let is_capable =
-        cluster.slots.follows_gossip() || header.abilities.contains(cluster.record.required());
+    let is_capable = cluster.slots.follows_gossip() || cluster.record.admits(header);
     let Cluster {
         cx, nodes, links, ..
     } = cluster;

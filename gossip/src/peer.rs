@@ -111,6 +111,8 @@ pub struct Peer {
     pub supports_sync_replication: bool,
     /// Whether the node's last packet announced support for registers in the cluster record.
     pub supports_registers: bool,
+    /// Whether the node can decode a record with read leases.
+    pub supports_read_leases: bool,
     /// Whether the node's last packet announced that it is an arbiter.
     pub arbiter: bool,
     /// The announced `cluster-replica-priority`; 0 if none.
@@ -195,6 +197,7 @@ impl Peer {
             supports_voters: false,
             supports_sync_replication: false,
             supports_registers: false,
+            supports_read_leases: false,
             arbiter: false,
             replica_priority: 0,
             sentinel: None,

@@ -12,7 +12,7 @@ use crate::event::Event;
 use crate::gossip::Gossip;
 use crate::nodes::NodeTable;
 use crate::ownership::{self, SlotOwner};
-use crate::wire::{Body, Capabilities, Extension, Header};
+use crate::wire::{Body, Capabilities, Extension, Header, MessageFlags};
 
 /// The bytes that the driver has supplied.
 #[derive(Clone, Debug, Default)]
@@ -22,6 +22,8 @@ pub(crate) struct RecordSupport {
     uses_sync_replication: Option<bool>,
     /// Whether the record uses registers, or `None` if the driver does not support them.
     uses_registers: Option<bool>,
+    /// Whether the record uses read leases, or `None` if the driver does not support them.
+    uses_leases: Option<bool>,
     /// The status to include in heartbeats.
     status: Option<Bytes>,
     /// The state to store in nodes.conf.
@@ -39,13 +41,18 @@ impl RecordSupport {
         supported
     }
 
-    /// Returns the capabilities that a node needs to join a cluster with this record.
-    pub(crate) fn required(&self) -> Capabilities {
+    pub(crate) const fn supports_leases(&self) -> bool {
+        self.uses_leases.is_some()
+    }
+
+    /// Returns whether the sender of `header` can join a cluster with this record.
+    pub(crate) fn admits(&self, header: &Header) -> bool {
         let mut required = Capabilities::VOTERS;
         let uses_sync = self.uses_sync_replication == Some(true);
         required.set(Capabilities::SYNC_REPLICATION, uses_sync);
         required.set(Capabilities::REGISTERS, self.uses_registers == Some(true));
-        required
+        header.abilities.contains(required)
+            && (self.uses_leases != Some(true) || header.mflags.contains(MessageFlags::READ_LEASES))
     }
 
     pub(crate) fn state(&self) -> Option<&[u8]> {
@@ -77,6 +84,12 @@ impl Gossip {
     /// that support cannot join the cluster.
     pub const fn support_registers(&mut self, is_used: bool) {
         self.cluster.record.uses_registers = Some(is_used);
+    }
+
+    /// Announces that this node supports read leases in the record. While `is_used`, a node without
+    /// that support cannot join the cluster.
+    pub const fn support_read_leases(&mut self, is_used: bool) {
+        self.cluster.record.uses_leases = Some(is_used);
     }
 
     /// Replaces the record's state in nodes.conf, which is synced before any later packet is sent.
@@ -181,6 +194,7 @@ pub(crate) fn apply_capabilities(nodes: &mut NodeTable, header: &Header) {
         peer.supports_voters = header.abilities.contains(Capabilities::VOTERS);
         peer.supports_sync_replication = header.abilities.contains(Capabilities::SYNC_REPLICATION);
         peer.supports_registers = header.abilities.contains(Capabilities::REGISTERS);
+        peer.supports_read_leases = header.mflags.contains(MessageFlags::READ_LEASES);
         peer.arbiter = header.abilities.contains(Capabilities::ARBITER);
         peer.accepts_sentinel = header.abilities.contains(Capabilities::SENTINEL);
     }

@@ -284,6 +284,7 @@ fn header(cluster: &Cluster, mut mflags: MessageFlags) -> Header {
     let shown = cluster.my_primary().unwrap_or(me);
     let paused = cluster.roles.is_paused() && me.is_primary();
     mflags.set(MessageFlags::PAUSED, paused);
+    mflags.set(MessageFlags::READ_LEASES, cluster.record.supports_leases());
     let mut abilities = Capabilities::empty();
     abilities.set(Capabilities::ROSTER, config.rosters);
     let all = config.dialect.always_flags_extensions();

@@ -220,6 +220,12 @@ struct_codec!(Incarnation { 0 });
 struct_codec!(RecordId { generation, nonce });
 struct_codec!(Stamp { term, version });
 struct_codec!(Position { id, version });
+struct_codec!(Status {
+    token,
+    position,
+    is_active,
+    is_bound
+});
 struct_codec!(Proposal {
     base,
     epoch,
@@ -434,26 +440,6 @@ impl Codec for Bytes {
             "length of a register's value",
         )
         .map(Self::copy_from_slice)
-    }
-}
-
-impl Codec for Status {
-    fn write(&self, out: &mut Vec<u8>) {
-        (self.token, self.position).write(out);
-        (self.is_active, self.is_bound).write(out);
-        self.supports_leases.write(out);
-    }
-
-    fn read(input: &mut &[u8]) -> Result<Self> {
-        let ((token, position), (is_active, is_bound)) = Codec::read(input)?;
-        Ok(Self {
-            token,
-            position,
-            is_active,
-            is_bound,
-            // The status of an earlier release ends here, or continues with zeros as padding.
-            supports_leases: input.split_off_first() == Some(&1),
-        })
     }
 }
 

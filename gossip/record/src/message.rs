@@ -35,8 +35,6 @@ pub struct Status {
     pub is_active: bool,
     /// Whether the node has accepted that record, and changes no slot owner without it.
     pub is_bound: bool,
-    /// Whether the node can decode a record with read leases.
-    pub supports_leases: bool,
 }
 
 /// A message between two nodes. Messages may be lost, duplicated, delayed and reordered.

@@ -76,7 +76,8 @@ impl Record {
     }
 
     /// Returns whether only a release with read leases can decode this record.
-    pub(crate) fn uses_leases(&self) -> bool {
+    #[must_use]
+    pub fn uses_leases(&self) -> bool {
         let mut entries = self.shards.values().filter_map(|it| it.sync.as_ref());
         self.sync_options.read_lease_ms > 0 || entries.any(|it| it.longest_lease_ms > 0)
     }

@@ -85,6 +85,9 @@ bitflags! {
         const FORCE_ACK = 2;
         /// The sender supports heartbeat extensions, and the header's extension count is valid.
         const EXT_DATA = 4;
+        /// The sender can decode a record with read leases. Only Shoal sets this bit, which is here
+        /// because [`Capabilities`] has none left.
+        const READ_LEASES = 128;
         /// Bits defined by newer servers.
         const _ = !0;
     }

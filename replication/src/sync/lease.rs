@@ -80,22 +80,19 @@ impl Lease {
 pub(super) struct Promise {
     /// The offset of the replication stream when it was last seen.
     offset: Option<ReplOffset>,
-    /// The time at which that offset changed, unless the primary has released its lease.
-    received_at: Option<Instant>,
-    /// The time before which this node may have acknowledged markers without recording that.
-    assumed_at: Option<Instant>,
+    /// The time of the last possible acknowledgment, unless the primary has since released its lease.
+    since: Option<Instant>,
 }
 
 impl Promise {
-    /// Promises for all that this node may have acknowledged until `now`. No release ends this
-    /// promise, because a restarted replica can receive an outdated release again.
+    /// Promises for all that this node may have acknowledged until `now` without recording that.
     pub(super) const fn assume(&mut self, now: Instant) {
-        self.assumed_at = Some(now);
+        self.since = Some(now);
     }
 
     pub(super) fn handle_stream(&mut self, now: Instant, offset: ReplOffset, is_released: bool) {
         if self.offset.replace(offset) != Some(offset) {
-            self.received_at = (!is_released).then_some(now);
+            self.since = (!is_released).then_some(now);
         }
     }
 
@@ -110,6 +107,6 @@ impl Promise {
 
     /// Returns the time at which every lease of this length that relies on this node has ended.
     pub(super) fn end(&self, lease: Duration) -> Option<Instant> {
-        Some(self.received_at.max(self.assumed_at)? + lease)
+        Some(self.since? + lease)
     }
 }

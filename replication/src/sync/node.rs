@@ -149,6 +149,9 @@ impl SyncNode {
     /// [`is_lease_released`](crate::Replica::is_lease_released) after each batch of the stream, and
     /// before the link is dropped. `now` must be later than the arrival of the batch (S10).
     ///
+    /// After a crash, a replica can receive a release again that a later lease has outdated. Pass `false`
+    /// for one [lease](ShardState::longest_lease) after such a restart.
+    ///
     /// Without this call, a promoted replica waits for a whole read lease before it changes the set.
     pub fn handle_stream(&mut self, now: Instant, offset: ReplOffset, is_lease_released: bool) {
         if let Some(promise) = &mut self.promise {

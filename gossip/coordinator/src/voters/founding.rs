@@ -33,24 +33,16 @@ pub(super) fn check_sync_support(gossip: &Gossip) -> Result<(), RequestError> {
 }
 
 /// Checks that every member can decode a record with read leases.
-pub(super) fn check_lease_support(
-    gossip: &Gossip,
-    agreement: &Agreement,
-) -> Result<(), RequestError> {
-    members(gossip).try_for_each(|peer| match agreement.status_of(&peer.id) {
-        Some(status) if status.supports_leases => Ok(()),
-        Some(_) => Err(RequestError::MemberLacksLeaseSupport(peer.id)),
-        None => Err(RequestError::Unreachable(peer.id)),
-    })
+pub(super) fn check_lease_support(gossip: &Gossip) -> Result<(), RequestError> {
+    let is_supported = |peer: &Peer| peer.supports_read_leases;
+    check_support(gossip, is_supported, RequestError::MemberLacksLeaseSupport)
 }
 
-/// Returns `false` if `record` has a read lease, and `node` has reported that it cannot decode that.
-/// Such a node can join, because no capability in the packet header announces leases.
-pub(super) fn supports_lease_of(agreement: &Agreement, record: &Record, node: &NodeId) -> bool {
-    record.sync_options().read_lease_ms == 0
-        || agreement
-            .status_of(node)
-            .is_none_or(|it| it.supports_leases)
+/// Returns `false` if `record` has read leases, and `node` has not announced support for them.
+pub(super) fn supports_leases_of(gossip: &Gossip, record: &Record, node: NodeId) -> bool {
+    !record.uses_leases()
+        || node == gossip.my_id()
+        || gossip.node(&node).is_some_and(|it| it.supports_read_leases)
 }
 
 /// Checks that every member can decode `record` once it has a register. While it has one,

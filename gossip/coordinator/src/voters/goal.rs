@@ -217,7 +217,7 @@ impl Goal {
                 change.clone()
             }
             Self::Sync { .. } => return Ok(Step::Done),
-            Self::SetOption(option) => return set_option(gossip, agreement, record, *option),
+            Self::SetOption(option) => return set_option(gossip, record, *option),
         }))
     }
 }
@@ -247,12 +247,7 @@ fn promote_unclean(gossip: &Gossip, record: &Record, sync: &SyncTracker) -> Step
     )
 }
 
-fn set_option(
-    gossip: &Gossip,
-    agreement: &Agreement,
-    record: &Record,
-    option: ClusterOption,
-) -> StepResult {
+fn set_option(gossip: &Gossip, record: &Record, option: ClusterOption) -> StepResult {
     let (old, new) = (
         record.sync_options(),
         option.applied_to(record.sync_options()),
@@ -264,7 +259,7 @@ fn set_option(
         founding::check_sync_support(gossip)?;
     }
     if old.read_lease_ms == 0 && new.read_lease_ms > 0 {
-        founding::check_lease_support(gossip, agreement)?;
+        founding::check_lease_support(gossip)?;
     }
     if new.mode.is_on()
         && !old.mode.is_on()

@@ -180,7 +180,7 @@ impl Voters {
             // The proposer would never learn that it has received slots.
             Message::Propose(..) => {
                 founding::supports_registers_of(gossip, record, from)
-                    && founding::supports_lease_of(&self.agreement, record, &from)
+                    && founding::supports_leases_of(gossip, record, from)
             }
             _ => true,
         })
@@ -318,6 +318,7 @@ impl Voters {
         gossip.set_record_status(status.is_active.then(|| status.encode()));
         let record = self.agreement.record();
         gossip.support_registers(record.is_some_and(|record| record.uses_registers()));
+        gossip.support_read_leases(record.is_some_and(|record| record.uses_leases()));
         if self.supports_sync {
             let options = record.map(|record| record.sync_options());
             gossip.support_sync_replication(options.is_some_and(|it| it != SyncOptions::default()));

@@ -6,7 +6,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use shoal_gossip::wire::{Body, Capabilities, Dialect, Packet};
+use shoal_gossip::wire::{Body, Capabilities, Dialect, MessageFlags, Packet};
 use shoal_record::{Message, Outcome, Register, WriteError};
 use shoal_replication::SyncRequest;
 use shoal_slots::{Incarnation, NodeId, Now, ReplOffset, Slot, SyncMode, SyncOptions};
@@ -27,7 +27,7 @@ struct Bus {
     /// The other end of each link.
     ends: BTreeMap<(usize, LinkId), (usize, LinkId)>,
     accepted: u64,
-    /// Whether the packets of `THIRD` lack the capability for registers.
+    /// Whether the packets of `THIRD` lack the capabilities for registers and read leases.
     is_third_older: bool,
     loses_record_messages: bool,
     /// Whether only the record messages to `WRITER` are lost.
@@ -129,6 +129,7 @@ impl Bus {
                 let mut packet = Packet::parse(&transmit.packet, Dialect::default()).unwrap();
                 if node == THIRD && self.is_third_older {
                     packet.header.abilities.remove(Capabilities::REGISTERS);
+                    packet.header.mflags.remove(MessageFlags::READ_LEASES);
                 }
                 let (to, link) = self.ends[&(node, transmit.link)];
                 if let Body::Record(bytes) = &packet.body {
@@ -434,24 +435,23 @@ fn request_that_ends_with_voter_mode_may_have_taken_effect() {
 }
 
 #[test]
-fn read_lease_is_refused_while_a_member_lacks_support() {
-    let mut bus = Bus::start(&[WRITER, THIRD], false);
-    let (third, now) = (bus.id(THIRD), bus.now);
-    let status = bus.nodes[THIRD]
-        .voters()
-        .unwrap()
-        .agreement()
-        .status()
-        .encode();
-    let voters = bus.nodes[WRITER].voters.as_mut().unwrap();
-    voters.handle_heartbeat(third, Some(&status[..status.len() - 1]));
-    let option = crate::ClusterOption::SyncReadLease(5);
-    bus.nodes[WRITER].set_cluster_option(now, option).unwrap();
-    bus.run_for(1);
-    let error = format!("{:?}", RequestError::MemberLacksLeaseSupport(third));
-    assert!(
-        format!("{:?}", bus.events).contains(&error),
-        "{:?}",
-        bus.events
-    );
+fn read_leases_exclude_a_node_without_support_for_them() {
+    for members in [&[WRITER, THIRD][..], &[WRITER]] {
+        let mut bus = Bus::start(members, true);
+        let option = crate::ClusterOption::SyncReadLease(5);
+        let id = bus.nodes[WRITER]
+            .set_cluster_option(bus.now, option)
+            .unwrap();
+        bus.run_for(1);
+        let mut result = Err(RequestError::MemberLacksLeaseSupport(bus.id(THIRD)));
+        if !members.contains(&THIRD) {
+            bus.meet(THIRD);
+            assert!(!bus.is_third_a_member());
+            result = Ok(());
+        }
+        assert!(
+            bus.events
+                .contains(&(WRITER, VoterEvent::Completed(id, result)))
+        );
+    }
 }

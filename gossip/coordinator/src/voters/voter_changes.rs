@@ -34,7 +34,7 @@ pub(super) fn found(
         founding::check_sync_support(gossip)?;
     }
     if sync_options.read_lease_ms > 0 {
-        founding::check_lease_support(gossip, agreement)?;
+        founding::check_lease_support(gossip)?;
     }
     Ok(Step::Found(Box::new(
         record.with_sync_options(sync_options),
@@ -79,7 +79,7 @@ pub(super) fn add_voter(
             (None, Some(_)) if !founding::supports_registers_of(gossip, record, *node) => {
                 return Err(RequestError::MemberLacksRegisterSupport(*node));
             }
-            (None, _) if !founding::supports_lease_of(agreement, record, node) => {
+            (None, Some(_)) if !founding::supports_leases_of(gossip, record, *node) => {
                 return Err(RequestError::MemberLacksLeaseSupport(*node));
             }
             (None, Some(status)) => Step::Propose(Change::AddVoter(*node, status.token)),

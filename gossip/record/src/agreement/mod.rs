@@ -89,7 +89,6 @@ impl Agreement {
             position: replica.map(|replica| position(&replica.committed)),
             is_active: self.replica().is_some(),
             is_bound: self.is_bound(),
-            supports_leases: true,
         }
     }
 

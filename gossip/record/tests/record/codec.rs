@@ -1,6 +1,6 @@
 //! The binary format.
 
-use shoal_record::{Change, DecodeError, Epoch, InvalidRecord, Message, Phase, State, Status};
+use shoal_record::{Change, DecodeError, Epoch, InvalidRecord, Message, Phase, State};
 
 use crate::network::{A, B, C, Network, id};
 
@@ -15,24 +15,11 @@ fn after_promotion() -> Network {
 fn messages_round_trip_and_truncated_ones_are_rejected() {
     for message in after_promotion().log {
         let bytes = message.encode();
-        // Earlier releases omit the last byte of a status.
-        let optional = usize::from(matches!(message, Message::Status(_)));
         assert_eq!(Message::decode(&bytes), Ok(message));
-        for len in 0..bytes.len() - optional {
+        for len in 0..bytes.len() {
             assert_eq!(Message::decode(&bytes[..len]), Err(DecodeError::Truncated));
         }
     }
-}
-
-#[test]
-fn status_of_an_earlier_release_does_not_support_leases() {
-    let status = shoal_record::Agreement::new(id(A), State::new(shoal_record::Token(1))).status();
-    let mut bytes = status.encode().to_vec();
-    assert!(Status::decode(&bytes).unwrap().supports_leases);
-    bytes.pop();
-    assert!(!Status::decode(&bytes).unwrap().supports_leases);
-    bytes.extend([0; 4]);
-    assert!(!Status::decode(&bytes).unwrap().supports_leases);
 }
 
 #[test]
@@ -57,4 +44,26 @@ fn state_in_format_1_is_readable() {
     assert_eq!((record.phase(), record.voters().len()), (Phase::Enabled, 3));
     let shard = &record.shards()[&id(B)];
     assert!(node.is_bound() && shard.slots.is_full() && shard.epoch == Epoch(2));
+}
+
+/// Every later release must be able to read this file.
+#[test]
+fn state_with_a_read_lease_is_readable() {
+    let bytes = include_bytes!("../data/state-4.bin");
+    let state = State::decode(bytes).unwrap();
+    assert_eq!(state.encode(), bytes[..]);
+    let node = shoal_record::Agreement::new(id(B), state);
+    let record = node.record().unwrap();
+    let entry = record
+        .shards()
+        .values()
+        .next()
+        .unwrap()
+        .sync
+        .as_ref()
+        .unwrap();
+    assert_eq!(
+        (record.sync_options().read_lease_ms, entry.longest_lease_ms),
+        (1000, 1000)
+    );
 }

@@ -40,6 +40,8 @@ pub(crate) struct Replication {
     pub(crate) handover: Handover,
     /// Present only while `sync-replication` is on.
     pub(crate) sync: Option<Box<SyncReplication>>,
+    /// The time until which a primary may hold a read lease from before the mode was turned off.
+    pub(crate) orphaned_lease_end: Instant,
     pub(crate) lineage: Lineage,
     /// The last replication status sent to the control plane, and when it was sent.
     pub(crate) reported: Option<(ReplicationStatus, Instant)>,
@@ -55,6 +57,7 @@ impl Replication {
             upstream: None,
             handover: Handover::None,
             sync: None,
+            orphaned_lease_end: Instant::ORIGIN,
             lineage: Lineage::default(),
             reported: None,
             last_applied: None,

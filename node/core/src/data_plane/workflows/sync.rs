@@ -61,6 +61,10 @@ pub(super) fn handle_sync_view(plane: &mut DataPlane, view: Option<SyncView>) {
         .as_ref()
         .map_or_else(SyncOptions::default, |it| it.options);
     plane.env.config.set_sync_options(options);
+    let next = view.as_ref().and_then(|it| it.shard.as_ref());
+    plane
+        .replication
+        .note_next_shard(plane.outbox.now.instant, next);
     let Some(SyncView {
         shard: Some(shard),
         myself,
@@ -75,7 +79,8 @@ pub(super) fn handle_sync_view(plane: &mut DataPlane, view: Option<SyncView>) {
     }
     plane.clients.set_sync_mode(options.mode);
     if let Some(sync) = &mut plane.replication.sync {
-        sync.handle_shard(shard, options.mode, record_version, &mut plane.outbox);
+        sync.orphaned_lease_end = plane.replication.orphaned_lease_end;
+        sync.handle_shard(shard, options, record_version, &mut plane.outbox);
     }
     update_sync_role(plane);
     if let Some(sync) = &mut plane.replication.sync {

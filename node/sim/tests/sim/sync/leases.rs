@@ -39,6 +39,17 @@ fn time_to_write(world: &mut World, hosts: &[HostId]) -> Duration {
     world.elapsed() - start
 }
 
+/// Waits until one of `hosts` is promoted, and returns it.
+fn await_promotion(world: &mut World, hosts: [HostId; 2]) -> HostId {
+    let find = |world: &mut World| {
+        let leads =
+            |host: &HostId| matches!(&*field(world, *host, "sync_state"), "ok" | "starting");
+        hosts.into_iter().find(leads)
+    };
+    until(world, |world| find(world).is_some());
+    find(world).unwrap()
+}
+
 #[test]
 fn read_waits_only_if_it_can_see_an_uncommitted_write() {
     let mut world = leased(LEASE);
@@ -174,7 +185,7 @@ fn lease_of_half_the_node_timeout_does_not_delay_a_failover() {
     for fault in faults {
         let mut world = leased(LEASE);
         fault(&mut world);
-        let successor = await_primary(&mut world, &[B, C]);
+        let successor = await_promotion(&mut world, [B, C]);
         assert_ne!(
             field(&mut world, successor, "sync_lease_state"),
             "awaiting-predecessor"
@@ -185,7 +196,15 @@ fn lease_of_half_the_node_timeout_does_not_delay_a_failover() {
 #[test]
 fn planned_failover_releases_the_lease() {
     for (host, command) in [(B, "CLUSTER FAILOVER"), (A, "SHUTDOWN FAILOVER")] {
-        let mut world = leased(LONG_LEASE);
+        let mut world = leased(&format!("{LONG_LEASE}{ALWAYS}"));
+        // As in a rolling restart.
+        for replica in [B, C] {
+            immediate(&mut world, replica, &["SHUTDOWN"]);
+            until(&mut world, |world| !world.is_running(replica));
+            world.restart(replica).unwrap();
+            until(&mut world, |world| world.is_in_sync(replica));
+            await_field(&mut world, replica, "sync_state", "member");
+        }
         immediate(&mut world, host, &[command]);
         let time = time_to_write(&mut world, &[B, C]);
         assert!(time < Duration::from_secs(1), "{command}: {time:?}");
@@ -205,11 +224,14 @@ fn successor_waits_for_the_lease_even_after_a_restart_and_a_shorter_option() {
             world.reboot(B);
             world.reboot(C);
         }
-        let successor = await_primary(&mut world, &[B, C]);
+        let successor = await_promotion(&mut world, [B, C]);
         assert_eq!(
             field(&mut world, successor, "sync_lease_state"),
             "awaiting-predecessor"
         );
+        until(&mut world, |world| {
+            world.cmd(successor, "GET a").contains("read lease")
+        });
         time_to_write(&mut world, &[successor]);
         // The last renewal can be a quarter of the lease old.
         assert!(world.elapsed() - start >= Duration::from_millis(4500));
@@ -222,7 +244,7 @@ fn successor_gives_away_no_slot_while_its_predecessor_has_a_lease() {
     let mut world = plain_cluster(6, 2, LONG_LEASE);
     enable(&mut world, SyncMode::Yes);
     world.isolate(A);
-    let successor = await_primary(&mut world, &[C, E]);
+    let successor = await_promotion(&mut world, [C, E]);
     let command = migrate_slot(3300, &id(&world, B));
     let operator = opted_out(&mut world, successor);
     assert_eq!(world.ask_and_advance(operator, &command, 100), OK);
@@ -254,4 +276,16 @@ fn option_changes_only_cluster_wide_and_zero_restores_the_earlier_format() {
     ok(&mut world, C, "CLUSTER CONFIG-SET sync-read-lease 0");
     until(&mut world, |world| format(world) == "02");
     assert_eq!(immediate(&mut world, A, &["GET a"]), "");
+}
+
+#[test]
+fn lease_outlasts_turning_the_mode_off_and_on() {
+    let mut world = leased(LONG_LEASE);
+    world.isolate(A);
+    ok(&mut world, B, "CLUSTER CONFIG-SET sync-replication no");
+    ok(&mut world, B, "CLUSTER FAILOVER FORCE");
+    until(&mut world, |world| world.is_primary(B));
+    ok(&mut world, B, "CLUSTER CONFIG-SET sync-replication yes");
+    await_field(&mut world, B, "sync_state", "ok");
+    assert_eq!(field(&mut world, A, "sync_lease_state"), "none");
 }

@@ -11,6 +11,8 @@ const NO_SYNC_REPLICAS: &str =
     "NOSYNCREPLICAS Not enough replicas in sync. The command was not executed.";
 pub(crate) const NOT_PROMOTED: &str =
     "CLUSTERDOWN This primary is waiting for a promotion by the voters";
+const AWAITS_LEASE: &str =
+    "CLUSTERDOWN This primary is waiting for the read lease of its predecessor to end";
 const NOT_COMMITTED: &str = "MASTERDOWN The data of this replica is not known to be committed.";
 
 pub(crate) const RUNS_SCRIPT: Attributes = Attributes::RUNS_SCRIPT
@@ -37,6 +39,7 @@ impl SyncReplication {
             _ if self.is_empty_shard() => None,
             SyncRole::Replica => self.is_stalled.then_some(NOT_COMMITTED),
             _ if !self.is_leading() => Some(NOT_PROMOTED),
+            _ if self.is_blocked_by_lease() => Some(AWAITS_LEASE),
             _ => (!self.can_commit()).then_some(NO_SYNC_REPLICAS),
         }
     }

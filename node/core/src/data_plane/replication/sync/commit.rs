@@ -211,7 +211,10 @@ impl Committer<'_> {
             self.outbox
                 .send_to_control(ToControl::Incarnation(electable));
         }
-        let request = if sync.role == SyncRole::Inactive && electable.is_some() {
+        let request = if self.outbox.now.instant < sync.orphaned_lease_end {
+            // Nothing commits without a registered set.
+            None
+        } else if sync.role == SyncRole::Inactive && electable.is_some() {
             let (now, wait) = (self.outbox.now.instant, sync.timeout * ELECTION_TIMEOUTS);
             sync.succession.poll_request(&mut sync.node, now, wait)
         } else {

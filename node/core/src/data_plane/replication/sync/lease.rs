@@ -5,9 +5,9 @@
 //! during its request, which may be a whole transaction or script.
 
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
-use shoal_replication::{Primary, Replica, SyncSet};
+use shoal_replication::{Primary, Replica, ShardState, SyncSet};
 use shoal_resp::Args;
-use shoal_slots::{Now, Slot};
+use shoal_slots::{Instant, Now, Slot};
 
 use super::uncommitted::Extent;
 use super::{RUNS_SCRIPT, SyncReplication, accesses_data};
@@ -115,13 +115,22 @@ impl SyncReplication {
 
     /// Renews this replica's promise if its link has received anything.
     pub(crate) fn note_stream(&mut self, now: Now, link: &Replica) {
+        let lease = self.node.shard().longest_lease;
+        let may_be_outdated = self.crashed_at.is_some_and(|at| now.instant < at + lease);
+        let is_released = link.is_lease_released() && !may_be_outdated;
         self.node
-            .handle_stream(now.instant, link.offset(), link.is_lease_released());
+            .handle_stream(now.instant, link.offset(), is_released);
     }
 
     /// Returns whether an earlier primary of this shard may still answer reads.
     pub(crate) fn awaits_predecessor(&self) -> bool {
         self.node.set().is_some_and(SyncSet::awaits_predecessor)
+    }
+
+    /// Returns whether commits wait for a member that has timed out, but cannot be removed yet.
+    pub(super) fn is_blocked_by_lease(&self) -> bool {
+        let set = self.node.set().filter(|set| set.awaits_predecessor());
+        set.is_some_and(|set| set.responsive_replicas() + 1 < self.node.shard().members.len())
     }
 
     /// Returns the value of `sync_lease_state`.
@@ -139,6 +148,18 @@ impl Replication {
     #[inline]
     pub(crate) fn unconfirmed_commands(&self) -> Option<u64> {
         self.sync.as_ref().map(|sync| sync.unconfirmed_commands)
+    }
+
+    /// Keeps track of the leases that the next state of the shard no longer accounts for, because the
+    /// mode is or has been off. A primary that is cut off may not have learned of that.
+    pub(crate) fn note_next_shard(&mut self, now: Instant, next: Option<&ShardState>) {
+        let is_reset = |it: &ShardState| it.members.is_empty() && it.epoch != ShardState::NO_SLOTS;
+        if let Some(shard) = self.sync.as_ref().map(|sync| sync.node.shard())
+            && !shard.members.is_empty()
+            && next.is_none_or(is_reset)
+        {
+            self.orphaned_lease_end = self.orphaned_lease_end.max(now + shard.longest_lease);
+        }
     }
 
     /// Gives up the read lease, so that the successor of a planned failover need not wait for its end.

@@ -69,6 +69,12 @@ pub(crate) struct SyncReplication {
     links: Vec<Link>,
     /// Present while this node leads with read leases.
     uncommitted: Option<UncommittedWrites>,
+    /// `sync-read-lease` in milliseconds.
+    read_lease_ms: u16,
+    /// The time at which this node restored its incarnation after a crash.
+    crashed_at: Option<Instant>,
+    /// A copy of [`Replication::orphaned_lease_end`](super::Replication::orphaned_lease_end).
+    pub(crate) orphaned_lease_end: Instant,
     /// The latest time of any call.
     latest: Now,
     /// On a replica with uncommitted data: the commit offset, and the time since which it is unchanged.
@@ -117,6 +123,9 @@ impl SyncReplication {
             has_slots: false,
             links: Vec::new(),
             uncommitted: None,
+            read_lease_ms: 0,
+            crashed_at: None,
+            orphaned_lease_end: Instant::ORIGIN,
             latest: Now::default(),
             unconfirmed: None,
             is_stalled: false,
@@ -169,7 +178,7 @@ impl SyncReplication {
 
     /// Returns whether this node is a primary that can expect to commit new writes.
     pub(crate) fn can_commit(&self) -> bool {
-        self.node.set().is_some_and(|set| !set.lacks_replicas())
+        self.node.set().is_some_and(|set| !set.lacks_replicas()) && !self.is_blocked_by_lease()
     }
 
     /// Returns whether this primary has committed its stream up to `offset`.

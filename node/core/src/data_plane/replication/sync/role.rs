@@ -2,7 +2,7 @@
 
 use rand_core::Rng;
 use shoal_replication::{Replica, ShardState, SyncIdentity, SyncMembers, SyncNode};
-use shoal_slots::{Epoch, Incarnation, NodeId, ReplOffset, SyncMode};
+use shoal_slots::{Epoch, Incarnation, NodeId, ReplOffset, SyncOptions};
 
 use super::incarnation_file::IncarnationFile;
 use super::succession::Succession;
@@ -54,7 +54,7 @@ impl SyncReplication {
     pub(crate) fn handle_shard(
         &mut self,
         shard: ShardState,
-        mode: SyncMode,
+        options: SyncOptions,
         record_version: u64,
         outbox: &mut Outbox,
     ) {
@@ -71,7 +71,8 @@ impl SyncReplication {
         if shard.members != old.members && !shard.members.is_empty() {
             outbox.log(LogLevel::Notice, describe(&shard.members));
         }
-        (self.mode, self.record_version) = (mode, record_version);
+        (self.mode, self.read_lease_ms) = (options.mode, options.read_lease_ms);
+        self.record_version = record_version;
         self.node.handle_shard(outbox.now.instant, shard);
     }
 
@@ -102,6 +103,12 @@ impl SyncReplication {
         let old = core::mem::replace(&mut self.role, role);
         if old == role {
             return false;
+        }
+
+        if self.awaits_predecessor() {
+            let text =
+                "Waiting until the previous primary follows this node, or its read lease ends";
+            outbox.log(LogLevel::Notice, text);
         }
 
         // A promoted replica continues its stream, so its own commits cover what its clients saw.
@@ -135,6 +142,7 @@ impl SyncReplication {
             Some(incarnation) => {
                 self.node.restore(incarnation);
                 self.succession.has_crashed = self.file.survives_crash();
+                self.crashed_at = self.succession.has_crashed.then_some(outbox.now.instant);
                 format!("The loaded data is complete. Keeping incarnation {incarnation}")
             }
             None => format!(

@@ -17,6 +17,7 @@ pub(crate) fn info_lines(replication: &Replication, clients: &Clients, now: Inst
         None if sync.role != SyncRole::Replica => "awaiting-promotion",
         None if node.is_member() && node.electable().is_some() => "member",
         None => "not-member",
+        Some(set) if set.awaits_predecessor() => "starting",
         Some(set) if set.lacks_replicas() => "too-few-replicas",
         Some(set) if set.is_complete() => "ok",
         Some(_) => "starting",
@@ -45,7 +46,7 @@ pub(crate) fn info_lines(replication: &Replication, clients: &Clients, now: Inst
         "sync_held_clients": clients.uncommitted().count(),
         "sync_refused_commands": sync.refused_commands,
         "sync_closed_clients": sync.closed_clients,
-        "sync_read_lease": node.shard().read_lease.as_millis(),
+        "sync_read_lease": sync.read_lease_ms,
         "sync_lease_state": sync.lease_state(),
         "sync_survives_crash": u8::from(sync.file.survives_crash()),
     };
