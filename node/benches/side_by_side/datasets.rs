@@ -114,7 +114,9 @@ const fn string<const LEN: usize>(name: &'static str) -> Dataset {
         name,
         steps: if keys < 1_000_000 { keys } else { 1_000_000 },
         items_per_step: 1,
-        write: |key, out| command(out, &["SET", &format!("key:{key:016}"), &"v".repeat(LEN)]),
+        write: |key, out| {
+            command(out, &["SET", &format!("key:{key:016}"), &"v".repeat(LEN)]);
+        },
     }
 }
 
