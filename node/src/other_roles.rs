@@ -13,8 +13,9 @@ const LEADING_FLAGS: [(&[u8], &str); 2] = [
     ),
     (
         b"--check-system",
-        "Shoal does not check the system. It never forks, so vm.overcommit_memory does not \
-         matter, and disable-thp turns off transparent huge pages regardless of the system default.",
+        "Shoal does not check the system. It never forks, so it does not need \
+         vm.overcommit_memory=1, and disable-thp turns off transparent huge pages regardless of the \
+         system default.",
     ),
 ];
 
