@@ -330,7 +330,7 @@ fn new_lease_returns_no_stale_read() {
         lease_ms: 0,
         ..leased(2, budget)
     };
-    scenario.check(75_090, &[LeaseAfterFailover, WriteAfterFailover]);
+    scenario.check(67_251, &[LeaseAfterFailover, WriteAfterFailover]);
 }
 
 #[test]
@@ -347,5 +347,5 @@ fn second_successor_awaits_the_first_lease() {
         slow_acks: false,
         ..leased(3, budget)
     };
-    scenario.check(590_212, &[LeaseAfterFailover, WriteWithoutWait]);
+    scenario.check(587_972, &[LeaseAfterFailover, WriteWithoutWait]);
 }

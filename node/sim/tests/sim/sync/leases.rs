@@ -204,6 +204,8 @@ fn planned_failover_releases_the_lease() {
             world.restart(replica).unwrap();
             until(&mut world, |world| world.is_in_sync(replica));
             await_field(&mut world, replica, "sync_state", "member");
+            // A manual failover also needs the cluster bus.
+            world.advance_ms(500);
         }
         immediate(&mut world, host, &[command]);
         let time = time_to_write(&mut world, &[B, C]);
