@@ -38,6 +38,8 @@ pub enum Group {
     PubSub,
     /// Scripts and functions.
     Scripting,
+    /// The commands of an extension. See [`CommandSet`](crate::CommandSet).
+    Module,
 }
 
 impl Group {
@@ -61,6 +63,7 @@ impl Group {
             Self::Transactions => "transactions",
             Self::PubSub => "pubsub",
             Self::Scripting => "scripting",
+            Self::Module => "module",
         }
     }
 }

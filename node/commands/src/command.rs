@@ -1,7 +1,7 @@
 //! The metadata of a command.
 
 use crate::arguments::{ArgSpec, Group};
-use crate::entries::TABLE;
+use crate::entries::{COMMAND_COUNT, TABLE};
 use crate::flags::{AclCategories, CommandFlags};
 use crate::key_spec::KeySpec;
 use crate::keys::KeyFinder;
@@ -227,12 +227,15 @@ impl<H> Command<H> {
     }
 
     /// Returns the index of this command in the command table, found by name. Returns 0 if the
-    /// table has no command with this name.
+    /// table has no command with this name, and [`COMMAND_COUNT`] for the command of an extension.
     ///
     /// [`Table::number_of`](crate::Table::number_of) is faster if the table is known.
     #[inline(never)]
     #[must_use]
     pub fn number(&self) -> usize {
+        if self.group == Group::Module {
+            return COMMAND_COUNT;
+        }
         let original = TABLE.find_by_full_name(self.name.as_bytes());
         original.map_or(0, |original| TABLE.number_of(original))
     }

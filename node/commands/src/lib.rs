@@ -7,6 +7,7 @@ extern crate std;
 
 mod arguments;
 mod attributes;
+mod catalog;
 mod command;
 mod compat;
 mod const_str;
@@ -18,11 +19,14 @@ mod key_spec;
 mod keys;
 mod lookup;
 mod resolve;
+#[doc(hidden)]
+pub mod rows;
 mod syntax;
 mod table;
 
 pub use arguments::{ArgFlags, ArgKind, ArgSpec, Group};
 pub use attributes::Attributes;
+pub use catalog::{Catalog, CommandSet};
 pub use command::Command;
 #[expect(deprecated, reason = "re-exported for compatibility")]
 pub use compat::{

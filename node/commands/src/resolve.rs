@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use shoal_resp::Args;
 
 use crate::command::Command;
-use crate::entries::{self, COMMAND_COUNT};
+use crate::entries::{COMMAND_COUNT, ROWS};
 use crate::error::CommandError;
 use crate::lookup::NameIndex;
 
@@ -44,7 +44,7 @@ impl<H: Copy> Table<H> {
     /// ```
     #[must_use]
     pub const fn new(handlers: [H; COMMAND_COUNT], itself: &'static Self) -> Self {
-        let commands = entries::commands(handlers, &itself.commands);
+        let commands = ROWS.commands(handlers, &itself.commands);
         let names = NameIndex::new(&commands, &itself.commands);
         Self { commands, names }
     }
@@ -90,6 +90,8 @@ impl<H> Table<H> {
     /// Returns the command number, which is the index of a command or subcommand in this table. The
     /// number is less than [`COMMAND_COUNT`]. Numbers are not stable between builds and must not be
     /// persisted.
+    ///
+    /// The commands of extensions are not in the table, and have the number [`COMMAND_COUNT`].
     #[inline]
     #[must_use]
     pub fn number_of(&'static self, command: &Command<H>) -> usize {

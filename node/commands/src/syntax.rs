@@ -14,10 +14,11 @@
 
 use crate::arguments::{ArgKind, ArgSpec};
 use crate::const_str::{Words, str_eq, substring};
-use crate::entries::Entry;
+use crate::rows::Entry;
 
 /// Fixed-size storage for the parsed arguments of all commands. The children of each block or
 /// choice are stored next to each other, so that their parent can refer to them as a slice.
+#[derive(Debug)]
 pub(crate) struct Arguments<const N: usize> {
     all: [ArgSpec; N],
     len: usize,

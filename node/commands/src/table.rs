@@ -41,7 +41,7 @@
 ///   share a function can pass it one more argument: `=> help::show(help::CLIENT)`.
 /// - **Fields.** `keys` has the key flags in the order of the syntax: `"OW update, RO access"`.
 ///   `rules` replaces it if the syntax does not locate the keys. `acl` lists the categories if the
-///   flags and the group do not imply them. `Entry` in `entries.rs` documents the other fields.
+///   flags and the group do not imply them. `Entry` in `rows.rs` documents the other fields.
 /// - **`with`** lists the [`Attributes`](crate::Attributes) of the command: the special cases that
 ///   a server must handle and `COMMAND` does not report. The attributes of a container's entry
 ///   apply to each of its subcommands instead of the container.
