@@ -11,7 +11,7 @@ use crate::value::{Value, owned};
 
 impl Value {
     /// Returns whether both values have the same content as seen by a client. Ignores the encoding,
-    /// and the order of elements in unordered collections.
+    /// and the order of elements in unordered collections. Module values are compared as stored.
     ///
     /// ```
     /// use shoal_rdb::Value;
@@ -36,7 +36,7 @@ impl Value {
         };
         let both = [self, other];
         match self {
-            Self::String(_) => self == other,
+            Self::String(_) | Self::Module(_) => self == other,
             Self::List(_) => same(both.map(Self::list_elements)),
             Self::Set(_) | Self::SetIntset(_) | Self::SetListpack(_) => {
                 same(both.map(|value| value.set_members().map(in_order)))

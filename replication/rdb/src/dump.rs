@@ -44,11 +44,12 @@ impl DumpError {
     }
 
     /// Returns the feature of a newer server that caused this error, such as a value type that this
-    /// crate cannot represent. Returns `None` if the error has another cause. `payload` must be the
-    /// rejected payload.
+    /// crate cannot represent, or an unsupported module type. Returns `None` if the error has
+    /// another cause. `payload` must be the rejected payload.
     #[must_use]
     pub fn unsupported_feature(self, payload: &[u8]) -> Option<RdbErrorKind> {
         match self {
+            Self::BadFormat(kind @ RdbErrorKind::Module(_)) => Some(kind),
             Self::BadFormat(kind) if version_of(payload) > Some(VERSION_MAX) => {
                 Some(kind).filter(|kind| kind.is_unsupported())
             }
@@ -266,7 +267,8 @@ fn check_duplicates(value: &Value, unique: &mut Unique, ended: bool) -> Result<(
         | Value::HashListpack(_)
         | Value::StreamNodes(_)
         | Value::Stream(_)
-        | Value::ExtendedStream(_) => return Ok(()),
+        | Value::ExtendedStream(_)
+        | Value::Module(_) => return Ok(()),
     };
     if fine { Ok(()) } else { Err(kind) }
 }

@@ -7,6 +7,7 @@ use core::fmt;
 use crate::intset::IntsetError;
 use crate::listpack::ListpackError;
 use crate::lzf::LzfError;
+use crate::module::ModuleName;
 use crate::stream_node::StreamNodeError;
 use crate::types::ValueType;
 use crate::ziplist::ZiplistError;
@@ -103,6 +104,9 @@ pub enum RdbErrorKind {
     /// The input contains module data, which only that module can decode.
     #[error("data of module {0}, which is not loaded")]
     Module(ModuleName),
+    /// The code that implements a module type cannot decode a value of that type.
+    #[error("invalid value of module type {0}")]
+    BadModuleValue(ModuleName),
     /// A function library uses the format of a Redis 7.0 pre-release.
     #[error("function library uses the unsupported Redis 7.0 pre-release format")]
     OldFunction,
@@ -277,29 +281,4 @@ pub enum StreamError {
     /// A pending entry of the group belongs to no consumer.
     #[error("pending entry belongs to no consumer")]
     PendingUnowned,
-}
-
-/// The nine-character name of a module data type, which is packed into its 64-bit module ID.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub struct ModuleName([u8; 9]);
-
-impl ModuleName {
-    /// Decodes the name from the upper 54 bits of a module ID, six bits per character.
-    #[must_use]
-    pub fn of_id(id: u64) -> Self {
-        const ALPHABET: &[u8; 64] =
-            b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-        let mut name = [0; 9];
-        for (index, character) in name.iter_mut().enumerate() {
-            // A six-bit index is always in bounds.
-            *character = ALPHABET[(id >> (58 - 6 * index)) as usize & 63];
-        }
-        Self(name)
-    }
-}
-
-impl fmt::Display for ModuleName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(core::str::from_utf8(&self.0).unwrap_or_default())
-    }
 }

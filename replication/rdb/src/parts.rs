@@ -6,10 +6,11 @@ use crate::assembly::{Assembled, Assembly};
 use crate::blob::Blob;
 use crate::cursor::{Cursor, Stop};
 use crate::dump::{DumpError, body_of};
-use crate::error::{ModuleName, RdbErrorKind};
+use crate::error::RdbErrorKind;
 use crate::header::{Header, VersionCheck};
 use crate::input::Input;
 use crate::item::Limits;
+use crate::module::ModuleName;
 use crate::record::{Millis, Record};
 use crate::skip::unsupported;
 use crate::template::{named_hash, read_names};
@@ -194,8 +195,8 @@ impl Next {
             return Ok(Self::Whole(blob));
         }
         let count = input.record()?;
-        // `Assembly::new` returns `None` only for a module value. Such a value starts with the
-        // module ID instead of an element count, so `count` holds that ID.
+        // `Assembly::new` returns `None` only for the module values of a Redis 4.0 pre-release.
+        // Such a value starts with the module ID instead of an element count.
         let module = || Stop::bad(RdbErrorKind::Module(ModuleName::of_id(count)), 0);
         Assembly::new(kind, base, count)
             .map(Self::First)

@@ -7,6 +7,7 @@ use crate::cursor::{Cursor, Stop};
 use crate::error::RdbErrorKind;
 use crate::header::{Family, Header};
 use crate::input::Input;
+use crate::module::skip_item;
 use crate::types::VERSION_MAX;
 
 /// Maximum number of fields skipped per step, which bounds the work of one call.
@@ -158,7 +159,7 @@ impl Skipper {
                 Array => Some((array(cursor)?, &[Element][..])),
                 Element => element(cursor).map(|()| None)?,
                 Module => {
-                    if item(cursor)? {
+                    if skip_item(cursor)? {
                         return Ok(false);
                     }
                     None
@@ -195,20 +196,6 @@ fn element(cursor: &mut Cursor<'_>) -> Result<(), Stop> {
         1 | 2 => cursor.take(8).map(|_| ()),
         other => Err(unknown(other, at)),
     }
-}
-
-/// Skips one item of module data. Returns whether more items follow.
-fn item(cursor: &mut Cursor<'_>) -> Result<bool, Stop> {
-    let at = cursor.position();
-    match cursor.number()? {
-        0 => return Ok(false),
-        1 | 2 => cursor.number().map(|_| ())?,
-        3 => cursor.take(4).map(|_| ())?,
-        4 => cursor.take(8).map(|_| ())?,
-        5 => cursor.string().map(|_| ())?,
-        other => return Err(unknown(other, at)),
-    }
-    Ok(true)
 }
 
 fn unknown(code: u64, at: usize) -> Stop {

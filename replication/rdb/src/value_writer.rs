@@ -5,6 +5,7 @@
 
 use crate::item::Attributes;
 use crate::listpack::ListpackRef;
+use crate::module::{ModuleName, ModuleWriter};
 use crate::stream::writer::StreamWriter;
 use crate::string_parts::StringParts;
 use crate::types::ValueType;
@@ -183,6 +184,13 @@ impl<'a> ValueWriter<'a> {
         StreamWriter::resume_extended(writer)
     }
 
+    /// Writes a value of the module type `name`, whose numbers and strings `save` writes.
+    ///
+    /// `version` is the version of the type's encoding. Only its low ten bits are stored.
+    pub fn module(self, name: ModuleName, version: u16, save: impl FnOnce(&mut ModuleWriter<'_>)) {
+        ModuleWriter::write(self.begin(ValueType::Module), name.id(version), save);
+    }
+
     /// Writes a complete value. If the reader returned the value in several parts,
     /// [join](Value::joined) them first.
     ///
@@ -229,6 +237,9 @@ impl<'a> ValueWriter<'a> {
             Value::ExtendedStream(whole) => {
                 self.extended_stream(whole.stream.nodes.len())
                     .whole_extended(whole);
+            }
+            Value::Module(value) => {
+                self.module(value.name(), value.version(), |out| value.write_items(out));
             }
         }
     }

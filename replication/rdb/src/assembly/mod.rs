@@ -17,6 +17,7 @@ use crate::check;
 use crate::cursor::Stop;
 use crate::error::RdbErrorKind;
 use crate::input::{Budget, Input};
+use crate::module::ModuleValue;
 use crate::record::{Millis, Record, TextScore};
 use crate::template::Names;
 use crate::types::ValueType;
@@ -47,6 +48,8 @@ pub(crate) enum Assembly {
     /// the index of the name that belongs to the next value.
     NamedHash(Sequence, Names, usize, Vec<(Bytes, Bytes)>),
     Stream(Box<StreamAssembly>),
+    /// A module value, which is returned whole because only its module can split it.
+    Module(ModuleValue),
 }
 
 #[derive(Debug)]
@@ -62,7 +65,7 @@ pub(crate) enum Assembled {
 impl Assembly {
     /// Starts decoding a value that consists of `count` records (elements or nodes). `base` is the
     /// time to which the expiry times of hash fields are relative. Returns `None` if values of type
-    /// `kind` are not stored as a sequence of records.
+    /// `kind` are not stored as a sequence of records. For a module value, `count` is the module ID.
     pub(crate) fn new(kind: ValueType, base: Option<i64>, count: u64) -> Option<Self> {
         let sequence = Sequence::new(count);
         Some(match kind {
@@ -80,9 +83,9 @@ impl Assembly {
             ValueType::Stream3 => Self::Stream(Box::new(StreamAssembly::new(3, sequence))),
             ValueType::Stream4 => Self::Stream(Box::new(StreamAssembly::new(4, sequence))),
             ValueType::Stream5 => Self::Stream(Box::new(StreamAssembly::new(5, sequence))),
+            ValueType::Module => Self::Module(ModuleValue::new(count)),
             ValueType::String
             | ValueType::ModuleOld
-            | ValueType::Module
             | ValueType::HashZipmap
             | ValueType::ListZiplist
             | ValueType::SetIntset
@@ -166,6 +169,10 @@ impl Assembly {
                     check::list_node(kind, bytes, nodes)
                 })?,
             Self::Stream(stream) => return stream.step(input),
+            Self::Module(value) => match value.step(input)? {
+                true => Progress::End,
+                false => Progress::Incomplete,
+            },
         };
         Ok(match progress {
             Progress::Incomplete => Assembled::Nothing,
@@ -202,6 +209,7 @@ impl Assembly {
             }
             Self::TimedHash(_, _, decoded) | Self::ValkeyHash(_, decoded) => hash_of(take(decoded)),
             Self::Stream(stream) => Value::StreamNodes(take(&mut stream.nodes)),
+            Self::Module(value) => Value::Module(core::mem::replace(value, ModuleValue::new(0))),
         }
     }
 }

@@ -12,9 +12,10 @@ use super::{Reader, State, Step};
 use crate::assembly::{Assembled, Assembly};
 use crate::blob::Blob;
 use crate::cursor::Stop;
-use crate::error::{ModuleName, RdbErrorKind};
+use crate::error::RdbErrorKind;
 use crate::header::Family;
 use crate::item::{Attributes, Item};
+use crate::module::ModuleName;
 use crate::record::text;
 use crate::skip::{Skipper, unsupported};
 use crate::types::{VERSION_MAX, ValueType, opcode};
@@ -79,10 +80,20 @@ impl Reader {
                 self.entry(ValueType::Stream5)
             }
             _ => match ValueType::for_header(self.header, code) {
-                Some(ValueType::Module) if self.skips_unsupported => {
+                Some(ValueType::Module) => {
                     cursor.string()?;
-                    let module = ModuleName::of_id(cursor.number()?);
-                    self.skip_key(code, RdbErrorKind::Module(module))
+                    let name = ModuleName::of_id(cursor.number()?);
+                    if self
+                        .kept_modules
+                        .as_ref()
+                        .is_none_or(|kept| kept.contains(&name))
+                    {
+                        self.entry(ValueType::Module)
+                    } else if self.skips_unsupported {
+                        self.skip_key(code, RdbErrorKind::Module(name))
+                    } else {
+                        Err(self.module())
+                    }
                 }
                 Some(kind) => self.entry(kind),
                 None if self.skips_unsupported => {
@@ -281,7 +292,7 @@ impl Reader {
     /// reads the number of elements and prepares to decode them in later steps.
     fn entry(&mut self, kind: ValueType) -> Result<Step, Stop> {
         match kind {
-            ValueType::Module | ValueType::ModuleOld => return Err(self.module()),
+            ValueType::ModuleOld => return Err(self.module()),
             ValueType::HashTemplateListpack => {
                 let templates = core::mem::take(&mut self.templates);
                 let step = self.blob(false, |bytes| templates.hash(&bytes));

@@ -23,6 +23,7 @@ use crate::error::{RdbError, RdbErrorKind};
 use crate::header::{Family, Header, VersionCheck};
 use crate::input::Input;
 use crate::item::{Attributes, Checksum, Item, Limits};
+use crate::module::ModuleName;
 use crate::skip::Skipper;
 use crate::template::Templates;
 use crate::types::VERSION_WITH_CHECKSUM;
@@ -68,6 +69,8 @@ pub struct Reader {
     refused_key: Option<Bytes>,
     skips_unsupported: bool,
     keeps_extended_streams: bool,
+    /// The module types whose values are returned, or `None` for all types.
+    kept_modules: Option<Vec<ModuleName>>,
     version_check: VersionCheck,
     templates: Templates,
     slot_imports: SlotImports,
@@ -114,6 +117,7 @@ impl Reader {
             refused_key: None,
             skips_unsupported: false,
             keeps_extended_streams: false,
+            kept_modules: Some(Vec::new()),
             version_check: VersionCheck::Strict,
             templates: Templates::default(),
             slot_imports: SlotImports::default(),
@@ -132,6 +136,17 @@ impl Reader {
     /// [converted](crate::ExtendedStream::into_plain). Call this before feeding any input.
     pub const fn keep_extended_streams(&mut self) {
         self.keeps_extended_streams = true;
+    }
+
+    /// Makes the reader return [`Value::Module`](crate::Value::Module) for the values of every
+    /// module type. By default, they are unsupported. Call this before feeding any input.
+    pub fn keep_module_values(&mut self) {
+        self.kept_modules = None;
+    }
+
+    /// Like [`Self::keep_module_values`], but only for the types in `names`.
+    pub fn keep_module_types(&mut self, names: impl IntoIterator<Item = ModuleName>) {
+        self.kept_modules = Some(names.into_iter().collect());
     }
 
     /// Sets whether a file with an unknown RDB version is read. Call this before feeding any input.

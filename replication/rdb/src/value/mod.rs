@@ -13,6 +13,7 @@ use bytes::Bytes;
 
 use crate::intset::IntsetRef;
 use crate::listpack::{Element, ListpackRef};
+use crate::module::ModuleValue;
 use crate::stream::extended::ExtendedStream;
 use crate::stream::{Stream, StreamNode};
 
@@ -73,6 +74,9 @@ pub enum Value {
     /// Like [`Value::Stream`], with the state of `XADD IDMP` and `XNACK`. Readers return this
     /// variant only on request; see [`ExtendedStream`].
     ExtendedStream(Box<ExtendedStream>),
+    /// The value of a module type, which always has one part. A [`Reader`](crate::Reader) returns
+    /// this variant only [on request](crate::Reader::keep_module_values).
+    Module(ModuleValue),
 }
 
 /// A hash field with an optional expiry time.
@@ -108,9 +112,11 @@ impl Value {
     #[must_use]
     pub fn is_empty_aggregate(&self) -> bool {
         match self {
-            Self::String(_) | Self::Stream(_) | Self::StreamNodes(_) | Self::ExtendedStream(_) => {
-                false
-            }
+            Self::String(_)
+            | Self::Stream(_)
+            | Self::StreamNodes(_)
+            | Self::ExtendedStream(_)
+            | Self::Module(_) => false,
             Self::List(nodes) => nodes.is_empty(),
             Self::Set(members) => members.is_empty(),
             Self::Zset(members) => members.is_empty(),
@@ -168,7 +174,8 @@ impl Value {
                 | Self::TimedHash(_)
                 | Self::StreamNodes(_)
                 | Self::Stream(_)
-                | Self::ExtendedStream(_),
+                | Self::ExtendedStream(_)
+                | Self::Module(_),
                 next,
             ) => next,
         }
