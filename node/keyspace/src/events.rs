@@ -28,6 +28,8 @@ bitflags! {
         const KEY_MISS = 1 << 9;
         /// Events for newly created keys (the letter `n`).
         const NEW = 1 << 10;
+        /// Events of the commands of extensions (the letter `d`).
+        const MODULE = 1 << 11;
     }
 }
 

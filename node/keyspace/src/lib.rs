@@ -22,6 +22,7 @@ mod events;
 mod eviction;
 mod expiry;
 mod export;
+pub mod extension;
 mod field_expiry;
 mod hashing;
 mod hidden;
@@ -57,6 +58,7 @@ pub use events::{EventClass, KeyEvent};
 pub use eviction::{Eviction, EvictionPolicy};
 pub use expiry::{CycleReport, ExpiredKeys};
 pub use export::{ExportEncoding, ExportProgress, SlotExporter};
+pub use extension::{Extension, Extensions};
 pub use field_expiry::FieldCycleReport;
 #[doc(hidden)]
 pub use keyspace::inspect::{KeyInfo, QuicklistStats, StringInfo};

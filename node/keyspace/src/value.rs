@@ -18,6 +18,7 @@ use crate::encodings::string::Text;
 use crate::encodings::transfer::TransferCursor;
 use crate::encodings::zset::Zset;
 use crate::entry::{Entry, PackKind};
+use crate::extension::{Extensions, ModuleBox};
 use crate::lazy_free::LazyFreeQueue;
 use crate::options::Options;
 
@@ -148,6 +149,7 @@ data_types! {
     Set(Set),
     Zset(Zset),
     Stream(Box<Stream>),
+    Module(ModuleBox),
 }
 
 impl Value {
@@ -167,10 +169,15 @@ impl Value {
     /// Creates a value from an RDB value, or from the first part of a large one. Returns `None` if
     /// the value is invalid, has a duplicate element, or has an unknown type.
     #[deny(clippy::wildcard_enum_match_arm)]
-    pub(crate) fn from_rdb(part: RdbValue, context: EditContext<'_>) -> Option<Self> {
+    pub(crate) fn from_rdb(
+        part: RdbValue,
+        context: EditContext<'_>,
+        extensions: &Extensions,
+    ) -> Option<Self> {
         use RdbValue as Rdb;
-        let mut value = match &part {
-            Rdb::String(text) => return Some(Self::String(Text::copy_of(text))),
+        let mut value = match part {
+            Rdb::Module(value) => return extensions.load(value).ok().map(Self::Module),
+            Rdb::String(text) => return Some(Self::String(Text::copy_of(&text))),
             Rdb::Hash(_) | Rdb::HashListpack(_) | Rdb::TimedHash(_) => Self::Hash(Hash::default()),
             Rdb::List(_) => Self::List(List::default()),
             Rdb::Set(_) | Rdb::SetIntset(_) | Rdb::SetListpack(_) => Self::Set(Set::default()),

@@ -1,4 +1,7 @@
 //! The commands of [`shoal_commands`] and the functions that execute them.
+//!
+//! The lookup functions know only the built-in commands.
+//! [`Extensions::commands`](crate::Extensions::commands) also has those of extensions.
 
 mod compat;
 mod handler;
@@ -19,7 +22,7 @@ pub use shoal_commands::{
     CommandError, CommandFlags, FindKeys, Group, KeyFinder, KeyFlags, KeyPosition, KeySpec, Keys,
 };
 
-use handler::TABLE;
+pub(crate) use handler::TABLE;
 
 /// The metadata of a command, with its handler.
 pub type CommandSpec = Command<Handler>;
@@ -44,7 +47,8 @@ pub fn lookup(name: &[u8]) -> Option<&'static CommandSpec> {
 }
 
 /// Returns the index of a command or subcommand, for use in arrays and bit sets. The index is less
-/// than [`COMMAND_COUNT`] and is stable only within one process.
+/// than [`COMMAND_COUNT`] and is stable only within one process. The commands of extensions all
+/// have the index [`COMMAND_COUNT`].
 #[inline]
 #[must_use]
 pub fn number_of(spec: &CommandSpec) -> usize {

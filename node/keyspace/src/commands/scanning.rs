@@ -8,7 +8,6 @@ use crate::entry::Entry;
 use crate::error_reply::ErrorReply;
 use crate::numbers::parse_int;
 use crate::table::{END, Table, reverse_cursor_bits};
-use crate::value::Kind;
 use shoal_commands::Glob;
 
 /// Default for the COUNT option.
@@ -125,10 +124,10 @@ impl<'a> ScanOptions<'a> {
             .is_none_or(|pattern| pattern.matches(text))
     }
 
-    /// Returns whether `kind` passes the TYPE filter. An unknown type name matches nothing.
-    pub(crate) fn matches_type(&self, kind: Kind) -> bool {
+    /// Returns whether the type `name` passes the TYPE filter. An unknown type name matches nothing.
+    pub(crate) fn matches_type(&self, name: &str) -> bool {
         self.kind
-            .is_none_or(|wanted| wanted.eq_ignore_ascii_case(kind.name().as_bytes()))
+            .is_none_or(|wanted| wanted.eq_ignore_ascii_case(name.as_bytes()))
     }
 }
 

@@ -161,6 +161,14 @@ impl Entry {
         }
     }
 
+    /// Returns the name that `TYPE` reports.
+    pub(crate) fn type_name(&self) -> &'static str {
+        match self.view() {
+            View::Boxed(Value::Module(value)) => value.type_name(),
+            _ => self.kind().name(),
+        }
+    }
+
     /// Returns the name that `OBJECT ENCODING` reports.
     pub(crate) fn encoding(&self, options: &Options) -> &'static str {
         match (self.repr(), self.view()) {

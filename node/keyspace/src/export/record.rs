@@ -32,7 +32,7 @@ struct UsedKey<'a> {
 impl Recorder<'_> {
     /// Forwards a command if the target has all of its keys, and otherwise translates it.
     pub(super) fn record(&mut self, args: Args<'_>) {
-        let Some(spec) = command::find(args) else {
+        let Some(spec) = self.keyspace.extensions().commands().find(args) else {
             return;
         };
         let mut is_relevant = false;

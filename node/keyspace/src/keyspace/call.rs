@@ -93,7 +93,7 @@ impl Keyspace {
     /// payload is invalid; `RESTORE` then reports the error.
     #[must_use]
     pub fn begin_restore(&self, payload: &[u8]) -> Option<IncrementalRestore> {
-        IncrementalRestore::new(payload, &self.options).ok()
+        IncrementalRestore::new(payload, self.options.string_len_max, self).ok()
     }
 
     /// Deserializes about 1000 more elements. Returns `true` if more may remain.
@@ -111,16 +111,18 @@ impl Keyspace {
     }
 
     /// Creates an entry from a `DUMP` payload. If the same payload was deserialized in advance and
-    /// passed to [`Self::set_prepared_restore`], uses that result.
+    /// passed to [`Self::set_prepared_restore`], uses that result. Otherwise, the payload's strings
+    /// may have `len_max` bytes.
     pub(crate) fn restore_entry(
         &mut self,
         key: &[u8],
         payload: &[u8],
         expiry: Option<i64>,
+        len_max: usize,
     ) -> Result<Entry, DumpError> {
         let restore = match self.payloads.restore.take_if(|it| it.is_of(payload)) {
             Some(prepared) => prepared,
-            None => IncrementalRestore::new(payload, &self.options)?,
+            None => IncrementalRestore::new(payload, len_max, self)?,
         };
         restore.finish(key, expiry, self.edit_context())
     }

@@ -155,7 +155,7 @@ impl Keyspace {
         if let RdbValue::String(text) = value {
             return Some(rdb::entry_of_text(key, &text, expiry));
         }
-        let value = Value::from_rdb(value, self.edit_context())?;
+        let value = Value::from_rdb(value, self.edit_context(), self.extensions())?;
         Some(Entry::of_value(key, value, expiry))
     }
 }

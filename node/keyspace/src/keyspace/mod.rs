@@ -28,6 +28,7 @@ use crate::defrag::DefragStats;
 use crate::entry::Entry;
 use crate::eviction::Evictor;
 use crate::expiry::Expirer;
+use crate::extension::Extensions;
 use crate::hashing::KeyHasher;
 use crate::hidden::ExcludedSlots;
 use crate::options::Options;
@@ -48,6 +49,8 @@ pub struct KeyspaceConfig {
     /// The seed of the hash function, which determines the iteration order. With `None`, the seed
     /// that is passed to [`Keyspace::new`] is used.
     pub hash_seed: Option<u64>,
+    /// The extensions, which add commands and value types.
+    pub extensions: Extensions,
 }
 
 impl KeyspaceConfig {
@@ -59,6 +62,7 @@ impl KeyspaceConfig {
             databases: 1,
             options: Options::default(),
             hash_seed: None,
+            extensions: Extensions::default(),
         }
     }
 
@@ -70,7 +74,14 @@ impl KeyspaceConfig {
             databases,
             options: Options::default(),
             hash_seed: None,
+            extensions: Extensions::default(),
         }
+    }
+
+    /// Sets the extensions.
+    #[must_use]
+    pub fn with_extensions(self, extensions: Extensions) -> Self {
+        Self { extensions, ..self }
     }
 
     /// Returns the bytes that [`Keyspace::new`] allocates for empty tables.
@@ -130,6 +141,7 @@ pub struct Keyspace {
     pub(crate) stats: KeyspaceStats,
     defrag_stats: DefragStats,
     pub(crate) rng: Pcg64Mcg,
+    extensions: Extensions,
 }
 
 impl Keyspace {
@@ -149,6 +161,7 @@ impl Keyspace {
             stats: KeyspaceStats::default(),
             defrag_stats: DefragStats::default(),
             rng: Pcg64Mcg::seed_from_u64(seed),
+            extensions: config.extensions,
         }
     }
 
@@ -161,6 +174,13 @@ impl Keyspace {
     /// Returns a mutable reference to the options.
     pub const fn options_mut(&mut self) -> &mut Options {
         &mut self.options
+    }
+
+    /// Returns the extensions.
+    #[inline]
+    #[must_use]
+    pub const fn extensions(&self) -> &Extensions {
+        &self.extensions
     }
 
     /// Returns the counters for `INFO`.
@@ -279,7 +299,7 @@ impl Keyspace {
         let table = database.table(slot.index())?;
         let next = table.scan(reverse_cursor_bits(position), &mut |entry| {
             if !is_expired(entry, now) {
-                f(entry.key(), entry.kind().name());
+                f(entry.key(), entry.type_name());
             }
         });
         (next < END).then(|| reverse_cursor_bits(next))

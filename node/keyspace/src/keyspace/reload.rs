@@ -40,6 +40,7 @@ impl Keyspace {
             ..Limits::default()
         });
         reader.keep_extended_streams();
+        reader.keep_module_types(self.extensions().type_names());
         let writer = Writer::new(WriterConfig {
             version: VERSION_MAX,
             ..WriterConfig::default()
@@ -74,6 +75,7 @@ impl Keyspace {
             databases: u16::try_from(self.tables.databases().len()).unwrap_or(u16::MAX),
             options: self.options.clone(),
             hash_seed: Some(self.hasher().seed()),
+            extensions: self.extensions().clone(),
         };
         let mut empty = Self::new(config, 0);
         empty.set_replica(self.is_replica());

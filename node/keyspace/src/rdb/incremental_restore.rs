@@ -16,14 +16,16 @@ use crate::encodings::pack::Pack;
 use crate::encodings::set::{Set, SetTable};
 use crate::encodings::zset::Zset;
 use crate::entry::{Entry, Payload};
+use crate::extension::Extensions;
+use crate::keyspace::Keyspace;
 use crate::numbers::parse_int;
-use crate::options::Options;
 use crate::value::Value;
 
 /// A partly deserialized `DUMP` payload. Valid only for the keyspace that created it.
 #[derive(Debug)]
 pub struct IncrementalRestore {
     parts: Parts,
+    extensions: Extensions,
     value: Option<PartialValue>,
     /// The error that ended deserialization.
     failure: Option<DumpError>,
@@ -43,15 +45,22 @@ enum PartialValue {
 }
 
 impl IncrementalRestore {
-    pub(crate) fn new(payload: &[u8], options: &Options) -> Result<Self, DumpError> {
+    /// Starts deserializing a payload whose strings may have `len_max` bytes.
+    pub(crate) fn new(
+        payload: &[u8],
+        len_max: usize,
+        keyspace: &Keyspace,
+    ) -> Result<Self, DumpError> {
+        let options = keyspace.options();
         let limits = Limits {
-            string_len_max: options.string_len_max as u64,
+            string_len_max: len_max as u64,
             verify_checksum: !options.skip_checksums,
         };
         let mut parts = Parts::with_version_check(payload, &limits, options.version_check)?;
         parts.keep_extended_streams();
         Ok(Self {
             parts,
+            extensions: keyspace.extensions().clone(),
             value: None,
             failure: None,
             fingerprint: fingerprint_of(payload),
@@ -74,13 +83,20 @@ impl IncrementalRestore {
         let Some(part) = self.parts.next()? else {
             return Ok(false);
         };
-        let duplicate_error = match part {
+        let error = match &part {
+            RdbValue::Module(value)
+                if self.extensions.type_names().any(|it| it == value.name()) =>
+            {
+                RdbErrorKind::BadModuleValue(value.name())
+            }
+            RdbValue::Module(value) => RdbErrorKind::Module(value.name()),
             RdbValue::Hash(_) | RdbValue::TimedHash(_) => RdbErrorKind::DuplicateField,
             _ => RdbErrorKind::DuplicateMember,
         };
         let added = match &mut self.value {
             None => {
-                self.value = from_first_part(part, self.parts.remaining_hint(), context);
+                self.value =
+                    from_first_part(part, self.parts.remaining_hint(), context, &self.extensions);
                 self.value.is_some()
             }
             Some(PartialValue::Text(_)) => false,
@@ -89,7 +105,7 @@ impl IncrementalRestore {
         if added {
             Ok(!self.parts.is_empty())
         } else {
-            Err(DumpError::BadFormat(duplicate_error))
+            Err(DumpError::BadFormat(error))
         }
     }
 
@@ -143,6 +159,7 @@ fn from_first_part(
     part: RdbValue,
     remaining: usize,
     context: EditContext<'_>,
+    extensions: &Extensions,
 ) -> Option<PartialValue> {
     let options = context.options;
     let filled = |mut value: Value, part| value.load(part, context).then_some(value);
@@ -170,7 +187,7 @@ fn from_first_part(
             let table = SetTable::with_capacity(members.len() + remaining);
             filled(Value::Set(Set::Table(table)), part)?
         }
-        part => Value::from_rdb(part, context)?,
+        part => Value::from_rdb(part, context, extensions)?,
     };
     Some(PartialValue::Collection(value))
 }

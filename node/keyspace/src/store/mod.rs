@@ -11,7 +11,7 @@ use shoal_slots::UnixMillis;
 pub use events::StoreEvent;
 
 use crate::blocking::Blocking;
-use crate::command::{Attributes, CommandFlags, Handler, attributes, resolve};
+use crate::command::{Attributes, CommandFlags, Handler, attributes};
 use crate::commands::int_of;
 use crate::ctx::Ctx;
 use crate::error_reply::ErrorReply;
@@ -63,7 +63,7 @@ impl Store {
         Self::with_config(KeyspaceConfig::standalone(16), seed)
     }
 
-    /// Like [`Self::new`], but with the given databases and options.
+    /// Like [`Self::new`], but with the given databases, options and [extensions](mod@crate::extension).
     #[must_use]
     pub fn with_config(config: KeyspaceConfig, seed: u64) -> Self {
         Self {
@@ -101,7 +101,7 @@ impl Store {
     fn execute(&mut self, now: UnixMillis, args: Args<'_>) -> Result<Vec<u8>, CallError> {
         let mut output = Vec::new();
         let mut reply = ReplyWriter::new(&mut output, Version::Resp3);
-        let spec = match resolve(args) {
+        let spec = match self.keyspace.extensions().commands().resolve(args) {
             Ok(spec) => spec,
             Err(error) => {
                 error.write(&mut reply);
@@ -289,11 +289,13 @@ impl Store {
     /// Returns a [`LoadError`] and leaves the data unchanged.
     pub fn load_rdb(&mut self, now: UnixMillis, rdb: &[u8]) -> Result<(), LoadError> {
         let mut loaded = Keyspace::new(self.config.clone(), self.seed);
-        let mut reader = Reader::new(shoal_rdb::Limits {
-            string_len_max: loaded.options.string_len_max as u64,
-            ..shoal_rdb::Limits::default()
-        });
+        let mut limits = shoal_rdb::Limits::default();
+        limits.string_len_max = limits
+            .string_len_max
+            .max(loaded.options.string_len_max as u64);
+        let mut reader = Reader::new(limits);
         reader.keep_extended_streams();
+        reader.keep_module_types(loaded.extensions().type_names());
         let mut db = 0;
         // A large value arrives in parts, so the limit is enforced only when the next key starts.
         let mut last_key = None;

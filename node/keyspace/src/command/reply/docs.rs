@@ -10,28 +10,32 @@ pub fn docs(args: Args<'_>, reply: &mut ReplyWriter<'_>) {
     write(Scope::Table, args, reply);
 }
 
-pub(super) fn write(scope: Scope, args: Args<'_>, reply: &mut ReplyWriter<'_>) {
+pub(super) fn write(scope: Scope<'_>, args: Args<'_>, reply: &mut ReplyWriter<'_>) {
     let names = args.slice(2..);
     if names.is_empty() {
         reply.map(scope.commands().count());
-        return scope.commands().for_each(|spec| write_entry(spec, reply));
+        return scope
+            .commands()
+            .for_each(|spec| write_entry(scope, spec, reply));
     }
     let known = || names.iter().filter_map(|name| scope.find(name));
     reply.map(known().count());
-    known().for_each(|spec| write_entry(spec, reply));
+    known().for_each(|spec| write_entry(scope, spec, reply));
 }
 
 /// Writes the name and the documentation of one command, including its subcommands. Recurses at
 /// most once, because subcommands have no subcommands.
-fn write_entry(spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
+fn write_entry(scope: Scope<'_>, spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
     reply.bulk(spec.name.as_bytes());
     let texts = [
         ("summary", spec.summary),
         ("since", spec.since),
         ("group", spec.group.as_str()),
     ];
+    let module = scope.set_of(spec).map(|set| set.name());
     let optional = [
         !spec.complexity.is_empty(),
+        module.is_some(),
         spec.internal || spec.deprecated.is_some(),
         !spec.history.is_empty(),
         !spec.arguments.is_empty(),
@@ -44,6 +48,9 @@ fn write_entry(spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
         .for_each(|(name, text)| write_text(name, text, reply));
     if !spec.complexity.is_empty() {
         write_text("complexity", spec.complexity, reply);
+    }
+    if let Some(name) = module {
+        write_text("module", name, reply);
     }
     write_doc_flags(spec, reply);
     if !spec.history.is_empty() {
@@ -63,7 +70,7 @@ fn write_entry(spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
         reply.map(spec.subcommands.len());
         spec.subcommands
             .iter()
-            .for_each(|sub| write_entry(sub, reply));
+            .for_each(|sub| write_entry(scope, sub, reply));
     }
 }
 

@@ -10,9 +10,11 @@ pub fn all(reply: &mut ReplyWriter<'_>) {
     write_all(Scope::Table, reply);
 }
 
-pub(super) fn write_all(scope: Scope, reply: &mut ReplyWriter<'_>) {
+pub(super) fn write_all(scope: Scope<'_>, reply: &mut ReplyWriter<'_>) {
     reply.array(scope.commands().count());
-    scope.commands().for_each(|spec| write_spec(spec, reply));
+    scope
+        .commands()
+        .for_each(|spec| write_spec(scope, spec, reply));
 }
 
 /// Writes the reply to `COMMAND INFO` for the named commands, or for all. Unknown names yield null.
@@ -20,7 +22,7 @@ pub fn info(args: Args<'_>, reply: &mut ReplyWriter<'_>) {
     write(Scope::Table, args, reply);
 }
 
-pub(super) fn write(scope: Scope, args: Args<'_>, reply: &mut ReplyWriter<'_>) {
+pub(super) fn write(scope: Scope<'_>, args: Args<'_>, reply: &mut ReplyWriter<'_>) {
     let names = args.slice(2..);
     if names.is_empty() {
         return write_all(scope, reply);
@@ -28,7 +30,7 @@ pub(super) fn write(scope: Scope, args: Args<'_>, reply: &mut ReplyWriter<'_>) {
     reply.array(names.len());
     for name in names.iter() {
         match scope.find(name) {
-            Some(spec) => write_spec(spec, reply),
+            Some(spec) => write_spec(scope, spec, reply),
             None => reply.null(),
         }
     }
@@ -36,7 +38,7 @@ pub(super) fn write(scope: Scope, args: Args<'_>, reply: &mut ReplyWriter<'_>) {
 
 /// Writes the `COMMAND INFO` entry of one command, including its subcommands. Recurses at most
 /// once, because subcommands have no subcommands.
-fn write_spec(spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
+fn write_spec(scope: Scope<'_>, spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
     let (first, last, step) = legacy_range(spec.key_specs);
     reply.array(10);
     reply.bulk(spec.name.as_bytes());
@@ -45,7 +47,11 @@ fn write_spec(spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
     reply.integer(first);
     reply.integer(last);
     reply.integer(step);
-    write_names(spec.categories().names(), reply);
+    let categories = spec.categories().names();
+    let added = scope.set_of(spec).map(|set| format!("@{}", set.category()));
+    reply.set(categories.clone().count() + usize::from(added.is_some()));
+    categories.for_each(|name| reply.simple(name));
+    added.iter().for_each(|name| reply.simple(name));
     reply.set(spec.tips.len());
     spec.tips.iter().for_each(|tip| reply.bulk(tip.as_bytes()));
     reply.set(spec.key_specs.len());
@@ -55,7 +61,7 @@ fn write_spec(spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
     reply.set(spec.subcommands.len());
     spec.subcommands
         .iter()
-        .for_each(|sub| write_spec(sub, reply));
+        .for_each(|sub| write_spec(scope, sub, reply));
 }
 
 fn write_key_spec(key_spec: &KeySpec, reply: &mut ReplyWriter<'_>) {

@@ -7,7 +7,16 @@ use crate::command::{CommandFlags, CommandSpec, KeyFlags, KeySpec, Keys, find};
 
 /// Writes the reply to `COMMAND GETKEYS`.
 pub fn get_keys(args: Args<'_>, reply: &mut ReplyWriter<'_>) {
-    let Some((_, keys)) = keys_of(args.slice(2..), reply) else {
+    write_keys(find(args.slice(2..)), args, reply);
+}
+
+/// Like [`get_keys`]. `spec` is the command that the request asks about, if it exists.
+pub(super) fn write_keys(
+    spec: Option<&'static CommandSpec>,
+    args: Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) {
+    let Some((_, keys)) = keys_of(spec, args.slice(2..), reply) else {
         return;
     };
     reply.array(keys.clone().count());
@@ -16,8 +25,17 @@ pub fn get_keys(args: Args<'_>, reply: &mut ReplyWriter<'_>) {
 
 /// Writes the reply to `COMMAND GETKEYSANDFLAGS`.
 pub fn get_keys_and_flags(args: Args<'_>, reply: &mut ReplyWriter<'_>) {
+    write_keys_and_flags(find(args.slice(2..)), args, reply);
+}
+
+/// Like [`get_keys_and_flags`]. `spec` is the command that the request asks about, if it exists.
+pub(super) fn write_keys_and_flags(
+    spec: Option<&'static CommandSpec>,
+    args: Args<'_>,
+    reply: &mut ReplyWriter<'_>,
+) {
     let request = args.slice(2..);
-    let Some((spec, keys)) = keys_of(request, reply) else {
+    let Some((spec, keys)) = keys_of(spec, request, reply) else {
         return;
     };
     reply.array(keys.clone().count());
@@ -30,6 +48,7 @@ pub fn get_keys_and_flags(args: Args<'_>, reply: &mut ReplyWriter<'_>) {
 
 /// Returns the command and the keys of a request, or writes an error reply and returns `None`.
 fn keys_of<'a>(
+    spec: Option<&'static CommandSpec>,
     request: Args<'a>,
     reply: &mut ReplyWriter<'_>,
 ) -> Option<(&'static CommandSpec, Keys<'a>)> {
@@ -37,7 +56,7 @@ fn keys_of<'a>(
         reply.error(text);
         None
     };
-    let Some(spec) = find(request) else {
+    let Some(spec) = spec else {
         return reject("ERR Invalid command specified", reply);
     };
     // An argument flagged `NOT_KEY`, such as a shard channel, determines the command's slot but is

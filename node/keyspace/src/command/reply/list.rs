@@ -9,10 +9,10 @@ use shoal_commands::Glob;
 /// The `FILTERBY` option.
 enum Filter {
     All,
-    /// Matches nothing, because modules are not supported.
-    Module,
-    /// An ACL category. `None` is an unknown category, which matches nothing.
-    Category(Option<AclCategories>),
+    /// The name of an extension.
+    Module(Vec<u8>),
+    /// The name of an ACL category.
+    Category(Vec<u8>),
     /// A case-insensitive glob pattern.
     Pattern(Vec<u8>),
 }
@@ -22,11 +22,15 @@ pub fn list(args: Args<'_>, reply: &mut ReplyWriter<'_>) {
     write(Scope::Table, args, reply);
 }
 
-pub(super) fn write(scope: Scope, args: Args<'_>, reply: &mut ReplyWriter<'_>) {
+pub(super) fn write(scope: Scope<'_>, args: Args<'_>, reply: &mut ReplyWriter<'_>) {
     let Some(filter) = parse(args) else {
         return reply.error("ERR syntax error");
     };
-    let listed = || scope.with_subcommands().filter(|spec| filter.passes(spec));
+    let listed = || {
+        scope
+            .with_subcommands()
+            .filter(|spec| filter.passes(scope, spec))
+    };
     reply.array(listed().count());
     listed().for_each(|spec| reply.bulk(spec.name.as_bytes()));
 }
@@ -40,21 +44,25 @@ fn parse(args: Args<'_>) -> Option<Filter> {
         return None;
     }
     match kind.to_ascii_lowercase().as_slice() {
-        b"module" => Some(Filter::Module),
-        b"aclcat" => Some(Filter::Category(AclCategories::from_text(value))),
+        b"module" => Some(Filter::Module(value.to_vec())),
+        b"aclcat" => Some(Filter::Category(value.to_vec())),
         b"pattern" => Some(Filter::Pattern(value.to_ascii_lowercase())),
         _ => None,
     }
 }
 
 impl Filter {
-    fn passes(&self, spec: &CommandSpec) -> bool {
+    fn passes(&self, scope: Scope<'_>, spec: &CommandSpec) -> bool {
+        let set = scope.set_of(spec);
         match self {
             Self::All => true,
-            Self::Module => false,
-            Self::Category(category) => {
-                category.is_some_and(|category| spec.categories().contains(category))
+            Self::Module(name) => {
+                set.is_some_and(|it| name.eq_ignore_ascii_case(it.name().as_bytes()))
             }
+            Self::Category(name) => match AclCategories::from_text(name) {
+                Some(category) => spec.categories().contains(category),
+                None => set.is_some_and(|it| name.eq_ignore_ascii_case(it.category().as_bytes())),
+            },
             Self::Pattern(pattern) => Glob::new(pattern).matches(spec.name.as_bytes()),
         }
     }

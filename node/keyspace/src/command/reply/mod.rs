@@ -6,9 +6,10 @@ mod keys;
 mod list;
 mod scope;
 
+use shoal_commands::Catalog;
 use shoal_resp::{Args, ReplyWriter};
 
-use super::CommandSpec;
+use super::{CommandSpec, Handler};
 use scope::Scope;
 
 #[expect(deprecated, reason = "re-exported for compatibility")]
@@ -45,7 +46,21 @@ pub fn describe_only(
     args: Args<'_>,
     reply: &mut ReplyWriter<'_>,
 ) {
-    let scope = Scope::Only(commands);
+    write(Scope::Only(commands), args, reply);
+}
+
+/// Writes the reply to `COMMAND` or to one of its subcommands other than `HELP`, for a server that
+/// has the commands of `catalog`, given the whole request.
+pub fn describe(catalog: &Catalog<Handler>, args: Args<'_>, reply: &mut ReplyWriter<'_>) {
+    let named = || catalog.find(args.slice(2..));
+    match args.get(1).map(<[u8]>::to_ascii_lowercase).as_deref() {
+        Some(b"getkeys") => keys::write_keys(named(), args, reply),
+        Some(b"getkeysandflags") => keys::write_keys_and_flags(named(), args, reply),
+        _ => write(Scope::Catalog(catalog), args, reply),
+    }
+}
+
+fn write(scope: Scope<'_>, args: Args<'_>, reply: &mut ReplyWriter<'_>) {
     match args.get(1).map(<[u8]>::to_ascii_lowercase).as_deref() {
         None => info::write_all(scope, reply),
         Some(b"count") => write_count(scope, reply),
@@ -61,7 +76,7 @@ pub fn count(reply: &mut ReplyWriter<'_>) {
     write_count(Scope::Table, reply);
 }
 
-fn write_count(scope: Scope, reply: &mut ReplyWriter<'_>) {
+fn write_count(scope: Scope<'_>, reply: &mut ReplyWriter<'_>) {
     reply.integer(i64::try_from(scope.commands().count()).unwrap_or(i64::MAX));
 }
 

@@ -53,5 +53,5 @@ pub(crate) fn r#type(ctx: &mut Ctx<'_>) {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let entry = ctx.keyspace.peek(access, key, ctx.effects);
     ctx.reply
-        .simple(entry.map_or("none", |entry| entry.kind().name()));
+        .simple(entry.map_or("none", |entry| entry.type_name()));
 }

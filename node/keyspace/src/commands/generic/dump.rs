@@ -143,9 +143,9 @@ fn expiry(ctx: &Ctx<'_>, ttl: i64, options: Options) -> Option<i64> {
 
 /// Decodes the payload argument into an entry that expires at `when`.
 fn entry(ctx: &mut Ctx<'_>, when: Option<i64>) -> Result<Entry, ErrorReply> {
-    let (key, payload) = (ctx.arg(1), ctx.arg(3));
+    let (key, payload, len_max) = (ctx.arg(1), ctx.arg(3), ctx.string_len_max());
     ctx.keyspace
-        .restore_entry(key, payload, when)
+        .restore_entry(key, payload, when, len_max)
         .map_err(|error| {
             ctx.effects.damaged(error.damage(payload));
             let mut text = format!("ERR {error}");

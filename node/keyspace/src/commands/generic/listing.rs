@@ -76,7 +76,9 @@ pub(crate) fn scan(ctx: &mut Ctx<'_>) -> Outcome {
             examined += 1;
             if !ctx.sees_expired() && is_expired(entry, ctx.now) {
                 expired.push(entry.key().to_vec());
-            } else if options.matches_type(entry.kind()) && options.matches_pattern(entry.key()) {
+            } else if options.matches_type(entry.type_name())
+                && options.matches_pattern(entry.key())
+            {
                 found.push(entry.key().to_vec());
             }
         });

@@ -1,0 +1,73 @@
+//! The macro that defines an extension.
+
+/// Defines a static [`Extension`](crate::Extension). The [module](mod@crate::extension) has an example.
+///
+/// The first item describes the extension:
+///
+/// | Field | Meaning |
+/// | --- | --- |
+/// | `name`, `version` | The name and the version number in `MODULE LIST` |
+/// | `category` | The lowercase name of a new ACL category, which contains all of the commands |
+/// | `types` | The [value types](crate::extension::ValueType) that the commands store |
+///
+/// Each further item is a command: a one-line summary, the name of its handler, its syntax and its
+/// fields. The handler is a `fn(&mut Call<'_>) -> Result<(), Error>` that no other command uses.
+///
+/// The syntax determines the arity, the positions of the keys and the reply to `COMMAND DOCS`. It
+/// consists of `KEYWORDS`, `arguments`, `[optional]`, `(one | other)` and `repeated...` parts. An
+/// argument named `key` is a key, and a type can follow a name, as in `count:integer`. Subcommands
+/// are not supported.
+///
+/// | Field | Meaning |
+/// | --- | --- |
+/// | `flags` | [Command flags](crate::command::CommandFlags): `write` or `readonly`, `denyoom` if the command can use more memory, and `fast` if it takes constant time |
+/// | `keys` | The [flags](crate::command::KeyFlags) of each key in the syntax, as in `"RW update, RO access"` |
+/// | `rules` | [Key specifications](crate::command::KeySpec), instead of `keys`, for keys at other positions |
+/// | `arity`, `acl` | The arity and further ACL categories, if the syntax and the flags do not imply them |
+/// | `since`, `cost` | The first version and the time complexity, for `COMMAND DOCS` |
+///
+/// Invalid syntax, an unknown flag and an invalid type name are compile errors.
+#[macro_export]
+macro_rules! extension {
+    (
+        $(#[$attribute:meta])*
+        $visibility:vis static $extension:ident {
+            name: $name:expr, version: $version:expr, category: $category:expr,
+            types: [$($type:ty),* $(,)?] $(,)?
+        }
+        $(#[doc = $summary:literal] fn $handler:ident $syntax:literal {
+            $($field:ident: $value:expr),* $(,)?
+        })+
+    ) => {
+        $(#[$attribute])*
+        $visibility static $extension: $crate::Extension = {
+            // The names of these items must not hide those that the caller's expressions use.
+            #[allow(non_camel_case_types)]
+            enum __Index { $($handler),+ }
+            const __COUNT: usize = [$($syntax),+].len();
+
+            static __ENTRIES: [$crate::shoal_commands::rows::Entry; __COUNT] = [$({
+                let mut entry = $crate::shoal_commands::rows::BLANK;
+                entry.syntax = $syntax;
+                entry.summary = $summary;
+                entry.group = $crate::command::Group::Module;
+                $(entry.$field = $value;)*
+                entry
+            }),+];
+            $crate::shoal_commands::compile_rows!(static __ROWS = __ENTRIES);
+
+            static __DESCRIBED: [$crate::shoal_commands::Command; __COUNT] =
+                __ROWS.commands([(); __COUNT], &__DESCRIBED);
+            static __EXECUTED: [$crate::command::CommandSpec; __COUNT] = __ROWS.commands(
+                [$($crate::command::Handler::Keyspace(|ctx| {
+                    let spec = &__DESCRIBED[__Index::$handler as usize];
+                    $crate::extension::private::run(ctx, spec, $handler);
+                })),+],
+                &__EXECUTED,
+            );
+            static __TYPES: &[$crate::extension::private::Loader] =
+                &[$($crate::extension::private::Loader::of::<$type>()),*];
+            $crate::Extension::define($name, $version, $category, __TYPES, &__DESCRIBED, &__EXECUTED)
+        };
+    };
+}

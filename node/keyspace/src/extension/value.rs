@@ -1,0 +1,242 @@
+//! The value types of extensions, and their storage in the keyspace.
+
+use core::any::{Any, TypeId};
+use core::fmt::Debug;
+
+use shoal_rdb::{
+    ModuleName, ModuleReader, ModuleValue, ModuleWriter, Value as RdbValue, ValueWriter,
+};
+use shoal_resp::Args;
+
+use super::error::Error;
+use crate::defrag::{Mover, ValueCursor};
+use crate::digest::Digest;
+use crate::encodings::commands::Commands;
+use crate::encodings::context::EditContext;
+use crate::encodings::data_type::DataType;
+use crate::encodings::transfer::{Source, TransferCursor};
+use crate::entry::{Entry, View};
+use crate::lazy_free::{LazyFree, LazyFreeQueue};
+use crate::options::Options;
+use crate::rdb::dump_uncompressed;
+use crate::value::Value;
+
+/// The highest encoding version that an RDB file can store.
+const VERSION_MAX: u16 = 1023;
+/// Memory usage in bytes above which a deleted value is freed lazily.
+const LARGE: usize = 64 * 1024;
+
+/// A type of value that an extension stores at a key. It is saved as a Redis module type.
+///
+/// `COPY` clones a value. A value must not change through a shared reference, because the host
+/// would not notice the change.
+pub trait ValueType: Clone + Debug + Send + Sync + 'static {
+    /// The name in stored data and in the reply to `TYPE`: exactly nine characters from `A-Z`,
+    /// `a-z`, `0-9`, `-` and `_`.
+    const NAME: &str;
+    /// The version of the encoding that [`save`](Self::save) writes, from 0 to 1023.
+    const VERSION: u16;
+
+    /// Writes the value to a snapshot or a `DUMP` payload. Equal values must be written
+    /// identically, because migrations and `DEBUG DIGEST` compare the results.
+    fn save(&self, out: &mut ModuleWriter<'_>);
+
+    /// Reads a value that was saved with the encoding `version`. It must accept every value that
+    /// commands can build.
+    ///
+    /// # Errors
+    /// Must fail for an unknown version and for invalid input, which any client can send with
+    /// `RESTORE`. The host also refuses a value whose items were not all read.
+    fn load(input: &mut ModuleReader, version: u16) -> Result<Self, Error>;
+
+    /// Returns the bytes that the value has allocated, for `maxmemory` and `MEMORY USAGE`. The
+    /// result must change only when the value does. Every write calls this method, so it should
+    /// take constant time.
+    fn heap_bytes(&self) -> usize;
+}
+
+/// The methods of [`ValueType`] as an object-safe trait.
+trait AnyValue: Any + Debug + Send + Sync {
+    fn type_name(&self) -> &'static str;
+    fn write(&self, out: ValueWriter<'_>);
+    fn memory(&self) -> usize;
+    fn duplicate(&self) -> ModuleBox;
+}
+
+impl<T: ValueType> AnyValue for T {
+    fn type_name(&self) -> &'static str {
+        T::NAME
+    }
+
+    fn write(&self, out: ValueWriter<'_>) {
+        out.module(const { name_of::<T>() }, T::VERSION, |out| self.save(out));
+    }
+
+    fn memory(&self) -> usize {
+        size_of::<T>() + self.heap_bytes()
+    }
+
+    fn duplicate(&self) -> ModuleBox {
+        ModuleBox::new(self.clone())
+    }
+}
+
+/// Returns the name of `T`. Called only at compile time, where a panic is an error.
+const fn name_of<T: ValueType>() -> ModuleName {
+    assert!(
+        T::VERSION <= VERSION_MAX,
+        "the version of a value type is at most 1023"
+    );
+    ModuleName::new(T::NAME).expect("the name of a value type has nine letters, digits, - or _")
+}
+
+/// The function that loads the values of one type.
+#[derive(Debug)]
+pub struct Loader {
+    pub(super) name: ModuleName,
+    type_id: fn() -> TypeId,
+    load: fn(&mut ModuleReader, u16) -> Result<ModuleBox, Error>,
+}
+
+impl Loader {
+    /// Returns the loader of `T`.
+    #[must_use]
+    pub const fn of<T: ValueType>() -> Self {
+        Self {
+            name: name_of::<T>(),
+            type_id: TypeId::of::<T>,
+            load: |input, version| T::load(input, version).map(ModuleBox::new),
+        }
+    }
+
+    pub(super) fn is_for(&self, value: &ModuleBox) -> bool {
+        (self.type_id)() == value.as_any().type_id()
+    }
+
+    pub(super) fn load(&self, value: ModuleValue) -> Result<ModuleBox, Error> {
+        let version = value.version();
+        let mut input = value.into_reader();
+        let loaded = (self.load)(&mut input, version)?;
+        let excess = Error::from_static("the value has more items than its type reads");
+        input.is_empty().then_some(loaded).ok_or(excess)
+    }
+}
+
+/// A value of any extension's type.
+#[derive(Debug)]
+pub(crate) struct ModuleBox(Box<dyn AnyValue>);
+
+impl ModuleBox {
+    pub(super) fn new(value: impl ValueType) -> Self {
+        Self(Box::new(value))
+    }
+
+    /// Returns the value of `entry`, unless it has a built-in type.
+    pub(crate) fn of(entry: &Entry) -> Option<&Self> {
+        match entry.view() {
+            View::Boxed(Value::Module(value)) => Some(value),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn type_name(&self) -> &'static str {
+        self.0.type_name()
+    }
+
+    pub(super) fn as_any(&self) -> &dyn Any {
+        &*self.0
+    }
+
+    pub(super) fn as_any_mut(&mut self) -> &mut dyn Any {
+        &mut *self.0
+    }
+}
+
+impl Clone for ModuleBox {
+    fn clone(&self) -> Self {
+        self.0.duplicate()
+    }
+}
+
+impl DataType for ModuleBox {
+    /// Replaced by the name of the value's own type; see `Entry::type_name`.
+    const NAME: &str = "module";
+    const NUMBER: u32 = 5;
+
+    type Cursor = WholeValue;
+
+    fn encoding(&self, _: &Options) -> &'static str {
+        "raw"
+    }
+
+    fn is_empty(&self) -> bool {
+        false
+    }
+
+    fn heap_bytes(&self) -> usize {
+        self.0.memory()
+    }
+
+    fn defragment(&mut self, _: &mut ValueCursor, _: &mut Mover<'_>) -> bool {
+        true
+    }
+
+    /// A module value has only one part.
+    fn load(&mut self, _: RdbValue, _: EditContext<'_>) -> bool {
+        false
+    }
+
+    fn save(entry: &Entry, out: ValueWriter<'_>) {
+        if let Some(value) = Self::of(entry) {
+            value.0.write(out);
+        }
+    }
+
+    fn write_commands(entry: &Entry, out: &mut Commands<'_>) {
+        let payload = dump_uncompressed(entry);
+        out.command(&[b"RESTORE", out.key, b"0", &payload, b"REPLACE"]);
+    }
+
+    fn digest(entry: &Entry, _: &Options, digest: &mut Digest) {
+        digest.mix(&dump_uncompressed(entry));
+    }
+
+    fn is_large(&self) -> bool {
+        self.0.memory() > LARGE
+    }
+
+    fn free_lazily(self, bytes: usize, queue: &mut LazyFreeQueue) {
+        queue.enqueue_if_large(Some(self), bytes);
+    }
+}
+
+/// Frees a value in one step, because only its extension knows its parts.
+impl LazyFree for Option<ModuleBox> {
+    fn free_some(&mut self, budget: usize) -> usize {
+        let cost = self.free_cost();
+        *self = None;
+        budget.saturating_sub(cost)
+    }
+
+    /// Counts one element per KiB.
+    fn free_cost(&self) -> usize {
+        self.as_ref().map_or(0, |value| value.0.memory() / 1024)
+    }
+}
+
+/// The cursor of a slot export, which sends a value in one piece.
+#[derive(Debug, Default)]
+pub(crate) struct WholeValue;
+
+impl TransferCursor for WholeValue {
+    fn send_piece(&mut self, source: Source<'_>, _: usize, out: &mut Commands<'_>) -> bool {
+        if let Some(entry) = source.entry {
+            entry.write_commands(out);
+        }
+        false
+    }
+
+    fn patch(&mut self, _: &str, _: Args<'_>, _: Source<'_>, _: &mut Commands<'_>) -> Option<()> {
+        None
+    }
+}
