@@ -1,0 +1,195 @@
+//! The commands on arrays.
+
+use std::cmp::Reverse;
+
+use shoal_keyspace::ReplyWriter;
+use shoal_keyspace::extension::{Call, Error};
+use smallvec::SmallVec;
+
+use super::inspect::Query;
+use super::reply::Format;
+use super::request::{self, NO_ARRAY, NO_PATH, WRONG_REPLY_FORMAT};
+use super::update::{self, Target, len_at};
+use crate::path::{self, Numbers, Path, Step, position};
+use crate::text::Canonical;
+use crate::tree::{Change, Kind, Node, Value};
+
+/// The elements that can be moved in one step of work.
+const MOVES_PER_STEP: usize = 32;
+
+pub(super) fn arrappend(call: &mut Call<'_>) -> Result<(), Error> {
+    request::required(call, 3)?;
+    let (path, elements) = elements_for_path(call, 3)?;
+    let check = |target: &mut Target<'_>| check_room(target, &elements);
+    let lens = update::each(call, &path, Kind::Array, check, |document, location, ()| {
+        for element in &elements {
+            let value = &element.text;
+            document.apply(location, Change::Push { name: None, value });
+        }
+        len_at(document, location)
+    })?;
+    update::notify(call, "json.arrappend", &lens)?;
+    update::reply_with_integers(call, &path, &lens, NO_ARRAY)
+}
+
+pub(super) fn arrinsert(call: &mut Call<'_>) -> Result<(), Error> {
+    let index = request::integer(call, 3)?;
+    let (path, elements) = elements_for_path(call, 4)?;
+    let texts: Vec<&[u8]> = elements.iter().map(|element| &*element.text).collect();
+    let check = |target: &mut Target<'_>| {
+        let len = target.value.len();
+        if index.unsigned_abs() > len as u64 {
+            return Err(Error::new("ERR index out of bounds"));
+        }
+        target.budget.spend(len / MOVES_PER_STEP)?;
+        check_room(target, &elements)
+    };
+    let lens = update::each(call, &path, Kind::Array, check, |document, location, ()| {
+        let len = len_at(document, location);
+        document.apply(location, Change::Insert(position(index, len), &texts));
+        len + texts.len()
+    })?;
+    update::notify(call, "json.arrinsert", &lens)?;
+    update::reply_with_integers(call, &path, &lens, NO_ARRAY)
+}
+
+type Elements<'a> = SmallVec<[Canonical<'a>; 1]>;
+
+/// Parses the path, and the new elements from the argument `first`.
+fn elements_for_path<'a>(
+    call: &mut Call<'a>,
+    first: usize,
+) -> Result<(Path<'a>, Elements<'a>), Error> {
+    let elements = (first..call.args.len()).map(|index| request::value(call, index));
+    let elements = elements.collect::<Result<_, _>>()?;
+    let path = request::path(call, 2)?;
+    if path.is_root() {
+        request::revive(call, call.key()?, b"[]")?;
+    }
+    Ok((path, elements))
+}
+
+fn check_room(target: &mut Target<'_>, elements: &[Canonical<'_>]) -> Result<(), Error> {
+    for element in elements {
+        let depth = target.location.len() + 1 + element.depth;
+        target.budget.source.check_depth(depth)?;
+        target.budget.spend(4)?;
+        target.growth += element.text.len() + 1;
+    }
+    Ok(())
+}
+
+pub(super) fn arrtrim(call: &mut Call<'_>) -> Result<(), Error> {
+    let (start, stop) = (request::integer(call, 3)?, request::integer(call, 4)?);
+    let path = request::path(call, 2)?;
+    let check = |_: &mut Target<'_>| Ok(());
+    let lens = update::each(call, &path, Kind::Array, check, |document, location, ()| {
+        let len = len_at(document, location);
+        let end = position(stop, len).saturating_add(1).min(len);
+        let start = position(start, len).min(end);
+        document.apply(location, Change::Trim(start, end));
+        end - start
+    })?;
+    update::notify(call, "json.arrtrim", &lens)?;
+    update::reply_with_integers(call, &path, &lens, NO_ARRAY)
+}
+
+pub(super) fn arrpop(call: &mut Call<'_>) -> Result<(), Error> {
+    let (mut format, mut path_index) = (Format::Text, 2);
+    if request::is_keyword(call, 2, "FORMAT") && call.args.len() > 3 {
+        format = Format::from_name(call.arg(3), b"STRINGS").ok_or(WRONG_REPLY_FORMAT)?;
+        request::check_format_protocol(call)?;
+        path_index = 4;
+    }
+    let path = request::path(call, path_index)?;
+    if path.is_legacy && format != Format::Text {
+        return Err(Error::new(
+            "Legacy paths are supported only with FORMAT STRINGS",
+        ));
+    }
+    let index = call.integer(path_index + 1).unwrap_or(-1);
+
+    // For a legacy path, Redis reports the array with the greatest names and the least indices.
+    let (mut reported, mut count) = (None, 0);
+    let check = |target: &mut Target<'_>| {
+        if path.is_legacy && !path.is_definite() {
+            let steps = path::steps(target.root, target.location, target.budget)?;
+            let rank: Vec<_> = (steps.into_iter())
+                .map(|step| match step {
+                    Step::Name(name) => (name, Reverse(0)),
+                    Step::Index(index) => (Vec::new(), Reverse(index)),
+                })
+                .collect();
+            reported = reported.take().max(Some((rank, count)));
+        }
+        count += 1;
+        target.budget.spend(target.value.len() / MOVES_PER_STEP)
+    };
+    let popped = update::each(call, &path, Kind::Array, check, |document, location, ()| {
+        let array = document.value().at(location)?;
+        let len = array.len();
+        let at = position(index, len).min(len.checked_sub(1)?);
+        let element = array.child(at)?.to_text().into_owned();
+        document.apply(location, Change::RemoveElements(&[at]));
+        Some(element)
+    })?;
+
+    if popped.iter().flatten().any(Option::is_some) {
+        call.db.notify("json.arrpop", call.key()?);
+        if path_index > 2 {
+            // A replica would refuse the option, because the replication link uses RESP2.
+            let arguments = call
+                .args
+                .iter()
+                .take(2)
+                .chain(call.args.iter().skip(4).take(2));
+            call.db.replicate_as(&arguments.collect::<Vec<_>>());
+        }
+    }
+    let write = |element: Option<&Vec<u8>>, reply: &mut ReplyWriter<'_>| match element {
+        Some(element) => format.write(reply, Value::Text(element)),
+        None => reply.null(),
+    };
+    if path.is_legacy {
+        let nth = reported.map_or(0, |(_, nth)| nth);
+        let element = popped.iter().flatten().nth(nth).ok_or(NO_ARRAY)?;
+        write(element.as_ref(), &mut call.reply);
+    } else {
+        call.reply.array(popped.len());
+        for element in &popped {
+            write(element.as_ref().and_then(Option::as_ref), &mut call.reply);
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn arrindex(call: &mut Call<'_>) -> Result<(), Error> {
+    let needle = Node::new(&request::operand(call, 3)?.text);
+    let bound = |index| match call.args.get(index) {
+        Some(_) => request::integer(call, index),
+        None => Ok(0),
+    };
+    let (start, stop) = (bound(4)?, bound(5)?);
+    request::check_at_most(call, 6)?;
+    let expected = Error::from_static("WRONGTYPE wrong type of path value - expected array");
+    let query = Query {
+        kind: Some((Kind::Array, expected)),
+        no_key: Some(NO_PATH),
+        legacy_no_key: Some(NO_PATH),
+        legacy_no_match: Some(NO_PATH),
+    };
+    query.run(call, &mut |reply, array, budget| {
+        let len = array.len();
+        let start = position(start, len).min(len.saturating_sub(1));
+        let end = if stop == 0 { len } else { position(stop, len) };
+        let mut found = -1;
+        for (at, (_, element)) in (start..end).zip(array.items().skip(start)) {
+            if path::equal(element, needle.value(), Numbers::ByTypeAndValue, budget)? {
+                found = at as i64;
+                break;
+            }
+        }
+        reply.integer(found);
+        Ok(())
+    })
+}

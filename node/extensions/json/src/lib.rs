@@ -1,0 +1,11 @@
+#![doc = include_str!("../README.md")]
+#![forbid(unsafe_code)]
+
+mod commands;
+mod limits;
+mod path;
+mod stored;
+mod text;
+mod tree;
+
+pub use commands::JSON;

@@ -1,0 +1,105 @@
+//! JSONPath in the dialect of Redis, and legacy paths.
+
+mod compare;
+mod location;
+mod parse;
+mod pattern;
+mod select;
+
+use std::borrow::Cow;
+
+use smallvec::SmallVec;
+
+pub(crate) use compare::{Numbers, equal};
+pub(crate) use location::{Location, Step, follow, sort_deepest_first, steps};
+pub(crate) use select::{Matches, Values};
+
+/// A parsed path.
+#[derive(Debug)]
+pub(crate) struct Path<'a> {
+    /// A legacy path does not start with `$`. Commands reply with one result instead of an array.
+    pub(crate) is_legacy: bool,
+    pub(crate) segments: SmallVec<[Segment<'a>; 6]>,
+    /// The paths from the root that occur in filters, innermost first. Their results do not depend
+    /// on the filtered value, so they are evaluated once, beforehand. Every other recursion
+    /// descends in the document, which bounds its depth.
+    root_operands: Vec<Vec<Segment<'a>>>,
+}
+
+impl Path<'_> {
+    pub(crate) fn is_legacy(text: &[u8]) -> bool {
+        !matches!(text, [b'$'] | [b'$', b'.' | b'[', ..])
+    }
+
+    pub(crate) fn is_root(&self) -> bool {
+        self.segments.is_empty()
+    }
+
+    /// Returns whether the path has only single names and indices, and so at most one match.
+    pub(crate) fn is_definite(&self) -> bool {
+        (self.segments.iter())
+            .all(|segment| matches!(segment, Segment::Name(_) | Segment::Index(_)))
+    }
+}
+
+/// A step that selects values from one value. Names are escaped as in canonical text.
+#[derive(Debug)]
+pub(crate) enum Segment<'a> {
+    Name(Cow<'a, [u8]>),
+    Index(i64),
+    Names(Vec<Cow<'a, [u8]>>),
+    Indices(Vec<i64>),
+    Slice(Box<Slice>),
+    Wildcard,
+    /// The value itself and all values below it.
+    Descendants,
+    Filter(Box<Filter<'a>>),
+}
+
+#[derive(Debug)]
+pub(crate) struct Slice {
+    start: Option<i64>,
+    end: Option<i64>,
+    /// Not zero.
+    step: i64,
+}
+
+#[derive(Debug)]
+pub(crate) enum Filter<'a> {
+    Any(Vec<Filter<'a>>),
+    All(Vec<Filter<'a>>),
+    Exists(Operand<'a>),
+    Compare(Operand<'a>, Comparison, Operand<'a>),
+}
+
+#[derive(Debug)]
+pub(crate) enum Operand<'a> {
+    /// Canonical text.
+    Literal(Vec<u8>),
+    /// A path that starts with `@`.
+    Relative(Vec<Segment<'a>>),
+    /// An index into [`Path::root_operands`].
+    Root(usize),
+}
+
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Comparison {
+    Equal,
+    NotEqual,
+    Less,
+    LessOrEqual,
+    Greater,
+    GreaterOrEqual,
+    Matches,
+}
+
+/// Returns the position that `index` denotes among `len` elements. A negative index counts from the
+/// end, and as in Redis, one before the start denotes the first element.
+pub(crate) fn position(index: i64, len: usize) -> usize {
+    let distance = usize::try_from(index.unsigned_abs()).unwrap_or(usize::MAX);
+    if index < 0 {
+        len.saturating_sub(distance)
+    } else {
+        distance
+    }
+}
