@@ -2,16 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use shoal_commands::{AclCategories, COMMAND_COUNT, Command, CommandFlags, TABLE};
+use shoal_commands::{AclCategories, COMMAND_COUNT, Catalog, Command, CommandFlags, Group};
 use shoal_resp::Args;
 
 use crate::error::RuleError;
 use crate::parse::is_name;
 use crate::user::Policy;
 
-/// The names of commands and subcommands that rules may refer to although the command table lacks
-/// them. See [`Users::with_extra_commands`](crate::Users::with_extra_commands).
-pub(crate) type ExtraCommands = &'static [&'static str];
+/// The commands that rules may refer to.
+#[derive(Clone, Debug, Default, Eq, PartialEq)]
+pub(crate) struct KnownCommands {
+    pub(crate) catalog: Catalog,
+    /// The names of commands and subcommands that the catalog lacks. See
+    /// [`Users::with_extra_commands`](crate::Users::with_extra_commands).
+    pub(crate) extra: &'static [&'static str],
+}
 
 /// The commands that a selector allows, and the rules that produced that set.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -22,10 +27,14 @@ pub(crate) struct AllowedCommands {
     /// later server version adds are allowed by default.
     starts_with_all: bool,
     allowed_commands: CommandSet,
+    /// The commands of extensions whose permission is the opposite of `starts_with_all`.
+    exceptions: BTreeSet<&'static str>,
     /// Exceptions that allow a denied command if it has a specific first argument, as in the rule
-    /// `+select|0`. Maps the command's index in the command table to its allowed first arguments.
-    first_args: BTreeMap<usize, BTreeSet<Vec<u8>>>,
+    /// `+select|0`. Maps the command's name to its allowed first arguments.
+    first_args: BTreeMap<&'static str, BTreeSet<Vec<u8>>>,
     rules: Vec<CommandRule>,
+    /// The catalog against which `rules` were applied, or `None` before the first rule.
+    catalog: Option<Catalog>,
 }
 
 /// A set of commands, with one bit for each command and subcommand in the command table.
@@ -75,8 +84,10 @@ impl AllowedCommands {
             } else {
                 CommandSet::NONE
             },
+            exceptions: BTreeSet::new(),
             first_args: BTreeMap::new(),
             rules: Vec::new(),
+            catalog: None,
         }
     }
 
@@ -89,14 +100,17 @@ impl AllowedCommands {
     pub(crate) fn allows(&self, spec: &Command<impl Sized>, number: usize, args: Args<'_>) -> bool {
         self.all
             || spec.flags.contains(CommandFlags::NO_AUTH)
-            || self.allowed_commands.contains(number)
-            || self.allows_first_arg(number, args)
+            || match spec.group {
+                Group::Module => self.starts_with_all != self.exceptions.contains(spec.name),
+                _ => self.allowed_commands.contains(number),
+            }
+            || self.allows_first_arg(spec.name, args)
     }
 
     /// Returns whether a rule such as `+select|0` allows the command with the request's first
     /// argument. Only commands without subcommands can have such rules.
-    fn allows_first_arg(&self, number: usize, args: Args<'_>) -> bool {
-        let Some((allowed, arg)) = self.first_args.get(&number).zip(args.get(1)) else {
+    fn allows_first_arg(&self, name: &str, args: Args<'_>) -> bool {
+        let Some((allowed, arg)) = self.first_args.get(name).zip(args.get(1)) else {
             return false;
         };
         allowed.iter().any(|known| known.eq_ignore_ascii_case(arg))
@@ -124,28 +138,30 @@ impl AllowedCommands {
         &mut self,
         name: &[u8],
         allow: bool,
-        extra: ExtraCommands,
+        known: &KnownCommands,
     ) -> Result<(), RuleError> {
+        let KnownCommands { catalog, extra } = known;
         match name {
             name if extra
                 .iter()
                 .any(|it| it.as_bytes().eq_ignore_ascii_case(name)) => {}
-            [b'@', category @ ..] => self.set_category(category, allow)?,
-            name if allow => self.add(name)?,
-            name => self.set(command(name)?, false),
+            [b'@', category @ ..] => self.set_category(category, allow, catalog)?,
+            name if allow => self.add(name, catalog)?,
+            name => self.set(command(name, catalog)?, false),
         }
+        self.catalog = Some(catalog.clone());
         self.record_rule(name, allow);
         Ok(())
     }
 
     /// Allows a command (`get`), a subcommand (`config|get`) or a first argument (`select|0`).
-    fn add(&mut self, name: &[u8]) -> Result<(), RuleError> {
+    fn add(&mut self, name: &[u8], catalog: &Catalog) -> Result<(), RuleError> {
         let Some(bar) = name.iter().rposition(|&byte| byte == b'|') else {
-            self.set(command(name)?, true);
+            self.set(command(name, catalog)?, true);
             return Ok(());
         };
         let (before, first_arg) = (&name[..bar], &name[bar + 1..]);
-        let spec = command(before)?;
+        let spec = command(before, catalog)?;
         if spec.name.contains('|') {
             return Err(RuleError::FirstArgOfSubcommand);
         }
@@ -155,17 +171,28 @@ impl AllowedCommands {
             return Err(RuleError::Syntax);
         }
         if spec.subcommands.is_empty() {
-            let args = self.first_args.entry(spec.number()).or_default();
+            let args = self.first_args.entry(spec.name).or_default();
             args.insert(first_arg.to_ascii_lowercase());
         } else {
-            self.set(command(name)?, true);
+            self.set(command(name, catalog)?, true);
         }
         Ok(())
     }
 
-    fn set_category(&mut self, category: &[u8], allow: bool) -> Result<(), RuleError> {
-        let wanted = AclCategories::from_text(category).ok_or(RuleError::Unknown)?;
-        for spec in TABLE.commands() {
+    fn set_category(
+        &mut self,
+        category: &[u8],
+        allow: bool,
+        catalog: &Catalog,
+    ) -> Result<(), RuleError> {
+        let Some(wanted) = AclCategories::from_text(category) else {
+            let set = catalog
+                .set_of_category(category)
+                .ok_or(RuleError::Unknown)?;
+            set.commands().iter().for_each(|spec| self.set(spec, allow));
+            return Ok(());
+        };
+        for spec in catalog.commands() {
             if spec.categories().intersects(wanted) {
                 self.set(spec, allow);
             }
@@ -179,13 +206,21 @@ impl AllowedCommands {
 
     /// Allows or denies a command together with all its subcommands.
     fn set(&mut self, spec: &Command<impl Sized>, allow: bool) {
-        let number = spec.number();
-        self.first_args.remove(&number);
-        for number in number..=number + spec.subcommands.len() {
-            self.allowed_commands.set(number, allow);
+        self.first_args.remove(spec.name);
+        if spec.group != Group::Module {
+            let number = spec.number();
+            for number in number..=number + spec.subcommands.len() {
+                self.allowed_commands.set(number, allow);
+            }
+        } else if allow == self.starts_with_all {
+            self.exceptions.remove(spec.name);
+        } else {
+            self.exceptions.insert(spec.name);
         }
         // Refresh the cached `all` flag, which records whether every command is allowed.
-        self.all = self.allowed_commands == CommandSet::ALL;
+        self.all = self.starts_with_all
+            && self.exceptions.is_empty()
+            && self.allowed_commands == CommandSet::ALL;
     }
 
     /// Appends the rule `+name` or `-name` to the rule list. Removes the earlier rules that it
@@ -222,27 +257,39 @@ impl AllowedCommands {
             return self.rules.iter().collect();
         }
         let mut replay = Self::new(self.starts_with_all);
+        let known = KnownCommands {
+            catalog: self.catalog.clone().unwrap_or_default(),
+            extra: &[],
+        };
+        let state = |it: &Self| {
+            (
+                it.allowed_commands,
+                it.exceptions.clone(),
+                it.first_args.clone(),
+            )
+        };
         let mut has_extra = false;
         let has_effect = |rule: &&CommandRule| {
-            let before = (replay.allowed_commands, replay.first_args.clone());
-            let is_extra = replay.apply(&rule.name, rule.allow, &[]).is_err();
+            let before = state(&replay);
+            let is_extra = replay.apply(&rule.name, rule.allow, &known).is_err();
             has_extra |= is_extra;
             // The replay does not show whether a category overrides a rule for an extra command.
-            is_extra
-                || has_extra && rule.name.starts_with(b"@")
-                || before != (replay.allowed_commands, replay.first_args.clone())
+            is_extra || has_extra && rule.name.starts_with(b"@") || before != state(&replay)
         };
         self.rules.iter().filter(has_effect).collect()
     }
 }
 
-fn command(name: &[u8]) -> Result<&'static Command, RuleError> {
-    TABLE.find_by_full_name(name).ok_or(RuleError::Unknown)
+fn command(name: &[u8], catalog: &Catalog) -> Result<&'static Command, RuleError> {
+    catalog.find_by_full_name(name).ok_or(RuleError::Unknown)
 }
 
 #[cfg(test)]
 mod tests {
+    use shoal_commands::TABLE;
+
     use super::*;
+
     #[test]
     fn allowing_config_allows_config_set_until_that_subcommand_is_denied() {
         let mut allowed = AllowedCommands::new(false);

@@ -42,7 +42,7 @@ impl Users {
             let end = "WARNING: ACL errors detected, no change to the previously active ACL rules was performed";
             return Err(errors.text + end);
         }
-        *self = Self::with_extra_commands(self.policy, self.extra_commands());
+        *self = Self::knowing(self.policy, self.known_commands());
         for user in loaded.into_values() {
             self.put(user);
         }

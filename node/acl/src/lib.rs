@@ -33,6 +33,6 @@ pub use user::{Policy, User, UserFlags};
 pub use users::{Changed, Users};
 
 // The crates that appear in the public API, and their most used types.
-pub use shoal_commands::{self, Command, TABLE};
+pub use shoal_commands::{self, Catalog, Command, TABLE};
 pub use shoal_resp::{self, Args};
 pub use shoal_slots::{self, UnixMillis};

@@ -7,7 +7,7 @@ use bitflags::bitflags;
 use shoal_commands::{Attributes, Command, KeyFlags, glob_matches};
 use shoal_resp::Args;
 
-use crate::commands::{AllowedCommands, ExtraCommands};
+use crate::commands::{AllowedCommands, KnownCommands};
 use crate::databases::Databases;
 use crate::denied::{Denied, Reason};
 use crate::error::RuleError;
@@ -120,7 +120,7 @@ impl Selector {
     pub(crate) fn parse(
         rules: &[u8],
         policy: Policy,
-        extra: ExtraCommands,
+        known: &KnownCommands,
     ) -> Result<Self, RuleError> {
         let mut selector = Self::new(policy.open_channels);
         let rules = rules.split(|byte| matches!(byte, b' ' | b'\t'..=b'\r'));
@@ -130,12 +130,12 @@ impl Selector {
             if rule.ends_with(b")") {
                 return Err(RuleError::Syntax);
             }
-            selector.apply(rule, extra)?;
+            selector.apply(rule, known)?;
         }
         Ok(selector)
     }
 
-    pub(crate) fn apply(&mut self, rule: &[u8], extra: ExtraCommands) -> Result<(), RuleError> {
+    pub(crate) fn apply(&mut self, rule: &[u8], known: &KnownCommands) -> Result<(), RuleError> {
         match rule.to_ascii_lowercase().as_slice() {
             b"allkeys" | b"~*" => self.set_allow_all(AllowAll::KEYS, true),
             b"resetkeys" => self.set_allow_all(AllowAll::KEYS, false),
@@ -145,12 +145,12 @@ impl Selector {
             b"resetdbs" => self.set_allow_all(AllowAll::DATABASES, false),
             b"allcommands" | b"+@all" => self.commands = AllowedCommands::new(true),
             b"nocommands" | b"-@all" => self.commands = AllowedCommands::new(false),
-            _ => return self.apply_item(rule, extra),
+            _ => return self.apply_item(rule, known),
         }
         Ok(())
     }
 
-    fn apply_item(&mut self, rule: &[u8], extra: ExtraCommands) -> Result<(), RuleError> {
+    fn apply_item(&mut self, rule: &[u8], known: &KnownCommands) -> Result<(), RuleError> {
         match rule {
             [b'd' | b'D', b'b' | b'B', b'=', numbers @ ..] => self.set_databases(numbers),
             [b'~', pattern @ ..] => self.add_keys(pattern, Permissions::all()),
@@ -159,8 +159,8 @@ impl Selector {
                 self.add_keys(pattern, allowed)
             }
             [b'&', pattern @ ..] => self.add_channels(pattern),
-            [b'+', name @ ..] => self.commands.apply(name, true, extra),
-            [b'-', name @ ..] => self.commands.apply(name, false, extra),
+            [b'+', name @ ..] => self.commands.apply(name, true, known),
+            [b'-', name @ ..] => self.commands.apply(name, false, known),
             _ => Err(RuleError::Syntax),
         }
     }

@@ -5,7 +5,7 @@ use bitflags::bitflags;
 use shoal_commands::Command;
 use shoal_resp::Args;
 
-use crate::commands::ExtraCommands;
+use crate::commands::KnownCommands;
 use crate::databases::Databases;
 use crate::denied::Denied;
 use crate::error::RuleError;
@@ -79,7 +79,7 @@ pub struct User {
     /// The additional selectors, each defined by ACL rules in parentheses, such as `(+get ~a)`.
     selectors: Vec<Selector>,
     unrestricted: bool,
-    pub(crate) extra_commands: ExtraCommands,
+    pub(crate) known: KnownCommands,
 }
 
 impl User {
@@ -95,16 +95,13 @@ impl User {
             root: Selector::new(policy.open_channels),
             selectors: Vec::new(),
             unrestricted: false,
-            extra_commands: &[],
+            known: KnownCommands::default(),
         }
     }
 
-    /// Lets later rules name `extra_commands`.
-    pub(crate) fn knowing(self, extra_commands: ExtraCommands) -> Self {
-        Self {
-            extra_commands,
-            ..self
-        }
+    /// Lets later rules name the `known` commands.
+    pub(crate) fn knowing(self, known: KnownCommands) -> Self {
+        Self { known, ..self }
     }
 
     /// Creates the initial `default` user, which is unrestricted and needs no password.
@@ -203,7 +200,7 @@ impl User {
             [b'!', digits @ ..] => self.remove_password(&hash(digits)?),
             [b'(', rules @ .., b')'] => {
                 self.selectors
-                    .push(Selector::parse(rules, policy, self.extra_commands)?);
+                    .push(Selector::parse(rules, policy, &self.known)?);
                 Ok(())
             }
             _ => self.apply_keyword(&rule.to_ascii_lowercase(), rule, policy),
@@ -235,7 +232,7 @@ impl User {
             }
             b"clearselectors" => self.selectors.clear(),
             b"reset" => self.reset(policy),
-            _ => return self.root.apply(rule, self.extra_commands),
+            _ => return self.root.apply(rule, &self.known),
         }
         Ok(())
     }
@@ -250,7 +247,7 @@ impl User {
     /// where a new user lacks that flag.
     fn reset(&mut self, policy: Policy) {
         let name = core::mem::take(&mut self.name);
-        *self = Self::new(&name, policy).knowing(self.extra_commands);
+        *self = Self::new(&name, policy).knowing(self.known.clone());
         self.flags.insert(UserFlags::SANITIZE);
     }
 

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::commands::ExtraCommands;
+use shoal_commands::Catalog;
+
+use crate::commands::KnownCommands;
 use crate::error::{RuleError, SetUserError};
 use crate::parse::{lossy, merge};
 use crate::user::{Policy, User};
@@ -38,7 +40,20 @@ impl Users {
     /// Creates a set that contains only the unrestricted `default` user.
     #[must_use]
     pub fn new(policy: Policy) -> Self {
-        Self::with_extra_commands(policy, &[])
+        Self::knowing(policy, KnownCommands::default())
+    }
+
+    /// Like [`Self::new`], for a server with extensions. Rules may refer to the commands and the
+    /// categories in `catalog`, and a category such as `@write` includes its commands.
+    #[must_use]
+    pub fn with_catalog(policy: Policy, catalog: Catalog) -> Self {
+        Self::knowing(
+            policy,
+            KnownCommands {
+                catalog,
+                extra: &[],
+            },
+        )
     }
 
     /// Like [`Self::new`], for a server with commands that the command table lacks. Rules may
@@ -48,7 +63,18 @@ impl Users {
     #[must_use]
     #[doc(hidden)]
     pub fn with_extra_commands(policy: Policy, names: &'static [&'static str]) -> Self {
-        let default = Arc::new(User::default_user(policy).knowing(names));
+        let catalog = Catalog::default();
+        Self::knowing(
+            policy,
+            KnownCommands {
+                catalog,
+                extra: names,
+            },
+        )
+    }
+
+    pub(crate) fn knowing(policy: Policy, known: KnownCommands) -> Self {
+        let default = Arc::new(User::default_user(policy).knowing(known));
         let all = BTreeMap::from([(default.name().to_vec(), Arc::clone(&default))]);
         Self {
             all,
@@ -162,13 +188,19 @@ impl Users {
         Changed { before, after }
     }
 
-    pub(crate) fn extra_commands(&self) -> ExtraCommands {
-        self.default.extra_commands
+    /// Returns the commands that rules may refer to.
+    #[must_use]
+    pub fn catalog(&self) -> &Catalog {
+        &self.default.known.catalog
+    }
+
+    pub(crate) fn known_commands(&self) -> KnownCommands {
+        self.default.known.clone()
     }
 
     /// Returns a user without permissions, which is not yet in this set.
     pub(crate) fn new_user(&self, name: &[u8]) -> User {
-        User::new(name, self.policy).knowing(self.extra_commands())
+        User::new(name, self.policy).knowing(self.known_commands())
     }
 
     pub(crate) fn put(&mut self, mut user: User) -> Arc<User> {

@@ -114,6 +114,13 @@ impl<H> Catalog<H> {
             .copied()
     }
 
+    /// Returns the set whose ACL category is `name`, which excludes the `@`. Ignores ASCII case.
+    #[must_use]
+    pub fn set_of_category(&self, name: &[u8]) -> Option<&'static CommandSet<H>> {
+        let mut sets = self.sets.iter().copied();
+        sets.find(|set| set.category.as_bytes().eq_ignore_ascii_case(name))
+    }
+
     /// Returns the top-level commands, the built-in ones first.
     pub fn commands(&self) -> impl Iterator<Item = &'static Command<H>> {
         let added = self.sets.iter().flat_map(|set| set.commands);

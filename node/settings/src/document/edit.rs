@@ -1,6 +1,6 @@
 //! Executes the commands that edit a document.
 
-use shoal_acl::Policy;
+use shoal_acl::{Catalog, Policy};
 use shoal_config::Config;
 use shoal_resp::{ReplyWriter, Version};
 
@@ -14,6 +14,11 @@ pub trait EditHost {
 
     /// Returns the policy with which users are created.
     fn policy(&self) -> Policy;
+
+    /// Returns the commands that ACL rules may refer to. The default is the built-in ones.
+    fn catalog(&self) -> Catalog {
+        Catalog::default()
+    }
 
     /// Executes a command that compiles Lua on `libraries`, without changing the node's own
     /// libraries. `args` are the arguments after the subcommand.
@@ -77,13 +82,19 @@ pub(super) fn execute(
         users,
     } = document;
     match (name, args) {
-        ("acl|setuser", [name, rules @ ..]) => users::set(users, name, rules, host.policy())?,
+        ("acl|setuser", [name, rules @ ..]) => {
+            users::set(users, name, rules, host.policy(), &host.catalog())?
+        }
         ("acl|deluser", [_, ..]) => return users::delete(users, args).map(EditReply::Count),
-        ("acl|load", [file]) => *users = users::load(file, b"aclfile", host.policy())?,
-        ("acl|load", [file, path]) => *users = users::load(file, path, host.policy())?,
+        ("acl|load", [file]) => {
+            *users = users::load(file, b"aclfile", host.policy(), &host.catalog())?
+        }
+        ("acl|load", [file, path]) => {
+            *users = users::load(file, path, host.policy(), &host.catalog())?
+        }
         ("cluster|config-set", [_, ..]) if args.len().is_multiple_of(2) => {
             if let Some(password) = options::set(options, args, host.config())? {
-                users::set_default_password(users, password, host.policy())?;
+                users::set_default_password(users, password, host.policy(), &host.catalog())?;
             }
         }
         ("cluster|config-unset", [name]) => options::unset(options, name)?,

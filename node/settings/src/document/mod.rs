@@ -12,7 +12,7 @@ use core::fmt;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use shoal_acl::{Policy, User, Users};
+use shoal_acl::{Catalog, Policy, User, Users};
 use shoal_config::Config;
 
 pub use edit::{EditHost, EditReply, LibraryEdit};
@@ -132,14 +132,31 @@ impl Document {
     /// other unknown rule is disabled, and reported as a failure.
     #[must_use]
     pub fn users(&self, policy: Policy, remarks: &mut Remarks) -> Users {
-        users::read(&self.users, policy, remarks)
+        self.users_with(policy, &Catalog::default(), remarks)
+    }
+
+    /// Like [`Self::users`], for a node that has the commands of `catalog`.
+    #[must_use]
+    pub fn users_with(&self, policy: Policy, catalog: &Catalog, remarks: &mut Remarks) -> Users {
+        users::read(&self.users, policy, catalog, remarks)
     }
 
     /// Returns one of the [`Self::users`], without parsing the others.
     #[must_use]
     pub fn user(&self, name: &[u8]) -> Option<Arc<User>> {
+        self.user_with(name, &Catalog::default())
+    }
+
+    /// Like [`Self::user`], for a node that has the commands of `catalog`.
+    #[must_use]
+    pub fn user_with(&self, name: &[u8], catalog: &Catalog) -> Option<Arc<User>> {
         let section = [(name.to_vec(), self.users.get(name)?.clone())].into();
-        let users = users::read(&section, Policy::default(), &mut Remarks::default());
+        let users = users::read(
+            &section,
+            Policy::default(),
+            catalog,
+            &mut Remarks::default(),
+        );
         users.get(name).cloned()
     }
 

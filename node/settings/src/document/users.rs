@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use shoal_acl::{NodeLogin, Policy, RuleError, SetUserError, User, Users, is_name};
+use shoal_acl::{Catalog, NodeLogin, Policy, RuleError, SetUserError, User, Users, is_name};
 use shoal_config::read_text;
 
 use super::{EditError, Remarks, Section};
@@ -49,14 +49,19 @@ pub(super) fn check(section: &Section) -> Result<(), &'static str> {
     }
 }
 
-pub(super) fn read(section: &Section, policy: Policy, remarks: &mut Remarks) -> Users {
+pub(super) fn read(
+    section: &Section,
+    policy: Policy,
+    catalog: &Catalog,
+    remarks: &mut Remarks,
+) -> Users {
     let lines = section.iter().map(|(name, rules)| line(name, rules));
-    parse(&Vec::from_iter(lines).concat(), policy).unwrap_or_else(|| {
+    parse(&Vec::from_iter(lines).concat(), policy, catalog).unwrap_or_else(|| {
         let lines = section.iter();
-        let lines = lines.map(|(name, rules)| readable_line(name, rules, remarks));
+        let lines = lines.map(|(name, rules)| readable_line(name, rules, catalog, remarks));
         // Each line has been parsed on its own. The fallback would fail closed nevertheless.
-        parse(&Vec::from_iter(lines).concat(), policy).unwrap_or_else(|| {
-            let mut users = Users::new(policy);
+        parse(&Vec::from_iter(lines).concat(), policy, catalog).unwrap_or_else(|| {
+            let mut users = Users::with_catalog(policy, catalog.clone());
             let _ = users.set(DEFAULT, &[b"reset"]);
             users
         })
@@ -68,19 +73,20 @@ fn line(name: &[u8], rules: &[u8]) -> Vec<u8> {
 }
 
 /// Parses stored users, and gives them `policy` for later changes.
-fn parse(lines: &[u8], policy: Policy) -> Option<Users> {
-    let mut users = Users::new(READING);
+fn parse(lines: &[u8], policy: Policy, catalog: &Catalog) -> Option<Users> {
+    let mut users = Users::with_catalog(READING, catalog.clone());
     users.load(lines, "").ok()?;
     users.set_policy(policy);
     Some(users)
 }
 
 /// Returns a line that this release can parse, and that permits no more than `rules`.
-fn readable_line(name: &[u8], rules: &[u8], remarks: &mut Remarks) -> Vec<u8> {
+fn readable_line(name: &[u8], rules: &[u8], catalog: &Catalog, remarks: &mut Remarks) -> Vec<u8> {
     let words = rules.split(|byte| *byte == b' ');
-    let known = Vec::from_iter(words.map(without_unknown_command)).join(&b' ');
+    let known =
+        Vec::from_iter(words.map(|word| without_unknown_command(word, catalog))).join(&b' ');
     let (readable, shown) = (line(name, &known), name.escape_ascii());
-    if parse(&readable, READING).is_none() {
+    if parse(&readable, READING, catalog).is_none() {
         remarks.failures.push(format!(
             "user '{shown}' (it is disabled, because this release does not know one of its rules)"
         ));
@@ -96,11 +102,11 @@ fn readable_line(name: &[u8], rules: &[u8], remarks: &mut Remarks) -> Vec<u8> {
 
 /// Removes a rule that cannot concern this release, and keeps the `)` that may end a selector.
 /// A rule that denies an unknown category stays, because that category may have known commands.
-fn without_unknown_command(word: &[u8]) -> &[u8] {
+fn without_unknown_command<'a>(word: &'a [u8], catalog: &Catalog) -> &'a [u8] {
     let (rule, end) = word.split_at(word.len() - usize::from(word.ends_with(b")")));
     let may_skip = matches!(rule, [b'+' | b'-', ..]) && !rule.starts_with(b"-@");
     let is_unknown = || {
-        let applied = Users::new(READING).set(DEFAULT, &[rule]);
+        let applied = Users::with_catalog(READING, catalog.clone()).set(DEFAULT, &[rule]);
         matches!(applied, Err(SetUserError::Rule { error, .. }) if error == RuleError::Unknown)
     };
     if may_skip && is_unknown() { end } else { word }
@@ -112,6 +118,7 @@ pub(super) fn set(
     name: &[u8],
     rules: &[&[u8]],
     policy: Policy,
+    catalog: &Catalog,
 ) -> Result<(), EditError> {
     if !is_name(name) {
         let text = "ERR Usernames can't contain spaces or null characters";
@@ -122,8 +129,8 @@ pub(super) fn set(
         .first()
         .is_some_and(|it| it.eq_ignore_ascii_case(b"reset"));
     let mut users = match section.get(name) {
-        Some(old) if !resets => open(name, old, policy)?,
-        _ => Users::new(policy),
+        Some(old) if !resets => open(name, old, policy, catalog)?,
+        _ => Users::with_catalog(policy, catalog.clone()),
     };
     let changed = users.set(name, rules).map_err(redact)?;
     let (name, rules) = entry(&changed.after);
@@ -147,17 +154,18 @@ pub(super) fn set_default_password(
     section: &mut Section,
     password: &[u8],
     policy: Policy,
+    catalog: &Catalog,
 ) -> Result<(), EditError> {
     let rule = match password {
         [] => b"nopass".to_vec(),
         _ => [b">", password].concat(),
     };
-    set(section, DEFAULT, &[b"resetpass", &rule], policy)
+    set(section, DEFAULT, &[b"resetpass", &rule], policy, catalog)
 }
 
 /// Parses one stored user for an edit, which must not drop the rules that this release lacks.
-fn open(name: &[u8], rules: &[u8], policy: Policy) -> Result<Users, EditError> {
-    parse(&line(name, rules), policy).ok_or_else(|| {
+fn open(name: &[u8], rules: &[u8], policy: Policy, catalog: &Catalog) -> Result<Users, EditError> {
+    parse(&line(name, rules), policy, catalog).ok_or_else(|| {
         EditError::new(format!(
             "ERR The user '{}' has rules that this release does not know. Send the command to an \
              upgraded node, or begin the rules with 'reset'",
@@ -179,8 +187,16 @@ pub(super) fn delete(section: &mut Section, names: &[&[u8]]) -> Result<usize, Ed
 }
 
 /// Executes `ACL LOAD`. `path` is used only in error messages.
-pub(super) fn load(file: &[u8], path: &[u8], policy: Policy) -> Result<Section, EditError> {
-    let (mut users, path) = (Users::new(policy), String::from_utf8_lossy(path));
+pub(super) fn load(
+    file: &[u8],
+    path: &[u8],
+    policy: Policy,
+    catalog: &Catalog,
+) -> Result<Section, EditError> {
+    let (mut users, path) = (
+        Users::with_catalog(policy, catalog.clone()),
+        String::from_utf8_lossy(path),
+    );
     let text = read_text(file).map_err(|error| format!("{path}: {error}"));
     let loaded = text.and_then(|text| users.load(&text, &path));
     loaded.map_err(|why| EditError::new(format!("ERR {why}")))?;
