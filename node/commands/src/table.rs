@@ -1621,41 +1621,41 @@ macro_rules! full_table {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "loading stale fast", acl: "@connection",
     }
     /// Returns the arity, flags and key positions of all commands.
-    command All "COMMAND" => command::describe(|_, out| reply::all(out)) {
+    command All "COMMAND" => command::describe {
         group: Server, since: "2.8.13", cost: "O(N) where N is the number of commands", flags: "loading stale",
         acl: "@connection", arity: -1, tips: &["nondeterministic_output_order"],
     }
     /// Counts the commands that the server supports.
-    command Count "COMMAND COUNT" => command::describe(|_, out| reply::count(out)) {
+    command Count "COMMAND COUNT" => command::describe {
         group: Server, since: "2.8.13", cost: "O(1)", flags: "loading stale", acl: "@connection",
     }
     /// Returns the summaries and argument descriptions of commands.
-    command Docs "COMMAND DOCS [command-name...]" => command::describe(reply::docs) {
+    command Docs "COMMAND DOCS [command-name...]" => command::describe {
         group: Server, since: "7.0.0", cost: "O(N) where N is the number of commands", flags: "loading stale",
         acl: "@connection", tips: &["nondeterministic_output_order"],
     }
     /// Returns the keys among the arguments of the given command.
-    command Getkeys "COMMAND GETKEYS" => command::describe(reply::get_keys) {
+    command Getkeys "COMMAND GETKEYS" => command::describe {
         group: Server, since: "2.8.13", cost: "O(N) where N is the number of arguments", flags: "loading stale",
         acl: "@connection", arity: -3,
     } with WRAPS_COMMAND
     /// Returns the keys among the arguments of the given command, with access flags.
-    command Getkeysandflags "COMMAND GETKEYSANDFLAGS" => command::describe(reply::get_keys_and_flags) {
+    command Getkeysandflags "COMMAND GETKEYSANDFLAGS" => command::describe {
         group: Server, since: "7.0.0", cost: "O(N) where N is the number of arguments", flags: "loading stale",
         acl: "@connection", arity: -3,
     } with WRAPS_COMMAND
     /// Lists the subcommands of COMMAND.
-    command Help "COMMAND HELP" => command::describe(|_, out| reply::help(out)) {
+    command Help "COMMAND HELP" => command::help {
         group: Server, since: "5.0.0", cost: "O(1)", flags: "loading stale", acl: "@connection",
     }
     /// Returns the arity, flags and key positions of the given commands.
-    command Info "COMMAND INFO [command-name...]" => command::describe(reply::info) {
+    command Info "COMMAND INFO [command-name...]" => command::describe {
         group: Server, since: "2.8.13", cost: "O(N) where N is the number of commands", flags: "loading stale",
         acl: "@connection", tips: &["nondeterministic_output_order"],
         history: &[("7.0.0", "Describes all commands if no name is given.")],
     }
     /// Lists the names of commands.
-    command List "COMMAND LIST [FILTERBY (MODULE module-name | ACLCAT category | PATTERN pattern)]" => command::describe(reply::list) {
+    command List "COMMAND LIST [FILTERBY (MODULE module-name | ACLCAT category | PATTERN pattern)]" => command::describe {
         group: Server, since: "7.0.0", cost: "O(N) where N is the number of commands", flags: "loading stale",
         acl: "@connection", tips: &["nondeterministic_output_order"],
     }
@@ -1909,19 +1909,19 @@ macro_rules! full_table {
     module Help "MODULE HELP" => help::show(help::MODULE) {
         group: Server, since: "5.0.0", cost: "O(1)", flags: "loading stale",
     }
-    /// Returns an empty list, because Shoal does not support modules.
+    /// Lists the extensions that are compiled into the server.
     module List "MODULE LIST" => module::list {
         group: Server, since: "4.0.0", cost: "O(1)", flags: "admin noscript", tips: &["nondeterministic_output_order"],
     }
-    /// Always fails, because Shoal does not support modules.
+    /// Always fails, because extensions are compiled in.
     module Load "MODULE LOAD path [arg...]" => module::load {
         group: Server, since: "4.0.0", cost: "O(1)", flags: "admin noscript no_async_loading",
     }
-    /// Always fails, because Shoal does not support modules.
+    /// Always fails, because extensions are compiled in.
     module Loadex "MODULE LOADEX path [CONFIG configs=(name value)]... [ARGS args...]" => module::load {
         group: Server, since: "7.0.0", cost: "O(1)", flags: "admin noscript no_async_loading",
     }
-    /// Always fails, because Shoal does not support modules.
+    /// Always fails, because extensions are compiled in.
     module Unload "MODULE UNLOAD name" => module::unload {
         group: Server, since: "4.0.0", cost: "O(1)", flags: "admin noscript no_async_loading",
     }

@@ -45,7 +45,7 @@ pub use bytes::{self, Bytes};
 pub use shoal_config::{self, Config};
 pub use shoal_coordinator;
 pub use shoal_gossip::{self, Gossip, LinkChange, LinkId, Transmit};
-pub use shoal_keyspace::{self, Keyspace};
+pub use shoal_keyspace::{self, Extensions, Keyspace};
 pub use shoal_migration;
 pub use shoal_replication;
 pub use shoal_slots::{

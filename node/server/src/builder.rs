@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use shoal_config::{CommandLine, Config, FatalError};
+use shoal_keyspace::Extensions;
 use shoal_platform::error_text;
 
 use crate::block_on::block_on;
@@ -35,6 +36,7 @@ pub struct Builder {
     pub(crate) require_listener: bool,
     pub(crate) supervisor: Supervisor,
     pub(crate) launch: Launch,
+    pub(crate) extensions: Extensions,
     dir: WorkingDir,
     control: ProcessControl,
 }
@@ -53,6 +55,7 @@ impl Builder {
             require_listener: true,
             supervisor: Supervisor::None,
             launch: Launch::capture(),
+            extensions: Extensions::default(),
             dir: WorkingDir::private(),
             control: ProcessControl::empty(),
         }
@@ -97,6 +100,13 @@ impl Builder {
     /// Pass `false` and configure `port 0` for a node that only [`Server::connect`] can reach.
     pub fn require_listener(mut self, required: bool) -> Self {
         self.require_listener = required;
+        self
+    }
+
+    /// Sets the [extensions](mod@shoal_keyspace::extension), which add commands and value types. The
+    /// default is none. Every node of a cluster needs the same ones.
+    pub fn extensions(mut self, extensions: Extensions) -> Self {
+        self.extensions = extensions;
         self
     }
 

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use std::sync::OnceLock;
 
 use shoal_config::{CommandLine, Commit, FatalError};
+use shoal_keyspace::Extensions;
 
 use crate::process::{Supervisor, daemon};
 use crate::working_dir::WorkingDir;
@@ -14,11 +15,10 @@ static COMMIT: OnceLock<Commit> = OnceLock::new();
 
 /// Like [`main`], but reports `commit` as the source of the binary, in the log and in `INFO`.
 pub fn main_with_commit(args: &[Vec<u8>], commit: Commit) -> ExitCode {
-    COMMIT.get_or_init(|| commit);
-    main(args)
+    main_with_extensions(args, commit, Extensions::default())
 }
 
-/// Returns the commit of this binary, which is unknown unless [`main_with_commit`] was called.
+/// Returns the commit of this binary, which is unknown unless the entry point was given one.
 pub(crate) fn commit() -> Commit {
     COMMIT.get().copied().unwrap_or_default()
 }
@@ -28,8 +28,15 @@ pub(crate) fn commit() -> Commit {
 /// The node runs with [`ProcessControl::all`], so it may change every process-wide setting. In
 /// addition, `dir` changes the working directory of the process, and `daemonize` and `supervised`
 /// take effect. Call this from `main` before starting any thread, and return its result.
-#[allow(clippy::print_stderr, reason = "an invalid configuration has no log")]
 pub fn main(args: &[Vec<u8>]) -> ExitCode {
+    main_with_commit(args, Commit::default())
+}
+
+/// Like [`main_with_commit`], for a node with [extensions](Builder::extensions). The default commit
+/// is "unknown".
+#[allow(clippy::print_stderr, reason = "an invalid configuration has no log")]
+pub fn main_with_extensions(args: &[Vec<u8>], commit: Commit, extensions: Extensions) -> ExitCode {
+    COMMIT.get_or_init(|| commit);
     let line = CommandLine::parse(args);
     let mut stdin = Vec::new();
     if line.stdin {
@@ -38,7 +45,9 @@ pub fn main(args: &[Vec<u8>]) -> ExitCode {
         let _ = std::io::stdin().read_to_end(&mut stdin);
     }
     let mut builder = match Builder::load(&line, &stdin, WorkingDir::Process) {
-        Ok(builder) => builder.process_control(ProcessControl::all()),
+        Ok(builder) => builder
+            .process_control(ProcessControl::all())
+            .extensions(extensions),
         // Like Redis, write a failure to open the configuration file to the log, and other
         // configuration errors to standard error.
         Err(error @ FatalError::CannotOpen { .. }) => {

@@ -64,7 +64,7 @@ mod tls;
 mod working_dir;
 
 pub use builder::Builder;
-pub use cli::{main, main_with_commit};
+pub use cli::{main, main_with_commit, main_with_extensions};
 pub use error::{Exit, ShutdownError, StartError, StartErrorKind};
 pub use local::{LocalClient, LocalClientError};
 pub use process::ProcessControl;
@@ -72,4 +72,5 @@ pub use server::{Addresses, Server};
 
 // The crates that appear in the public API, and their most used types.
 pub use shoal_config::{self, Config, FatalError};
+pub use shoal_keyspace::{self, Extensions};
 pub use shoal_resp::{self, Frame};

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use shoal_config::Config;
 use shoal_core::{ControlPlane, DataPlane, ToData};
+use shoal_keyspace::Extensions;
 use shoal_platform::clock::Clock;
 use shoal_platform::error_text;
 use tokio::sync::mpsc;
@@ -189,8 +190,8 @@ impl Node {
         startup::check_directory(&config);
         startup::check_backlog(&config);
         container::check_maxmemory(&config);
-        let plane =
-            data_plane(&config, clock).map_err(|text| StartErrorKind::Config.error(text))?;
+        let plane = data_plane(&config, self.builder.extensions.clone(), clock)
+            .map_err(|text| StartErrorKind::Config.error(text))?;
         let plane = self.plane.insert(Shared::new(plane)).clone();
         let config_file = self.builder.config_file.clone();
         let mut info = stats::process_info(config_file.as_deref().and_then(|path| path.to_str()));
@@ -307,8 +308,9 @@ impl Node {
 }
 
 /// Creates the data plane and loads its ACL users.
-fn data_plane(config: &Config, clock: Clock) -> Result<DataPlane, String> {
-    let mut plane = DataPlane::from_disk(config.clone(), seed(), clock.now());
+fn data_plane(config: &Config, extensions: Extensions, clock: Clock) -> Result<DataPlane, String> {
+    let mut plane =
+        DataPlane::from_disk_with_extensions(config.clone(), extensions, seed(), clock.now());
     plane.set_stopwatch(Box::new(move || clock.nanos()));
     if let Some(hint) = crate::allocator::defrag_hint() {
         plane.set_defrag_hint(hint);

@@ -83,7 +83,7 @@ macro_rules! context {
     };
 }
 
-context! { &mut AclContext { clients outbox; registry: access; env: settings config process } }
+context! { &mut AclContext { clients outbox; registry: access; env: settings config process names } }
 context! { &mut MonitorContext { clients; registry: monitors } }
 context! { &mut Notifier { clients keyspace outbox; registry: tracking watched_keys pubsub; env: settings view } }
 context! { &mut Permissions { clients outbox; registry: access; env: settings } }
@@ -91,7 +91,7 @@ context! { &mut TrackingContext { clients keyspace; registry: tracking } }
 context! { &mut WatchContext { clients keyspace; registry: watched_keys } }
 context! { &mut HotKeysContext { clients; telemetry: hot_keys timing stats; env: process config settings view } }
 context! { &mut SlotStatsContext { clients keyspace; telemetry: slot_stats; env: view settings } }
-context! { &mut TimingContext { clients; telemetry: timing; env: settings } }
+context! { &mut TimingContext { clients; telemetry: timing; env: settings names } }
 context! { &CowGauge { keyspace; persistence: snapshots; replication: primary; env: settings } }
 context! { &mut CowLimiter { keyspace clients outbox slow_path; persistence: snapshots; replication: primary; env: settings } }
 context! { &mut Committer { persistence clients outbox pause; replication: primary upstream stream; env: settings } }
@@ -112,7 +112,7 @@ context! { &mut AllocatorContext { clients outbox } }
 context! { &mut ConfigContext { clients outbox; registry: access; env: config process } }
 context! { &mut ConnectionContext { clients replication slow_path; registry: access; env: config settings view } }
 context! { &ListContext { clients sentinel; registry: access; env: settings; replication: upstream last_applied } }
-context! { &mut ModuleContext { outbox clients; env: config } }
+context! { &mut ModuleContext { outbox clients; env: config names } }
 context! { &mut ReplicationContext { replication clients outbox keyspace env slow_path; telemetry: stats; persistence: lost_data } }
 context! { &mut ServerContext { clients; env: rng; executor: scripts } }
 context! { &mut SlotContext { clients keyspace; env: view settings } }

@@ -55,7 +55,7 @@ mod workflows;
 use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use shoal_config::Config;
-use shoal_keyspace::Keyspace;
+use shoal_keyspace::{Extensions, Keyspace};
 use shoal_replication::Primary;
 use shoal_slots::{Now, ReplId};
 
@@ -190,13 +190,30 @@ impl DataPlane {
     /// starts replicating at the first `handle_timeout`.
     #[must_use]
     pub fn new(config: Config, seed: u64, now: Now) -> Self {
-        Self::make(config, seed, now, false)
+        Self::with_extensions(config, Extensions::default(), seed, now)
+    }
+
+    /// Like [`Self::new`], with further commands and value types.
+    #[must_use]
+    pub fn with_extensions(config: Config, extensions: Extensions, seed: u64, now: Now) -> Self {
+        Self::make(config, extensions, seed, now, false)
     }
 
     /// Creates a node that loads its dataset from disk. The node accepts input while loading.
     #[must_use]
     pub fn from_disk(config: Config, seed: u64, now: Now) -> Self {
-        let mut plane = Self::make(config, seed, now, true);
+        Self::from_disk_with_extensions(config, Extensions::default(), seed, now)
+    }
+
+    /// Like [`Self::from_disk`], with further commands and value types.
+    #[must_use]
+    pub fn from_disk_with_extensions(
+        config: Config,
+        extensions: Extensions,
+        seed: u64,
+        now: Now,
+    ) -> Self {
+        let mut plane = Self::make(config, extensions, seed, now, true);
         if plane.env.settings.cluster_enabled {
             // What to load depends on whether this node is a primary or a replica, so wait until
             // the control plane has reported the role.
@@ -207,17 +224,20 @@ impl DataPlane {
         plane
     }
 
-    fn make(config: Config, seed: u64, now: Now, from_disk: bool) -> Self {
+    fn make(config: Config, extensions: Extensions, seed: u64, now: Now, from_disk: bool) -> Self {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
         let primary = Primary::new(settings::primary_config(&config), rng.next_u64());
         let run_id = ReplId::random(&mut rng);
         let mut plane = Self {
             outbox: Outbox::new(now),
             slow_path: SlowPath::default(),
-            keyspace: Keyspace::new(settings::keyspace_config(&config), rng.next_u64()),
+            keyspace: Keyspace::new(
+                settings::keyspace_config(&config, &extensions),
+                rng.next_u64(),
+            ),
             clients: Clients::default(),
             pause: Pause::default(),
-            registry: Registry::new(Access::new(&config, seed)),
+            registry: Registry::new(Access::new(&config, extensions.catalog(), seed)),
             telemetry: Telemetry::new(&config, now.instant),
             dataset: Dataset::new(),
             gate: Gate::default(),
@@ -227,7 +247,7 @@ impl DataPlane {
             sentinel: Sentinel::new(&config, &commands::sentinel::table::EXTRA_NAMES, seed),
             executor: Executor::new(commands::DISPATCH),
             schedule: Schedule::new(now.instant),
-            env: Env::new(config, run_id, rng, now),
+            env: Env::new(config, extensions, run_id, rng, now),
         };
         load_settings(&mut plane);
         configure_components(&mut plane);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use rand_pcg::Pcg64Mcg;
 use shoal_config::{Commit, Config};
+use shoal_keyspace::Extensions;
 use shoal_slots::{ClusterView, NodeId, Now, ReplId, ViewNode};
 
 use super::{CertificateInfo, Names, PendingChanges, ProcessInfo, Settings};
@@ -31,11 +32,17 @@ pub(crate) struct Env {
 }
 
 impl Env {
-    pub(crate) fn new(config: Config, run_id: ReplId, rng: Pcg64Mcg, started: Now) -> Self {
+    pub(crate) fn new(
+        config: Config,
+        extensions: Extensions,
+        run_id: ReplId,
+        rng: Pcg64Mcg,
+        started: Now,
+    ) -> Self {
         let me = ViewNode::new(NodeId::ZERO, "", config.port());
         Self {
             settings: Settings::of(&config),
-            names: Names::of(&config),
+            names: Names::of(&config, extensions),
             config,
             view: Arc::new(ClusterView::builder(me).build()),
             voters: Vec::new(),

@@ -1,4 +1,4 @@
-//! Command name resolution with `rename-command`.
+//! Command name resolution with extensions and `rename-command`.
 //!
 //! ACL rules and `COMMAND` use the original names. Clients, scripts and the AOF use the new names.
 //! If no command is renamed, resolution costs one extra check.
@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 
 use shoal_config::Config;
-use shoal_keyspace::command::{CommandError, CommandSpec, lookup, resolve, resolve_with};
+use shoal_keyspace::Extensions;
+use shoal_keyspace::command::{CommandError, CommandSpec, lookup, resolve_with};
 use shoal_resp::Args;
 
 /// Maps each lowercase name that `rename-command` affects to the command that it now denotes, or to
@@ -17,11 +18,13 @@ type Renamed = BTreeMap<Vec<u8>, Option<&'static CommandSpec>>;
 #[derive(Debug, Default)]
 pub(crate) struct Names {
     renamed: Option<Box<Renamed>>,
+    pub(crate) extensions: Extensions,
 }
 
 impl Names {
-    /// Applies the `rename-command` directives of `config`.
-    pub(crate) fn of(config: &Config) -> Self {
+    /// Applies the `rename-command` directives of `config`. As in Redis, they concern only the
+    /// built-in commands.
+    pub(crate) fn of(config: &Config, extensions: Extensions) -> Self {
         let mut names = Renamed::new();
         for (from, to) in &config.directives().renamed_commands {
             let (from, to) = (from.to_ascii_lowercase(), to.to_ascii_lowercase());
@@ -36,6 +39,7 @@ impl Names {
         }
         Self {
             renamed: (!names.is_empty()).then(|| Box::new(names)),
+            extensions,
         }
     }
 
@@ -63,12 +67,13 @@ impl Names {
         &self,
         args: Args<'_>,
     ) -> Result<&'static CommandSpec, Box<CommandError>> {
+        let commands = self.extensions.commands();
         let Some(renamed) = &self.renamed else {
-            return resolve(args);
+            return commands.resolve(args);
         };
         resolve_with(args, |name| match renamed.get(&name.to_ascii_lowercase()) {
             Some(spec) => *spec,
-            None => lookup(name),
+            None => commands.lookup(name),
         })
     }
 }

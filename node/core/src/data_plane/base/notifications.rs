@@ -27,6 +27,7 @@ impl Notifications {
             (b'x', EventClass::EXPIRED),
             (b'e', EventClass::EVICTED),
             (b't', EventClass::STREAM),
+            (b'd', EventClass::MODULE),
             (b'm', EventClass::KEY_MISS),
             (b'n', EventClass::NEW),
         ];

@@ -6,7 +6,7 @@
 use core::time::Duration;
 
 use shoal_config::{Allowed, AppendFsync, Config, options};
-use shoal_keyspace::{EvictionPolicy, KeyspaceConfig, Options};
+use shoal_keyspace::{EvictionPolicy, Extensions, KeyspaceConfig, Options};
 use shoal_rdb::{Crc64, Family, VersionCheck};
 use shoal_replication::{Credentials, LagLimit, PrimaryConfig, ReplicaConfig};
 use shoal_resp::Limits;
@@ -169,9 +169,9 @@ impl PersistenceSettings {
     }
 }
 
-pub(crate) fn keyspace_config(config: &Config) -> KeyspaceConfig {
+pub(crate) fn keyspace_config(config: &Config, extensions: &Extensions) -> KeyspaceConfig {
     let databases = u16::try_from(config.databases()).unwrap_or(u16::MAX);
-    let mut settings = KeyspaceConfig::standalone(databases);
+    let mut settings = KeyspaceConfig::standalone(databases).with_extensions(extensions.clone());
     settings.cluster = config.cluster_enabled();
     // Never change how the seed is derived from the option's text, so that `SCAN` cursors stay
     // valid across versions during a rolling upgrade.

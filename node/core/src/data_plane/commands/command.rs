@@ -1,18 +1,33 @@
 //! `COMMAND` and its subcommands.
 
+use shoal_commands::Catalog;
+use shoal_keyspace::command::{Handler, reply};
 use shoal_resp::{Args, ReplyWriter};
 
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, Flow};
+use crate::data_plane::clients::Clients;
 use crate::data_plane::clients::replies::reply_limit::REPLY_TOO_LARGE;
 
-/// Replies to a `COMMAND` subcommand with the output of `write`, and enforces the client's output
-/// buffer limit on that reply.
-pub(crate) fn describe(
+/// Handles `COMMAND HELP`.
+pub(crate) fn help(clients: &mut Clients, call: &Call<'_>) -> Flow {
+    reply::help(&mut clients.reply(call.client));
+    Flow::Next
+}
+
+/// Handles `COMMAND` and its other subcommands.
+pub(crate) fn describe(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    describe_with(plane, call, reply::describe)
+}
+
+/// Replies with the output of `write`, and enforces the client's output buffer limit on that reply.
+pub(super) fn describe_with(
     plane: &mut DataPlane,
     call: &Call<'_>,
-    write: fn(Args<'_>, &mut ReplyWriter<'_>),
+    write: fn(&Catalog<Handler>, Args<'_>, &mut ReplyWriter<'_>),
 ) -> Flow {
+    let commands = plane.keyspace.extensions().commands();
+    let write = |out: &mut ReplyWriter<'_>| write(commands, call.args, out);
     let (client, in_script) = (call.client, plane.executor.scripts.is_running());
     let session = plane.clients.get(client);
     let limit = session.map_or(usize::MAX, |it| plane.clients.reply_limits.of_buffer(it));
@@ -20,9 +35,9 @@ pub(crate) fn describe(
     let start = writer.len();
     if call.args.len() <= 2 {
         let (cache, version) = (&mut plane.executor.command_cache, writer.version());
-        writer.raw(cache.reply(call.spec, version, |out| write(call.args, out)));
+        writer.raw(cache.reply(call.spec, version, write));
     } else {
-        write(call.args, &mut writer);
+        write(&mut writer);
     }
     if in_script && writer.is_full() {
         writer.truncate(start);

@@ -275,18 +275,18 @@ pub(super) const MEMORY: Lines = &[
 ];
 
 pub(super) const MODULE: Lines = &[
-    ("LIST", "List the loaded modules. The list is always empty."),
+    ("LIST", "List the extensions that are compiled in."),
     (
         "LOAD <path> [<arg> ...]",
-        "Always fails, because modules are not supported.",
+        "Always fails, because extensions are compiled in.",
     ),
     (
         "LOADEX <path> [[CONFIG NAME VALUE]...] [ARGS ...]",
-        "Always fails, because modules are not supported.",
+        "Always fails, because extensions are compiled in.",
     ),
     (
         "UNLOAD <name>",
-        "Always fails, because modules are not supported.",
+        "Always fails, because extensions are compiled in.",
     ),
 ];
 

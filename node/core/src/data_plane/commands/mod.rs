@@ -30,7 +30,7 @@ pub(crate) mod server;
 pub(crate) mod shared_settings;
 mod waits;
 
-use shoal_keyspace::command::{Attributes, COMMAND_COUNT, number_of, reply};
+use shoal_keyspace::command::{Attributes, COMMAND_COUNT, number_of};
 use shoal_migration::Message;
 
 use super::DataPlane;

@@ -1,6 +1,6 @@
 //! The requests with which a manager exports, edits and applies the document of shared settings.
 
-use shoal_acl::{Databases, Policy};
+use shoal_acl::{Catalog, Databases, Policy};
 use shoal_config::{Config, Update};
 use shoal_keyspace::command::find_by_full_name;
 use shoal_resp::{Args, ReplyWriter, Version};
@@ -45,7 +45,10 @@ pub(super) fn edit_as(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let words = Vec::from_iter(name.split(|byte| *byte == b'|'));
     let (args, count) = (Args::from_slices(&words), plane.env.settings.databases);
     let mut databases = (0..count).map(|selected| Databases { selected, count });
-    let user = document.user(call.arg(4).unwrap_or_default());
+    let user = document.user_with(
+        call.arg(4).unwrap_or_default(),
+        plane.registry.access.users().catalog(),
+    );
     if !user.is_some_and(|user| databases.any(|it| user.check_in(it, spec, args).is_ok())) {
         return Err(format!(
             "NOPERM The shared settings were not changed: another change has revoked this user's \
@@ -92,7 +95,11 @@ pub(super) fn apply(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     }
     management.settings.options = Some(changes.shared);
     let access = &mut plane.registry.access;
-    let users = document.users(access.users().policy(), &mut remarks);
+    let users = document.users_with(
+        access.users().policy(),
+        access.users().catalog(),
+        &mut remarks,
+    );
     let has_skipped = call.arg_is(4, "SKIPPED");
     access.replace_users(
         users,
@@ -213,6 +220,10 @@ impl EditHost for Host<'_> {
 
     fn policy(&self) -> Policy {
         self.0.registry.access.users().policy()
+    }
+
+    fn catalog(&self) -> Catalog {
+        self.0.registry.access.users().catalog().clone()
     }
 
     fn compile(

@@ -6,9 +6,9 @@
 
 use std::borrow::Cow;
 
+use shoal_commands::Catalog;
 use shoal_keyspace::command::{
-    Attributes, CommandError, CommandFlags, CommandSpec, Handler, attributes, find_by_full_name,
-    resolve,
+    Attributes, CommandError, CommandFlags, CommandSpec, Handler, attributes, resolve,
 };
 use shoal_resp::{Args, is_cross_protocol};
 
@@ -52,9 +52,12 @@ pub(crate) fn subscriber_mode_error(name: &str) -> String {
 
 /// Returns the command table entry of a request that failed with the wrong number of arguments, or
 /// `None` for any other error.
-fn command_with_wrong_arity(error: &CommandError) -> Option<&'static CommandSpec> {
+fn command_with_wrong_arity(
+    error: &CommandError,
+    commands: &Catalog<Handler>,
+) -> Option<&'static CommandSpec> {
     match error {
-        CommandError::WrongArity { name } => find_by_full_name(name.as_bytes()),
+        CommandError::WrongArity { name } => commands.find_by_full_name(name.as_bytes()),
         _ => None,
     }
 }
@@ -152,7 +155,7 @@ pub(super) fn check_and_run(
     }
     let named = match &resolved {
         Ok(spec) => Some(*spec),
-        Err(error) => command_with_wrong_arity(error),
+        Err(error) => command_with_wrong_arity(error, plane.keyspace.extensions().commands()),
     };
     if let Some(session) = plane.clients.get_mut(client) {
         session.last_command = named;

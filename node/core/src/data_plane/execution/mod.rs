@@ -34,9 +34,9 @@ mod sync_checks;
 
 use shoal_keyspace::command::{
     Attributes, BeginSearch, CommandFlags, CommandSpec, FindKeys, Handler, KeyspaceHandler,
-    attributes, lookup,
+    attributes,
 };
-use shoal_keyspace::{HashedKey, KeyHashing, Keyspace, PrefetchHint};
+use shoal_keyspace::{Extensions, HashedKey, KeyHashing, Keyspace, PrefetchHint};
 use shoal_resp::{Args, Limits, RequestParser};
 use shoal_slots::{ClusterView, Slot, fast_path_slot};
 
@@ -144,13 +144,17 @@ impl Resolved {
             // (`checks.rs`) resolves renamed commands.
             return None;
         }
-        Self::with_default_names(args, &keyspace.key_hashing())
+        Self::with_default_names(args, keyspace.extensions(), &keyspace.key_hashing())
     }
 
     /// Like [`Self::of`], for a node without `rename-command`.
     #[inline(always)]
-    pub(crate) fn with_default_names(args: Args<'_>, hashing: &KeyHashing) -> Option<Self> {
-        let spec = lookup(args.first()?)?;
+    pub(crate) fn with_default_names(
+        args: Args<'_>,
+        extensions: &Extensions,
+        hashing: &KeyHashing,
+    ) -> Option<Self> {
+        let spec = extensions.commands().lookup(args.first()?)?;
         let Handler::Keyspace(run) = spec.handler else {
             return None;
         };

@@ -5,7 +5,7 @@
 //! other checks are evaluated at execution, because earlier requests may change their outcome.
 
 use shoal_keyspace::command::{Group, lookup};
-use shoal_keyspace::{KeyHashing, Keyspace, PrefetchHint};
+use shoal_keyspace::{Extensions, KeyHashing, Keyspace, PrefetchHint};
 use shoal_resp::{Args, RequestBatch, RequestParser, WholeRequest};
 
 use super::Resolved;
@@ -67,6 +67,7 @@ impl Batch {
         self.parse(
             parser,
             input,
+            &names.extensions,
             names.are_default().then(|| keyspace.key_hashing()).as_ref(),
         );
         self.prefetch_pipeline(input, db, keyspace);
@@ -79,12 +80,14 @@ impl Batch {
         &mut self,
         parser: &RequestParser,
         input: &[u8],
+        extensions: &Extensions,
         hashing: Option<&KeyHashing>,
     ) {
         parser.parse_ahead(input, &mut self.requests);
         self.resolved.clear();
         let requests = self.requests.iter(input);
-        let resolved = requests.map(|request| Resolved::with_default_names(request.args, hashing?));
+        let resolved = requests
+            .map(|request| Resolved::with_default_names(request.args, extensions, hashing?));
         self.resolved.extend(resolved);
     }
 

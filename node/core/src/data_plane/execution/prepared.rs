@@ -4,7 +4,7 @@
 use core::ops::Range;
 
 use shoal_keyspace::command::Group;
-use shoal_keyspace::{HashedKey, KeyHashing, Keyspace, PrefetchAddress};
+use shoal_keyspace::{Extensions, HashedKey, KeyHashing, Keyspace, PrefetchAddress};
 use shoal_resp::{Limits, RequestParser};
 
 use super::Executor;
@@ -62,11 +62,21 @@ pub struct PreparedInputs {
     round: Round,
 }
 
-/// The settings on which the result of parsing and hashing depends.
+/// The settings on which the result of parsing, command lookup and hashing depends.
 #[derive(Clone, Debug, Eq, PartialEq)]
 struct Rules {
     limits: Limits,
     hashing: KeyHashing,
+    extensions: Extensions,
+}
+
+impl Rules {
+    #[inline]
+    fn match_those_of(&self, limits: &Limits, keyspace: &Keyspace) -> bool {
+        self.limits == *limits
+            && self.hashing == keyspace.key_hashing()
+            && self.extensions == *keyspace.extensions()
+    }
 }
 
 /// The memory that the next round of prefetching covers.
@@ -99,7 +109,7 @@ impl PreparedInputs {
                 let (client, db) = (input.client, 0);
                 let found = |key| self.keys.push(Key { client, db, key });
                 self.requests
-                    .add(&parser, &rules.hashing, buffer, input.range.clone(), found);
+                    .add(&parser, rules, buffer, input.range.clone(), found);
             }
         }
         self.restart_prefetch();
@@ -158,10 +168,20 @@ impl PreparedInputs {
     /// Records the settings for the next [`Self::prepare`].
     #[inline]
     pub(crate) fn note_rules(&mut self, env: &Env, keyspace: &Keyspace) {
-        self.latest = env.names.are_default().then(|| Rules {
-            limits: env.settings.limits,
-            hashing: keyspace.key_hashing(),
-        });
+        let limits = &env.settings.limits;
+        if !env.names.are_default() {
+            self.latest = None;
+        } else if !self
+            .latest
+            .as_ref()
+            .is_some_and(|it| it.match_those_of(limits, keyspace))
+        {
+            self.latest = Some(Rules {
+                limits: *limits,
+                hashing: keyspace.key_hashing(),
+                extensions: keyspace.extensions().clone(),
+            });
+        }
     }
 
     #[inline]
@@ -216,7 +236,7 @@ impl PreparedRequests {
     fn add(
         &mut self,
         parser: &RequestParser,
-        hashing: &KeyHashing,
+        rules: &Rules,
         buffer: &[u8],
         mut range: Range<usize>,
         mut found: impl FnMut(HashedKey),
@@ -230,7 +250,8 @@ impl PreparedRequests {
             };
             self.unused.end += 1;
             part.range = range.clone();
-            part.batch.parse(parser, input, Some(hashing));
+            part.batch
+                .parse(parser, input, &rules.extensions, Some(&rules.hashing));
             for (request, resolved) in part.batch.iter(input) {
                 range.start += request.bytes.len();
                 let key = resolved.and_then(|resolved| resolved.key);
@@ -260,9 +281,7 @@ impl PreparedRequests {
         keyspace: &Keyspace,
         batch: &mut Batch,
     ) -> bool {
-        let is_valid = |rules: &Rules| {
-            rules.limits == *parser.limits() && rules.hashing == keyspace.key_hashing()
-        };
+        let is_valid = |rules: &Rules| rules.match_those_of(parser.limits(), keyspace);
         if !self.rules.as_ref().is_some_and(is_valid) {
             return false;
         }

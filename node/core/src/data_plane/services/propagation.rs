@@ -1,6 +1,6 @@
 //! Propagates writes to the replicas and the AOF.
 
-use shoal_keyspace::command::{CommandSpec, lookup};
+use shoal_keyspace::command::CommandSpec;
 use shoal_keyspace::{Effects, Keyspace};
 use shoal_replication::Primary;
 use shoal_resp::Args;
@@ -97,7 +97,8 @@ impl<'a> Propagator<'a> {
     /// Keeps a read lease from covering the keys of a command that has its standard name.
     fn note_write(&mut self, args: Args<'_>) {
         if let Some(sync) = &mut self.replication.sync {
-            sync.note_write(args.first().and_then(lookup), args);
+            let commands = self.keyspace.extensions().commands();
+            sync.note_write(args.first().and_then(|name| commands.lookup(name)), args);
         }
     }
 

@@ -45,7 +45,7 @@ pub(crate) fn begin(plane: &mut DataPlane, len: Option<u64>, history: Option<His
             .is_some_and(|history| history.replid == plane.replication.primary.replid()),
         accepted: Accepted::new(&plane.keyspace, &plane.env),
         databases: plane.env.settings.databases,
-        keyspace: settings::keyspace_config(&plane.env.config),
+        keyspace: settings::keyspace_config(&plane.env.config, plane.keyspace.extensions()),
         seed: plane.env.rng.next_u64(),
         temp_path: path_of(
             &plane.env.config,
@@ -96,7 +96,7 @@ pub(crate) fn advance(plane: &mut DataPlane) {
             ResyncStep::LoadFile(path) => {
                 discard_dataset(plane);
                 let accepted = Accepted::new(&plane.keyspace, &plane.env);
-                let loader = RdbLoader::new(accepted, Duplicates::Refused);
+                let loader = RdbLoader::new(&accepted, Duplicates::Refused);
                 let loading = &mut plane.persistence.loading;
                 loading.open_rdb(path, LoadFor::Primary, loader, &mut plane.outbox);
             }

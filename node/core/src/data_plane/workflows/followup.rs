@@ -94,7 +94,7 @@ pub(super) fn apply_followup(plane: &mut DataPlane, followup: Followup) {
         }
         Followup::LoadSavedSnapshot => {
             let accepted = Accepted::new(&plane.keyspace, &plane.env);
-            let loader = RdbLoader::new(accepted, Duplicates::Refused);
+            let loader = RdbLoader::new(&accepted, Duplicates::Refused);
             let path = rdb_path(&plane.env.config);
             let loading = &mut plane.persistence.loading;
             loading.open_rdb(path, LoadFor::Start, loader, &mut plane.outbox);

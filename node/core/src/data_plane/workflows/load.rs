@@ -49,7 +49,7 @@ pub(crate) fn reload_snapshot(plane: &mut DataPlane, ticket: Ticket, options: Re
     let accepted = Accepted::new(&plane.keyspace, &plane.env);
     let (path, loader) = (
         rdb_path(&plane.env.config),
-        RdbLoader::new(accepted, duplicates),
+        RdbLoader::new(&accepted, duplicates),
     );
     let loading = &mut plane.persistence.loading;
     loading.open_rdb(path, LoadFor::Reload(ticket), loader, &mut plane.outbox);

@@ -1,13 +1,14 @@
 //! `ACL` and its subcommands.
 
 use shoal_acl::{Databases, NodeLogin, PasswordGenerator, is_name};
+use shoal_commands::{Command, CommandSet};
 use shoal_config::Config;
-use shoal_keyspace::command::{AclCategories, CommandSpec, commands, find};
+use shoal_keyspace::command::{AclCategories, CommandSpec};
 
 use super::permissions::check;
 use super::{Access, AclFile, reply, users_removed};
 use crate::data_plane::base::{
-    Call, Flow, Outbox, Outcome, ProcessInfo, Reply, ReplyWriterExt, Settings,
+    Call, Flow, Names, Outbox, Outcome, ProcessInfo, Reply, ReplyWriterExt, Settings,
 };
 use crate::data_plane::clients::management::RESERVED_USER;
 use crate::data_plane::clients::{Blocked, Clients};
@@ -31,6 +32,7 @@ pub(crate) struct AclContext<'a> {
     pub(crate) settings: &'a Settings,
     pub(crate) config: &'a Config,
     pub(crate) process: &'a ProcessInfo,
+    pub(crate) names: &'a Names,
 }
 
 /// Handles `ACL LOAD` and `ACL SAVE`. Starts the file operation and blocks the client until it
@@ -132,29 +134,39 @@ pub(crate) fn whoami(clients: &mut Clients, call: &Call<'_>) -> Outcome {
 }
 
 /// Handles `ACL CAT [category]`.
-pub(crate) fn cat(clients: &mut Clients, call: &Call<'_>) -> Outcome {
-    cat_among(clients, call, commands())
+pub(crate) fn cat(cx: AclContext<'_>, call: &Call<'_>) -> Outcome {
+    let catalog = cx.access.users().catalog();
+    cat_among(cx.clients, call, catalog.commands(), catalog.sets())
 }
 
-/// Handles `ACL CAT [category]` for a port with these top-level commands.
-pub(crate) fn cat_among(
+/// Handles `ACL CAT [category]` for a port with these top-level commands, of which `sets` are
+/// those of extensions.
+pub(crate) fn cat_among<H: 'static>(
     clients: &mut Clients,
     call: &Call<'_>,
-    commands: impl Iterator<Item = &'static CommandSpec>,
+    commands: impl Iterator<Item = &'static Command<H>>,
+    sets: &[&'static CommandSet<H>],
 ) -> Outcome {
     let names: Vec<&str> = match call.arg(2) {
         _ if call.args.len() > 3 => return Err(call.usage_error()),
         None => {
             let names = AclCategories::all().names();
-            names.map(|name| name.trim_start_matches('@')).collect()
+            let names = names.map(|name| name.trim_start_matches('@'));
+            names.chain(sets.iter().map(|set| set.category())).collect()
         }
         Some(name) => {
             let shown = String::from_utf8_lossy(name.get(..128).unwrap_or(name));
-            let category = AclCategories::from_text(name);
-            let category = category.ok_or_else(|| format!("ERR Unknown category '{shown}'"))?;
-            let all = commands.flat_map(|spec| core::iter::once(spec).chain(spec.subcommands));
-            let members = all.filter(|spec| spec.categories().intersects(category));
-            members.map(|spec| spec.name).collect()
+            let is_named =
+                |set: &&&CommandSet<H>| name.eq_ignore_ascii_case(set.category().as_bytes());
+            if let Some(category) = AclCategories::from_text(name) {
+                let all = commands.flat_map(|spec| core::iter::once(spec).chain(spec.subcommands));
+                let members = all.filter(|spec| spec.categories().intersects(category));
+                members.map(|spec| spec.name).collect()
+            } else if let Some(set) = sets.iter().find(is_named) {
+                set.commands().iter().map(|spec| spec.name).collect()
+            } else {
+                return Err(format!("ERR Unknown category '{shown}'").into());
+            }
         }
     };
     clients.reply(call.client).bulks(&names);
@@ -197,7 +209,8 @@ pub(crate) fn log(cx: AclContext<'_>, call: &Call<'_>) -> Outcome {
 
 /// Handles `ACL DRYRUN user command [arg …]`.
 pub(crate) fn dryrun(cx: AclContext<'_>, call: &Call<'_>) -> Outcome {
-    dryrun_of(cx, call, find(call.args.slice(3..)))
+    let spec = cx.names.extensions.commands().find(call.args.slice(3..));
+    dryrun_of(cx, call, spec)
 }
 
 /// Handles `ACL DRYRUN`, given the command that the request names.

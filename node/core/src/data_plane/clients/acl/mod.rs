@@ -12,8 +12,8 @@ mod reply;
 use std::sync::Arc;
 
 use shoal_acl::{
-    Changed, Context, Entry, Log, NodeLogin, PasswordGenerator, Policy, Reason, User, UserFlags,
-    Users,
+    Catalog, Changed, Context, Entry, Log, NodeLogin, PasswordGenerator, Policy, Reason, User,
+    UserFlags, Users,
 };
 use shoal_config::{Config, options, read_text};
 
@@ -56,8 +56,8 @@ pub(crate) struct Denials {
 impl Access {
     /// Creates the `default` user with the configured password. `seed` initializes `ACL GENPASS`
     /// predictably, which is suitable only for tests.
-    pub(crate) fn new(config: &Config, seed: u64) -> Self {
-        let users = Users::new(policy(config));
+    pub(crate) fn new(config: &Config, catalog: Catalog, seed: u64) -> Self {
+        let users = Users::with_catalog(policy(config), catalog);
         Self::with_users(config, users, config.requirepass().as_deref(), seed)
     }
 

@@ -49,7 +49,7 @@ static SECTIONS: &[Section] = &[
     ("Stats", Group::Default, |plane, _| stats::stats(plane)),
     ("Replication", Group::Default, |plane, caller| replication::replication(plane, caller.flags)),
     ("CPU", Group::Default, |plane, _| server::cpu(&plane.env.process, &plane.telemetry.timing)),
-    ("Modules", Group::Default, |_, _| Lines::new()),
+    ("Modules", Group::Default, |plane, _| server::modules(plane.keyspace.extensions())),
     ("Commandstats", Group::All, |plane, _| stats::commandstats(&plane.telemetry.timing)),
     ("Errorstats", Group::Default, |plane, _| stats::errorstats(&plane.clients)),
     ("Latencystats", Group::All, |plane, _| stats::latencystats(&plane.telemetry.timing, &plane.env.settings)),

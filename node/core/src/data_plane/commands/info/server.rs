@@ -174,3 +174,13 @@ pub(super) fn keyspace(keyspace: &Keyspace, settings: &Settings) -> Lines {
     }
     lines
 }
+
+/// Returns one line for each extension, in the format that Redis uses for modules.
+pub(super) fn modules(extensions: &shoal_keyspace::Extensions) -> Lines {
+    let lines = extensions.iter().map(|extension| {
+        let (name, version) = (extension.name(), extension.version());
+        let rest = "api=1,filters=0,usedby=[],using=[],options=[]";
+        ("module".into(), format!("name={name},ver={version},{rest}"))
+    });
+    lines.collect()
+}

@@ -68,6 +68,7 @@ pub(crate) fn execute(plane: &mut DataPlane, client: ClientId, args: Args<'_>) -
         }
         Handler::Acl(run) => {
             let cx = AclContext {
+                names: &plane.env.names,
                 access,
                 clients,
                 outbox,

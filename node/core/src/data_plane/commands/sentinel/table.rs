@@ -12,7 +12,7 @@ use crate::data_plane::base::{Call, Flow, Outcome, is_word};
 use crate::data_plane::clients::acl::commands::AclContext;
 use crate::data_plane::clients::acl::{Access, AclFile, commands as acl};
 use crate::data_plane::clients::pubsub::Topic;
-use crate::data_plane::commands::command::describe;
+use crate::data_plane::commands::command::describe_with;
 use crate::data_plane::commands::connection::ConnectionContext;
 use crate::data_plane::commands::{connection, help, pubsub};
 use crate::data_plane::sentinel::command;
@@ -45,7 +45,7 @@ const FIXED: Handler =
     Handler::Refused("The port describes its own cluster, under the name sentinel-master-name");
 const NO_MONITORING: Handler = Handler::Refused("Use the cluster-* options of the data port");
 const DESCRIBE: Handler = Handler::Own(|plane, call| {
-    describe(plane, call, |args, out| {
+    describe_with(plane, call, |_, args, out| {
         reply::describe_only(&COMMANDS, args, out)
     })
     .into()
@@ -75,7 +75,7 @@ const HELP: help::Lines = &[
 #[rustfmt::skip]
 static COMMON: &[(&str, Handler)] = &[
     ("acl", Handler::Shared),
-    ("acl|cat", Handler::Own(|plane, call| acl::cat_among(&mut plane.clients, call, COMMANDS.iter()))),
+    ("acl|cat", Handler::Own(|plane, call| acl::cat_among(&mut plane.clients, call, COMMANDS.iter(), &[]))),
     ("acl|deluser", Handler::Acl(acl::deluser)),
     ("acl|dryrun", Handler::Acl(|cx, call| acl::dryrun_of(cx, call, find(call.args.slice(3..))))),
     ("acl|genpass", Handler::Shared),

@@ -470,7 +470,7 @@ impl ScriptHost for Host<'_> {
     }
 
     fn is_allowed(&mut self, args: Args<'_>) -> Option<bool> {
-        let spec = shoal_keyspace::command::find(args)?;
+        let spec = self.plane.keyspace.extensions().commands().find(args)?;
         let permissions = Permissions::of(self.plane);
         Some(permissions.permits(self.state.client, self.state.db, spec, args))
     }

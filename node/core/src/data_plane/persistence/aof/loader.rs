@@ -234,7 +234,7 @@ impl AofLoader {
                             "Reading RDB base file on AOF loading..."
                         };
                         outbox.log(LogLevel::Notice, text);
-                        let mut rdb = RdbLoader::new(self.rdb, Duplicates::Refused);
+                        let mut rdb = RdbLoader::new(&self.rdb, Duplicates::Refused);
                         rdb.feed(start);
                         self.stage = Stage::Snapshot(Box::new(rdb));
                     }

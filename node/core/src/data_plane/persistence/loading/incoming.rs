@@ -70,7 +70,7 @@ impl ResyncPlan {
         outbox: &mut Outbox,
     ) -> Result<LoadedSnapshot, LoadError> {
         let mut keyspace = self.new_keyspace();
-        let mut loader = RdbLoader::new(self.accepted, Duplicates::Refused);
+        let mut loader = RdbLoader::new(&self.accepted, Duplicates::Refused);
         for bytes in chunks.iter() {
             loader.feed(bytes);
         }
@@ -310,7 +310,7 @@ impl IncomingSnapshot {
             let swap = mode == DisklessLoad::SwapDb;
             self.destination = Destination::Parsed(Box::new(Parsed {
                 keyspace: swap.then(|| self.plan.new_keyspace()),
-                loader: RdbLoader::new(self.plan.accepted, Duplicates::Refused),
+                loader: RdbLoader::new(&self.plan.accepted, Duplicates::Refused),
                 unfinished: false,
                 pace: Pace::from(outbox.now.instant),
             }));
@@ -382,7 +382,7 @@ impl IncomingSnapshot {
                 Validation::Small(chunks) => {
                     chunks.push(bytes.clone());
                     if !ResyncPlan::is_small(chunks.len(), saving) {
-                        let mut probe = Validator::new(self.plan.accepted, self.plan.databases);
+                        let mut probe = Validator::new(&self.plan.accepted, self.plan.databases);
                         chunks.iter().try_for_each(|bytes| probe.feed(bytes))?;
                         stored.validation = Validation::Validator(Box::new(probe));
                     }

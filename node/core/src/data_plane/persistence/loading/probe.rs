@@ -1,7 +1,8 @@
 //! Validates an RDB payload without keeping its keys, before the old dataset is discarded.
 
 use bytes::Bytes;
-use shoal_rdb::{Item, Reader};
+use shoal_keyspace::Extensions;
+use shoal_rdb::{Item, Reader, Value};
 
 use super::rdb::writer_of;
 use super::{Accepted, LoadError};
@@ -10,6 +11,7 @@ use super::{Accepted, LoadError};
 #[derive(Debug)]
 pub(super) struct Validator {
     reader: Reader,
+    extensions: Extensions,
     databases: usize,
     /// The name and version of the server that wrote the payload.
     writer: String,
@@ -18,9 +20,10 @@ pub(super) struct Validator {
 }
 
 impl Validator {
-    pub(super) fn new(accepted: Accepted, databases: usize) -> Self {
+    pub(super) fn new(accepted: &Accepted, databases: usize) -> Self {
         Self {
             reader: accepted.reader(),
+            extensions: accepted.extensions.clone(),
             databases,
             writer: String::new(),
             functions: Vec::new(),
@@ -46,6 +49,13 @@ impl Validator {
                         db: db as usize,
                         databases: self.databases,
                     });
+                }
+                Item::Entry {
+                    key,
+                    value: Value::Module(value),
+                    ..
+                } => {
+                    LoadError::check_module(&self.extensions, &key, value, self.reader.offset())?;
                 }
                 Item::Function(source) => self.functions.push(source),
                 _ => {}

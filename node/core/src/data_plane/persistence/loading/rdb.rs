@@ -1,10 +1,11 @@
 //! Loads an RDB file or a full resync payload into a keyspace.
 
 use bytes::Bytes;
-use shoal_keyspace::{Keyspace, Loaded};
+use shoal_keyspace::{Extensions, Keyspace, Loaded};
 use shoal_migration::{Journal, Message, MigrationId};
 use shoal_rdb::{
-    Checksum, Item, Limits, ModuleName, RdbError, RdbErrorKind, Reader, SlotImport, VersionCheck,
+    Checksum, Item, Limits, ModuleName, ModuleValue, RdbError, RdbErrorKind, Reader, SlotImport,
+    Value, VersionCheck,
 };
 use shoal_replication::History;
 use shoal_slots::{NodeId, Now, ReplId, ReplOffset, Slot};
@@ -29,12 +30,13 @@ pub(crate) enum Duplicates {
 }
 
 /// The limits and options for parsing RDB data.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Accepted {
     pub(crate) limits: Limits,
     /// `rdb-skip-unknown`: skips unsupported values instead of failing the load.
     pub(crate) skip_unknown: bool,
     pub(crate) version_check: VersionCheck,
+    pub(crate) extensions: Extensions,
     redaction: Redaction,
 }
 
@@ -49,13 +51,15 @@ impl Accepted {
             limits,
             skip_unknown: config.rdb_skip_unknown(),
             version_check: keyspace.options().version_check,
+            extensions: keyspace.extensions().clone(),
             redaction: Redaction::of(config),
         }
     }
 
-    pub(crate) fn reader(self) -> Reader {
+    pub(crate) fn reader(&self) -> Reader {
         let mut reader = Reader::new(self.limits);
         reader.keep_extended_streams();
+        reader.keep_module_types(self.extensions.type_names());
         reader.set_version_check(self.version_check);
         if self.skip_unknown {
             reader.skip_unsupported();
@@ -95,6 +99,14 @@ pub(crate) enum LoadError {
     /// The keyspace rejects a value as invalid.
     #[error("at offset {offset}: the value of key '{}' in DB {db} is corrupt", .key.escape_ascii())]
     Value { offset: u64, db: usize, key: Bytes },
+    /// An extension rejects a value of its type.
+    #[error("at offset {offset}: the {name} value of key '{}' cannot be loaded: {reason}", .key.escape_ascii())]
+    Module {
+        offset: u64,
+        key: Bytes,
+        name: ModuleName,
+        reason: String,
+    },
 }
 
 impl LoadError {
@@ -108,6 +120,22 @@ impl LoadError {
             },
             _ => Self::Damaged(error),
         }
+    }
+
+    /// Checks that one of `extensions` can load `value`, which is stored at `key`.
+    pub(super) fn check_module(
+        extensions: &Extensions,
+        key: &Bytes,
+        value: ModuleValue,
+        offset: u64,
+    ) -> Result<(), Self> {
+        let name = value.name();
+        extensions.check(value).map_err(|reason| Self::Module {
+            offset,
+            key: key.clone(),
+            name,
+            reason: reason.to_string(),
+        })
     }
 
     /// Returns the module's name if the error is caused by module data.
@@ -130,6 +158,10 @@ impl LoadError {
             | Self::Duplicate { key, .. }
             | Self::Value { key, .. } => {
                 *key = redaction.text(key.escape_ascii()).into();
+            }
+            Self::Module { key, reason, .. } => {
+                *key = redaction.text(key.escape_ascii()).into();
+                *reason = redaction.text(&reason);
             }
             Self::Function { reason, .. } => *reason = redaction.text(&reason),
             Self::Damaged(_) | Self::NoSuchDatabase { .. } => {}
@@ -284,7 +316,7 @@ impl RdbLoader {
         more.and_then(|more| self.load_functions(functions, outbox).map(|()| more))
     }
 
-    pub(crate) fn new(accepted: Accepted, duplicates: Duplicates) -> Self {
+    pub(crate) fn new(accepted: &Accepted, duplicates: Duplicates) -> Self {
         Self {
             reader: accepted.reader(),
             prefetched: Prefetched::default(),
@@ -415,7 +447,15 @@ impl RdbLoader {
                 attributes,
             } => {
                 let (db, now) = (self.db, now.unix());
+                // The copy shares the value's strings.
+                let module = match &value {
+                    Value::Module(value) => Some(value.clone()),
+                    _ => None,
+                };
                 let loaded = keyspace.insert_hashed(db, &key, known, value, &attributes, now);
+                if let (Loaded::Refused, Some(value)) = (loaded, module) {
+                    LoadError::check_module(keyspace.extensions(), &key, value, offset)?;
+                }
                 if attributes.expire_at.is_some_and(|when| now.0 > when)
                     && loaded != Loaded::Expired
                 {

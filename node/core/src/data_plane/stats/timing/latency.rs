@@ -1,7 +1,5 @@
 //! `LATENCY` and its subcommands.
 
-use shoal_keyspace::command::find_by_full_name;
-
 use super::histogram::Durations;
 use super::{Timing, TimingContext, doctor, graph};
 use crate::data_plane::base::{Call, Flow, Outcome, Reply, ReplyWriterExt};
@@ -74,7 +72,10 @@ pub(crate) fn histogram(cx: TimingContext<'_>, call: &Call<'_>) -> Flow {
     let names: Vec<&str> = if named.is_empty() {
         all.keys().copied().collect()
     } else {
-        let specs = named.iter().filter_map(find_by_full_name);
+        let commands = cx.names.extensions.commands();
+        let specs = named
+            .iter()
+            .filter_map(|name| commands.find_by_full_name(name));
         let specs = specs.flat_map(|spec| core::iter::once(spec).chain(spec.subcommands));
         specs.map(|spec| spec.name).collect()
     };

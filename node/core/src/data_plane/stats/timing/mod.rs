@@ -26,7 +26,7 @@ use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes}
 use shoal_resp::Args;
 use shoal_slots::{Instant, Now};
 
-use crate::data_plane::base::Settings;
+use crate::data_plane::base::{Names, Settings};
 use crate::data_plane::clients::redact::redacted;
 use crate::data_plane::clients::{Clients, Session};
 use command_log::CommandLog;
@@ -40,6 +40,7 @@ pub(crate) struct TimingContext<'a> {
     pub(crate) timing: &'a mut Timing,
     pub(crate) clients: &'a mut Clients,
     pub(crate) settings: &'a Settings,
+    pub(crate) names: &'a Names,
 }
 
 /// A monotonic clock that the driver supplies. Returns nanoseconds since an arbitrary origin.
