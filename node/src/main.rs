@@ -12,12 +12,19 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use shoal_config::{Commit, REDIS_VERSION};
+use shoal_server::shoal_keyspace::{Extension, Extensions};
 
 /// The commit that `build.rs` has found.
 const COMMIT: Commit = Commit::new(
     env!("SHOAL_BUILD_COMMIT"),
     matches!(env!("SHOAL_BUILD_DIRTY").as_bytes(), b"true"),
 );
+
+/// The extensions that the Cargo features select.
+static EXTENSIONS: &[&Extension] = &[
+    #[cfg(feature = "json")]
+    &shoal_json::JSON,
+];
 
 const USAGE: &str = "\
 Usage: shoal [/path/to/redis.conf] [-] [--option value ...]
@@ -51,6 +58,11 @@ fn main() -> ExitCode {
         .skip(1)
         .map(OsStringExt::into_vec)
         .collect();
+    let extensions = match Extensions::new(EXTENSIONS.iter().copied()) {
+        Ok(extensions) => extensions,
+        Err(conflict) => return fail(&conflict.to_string()),
+    };
+    shoal_tools::set_extensions(extensions.clone());
     let program = program_name();
     if program.contains("-check-aof") {
         return shoal_tools::check_aof("redis-check-aof", &to_strings(&args));
@@ -67,9 +79,8 @@ fn main() -> ExitCode {
         Some(b"-h" | b"--help" | b"help") => {
             print(&[USAGE, &shoal_tools::summary(), EXAMPLES].concat())
         }
-        _ => {
-            shoal_tools::dispatch().unwrap_or_else(|| shoal_server::main_with_commit(&args, COMMIT))
-        }
+        _ => shoal_tools::dispatch()
+            .unwrap_or_else(|| shoal_server::main_with_extensions(&args, COMMIT, extensions)),
     }
 }
 
