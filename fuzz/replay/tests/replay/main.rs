@@ -199,6 +199,8 @@ targets! {
     "node" {
         acl_rules "../../../fuzz_targets/node/acl_rules.rs"
         autopilot "../../../fuzz_targets/node/autopilot.rs"
+        bloom_chunks "../../../fuzz_targets/node/bloom_chunks.rs"
+        bloom_value "../../../fuzz_targets/node/bloom_value.rs"
         client_options "../../../fuzz_targets/node/client_options/main.rs"
         cluster_commands "../../../fuzz_targets/node/cluster_commands.rs"
         commands "../../../fuzz_targets/node/commands/main.rs"
