@@ -121,7 +121,10 @@ fn replay_command(
         return Ok(());
     };
     let name = args.first().unwrap_or_default().escape_ascii().to_string();
-    if !error.may_be_ignored() {
+    // A rewrite without an RDB preamble stores a module value as `RESTORE`, so it is as essential
+    // as a key in an RDB file.
+    let loses_key = error.is_module_value() && !plane.env.config.rdb_skip_unknown();
+    if loses_key || !error.may_be_ignored() {
         let reason = error.to_string();
         return Err(AofLoadError::Unsupported {
             name,

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use shoal_keyspace::command::{Attributes, CommandFlags, Handler, KeyspaceHandler, attributes};
 use shoal_keyspace::{Blocking, Ctx, Effects};
 use shoal_migration::Message;
+use shoal_rdb::{DamagedValue, RdbErrorKind};
 use shoal_resp::{Args, ReplyWriter};
 
 use super::monitor::{CommandSource, feed_monitors};
@@ -106,12 +107,13 @@ pub(crate) fn apply_replicated(
     if let Some(text) = NO_SCRIPTING.filter(|_| attributes.intersects(RUNS_SCRIPT)) {
         return Err(ApplyError::missing_feature(text));
     }
+    let mut damaged = None;
     match spec.handler {
         Handler::Keyspace(run) => {
             let mut reply = core::mem::take(&mut plane.clients.sink);
             reply.clear();
             let writer = ReplyWriter::new(&mut reply, shoal_resp::Version::Resp2);
-            apply_on_keyspace(plane, db, args, run, Blocking::Forbidden, writer);
+            damaged = apply_on_keyspace(plane, db, args, run, Blocking::Forbidden, writer);
             plane.clients.sink = reply;
         }
         _ if attributes.contains(Attributes::REPLAYED) => replay_script(plane, db, spec, args),
@@ -122,8 +124,11 @@ pub(crate) fn apply_replicated(
     match error {
         Some(text) => {
             let text = String::from_utf8_lossy(text).trim_end().to_owned();
-            Err(match spec.handler {
-                Handler::Keyspace(_) => ApplyError::answered(text),
+            Err(match (spec.handler, damaged.map(|it| it.kind)) {
+                (_, Some(RdbErrorKind::Module(_) | RdbErrorKind::BadModuleValue(_))) => {
+                    ApplyError::module_value(text)
+                }
+                (Handler::Keyspace(_), _) => ApplyError::answered(text),
                 _ => ApplyError::of_script(text),
             })
         }
@@ -133,6 +138,8 @@ pub(crate) fn apply_replicated(
 
 /// Executes a data command that came from the primary or the AOF. Its effects are not
 /// propagated, because sub-replicas receive the primary's stream verbatim.
+///
+/// Returns the serialized value that the command has rejected, if any.
 pub(super) fn apply_on_keyspace(
     plane: &mut DataPlane,
     db: usize,
@@ -140,7 +147,7 @@ pub(super) fn apply_on_keyspace(
     run: KeyspaceHandler,
     blocking: Blocking,
     reply: ReplyWriter<'_>,
-) {
+) -> Option<DamagedValue> {
     let mut effects = Effects::new(false);
     effects.wanted_events = plane.dataset.effects.wanted_events;
     run(&mut Ctx {
@@ -172,4 +179,5 @@ pub(super) fn apply_on_keyspace(
     if !effects.events.is_empty() {
         Notifier::of(plane).publish_events(&effects.events);
     }
+    effects.damaged
 }

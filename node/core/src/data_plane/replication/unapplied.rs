@@ -23,6 +23,8 @@ enum Cause {
     /// The command may write, but needs a Cargo feature that this build lacks. Such a command is
     /// never skipped, regardless of `propagation-error-behavior`.
     MissingFeature,
+    /// `RESTORE` has a module value that no extension of this server can load.
+    ModuleValue,
     /// The local data differs from that of the server that propagated the command. The command
     /// succeeded there but failed here.
     Data,
@@ -48,6 +50,19 @@ impl ApplyError {
             text: text.to_owned(),
             cause: Cause::MissingFeature,
         }
+    }
+
+    /// Creates the error for a `RESTORE` whose module value this server cannot load.
+    pub(crate) const fn module_value(text: String) -> Self {
+        Self {
+            text,
+            cause: Cause::ModuleValue,
+        }
+    }
+
+    /// Returns whether the error is that of [`Self::module_value`].
+    pub(crate) const fn is_module_value(&self) -> bool {
+        matches!(self.cause, Cause::ModuleValue)
     }
 
     /// Creates the error for a client-only command found in the replication stream or the AOF. Such
@@ -102,7 +117,7 @@ impl ApplyError {
     pub(crate) const fn implies_divergence(&self) -> bool {
         matches!(
             self.cause,
-            Cause::Unknown | Cause::MissingFeature | Cause::Data
+            Cause::Unknown | Cause::MissingFeature | Cause::ModuleValue | Cause::Data
         )
     }
 
@@ -113,7 +128,7 @@ impl ApplyError {
     /// `false`.
     pub(crate) fn implies_replica_divergence(&self, has_local_changes: bool) -> bool {
         match self.cause {
-            Cause::Unknown | Cause::MissingFeature => true,
+            Cause::Unknown | Cause::MissingFeature | Cause::ModuleValue => true,
             Cause::Data => !has_local_changes,
             Cause::Repeated | Cause::Unrelated => false,
         }

@@ -257,7 +257,7 @@ impl<'a> Host<'a> {
         let as_7_0 = plane.keyspace.options().encodings_of_7_0;
         if self.state.client.is_replay() {
             let writer = ReplyWriter::new(reply, call.version).with_seventeen_digits(as_7_0);
-            return apply_on_keyspace(
+            apply_on_keyspace(
                 plane,
                 self.state.db,
                 call.args,
@@ -265,6 +265,7 @@ impl<'a> Host<'a> {
                 Blocking::Scripted,
                 writer,
             );
+            return;
         }
         if !(call.to_replicas && call.to_log)
             && plane.replication.sync.is_some()

@@ -45,7 +45,7 @@ pub(crate) enum AofLoadError {
         /// The byte offset of the command.
         offset: u64,
     },
-    /// A command needs a Cargo feature that this build lacks.
+    /// A command needs a Cargo feature or an extension that this build lacks.
     Unsupported {
         name: String,
         /// The byte offset of the command.
