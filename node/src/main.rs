@@ -24,6 +24,8 @@ const COMMIT: Commit = Commit::new(
 static EXTENSIONS: &[&Extension] = &[
     #[cfg(feature = "json")]
     &shoal_json::JSON,
+    #[cfg(feature = "bloom")]
+    &shoal_bloom::BLOOM,
 ];
 
 const USAGE: &str = "\
