@@ -1,11 +1,11 @@
 //! The way in which the proxy handles each command.
 //!
-//! The tips of the command table cannot decide this: they allow `MSETEX` to be split despite `NX`,
-//! and send `PING` to all shards.
+//! For the built-in commands, the tips cannot decide this: they allow `MSETEX` to be split despite
+//! `NX`, and send `PING` to all shards.
 
 use shoal_commands::{Attributes, Command, CommandFlags, TABLE};
 
-use crate::merge::Merge;
+use crate::merge::{Layout, Merge};
 use crate::profile::Setting;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -55,6 +55,24 @@ impl Class {
         TABLE.all().iter().map(class).collect()
     }
 
+    /// Returns the class of an extension's command, which follows from its keys, flags and tips.
+    pub(crate) fn of_extension(command: &Command) -> Self {
+        let has_keys = !command.key_specs.is_empty();
+        let has_policy = (command.tips.iter()).any(|tip| tip.starts_with("request_policy:"));
+        if Layout::of(command).is_some() {
+            Self::Split
+        } else if has_keys {
+            Self::Keyed
+        } else if has_policy || command.flags.contains(CommandFlags::ADMIN) {
+            // One node's reply would pass for that of the whole cluster.
+            Self::Refused
+        } else if command.may_write() {
+            Self::Keyed
+        } else {
+            Self::Any
+        }
+    }
+
     fn of(command: &'static Command) -> Option<Self> {
         const SCRIPTS: Attributes = Attributes::RUNS_SCRIPT
             .union(Attributes::RUNS_CACHED_SCRIPT)
@@ -67,6 +85,7 @@ impl Class {
             ("cluster" | "clusterscan" | "asking" | "restore-asking" | "trimslots", _) => {
                 Self::Cluster
             }
+            ("module", "help" | "list") => Self::Any,
             (
                 "bgrewriteaof" | "bgsave" | "commandlog" | "debug" | "failover" | "hotkeys"
                 | "latency" | "migrate" | "module" | "monitor" | "pfselftest" | "psync"
@@ -142,12 +161,39 @@ impl Class {
 
 #[cfg(test)]
 mod tests {
+    use shoal_commands::{Group, KeyFlags, KeySpec};
+
     use super::*;
 
     #[test]
     fn every_command_has_a_class() {
         let missing = TABLE.all().iter().filter(|it| Class::of(it).is_none());
         assert_eq!(Vec::from_iter(missing.map(|it| it.name)), [""; 0]);
+    }
+
+    #[test]
+    fn every_split_command_has_a_layout() {
+        let is_split = |it: &&'static Command| Class::of(it) == Some(Class::Split);
+        for command in TABLE.all().iter().filter(is_split) {
+            assert!(Layout::of(command).is_some(), "{}", command.name);
+        }
+    }
+
+    #[test]
+    fn extension_command_is_classified_by_its_keys_flags_and_tips() {
+        const KEYS: &[KeySpec] = &[KeySpec::range(1, -1, 1, KeyFlags::RO)];
+        let blank = Command::new("x.do", -1, Group::Module, "", ());
+        let keyed = blank.keys_at(KEYS);
+        for (command, class) in [
+            (keyed, Class::Keyed),
+            (keyed.tips(&["request_policy:multi_shard"]), Class::Split),
+            (blank, Class::Any),
+            (blank.flags(CommandFlags::WRITE), Class::Keyed),
+            (blank.flags(CommandFlags::ADMIN), Class::Refused),
+            (blank.tips(&["request_policy:all_shards"]), Class::Refused),
+        ] {
+            assert_eq!(Class::of_extension(&command), class, "{command:?}");
+        }
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use core::fmt;
 use core::time::Duration;
 
+use shoal_commands::Catalog;
 use shoal_slots::Address;
 
 /// The options of a [`Proxy`](crate::Proxy).
@@ -37,6 +38,9 @@ pub struct Config {
     /// Whether only local clients are accepted while the `default` user has no password.
     /// Default: `true`.
     pub protected_mode: bool,
+    /// The commands that the proxy accepts, which should be those of the nodes. Default: the
+    /// built-in commands, without extensions.
+    pub catalog: Catalog,
 }
 
 /// The commands of a client that execute in the order sent. Replies are always in that order.
@@ -67,6 +71,7 @@ impl Config {
             max_clients: 10_000,
             query_buffer_max: 1 << 30,
             protected_mode: true,
+            catalog: Catalog::default(),
         }
     }
 
@@ -89,6 +94,7 @@ impl fmt::Debug for Config {
             .field("hold_timeout", &self.hold_timeout)
             .field("order", &self.order)
             .field("max_memory", &self.max_memory)
+            .field("catalog", &self.catalog)
             .finish_non_exhaustive()
     }
 }

@@ -30,4 +30,5 @@ pub use proxy::Proxy;
 pub use stats::Stats;
 
 // The crates that appear in the public API, and their most used types.
+pub use shoal_commands::{self, Catalog};
 pub use shoal_slots::{self, Address, Instant};

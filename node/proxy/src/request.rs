@@ -26,11 +26,12 @@ impl<'a> Request<'a> {
         args: Args<'a>,
         bytes: &'a [u8],
     ) -> Result<Self, Box<CommandError>> {
-        let command = TABLE.resolve(args)?;
+        let command = cx.config.catalog.resolve(args)?;
         let number = TABLE.number_of(command);
+        let built_in = cx.classes.get(number).copied();
         Ok(Self {
             command,
-            class: cx.classes[number],
+            class: built_in.unwrap_or_else(|| Class::of_extension(command)),
             attributes: Attributes::of(number),
             args,
             bytes,

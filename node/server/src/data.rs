@@ -80,7 +80,8 @@ impl DataIo {
     ) -> Self {
         let notifier = executor.notifier.clone();
         let lazyfree = Lazyfree::start(executor.plane.lock().config().bio_cpulist());
-        let proxy = ProxyPort::new(connector.clone(), tls.clone());
+        let catalog = executor.plane.lock().keyspace().extensions().catalog();
+        let proxy = ProxyPort::new(catalog, connector.clone(), tls.clone());
         Self {
             connections: RefCell::default(),
             batch: RefCell::default(),

@@ -9,7 +9,7 @@ use std::time::Duration;
 use shoal_config::{Config, options};
 use shoal_core::{DataPlane, PeerInfo};
 use shoal_platform::error_text;
-use shoal_proxy_server::{Address, Handle, LogLevel, Options, Server};
+use shoal_proxy_server::{Address, Catalog, Handle, LogLevel, Options, Server};
 use shoal_slots::ClusterView;
 
 use crate::listeners::{self, Ports};
@@ -27,17 +27,19 @@ pub(crate) struct ProxyPort {
     stats: ProxyStats,
     /// The last view that the proxy was notified of.
     view: Cell<Weak<ClusterView>>,
+    catalog: Catalog,
     connector: Connector,
     #[cfg_attr(not(feature = "tls"), expect(dead_code))]
     tls: Tls,
 }
 
 impl ProxyPort {
-    pub(crate) fn new(connector: Connector, tls: Tls) -> Self {
+    pub(crate) fn new(catalog: Catalog, connector: Connector, tls: Tls) -> Self {
         Self {
             running: RefCell::default(),
             stats: ProxyStats::default(),
             view: Cell::default(),
+            catalog,
             connector,
             tls,
         }
@@ -127,6 +129,7 @@ impl ProxyPort {
         };
         let mut options = Options::new(Address::new(own_host(config), port));
         options.apply(config);
+        options.proxy.catalog = self.catalog.clone();
         #[cfg(feature = "tls")]
         if let Some(contexts) = self.tls.contexts().filter(|_| uses_tls) {
             options.acceptor = Some(contexts.clients);

@@ -19,6 +19,7 @@ use shoal_platform::tls::Contexts;
 use shoal_platform::{error_text, http, net};
 use shoal_proxy_server::{Handle, Server};
 
+use crate::extensions::extensions;
 use crate::remote::{Endpoint, Login};
 use crate::terminal::{self, print, stop_signal};
 
@@ -129,6 +130,7 @@ impl Options {
         let mut options = shoal_proxy_server::Options::new(Clone::clone(&seeds[0]));
         options.apply(config);
         options.proxy.seeds = seeds;
+        options.proxy.catalog = extensions().catalog();
         // A user with `nopass` accepts any password, so a user name alone is a valid login.
         let user = access.named_user();
         let password = access.passwords().next().or(user.and(Some("")));

@@ -21,5 +21,5 @@ pub use server::Server;
 pub use shoal_config::{self, LogLevel};
 #[cfg(feature = "tls")]
 pub use shoal_platform::tokio_rustls;
-pub use shoal_proxy::{self, Address, Stats};
+pub use shoal_proxy::{self, Address, Catalog, Stats};
 pub use tokio;

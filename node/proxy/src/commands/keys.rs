@@ -1,17 +1,19 @@
 //! Commands that are routed by their keys.
 
+use shoal_commands::CommandError;
 use shoal_slots::Slot;
 
-use super::{Finish, Next, refuse, replan};
+use super::{Finish, Next, answer, refuse, replan};
 use crate::Order;
 use crate::class::Class;
 use crate::context::Context;
 use crate::exchange::{Blocking, Exchange, Target, Traits};
-use crate::merge::Split;
+use crate::merge::{Layout, Split};
 use crate::request::Request;
 use crate::wire;
 
 pub(super) const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot";
+const TOO_LARGE: &str = "OOM The parts of the command exceed a third of proxy-maxmemory";
 
 /// The slots of some keys.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
@@ -106,14 +108,16 @@ fn access_traits(exchange: &Exchange, request: Request<'_>) -> Traits {
 
 #[cold]
 fn plan_split(cx: &Context, exchange: &mut Exchange, request: Request<'_>, target: Target) -> Next {
-    if request.command.name == "mset" && request.args.len().is_multiple_of(2) {
-        return refuse(exchange, "ERR wrong number of arguments for 'mset' command");
+    if !Layout::of(request.command).is_some_and(|layout| layout.fits(request.args)) {
+        let name = request.command.name;
+        let error = exchange.encode(|out| CommandError::WrongArity { name }.write(out));
+        return answer(exchange, &error);
     }
     if !exchange.job.is_empty() {
         return Next::Later;
     }
     if cx.topology.shards().len() != 1 {
-        return split(exchange, request);
+        return split(cx, exchange, request).unwrap_or_else(|| refuse(exchange, TOO_LARGE));
     }
     let traits = access_traits(exchange, request);
     exchange.job.push(request.bytes, target, traits);
@@ -123,20 +127,23 @@ fn plan_split(cx: &Context, exchange: &mut Exchange, request: Request<'_>, targe
 
 pub(crate) fn finish_whole(cx: &mut Context, exchange: &mut Exchange) -> Next {
     match wire::has_code(&exchange.job.parts[0].reply, "CROSSSLOT") {
-        true => replan(cx, exchange, |_, exchange, request| {
-            split(exchange, request)
+        true => replan(cx, exchange, |cx, exchange, request| {
+            let next = split(cx, exchange, request);
+            next.unwrap_or_else(|| Next::conclude(exchange, &wire::error(TOO_LARGE)))
         }),
         false => Next::forward(exchange, 0),
     }
 }
 
-fn split(exchange: &mut Exchange, request: Request<'_>) -> Next {
-    let (split, requests) = Split::new(request.command.name, !request.is_read(), request.args);
+/// Adds a part for each slot. Returns `None` if the parts would be too large.
+fn split(cx: &Context, exchange: &mut Exchange, request: Request<'_>) -> Option<Next> {
+    let layout = Layout::of(request.command)?;
+    let (split, requests) = Split::new(layout, request.args, cx.config.request_max())?;
     let traits = access_traits(exchange, request);
     for (slot, bytes) in requests {
         exchange.job.push(&bytes, Target::Slot(slot), traits);
     }
-    Next::finish(Finish::Split(split))
+    Some(Next::finish(Finish::Split(split)))
 }
 
 /// Handles a change of users or options, which one node of a managed cluster passes on.

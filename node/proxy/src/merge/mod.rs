@@ -10,7 +10,7 @@ use shoal_resp::{Frame, ReplyWriter, Version};
 
 pub(crate) use cursor::Cursor;
 pub(crate) use info::merge_info;
-pub(crate) use split::Split;
+pub(crate) use split::{Layout, Split};
 
 use crate::wire;
 

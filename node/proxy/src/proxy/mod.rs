@@ -80,7 +80,10 @@ impl Proxy {
     }
 
     /// Changes the options. They apply from the next command or connection.
-    pub fn set_config(&mut self, config: Config) {
+    ///
+    /// The [catalog](Config::catalog) stays the same, because commands in flight depend on it.
+    pub fn set_config(&mut self, mut config: Config) {
+        config.catalog = self.cx.config.catalog.clone();
         self.cx.config = config;
         self.cx.scripts.shrink_to(self.cx.config.scripts_max());
     }

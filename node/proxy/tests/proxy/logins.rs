@@ -270,7 +270,7 @@ fn user_of_the_proxys_certificate_is_never_that_of_a_client() {
 
 #[test]
 fn commands_that_a_local_link_would_allow_are_never_forwarded() {
-    for command in ["DEBUG SLEEP 0", "MODULE LIST", "CONFIG SET dir x"] {
+    for command in ["DEBUG SLEEP 0", "MODULE LOAD x", "CONFIG SET dir x"] {
         on_both(|mut net| {
             let client = net.client();
             assert_eq!(

@@ -3,6 +3,8 @@
 mod commands;
 mod differential;
 mod driver;
+#[cfg(feature = "json")]
+mod extensions;
 mod maintenance;
 mod order;
 mod recipes;

@@ -8,6 +8,7 @@ use shoal_proxy_server::{Options, Server};
 
 use super::nodes::Nodes;
 use super::ports::is_free;
+use crate::extensions::extensions;
 use crate::remote::Address;
 
 /// The default port, which is next to the dashboard's. 6379 stays free for a server.
@@ -35,6 +36,7 @@ fn start(listener: TcpListener, nodes: &Nodes) -> io::Result<u16> {
     let seed = |index: usize| Address::local(nodes.0[index].port).into();
     let mut options = Options::new(seed(0));
     options.proxy.seeds = (0..nodes.0.len()).map(seed).collect();
+    options.proxy.catalog = extensions().catalog();
     let thread = thread::Builder::new().name("shoal-proxy".into());
     thread.spawn(move || Server::new(options).run(vec![listener]))?;
     Ok(port)

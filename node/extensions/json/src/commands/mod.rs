@@ -45,10 +45,12 @@ shoal_keyspace::extension! {
     /// Returns the values at a path in several documents.
     fn mget "JSON.MGET key... path" {
         since: "1.0.0", cost: VALUES, flags: "readonly", keys: "RO access",
+        tips: &["request_policy:multi_shard"],
     }
     /// Stores JSON values at several keys and paths atomically.
     fn mset "JSON.MSET triplet=(key path value)..." {
         since: "2.6.0", cost: VALUES, flags: "write denyoom", keys: "RW update",
+        tips: &["request_policy:multi_shard", "response_policy:all_succeeded"],
     }
     /// Adds to the numbers at a path.
     fn numincrby "JSON.NUMINCRBY key path value" {
