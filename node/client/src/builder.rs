@@ -4,6 +4,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::{fmt, io};
 
 use shoal_client::{Address, Cause, Config};
+use shoal_commands::Catalog;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::connector::Connector;
@@ -32,6 +33,7 @@ use crate::{Client, Error};
 #[must_use = "a builder does nothing until `connect` is called"]
 pub struct Builder {
     config: Config,
+    catalog: Catalog,
     detects_mode: bool,
     connector: Connector,
     seed: u64,
@@ -77,6 +79,7 @@ impl Builder {
     pub fn new(config: Config) -> Self {
         Self {
             config,
+            catalog: Catalog::default(),
             detects_mode: false,
             connector: Connector::tcp(),
             seed: RandomState::new().hash_one(()),
@@ -88,6 +91,16 @@ impl Builder {
     /// Changes the settings, such as the login, the timeouts and the limits.
     pub fn configure(mut self, change: impl FnOnce(&mut Config)) -> Self {
         change(&mut self.config);
+        self
+    }
+
+    /// Sets the commands that the client knows, such as those of the nodes' extensions. The default
+    /// is the built-in commands.
+    ///
+    /// An unknown command is sent to the primary that owns its first argument, and counts as a
+    /// write.
+    pub fn catalog(mut self, catalog: Catalog) -> Self {
+        self.catalog = catalog;
         self
     }
 
@@ -147,7 +160,8 @@ impl Builder {
             None => connector,
         };
         loop {
-            match Handle::connect(config.clone(), connector.clone(), self.seed).await {
+            let catalog = self.catalog.clone();
+            match Handle::connect(config.clone(), catalog, connector.clone(), self.seed).await {
                 Ok(handle) => return Ok(Client { handle }),
                 Err(Cause::Rejected(node, text))
                     if self.detects_mode && !config.standalone && lacks_cluster_mode(&text) =>

@@ -54,7 +54,10 @@ impl Client {
     /// Fails if there is no reply, if the reply is an error, or if it cannot be converted.
     pub async fn query<T: FromReply>(&self, command: impl ToArgs) -> Result<T, Error> {
         let command = Command::new(command);
-        let (route, standalone) = (Route::of(&command)?, self.handle.config().standalone);
+        let (route, standalone) = (
+            Route::of(self.handle.catalog(), &command)?,
+            self.handle.config().standalone,
+        );
         if !standalone && route.scope() != Scope::One {
             // Boxing keeps the future of an ordinary command small.
             return Box::pin(broadcast::query(&self.handle, &route)).await;
@@ -92,7 +95,7 @@ impl Client {
         command: impl ToArgs,
     ) -> Result<T, Error> {
         let command = Command::new(command);
-        let route = Route::of(&command)?;
+        let route = Route::of(self.handle.catalog(), &command)?;
         let request = route.request_to(Destination::node(node.clone()));
         route.effect.convert(self.handle.call(request).await.0)
     }
@@ -107,7 +110,7 @@ impl Client {
         command: impl ToArgs,
     ) -> Result<Vec<(Address, Result<T, Error>)>, Error> {
         let command = Command::new(command);
-        let route = Route::of(&command)?;
+        let route = Route::of(self.handle.catalog(), &command)?;
         let answers = broadcast::send(&self.handle, &route, Scope::Primaries).await?;
         let convert = |(node, answer)| (node, route.effect.convert(answer));
         Ok(answers.into_iter().map(convert).collect())

@@ -30,5 +30,6 @@ pub use script::Script;
 pub use subscriber::Subscriber;
 pub use transaction::{Transaction, Watch};
 
-// The crate that appears in the public API, and its most used types.
+// The crates that appear in the public API, and their most used types.
 pub use shoal_client::{self, Address, Bytes, Config, Credentials, Frame};
+pub use shoal_commands::{self, Catalog};

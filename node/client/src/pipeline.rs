@@ -44,7 +44,10 @@ impl Pipeline {
     }
 
     fn add_scratch(&mut self) -> Result<(), Error> {
-        let (route, standalone) = (Route::of(&self.scratch)?, self.handle.config().standalone);
+        let (route, standalone) = (
+            Route::of(self.handle.catalog(), &self.scratch)?,
+            self.handle.config().standalone,
+        );
         if route.blocks_for().is_some() || (!standalone && route.scope() != Scope::One) {
             return Err(route.refuse("cannot be part of a pipeline; use `Client::query`"));
         }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use shoal_client::{Destination, Request, Slot};
-use shoal_commands::{Attributes, CommandFlags, TABLE};
+use shoal_commands::{Attributes, Catalog, CommandFlags, TABLE};
 use shoal_resp::Args;
 use smallvec::SmallVec;
 
@@ -38,12 +38,12 @@ pub(crate) enum Scope {
 
 impl<'a> Route<'a> {
     /// Looks a command up. Fails if the command cannot work on a shared connection.
-    pub(crate) fn of(command: &'a Command) -> Result<Self, Error> {
+    pub(crate) fn of(catalog: &Catalog, command: &'a Command) -> Result<Self, Error> {
         let args = command.args();
         if args.is_empty() {
             return Err(Error::unsupported("the command is empty"));
         }
-        let spec = TABLE.resolve(args).ok();
+        let spec = catalog.resolve(args).ok();
         if let Some(spec) = spec
             && let Some(advice) = refusal(spec.name)
         {

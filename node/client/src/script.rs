@@ -36,7 +36,7 @@ impl Script {
     ) -> Result<T, Error> {
         let (handle, standalone) = (handle.with_deadline(), handle.config().standalone);
         let call = Command::new(("EVALSHA", &self.sha1, operands));
-        let destination = Route::of(&call)?
+        let destination = Route::of(handle.catalog(), &call)?
             .keys()
             .destination(Effect::Partial, standalone);
         // A script can write and then return NOSCRIPT itself, so that text does not prove that it
@@ -54,7 +54,7 @@ impl Script {
             }
         }
         let call = Command::new(("EVAL", &self.source, operands));
-        let request = Route::of(&call)?.request(standalone);
+        let request = Route::of(handle.catalog(), &call)?.request(standalone);
         Effect::Partial.convert(handle.call(request).await.0)
     }
 }

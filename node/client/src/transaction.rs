@@ -47,7 +47,10 @@ impl Transaction {
     /// Returns the first error. A server does not roll back, so if one command fails during
     /// execution, the others are still applied.
     pub async fn query<T: FromReply>(self) -> Result<T, Error> {
-        let routes = self.commands.iter().map(Route::of);
+        let routes = self
+            .commands
+            .iter()
+            .map(|it| Route::of(self.handle.catalog(), it));
         let routes = routes.collect::<Result<Vec<_>, _>>()?;
         let request = self.request(&routes)?;
         let answer = match &self.watch {
@@ -141,7 +144,7 @@ impl Watch {
     /// As for [`Client::query`](crate::Client::query). Also fails for any other command.
     pub async fn query<T: FromReply>(&self, command: impl ToArgs) -> Result<T, Error> {
         let command = Command::new(command);
-        let route = Route::of(&command)?;
+        let route = Route::of(self.handle.catalog(), &command)?;
         if route.effect != Effect::Read || route.blocks_for().is_some() {
             return Err(route.refuse("may write or block; add it to `Watch::transaction`"));
         }

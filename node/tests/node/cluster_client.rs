@@ -322,3 +322,28 @@ fn every_feature_works_with_redis_and_valkey() {
         block_on(use_every_feature(&seed.to_string())).unwrap();
     }
 }
+
+#[test]
+#[cfg(feature = "json")]
+fn client_with_a_catalog_routes_extension_commands_by_their_declarations() {
+    let nodes = [(); 3].map(|()| Node::start(shoal(), &[]));
+    let cluster = Cluster::form_with_primaries(nodes.into(), 3);
+    let extensions = shoal_keyspace::Extensions::new([&shoal_json::JSON]).unwrap();
+    let builder = Builder::new(config(&cluster.nodes[0])).catalog(extensions.catalog());
+    block_on(async {
+        let client = builder.connect().await.unwrap();
+        for key in TAGS {
+            let () = client.query(("JSON.SET", key, "$", "[1]")).await.unwrap();
+            let size: u64 = client.query(("JSON.DEBUG", "MEMORY", key)).await.unwrap();
+            assert!(size > 0);
+            // A watch accepts only commands that are known to be reads.
+            let read = |watch: shoal_client_tokio::Watch| async move {
+                watch.query::<String>(("JSON.GET", key)).await
+            };
+            assert_eq!(client.watch(key, read).await.unwrap(), "[1]");
+        }
+    });
+    for node in &cluster.nodes {
+        assert!(!node.text(&["INFO", "errorstats"]).contains("MOVED"));
+    }
+}

@@ -8,6 +8,7 @@ use shoal_client::{
     Cause, ClusterClient, Config, ConnectionId, Error, Instant, Request, RequestId, SlotMap,
     Version,
 };
+use shoal_commands::Catalog;
 use tokio::sync::oneshot;
 use tokio::{runtime, time};
 
@@ -41,10 +42,11 @@ impl Handle {
     /// Starts an engine, and waits for its first slot map.
     pub(crate) async fn connect(
         config: Config,
+        catalog: Catalog,
         connector: Connector,
         seed: u64,
     ) -> Result<Self, Cause> {
-        let engine = Engine::new(config, connector, seed, runtime::Handle::current());
+        let engine = Engine::new(config, catalog, connector, seed, runtime::Handle::current());
         let (sender, loaded) = oneshot::channel();
         engine.lock().refreshes.push(sender);
         let handle = Self::start(engine, Limit::None);
@@ -68,7 +70,13 @@ impl Handle {
             config.extra_seed_nodes.extend(map.primaries().cloned());
         }
         let (connector, runtime) = (engine.connector.clone(), engine.runtime.clone());
-        let engine = Engine::new(config, connector, engine.seed, runtime);
+        let engine = Engine::new(
+            config,
+            engine.catalog.clone(),
+            connector,
+            engine.seed,
+            runtime,
+        );
         Self::start(engine, self.limit)
     }
 
@@ -105,6 +113,10 @@ impl Handle {
 
     pub(crate) fn config(&self) -> &Config {
         &self.engine().config
+    }
+
+    pub(crate) fn catalog(&self) -> &Catalog {
+        &self.engine().catalog
     }
 
     /// Returns whether the user may run a transaction with SCRIPT EXISTS, once that is known.

@@ -20,6 +20,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use shoal_client::{Address, Config, Frame, Instant, SlotMap};
+use shoal_commands::Catalog;
 use tokio::{runtime, time};
 
 pub(crate) use handle::Handle;
@@ -39,6 +40,7 @@ const SLEEP_MAX: Duration = Duration::from_secs(86_400);
 struct Engine {
     state: Mutex<State>,
     config: Config,
+    catalog: Catalog,
     connector: Connector,
     seed: u64,
     may_check_scripts: OnceLock<bool>,
@@ -48,13 +50,20 @@ struct Engine {
 }
 
 impl Engine {
-    fn new(mut config: Config, connector: Connector, seed: u64, runtime: runtime::Handle) -> Self {
+    fn new(
+        mut config: Config,
+        catalog: Catalog,
+        connector: Connector,
+        seed: u64,
+        runtime: runtime::Handle,
+    ) -> Self {
         (config.ordered_replies, config.limits_per_node) = (false, true);
         // The pushes are drained after each read.
         config.max_pushes = usize::MAX;
         Self {
             state: Mutex::new(State::new(config.clone(), seed)),
             config,
+            catalog,
             connector,
             seed,
             may_check_scripts: OnceLock::new(),

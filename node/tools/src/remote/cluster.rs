@@ -5,6 +5,7 @@ use std::io;
 use shoal_client_tokio::{Address, Builder, Config, Error};
 
 use super::{Access, Client};
+use crate::extensions::extensions;
 
 pub(crate) type Cluster = shoal_client_tokio::Client;
 
@@ -17,5 +18,6 @@ pub(crate) async fn connect_cluster(access: Access, config: Config) -> Result<Cl
             client.map(Client::into_stream).map_err(io::Error::other)
         }
     };
-    Builder::new(config).connector(connect).connect().await
+    let builder = Builder::new(config).catalog(extensions().catalog());
+    builder.connector(connect).connect().await
 }
