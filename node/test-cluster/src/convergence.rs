@@ -156,6 +156,10 @@ impl<'a> Convergence<'a> {
             let is_link_up = |it: &Peer| it.sentinel.as_ref().map(|status| status.is_link_up);
             if view.myself().primary == Some(peer.id) {
                 self.check_replication(node)?;
+                // `CLUSTER FAILOVER` needs this link, which can come up after the replication link.
+                if !view.is_connected_to(peer) {
+                    return Err(format!("{node} has no cluster bus link to {other}"));
+                }
                 // A node's Sentinel status follows the state of its link with a delay.
                 if is_link_up(view.myself()) == Some(false) {
                     return Err(format!("{node} has not announced that its link is up"));
