@@ -42,7 +42,7 @@ pub use world::{Connection, InjectedBug, Options, SimError, World};
 
 // The crates that appear in the public API, and their most used types.
 pub use bytes::{self, Bytes};
-pub use shoal_core::{self, ControlPlane, DataPlane};
+pub use shoal_core::{self, ControlPlane, DataPlane, Extensions, shoal_keyspace};
 pub use shoal_gossip::{self, Gossip};
 pub use shoal_observer;
 pub use shoal_simnet::{self, Faults, HostId, Network};

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use shoal_config::options;
-use shoal_core::{ControlPlane, DataPlane, DiskAnswer, LinkInput, ToControl, ToData};
+use shoal_core::{ControlPlane, DataPlane, DiskAnswer, Extensions, LinkInput, ToControl, ToData};
 use shoal_manager::Manager;
 use shoal_simnet::{Arrival, ConnId, HostId, Network};
 use shoal_slots::{Instant, Now};
@@ -169,6 +169,8 @@ pub(crate) struct Node {
     pub(crate) process: Option<Process>,
     /// The lines appended to the base redis.conf.
     pub(crate) conf: String,
+    /// The extensions of the program that the machine starts.
+    pub(crate) extensions: Extensions,
     /// The time of the node's last start or of the beginning of its last full resync, whichever is
     /// later. Either event can discard data.
     pub(crate) changed: Instant,
@@ -194,6 +196,7 @@ impl Node {
             disk,
             process: None,
             conf: conf.to_owned(),
+            extensions: Extensions::default(),
             changed: Instant::ORIGIN,
             clock: Clock::default(),
             wake_delay: Duration::ZERO,
@@ -230,7 +233,9 @@ impl Node {
             Manager::new(config.clone(), read, seed.rotate_left(29))
         });
         let manager = manager.transpose()?.map(ManagerThread::new).map(Box::new);
-        let mut data = Box::new(DataPlane::from_disk(config, seed, world.now));
+        let extensions = self.extensions.clone();
+        let data = DataPlane::from_disk_with_extensions(config, extensions, seed, world.now);
+        let mut data = Box::new(data);
         let acl_file = data.acl_path().map(|_| Err("no such file".to_owned()));
         data.load_acl_users(acl_file)?;
         data.load_sentinel_acl_users(|_| Err("no such file".to_owned()))?;

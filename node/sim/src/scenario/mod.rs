@@ -19,6 +19,7 @@ mod watch;
 use core::time::Duration;
 
 use shoal_config::options;
+use shoal_core::Extensions;
 use shoal_observer::Message;
 use shoal_simnet::HostId;
 
@@ -134,20 +135,24 @@ impl Scenario {
         show: Option<&'a mut (dyn FnMut(Message) + 'a)>,
         progress: &'a mut (dyn FnMut(Duration) + 'a),
     ) -> Report {
+        self.run_with_extensions(&Extensions::default(), on_event, show, progress)
+    }
+
+    /// Like [`Self::run_with_progress`], on nodes that have `extensions`.
+    pub fn run_with_extensions<'a>(
+        &self,
+        extensions: &Extensions,
+        on_event: &'a mut (dyn FnMut(&TimedEvent) + 'a),
+        show: Option<&'a mut (dyn FnMut(Message) + 'a)>,
+        progress: &'a mut (dyn FnMut(Duration) + 'a),
+    ) -> Report {
         let feed = show.map(Feed::new);
         let mut report = Report::default();
         if let Err(reason) = file::check_databases(&self.options) {
             report.outcome.result = Err(SimError::CannotStart(reason));
             return report;
         }
-        let world = if self.has_founders() {
-            Ok(World::stopped(self.seed, self.options.clone()))
-        } else if self.meet {
-            Ok(World::new(self.seed, self.options.clone()))
-        } else {
-            World::preconfigured(self.seed, self.options.clone(), self.shards)
-        };
-        match world {
+        match self.create_world(extensions) {
             Err(error) => report.outcome.result = Err(error),
             Ok(mut world) => {
                 let result = self.simulate(&mut world, on_event, feed, progress, &mut report);
@@ -159,6 +164,20 @@ impl Scenario {
             }
         }
         report
+    }
+
+    /// Creates the machines, and starts their nodes unless those found the cluster themselves.
+    fn create_world(&self, extensions: &Extensions) -> Result<World, SimError> {
+        let mut world = World::stopped(self.seed, self.options.clone());
+        for host in world.hosts() {
+            world.set_extensions(host, extensions.clone());
+        }
+        match (self.has_founders(), self.meet) {
+            (true, _) => {}
+            (false, true) => world.start_empty(),
+            (false, false) => world.start_preconfigured(self.shards)?,
+        }
+        Ok(world)
     }
 
     fn simulate<'a>(
@@ -224,7 +243,13 @@ impl Scenario {
     /// Returns `None` if the scenario does not fail.
     #[must_use]
     pub fn shrink(&self, runs: u32) -> Option<Shrunk> {
-        Shrunk::of(self, runs)
+        self.shrink_with_extensions(&Extensions::default(), runs)
+    }
+
+    /// Like [`Self::shrink`], on nodes that have `extensions`.
+    #[must_use]
+    pub fn shrink_with_extensions(&self, extensions: &Extensions, runs: u32) -> Option<Shrunk> {
+        Shrunk::of(self, extensions, runs)
     }
 
     fn repair(&self, world: &mut World, watch: &mut Watch<'_>) -> Result<(), SimError> {

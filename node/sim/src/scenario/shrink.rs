@@ -3,6 +3,7 @@
 use core::mem::discriminant;
 use core::time::Duration;
 
+use shoal_core::Extensions;
 use shoal_simnet::HostId;
 
 use super::{Action, Scenario, Step};
@@ -19,26 +20,43 @@ pub struct Shrunk {
     pub runs: u32,
 }
 
+/// The settings of all runs of one minimization.
+#[derive(Clone, Copy)]
+struct Trials<'a> {
+    extensions: &'a Extensions,
+    limit: u32,
+}
+
+impl Trials<'_> {
+    fn run(self, scenario: &Scenario) -> Result<(), SimError> {
+        let report = scenario.run_with_extensions(self.extensions, &mut |_| {}, None, &mut |_| {});
+        report.outcome.result
+    }
+}
+
 impl Shrunk {
-    pub(super) fn of(scenario: &Scenario, runs: u32) -> Option<Self> {
-        let stuck = scenario.run(&mut |_| {}).outcome.result.err()?;
+    pub(super) fn of(scenario: &Scenario, extensions: &Extensions, limit: u32) -> Option<Self> {
+        let trials = Trials { extensions, limit };
+        let stuck = trials.run(scenario).err()?;
         let mut search = Self {
             scenario: scenario.clone(),
             stuck,
             runs: 1,
         };
-        while search.drop_steps(runs) | search.simplify_steps(runs) | search.drop_nodes(runs) {}
+        while search.drop_steps(trials) | search.simplify_steps(trials) | search.drop_nodes(trials)
+        {
+        }
         Some(search)
     }
 
     /// Runs `smaller`, and keeps it as the best scenario so far if it fails with the same kind of
-    /// error. Returns whether it was kept. Does nothing once the budget of `runs` is used up.
-    fn take(&mut self, smaller: Scenario, runs: u32) -> bool {
-        if self.runs >= runs {
+    /// error. Returns whether it was kept. Does nothing once the budget of runs is used up.
+    fn take(&mut self, smaller: Scenario, trials: Trials<'_>) -> bool {
+        if self.runs >= trials.limit {
             return false;
         }
         self.runs += 1;
-        match smaller.run(&mut |_| {}).outcome.result {
+        match trials.run(&smaller) {
             Err(stuck) if is_same(&stuck, &self.stuck) => {
                 (self.scenario, self.stuck) = (smaller, stuck);
                 true
@@ -51,7 +69,7 @@ impl Shrunk {
     /// removed.
     ///
     /// Tries to remove half of the steps at once, then a quarter, and so on down to single steps.
-    fn drop_steps(&mut self, runs: u32) -> bool {
+    fn drop_steps(&mut self, trials: Trials<'_>) -> bool {
         let before = self.scenario.steps.len();
         let mut chunk = before.div_ceil(2);
         while chunk > 0 {
@@ -60,7 +78,7 @@ impl Shrunk {
                 let mut smaller = self.scenario.clone();
                 let end = (index + chunk).min(smaller.steps.len());
                 smaller.steps.drain(index..end);
-                if !self.take(smaller, runs) {
+                if !self.take(smaller, trials) {
                     index += chunk;
                 }
             }
@@ -71,14 +89,14 @@ impl Shrunk {
 
     /// Tries to simplify each step by halving its set of nodes or its wait time. Returns whether
     /// any step was simplified.
-    fn simplify_steps(&mut self, runs: u32) -> bool {
+    fn simplify_steps(&mut self, trials: Trials<'_>) -> bool {
         let mut simpler = false;
         for index in 0..self.scenario.steps.len() {
             while let Some(step) = self.scenario.steps.get(index)
                 && step.simpler().into_iter().any(|step| {
                     let mut smaller = self.scenario.clone();
                     smaller.steps.splice(index..=index, [step]);
-                    self.take(smaller, runs)
+                    self.take(smaller, trials)
                 })
             {
                 simpler = true;
@@ -87,7 +105,7 @@ impl Shrunk {
         simpler
     }
 
-    fn drop_nodes(&mut self, runs: u32) -> bool {
+    fn drop_nodes(&mut self, trials: Trials<'_>) -> bool {
         let mut fewer = false;
         loop {
             let mut smaller = self.scenario.clone();
@@ -95,7 +113,7 @@ impl Shrunk {
             let last = HostId(smaller.options.nodes);
             let needed = u32::from(smaller.shards) > smaller.options.nodes
                 || smaller.steps.iter().any(|step| step.names(last));
-            if needed || !self.take(smaller, runs) {
+            if needed || !self.take(smaller, trials) {
                 return fewer;
             }
             fewer = true;

@@ -3,7 +3,7 @@
 
 use core::time::Duration;
 
-use shoal_core::{ControlPlane, DataPlane};
+use shoal_core::{ControlPlane, DataPlane, Extensions};
 use shoal_simnet::{Arrival, HostId};
 use shoal_slots::Now;
 
@@ -16,6 +16,26 @@ impl World {
     pub fn append_conf(&mut self, host: HostId, lines: &str) {
         if let Some(node) = self.node_mut(host) {
             node.conf.push_str(lines);
+        }
+    }
+
+    /// Sets the commands and value types that a node has besides the built-in ones. They take effect
+    /// when the node next starts, and stay in effect after further restarts.
+    ///
+    /// ```
+    /// use shoal_sim::{Extensions, HostId, Options, World};
+    ///
+    /// let extensions = Extensions::new([&shoal_json::JSON]).unwrap();
+    /// let mut world = World::stopped(7, Options::default());
+    /// for host in world.hosts() {
+    ///     world.set_extensions(host, extensions.clone());
+    /// }
+    /// world.start_preconfigured(3).unwrap();
+    /// assert!(world.command(HostId(0), &["JSON.DEBUG", "HELP"]).unwrap().starts_with(b"*2"));
+    /// ```
+    pub fn set_extensions(&mut self, host: HostId, extensions: Extensions) {
+        if let Some(node) = self.node_mut(host) {
+            node.extensions = extensions;
         }
     }
 

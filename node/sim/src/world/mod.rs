@@ -111,11 +111,16 @@ impl World {
     #[must_use]
     pub fn new(seed: u64, options: Options) -> Self {
         let mut world = Self::stopped(seed, options);
-        for host in world.hosts() {
-            // Starting from an empty disk fails only if the configuration is invalid.
-            let _ = world.restart(host);
-        }
+        world.start_empty();
         world
+    }
+
+    /// Starts the nodes of a [stopped](Self::stopped) world from their empty disks.
+    pub(crate) fn start_empty(&mut self) {
+        for host in self.hosts() {
+            // Starting from an empty disk fails only if the configuration is invalid.
+            let _ = self.restart(host);
+        }
     }
 
     /// Creates the machines with empty disks and starts none. [`Self::restart`] starts a node.

@@ -14,6 +14,7 @@ use indicatif::ProgressBar;
 use shoal_config::Config;
 use shoal_sim::{Report, Scenario, ScenarioEvent, TimedEvent, Traffic};
 
+use crate::extensions::extensions;
 use crate::terminal::{self, plural, print};
 pub(crate) use options::Options;
 use output::Output;
@@ -98,9 +99,9 @@ pub fn main() -> ExitCode {
     let report = match &mut view {
         Some(view) => {
             let show = &mut |message| view.add(&message);
-            scenario.run_with_progress(&mut on_event, Some(show), &mut progress)
+            scenario.run_with_extensions(extensions(), &mut on_event, Some(show), &mut progress)
         }
-        None => scenario.run_with_progress(&mut on_event, None, &mut progress),
+        None => scenario.run_with_extensions(extensions(), &mut on_event, None, &mut progress),
     };
     spinner.finish_and_clear();
     show(&report, scenario.options.nodes, started.elapsed());
@@ -157,7 +158,7 @@ const fn is_printed(moment: &TimedEvent) -> bool {
 
 /// Minimizes a failing scenario within `runs` runs, and prints the result.
 fn shrink(scenario: &Scenario, runs: u32) {
-    if let Some(shrunk) = scenario.shrink(runs) {
+    if let Some(shrunk) = scenario.shrink_with_extensions(extensions(), runs) {
         print(&format!(
             "\nSmallest failing scenario found in {} runs (save it to a file for --scenario):\n\n# \
              {}\n{}",
