@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::driver::Driver;
 use crate::setup::Settings;
-use crate::{Error, TestCluster};
+use crate::{Error, Extensions, TestCluster};
 #[cfg(doc)]
 use crate::{ErrorKind, Node};
 
@@ -55,6 +55,16 @@ impl Builder {
     /// Warnings go to standard error and to [`TestCluster::log`].
     pub fn config(mut self, lines: &str) -> Self {
         self.settings.config.push(lines);
+        self
+    }
+
+    /// Gives every node the commands and value types of `extensions`, instead of those of an earlier
+    /// call. By default, the nodes have none, not even JSON documents and Bloom filters.
+    ///
+    /// [`shoal_keyspace::extension`](mod@crate::shoal_keyspace::extension) describes how to write
+    /// an extension.
+    pub fn extensions(mut self, extensions: Extensions) -> Self {
+        self.settings.extensions = extensions;
         self
     }
 

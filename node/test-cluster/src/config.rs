@@ -4,7 +4,7 @@ use shoal_acl::{Policy, Users};
 use shoal_config::options::{self, Id};
 use shoal_config::{Config, FatalError, Host, split_args};
 
-use crate::{Error, ErrorKind};
+use crate::{Error, ErrorKind, Extensions};
 
 const NO_FILES: &str = "no such file, because a test cluster has no real files; pass the file's \
     lines to Builder::config";
@@ -25,10 +25,10 @@ impl UserConfig {
     }
 
     /// Loads the text on top of the lines `base`, which do not count in line numbers.
-    pub(crate) fn parse(&self, base: &str) -> Result<Config, Error> {
+    pub(crate) fn parse(&self, base: &str, extensions: &Extensions) -> Result<Config, Error> {
         let mut config = Config::new();
         for text in [base, &self.text()] {
-            let result = config.load(None, text.as_bytes(), &mut NoFiles);
+            let result = config.load(None, text.as_bytes(), &mut NoFiles { extensions });
             result.map_err(|error| self.load_error(error))?;
         }
         for file in [options::ACLFILE, options::SENTINEL_ACLFILE] {
@@ -94,9 +94,12 @@ fn invalid(position: Option<String>, reason: &str) -> Error {
     ErrorKind::InvalidInput.error(format!("invalid configuration{at}: {reason}"))
 }
 
-struct NoFiles;
+struct NoFiles<'a> {
+    /// The extensions whose commands and categories a `user` line may name.
+    extensions: &'a Extensions,
+}
 
-impl Host for NoFiles {
+impl Host for NoFiles<'_> {
     fn read(&mut self, _: &[u8]) -> Result<Vec<u8>, String> {
         Err(NO_FILES.into())
     }
@@ -109,7 +112,8 @@ impl Host for NoFiles {
         // Skip `user` and the username.
         let rules: Vec<&[u8]> = args.iter().skip(2).map(Vec::as_slice).collect();
         // Unlike `Users::check_rules`, this also rejects the name of an unknown command.
-        let result = Users::new(Policy::default()).set(b"user", &rules);
+        let mut users = Users::with_catalog(Policy::default(), self.extensions.catalog());
+        let result = users.set(b"user", &rules);
         result.map(drop).map_err(|error| (1, error.to_string()))
     }
 }

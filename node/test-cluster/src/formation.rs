@@ -23,6 +23,9 @@ pub(crate) fn form(setup: Setup, ports: &[NodePorts]) -> Result<(World, Vec<Node
     // Ports are unique among live clusters, so no two clusters have the same node IDs.
     let seed = unix_time().as_secs() << 16 | u64::from(numbers[0]);
     let mut world = World::stopped_on_loopback(seed, setup.options, &numbers, unix_time());
+    for host in world.hosts() {
+        world.set_extensions(host, setup.extensions.clone());
+    }
     let node = |(host, ports): (HostId, &NodePorts)| Node {
         host,
         port: ports.data.number(),

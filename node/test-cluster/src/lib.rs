@@ -24,6 +24,9 @@ pub use cluster::TestCluster;
 pub use error::{Error, ErrorKind};
 pub use node::Node;
 
+// The crate that defines extensions, and the type that appears in the public API.
+pub use shoal_sim::{Extensions, shoal_keyspace};
+
 /// Returns the hash slot of a key, as `CLUSTER KEYSLOT` does.
 ///
 /// ```

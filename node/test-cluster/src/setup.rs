@@ -5,7 +5,7 @@ use std::time::Duration;
 use shoal_config::Config;
 use shoal_config::options::{self, Id};
 use shoal_sim::shoal_core::shoal_coordinator::shoal_record::Record;
-use shoal_sim::{Faults, Options};
+use shoal_sim::{Extensions, Faults, Options};
 
 use crate::config::UserConfig;
 use crate::{Error, ErrorKind};
@@ -27,6 +27,7 @@ pub(crate) struct Settings {
     pub(crate) replicas: u16,
     pub(crate) node_timeout: Duration,
     pub(crate) config: UserConfig,
+    pub(crate) extensions: Extensions,
     pub(crate) standalone: bool,
     pub(crate) voters: Option<u16>,
     pub(crate) sync_replication: bool,
@@ -36,6 +37,7 @@ pub(crate) struct Settings {
 /// A valid description of the nodes to start.
 pub(crate) struct Setup {
     pub(crate) options: Options,
+    pub(crate) extensions: Extensions,
     pub(crate) shards: u16,
     pub(crate) is_standalone: bool,
     /// The number of voters, which are the first nodes.
@@ -65,7 +67,7 @@ impl Settings {
             }
             base += "sync-replication yes\n";
         }
-        let config = self.config.parse(&base)?;
+        let config = self.config.parse(&base, &self.extensions)?;
         self.check_mode(&config)?;
         let mut warnings = Vec::from_iter(self.check_sentinel(&config)?);
         for option in [Id::TLS_PORT, Id::UNIXSOCKET, Id::METRICS_PORT] {
@@ -95,6 +97,7 @@ impl Settings {
         };
         let setup = Setup {
             options,
+            extensions: self.extensions.clone(),
             shards: self.shards,
             is_standalone: !config.cluster_enabled(),
             voters,

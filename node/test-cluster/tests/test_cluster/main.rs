@@ -4,6 +4,7 @@
 
 mod clients;
 mod config;
+mod extensions;
 mod faults;
 mod lifecycle;
 mod open_slots;
