@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use shoal_sim::{CommandOutcome, CommandRun};
 
 use crate::seeds::seeds;
+use crate::support::extensions;
 
 /// The number of seeds in each mode in the full tier.
 const SEEDS: u64 = 100;
@@ -60,6 +61,8 @@ fn run_all(create: fn(u64) -> CommandRun) {
         assert!(promoted > runs / 2);
         assert!(moved > runs / 10);
         assert!(unexecuted.len() < 60);
+        // Only the commands of extensions have a dot in their names.
+        assert!(!unexecuted.iter().any(|name| name.contains('.')));
     }
 }
 
@@ -73,9 +76,23 @@ fn random_commands_pass_without_sync_replication() {
     run_all(|seed| CommandRun::from_seed(seed).with_mode_off());
 }
 
+/// Even seeds have synchronous replication.
+#[test]
+fn random_commands_pass_with_extensions() {
+    run_all(|seed| match seed % 2 {
+        0 => CommandRun::from_seed(seed).with_extensions(extensions()),
+        _ => CommandRun::from_seed(seed)
+            .with_extensions(extensions())
+            .with_mode_off(),
+    });
+}
+
 #[test]
 fn command_run_is_deterministic() {
-    let fingerprint = |seed| CommandRun::from_seed(seed).run().outcome.log.fingerprint();
+    let fingerprint = |seed| {
+        let run = CommandRun::from_seed(seed).with_extensions(extensions());
+        run.run().outcome.log.fingerprint()
+    };
     for seed in 0..4 {
         assert_eq!(fingerprint(seed), fingerprint(seed));
     }

@@ -5,6 +5,7 @@
 use shoal_sim::{ProxyOutcome, ProxyRun};
 
 use crate::seeds::seeds;
+use crate::support::extensions;
 
 /// The number of seeds in each mode in the full tier.
 const SEEDS: u64 = 100;
@@ -66,8 +67,22 @@ fn proxy_runs_pass_without_sync_replication() {
     run_all(|seed| ProxyRun::from_seed(seed).with_mode_off());
 }
 
+/// Even seeds have synchronous replication.
+#[test]
+fn proxy_runs_pass_with_extensions() {
+    run_all(|seed| match seed % 2 {
+        0 => ProxyRun::from_seed(seed).with_extensions(extensions()),
+        _ => ProxyRun::from_seed(seed)
+            .with_extensions(extensions())
+            .with_mode_off(),
+    });
+}
+
 #[test]
 fn proxy_run_is_deterministic() {
-    let fingerprint = |seed| ProxyRun::from_seed(seed).run().outcome.log.fingerprint();
+    let fingerprint = |seed| {
+        let run = ProxyRun::from_seed(seed).with_extensions(extensions());
+        run.run().outcome.log.fingerprint()
+    };
     assert_eq!(fingerprint(2), fingerprint(2));
 }

@@ -6,7 +6,7 @@ use core::time::Duration;
 use shoal_core::ToData;
 use shoal_gossip::Gossip;
 use shoal_gossip::wire::{Body, Dialect, Packet};
-use shoal_sim::{Connection, Faults, HostId, Loss, Options, TraceEvent, World};
+use shoal_sim::{Connection, Extensions, Faults, HostId, Loss, Options, TraceEvent, World};
 use shoal_slots::{Role, Slot};
 
 /// The primary of slots 0-5460, at 10.0.0.1. `B` and `C` own the remaining slots, and `D` to `F`
@@ -20,6 +20,11 @@ pub const F: HostId = HostId(5);
 
 pub const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 pub const OK: &str = "+OK\r\n";
+
+/// Returns the extensions that the `shoal` binary has by default.
+pub fn extensions() -> Extensions {
+    Extensions::new([&shoal_json::JSON, &shoal_bloom::BLOOM]).unwrap()
+}
 
 /// Returns the fixed node ID of a host. Nodes `A` to `D` have the same IDs as in the replies
 /// captured from Redis.

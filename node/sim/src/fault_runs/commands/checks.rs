@@ -135,7 +135,10 @@ pub(super) fn check_serves_nothing(
 pub(super) fn unexecuted_commands(
     cluster: &mut Cluster,
 ) -> Result<BTreeSet<&'static str>, SimError> {
-    let mut names: BTreeSet<&str> = generator::commands().map(|spec| spec.name).collect();
+    let catalog = cluster.extensions.catalog();
+    let mut names: BTreeSet<&str> = generator::commands(&catalog)
+        .map(|spec| spec.name)
+        .collect();
     for host in cluster.world.hosts() {
         for (field, value) in Info::read(cluster, host, &["INFO", "commandstats"])?.fields() {
             if !value.starts_with("calls=0,") {

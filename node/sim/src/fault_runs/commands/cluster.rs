@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use shoal_core::Extensions;
 use shoal_resp::Frame;
 use shoal_simnet::HostId;
 use shoal_slots::{NodeId, SLOT_COUNT, Slot, SyncMode};
@@ -22,6 +23,8 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(100);
 pub(super) struct Cluster {
     pub(super) world: World,
     pub(super) setup: Setup,
+    /// The extensions of every node.
+    pub(super) extensions: Extensions,
     pub(super) machines: Vec<Machine>,
     /// Whether every acknowledged write must still exist.
     pub(super) is_lossless: bool,
@@ -51,10 +54,15 @@ pub(super) struct Machine {
 }
 
 impl Cluster {
-    pub(super) fn new(seed: u64, setup: Setup) -> Self {
+    pub(super) fn new(seed: u64, setup: Setup, extensions: Extensions) -> Self {
+        let mut world = World::stopped(seed, setup.options());
+        for host in world.hosts() {
+            world.set_extensions(host, extensions.clone());
+        }
         Self {
-            world: World::stopped(seed, setup.options()),
+            world,
             setup,
+            extensions,
             machines: Vec::new(),
             is_lossless: true,
             removed: None,

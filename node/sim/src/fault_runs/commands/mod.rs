@@ -13,6 +13,7 @@ mod workloads;
 use core::time::Duration;
 use std::collections::BTreeSet;
 
+use shoal_core::Extensions;
 use shoal_simnet::HostId;
 
 pub use proxy::{ProxyOutcome, ProxyRun};
@@ -53,6 +54,8 @@ const SCHEDULE_LEN: usize = 160;
 pub struct CommandRun {
     seed: u64,
     is_synchronous: bool,
+    /// An `Option`, so that the constructor can be `const`.
+    extensions: Option<Extensions>,
 }
 
 /// The result and statistics of a [`CommandRun`].
@@ -77,6 +80,7 @@ impl CommandRun {
         Self {
             seed,
             is_synchronous: true,
+            extensions: None,
         }
     }
 
@@ -87,6 +91,18 @@ impl CommandRun {
         self
     }
 
+    /// Returns a run whose nodes have `extensions`, and whose clients also send their commands. The
+    /// seed selects the same cluster as without them, but other commands.
+    ///
+    /// Each extension gets its own keys. The arguments of a command follow from its syntax, except
+    /// for the `JSON.*` and `BF.*` commands, which have templates. Replies and effects must depend
+    /// only on the arguments and the keys.
+    #[must_use]
+    pub fn with_extensions(mut self, extensions: Extensions) -> Self {
+        self.extensions = Some(extensions);
+        self
+    }
+
     /// Runs the simulation.
     #[must_use]
     pub fn run(&self) -> CommandOutcome {
@@ -94,7 +110,9 @@ impl CommandRun {
         let mut schedule = Draw::new(self.seed ^ 0xC033_A2D5_0000_0000);
         let commands = Draw::new(self.seed ^ 0xC11E_2750_0000_0000);
         let setup = Setup::draw(&mut schedule, self.is_synchronous, &setup::TOPOLOGIES);
-        Run::new(self.seed, setup, schedule, commands).finish()
+        let extensions = self.extensions.clone().unwrap_or_default();
+        let cluster = Cluster::new(self.seed, setup, extensions);
+        Run::new(cluster, schedule, commands).finish()
     }
 
     /// Runs a cluster of up to four nodes, with all choices taken from a fuzzer's `input`.
@@ -106,7 +124,8 @@ impl CommandRun {
         let mut topologies = setup::TOPOLOGIES.to_vec();
         topologies.retain(|topology| topology.nodes() <= 4);
         let setup = Setup::draw(&mut schedule, is_synchronous, &topologies);
-        let run = Run::new(0, setup, schedule, Draw::from_bytes(commands));
+        let cluster = Cluster::new(0, setup, Extensions::default());
+        let run = Run::new(cluster, schedule, Draw::from_bytes(commands));
         run.finish().outcome
     }
 }
@@ -120,10 +139,10 @@ struct Run {
 }
 
 impl Run {
-    fn new(seed: u64, setup: Setup, schedule: Draw, commands: Draw) -> Self {
+    fn new(cluster: Cluster, schedule: Draw, commands: Draw) -> Self {
         Self {
-            injector: Injector::new(schedule, &setup),
-            cluster: Cluster::new(seed, setup),
+            injector: Injector::new(schedule, &cluster.setup),
+            cluster,
             workloads: Vec::new(),
             draw: commands,
         }

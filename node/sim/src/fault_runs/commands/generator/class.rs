@@ -80,6 +80,7 @@ impl Reply {
             "ping" | "echo" => Self::Deterministic,
             _ if scope != Scope::Keys && effect == Effect::None => Self::NodeLocal,
             "dump" | "memory|usage" | "xinfo|stream" | "xinfo|consumers" => Self::NodeLocal,
+            "json.debug" => Self::NodeLocal,
             name if name.starts_with("object|") => Self::NodeLocal,
             name if name.ends_with("ttl") || name.ends_with("expiretime") => Self::TimeDependent,
             "xclaim" | "xautoclaim" | "xpending" => Self::TimeDependent,

@@ -1,6 +1,6 @@
 //! Builds the arguments of one request from the command's syntax or from a template.
 
-use shoal_commands::{ArgFlags, ArgKind, ArgSpec, Command};
+use shoal_commands::{ArgFlags, ArgKind, ArgSpec, Catalog, Command};
 use shoal_script::sha1_hex;
 
 use super::key_kind::KeyKind;
@@ -26,11 +26,12 @@ pub(super) struct Draft<'a> {
 impl<'a> Draft<'a> {
     pub(super) fn new(
         spec: &'static Command,
+        catalog: &Catalog,
         draw: &'a mut Draw,
         target: &'a Target<'a>,
         learned: &'a Learned,
     ) -> Self {
-        let mut kind = KeyKind::for_command(spec, draw);
+        let mut kind = KeyKind::for_command(spec, catalog, draw);
         if spec.name.starts_with("restore") && !learned.dumps.contains_key(&kind) {
             kind = KeyKind::STRING;
         }

@@ -1,6 +1,6 @@
 //! Key names. A name contains the kind of its value, so that commands find the type they need.
 
-use shoal_commands::{Command, CommandFlags, Group};
+use shoal_commands::{Catalog, Command, CommandFlags, Group};
 
 use crate::scenario::Draw;
 
@@ -9,17 +9,25 @@ const KINDS: [&str; 11] = [
     "string", "counter", "float", "hll", "hash", "list", "set", "zset", "lex", "geo", "stream",
 ];
 
-/// A kind of value. `lex` is a sorted set with equal scores, the only kind for which the result of
-/// a lexicographical range is specified.
+/// How much more often a generic command gets a key of an extension than one of a built-in kind.
+const EXTENSION_WEIGHT: usize = 3;
+
+/// A kind of value.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
-pub(super) struct KeyKind(&'static str);
+pub(super) enum KeyKind {
+    /// One of [`KINDS`]. `lex` is a sorted set with equal scores, the only kind for which the result
+    /// of a lexicographical range is specified.
+    BuiltIn(&'static str),
+    /// The values of the extension with this ACL category.
+    Extension(&'static str),
+}
 
 impl KeyKind {
-    pub(super) const STRING: Self = Self("string");
+    pub(super) const STRING: Self = Self::BuiltIn("string");
 
-    pub(super) fn for_command(spec: &Command, draw: &mut Draw) -> Self {
+    pub(super) fn for_command(spec: &Command, catalog: &Catalog, draw: &mut Draw) -> Self {
         let only_reads = spec.flags.contains(CommandFlags::READONLY);
-        Self(match (spec.group, spec.name) {
+        Self::BuiltIn(match (spec.group, spec.name) {
             // Only reads get the wrong type. A write could create the key, and spoil it for good.
             _ if only_reads && draw.one_in(32) => "list",
             (_, "incr" | "incrby" | "increx" | "decr" | "decrby") => "counter",
@@ -36,17 +44,39 @@ impl KeyKind {
             (Group::SortedSet, _) => "zset",
             (Group::Geo, _) => "geo",
             (Group::Stream, _) => "stream",
-            _ => draw.pick(&KINDS),
+            _ => {
+                return match catalog.set_of(spec) {
+                    Some(set) => Self::Extension(set.category()),
+                    None => Self::draw_any(catalog, draw),
+                };
+            }
         })
     }
 
-    pub(super) fn named(name: &str) -> Option<Self> {
-        KINDS.into_iter().find(|kind| *kind == name).map(Self)
+    fn draw_any(catalog: &Catalog, draw: &mut Draw) -> Self {
+        let weighted = Self::all(catalog).flat_map(|kind| match kind {
+            Self::BuiltIn(_) => core::iter::repeat_n(kind, 1),
+            Self::Extension(_) => core::iter::repeat_n(kind, EXTENSION_WEIGHT),
+        });
+        draw.pick(&Vec::from_iter(weighted))
     }
 
-    pub(super) fn of_key(key: &[u8]) -> Option<Self> {
-        let (_, name) = core::str::from_utf8(key).ok()?.split_once('}')?;
-        Self::named(name.trim_end_matches(char::is_numeric))
+    fn all(catalog: &Catalog) -> impl Iterator<Item = Self> {
+        let added = catalog.sets().iter();
+        let added = added.map(|set| Self::Extension(set.category()));
+        KINDS.into_iter().map(Self::BuiltIn).chain(added)
+    }
+
+    pub(super) fn named(name: &str) -> Option<Self> {
+        KINDS
+            .into_iter()
+            .find(|kind| *kind == name)
+            .map(Self::BuiltIn)
+    }
+
+    pub(super) fn of_key(key: &[u8], catalog: &Catalog) -> Option<Self> {
+        let (tag, _) = core::str::from_utf8(key.get(1..)?).ok()?.split_once('}')?;
+        Self::all(catalog).find(|kind| kind.keys(tag).any(|it| it.as_bytes() == key))
     }
 
     pub(super) fn draw_key(self, tag: &str, draw: &mut Draw) -> Vec<u8> {
@@ -54,12 +84,20 @@ impl KeyKind {
     }
 
     fn key(self, tag: &str, number: u32) -> String {
-        format!("{{{tag}}}{}{number}", self.0)
+        match self {
+            Self::BuiltIn(name) => format!("{{{tag}}}{name}{number}"),
+            Self::Extension(category) => format!("{{{tag}}}@{category}{number}"),
+        }
+    }
+
+    fn keys(self, tag: &str) -> impl Iterator<Item = String> {
+        (0..KEYS_PER_KIND).map(move |number| self.key(tag, number))
     }
 }
 
 /// Returns every key that requests for `tag` can name.
-pub(crate) fn keys(tag: &str) -> Vec<String> {
-    let of_kind = |kind| (0..KEYS_PER_KIND).map(move |number| KeyKind(kind).key(tag, number));
-    KINDS.into_iter().flat_map(of_kind).collect()
+pub(super) fn keys(tag: &str, catalog: &Catalog) -> Vec<String> {
+    KeyKind::all(catalog)
+        .flat_map(|kind| kind.keys(tag))
+        .collect()
 }

@@ -1,4 +1,4 @@
-//! Draws requests from the whole command table.
+//! Draws requests from the whole command table, and from the commands of extensions.
 //!
 //! A new command needs no change here: its arguments follow from its syntax, and its class from its
 //! flags and tips. If it never succeeds that way, a test asks for a template or an exclusion.
@@ -6,6 +6,7 @@
 mod class;
 mod draft;
 mod exclusions;
+mod extensions;
 mod key_kind;
 mod scripts;
 mod templates;
@@ -15,12 +16,11 @@ mod values;
 
 use std::collections::BTreeMap;
 
-use shoal_commands::{Command, TABLE};
+use shoal_commands::{Catalog, Command, Group, TABLE};
 use shoal_resp::Frame;
 
 pub(crate) use class::{Class, Effect, Reply, Scope};
 pub(crate) use exclusions::exclusion;
-pub(crate) use key_kind::keys;
 
 use crate::scenario::Draw;
 use draft::Draft;
@@ -34,6 +34,7 @@ pub(crate) struct Generator {
     /// The commands that are not excluded, with their class when they have no options. Each is
     /// repeated according to its [`weight`].
     commands: Vec<(&'static Command, Class)>,
+    catalog: Catalog,
     learned: Learned,
 }
 
@@ -63,16 +64,22 @@ struct Learned {
 }
 
 impl Generator {
-    pub(crate) fn new() -> Self {
-        let drawn = commands().filter(|spec| exclusion(spec.name).is_none());
+    pub(crate) fn new(catalog: Catalog) -> Self {
+        let drawn = commands(&catalog).filter(|spec| exclusion(spec.name).is_none());
         let weighted = drawn.flat_map(|spec| {
             let class = Class::of(spec, &[]);
             core::iter::repeat_n((spec, class), weight(spec, class))
         });
         Self {
             commands: weighted.collect(),
+            catalog,
             learned: Learned::default(),
         }
+    }
+
+    /// Returns every key that requests for `tag` can name.
+    pub(crate) fn keys(&self, tag: &str) -> Vec<String> {
+        key_kind::keys(tag, &self.catalog)
     }
 
     /// Returns the requests that load the scripts for `EVALSHA` and the library for `FCALL`.
@@ -108,12 +115,21 @@ impl Generator {
             .find(|request| accepts(request.spec, &request.class))
     }
 
+    /// Draws writes that create most keys of the extensions, which most of their commands need.
+    pub(crate) fn draw_creations(&self, draw: &mut Draw, target: &Target<'_>) -> Vec<Request> {
+        let creators = extensions::CREATORS.iter();
+        let known = creators.filter_map(|name| self.catalog.lookup(name.as_bytes()));
+        let repeated = known.flat_map(|spec| [spec; 6]);
+        (repeated.map(|spec| self.request(spec, draw, target))).collect()
+    }
+
     /// Keeps the payloads and node IDs in replies, as arguments for later requests.
     pub(crate) fn learn(&mut self, request: &Request, reply: &Frame) {
         let Frame::Bulk(bytes) = reply else { return };
         match request.spec.name {
             "dump" => {
-                let kind = request.args.last().and_then(|key| KeyKind::of_key(key));
+                let key = request.args.last();
+                let kind = key.and_then(|key| KeyKind::of_key(key, &self.catalog));
                 self.learned
                     .dumps
                     .extend(kind.map(|kind| (kind, bytes.to_vec())));
@@ -125,15 +141,16 @@ impl Generator {
     }
 
     fn request(&self, spec: &'static Command, draw: &mut Draw, target: &Target<'_>) -> Request {
-        let args = Draft::new(spec, draw, target, &self.learned).finish();
+        let args = Draft::new(spec, &self.catalog, draw, target, &self.learned).finish();
         let class = Class::of(spec, &args);
         Request { spec, args, class }
     }
 }
 
 /// Returns every command and subcommand, except containers that need a subcommand.
-pub(crate) fn commands() -> impl Iterator<Item = &'static Command> {
-    let all = TABLE.all().iter();
+pub(crate) fn commands(catalog: &Catalog) -> impl Iterator<Item = &'static Command> {
+    let added = catalog.sets().iter().flat_map(|set| set.commands());
+    let all = TABLE.all().iter().chain(added);
     all.filter(|spec| spec.subcommands.is_empty() || spec.accepts_arg_count(1))
 }
 
@@ -142,6 +159,8 @@ pub(crate) fn commands() -> impl Iterator<Item = &'static Command> {
 fn weight(spec: &Command, class: Class) -> usize {
     match (spec.name, class.scope) {
         ("set" | "hset" | "rpush" | "sadd" | "zadd" | "geoadd" | "xadd" | "xgroup|create", _) => 20,
+        (name, _) if extensions::CREATORS.contains(&name) => 50,
+        _ if spec.group == Group::Module => 12,
         (_, Scope::Keys) => 4,
         _ => 1,
     }

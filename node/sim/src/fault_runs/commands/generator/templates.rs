@@ -75,6 +75,6 @@ pub(super) fn of(name: &str) -> &'static [&'static str] {
         "debug" => &["DIGEST", "HELP"],
         "script|debug" => &["NO"],
         "function|restore" => &["<functions> REPLACE"],
-        _ => &[SYNTAX],
+        _ => super::extensions::templates(name).unwrap_or(&[SYNTAX]),
     }
 }

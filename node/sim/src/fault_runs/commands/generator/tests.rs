@@ -5,7 +5,7 @@ use bytes::BytesMut;
 use shoal_resp::{Decoder, Limits};
 
 use super::*;
-use crate::{HostId, Options, World};
+use crate::{Extensions, HostId, Options, World};
 
 const PRIMARY: HostId = HostId(0);
 const REPLICA: HostId = HostId(1);
@@ -15,6 +15,14 @@ const TARGET: Target<'_> = Target {
     databases: 2,
 };
 
+fn all_extensions() -> Extensions {
+    Extensions::new([&shoal_json::JSON, &shoal_bloom::BLOOM]).unwrap()
+}
+
+fn generator() -> Generator {
+    Generator::new(all_extensions().catalog())
+}
+
 fn shard(seed: u64) -> World {
     let conf = "cluster-databases 2\nbusy-reply-threshold 1\n".to_owned();
     let options = Options {
@@ -22,7 +30,11 @@ fn shard(seed: u64) -> World {
         conf,
         ..Options::default()
     };
-    let mut world = World::preconfigured(seed, options, 1).unwrap();
+    let mut world = World::stopped(seed, options);
+    for host in world.hosts() {
+        world.set_extensions(host, all_extensions());
+    }
+    world.start_preconfigured(1).unwrap();
     world.run_for(Duration::from_secs(5)).unwrap();
     for args in Generator::setup() {
         assert_eq!(
@@ -90,9 +102,9 @@ fn succeeds_when_prepared(request: &Request) -> bool {
 
 #[test]
 fn every_command_is_excluded_or_is_drawn_and_succeeds() {
-    let (mut generator, mut draw, mut world) = (Generator::new(), Draw::new(1), shard(1));
+    let (mut generator, mut draw, mut world) = (generator(), Draw::new(1), shard(1));
     let (mut succeeded, mut errors) = (BTreeSet::new(), BTreeMap::new());
-    let (requests, mut successes) = (20_000, 0);
+    let (requests, mut successes) = (28_000, 0);
     for _ in 0..requests {
         let request = generator.draw(&mut draw, &target(&world));
         let name = request.spec.name;
@@ -110,7 +122,7 @@ fn every_command_is_excluded_or_is_drawn_and_succeeds() {
                 .push((request, reply)),
         }
     }
-    let failing = commands().filter_map(|spec| {
+    let failing = commands(&generator.catalog).filter_map(|spec| {
         let errors = errors.remove(spec.name).unwrap_or_default();
         let is_covered = exclusion(spec.name).is_some()
             || succeeded.contains(spec.name)
@@ -132,14 +144,14 @@ fn every_command_is_excluded_or_is_drawn_and_succeeds() {
 
 #[test]
 fn nodes_with_different_seeds_behave_as_the_class_predicts() {
-    let (generator, mut draw) = (Generator::new(), Draw::new(2));
+    let (generator, mut draw) = (generator(), Draw::new(2));
     let mut worlds = [shard(1), shard(2)];
     let is_predictable = |_, class: &Class| {
         matches!(class.scope, Scope::Keys | Scope::Dataset)
             && class.effect != Effect::Random
             && !class.blocks
     };
-    for _ in 0..4000 {
+    for _ in 0..5000 {
         let request = generator.draw_where(&mut draw, &target(&worlds[0]), is_predictable);
         let Request { spec, args, class } = request.unwrap();
         let offset = |world: &World| world.data(PRIMARY).unwrap().replication_status().offset;
@@ -161,22 +173,44 @@ fn nodes_with_different_seeds_behave_as_the_class_predicts() {
     assert_eq!(worlds[0].digest_of(PRIMARY), worlds[1].digest_of(PRIMARY));
 
     let [world, _] = &mut worlds;
-    for key in keys(TARGET.tag) {
+    for key in generator.keys(TARGET.tag) {
         world.command(PRIMARY, &["DEL", &key]);
     }
     assert_eq!(world.command(PRIMARY, &["DBSIZE"]).unwrap(), b":0\r\n");
 }
 
 #[test]
+fn extension_values_exceed_the_size_of_a_separate_export() {
+    let (generator, mut draw, mut world) = (generator(), Draw::new(3), shard(1));
+    for (name, key) in [("json.set", "{t}@json0"), ("bf.insert", "{t}@bloom0")] {
+        let mut sizes = (0..200).map(|_| {
+            let request = generator.draw_where(&mut draw, &TARGET, |spec, _| spec.name == name);
+            world.command(PRIMARY, &["DEL", key]);
+            call(&mut world, PRIMARY, "", &request.unwrap().args);
+            let usage = ["MEMORY", "USAGE", key].map(Vec::from);
+            call(&mut world, PRIMARY, "", &usage).unwrap().as_integer()
+        });
+        assert!(sizes.any(|size| size > Some(17 * 1024)), "{name}");
+    }
+}
+
+#[test]
+fn filter_header_creates_a_filter() {
+    let args = [b"BF.LOADCHUNK", &b"f"[..], b"1", extensions::FILTER_HEADER];
+    let reply = call(&mut shard(1), PRIMARY, "", &args.map(Vec::from));
+    assert_eq!(reply.unwrap().as_error(), None);
+}
+
+#[test]
 fn fuzzer_input_can_select_every_command() {
-    let generator = Generator::new();
+    let generator = generator();
     let drawn = (0..generator.commands.len() as u16).map(|number| {
         let mut draw = Draw::from_bytes(&number.to_be_bytes());
         let request = generator.draw(&mut draw, &TARGET);
         assert!(draw.is_exhausted());
         request.spec.name
     });
-    let all = commands()
+    let all = commands(&generator.catalog)
         .map(|spec| spec.name)
         .filter(|name| exclusion(name).is_none());
     assert_eq!(BTreeSet::from_iter(drawn), all.collect());

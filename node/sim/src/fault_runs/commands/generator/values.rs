@@ -3,7 +3,7 @@
 use shoal_commands::{ArgKind, Command, Group};
 use shoal_slots::Slot;
 
-use super::{Target, scripts};
+use super::{Target, extensions, scripts};
 use crate::scenario::Draw;
 
 /// Lengths beyond the limits of the compact encodings.
@@ -18,6 +18,11 @@ pub(super) fn of(
     target: &Target<'_>,
     draw: &mut Draw,
 ) -> Vec<u8> {
+    if spec.group == Group::Module
+        && let Some(value) = extensions::value(name, draw)
+    {
+        return value;
+    }
     let (tag, now) = (target.tag, target.unix_millis);
     let text = match name {
         "value" | "element" | "member" if kind == ArgKind::String && draw.one_in(16) => {

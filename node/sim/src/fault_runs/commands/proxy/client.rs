@@ -2,20 +2,21 @@
 
 use core::time::Duration;
 
+use shoal_script::sha1_hex;
 use shoal_slots::Instant;
 
 use super::history::{History, static_keys};
+use super::mirror::Mirror;
 use super::request::{
-    APPEND, CHANNELS, COUNTER, FORGE, FORGERIES, LISTS, QUEUE, Request, list_key,
+    APPEND, CHANNELS, COUNTER, FORGE, FORGERIES, LISTS, QUEUE, Request, Storage, list_key,
 };
 use super::session::Session;
-use super::{SimError, TAGS};
+use super::{Rules, SimError, TAGS};
+use crate::fault_runs::commands::workloads::Args;
 use crate::proxy::ProxyHost;
 use crate::scenario::Draw;
 use crate::world::World;
 
-/// The SHA1 of [`APPEND`].
-const APPEND_SHA: &str = "0d6177954cf05bc0d9edf1cadf446029de09733e";
 /// The number of outstanding replies from which a worker sends nothing more.
 const OUTSTANDING_MAX: usize = 12;
 
@@ -27,6 +28,8 @@ pub(super) enum Role {
     Subscriber,
     /// Caches the lengths of the lists, and reads only those that are not cached.
     Tracker,
+    /// Sends the commands of extensions. See [`Mirror`].
+    Mirrored,
 }
 
 /// A client without cluster support. It connects again when its connection ends, but repeats no
@@ -34,6 +37,7 @@ pub(super) enum Role {
 pub(super) struct Client {
     role: Role,
     session: Option<Session>,
+    mirror: Option<Mirror>,
     /// Whether the next pipeline must wait for all earlier replies.
     must_wait: bool,
     due: Instant,
@@ -44,8 +48,16 @@ impl Client {
         Self {
             role,
             session: None,
+            mirror: None,
             must_wait: false,
             due: Instant::ORIGIN,
+        }
+    }
+
+    pub(super) fn mirrored(mirror: Mirror) -> Self {
+        Self {
+            mirror: Some(mirror),
+            ..Self::new(Role::Mirrored)
         }
     }
 
@@ -73,9 +85,9 @@ impl Client {
         proxy: &mut ProxyHost,
         history: &mut History,
         draw: &mut Draw,
-    ) {
+    ) -> Result<(), SimError> {
         if world.now() < self.due {
-            return;
+            return Ok(());
         }
         self.due = world.now() + Duration::from_millis(draw.below(80).into());
         let is_new = self.session.is_none();
@@ -86,15 +98,16 @@ impl Client {
             self.session = None;
         }
         let Some(session) = &mut self.session else {
-            return;
+            return Ok(());
         };
         let limit = if self.must_wait { 0 } else { OUTSTANDING_MAX };
         if !is_new && session.outstanding() > limit {
-            return;
+            return Ok(());
         }
         let mut pipeline = Pipeline {
             session,
             draw,
+            rules: history.rules,
             commands: Vec::new(),
         };
         self.must_wait = true;
@@ -104,11 +117,18 @@ impl Client {
             Role::Scanner => pipeline.scan(),
             Role::Subscriber => {}
             Role::Tracker => pipeline.fill_cache(),
+            Role::Mirrored => {
+                if let Some(mirror) = &mut self.mirror {
+                    let connection = pipeline.session.number();
+                    pipeline.commands = mirror.draw(connection, history.rules, pipeline.draw)?;
+                }
+            }
         }
         let commands = pipeline.commands;
         if !commands.is_empty() {
             session.send(world, history, commands);
         }
+        Ok(())
     }
 }
 
@@ -116,7 +136,8 @@ impl Client {
 struct Pipeline<'a> {
     session: &'a mut Session,
     draw: &'a mut Draw,
-    commands: Vec<(Request, Vec<String>)>,
+    rules: Rules,
+    commands: Vec<(Request, Args)>,
 }
 
 impl Pipeline<'_> {
@@ -126,13 +147,18 @@ impl Pipeline<'_> {
     }
 
     fn add_words<'w>(&mut self, request: Request, words: impl IntoIterator<Item = &'w str>) {
-        let words = words.into_iter().map(String::from);
+        let words = words.into_iter().map(Vec::from);
         self.commands.push((request, words.collect()));
     }
 
     /// Adds the first commands of a connection. Few profiles are drawn, so that links are shared.
     fn greet(&mut self, role: Role) {
-        let is_resp3 = role == Role::Tracker || self.draw.one_in(4);
+        let is_resp3 = match role {
+            Role::Tracker => true,
+            // The model replies in RESP2.
+            Role::Mirrored => false,
+            _ => self.draw.one_in(4),
+        };
         match (is_resp3, self.draw.one_in(4)) {
             (true, true) => self.add(Request::Prepare, "HELLO 3 AUTH app secret"),
             (true, false) => self.add(Request::Prepare, "HELLO 3"),
@@ -140,8 +166,14 @@ impl Pipeline<'_> {
             (false, false) => self.add(Request::Prepare, "PING"),
         }
         match role {
-            Role::Worker => self.add_words(Request::Prepare, ["SCRIPT", "LOAD", APPEND]),
-            Role::Scanner => {}
+            Role::Worker => {
+                self.add_words(Request::Prepare, ["SCRIPT", "LOAD", APPEND]);
+                if self.rules.storage == Storage::Json {
+                    let script = Storage::Json.script(APPEND);
+                    self.add_words(Request::Prepare, ["SCRIPT", "LOAD", &script]);
+                }
+            }
+            Role::Scanner | Role::Mirrored => {}
             Role::Subscriber => {
                 let channel = self.draw.pick(&[0, 1]);
                 let name = ["SUBSCRIBE", "SSUBSCRIBE"][channel];
@@ -158,7 +190,7 @@ impl Pipeline<'_> {
     fn work(&mut self) -> bool {
         if let Some(value) = self.session.counter.take() {
             self.add(Request::Prepare, "MULTI");
-            self.add(Request::Prepare, &format!("SET {COUNTER} {}", value + 1));
+            self.add(Request::Prepare, &self.rules.storage.set_counter(value + 1));
             self.add(Request::Commit(value + 1), "EXEC");
         }
         let favorite = self.draw.below(LISTS as u32) as usize;
@@ -169,7 +201,7 @@ impl Pipeline<'_> {
                 0..5 => self.append(list),
                 5 => {
                     let read = Request::Read(list, self.session.stamp());
-                    self.add(read, &format!("LRANGE {} 0 -1", list_key(list)));
+                    self.add(read, &self.rules.storage_of(list).read(&list_key(list)));
                 }
                 _ => self.add_other(),
             }
@@ -177,24 +209,26 @@ impl Pipeline<'_> {
         let watches = self.draw.one_in(6);
         if watches {
             self.add(Request::Prepare, &format!("WATCH {COUNTER}"));
-            self.add(Request::ReadCounter, &format!("GET {COUNTER}"));
+            self.add(Request::ReadCounter, &self.rules.storage.get_counter());
         }
         watches
     }
 
     fn append(&mut self, list: usize) {
         let (key, stamp) = (list_key(list), self.session.stamp());
-        let (mut entries, value) = (vec![(list, stamp)], stamp.0.to_string());
+        let storage = self.rules.storage_of(list);
+        let (mut entries, value) = (vec![(list, stamp)], storage.element(stamp));
+        let [script, forge] = [APPEND, FORGE].map(|it| storage.script(it));
         let append = |entries, forgery| Request::Append { entries, forgery };
         match self.draw.below(10) {
-            0 => self.add_words(append(entries, None), ["EVAL", APPEND, "1", &key, &value]),
-            1 => self.add_words(
-                append(entries, None),
-                ["EVALSHA", APPEND_SHA, "1", &key, &value],
-            ),
+            0 => self.add_words(append(entries, None), ["EVAL", &script, "1", &key, &value]),
+            1 => {
+                let sha = sha1_hex(script.as_bytes()).escape_ascii().to_string();
+                self.add_words(append(entries, None), ["EVALSHA", &sha, "1", &key, &value]);
+            }
             2 => {
                 let error = self.draw.pick(&FORGERIES);
-                let words = ["EVAL", FORGE, "1", &key, &value, error];
+                let words = ["EVAL", &forge, "1", &key, &value, error];
                 self.add_words(append(entries, Some(error)), words);
             }
             3 | 4 => {
@@ -203,13 +237,13 @@ impl Pipeline<'_> {
                 }
                 self.add(Request::Prepare, "MULTI");
                 for (list, stamp) in &entries {
-                    let command = format!("RPUSH {} {}", list_key(*list), stamp.0);
+                    let command = self.rules.storage_of(*list).append(*list, *stamp);
                     self.add(Request::Prepare, &command);
                 }
                 self.add(Request::Prepare, "TIME");
                 self.add(append(entries, None), "EXEC");
             }
-            _ => self.add_words(append(entries, None), ["RPUSH", &key, &value]),
+            _ => self.add(append(entries, None), &storage.append(list, stamp)),
         }
     }
 
@@ -255,7 +289,10 @@ impl Pipeline<'_> {
     fn fill_cache(&mut self) {
         for list in 0..LISTS {
             if !self.session.cache.contains_key(&list) && self.draw.one_in(2) {
-                self.add(Request::Cache(list), &format!("LLEN {}", list_key(list)));
+                self.add(
+                    Request::Cache(list),
+                    &self.rules.storage_of(list).length(list),
+                );
             }
         }
     }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use shoal_resp::Frame;
 use shoal_slots::Slot;
 
-use super::request::{COUNTER, LISTS, QUEUE, Request, Stamp, list_key};
+use super::request::{COUNTER, LISTS, QUEUE, Request, Stamp, Storage, list_key};
 use super::{Cluster, Rules, SimError, TAGS, ensure};
 use crate::LogHistory;
 
@@ -162,7 +162,7 @@ impl History {
     pub(super) fn verify(&mut self, cluster: &mut Cluster) -> Result<(), SimError> {
         for list in 0..LISTS {
             let (key, sent) = (list_key(list), cluster.world.elapsed());
-            let entries = self.read_list(cluster, &key)?;
+            let entries = self.read_list(cluster, &key, self.rules.storage_of(list))?;
             self.lengths[list] = entries.len();
             let log = entries.iter().map(|it| it.0).collect();
             self.lists[list].read(log, sent, cluster.world.elapsed());
@@ -170,7 +170,7 @@ impl History {
                 self.note_loss(format!("{key} is not linearizable: {anomaly}"));
             }
         }
-        let jobs = BTreeSet::from_iter(self.read_list(cluster, QUEUE)?);
+        let jobs = BTreeSet::from_iter(self.read_list(cluster, QUEUE, Storage::BuiltIn)?);
         let lost = &(&self.pushed - &self.popped) - &jobs;
         if lost.len() > self.unanswered_pops {
             self.note_loss(format!("the jobs {lost:?} were popped for no client"));
@@ -178,7 +178,7 @@ impl History {
         if let Some(job) = jobs.intersection(&self.popped).next() {
             self.note_loss(format!("the popped job {job:?} is still in the queue"));
         }
-        let reply = cluster.ask_owner(Slot::of_key(COUNTER.as_bytes()), &["GET", COUNTER])?;
+        let reply = ask(cluster, COUNTER, &self.rules.storage.get_counter())?;
         let (counter, commits) = (number(&reply).unwrap_or(0), self.commits.len() as u64);
         if !(commits..=commits + self.unanswered_commits).contains(&counter) {
             self.note_loss(format!("{commits} increments have led to {counter}"));
@@ -192,13 +192,24 @@ impl History {
         loss.map_or(Ok(()), |text| Err(SimError::Wrong(text)))
     }
 
-    fn read_list(&mut self, cluster: &mut Cluster, key: &str) -> Result<Vec<Stamp>, SimError> {
-        let reply = cluster.ask_owner(Slot::of_key(key.as_bytes()), &["LRANGE", key, "0", "-1"])?;
+    fn read_list(
+        &mut self,
+        cluster: &mut Cluster,
+        key: &str,
+        storage: Storage,
+    ) -> Result<Vec<Stamp>, SimError> {
+        let reply = ask(cluster, key, &storage.read(key))?;
         let entries = stamps(&reply);
         let entries = entries.ok_or_else(|| SimError::Wrong(format!("{key} is {reply:?}")))?;
         self.check_entries(key, &entries)?;
         Ok(entries)
     }
+}
+
+/// Sends a command, whose words are separated by spaces, to the owner of `key`.
+fn ask(cluster: &mut Cluster, key: &str, command: &str) -> Result<Frame, SimError> {
+    let words = Vec::from_iter(command.split(' '));
+    cluster.ask_owner(Slot::of_key(key.as_bytes()), &words)
 }
 
 /// Parses a string that contains a number.
@@ -207,6 +218,8 @@ pub(super) fn number(frame: &Frame) -> Option<u64> {
 }
 
 pub(super) fn stamps(frame: &Frame) -> Option<Vec<Stamp>> {
-    let items = frame.as_items()?.iter();
+    // `JSON.RESP` starts an array with a bracket.
+    let is_bracket = |it: &&Frame| it.as_bytes() == Some(b"[");
+    let items = frame.as_items()?.iter().skip_while(is_bracket);
     items.map(|it| number(it).map(Stamp)).collect()
 }

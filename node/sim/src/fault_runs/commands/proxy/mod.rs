@@ -2,12 +2,14 @@
 
 mod client;
 mod history;
+mod mirror;
 mod request;
 mod reshard;
 mod session;
 
 use core::time::Duration;
 
+use shoal_core::Extensions;
 use shoal_proxy::{Address, Config, Order};
 use shoal_simnet::HostId;
 use shoal_slots::Slot;
@@ -22,6 +24,8 @@ use crate::scenario::Draw;
 use crate::world::SimError;
 use client::{Client, Role};
 use history::History;
+use mirror::Mirror;
+use request::{LISTS, Storage, list_key};
 
 /// The user as which some clients log in.
 const USER: &str = "user app on >secret ~* &* +@all\n";
@@ -61,6 +65,8 @@ const IDLE_MEMORY_MAX: u64 = 1024;
 pub struct ProxyRun {
     seed: u64,
     is_synchronous: bool,
+    /// An `Option`, so that the constructor can be `const`.
+    extensions: Option<Extensions>,
 }
 
 /// The result and statistics of a [`ProxyRun`].
@@ -87,6 +93,7 @@ impl ProxyRun {
         Self {
             seed,
             is_synchronous: true,
+            extensions: None,
         }
     }
 
@@ -95,6 +102,18 @@ impl ProxyRun {
     #[must_use]
     pub const fn with_mode_off(mut self) -> Self {
         self.is_synchronous = false;
+        self
+    }
+
+    /// Returns a run whose nodes and proxies have `extensions`.
+    ///
+    /// One more client of each proxy sends their commands, as in a
+    /// [`CommandRun`](super::CommandRun::with_extensions), and compares the replies with those of a
+    /// standalone server. If the `JSON.*` commands exist, half of the lists and the counter under
+    /// `WATCH` are JSON documents.
+    #[must_use]
+    pub fn with_extensions(mut self, extensions: Extensions) -> Self {
+        self.extensions = Some(extensions);
         self
     }
 
@@ -129,6 +148,8 @@ struct Rules {
     has_outages: bool,
     /// Whether the nodes know `CLIENT ORDERED`.
     has_ordered: bool,
+    /// The type of the counter, and of the second list of each hash tag.
+    storage: Storage,
     phase: Phase,
 }
 
@@ -142,6 +163,14 @@ enum Phase {
 }
 
 impl Rules {
+    const fn storage_of(self, list: usize) -> Storage {
+        if list < TAGS.len() {
+            Storage::BuiltIn
+        } else {
+            self.storage
+        }
+    }
+
     /// Returns whether a client may get an error, or be closed.
     fn allows_failures(self) -> bool {
         self.has_outages && self.phase != Phase::Calm
@@ -163,15 +192,21 @@ impl Run {
     fn new(run: &ProxyRun) -> Self {
         let mut schedule = Draw::new(run.seed ^ 0x9801_1E50_0000_0000);
         let setup = Setup::for_proxies(&mut schedule, run.is_synchronous, USER);
+        let extensions = run.extensions.clone().unwrap_or_default();
+        let storage = match extensions.commands().lookup(b"JSON.SET") {
+            Some(_) => Storage::Json,
+            None => Storage::BuiltIn,
+        };
         let rules = Rules {
             is_synchronous: run.is_synchronous,
             has_outages: !schedule.one_in(3),
             has_ordered: !schedule.one_in(4),
+            storage,
             phase: Phase::Faults,
         };
         Self {
             injector: Injector::for_proxies(schedule, &setup, rules.has_outages),
-            cluster: Cluster::new(run.seed, setup),
+            cluster: Cluster::new(run.seed, setup, extensions),
             proxies: Vec::new(),
             clients: Vec::new(),
             history: History::new(rules),
@@ -185,8 +220,14 @@ impl Run {
         for key in history::static_keys() {
             (self.cluster).ask_owner(Slot::of_key(key.as_bytes()), &["SET", &key, "1"])?;
         }
-        self.add_proxy();
-        self.add_proxy();
+        let rules = self.history.rules;
+        for list in (0..LISTS).filter(|it| rules.storage_of(*it) == Storage::Json) {
+            let key = list_key(list);
+            let create = ["JSON.SET", &key, "$", "[]"];
+            (self.cluster).ask_owner(Slot::of_key(key.as_bytes()), &create)?;
+        }
+        self.add_proxy()?;
+        self.add_proxy()?;
         self.run_clients(Duration::from_millis(100), None)?;
         self.inject_faults()?;
 
@@ -209,10 +250,12 @@ impl Run {
         checks::check_memory(&mut self.cluster, baseline)
     }
 
-    fn add_proxy(&mut self) {
+    fn add_proxy(&mut self) -> Result<(), SimError> {
+        let extensions = &self.cluster.extensions;
         let (world, draw) = (&mut self.cluster.world, &mut self.draw);
         let address = |host: HostId| Address::new(host.to_string(), CLIENT_PORT);
         let mut config = Config::new(address(draw.pick(&world.hosts())));
+        config.catalog = extensions.catalog();
         config.is_inside_node = draw.one_in(2);
         config.order = draw.pick(&[Order::Slot, Order::Slot, Order::Strict]);
         if self.history.rules.has_outages && draw.one_in(3) {
@@ -227,7 +270,12 @@ impl Run {
         for role in roles {
             self.clients.push((self.proxies.len(), Client::new(role)));
         }
+        if extensions.iter().len() > 0 {
+            let client = Client::mirrored(Mirror::new(extensions)?);
+            self.clients.push((self.proxies.len(), client));
+        }
         self.proxies.push(proxy);
+        Ok(())
     }
 
     fn inject_faults(&mut self) -> Result<(), SimError> {
@@ -294,7 +342,7 @@ impl Run {
         for (index, client) in &mut self.clients {
             client.receive(world, &mut self.history)?;
             if may_send && rules.phase != Phase::Draining {
-                client.send(world, &mut self.proxies[*index], &mut self.history, draw);
+                client.send(world, &mut self.proxies[*index], &mut self.history, draw)?;
             }
         }
         for proxy in &mut self.proxies {
@@ -362,10 +410,15 @@ impl Run {
                 proxy.skip_time(Duration::from_secs(1));
             }
         }
+        // Each type of list has its own scripts.
+        let limit = match self.history.rules.storage {
+            Storage::BuiltIn => IDLE_MEMORY_MAX,
+            Storage::Json => 2 * IDLE_MEMORY_MAX,
+        };
         for proxy in &self.proxies {
             let stats = proxy.stats();
             ensure!(
-                (stats.clients, stats.links) == (0, 0) && stats.memory <= IDLE_MEMORY_MAX,
+                (stats.clients, stats.links) == (0, 0) && stats.memory <= limit,
                 "the proxy {} is not idle: {stats:?}",
                 proxy.host
             );

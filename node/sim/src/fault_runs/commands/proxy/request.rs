@@ -1,5 +1,7 @@
 //! The requests of the clients, and the keys and scripts that they use.
 
+use shoal_resp::Frame;
+
 use super::TAGS;
 
 /// The number of lists. Each hash tag has two, which a key-by-key migration can separate.
@@ -21,6 +23,67 @@ pub(super) const FORGERIES: [&str; 4] = [
     "SKIPPED forged",
     "CLUSTERDOWN forged",
 ];
+
+/// The type of the key that holds a list or the counter.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum Storage {
+    BuiltIn,
+    /// A JSON document, which must exist before the first append. Its elements are strings.
+    Json,
+}
+
+impl Storage {
+    pub(super) fn append(self, list: usize, stamp: Stamp) -> String {
+        let (key, element) = (list_key(list), self.element(stamp));
+        match self {
+            Self::BuiltIn => format!("RPUSH {key} {element}"),
+            Self::Json => format!("JSON.ARRAPPEND {key} . {element}"),
+        }
+    }
+
+    pub(super) fn element(self, stamp: Stamp) -> String {
+        match self {
+            Self::BuiltIn => stamp.0.to_string(),
+            Self::Json => format!("\"{}\"", stamp.0),
+        }
+    }
+
+    /// Adapts [`APPEND`] or [`FORGE`] to this type.
+    pub(super) fn script(self, script: &str) -> String {
+        match self {
+            Self::BuiltIn => script.to_owned(),
+            Self::Json => script.replace("'RPUSH',KEYS[1]", "'JSON.ARRAPPEND',KEYS[1],'.'"),
+        }
+    }
+
+    pub(super) fn read(self, key: &str) -> String {
+        match self {
+            Self::BuiltIn => format!("LRANGE {key} 0 -1"),
+            Self::Json => format!("JSON.RESP {key}"),
+        }
+    }
+
+    pub(super) fn length(self, list: usize) -> String {
+        match self {
+            Self::BuiltIn => format!("LLEN {}", list_key(list)),
+            Self::Json => format!("JSON.ARRLEN {}", list_key(list)),
+        }
+    }
+
+    pub(super) fn get_counter(self) -> String {
+        match self {
+            Self::BuiltIn => format!("GET {COUNTER}"),
+            Self::Json => format!("JSON.GET {COUNTER}"),
+        }
+    }
+
+    pub(super) fn set_counter(self, value: u64) -> String {
+        match self {
+            Self::BuiltIn => format!("SET {COUNTER} {value}"),
+            Self::Json => format!("JSON.SET {COUNTER} $ {value}"),
+        }
+    }
+}
 
 pub(super) fn list_key(list: usize) -> String {
     format!("{{{}}}list{}", TAGS[tag_of(list)], list / TAGS.len())
@@ -75,4 +138,6 @@ pub(super) enum Request {
     Subscribe(usize),
     /// Reads the length of a list into the client's cache.
     Cache(usize),
+    /// A command of a [`Mirror`](super::mirror::Mirror), with its reply if that is predictable.
+    Mirrored(Option<Frame>),
 }

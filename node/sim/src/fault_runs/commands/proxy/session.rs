@@ -13,6 +13,7 @@ use shoal_simnet::HostId;
 use super::history::{History, number, stamps, static_keys};
 use super::request::{LISTS, Request, Stamp, list_key, tag_of};
 use super::{SimError, TAGS, ensure};
+use crate::fault_runs::commands::workloads::{Args, describe};
 use crate::proxy::{Pipe, ProxyHost};
 use crate::world::World;
 
@@ -30,6 +31,9 @@ const TIMEOUT_CODES: [&str; 7] = [
     "PARTIAL",
     "TRYAGAIN",
 ];
+
+/// The codes of the errors that are meant only for a proxy.
+const REDIRECTION_CODES: [&str; 3] = ["ASK", "MOVED", "SKIPPED"];
 
 pub(super) struct Session {
     proxy: HostId,
@@ -104,13 +108,13 @@ impl Session {
         &mut self,
         world: &mut World,
         history: &mut History,
-        pipeline: Vec<(Request, Vec<String>)>,
+        pipeline: Vec<(Request, Args)>,
     ) {
         let (now, mut text) = (world.elapsed(), String::new());
         for (request, words) in pipeline {
-            let args = Vec::from_iter(words.iter().map(String::as_bytes));
+            let args = Vec::from_iter(words.iter().map(Vec::as_slice));
             write_command(&mut self.pipe.borrow_mut().requests, &args);
-            text.extend([&words.join(" "), "; "]);
+            text.extend([&describe(&words), "; "]);
             history.note_sent(&request, now);
             self.pending.push_back((request, now));
         }
@@ -189,12 +193,14 @@ impl Session {
             let text = format!("client {number} gets {reply:?} without a request");
             return Err(SimError::Wrong(text));
         };
-        let forgery = match request {
+        let own_error = match request {
             Request::Append { forgery, .. } => forgery.map(str::as_bytes),
+            // The error is the command's own, and is compared with the model's.
+            Request::Mirrored(_) => reply.as_error().filter(|error| !is_refusal(error)),
             _ => None,
         };
         let is_valid = match reply.as_error() {
-            Some(error) if Some(error) != forgery => {
+            Some(error) if Some(error) != own_error => {
                 let error = String::from_utf8_lossy(error);
                 world.note(
                     self.proxy,
@@ -202,7 +208,7 @@ impl Session {
                 );
                 self.handle_error(&request, &error, history)
             }
-            error if error != forgery => false,
+            error if error != own_error => false,
             _ => (self.handle_result(&request, reply, [sent, world.elapsed()], history)?).is_some(),
         };
         ensure!(is_valid, "client {number} gets {reply:?} for {request:?}");
@@ -213,7 +219,10 @@ impl Session {
     fn handle_error(&mut self, request: &Request, error: &str, history: &mut History) -> bool {
         history.note_refused(request);
         match request {
-            Request::Prepare | Request::ReadCounter | Request::Subscribe(_) => {
+            Request::Prepare
+            | Request::ReadCounter
+            | Request::Subscribe(_)
+            | Request::Mirrored(_) => {
                 self.has_failed = true;
             }
             Request::SetOwn(_) if error.starts_with("PARTIAL") => self.own_value = None,
@@ -333,6 +342,14 @@ impl Session {
             }
             Request::Publish(channel, stamp) => history.published.push((channel, stamp, sent)),
             Request::Subscribe(channel) => self.subscription = Some((channel, now)),
+            Request::Mirrored(ref expected) => {
+                if expected.as_ref().is_some_and(|it| it != reply) {
+                    let number = self.number();
+                    history.note_loss(format!(
+                        "client {number} gets {reply:?}, and not {expected:?}"
+                    ));
+                }
+            }
             Request::Cache(list) => _ = self.cache.insert(list, reply.as_integer()?),
         }
         Some(())
@@ -364,6 +381,13 @@ impl Drop for Session {
     fn drop(&mut self) {
         self.pipe.borrow_mut().is_closed = true;
     }
+}
+
+/// Returns whether an error means that a command has not executed.
+fn is_refusal(error: &[u8]) -> bool {
+    let code = error.split(|it| *it == b' ').next().unwrap_or_default();
+    let mut codes = TIMEOUT_CODES.iter().chain(&REDIRECTION_CODES);
+    codes.any(|it| it.as_bytes() == code)
 }
 
 fn key_set(keys: &Frame) -> Option<BTreeSet<Vec<u8>>> {

@@ -24,12 +24,12 @@ pub(super) struct Explorer {
 }
 
 impl Explorer {
-    pub(super) fn new(tag: &'static str, is_unrestricted: bool) -> Self {
+    pub(super) fn new(tag: &'static str, is_unrestricted: bool, cluster: &Cluster) -> Self {
         Self {
             tag,
             is_unrestricted,
             client: Client::new(tag, 0),
-            generator: Generator::new(),
+            generator: Generator::new(cluster.extensions.catalog()),
             is_altered: false,
         }
     }

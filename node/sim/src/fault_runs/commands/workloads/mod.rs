@@ -14,12 +14,13 @@ use crate::scenario::Draw;
 use crate::world::{SimError, World};
 use explorer::Explorer;
 use lane::Lane;
+pub(super) use lane::Model;
 use leases::Leases;
 use pipeline::Pipeline;
 use queue::Queue;
 
 /// The arguments of a command, including its name.
-type Args = Vec<Vec<u8>>;
+pub(super) type Args = Vec<Vec<u8>>;
 
 pub(super) trait Workload {
     /// Checks the replies that have arrived, and sends the commands that are due.
@@ -54,7 +55,7 @@ pub(super) fn start(
     if draw.one_in(10) {
         cluster.is_lossless = false;
         for tag in [first, shared, shared] {
-            workloads.push(Box::new(Explorer::new(tag, true)));
+            workloads.push(Box::new(Explorer::new(tag, true, cluster)));
         }
         return Ok(workloads);
     }
@@ -63,7 +64,7 @@ pub(super) fn start(
         workloads.push(Box::new(Lane::new(second, cluster, draw)?));
     }
     for _ in 0..draw.pick(&[0, 0, 0, 1, 2]) {
-        workloads.push(Box::new(Explorer::new(shared, false)));
+        workloads.push(Box::new(Explorer::new(shared, false, cluster)));
     }
     if draw.one_in(2) {
         workloads.push(Box::new(Leases::new(draw.pick(&TAGS))));
@@ -92,7 +93,7 @@ fn encode(commands: &[Args]) -> Vec<u8> {
 }
 
 /// Formats a command for the event log, with long arguments shortened.
-fn describe(args: &Args) -> String {
+pub(super) fn describe(args: &Args) -> String {
     let words = args
         .iter()
         .map(|arg| arg[..arg.len().min(32)].escape_ascii().to_string());

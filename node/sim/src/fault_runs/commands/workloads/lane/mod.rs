@@ -18,7 +18,8 @@ use crate::fault_runs::commands::ensure;
 use crate::fault_runs::commands::generator::Target;
 use crate::scenario::Draw;
 use crate::world::{SimError, World};
-use model::{Model, State};
+pub(crate) use model::Model;
+use model::State;
 use operation::{Operation, Operations};
 
 /// The amount by which absolute expiry times are postponed, so that none is reached during a run.
@@ -63,13 +64,13 @@ impl Lane {
         draw: &mut Draw,
     ) -> Result<Self, SimError> {
         let (now, databases) = (cluster.world.unix_millis(), cluster.setup.databases);
-        let mut model = Model::new(tag, databases, now)?;
+        let mut model = Model::new(tag, databases, now, cluster.extensions.clone())?;
         let target = Target {
             tag,
             unix_millis: now + EXPIRY_SHIFT_MILLIS,
             databases,
         };
-        let operations = Operations::new(target, draw);
+        let operations = Operations::new(target, cluster.extensions.catalog(), draw);
         if operations.has_functions {
             let load = ["FUNCTION", "LOAD", "REPLACE", &operation::library()];
             model.execute(0, &[load.map(Vec::from).into()])?;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::BytesMut;
-use shoal_core::{ClientId, DataPlane, PeerInfo};
+use shoal_core::{ClientId, DataPlane, Extensions, PeerInfo};
 use shoal_resp::{Decoder, Frame, Limits};
 use shoal_slots::{Instant, Now};
 
@@ -25,7 +25,7 @@ pub(super) struct Entry {
     value: usize,
 }
 
-pub(super) struct Model {
+pub(crate) struct Model {
     plane: Box<DataPlane>,
     client: ClientId,
     /// The clock stands still, because no key of a lane expires during a run.
@@ -39,14 +39,19 @@ pub(super) struct Model {
 }
 
 impl Model {
-    pub(super) fn new(tag: &str, databases: u32, unix_millis: u64) -> Result<Self, SimError> {
+    pub(crate) fn new(
+        tag: &str,
+        databases: u32,
+        unix_millis: u64,
+        extensions: Extensions,
+    ) -> Result<Self, SimError> {
         let lines = format!("cluster-enabled no\nsave \"\"\ndatabases {databases}\n");
         let config = config(NODE_TIMEOUT, &lines).map_err(SimError::CannotStart)?;
         let now = Now {
             instant: Instant::ORIGIN,
             unix_micros: unix_millis * 1000,
         };
-        let mut plane = Box::new(DataPlane::new(config, 0, now));
+        let mut plane = Box::new(DataPlane::with_extensions(config, extensions, 0, now));
         Ok(Self {
             client: connect(&mut plane, now)?,
             plane,
@@ -59,7 +64,7 @@ impl Model {
     }
 
     /// Returns the replies to `commands` in database `db`, up to the first command that blocks.
-    pub(super) fn execute(&mut self, db: u32, commands: &[Args]) -> Result<Vec<Frame>, SimError> {
+    pub(crate) fn execute(&mut self, db: u32, commands: &[Args]) -> Result<Vec<Frame>, SimError> {
         let input = [format!("SELECT {db}\r\n").into_bytes(), encode(commands)].concat();
         self.plane.handle_input(self.now, self.client, &input);
         while self.plane.poll_event().is_some() {}

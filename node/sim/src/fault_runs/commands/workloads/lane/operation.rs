@@ -1,12 +1,11 @@
 //! The commands, transactions and scripts of a lane's writer.
 
+use shoal_commands::Catalog;
 use shoal_core::shoal_keyspace::command::CommandFlags;
 use shoal_resp::Frame;
 
 use super::model::Model;
-use crate::fault_runs::commands::generator::{
-    self, Effect, Generator, Reply, Request, Scope, Target,
-};
+use crate::fault_runs::commands::generator::{Effect, Generator, Reply, Request, Scope, Target};
 use crate::fault_runs::commands::workloads::{Args, describe, split};
 use crate::scenario::Draw;
 use crate::world::SimError;
@@ -94,9 +93,9 @@ pub(super) struct Operations {
 }
 
 impl Operations {
-    pub(super) fn new(target: Target<'static>, draw: &mut Draw) -> Self {
+    pub(super) fn new(target: Target<'static>, catalog: Catalog, draw: &mut Draw) -> Self {
         Self {
-            generator: Generator::new(),
+            generator: Generator::new(catalog),
             target,
             has_long_scripts: draw.one_in(2),
             has_waiting_transactions: draw.one_in(4),
@@ -107,7 +106,12 @@ impl Operations {
     }
 
     pub(super) fn draw(&self, draw: &mut Draw, number: u64) -> Operation {
+        let creations = match number {
+            1 => self.generator.draw_creations(draw, &self.target),
+            _ => Vec::new(),
+        };
         let form = match draw.below(8) {
+            _ if !creations.is_empty() => Form::Transaction,
             0..3 => Form::Command,
             3..6 => Form::Transaction,
             6 if self.has_functions => Form::Function,
@@ -123,6 +127,7 @@ impl Operations {
             let exact = |command: String| (split(&command), Reply::Deterministic);
             steps.push(exact(format!("APPEND {{{tag}}}begun {number},")));
             steps.push(exact(format!("RPUSH {{{tag}}}transient {number}")));
+            steps.extend(creations.into_iter().map(|it| (it.args, it.class.reply)));
             steps.extend((0..draw.below(4)).filter_map(|_| self.command(draw, form)));
             if draw.one_in(3) {
                 steps.push((
@@ -224,7 +229,7 @@ impl Operations {
     /// Returns the call of a script or function that executes `commands`, with all keys declared.
     fn batch(&self, call: [&str; 2], commands: impl IntoIterator<Item = Args>) -> Args {
         let tag = self.target.tag;
-        let mut keys = generator::keys(tag);
+        let mut keys = self.generator.keys(tag);
         let own = [
             "begun",
             "transient",
