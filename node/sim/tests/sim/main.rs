@@ -23,6 +23,7 @@ mod failover;
 mod large_values;
 mod linearizability;
 mod managed;
+mod missing_extension;
 mod operator;
 mod proxy_runs;
 mod random_faults;
