@@ -2,6 +2,8 @@
 //! program applies the captured changes, and must end up with the same data.
 
 mod migration;
+#[cfg(feature = "json")]
+mod modules;
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;

@@ -48,6 +48,7 @@ pub struct Capture {
     change_len_max: usize,
     keep_encoding: bool,
     keep_extended_streams: bool,
+    keep_module_values: bool,
     snapshot: Option<Snapshot>,
     /// The changes of the last command or `MULTI` block that have not been returned.
     queued: VecDeque<Change>,
@@ -74,6 +75,7 @@ impl Capture {
             replica,
             change_len_max: config.change_len_max,
             keep_encoding: config.keep_encoding,
+            keep_module_values: config.keep_module_values,
             keep_extended_streams: config.keep_encoding && config.keep_extended_streams,
             snapshot: None,
             queued: VecDeque::new(),
@@ -168,6 +170,9 @@ impl Capture {
                 let mut snapshot = Snapshot::new(self.change_len_max, self.keep_encoding);
                 if self.keep_extended_streams {
                     snapshot.keep_extended_streams();
+                }
+                if self.keep_module_values {
+                    snapshot.keep_module_values();
                 }
                 self.snapshot = Some(snapshot);
                 Some(Change::FullResync)
@@ -293,6 +298,10 @@ pub struct Config {
     /// [`shoal_rdb::Value::ExtendedStream`]. Has no effect without [`Self::keep_encoding`].
     /// Defaults to `false`, which [converts](shoal_rdb::ExtendedStream::into_plain) such a stream.
     pub keep_extended_streams: bool,
+    /// Whether the keys of module types, such as JSON documents, are returned with their values:
+    /// as [`Value::Module`](crate::Value::Module), or as [`shoal_rdb::Value::Module`] with
+    /// [`Self::keep_encoding`]. Defaults to `false`, which reports them as [`Change::Unsupported`].
+    pub keep_module_values: bool,
 }
 
 impl Default for Config {
@@ -303,6 +312,7 @@ impl Default for Config {
             change_len_max: 1 << 30,
             keep_encoding: false,
             keep_extended_streams: false,
+            keep_module_values: false,
         }
     }
 }

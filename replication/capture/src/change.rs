@@ -33,7 +33,9 @@ pub enum Change {
     },
     /// The source code of a function library in the snapshot.
     FunctionLibrary(Bytes),
-    /// A key of the snapshot whose value is not one of the six types of [`Value`].
+    /// A key of the snapshot whose value cannot be returned. Unless
+    /// [`Config::keep_module_values`](crate::Config::keep_module_values) is set, that includes the
+    /// values of module types.
     Unsupported {
         /// The database index.
         db: u32,

@@ -25,6 +25,6 @@ pub use value::{Stream, StreamEntry, Value};
 // The crates that appear in the public API, and their most used types.
 pub use bytes::{self, Bytes};
 pub use shoal_rdb::{
-    self, FieldWithTtl, PendingEntry, RdbError, StreamConsumer, StreamGroup, StreamId,
+    self, FieldWithTtl, ModuleValue, PendingEntry, RdbError, StreamConsumer, StreamGroup, StreamId,
 };
 pub use shoal_slots::{self, Instant, NodeId, ReplId, ReplOffset, Slot, SlotSet, UnixMillis};

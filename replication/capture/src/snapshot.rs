@@ -66,6 +66,10 @@ impl Snapshot {
         self.reader.keep_extended_streams();
     }
 
+    pub(crate) fn keep_module_values(&mut self) {
+        self.reader.keep_module_values();
+    }
+
     pub(crate) fn feed(&mut self, bytes: &[u8]) {
         self.reader.feed(bytes);
     }

@@ -1,11 +1,13 @@
-//! Values as the six Redis types, and their assembly from the encodings of an RDB file.
+//! Values as the Redis types, and their assembly from the encodings of an RDB file.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 use shoal_rdb::stream_node::StreamNodeRef;
-use shoal_rdb::{FieldWithTtl, ListNode, StreamGroup, StreamId, StreamNode, Value as Encoded};
+use shoal_rdb::{
+    FieldWithTtl, ListNode, ModuleValue, StreamGroup, StreamId, StreamNode, Value as Encoded,
+};
 
 #[cfg(feature = "serde")]
 use crate::deserialize;
@@ -31,6 +33,9 @@ pub enum Value {
     Hash(Vec<FieldWithTtl>),
     /// A stream.
     Stream(Box<Stream>),
+    /// The value of a module type, as its module has saved it. Returned only with
+    /// [`Config::keep_module_values`](crate::Config::keep_module_values).
+    Module(ModuleValue),
 }
 
 /// The entries and consumer groups of a stream.
@@ -122,14 +127,15 @@ impl ValueBuilder {
                     | Value::Set(_)
                     | Value::SortedSet(_)
                     | Value::Hash(_)
-                    | Value::Stream(_),
+                    | Value::Stream(_)
+                    | Value::Module(_),
                 )),
             ) => *value = first,
         }
         Ok(())
     }
 
-    /// Returns the value, or `None` if its encoding is of none of the six types.
+    /// Returns the value, or `None` if its encoding is unknown.
     pub(crate) fn finish(self) -> Option<Assembled> {
         let encoded = self.encoded.map(Assembled::Encoded);
         encoded.or(self.value.map(Assembled::Decoded))
@@ -148,6 +154,10 @@ impl Budget {
             self.0 = self.0.checked_sub(size).ok_or(TooLarge)?;
         }
         Ok(())
+    }
+
+    fn charge_module(&mut self, value: &ModuleValue) -> Result<(), TooLarge> {
+        self.charge(core::slice::from_ref(value), ModuleValue::memory)
     }
 
     /// Deducts the memory that `elements` use, and returns them.
@@ -175,6 +185,7 @@ impl Budget {
             Encoded::StreamNodes(nodes) => self.charge(nodes, node_len),
             Encoded::Stream(stream) => self.charge(&stream.nodes, node_len),
             Encoded::ExtendedStream(whole) => self.charge(&whole.stream.nodes, node_len),
+            Encoded::Module(value) => self.charge_module(value),
             // These values are a single string, whose length the reader limits.
             Encoded::String(_)
             | Encoded::SetIntset(_)
@@ -218,6 +229,10 @@ fn decode(part: Encoded, budget: &mut Budget) -> Result<Option<Value>, TooLarge>
             entries_added: stream.entries_added,
             groups: stream.groups,
         }))),
+        Encoded::Module(value) => {
+            budget.charge_module(&value)?;
+            Some(Value::Module(value))
+        }
         // The reader returns this variant only if values are kept encoded.
         Encoded::ExtendedStream(_) => None,
         _ => None,

@@ -185,6 +185,50 @@ fn module_value_is_reported_as_unsupported() {
     assert!(matches!(changes[2], Change::SnapshotEnd { .. }));
 }
 
+/// Returns the result of capturing a module value that has `len` bytes in two strings.
+fn capture_module_value(mut config: Config, len: usize) -> Result<Vec<Change>, CaptureError> {
+    config.keep_module_values = true;
+    let name = shoal_rdb::ModuleName::new("example--").unwrap();
+    let rdb = rdb(|writer| {
+        let attributes = Attributes::default();
+        writer.entry(&attributes, b"k").module(name, 2, |out| {
+            (0..2).for_each(|_| out.string(&vec![b'x'; len / 2]))
+        });
+    });
+    feed(&mut Capture::new(config, None, NOW), full_resync(&rdb), 3)
+}
+
+#[test]
+fn module_value_is_returned_on_request_with_or_without_its_encoding() {
+    for keep_encoding in [false, true] {
+        let mut config = Config::default();
+        config.keep_encoding = keep_encoding;
+        let value = match capture_module_value(config, 4).unwrap().swap_remove(1) {
+            Change::Key {
+                value: Value::Module(value),
+                ..
+            } if !keep_encoding => value,
+            Change::EncodedKey {
+                value: shoal_rdb::Value::Module(value),
+                ..
+            } if keep_encoding => value,
+            other => panic!("{other:?}"),
+        };
+        assert_eq!((value.name().as_str(), value.version()), ("example--", 2));
+        assert_eq!(value.into_reader().string().unwrap(), "xx");
+    }
+}
+
+#[test]
+fn module_value_over_the_limit_fails() {
+    for keep_encoding in [false, true] {
+        let mut config = limited(1000);
+        config.keep_encoding = keep_encoding;
+        let error = capture_module_value(config, 1200).unwrap_err();
+        assert!(matches!(error, CaptureError::TooLarge { .. }), "{error}");
+    }
+}
+
 #[test]
 fn corrupt_or_truncated_snapshot_fails_without_a_position() {
     let valid = rdb(|writer| writer.string(&Attributes::default(), b"k", b"v"));
