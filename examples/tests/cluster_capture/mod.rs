@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::Receiver;
 
+use shoal_keyspace::Extensions;
 use shoal_resp::Frame;
 use shoal_testkit::{
     Client, Process, REDIS_8_8, Server, VALKEY_9, Worker, free_port, text_of, wait_for_long,
@@ -45,6 +46,7 @@ impl Node {
         );
         let server = shoal_server::Builder::parse(config)
             .unwrap()
+            .extensions(Extensions::new([&shoal_json::JSON, &shoal_bloom::BLOOM]).unwrap())
             .start()
             .unwrap();
         Self {
@@ -319,4 +321,25 @@ fn copy_of_one_node_has_its_keys_and_refuses_writes() {
     wait_for_long("the key", || example.ask(expiry).contains("9999999999999"));
     assert_eq!(example.ask("DEL h"), "ERR not a read command");
     assert!(example.ask("MGET a b").starts_with("CROSSSLOT"));
+}
+
+#[test]
+fn copy_has_the_module_values_of_the_snapshot_and_later_writes_to_them() {
+    let node = Node::shoal();
+    assert_eq!(node.run("CLUSTER ADDSLOTSRANGE 0 16383"), "OK");
+    node.wait_for("JSON.SET document $ [1]", "OK");
+    assert_eq!(node.run("BF.ADD filter early"), "1");
+    let mut example = Example::start(&node);
+    wait_for_long("the snapshot", || {
+        example.ask("JSON.GET document").contains("[1]")
+    });
+    assert_eq!(node.run("BF.ADD filter late"), "1");
+    assert_eq!(node.run("JSON.ARRAPPEND document . 2"), "2");
+    wait_for_long("the writes", || {
+        example.ask("JSON.GET document").contains("[1,2]")
+    });
+    assert_eq!(
+        example.ask("BF.CARD filter"),
+        format!("{:?}", Frame::Integer(2))
+    );
 }

@@ -1,8 +1,10 @@
 //! The keys of one shard, which are kept in an embedded store.
 
+use std::sync::LazyLock;
+
 use shoal_capture::shoal_rdb::{VERSION_WITH_FIELD_TTLS, dump};
 use shoal_capture::{Bytes, Change, Command};
-use shoal_keyspace::{CallError, Store};
+use shoal_keyspace::{CallError, Extensions, KeyspaceConfig, Store};
 use shoal_resp::Frame;
 use shoal_slots::{Slot, SlotSet, UnixMillis};
 
@@ -11,11 +13,17 @@ use crate::Result;
 /// The clock of the store, which never advances. As on a replica, the primary expires the keys.
 const FROZEN: UnixMillis = UnixMillis(0);
 
+/// The extensions of the copy. A key or a command of any other module ends the program.
+pub(crate) static EXTENSIONS: LazyLock<Extensions> = LazyLock::new(|| {
+    Extensions::new([&shoal_json::JSON, &shoal_bloom::BLOOM]).expect("the names are distinct")
+});
+
 pub(crate) struct Data(Store);
 
 impl Default for Data {
     fn default() -> Self {
-        Self(Store::new(0))
+        let config = KeyspaceConfig::standalone(16).with_extensions(EXTENSIONS.clone());
+        Self(Store::with_config(config, 0))
     }
 }
 

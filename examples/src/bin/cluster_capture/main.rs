@@ -19,10 +19,11 @@ use std::io;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-use shoal_commands::{CommandFlags, TABLE};
+use shoal_commands::CommandFlags;
 use shoal_resp::{Args, Frame};
 use shoal_slots::{Slot, SlotMap};
 
+use data::EXTENSIONS;
 use query::fetch_slots;
 use shard::Shard;
 
@@ -88,7 +89,7 @@ fn match_shards(mut old: Vec<Shard>, map: &SlotMap) -> Vec<Shard> {
 fn read(shards: &mut [Shard], map: &SlotMap, line: &str) -> Result<Frame> {
     let words: Vec<&[u8]> = line.split_whitespace().map(str::as_bytes).collect();
     let args = Args::from_slices(&words);
-    let command = TABLE
+    let command = (EXTENSIONS.commands())
         .find(args)
         .filter(|it| it.flags.contains(CommandFlags::READONLY));
     let command = command.ok_or("ERR not a read command")?;

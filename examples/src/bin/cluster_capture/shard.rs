@@ -40,7 +40,7 @@ impl Shard {
         if self.link.is_none() {
             let (socket, mut config) = (connect(primary)?, Config::default());
             socket.set_nonblocking(true)?;
-            config.keep_encoding = true;
+            (config.keep_encoding, config.keep_module_values) = (true, true);
             self.link = Some((socket, Capture::new(config, self.position, now)));
         }
         if self.claim.is_none() {
