@@ -112,3 +112,15 @@ fn call_through_a_load_balancer_reaches_each_node_once() {
         );
     }
 }
+
+#[test]
+#[cfg(feature = "json")]
+fn call_asks_only_before_the_writes_of_an_extension() {
+    let server = Server::start(&[]);
+    let port = server.port.to_string();
+    let write = ["call", &port, "JSON.SET", "k", "$", "[7]"];
+    assert_fails(&write, "add --yes");
+    assert_contains!(execute(&write), "JSON.SET k $ [7]");
+    let output = expect_success(run(&["call", &port, "JSON.GET", "k"]));
+    assert_contains!(output, "[7]");
+}

@@ -5,6 +5,8 @@ use std::fmt;
 use shoal_commands::{AclCategories, Args, Attributes, CommandFlags, TABLE};
 use shoal_config::{options, quote};
 
+use crate::extensions::extensions;
+
 /// The commands that only report, although they lack the flag `readonly` because they access no keys.
 const REPORTING: &str = "acl|cat acl|dryrun acl|getuser acl|list acl|users acl|whoami client|info \
     client|list cluster|countkeysinslot cluster|getkeysinslot cluster|getslotmigrations \
@@ -28,7 +30,7 @@ pub(super) struct Command<'a> {
 
 impl<'a> Command<'a> {
     pub(super) fn new(args: &'a [&'a [u8]]) -> Self {
-        let spec = TABLE.find(Args::from_slices(args));
+        let spec = extensions().catalog().find(Args::from_slices(args));
         Self { args, spec }
     }
 
