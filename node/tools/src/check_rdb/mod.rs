@@ -9,8 +9,9 @@ use std::process::ExitCode;
 
 use indicatif::{ProgressBar, ProgressStyle};
 use shoal_platform::error_text;
-use shoal_rdb::{Item, Limits, Reader};
+use shoal_rdb::{Item, Limits, Reader, Value};
 
+use crate::extensions::extensions;
 use crate::terminal::print;
 use report::Report;
 
@@ -55,6 +56,7 @@ pub(crate) fn check(name: &str, file: &mut File) -> Result<u64, Damaged> {
     });
     // Skip unsupported values instead of failing, because a file that contains them is still valid.
     reader.skip_unsupported();
+    reader.keep_module_types(extensions().type_names());
     let mut report = Report::default();
     let style = ProgressStyle::with_template("[{bar:50}] {percent}%");
     let style = style.unwrap_or_else(|_| ProgressStyle::default_bar());
@@ -89,6 +91,18 @@ fn take_items(reader: &mut Reader, report: &mut Report) -> Result<bool, String> 
     while let Some(item) = reader.next().map_err(|error| error.report())? {
         let ended = matches!(item, Item::Eof(_));
         report.take(&item, reader.offset());
+        if let Item::Entry {
+            key,
+            value: Value::Module(value),
+            ..
+        } = item
+        {
+            let name = value.name();
+            extensions().check(value).map_err(|why| {
+                report.set_key(&key);
+                format!("Invalid value of module type {name}: {why}")
+            })?;
+        }
         if ended {
             return Ok(true);
         }

@@ -1,11 +1,15 @@
 //! Statistics and error output for an RDB file.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use shoal_platform::clock;
-use shoal_rdb::{Checksum, Item, Value};
+use shoal_rdb::{Checksum, Item, RdbErrorKind, Value};
 
 use super::{Damaged, print};
+
+/// The maximum number of missing module types that the summary lists.
+const MISSING_TYPES_MAX: usize = 100;
 
 #[derive(Debug, Default)]
 pub(super) struct Report {
@@ -13,9 +17,11 @@ pub(super) struct Report {
     expiring: u64,
     expired: u64,
     functions: u64,
-    /// The number of keys whose values Shoal cannot load.
+    types: BTreeMap<Cow<'static, str>, u64>,
+    /// The number of keys whose values this program cannot load.
     unsupported: u64,
-    types: BTreeMap<&'static str, u64>,
+    /// The number of those keys for each of the first [`MISSING_TYPES_MAX`] module types.
+    missing_types: BTreeMap<String, u64>,
     /// The most recently read key.
     key: Option<Vec<u8>>,
     /// `true` if the parse error is in the value of `key`. `false` if `key` is merely the last key
@@ -49,16 +55,31 @@ impl Report {
                 why,
             } => {
                 self.unsupported += 1;
+                if let RdbErrorKind::Module(name) = why {
+                    self.count_missing(name.as_str());
+                }
                 let key = key.escape_ascii();
                 print(&format!(
                     "[offset {offset}] The key '{key}' cannot be loaded: {why}"
                 ));
             }
+            Item::LeftOut { key: None, why } => print(&format!(
+                "[offset {offset}] Auxiliary data cannot be loaded: {why}; set 'rdb-skip-unknown \
+                 yes' to skip it"
+            )),
             Item::Eof(Checksum::Verified) => print(&format!("[offset {offset}] Checksum OK")),
             Item::Eof(Checksum::NotChecked) => print(&format!(
                 "[offset {offset}] RDB file was saved with checksum disabled: no check performed."
             )),
             _ => {}
+        }
+    }
+
+    fn count_missing(&mut self, name: &str) {
+        if let Some(count) = self.missing_types.get_mut(name) {
+            *count += 1;
+        } else if self.missing_types.len() < MISSING_TYPES_MAX {
+            self.missing_types.insert(name.to_owned(), 1);
         }
     }
 
@@ -77,6 +98,11 @@ impl Report {
         }
         if self.functions > 0 {
             print(&format!("[info] {} function libraries", self.functions));
+        }
+        for (name, count) in &self.missing_types {
+            print(&format!(
+                "[info] {count} of type {name}, which this program lacks"
+            ));
         }
         if self.unsupported > 0 {
             let text = "cannot be loaded; set 'rdb-skip-unknown yes' to skip them";
@@ -103,14 +129,15 @@ impl Report {
 }
 
 #[deny(clippy::wildcard_enum_match_arm)]
-fn type_of(value: &Value) -> &'static str {
-    match value {
+fn type_of(value: &Value) -> Cow<'static, str> {
+    Cow::Borrowed(match value {
         Value::String(_) => "string",
         Value::List(_) => "list",
         Value::Set(_) | Value::SetIntset(_) | Value::SetListpack(_) => "set",
         Value::Zset(_) | Value::ZsetListpack(_) => "zset",
         Value::Hash(_) | Value::HashListpack(_) | Value::TimedHash(_) => "hash",
         Value::Stream(_) | Value::StreamNodes(_) | Value::ExtendedStream(_) => "stream",
+        Value::Module(value) => return value.name().to_string().into(),
         _ => "unknown",
-    }
+    })
 }
