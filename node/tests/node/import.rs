@@ -4,6 +4,8 @@ mod connecting;
 mod follow;
 pub(crate) mod follower;
 mod interruptions;
+#[cfg(all(feature = "bloom", feature = "json"))]
+mod modules;
 mod partial_info;
 mod safety;
 mod sentinels;

@@ -3,12 +3,14 @@
 use std::fmt;
 
 use serde_json::json;
+use shoal_rdb::Value;
 use shoal_resp::Frame;
 
 use super::Options;
 use super::cut_over_record::CutOverRecord;
 use super::entry::{Databases, EXTENDED_STREAM_UNSUPPORTED, is_extended_stream, read_payload};
 use super::functions;
+use super::modules::TargetTypes;
 use super::plan::check_fit;
 use super::report::{CopyErrors, bar};
 use super::source::{Batch, KeyError, Source, describe_dump_error};
@@ -48,7 +50,8 @@ pub(super) async fn run(
         });
         users = listed.ok();
     }
-    let has_extended_streams = supports_extended_streams(&mut target).await?;
+    let has_extended_streams = target.has_command("xnack").await?;
+    let types = TargetTypes::of(&mut target).await?;
     let (mut errors, mut keys) = (CopyErrors::listing(LISTED_MAX), 0);
     let (mut refused_keys, mut refused_count) = (Vec::new(), 0);
     let bar = bar("checking", source.key_count());
@@ -60,7 +63,7 @@ pub(super) async fn run(
     }) = source.next().await?
     {
         for entry in &entries {
-            match check_payload(&entry.payload, has_extended_streams) {
+            match check_payload(&entry.payload, has_extended_streams, &types) {
                 Ok(()) => keys += 1,
                 Err(why) => refused.push(KeyError::new(entry.database, &entry.key, &why)),
             }
@@ -108,19 +111,19 @@ pub(super) async fn run(
     }
 }
 
-/// Returns whether every primary of the target has `XNACK`, and can therefore store extended
-/// streams. Assumes so for a primary that denies `COMMAND`.
-async fn supports_extended_streams(target: &mut Target) -> Result<bool, String> {
-    let replies = target.broadcast(&[b"COMMAND", b"INFO", b"xnack"]).await?;
-    Ok(!(replies.iter()).any(|reply| matches!(reply.as_items(), Some([Frame::Null]))))
-}
-
 /// Returns the reason why the target would reject `payload`, if there is one.
-fn check_payload(payload: &[u8], has_extended_streams: bool) -> Result<(), String> {
+fn check_payload(
+    payload: &[u8],
+    has_extended_streams: bool,
+    types: &TargetTypes,
+) -> Result<(), String> {
     if is_extended_stream(payload) && !has_extended_streams {
         return Err(EXTENDED_STREAM_UNSUPPORTED.into());
     }
-    read_payload(payload).map(drop).map_err(describe_dump_error)
+    match read_payload(payload).map_err(describe_dump_error)? {
+        Value::Module(value) => types.check(value),
+        _ => Ok(()),
+    }
 }
 
 /// Returns one message for each reason why the import cannot start with these options.

@@ -12,7 +12,7 @@ use super::plan::Existing;
 use super::report::{CopyErrors, speed};
 use super::scan::Budget;
 use super::source::Source;
-use super::{Import, PassStats};
+use super::{Import, PassStats, modules};
 use crate::terminal::plural;
 
 /// The maximum number of passes that compare the target with the source. The import fails if the
@@ -180,6 +180,9 @@ pub(super) fn is_same(one: &[u8], other: &[u8]) -> bool {
     let (Ok(one), Ok(other)) = (read_payload(one), read_payload(other)) else {
         return false;
     };
+    if let (Value::Module(_), Value::Module(_)) = (&one, &other) {
+        return one == other || modules::load_as_equal(&one, &other);
+    }
     let [one, other] = [one, other].map(|value| normalize(value, until));
     stream_settings(&one) == stream_settings(&other) && one.has_same_content(&other)
 }

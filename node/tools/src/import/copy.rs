@@ -7,7 +7,7 @@ use shoal_client::{Destination, Request};
 use shoal_rdb::{Family, dump};
 use shoal_resp::Frame;
 
-use super::entry::{Databases, EXTENDED_STREAM_UNSUPPORTED, Entry, is_extended_stream};
+use super::entry::{Databases, Entry, explain_rejection, is_extended_stream};
 use super::plan::{Existing, check_fit};
 use super::report::{bar, speed};
 use super::source::{Batch, KeyError, Position, Source};
@@ -121,20 +121,17 @@ impl Import {
         // accepts either format.
         let mut for_valkey = Vec::new();
         for (entry, error) in self.restore(entries, stats).await? {
-            if is_extended_stream(&entry.payload) {
-                let why = format!("{error} ({EXTENDED_STREAM_UNSUPPORTED})");
-                (self.refused).extend([KeyError::new(entry.database, &entry.key, &why)]);
-                continue;
-            }
             let version = Family::Valkey.version_with_field_ttls();
             let converted = dump::family(&entry.payload)
+                .filter(|_| !is_extended_stream(&entry.payload))
                 .and_then(|_| dump::for_version(&entry.payload, version).ok())
                 .map(|payload| payload.into_owned().into());
             match converted {
                 Some(payload) => for_valkey.push(Entry { payload, ..entry }),
-                None => self
-                    .refused
-                    .extend([KeyError::new(entry.database, &entry.key, &error)]),
+                None => {
+                    let why = explain_rejection(&entry.payload, &error);
+                    (self.refused).extend([KeyError::new(entry.database, &entry.key, &why)]);
+                }
             }
         }
         for (entry, error) in self.restore(for_valkey, stats).await? {

@@ -8,6 +8,8 @@ use shoal_platform::clock::unix_micros;
 use shoal_rdb::dump::{self, DumpError, Parts};
 use shoal_rdb::{ExtendedStream, Limits, StreamId, StreamIdempotency, Value, ValueType};
 
+use super::modules;
+
 /// The reason why a server other than Shoal or Redis 8.8 rejects an [`ExtendedStream`].
 pub(super) const EXTENDED_STREAM_UNSUPPORTED: &str =
     "a stream with IDMP, XCFGSET or XNACK state needs Redis 8.8 or Shoal";
@@ -46,6 +48,17 @@ pub(super) fn now_ms() -> i64 {
 pub(super) fn is_extended_stream(payload: &[u8]) -> bool {
     let value_type = payload.first().and_then(|id| ValueType::from_id(*id));
     matches!(value_type, Some(ValueType::Stream4 | ValueType::Stream5))
+}
+
+/// Returns the target's `error` for a `RESTORE` of `payload`, with the likely cause if it has one.
+pub(super) fn explain_rejection(payload: &[u8], error: &str) -> String {
+    match modules::type_in(payload) {
+        Some(name) if !error.contains(name.as_str()) => {
+            format!("{error} (the value has the module type {name})")
+        }
+        _ if is_extended_stream(payload) => format!("{error} ({EXTENDED_STREAM_UNSUPPORTED})"),
+        _ => error.to_owned(),
+    }
 }
 
 /// Decodes a payload. Unlike [`dump::read`], keeps the state of an [`ExtendedStream`].

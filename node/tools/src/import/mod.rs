@@ -16,6 +16,7 @@ mod functions;
 mod info;
 mod journal;
 mod keyspace;
+mod modules;
 mod names;
 mod plan;
 mod rdb_items;
@@ -183,9 +184,7 @@ async fn import(
         });
         (source?, name)
     };
-    if let Source::Servers(servers, ..) = &source {
-        servers.warnings.iter().for_each(|it| console.warn(it));
-    }
+    source.warnings().iter().for_each(|it| console.warn(it));
     if options.check {
         return check::run(options, source, target, console).await;
     }

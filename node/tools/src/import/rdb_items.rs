@@ -5,9 +5,12 @@ use std::io::Read;
 use std::path::Path;
 
 use bytes::Bytes;
-use shoal_rdb::{Attributes, Item, Limits, Reader, Value};
+use shoal_rdb::{Attributes, Item, Limits, ModuleName, RdbErrorKind, Reader, Value};
 
 use super::source::KeyError;
+
+/// The maximum number of module types whose auxiliary data is reported.
+pub(super) const AUXILIARY_MAX: usize = 100;
 
 /// A reader that reassembles the chunks of large values into complete entries.
 pub(super) struct Items {
@@ -19,6 +22,8 @@ pub(super) struct Items {
     pub(super) functions: Vec<Bytes>,
     /// The keys that were skipped because Shoal does not support their value type.
     pub(super) unsupported: Vec<KeyError>,
+    /// The module types whose auxiliary data was skipped. That data belongs to no key.
+    pub(super) auxiliary: Vec<ModuleName>,
     ended: bool,
 }
 
@@ -28,10 +33,12 @@ impl Items {
         let mut reader = Reader::new(Limits::default());
         reader.skip_unsupported();
         reader.keep_extended_streams();
+        reader.keep_module_values();
         Ok(Self {
             file,
             reader,
             unsupported: Vec::new(),
+            auxiliary: Vec::new(),
             database: 0,
             open: None,
             functions: Vec::new(),
@@ -69,6 +76,14 @@ impl Items {
                     let before = self.open.take();
                     if before.is_some() {
                         return Ok(whole(before));
+                    }
+                }
+                Some(Item::LeftOut {
+                    key: None,
+                    why: RdbErrorKind::Module(name),
+                }) => {
+                    if self.auxiliary.len() < AUXILIARY_MAX && !self.auxiliary.contains(&name) {
+                        self.auxiliary.push(name);
                     }
                 }
                 Some(Item::LeftOut { key, why }) => {

@@ -71,6 +71,7 @@ async fn restore(options: &Options, console: &Console) -> Result<String, String>
         let text =
             format!("Copy {keys} and the functions from the backup of {created} to the {target}");
         steps.push(PlanStep::new("restore", text));
+        warnings.extend_from_slice(source.warnings());
         let warning = format!("Keys that are in the {target} and in the backup are overwritten");
         warnings.extend(options.conflicts.replace.then_some(warning));
         copy = Some((import, source));

@@ -8,7 +8,7 @@ use shoal_rdb::{Attributes, Value};
 use shoal_slots::{Slot, SlotSet};
 
 use super::entry::{Entry, write_payload};
-use super::rdb_items::Items;
+use super::rdb_items::{AUXILIARY_MAX, Items};
 use super::source::{Batch, KeyError, PAYLOAD_MAX, Position, TOO_LONG, VERSION};
 
 /// The maximum number of keys in a batch.
@@ -27,6 +27,8 @@ pub(super) struct Snapshot {
     /// Pairs of a database number and its key count.
     pub(super) databases: Vec<(u32, u64)>,
     pub(super) functions: Vec<Bytes>,
+    /// A message for each module type whose auxiliary data is not copied.
+    pub(super) warnings: Vec<String>,
     /// The sizes and modification times, which detect a replaced file when an import resumes.
     stamp: String,
     items: Items,
@@ -54,6 +56,7 @@ impl Snapshot {
             unsupported: Vec::new(),
             databases: Vec::new(),
             functions: Vec::new(),
+            warnings: Vec::new(),
             items,
             read: 0,
             skip: 0,
@@ -82,6 +85,15 @@ impl Snapshot {
             let next = self.items.next();
             let next = next.map_err(|why| format!("{}: {why}", path.display()))?;
             self.unsupported.append(&mut self.items.unsupported);
+            for name in self.items.auxiliary.drain(..) {
+                let warning = format!(
+                    "Data of the module type {name} that belongs to no key, such as the definition \
+                     of an index, is not copied"
+                );
+                if self.warnings.len() < AUXILIARY_MAX && !self.warnings.contains(&warning) {
+                    self.warnings.push(warning);
+                }
+            }
             for code in self.items.functions.drain(..) {
                 if !self.functions.contains(&code) {
                     self.functions.push(code);

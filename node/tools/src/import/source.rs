@@ -196,6 +196,14 @@ impl Source {
         Ok(Self::Servers(Box::new(servers), access, seed))
     }
 
+    /// Returns the messages about data that the import may miss without failing.
+    pub(super) fn warnings(&self) -> &[String] {
+        match self {
+            Self::Servers(servers, ..) => &servers.warnings,
+            Self::File(file) => &file.warnings,
+        }
+    }
+
     /// Returns a `(database index, key count)` pair for each database, sorted by index.
     pub(super) fn databases(&self) -> Vec<(u32, u64)> {
         let parts = match self {

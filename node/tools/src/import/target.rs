@@ -174,6 +174,15 @@ impl Target {
         Ok(replies.into_iter().map(|(_, reply)| reply).collect())
     }
 
+    /// Returns whether every primary has the command `name`. Assumes so for a primary that denies
+    /// `COMMAND`.
+    pub(super) async fn has_command(&mut self, name: &str) -> Result<bool, String> {
+        let replies = self
+            .broadcast(&[b"COMMAND", b"INFO", name.as_bytes()])
+            .await?;
+        Ok(!(replies.iter()).any(|reply| matches!(reply.as_items(), Some([Frame::Null]))))
+    }
+
     /// Returns the reply of each primary to a command, ordered by address.
     pub(super) async fn query_primaries(
         &mut self,

@@ -7,7 +7,7 @@ use shoal_slots::Slot;
 
 use super::command::Key;
 use crate::import::compare::{TTL_SLACK_MS, is_same};
-use crate::import::entry::{EXTENDED_STREAM_UNSUPPORTED, is_extended_stream};
+use crate::import::entry::explain_rejection;
 
 /// One command for the target.
 #[derive(Debug)]
@@ -131,10 +131,9 @@ impl Group<'_> {
             let defect = match (&operation.purpose, error) {
                 (_, Some(error)) if is_fatal(&error) => return Err(error.into_owned()),
                 _ if is_aborted => Defect::NotReplayed,
-                (Purpose::Restore, Some(error)) if operation.restores_extended_stream() => {
-                    Defect::Rejected(format!("{error} ({EXTENDED_STREAM_UNSUPPORTED})"))
+                (Purpose::Restore, Some(error)) => {
+                    Defect::Rejected(explain_rejection(operation.payload(), &error))
                 }
-                (Purpose::Restore, Some(error)) => Defect::Rejected(error.into_owned()),
                 (_, Some(_)) => Defect::NotReplayed,
                 (_, None) if operation.matches(reply) => continue,
                 (_, None) => Defect::Differs,
@@ -165,9 +164,9 @@ impl Operation {
         matches!(self.purpose, Purpose::MultiKeyWrite(_))
     }
 
-    /// Returns whether the payload of this `RESTORE` command is an extended stream.
-    fn restores_extended_stream(&self) -> bool {
-        (self.args.get(3)).is_some_and(|payload| is_extended_stream(payload))
+    /// Returns the payload of this `RESTORE` command.
+    fn payload(&self) -> &[u8] {
+        self.args.get(3).map_or(&[], |payload| payload)
     }
 
     /// Returns the name of the operation's key, or of the first key that it writes.

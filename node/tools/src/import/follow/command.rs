@@ -1,9 +1,11 @@
 //! Classifies the commands of a replication stream by the way that they reach a cluster.
 
 use bytes::Bytes;
-use shoal_commands::{Args, KeyFlags, TABLE};
+use shoal_commands::{Args, KeyFlags};
 use shoal_keyspace::idmpauto_id;
 use shoal_slots::Slot;
+
+use super::source_commands::SourceCommands;
 
 /// A key name in one database.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
@@ -35,7 +37,8 @@ pub(super) enum Effect {
     Split { name: &'static str, width: usize },
     /// The command accesses several keys of one slot and database.
     OneSlot { read: Vec<Key>, written: Vec<Key> },
-    /// A cluster cannot execute the command, so the keys that it writes must be copied again.
+    /// The cluster cannot execute the command as the source did, so the keys that it writes must be
+    /// copied again.
     Recopy(Vec<Key>),
     /// The command deletes the keys of one database, or of all for `None`.
     Flush(Option<u32>),
@@ -50,7 +53,7 @@ pub(super) enum Effect {
     /// The command is a script, which can write keys that it does not declare. Only servers before
     /// Redis 7 can replicate a script instead of its writes.
     Script,
-    /// The command table does not know the keys of the command.
+    /// This program does not know the keys of the command.
     Unknown,
     /// The command changes no data.
     None,
@@ -58,9 +61,9 @@ pub(super) enum Effect {
 
 impl Effect {
     /// Classifies a command that the source has executed in database `db`.
-    pub(super) fn of(db: u32, args: &[Bytes]) -> Self {
+    pub(super) fn of(commands: &SourceCommands, db: u32, args: &[Bytes]) -> Self {
         let request = Args::from_bytes(args);
-        let Some(command) = TABLE.find(request) else {
+        let Some(command) = commands.find(request) else {
             return Self::Unknown;
         };
         let split = |name, width| Self::Split { name, width };
@@ -97,11 +100,11 @@ impl Effect {
             _ => {}
         }
         // The patterns of SORT read keys in any slot, and its order depends on the server's locale.
-        let is_sort = container == "sort";
+        let is_replayable = container != "sort" && commands.is_replayable(command);
         let mut keys = command.keys(request);
         match (keys.next(), keys.next()) {
             (None, _) => return Self::Unknown,
-            (Some(only), None) if !is_sort => return Self::OneKey(only.index),
+            (Some(only), None) if is_replayable => return Self::OneKey(only.index),
             _ => {}
         }
         let (mut read, mut written) = (Vec::new(), Vec::new());
@@ -114,7 +117,7 @@ impl Effect {
         }
         let slot = written.first().map(Key::slot);
         let mut all = read.iter().chain(&written);
-        match !is_sort && all.all(|key| Some(key.slot()) == slot) {
+        match is_replayable && all.all(|key| Some(key.slot()) == slot) {
             true => Self::OneSlot { read, written },
             false => Self::Recopy(written),
         }
@@ -183,7 +186,28 @@ pub(super) fn is_client_write(args: &[Bytes]) -> bool {
 
 #[cfg(test)]
 pub(super) mod tests {
+    use shoal_keyspace::Extensions;
+    use shoal_keyspace::extension::{Call, Error};
+    use shoal_observer::Info;
+
     use super::*;
+
+    fn reply_ok(call: &mut Call<'_>) -> Result<(), Error> {
+        call.reply.ok();
+        Ok(())
+    }
+
+    use {reply_ok as mset, reply_ok as reset, reply_ok as set};
+
+    shoal_keyspace::extension! {
+        static DOCUMENTS { name: "docs", version: 1, category: "docs", types: [] }
+        /// Has a key that is not its first argument.
+        fn set "DOC.SET mode key" { flags: "write", keys: "RW update", }
+        /// Has several keys.
+        fn mset "DOC.MSET pair=(key value)..." { flags: "write", keys: "RW update", }
+        /// Has no keys.
+        fn reset "DOC.RESET" { flags: "write", }
+    }
 
     pub(crate) fn args(text: &'static str) -> Vec<Bytes> {
         text.split(' ').map(Bytes::from).collect()
@@ -194,7 +218,37 @@ pub(super) mod tests {
     }
 
     fn effect(text: &'static str) -> Effect {
-        Effect::of(2, &args(text))
+        effect_in("module:name=other,ver=1\r\nmodule:name=docs,ver=1", text)
+    }
+
+    /// Returns the effect of a command in a source whose reply to `INFO` is `info`.
+    fn effect_in(info: &str, text: &'static str) -> Effect {
+        let mut commands = SourceCommands::new(Extensions::new([&DOCUMENTS]).unwrap().catalog());
+        commands.handle_info(&Info::new(info));
+        Effect::of(&commands, 2, &args(text))
+    }
+
+    #[test]
+    fn extension_command_is_classified_by_its_keys() {
+        let (read, written) = (Vec::new(), vec![key(2, "{t}a"), key(2, "{t}b")]);
+        let both = vec![key(2, "a"), key(2, "b")];
+        for (text, expected) in [
+            ("DOC.SET m a", Effect::OneKey(2)),
+            ("DOC.MSET {t}a 1 {t}b 2", Effect::OneSlot { read, written }),
+            ("DOC.MSET a 1 b 2", Effect::Recopy(both)),
+            ("DOC.RESET", Effect::Unknown),
+        ] {
+            assert_eq!(effect(text), expected, "{text}");
+            assert_eq!(effect_in("shoal_version:1", text), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn command_of_another_module_with_the_same_name_is_not_replayed() {
+        let info = "module:name=other,ver=1";
+        let recopy = Effect::Recopy(vec![key(2, "a")]);
+        assert_eq!(effect_in(info, "DOC.SET m a"), recopy);
+        assert_eq!(effect_in(info, "SET a 1"), Effect::OneKey(1));
     }
 
     #[test]

@@ -163,6 +163,7 @@ impl Task {
         let mut config = Config::default();
         config.keep_encoding = true;
         config.keep_extended_streams = true;
+        config.keep_module_values = true;
         let mut capture = Capture::new(config, self.position, clock.instant());
         let io_error = |error: std::io::Error| Closed::Temporary(error_text(&error));
         let mut buffer = vec![0; READ_LEN];

@@ -16,6 +16,7 @@ mod replay;
 mod sampler;
 mod session;
 mod shard;
+mod source_commands;
 mod status;
 mod topology;
 

@@ -16,6 +16,8 @@ use shoal_slots::{Slot, SlotSet};
 
 use super::batch::{Batch, Defect, Operation, Purpose};
 use super::command::{Effect, Key, is_client_write};
+use super::source_commands::SourceCommands;
+use crate::extensions::extensions;
 use crate::import::source::KeyError;
 
 /// The databases that are copied.
@@ -111,6 +113,7 @@ pub(super) struct Replay {
     /// The keys that cannot be copied and are missing in the target, each with the reason.
     refused: BTreeMap<Key, String>,
     pub(super) counters: Counters,
+    pub(super) commands: SourceCommands,
 }
 
 impl Replay {
@@ -125,6 +128,7 @@ impl Replay {
             sample_bytes: 0,
             refused: BTreeMap::new(),
             counters: Counters::default(),
+            commands: SourceCommands::new(extensions().catalog()),
         }
     }
 
@@ -168,9 +172,11 @@ impl Replay {
 
     /// Discards all state about keys, because a new snapshot follows.
     pub(super) fn handle_full_resync(&mut self) {
-        let counters = self.counters;
-        *self = Self::new(self.slots.clone(), self.scope);
-        self.counters = counters;
+        *self = Self {
+            counters: self.counters,
+            commands: self.commands.clone(),
+            ..Self::new(self.slots.clone(), self.scope)
+        };
     }
 
     pub(super) fn handle_snapshot_key(
@@ -236,7 +242,7 @@ impl Replay {
     ) -> Result<Option<Action>, ReplayError> {
         self.counters.commands += 1;
         self.counters.client_writes += u64::from(is_client_write(&args));
-        match Effect::of(db, &args) {
+        match Effect::of(&self.commands, db, &args) {
             Effect::OneKey(index) => self.write(db, args, index, batch)?,
             Effect::Rewritten(commands) => {
                 (commands.into_iter()).try_for_each(|args| self.write(db, args, 1, batch))?;

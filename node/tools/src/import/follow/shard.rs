@@ -129,14 +129,15 @@ impl Shard {
         }
     }
 
-    /// Records the primary's offset and key count. Fails if the primary has become a replica, and
-    /// no cluster or Sentinel can name its successor.
+    /// Records the primary's offset, key count and modules. Fails if the primary has become a
+    /// replica, and no cluster or Sentinel can name its successor.
     pub(super) fn handle_info(
         &mut self,
         info: &Info,
         scope: Scope,
         can_fail_over: bool,
     ) -> Result<(), Stop> {
+        self.replay.commands.handle_info(info);
         match Checkpoint::of(info) {
             Some(checkpoint) => {
                 self.source_offset = checkpoint.offset;
@@ -188,7 +189,7 @@ impl Shard {
         self.accept(samples, batch)
     }
 
-    /// Marks the keys of a command that the command table lacks as stale.
+    /// Marks the keys of a command that this program does not know as stale.
     pub(super) async fn invalidate_keys_of(&mut self, db: u32, args: &[Bytes]) -> Result<(), Stop> {
         let deadline = Instant::now() + RETRY_TIMEOUT;
         let names = loop {
