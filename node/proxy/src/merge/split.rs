@@ -72,6 +72,9 @@ impl Layout {
     }
 }
 
+/// The encoded request for each slot.
+type Requests = Vec<(Slot, Vec<u8>)>;
+
 /// What is needed to merge the replies of a split command.
 pub(crate) struct Split {
     policy: Policy,
@@ -87,7 +90,7 @@ impl Split {
         layout: Layout,
         args: Args<'_>,
         copies_max: usize,
-    ) -> Option<(Self, Vec<(Slot, Vec<u8>)>)> {
+    ) -> Option<(Self, Requests)> {
         let end = args.len() - layout.tail;
         let (head, tail) = (args.slice(0..layout.head), args.slice(end..args.len()));
         let copy_len = head.iter().chain(tail).map(<[u8]>::len).sum::<usize>();
