@@ -23,7 +23,9 @@ impl World {
     /// when the node next starts, and stay in effect after further restarts.
     ///
     /// ```
-    /// use shoal_sim::{Extensions, HostId, Options, World};
+    /// use std::time::Duration;
+    ///
+    /// use shoal_sim::{Extensions, Options, World};
     ///
     /// let extensions = Extensions::new([&shoal_json::JSON]).unwrap();
     /// let mut world = World::stopped(7, Options::default());
@@ -31,7 +33,9 @@ impl World {
     ///     world.set_extensions(host, extensions.clone());
     /// }
     /// world.start_preconfigured(3).unwrap();
-    /// assert!(world.command(HostId(0), &["JSON.DEBUG", "HELP"]).unwrap().starts_with(b"*2"));
+    /// world.run_until(Duration::from_secs(20), World::is_fully_healthy).unwrap();
+    /// let owner = world.owner_of(b"cart").unwrap();
+    /// assert_eq!(world.command(owner, &["JSON.SET", "cart", "$", "[]"]).unwrap(), b"+OK\r\n");
     /// ```
     pub fn set_extensions(&mut self, host: HostId, extensions: Extensions) {
         if let Some(node) = self.node_mut(host) {
