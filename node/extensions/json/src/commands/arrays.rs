@@ -3,13 +3,13 @@
 use std::cmp::Reverse;
 
 use shoal_keyspace::ReplyWriter;
-use shoal_keyspace::extension::{Call, Error};
+use shoal_keyspace::extension::{Call, Edit, Error};
 use smallvec::SmallVec;
 
 use super::inspect::Query;
 use super::reply::Format;
 use super::request::{self, NO_ARRAY, NO_PATH, WRONG_REPLY_FORMAT};
-use super::update::{self, Target, len_at};
+use super::update::{self, Results, Target, len_at};
 use crate::path::{self, Numbers, Path, Step, position};
 use crate::text::Canonical;
 use crate::tree::{Change, Kind, Node, Value};
@@ -44,7 +44,7 @@ pub(super) fn arrinsert(call: &mut Call<'_>) -> Result<(), Error> {
         target.budget.spend(len / MOVES_PER_STEP)?;
         check_room(target, &elements)
     };
-    let lens = update::each(call, &path, Kind::Array, check, |document, location, ()| {
+    let lens = rearrange(call, &path, check, |document, location| {
         let len = len_at(document, location);
         document.apply(location, Change::Insert(position(index, len), &texts));
         len + texts.len()
@@ -83,7 +83,7 @@ pub(super) fn arrtrim(call: &mut Call<'_>) -> Result<(), Error> {
     let (start, stop) = (request::integer(call, 3)?, request::integer(call, 4)?);
     let path = request::path(call, 2)?;
     let check = |_: &mut Target<'_>| Ok(());
-    let lens = update::each(call, &path, Kind::Array, check, |document, location, ()| {
+    let lens = rearrange(call, &path, check, |document, location| {
         let len = len_at(document, location);
         let end = position(stop, len).saturating_add(1).min(len);
         let start = position(start, len).min(end);
@@ -109,23 +109,8 @@ pub(super) fn arrpop(call: &mut Call<'_>) -> Result<(), Error> {
     }
     let index = call.integer(path_index + 1).unwrap_or(-1);
 
-    // For a legacy path, Redis reports the array with the greatest names and the least indices.
-    let (mut reported, mut count) = (None, 0);
-    let check = |target: &mut Target<'_>| {
-        if path.is_legacy && !path.is_definite() {
-            let steps = path::steps(target.root, target.location, target.budget)?;
-            let rank: Vec<_> = (steps.into_iter())
-                .map(|step| match step {
-                    Step::Name(name) => (name, Reverse(0)),
-                    Step::Index(index) => (Vec::new(), Reverse(index)),
-                })
-                .collect();
-            reported = reported.take().max(Some((rank, count)));
-        }
-        count += 1;
-        target.budget.spend(target.value.len() / MOVES_PER_STEP)
-    };
-    let popped = update::each(call, &path, Kind::Array, check, |document, location, ()| {
+    let check = |target: &mut Target<'_>| target.budget.spend(target.value.len() / MOVES_PER_STEP);
+    let popped = rearrange(call, &path, check, |document, location| {
         let array = document.value().at(location)?;
         let len = array.len();
         let at = position(index, len).min(len.checked_sub(1)?);
@@ -151,8 +136,7 @@ pub(super) fn arrpop(call: &mut Call<'_>) -> Result<(), Error> {
         None => reply.null(),
     };
     if path.is_legacy {
-        let nth = reported.map_or(0, |(_, nth)| nth);
-        let element = popped.iter().flatten().nth(nth).ok_or(NO_ARRAY)?;
+        let element = popped.iter().flatten().next_back().ok_or(NO_ARRAY)?;
         write(element.as_ref(), &mut call.reply);
     } else {
         call.reply.array(popped.len());
@@ -161,6 +145,46 @@ pub(super) fn arrpop(call: &mut Call<'_>) -> Result<(), Error> {
         }
     }
     Ok(())
+}
+
+/// Like [`update::each`], for the commands that move elements.
+///
+/// Redis runs these in the order of [`Rank`], and for a legacy path reports the last array in that
+/// order. This function makes that result the last one.
+fn rearrange<R>(
+    call: &mut Call<'_>,
+    path: &Path<'_>,
+    mut check: impl FnMut(&mut Target<'_>) -> Result<(), Error>,
+    mut apply: impl FnMut(&mut Edit<'_, Node>, &[usize]) -> R,
+) -> Result<Results<R>, Error> {
+    let mut last = None;
+    let check = |target: &mut Target<'_>| {
+        if path.is_legacy && !path.is_definite() {
+            let steps = path::steps(target.root, target.location, target.budget)?;
+            let ranks = steps.into_iter().map(|step| match step {
+                Step::Name(name) => Rank::Name(name),
+                Step::Index(index) => Rank::Index(Reverse(index)),
+            });
+            let ranks: Vec<_> = ranks.chain([Rank::End]).collect();
+            last = last.take().max(Some((ranks, target.index)));
+        }
+        check(target)
+    };
+    let mut results = update::each(call, path, Kind::Array, check, |document, location, ()| {
+        apply(document, location)
+    })?;
+    if let Some((_, index)) = last {
+        results[index..].rotate_left(1);
+    }
+    Ok(results)
+}
+
+/// Orders names ascending, indices descending, and a container after its contents.
+#[derive(Eq, Ord, PartialEq, PartialOrd)]
+enum Rank {
+    Name(Vec<u8>),
+    Index(Reverse<usize>),
+    End,
 }
 
 pub(super) fn arrindex(call: &mut Call<'_>) -> Result<(), Error> {

@@ -4,7 +4,7 @@ use shoal_keyspace::extension::{Call, Error};
 
 use super::request::{self, NO_KEY};
 use crate::limits::Budget;
-use crate::path::{self, Location};
+use crate::path::Location;
 use crate::text::string;
 use crate::tree::{Change, Kind, Node, Value};
 
@@ -21,7 +21,8 @@ pub(super) fn del(call: &mut Call<'_>) -> Result<(), Error> {
         if locations.is_empty() {
             return Ok((0, false));
         }
-        path::sort_deepest_first(&mut locations);
+        // A removal moves only the values below its parent, which have all been removed by then.
+        locations.sort_unstable_by(|a, b| b.len().cmp(&a.len()).then_with(|| a.cmp(b)));
         for siblings in locations.chunk_by(|a, b| parent(a) == parent(b)) {
             remove_siblings(document, siblings);
         }

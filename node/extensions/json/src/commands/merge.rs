@@ -24,23 +24,24 @@ pub(super) fn merge(call: &mut Call<'_>) -> Result<(), Error> {
         let (root, source) = (document.value(), budget.source);
         budget.allow_for(root.text_len() + patch.text.len());
         let matches = path.locate(root, &mut budget)?;
-        let mut locations: Vec<_> = matches.into_iter().map(|(location, _)| location).collect();
-        if locations.is_empty() {
+        let locations: Vec<_> = matches.into_iter().map(|(location, _)| location).collect();
+        let Some(depth) = locations.iter().map(Location::len).max() else {
             let plan = Plan::adding(root, &mut path, &patch, &mut budget)?;
-            source.check_size(root.text_len(), plan.new_len)?;
-            for location in &plan.locations {
-                document.apply(location, set::change(plan.new_name.as_deref(), &patch));
-            }
-            return Ok(!plan.locations.is_empty());
-        }
-        path::sort_deepest_first(&mut locations);
-        locations.dedup();
-        source.check_depth(locations[0].len() + patch.depth)?;
+            return plan.apply(document, &patch, source);
+        };
+        source.check_depth(depth + patch.depth)?;
         let added_len = patch.text.len().saturating_mul(locations.len());
         source.check_size(root.text_len(), root.text_len().saturating_add(added_len))?;
         budget.spend(added_len)?;
-        for location in &mut locations {
-            apply_patch(document, location, Value::Text(&patch.text));
+        // As in Redis, a match is patched after those that contain it, if it still exists.
+        let mut targets = (locations.iter())
+            .map(|location| path::steps(root, location, &mut budget))
+            .collect::<Result<Vec<_>, _>>()?;
+        targets.sort_unstable_by_key(Vec::len);
+        for steps in &targets {
+            if let Some((mut location, _)) = path::follow(document.value(), steps) {
+                apply_patch(document, &mut location, Value::Text(&patch.text));
+            }
         }
         Ok(true)
     })?;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use shoal_keyspace::extension::{Call, Error, Key};
+use shoal_keyspace::extension::{Call, Edit, Error, Key};
 use smallvec::SmallVec;
 
 use super::request;
@@ -56,11 +56,7 @@ pub(super) fn set(call: &mut Call<'_>) -> Result<(), Error> {
     let is_stored = request::edit(&mut call.db, key, |document| {
         budget.allow_for(document.value().text_len());
         let plan = Plan::new(document.value(), &mut path, &value, condition, &mut budget)?;
-        (budget.source).check_size(document.value().text_len(), plan.new_len)?;
-        for location in &plan.locations {
-            document.apply(location, change(plan.new_name.as_deref(), &value));
-        }
-        Ok(!plan.locations.is_empty())
+        plan.apply(document, &value, budget.source)
     })?;
     let is_stored = match is_stored {
         Some(is_stored) => is_stored,
@@ -138,7 +134,9 @@ fn store_by_steps(
         let mut is_stored = false;
         for steps in targets {
             if let Some((location, target)) = path::follow(document.value(), steps)
-                && new_name.is_none_or(|name| can_add(target, name))
+                && new_name.is_none_or(|name| {
+                    target.kind() == Kind::Object && target.member(name).is_none()
+                })
             {
                 document.apply(&location, change(new_name, value));
                 is_stored = true;
@@ -157,12 +155,13 @@ fn store_by_steps(
 
 /// The places at which a command stores a value.
 pub(super) struct Plan {
-    /// The values to replace, or the object that gets the new member.
-    pub(super) locations: SmallVec<[Location; 1]>,
-    pub(super) new_name: Option<Vec<u8>>,
+    /// The values to replace, or the parent of the new member. In `JSON.MSET`, an earlier triple
+    /// can still turn a parent of another kind into an object.
+    locations: SmallVec<[Location; 1]>,
+    new_name: Option<Vec<u8>>,
     /// Upper bounds on the bytes that the command writes, and on the document's new length.
-    pub(super) added_len: usize,
-    pub(super) new_len: usize,
+    added_len: usize,
+    new_len: usize,
 }
 
 impl Plan {
@@ -232,9 +231,8 @@ impl Plan {
             return refuse(plan, "ERR array index out of range");
         };
         let parents = path.locate(root, budget)?;
-        if let Some((location, _)) = parents
-            .into_iter()
-            .find(|(_, parent)| can_add(*parent, &name))
+        if let Some((location, parent)) = parents.into_iter().next()
+            && parent.member(&name).is_none()
         {
             budget
                 .source
@@ -247,13 +245,30 @@ impl Plan {
         path.segments.push(Segment::Name(name));
         Ok(plan)
     }
+
+    /// Stores `value` in the document for which the plan was made. Returns whether it did.
+    pub(super) fn apply(
+        &self,
+        document: &mut Edit<'_, Node>,
+        value: &Canonical<'_>,
+        source: Source,
+    ) -> Result<bool, Error> {
+        let (root, new_name) = (document.value(), self.new_name.as_deref());
+        let Some(first) = self.locations.first() else {
+            return Ok(false);
+        };
+        if new_name.is_some() && root.at(first).map(Value::kind) != Some(Kind::Object) {
+            return Ok(false);
+        }
+        source.check_size(root.text_len(), self.new_len)?;
+        for location in &self.locations {
+            document.apply(location, change(new_name, value));
+        }
+        Ok(true)
+    }
 }
 
-fn can_add(parent: Value<'_>, name: &[u8]) -> bool {
-    parent.kind() == Kind::Object && parent.member(name).is_none()
-}
-
-pub(super) fn change<'a>(new_name: Option<&'a [u8]>, value: &'a Canonical<'_>) -> Change<'a> {
+fn change<'a>(new_name: Option<&'a [u8]>, value: &'a Canonical<'_>) -> Change<'a> {
     let value = &value.text;
     match new_name {
         Some(_) => Change::Push {

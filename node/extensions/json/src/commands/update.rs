@@ -15,6 +15,8 @@ pub(super) type Results<R> = SmallVec<[Option<R>; 1]>;
 
 /// A match that a command is about to change.
 pub(super) struct Target<'a> {
+    /// The position among the results.
+    pub(super) index: usize,
     pub(super) root: Value<'a>,
     pub(super) value: Value<'a>,
     pub(super) location: &'a Location,
@@ -44,6 +46,7 @@ pub(super) fn each<P, R>(
         for (location, value) in path.locate(root, &mut budget)? {
             if value.kind() == kind {
                 let mut target = Target {
+                    index: results.len(),
                     root,
                     value,
                     location: &location,

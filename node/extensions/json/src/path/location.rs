@@ -16,12 +16,6 @@ pub(crate) enum Step {
     Index(usize),
 }
 
-/// Sorts locations so that changing one value moves none of the later ones. Siblings are adjacent
-/// and ascending.
-pub(crate) fn sort_deepest_first(locations: &mut [Location]) {
-    locations.sort_unstable_by(|a, b| b.len().cmp(&a.len()).then_with(|| a.cmp(b)));
-}
-
 /// Returns the steps from `root` to the value at `location`.
 pub(crate) fn steps(
     root: Value<'_>,

@@ -11,7 +11,7 @@ use std::borrow::Cow;
 use smallvec::SmallVec;
 
 pub(crate) use compare::{Numbers, equal};
-pub(crate) use location::{Location, Step, follow, sort_deepest_first, steps};
+pub(crate) use location::{Location, Step, follow, steps};
 pub(crate) use select::{Matches, Values};
 
 /// A parsed path.
