@@ -10,9 +10,9 @@ use super::inspect::Query;
 use super::reply::Format;
 use super::request::{self, NO_ARRAY, NO_PATH, WRONG_REPLY_FORMAT};
 use super::update::{self, Results, Target, len_at};
-use crate::path::{self, Numbers, Path, Step, position};
+use crate::path::{self, Numbers, Path, Step};
 use crate::text::Canonical;
-use crate::tree::{Change, Kind, Node, Value};
+use crate::tree::{Change, Kind, Node, Value, position};
 
 /// The elements that can be moved in one step of work.
 const MOVES_PER_STEP: usize = 32;

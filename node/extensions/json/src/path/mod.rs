@@ -10,6 +10,7 @@ use std::borrow::Cow;
 
 use smallvec::SmallVec;
 
+use crate::tree::Selector;
 pub(crate) use compare::{Numbers, equal};
 pub(crate) use location::{Location, Step, follow, steps};
 pub(crate) use select::{Matches, Values};
@@ -37,8 +38,9 @@ impl Path<'_> {
 
     /// Returns whether the path has only single names and indices, and so at most one match.
     pub(crate) fn is_definite(&self) -> bool {
-        (self.segments.iter())
-            .all(|segment| matches!(segment, Segment::Name(_) | Segment::Index(_)))
+        self.segments
+            .iter()
+            .all(|segment| segment.selector().is_some())
     }
 }
 
@@ -54,6 +56,16 @@ pub(crate) enum Segment<'a> {
     /// The value itself and all values below it.
     Descendants,
     Filter(Box<Filter<'a>>),
+}
+
+impl Segment<'_> {
+    fn selector(&self) -> Option<Selector<'_>> {
+        match self {
+            Self::Name(name) => Some(Selector::Name(name)),
+            Self::Index(index) => Some(Selector::Index(*index)),
+            _ => None,
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -91,15 +103,4 @@ pub(crate) enum Comparison {
     Greater,
     GreaterOrEqual,
     Matches,
-}
-
-/// Returns the position that `index` denotes among `len` elements. A negative index counts from the
-/// end, and as in Redis, one before the start denotes the first element.
-pub(crate) fn position(index: i64, len: usize) -> usize {
-    let distance = usize::try_from(index.unsigned_abs()).unwrap_or(usize::MAX);
-    if index < 0 {
-        len.saturating_sub(distance)
-    } else {
-        distance
-    }
 }

@@ -7,9 +7,9 @@ use smallvec::SmallVec;
 
 use super::compare::{Numbers, equal, order};
 use super::pattern::Patterns;
-use super::{Comparison, Filter, Location, Operand, Path, Segment, Slice, position};
+use super::{Comparison, Filter, Location, Operand, Path, Segment, Slice};
 use crate::limits::Budget;
-use crate::tree::{Kind, Value};
+use crate::tree::{Kind, Selector, Value, position};
 
 pub(crate) type Matches<'v> = SmallVec<[(Location, Value<'v>); 1]>;
 pub(crate) type Values<'v> = SmallVec<[Value<'v>; 2]>;
@@ -60,32 +60,37 @@ impl Path<'_> {
         budget: &mut Budget,
         visit: Visit<'_, 'v>,
     ) -> Result<(), Error> {
-        if self.segments.is_empty() {
-            visit(root, &[]);
+        if self.is_definite() {
+            budget.spend(self.segments.len() * root.lookup_steps())?;
+            let mut location = Location::new();
+            let selectors = self.segments.iter().filter_map(Segment::selector);
+            if let Some(value) = root.descend(selectors, |position| location.push(position)) {
+                visit(value, &location);
+            }
             return Ok(());
         }
-        let mut selector = Selector {
+        let mut search = Search {
             budget,
             location: Location::new(),
             root_operands: Vec::new(),
             patterns: Patterns::default(),
         };
         for segments in &self.root_operands {
-            let values = selector.collect(segments, root)?;
-            selector.root_operands.push(values);
+            let values = search.collect(segments, root)?;
+            search.root_operands.push(values);
         }
-        selector.walk(&self.segments, root, visit)
+        search.walk(&self.segments, root, visit)
     }
 }
 
-struct Selector<'b, 'v> {
+struct Search<'b, 'v> {
     budget: &'b mut Budget,
     location: Location,
     root_operands: Vec<Values<'v>>,
     patterns: Patterns,
 }
 
-impl<'v> Selector<'_, 'v> {
+impl<'v> Search<'_, 'v> {
     fn walk(
         &mut self,
         segments: &[Segment<'_>],
@@ -154,11 +159,8 @@ impl<'v> Selector<'_, 'v> {
         index: i64,
         visit: Visit<'_, 'v>,
     ) -> Result<(), Error> {
-        // Counting the elements of a leaf takes a scan, which only a negative index needs.
-        let position = position(index, if index < 0 { array.len() } else { 0 });
-        (array.child(position)).map_or(Ok(()), |child| {
-            self.descend(segments, (position, child), visit)
-        })
+        (array.get(Selector::Index(index)))
+            .map_or(Ok(()), |item| self.descend(segments, item, visit))
     }
 
     fn slice(

@@ -49,7 +49,7 @@ impl Whitespace<'_> {
             at += 1;
             match byte {
                 b'"' => at = scan::string_end(text, at - 1),
-                b'[' | b'{' if matches!(text[at], b']' | b'}') => at += 1,
+                b'[' | b'{' if scan::is_closer(text[at]) => at += 1,
                 b'[' | b'{' => {
                     depth += 1;
                     gap(at, self.newline, depth);

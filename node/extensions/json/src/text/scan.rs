@@ -1,8 +1,7 @@
 //! Finds the boundaries of values in canonical text, eight bytes at a time.
 //!
-//! An *item* is an element of an array, or a member of an object including its name.
-
-use std::ops::Range;
+//! An *item* is an element of an array, or a member of an object including its name. The functions
+//! that take a container ignore any text after it.
 
 const LOW_BITS: u64 = 0x0101_0101_0101_0101;
 const HIGH_BITS: u64 = 0x8080_8080_8080_8080;
@@ -10,7 +9,7 @@ const HIGH_BITS: u64 = 0x8080_8080_8080_8080;
 /// Returns the end of the item or value at `start`, or the length of `text` if it is cut off.
 #[inline]
 pub(crate) fn item_end(text: &[u8], start: usize) -> usize {
-    find_comma(text, start, |_| true)
+    find_comma(text, start, &mut 0, |_| true)
 }
 
 /// Returns the offset after the closing quote of the string at `start`.
@@ -28,47 +27,44 @@ pub(crate) fn string_end(text: &[u8], start: usize) -> usize {
 
 /// Returns the number of items in a container.
 pub(crate) fn count(container: &[u8]) -> usize {
-    let mut count = usize::from(container.len() > 2);
-    find_comma(container, 1, |_| {
-        count += 1;
-        false
-    });
-    count
+    if is_closer(container[1]) {
+        return 0;
+    }
+    let mut remaining = usize::MAX;
+    find_comma(container, 1, &mut remaining, |_| true);
+    usize::MAX - remaining + 1
 }
 
-/// Returns the range of the value at `position` in a container.
-pub(crate) fn nth(container: &[u8], position: usize) -> Option<Range<usize>> {
-    let mut remaining = position;
-    let mut start = 1;
-    if position > 0 {
-        start += find_comma(container, 1, |_| {
-            remaining -= 1;
-            remaining == 0
-        });
+/// Returns the offset of the value at `position` in a container.
+pub(crate) fn nth(container: &[u8], position: usize) -> Option<usize> {
+    let before = match position.checked_sub(1) {
+        Some(mut skipped) => find_comma(container, 1, &mut skipped, |_| true),
+        None => 0,
+    };
+    if is_closer(container[before]) || is_closer(container[before + 1]) {
+        None
+    } else if container[0] == b'{' {
+        Some(string_end(container, before + 1) + 1)
+    } else {
+        Some(before + 1)
     }
-    if start + 1 >= container.len() {
-        return None;
-    }
-    if container[0] == b'{' {
-        start = string_end(container, start) + 1;
-    }
-    Some(start..item_end(container, start))
 }
 
-/// Returns the position of the member `name` in an object, and the range of its value.
-pub(crate) fn member(object: &[u8], name: &[u8]) -> Option<(usize, Range<usize>)> {
-    let (mut position, mut start) = (0, 1);
-    if !has_name(&object[1..], name) {
-        start += find_comma(object, 1, |comma| {
+/// Returns the position of the member `name` in an object, and the offset of its value.
+pub(crate) fn member(object: &[u8], name: &[u8]) -> Option<(usize, usize)> {
+    let (mut position, mut before) = (0, 0);
+    if object[1] == b'}' || !has_name(&object[1..], name) {
+        before = find_comma(object, 1, &mut 0, |comma| {
             position += 1;
             has_name(&object[comma + 1..], name)
         });
-        if start == object.len() {
-            return None;
-        }
     }
-    start += name.len() + 3;
-    Some((position, start..item_end(object, start)))
+    (object[before] != b'}').then_some((position, before + name.len() + 4))
+}
+
+#[inline]
+pub(crate) fn is_closer(byte: u8) -> bool {
+    matches!(byte, b']' | b'}')
 }
 
 /// Returns whether `member` starts with `name`, which is escaped but has no quotes.
@@ -79,9 +75,14 @@ pub(crate) fn has_name(member: &[u8], name: &[u8]) -> bool {
 
 /// Returns the offset of the first comma between two items for which `stop` returns `true`, or else
 /// of the container's closing bracket, or else the length of `text`. `start` is the offset of an
-/// item or value.
+/// item or value. Counts `skipped` down to zero before it calls `stop`.
 #[inline]
-fn find_comma(text: &[u8], start: usize, mut stop: impl FnMut(usize) -> bool) -> usize {
+fn find_comma(
+    text: &[u8],
+    start: usize,
+    skipped: &mut usize,
+    mut stop: impl FnMut(usize) -> bool,
+) -> usize {
     let mut depth = 0_usize;
     // All ones if the previous word ended inside a string.
     let mut in_string = 0_u64;
@@ -111,18 +112,22 @@ fn find_comma(text: &[u8], start: usize, mut stop: impl FnMut(usize) -> bool) ->
         let brackets = equal_bytes(word & !(LOW_BITS * 0x26), b'[' & !0x26);
         let commas = equal_bytes(word, b',');
         let mut events = (brackets | commas) & !inside;
-        if depth > 0 && events & brackets == 0 {
-            events = 0;
+        if events & brackets == 0 {
+            if depth > 0 {
+                events = 0;
+            } else if *skipped >= 8 {
+                *skipped -= ((events >> 7).wrapping_mul(LOW_BITS) >> 56) as usize;
+                events = 0;
+            }
         }
         while events != 0 {
             let bit = events.trailing_zeros();
             let offset = at + bit as usize / 8;
             match (word >> (bit - 7)) as u8 {
-                b',' => {
-                    if depth == 0 && stop(offset) {
-                        return offset;
-                    }
-                }
+                b',' if depth > 0 => {}
+                b',' if *skipped > 0 => *skipped -= 1,
+                b',' if stop(offset) => return offset,
+                b',' => {}
                 b'[' | b'{' => depth += 1,
                 _ if depth == 0 => return offset,
                 _ => depth -= 1,

@@ -23,12 +23,12 @@ pub(super) struct Items {
     children_heap_bytes: usize,
 }
 
-/// The place of an item in the buffer: 40 bits of offset, 23 bits of length, and one bit that is
+/// The place of an item in the buffer: 36 bits of offset, 11 bits of length, and one bit that is
 /// set for a child. The length of an item with a longer name precedes the item in the buffer.
 #[derive(Clone, Copy, Debug)]
-struct Slot(u64);
+struct Slot([u8; 6]);
 
-const LONG_ITEM: usize = (1 << 23) - 1;
+const LONG_ITEM: usize = (1 << 11) - 1;
 const WORD: usize = size_of::<usize>();
 
 impl Items {
@@ -36,7 +36,7 @@ impl Items {
     pub(super) fn new(text: &[u8]) -> Self {
         let mut items = Self::default();
         let mut start = 1;
-        while !matches!(text[start], b']' | b'}') {
+        while !scan::is_closer(text[start]) {
             start += usize::from(text[start] == b',');
             let value = match text[0] {
                 b'{' => scan::string_end(text, start) + 1,
@@ -45,6 +45,7 @@ impl Items {
             // The scan stops at the size of a leaf, so a large value is not scanned at each level.
             let window = &text[..text.len().min(value + LEAF_BYTES + 1)];
             let mut end = scan::item_end(window, value);
+            // Doubling is faster than the sparing growth of a change, and the excess is freed below.
             items.buffer.reserve(end - start);
             let slot = if end < window.len() {
                 items.text_len += end - start;
@@ -258,7 +259,9 @@ impl Items {
 
 impl Slot {
     fn new(start: usize, len: usize, has_child: bool) -> Self {
-        Self((start as u64) << 24 | (len.min(LONG_ITEM) as u64) << 1 | u64::from(has_child))
+        let bits = (start as u64) << 12 | (len.min(LONG_ITEM) as u64) << 1 | u64::from(has_child);
+        let [bytes @ .., _, _] = bits.to_le_bytes();
+        Self(bytes)
     }
 
     /// Appends an item that consists of two parts.
@@ -277,13 +280,16 @@ impl Slot {
     }
 
     fn has_child(self) -> bool {
-        self.0 & 1 != 0
+        self.0[0] & 1 != 0
     }
 
     #[inline]
     fn range(self, buffer: &[u8]) -> Range<usize> {
-        let start = (self.0 >> 24) as usize;
-        match (self.0 >> 1) as usize & LONG_ITEM {
+        let mut bytes = [0; 8];
+        bytes[..6].copy_from_slice(&self.0);
+        let bits = u64::from_le_bytes(bytes);
+        let start = (bits >> 12) as usize;
+        match (bits >> 1) as usize & LONG_ITEM {
             LONG_ITEM => start..start + last_word(&buffer[..start]),
             len => start..start + len,
         }

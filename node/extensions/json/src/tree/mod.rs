@@ -14,7 +14,7 @@ mod node;
 mod value;
 
 pub(crate) use node::{Change, Node};
-pub(crate) use value::{Kind, Value};
+pub(crate) use value::{Kind, Selector, Value, position};
 
 /// The longest leaf. A larger value would save memory, and a smaller one would shorten scans.
 const LEAF_BYTES: usize = 1536;

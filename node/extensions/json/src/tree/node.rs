@@ -1,7 +1,6 @@
 //! An owned value, and the changes that can be applied to it.
 
 use std::borrow::Cow;
-use std::ops::Range;
 
 use super::container::Container;
 use super::long_string::LongString;
@@ -96,13 +95,14 @@ impl<'a> Change<'a> {
     /// Changes the value at `location` in a leaf. Works in place if the length stays the same, and
     /// otherwise returns the new text.
     pub(super) fn apply_to_leaf(self, leaf: &mut [u8], location: &[usize]) -> Option<Vec<u8>> {
-        let mut target = 0..leaf.len();
-        for &position in location {
-            let child = scan::nth(&leaf[target.clone()], position);
-            debug_assert!(child.is_some(), "no value at {location:?}");
-            let Range { start, end } = child?;
-            target = target.start + start..target.start + end;
-        }
+        let start = location.iter().try_fold(0, |start, &position| {
+            Some(start + scan::nth(&leaf[start..], position)?)
+        });
+        debug_assert!(start.is_some(), "no value at {location:?}");
+        let target = match start? {
+            0 => 0..leaf.len(),
+            start => start..scan::item_end(leaf, start),
+        };
         let closer = target.end - 1..target.end - 1;
         let (replaced, text): (_, Cow<'a, [u8]>) = match self {
             Self::Replace(text) => (target, text.into()),

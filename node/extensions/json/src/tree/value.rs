@@ -27,6 +27,17 @@ pub(crate) enum Kind {
     Object,
 }
 
+/// Identifies one item of a container.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Selector<'a> {
+    /// A member of an object.
+    Name(&'a [u8]),
+    /// An element of an array; see [`position`].
+    Index(i64),
+    /// A member or an element.
+    Position(usize),
+}
+
 impl<'a> Value<'a> {
     #[inline]
     pub(crate) fn kind(self) -> Kind {
@@ -108,29 +119,68 @@ impl<'a> Value<'a> {
     /// Returns the position and the value of a member, or `None` if this is not an object.
     #[inline]
     pub(crate) fn member(self, name: &[u8]) -> Option<(usize, Self)> {
-        match self {
-            Self::Text(text @ [b'{', ..]) => {
-                let (position, range) = scan::member(text, name)?;
-                Some((position, Self::Text(&text[range])))
-            }
-            Self::Container(container) if container.is_object() => container.member(name),
-            _ => None,
-        }
+        self.get(Selector::Name(name))
     }
 
     /// Returns the value at `position` in an array or object.
     pub(crate) fn child(self, position: usize) -> Option<Self> {
-        match self {
-            Self::Text(text @ [b'[' | b'{', ..]) => {
-                Some(Self::Text(&text[scan::nth(text, position)?]))
-            }
-            Self::Container(container) => Some(container.item(position)?.1),
-            _ => None,
-        }
+        Some(self.get(Selector::Position(position))?.1)
+    }
+
+    /// Returns the position and the value of an item.
+    pub(crate) fn get(self, selector: Selector<'_>) -> Option<(usize, Self)> {
+        let mut position = 0;
+        let value = self.descend([selector], |found| position = found)?;
+        Some((position, value))
     }
 
     pub(crate) fn at(self, location: &[usize]) -> Option<Self> {
-        (location.iter()).try_fold(self, |value, &position| value.child(position))
+        self.descend(location.iter().copied().map(Selector::Position), |_| {})
+    }
+
+    /// Follows `selectors`, and passes each position to `visit`.
+    #[inline]
+    pub(crate) fn descend<'s>(
+        mut self,
+        selectors: impl IntoIterator<Item = Selector<'s>>,
+        mut visit: impl FnMut(usize),
+    ) -> Option<Self> {
+        // Finding the end of a value in a leaf takes a scan, which only the last value needs.
+        let mut has_excess = false;
+        for selector in selectors {
+            has_excess = matches!(self, Self::Text(_));
+            let position;
+            (position, self) = self.item_with_excess(selector)?;
+            visit(position);
+        }
+        match self {
+            Self::Text(text) if has_excess => Some(Self::Text(&text[..scan::item_end(text, 0)])),
+            _ => Some(self),
+        }
+    }
+
+    /// Returns an item. Within a leaf, its text and that of `self` extend to the end of the leaf.
+    fn item_with_excess(self, selector: Selector<'_>) -> Option<(usize, Self)> {
+        let position = match (selector, self.kind()) {
+            (Selector::Name(name), Kind::Object) => {
+                return match self {
+                    Self::Text(text) => scan::member(text, name)
+                        .map(|(position, start)| (position, Self::Text(&text[start..]))),
+                    Self::Container(container) => container.member(name),
+                    Self::String(_) => None,
+                };
+            }
+            // Counting the elements of a leaf takes a scan, which only a negative index needs.
+            (Selector::Index(index @ 0..), Kind::Array) => position(index, 0),
+            (Selector::Index(index), Kind::Array) => position(index, self.len()),
+            (Selector::Position(position), Kind::Array | Kind::Object) => position,
+            _ => return None,
+        };
+        match self {
+            Self::Text(text) => Some((position, Self::Text(&text[scan::nth(text, position)?..]))),
+            Self::Container(container) => Some((position, container.item(position)?.1)),
+            Self::String(_) => None,
+        }
     }
 
     /// Returns the name at `position` in an object.
@@ -168,6 +218,17 @@ impl<'a> Value<'a> {
                 text.into()
             }
         }
+    }
+}
+
+/// Returns the position that `index` denotes among `len` elements. A negative index counts from the
+/// end, and as in Redis, one before the start denotes the first element.
+pub(crate) fn position(index: i64, len: usize) -> usize {
+    let distance = usize::try_from(index.unsigned_abs()).unwrap_or(usize::MAX);
+    if index < 0 {
+        len.saturating_sub(distance)
+    } else {
+        distance
     }
 }
 
