@@ -19,6 +19,7 @@ const SIZE_LIMITS: [usize; 8] = [
     1 << 21,
     1 << 24,
 ];
+const MAX_TABLE_BYTES: usize = 32 << 20;
 const MAX_CACHED: usize = 16;
 
 /// The compiled patterns of one evaluation, each with its steps per byte of the subject.
@@ -26,7 +27,8 @@ const MAX_CACHED: usize = 16;
 pub(super) struct Patterns(BTreeMap<Vec<u8>, Option<(Regex, usize)>>);
 
 impl Patterns {
-    /// Returns whether `subject` contains a match. As in Redis, an invalid pattern matches nothing.
+    /// Returns whether `subject` contains a match. As in Redis, an invalid or huge pattern
+    /// matches nothing.
     pub(super) fn is_match(
         &mut self,
         pattern: &[u8],
@@ -54,7 +56,11 @@ fn compile(pattern: &[u8], budget: &mut Budget) -> Result<Option<(Regex, usize)>
         match RegexBuilder::new(&pattern).size_limit(limit).build() {
             Ok(regex) => {
                 // The matcher allocates room for every group in every state.
-                budget.spend((limit / 64).saturating_mul(regex.captures_len()))?;
+                let table_bytes = limit.saturating_mul(regex.captures_len());
+                if table_bytes > MAX_TABLE_BYTES {
+                    break;
+                }
+                budget.spend(table_bytes / 64)?;
                 return Ok(Some((regex, limit / 256)));
             }
             Err(error) if error.to_string().contains("size limit") => {}

@@ -1,10 +1,12 @@
-//! Finds the boundaries of values in canonical text, eight bytes at a time.
+//! Finds the boundaries of values in canonical text, a block of bytes at a time.
 //!
 //! An *item* is an element of an array, or a member of an object including its name. The functions
 //! that take a container ignore any text after it.
 
-const LOW_BITS: u64 = 0x0101_0101_0101_0101;
-const HIGH_BITS: u64 = 0x8080_8080_8080_8080;
+use wide::u8x16;
+
+/// The bytes that are classified at once. At most half of them are separators.
+const BLOCK: usize = 32;
 
 /// Returns the end of the item or value at `start`, or the length of `text` if it is cut off.
 #[inline]
@@ -14,15 +16,11 @@ pub(crate) fn item_end(text: &[u8], start: usize) -> usize {
 
 /// Returns the offset after the closing quote of the string at `start`.
 pub(crate) fn string_end(text: &[u8], start: usize) -> usize {
-    let mut at = start + 1;
-    while let Some(offset) = memchr::memchr2(b'"', b'\\', &text[at..]) {
-        at += offset + 1;
-        if text[at - 1] == b'"' {
-            return at;
-        }
-        at += 1;
+    let mut at = plain_end(text, start + 1);
+    while text[at] == b'\\' {
+        at = plain_end(text, at + 2);
     }
-    text.len()
+    at + 1
 }
 
 /// Returns the number of items in a container.
@@ -84,57 +82,69 @@ fn find_comma(
     mut stop: impl FnMut(usize) -> bool,
 ) -> usize {
     let mut depth = 0_usize;
-    // All ones if the previous word ended inside a string.
-    let mut in_string = 0_u64;
-    // The high bit of the first byte, if the previous word ended with the start of an escape.
-    let mut escaped = 0_u64;
+    // All ones if the previous block ended inside a string.
+    let mut in_string = 0_u32;
+    // 1 if the previous block ended with the start of an escape.
+    let mut escaped = 0_u32;
     let mut at = start;
     while at < text.len() {
-        let word = word_at(text, at);
-        let mut quotes = equal_bytes(word, b'"');
-        let mut backslashes = equal_bytes(word, b'\\');
+        let block = Block::at(text, at);
+        let mut quotes = block.mask(|bytes| equal(bytes, b'"'));
+        let mut backslashes = block.mask(|bytes| equal(bytes, b'\\'));
         if backslashes | escaped != 0 {
             quotes &= !escaped;
             backslashes &= !escaped;
             escaped = 0;
             while backslashes != 0 {
                 let first = backslashes & backslashes.wrapping_neg();
-                quotes &= !(first << 8);
-                backslashes &= !(first | first << 8);
-                escaped = first >> 56;
+                quotes &= !(first << 1);
+                backslashes &= !(first | first << 1);
+                escaped = first >> (BLOCK - 1);
             }
         }
-        // The multiplication sums the quotes up to each byte. An odd sum is inside a string.
-        let inside = (quotes >> 7).wrapping_mul(LOW_BITS) << 7 ^ in_string;
-        in_string = (inside.cast_signed() >> 63).cast_unsigned();
+        // A byte is inside a string if an odd number of quotes precedes it.
+        let parity = [1, 2, 4, 8, 16]
+            .iter()
+            .fold(quotes, |bits, shift| bits ^ bits << shift);
+        let inside = parity ^ in_string;
+        in_string = (inside.cast_signed() >> (BLOCK - 1)).cast_unsigned();
         // The four brackets differ only in the bits 0x26. No other byte outside a string has the
         // same remaining bits.
-        let brackets = equal_bytes(word & !(LOW_BITS * 0x26), b'[' & !0x26);
-        let commas = equal_bytes(word, b',');
-        let mut events = (brackets | commas) & !inside;
-        if events & brackets == 0 {
-            if depth > 0 {
-                events = 0;
-            } else if *skipped >= 8 {
-                *skipped -= ((events >> 7).wrapping_mul(LOW_BITS) >> 56) as usize;
-                events = 0;
+        let brackets = block.mask(|bytes| equal(bytes | u8x16::splat(0x26), b'[' | 0x26));
+        let mut brackets = brackets & !inside;
+        let mut commas = block.mask(|bytes| equal(bytes, b',')) & !inside;
+        loop {
+            let before_bracket = brackets.wrapping_sub(1) & !brackets;
+            if depth == 0 {
+                let mut separators = commas & before_bracket;
+                if *skipped >= BLOCK / 2 {
+                    *skipped -= separators.count_ones() as usize;
+                    separators = 0;
+                }
+                while separators != 0 {
+                    let offset = at + separators.trailing_zeros() as usize;
+                    if *skipped > 0 {
+                        *skipped -= 1;
+                    } else if stop(offset) {
+                        return offset;
+                    }
+                    separators &= separators - 1;
+                }
             }
-        }
-        while events != 0 {
-            let bit = events.trailing_zeros();
-            let offset = at + bit as usize / 8;
-            match (word >> (bit - 7)) as u8 {
-                b',' if depth > 0 => {}
-                b',' if *skipped > 0 => *skipped -= 1,
-                b',' if stop(offset) => return offset,
-                b',' => {}
-                b'[' | b'{' => depth += 1,
-                _ if depth == 0 => return offset,
-                _ => depth -= 1,
+            if brackets == 0 {
+                break;
             }
-            events &= events - 1;
+            let offset = at + brackets.trailing_zeros() as usize;
+            // The result is 1 for an opening bracket and -1 for a closing one.
+            let change = isize::from(text[offset] & 2) - 1;
+            let Some(new_depth) = depth.checked_add_signed(change) else {
+                return offset;
+            };
+            depth = new_depth;
+            commas &= !before_bracket;
+            brackets &= brackets - 1;
         }
-        at += 8;
+        at += BLOCK;
     }
     text.len()
 }
@@ -145,31 +155,42 @@ fn find_comma(
 pub(super) fn plain_end(text: &[u8], start: usize) -> usize {
     let mut at = start;
     loop {
-        // The padding of the last word counts as a control character.
-        let word = word_at(text, at);
-        let special = equal_bytes(word, b'"')
-            | equal_bytes(word, b'\\')
-            | equal_bytes(word & (LOW_BITS * 0xe0), 0);
+        // The padding of the last block counts as a control character.
+        let special = Block::at(text, at).mask(|bytes| {
+            equal(bytes, b'"') | equal(bytes, b'\\') | equal(bytes & u8x16::splat(0xe0), 0)
+        });
         if special != 0 {
-            return at + special.trailing_zeros() as usize / 8;
+            return at + special.trailing_zeros() as usize;
         }
-        at += 8;
+        at += BLOCK;
     }
 }
 
-/// Returns the eight bytes at `at`, padded with zeros.
-#[inline]
-fn word_at(text: &[u8], at: usize) -> u64 {
-    let rest = &text[at..];
-    match rest.first_chunk() {
-        Some(bytes) => u64::from_le_bytes(*bytes),
-        None => (rest.iter().rev()).fold(0, |word, &byte| word << 8 | u64::from(byte)),
+#[derive(Clone, Copy)]
+struct Block([u8x16; 2]);
+
+impl Block {
+    /// Returns the bytes at `at`, padded with zeros.
+    #[inline]
+    fn at(text: &[u8], at: usize) -> Self {
+        let rest = &text[at..];
+        let bytes = rest.first_chunk().copied().unwrap_or_else(|| {
+            let mut padded = [0; BLOCK];
+            padded[..rest.len()].copy_from_slice(rest);
+            padded
+        });
+        let halves = bytes.as_chunks().0;
+        Self([u8x16::from_array(halves[0]), u8x16::from_array(halves[1])])
+    }
+
+    /// Returns a bit for each byte, which is set where `test` sets the byte.
+    #[inline]
+    fn mask(self, test: impl Fn(u8x16) -> u8x16) -> u32 {
+        test(self.0[0]).to_bitmask() | test(self.0[1]).to_bitmask() << 16
     }
 }
 
-/// Returns a word with the high bit set in each byte that equals `byte`.
 #[inline]
-fn equal_bytes(word: u64, byte: u8) -> u64 {
-    let difference = word ^ (LOW_BITS * u64::from(byte));
-    !(((difference & !HIGH_BITS) + !HIGH_BITS) | difference) & HIGH_BITS
+fn equal(bytes: u8x16, byte: u8) -> u8x16 {
+    bytes.simd_eq(u8x16::splat(byte))
 }

@@ -146,7 +146,7 @@ impl Container {
             return;
         }
         let mut hasher = DefaultHasher::new();
-        (0..self.len()).for_each(|position| hasher.write(self.items.bytes(position)));
+        hasher.write(self.items.buffer());
         self.seed = hasher.finish();
         self.index = HashTable::with_capacity(capacity);
         (0..self.len()).for_each(|position| self.index_member(position));

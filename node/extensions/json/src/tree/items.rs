@@ -79,6 +79,10 @@ impl Items {
             + self.children_heap_bytes
     }
 
+    pub(super) fn buffer(&self) -> &[u8] {
+        &self.buffer
+    }
+
     /// Returns the stored bytes of an item, which start with its label.
     #[inline]
     pub(super) fn bytes(&self, position: usize) -> &[u8] {
@@ -265,7 +269,7 @@ impl Slot {
     }
 
     /// Appends an item that consists of two parts.
-    #[inline]
+    #[inline(always)]
     fn append(buffer: &mut Vec<u8>, first: &[u8], second: &[u8], has_child: bool) -> Self {
         let len = first.len() + second.len();
         if len >= LONG_ITEM {

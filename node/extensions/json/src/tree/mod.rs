@@ -21,6 +21,7 @@ const LEAF_BYTES: usize = 1536;
 
 /// Makes room for `additional` bytes. Growing by an eighth keeps appends amortized, and wastes less
 /// than doubling.
+#[inline]
 fn reserve(buffer: &mut Vec<u8>, additional: usize) {
     if buffer.capacity() - buffer.len() < additional {
         buffer.reserve_exact(additional.max(buffer.len() / 8));
