@@ -15,11 +15,11 @@
 //!
 //! - `SIDE_BY_SIDE=GET,zset` selects rows by a part of their name. The filters `commands`,
 //!   `families`, `memory`, `threads`, `scenarios`, `sync-replication`, `read-leases`,
-//!   `self-management` and `proxy`
-//!   each select a whole section.
+//!   `self-management`, `proxy` and `json` each select a whole section.
 //! - `SIDE_BY_SIDE_SHOAL=path` measures another build.
 //! - `SIDE_BY_SIDE_PEER=redis8,valkey` lists the servers to compare with. Each is `redis` (the
 //!   default), `redis8`, `valkey` or a path. An empty list measures only Shoal.
+//! - `SIDE_BY_SIDE_JSON_MODULE=path` names the library of valkey-json, which `json` needs.
 //! - `SIDE_BY_SIDE_CHART=path` writes an SVG chart of the command benchmarks.
 
 #![allow(clippy::print_stdout)]
@@ -30,6 +30,7 @@ mod clients;
 mod cluster_proxy;
 mod datasets;
 mod families;
+mod json;
 mod load;
 mod operations;
 #[path = "../parts/mod.rs"]
@@ -142,7 +143,8 @@ fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
     compare_memory(scale)?;
     let _pinned = OneCore::pin()?;
     compare_speed(scale)?;
-    families::compare(scale)
+    families::compare(scale)?;
+    json::compare(scale)
 }
 
 /// Compares memory use, with a new server for each dataset.
