@@ -219,29 +219,32 @@ impl Plan {
         budget: &mut Budget,
     ) -> Result<Self, Error> {
         let mut plan = Self::nothing(root);
-        // Valkey replicates such a command although it has no effect.
-        let refuse = |plan, message| match budget.source {
-            Source::Client => Err(Error::from_static(message)),
-            Source::Replay => Ok(plan),
+        // A Valkey primary replicates the commands that Redis refuses here. It adds the member to
+        // each parent, unless the path has a recursive descent.
+        let is_replay = budget.source == Source::Replay;
+        let refuse = |plan, message| match is_replay {
+            true => Ok(plan),
+            false => Err(Error::from_static(message)),
         };
-        if !path.is_definite() {
+        let is_definite = path.is_definite();
+        let is_recursive =
+            (path.segments.iter()).any(|segment| matches!(segment, Segment::Descendants));
+        if is_recursive || !(is_definite || is_replay) {
             return refuse(plan, "Err wrong static path");
         }
         let Some(Segment::Name(name)) = path.segments.pop() else {
             return refuse(plan, "ERR array index out of range");
         };
-        let parents = path.locate(root, budget)?;
-        if let Some((location, parent)) = parents.into_iter().next()
-            && parent.member(&name).is_none()
-        {
-            budget
-                .source
-                .check_depth(location.len() + 1 + value.depth)?;
-            plan.added_len = name.len() + 4 + value.text.len();
-            plan.new_len += plan.added_len;
-            plan.locations.push(location);
-            plan.new_name = Some(name.to_vec());
+        for (location, parent) in path.outermost(root, budget)? {
+            if (is_definite || parent.kind() == Kind::Object) && parent.member(&name).is_none() {
+                let depth = location.len() + 1 + value.depth;
+                budget.source.check_depth(depth)?;
+                plan.added_len += name.len() + 4 + value.text.len();
+                plan.locations.push(location);
+            }
         }
+        plan.new_len += plan.added_len;
+        plan.new_name = Some(name.to_vec());
         path.segments.push(Segment::Name(name));
         Ok(plan)
     }

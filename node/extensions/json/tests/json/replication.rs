@@ -57,6 +57,8 @@ fn syntax_of_a_valkey_primary_applies() {
         "JSON.SET k $..z 3",
     ];
     assert_eq!(replayed("{}", &names), r#"{"é":1,"a\n":2}"#);
+    let parents = replayed("[1,{},{}]", &["JSON.SET k $[*].a 2"]);
+    assert_eq!(parents, r#"[1,{"a":2},{"a":2}]"#);
     let indices = [
         "JSON.SET k $[+0] 9",
         "JSON.SET k $[3:1:-1] 8",
