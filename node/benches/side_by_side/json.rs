@@ -108,7 +108,7 @@ fn compare_dataset(
         .into_iter()
         .zip([&[][..], &["--loadmodule", module]])
     {
-        sides.push(Side::start(program, options, dataset)?);
+        sides.push(Side::start(program, options, dataset, scale)?);
     }
     thread::sleep(scale.settle_time);
     let memory = Comparison::measure(&mut sides, 1, |side| {
@@ -186,8 +186,11 @@ impl Side {
         program: Program,
         options: &[&str],
         dataset: &Dataset<'_>,
+        scale: Scale,
     ) -> Result<Self, Box<dyn Error>> {
         let server = Server::start(program, options)?;
+        // Valkey returns about 16 MB to the system in the first seconds after it loads the module.
+        thread::sleep(scale.settle_time);
         let (mut connection, empty_bytes) = (server.connect()?, server.resident_bytes()?);
         for key in 0..dataset.keys {
             let mut request = Vec::new();
