@@ -16,11 +16,17 @@ pub(crate) fn item_end(text: &[u8], start: usize) -> usize {
 
 /// Returns the offset after the closing quote of the string at `start`.
 pub(crate) fn string_end(text: &[u8], start: usize) -> usize {
-    let mut at = plain_end(text, start + 1);
+    closing_quote(text, start + 1) + 1
+}
+
+/// Returns the offset of the quote that ends the string contents at `start`.
+#[inline]
+pub(crate) fn closing_quote(text: &[u8], start: usize) -> usize {
+    let mut at = plain_end(text, start);
     while text[at] == b'\\' {
         at = plain_end(text, at + 2);
     }
-    at + 1
+    at
 }
 
 /// Returns the number of items in a container.
@@ -51,10 +57,10 @@ pub(crate) fn nth(container: &[u8], position: usize) -> Option<usize> {
 /// Returns the position of the member `name` in an object, and the offset of its value.
 pub(crate) fn member(object: &[u8], name: &[u8]) -> Option<(usize, usize)> {
     let (mut position, mut before) = (0, 0);
-    if object[1] == b'}' || !has_name(&object[1..], name) {
+    if object[1] == b'}' || !has_name(&object[2..], name) {
         before = find_comma(object, 1, &mut 0, |comma| {
             position += 1;
-            has_name(&object[comma + 1..], name)
+            has_name(&object[comma + 2..], name)
         });
     }
     (object[before] != b'}').then_some((position, before + name.len() + 4))
@@ -65,10 +71,10 @@ pub(crate) fn is_closer(byte: u8) -> bool {
     matches!(byte, b']' | b'}')
 }
 
-/// Returns whether `member` starts with `name`, which is escaped but has no quotes.
+/// Returns whether `text` starts with the escaped `name` and a closing quote.
 #[inline]
-pub(crate) fn has_name(member: &[u8], name: &[u8]) -> bool {
-    member.get(name.len() + 1) == Some(&b'"') && name.iter().zip(&member[1..]).all(|(a, b)| a == b)
+pub(crate) fn has_name(text: &[u8], name: &[u8]) -> bool {
+    text.get(name.len()) == Some(&b'"') && name.iter().zip(text).all(|(a, b)| a == b)
 }
 
 /// Returns the offset of the first comma between two items for which `stop` returns `true`, or else

@@ -45,7 +45,9 @@ impl Container {
     }
 
     pub(super) fn text_len(&self) -> usize {
-        2 + self.items.text_len() + self.len().saturating_sub(1)
+        // A label lacks the opening quote and the colon.
+        let punctuation = if self.is_object { 2 * self.len() } else { 0 };
+        2 + self.items.text_len() + punctuation + self.len().saturating_sub(1)
     }
 
     pub(super) fn heap_bytes(&self) -> usize {
@@ -69,13 +71,24 @@ impl Container {
             let hash = hash(self.seed, name);
             *(self.index).find(hash, |&position| has_name(position as usize))? as usize
         };
-        Some((position, self.items.value(position, name.len() + 3)))
+        Some((position, self.items.value(position, name.len() + 1)))
     }
 
     pub(super) fn write(&self, out: &mut Vec<u8>) {
         let [opener, closer] = if self.is_object { *b"{}" } else { *b"[]" };
         out.push(opener);
-        self.items.write(out);
+        for position in 0..self.len() {
+            if position > 0 {
+                out.push(b',');
+            }
+            let (name, label_len) = self.label(position);
+            if self.is_object {
+                out.push(b'"');
+                out.extend_from_slice(name);
+                out.extend_from_slice(b"\":");
+            }
+            self.items.value(position, label_len).write(out);
+        }
         out.push(closer);
     }
 
@@ -106,12 +119,12 @@ impl Container {
             return (b"", 0);
         }
         let name = name_at(&self.items, position);
-        (name, name.len() + 3)
+        (name, name.len() + 1)
     }
 
     fn push_member(&mut self, name: &[u8], value: &[u8]) {
         let position = self.len();
-        let label = [b"\"", name, b"\":"].concat();
+        let label = [name, b"\""].concat();
         self.items.insert(position, &label, &[value]);
         if self.index.len() == self.index.capacity() {
             self.build_index(self.len() + self.len() / 2);
@@ -161,7 +174,7 @@ impl Container {
 
 fn name_at(items: &Items, position: usize) -> &[u8] {
     let member = items.bytes(position);
-    &member[1..scan::string_end(member, 0) - 1]
+    &member[..scan::closing_quote(member, 0)]
 }
 
 fn hash(seed: u64, name: &[u8]) -> u64 {

@@ -7,7 +7,8 @@ use std::ops::Range;
 use super::{Change, LEAF_BYTES, Node, Value};
 use crate::text::scan;
 
-/// A sequence of items, each a label (`"name":`, or nothing in an array) and a value.
+/// A sequence of items, each a label and a value. The label of a member is its name with only the
+/// closing quote. The label of an element is empty.
 ///
 /// One buffer holds every label, followed by its value if that is a leaf, or else by the index of a
 /// child node. An item that grows moves to the end of the buffer, which is compacted when a quarter
@@ -18,7 +19,7 @@ pub(super) struct Items {
     slots: VecDeque<Slot>,
     children: Vec<Node>,
     unused_bytes: usize,
-    /// The length of the text of all items, without commas.
+    /// The length of all labels and of the text of all values.
     text_len: usize,
     children_heap_bytes: usize,
 }
@@ -38,22 +39,23 @@ impl Items {
         let mut start = 1;
         while !scan::is_closer(text[start]) {
             start += usize::from(text[start] == b',');
-            let value = match text[0] {
-                b'{' => scan::string_end(text, start) + 1,
-                _ => start,
-            };
+            let (mut label, mut value) = (&text[..0], start);
+            if text[0] == b'{' {
+                let colon = scan::string_end(text, start);
+                (label, value) = (&text[start + 1..colon], colon + 1);
+            }
             // The scan stops at the size of a leaf, so a large value is not scanned at each level.
             let window = &text[..text.len().min(value + LEAF_BYTES + 1)];
             let mut end = scan::item_end(window, value);
             // Doubling is faster than the sparing growth of a change, and the excess is freed below.
             items.buffer.reserve(end - start);
             let slot = if end < window.len() {
-                items.text_len += end - start;
-                Slot::append(&mut items.buffer, &text[start..end], &[], false)
+                items.text_len += label.len() + end - value;
+                Slot::append(&mut items.buffer, label, &text[value..end], false)
             } else {
                 let child = Node::large(&text[value..]);
                 end = value + child.value().text_len();
-                items.store_child(&text[start..value], child)
+                items.store_child(label, child)
             };
             items.slots.push_back(slot);
             start = end;
@@ -96,23 +98,6 @@ impl Items {
             self.children[last_word(bytes)].value()
         } else {
             Value::Text(&bytes[label_len..])
-        }
-    }
-
-    /// Appends the text of the items, separated by commas.
-    pub(super) fn write(&self, out: &mut Vec<u8>) {
-        for slot in &self.slots {
-            let bytes = &self.buffer[slot.range(&self.buffer)];
-            if slot.has_child() {
-                out.extend_from_slice(&bytes[..bytes.len() - WORD]);
-                self.children[last_word(bytes)].value().write(out);
-            } else {
-                out.extend_from_slice(bytes);
-            }
-            out.push(b',');
-        }
-        if !self.slots.is_empty() {
-            out.pop();
         }
     }
 

@@ -198,6 +198,7 @@ impl<'a> Value<'a> {
     }
 
     /// Appends the canonical text.
+    #[inline]
     pub(crate) fn write(self, out: &mut Vec<u8>) {
         match self {
             Self::Text(text) => out.extend_from_slice(text),
