@@ -132,3 +132,10 @@ fn replica_promoted_without_its_data_serves_no_reads() {
     let outcome = CommandRun::from_seed(7635).with_mode_off().run().outcome;
     assert_eq!(outcome.result, Ok(()), "\n{}", outcome.log);
 }
+
+#[test]
+fn rewrite_during_a_shutdown_does_not_cost_a_shard_its_last_proven_copy() {
+    let run = CommandRun::from_seed(840).with_extensions(extensions());
+    let outcome = run.run().outcome;
+    assert_eq!(outcome.result, Ok(()), "\n{}", outcome.log);
+}

@@ -90,6 +90,27 @@ fn clean_shutdown_at_any_step_of_a_rewrite_keeps_the_incarnation() {
     }
 }
 
+/// A rewrite that ends before the exit would shrink the files whose size the shutdown has recorded.
+#[test]
+fn no_rewrite_starts_while_a_shutdown_finishes_the_aof() {
+    for command in ["CONFIG SET auto-aof-rewrite-min-size 1kb", "BGREWRITEAOF"] {
+        let stop = |world: &mut World| {
+            let (last_file, _) = file(world, ".incr.aof");
+            world.suspend_disk(B);
+            ok(world, A, &format!("SET key {}", "x".repeat(2000)));
+            let operator = world.client(B);
+            world.send(operator, b"SHUTDOWN\r\n");
+            world.advance_ms(10);
+            world.cmd(B, command);
+            world.advance_ms(200);
+            world.resume_disk(B).unwrap();
+            until(world, |world| !world.is_running(B));
+            assert_eq!(file(world, ".incr.aof").0, last_file, "{command}");
+        };
+        assert!(keeps_incarnation(&format!("{EVERYSEC}{RDB}"), stop));
+    }
+}
+
 #[test]
 fn crash_keeps_the_incarnation_only_with_appendfsync_always() {
     assert!(keeps_incarnation(ALWAYS, power_loss));

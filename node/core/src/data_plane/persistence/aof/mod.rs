@@ -94,6 +94,9 @@ pub(crate) struct Aof {
     reload: Option<Ticket>,
     /// The annotations of the files that have been loaded.
     pub(crate) loaded: PositionReader,
+    /// Whether a shutdown has begun to finish the files. No rewrite may start then, because the size
+    /// of the files proves a complete copy after the restart.
+    is_final: bool,
 }
 
 impl Aof {
@@ -107,6 +110,7 @@ impl Aof {
             start: None,
             reload: None,
             loaded: PositionReader::default(),
+            is_final: false,
         }
     }
 
@@ -329,7 +333,8 @@ impl Aof {
     pub(crate) fn cron(&mut self, loading: bool, context: AofContext, outbox: &mut Outbox) {
         self.appender.retry(outbox);
         self.appender.flush(context, outbox);
-        if loading || self.is_loading() || self.is_rewriting() || context.snapshot {
+        let is_busy = self.is_loading() || self.is_rewriting() || context.snapshot;
+        if loading || is_busy || self.is_final {
             return;
         }
         let growth = self.growth();
@@ -548,6 +553,7 @@ impl Aof {
         }
         let text = "Calling fsync() on the AOF file.";
         outbox.log(LogLevel::Notice, text);
+        self.is_final = true;
         self.appender.set_shutting_down(true);
         if self.appender.finish(context, outbox) && !self.rewrite.is_installing() {
             self.appender.set_shutting_down(false);
@@ -558,6 +564,7 @@ impl Aof {
 
     /// Resumes normal operation after a canceled shutdown.
     pub(crate) const fn resume(&mut self) {
+        self.is_final = false;
         self.appender.set_shutting_down(false);
     }
 
@@ -569,7 +576,7 @@ impl Aof {
     /// Starts a rewrite. Returns `false` if that is not possible now.
     pub(crate) fn begin_rewrite(&mut self, context: AofContext, outbox: &mut Outbox) -> bool {
         let (appender, files) = (&self.appender, &mut self.files);
-        !context.saving && self.rewrite.begin(appender, files, outbox)
+        !context.saving && !self.is_final && self.rewrite.begin(appender, files, outbox)
     }
 
     fn cancel_rewrite(&mut self, outbox: &mut Outbox) {
