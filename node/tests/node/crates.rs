@@ -105,3 +105,30 @@ fn dependencies_follow_the_layering_rules() {
         }
     }
 }
+
+#[test]
+fn core_and_keyspace_do_not_name_the_bundled_extensions() {
+    let words = [
+        "-e",
+        "bloom",
+        "-e",
+        "rejson",
+        "-e",
+        "shoal.json",
+        "-e",
+        r"json\.[a-z]* key",
+    ];
+    let mut grep = Command::new("grep");
+    grep.current_dir(env!("CARGO_MANIFEST_DIR"))
+        .arg("-rni")
+        .args(words);
+    let paths = [
+        "core/src",
+        "core/Cargo.toml",
+        "keyspace/src",
+        "keyspace/Cargo.toml",
+    ];
+    let output = grep.args(paths).output().unwrap();
+    // grep exits with 1 if it has read all files and found nothing.
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+}

@@ -22,6 +22,7 @@ mod defrag;
 mod diskless;
 mod driver;
 mod dump_restore;
+mod extensions;
 mod extreme_arguments;
 mod failover;
 mod gate;

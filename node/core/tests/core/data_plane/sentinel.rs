@@ -342,3 +342,12 @@ fn several_shards_are_reported_in_the_log_and_on_both_ports() {
     rig.expect_contains(client, "SENTINEL MASTERS", "several shards");
     rig.expect_contains(data, "GET a", "several shards");
 }
+
+#[test]
+fn command_replies_of_the_two_ports_are_cached_separately() {
+    let mut rig = Rig::cluster(view(0, 0, None), CONF);
+    let (sentinel, client) = (sentinel(&mut rig), rig.client());
+    assert!(!rig.ask(sentinel, "COMMAND LIST").contains("hset"));
+    assert_contains(&rig.ask(client, "COMMAND LIST"), "hset");
+    assert!(!rig.ask(sentinel, "COMMAND LIST").contains("hset"));
+}
