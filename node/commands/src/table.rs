@@ -1,7 +1,7 @@
 //! The command table: one entry per command or subcommand, in the order of `COMMAND`.
 //!
 //! The doc comment of an entry is the summary that `COMMAND DOCS` returns, and must fit on one
-//! line. The command reference in the manual is generated from this table by `tests/reference.rs`.
+//! line. The command reference in the manual is generated from this table.
 
 /// Calls the macro `$then` with every entry of the command table.
 ///

@@ -28,6 +28,8 @@ mod cluster_mixed;
 mod cluster_netns;
 mod cluster_reshard;
 mod cluster_secret;
+#[cfg(all(feature = "bloom", feature = "json"))]
+mod command_reference;
 mod config;
 mod connections;
 mod crash;

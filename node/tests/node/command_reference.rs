@@ -1,12 +1,13 @@
-//! Generates the command reference of the manual from the command table, and checks that the
-//! committed page is current.
+//! Generates the command reference of the manual from the command tables, and checks that
+//! the committed page is current.
 
 use std::{env, fs};
 
-use shoal_commands::{ArgFlags, ArgKind, ArgSpec, Command, Group, TABLE};
+use shoal_keyspace::Extension;
+use shoal_keyspace::shoal_commands::{ArgFlags, ArgKind, ArgSpec, Command, Group, TABLE};
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/commands.md");
-const UPDATE: &str = "SHOAL_UPDATE_DOCS=1 cargo test -p shoal-commands reference";
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/commands.md");
+const UPDATE: &str = "SHOAL_UPDATE_DOCS=1 cargo test --test node reference";
 
 const INTRODUCTION: &str = "\
 This page lists every command that Shoal executes. [Differences from Redis](differences/commands.md)
@@ -35,6 +36,11 @@ const GROUPS: [(Group, &str); 16] = [
     (Group::Server, "Server"),
 ];
 
+static EXTENSIONS: [(&Extension, &str); 2] = [
+    (&shoal_json::JSON, "JSON"),
+    (&shoal_bloom::BLOOM, "Bloom filters"),
+];
+
 #[test]
 fn command_reference_page_matches_command_table() {
     let expected = page();
@@ -56,33 +62,51 @@ fn command_reference_has_a_section_for_every_command_group() {
 }
 
 fn page() -> String {
-    let contents = GROUPS.map(|(_, title)| {
+    let sections = sections();
+    let contents = sections.iter().map(|(title, _)| {
         let anchor = title.to_lowercase().replace(' ', "-");
         format!("[{title}](#{anchor})")
     });
     let mut page = format!(
         "# Command reference\n\n\
-         <!-- Generated from node/commands/src/table.rs by `{UPDATE}`. -->\n\n\
+         <!-- Generated from the command tables by `{UPDATE}`. -->\n\n\
          {INTRODUCTION}\n\n{}\n",
-        contents.join(" ·\n")
+        Vec::from_iter(contents).join(" ·\n")
     );
-    // A container such as `CONFIG` is omitted, unless it can run without a subcommand.
-    let mut commands: Vec<&Command> = TABLE
-        .all()
-        .iter()
-        .filter(|command| command.subcommands.is_empty() || command.accepts_arg_count(1))
-        .collect();
-    commands.sort_by_key(|command| command.name.replace('|', " "));
-    for (group, title) in GROUPS {
+    for (title, rows) in sections {
         page += &format!("\n## {title}\n\n| Syntax | Summary | ACL categories |\n");
         page += "| --- | --- | --- |\n";
-        let in_group = commands.iter().filter(|command| command.group == group);
-        page.extend(in_group.map(|command| table_row(command)));
+        page += &rows;
     }
     page
 }
 
-fn table_row(command: &Command) -> String {
+/// Returns the title and the table rows of each section.
+fn sections() -> Vec<(&'static str, String)> {
+    let built_in = GROUPS.map(|(group, title)| {
+        let commands = TABLE.all().iter().filter(|it| it.group == group);
+        (title, table_rows(commands, None))
+    });
+    let added = EXTENSIONS.map(|(extension, title)| {
+        let set = extension.commands();
+        (
+            title,
+            table_rows(set.commands().iter(), Some(set.category())),
+        )
+    });
+    built_in.into_iter().chain(added).collect()
+}
+
+/// `category` is the ACL category of the extension that has the commands.
+fn table_rows<'a>(commands: impl Iterator<Item = &'a Command>, category: Option<&str>) -> String {
+    // A container such as `CONFIG` is omitted, unless it can run without a subcommand.
+    let commands = commands.filter(|it| it.subcommands.is_empty() || it.accepts_arg_count(1));
+    let mut commands = Vec::from_iter(commands);
+    commands.sort_by_key(|command| command.name.replace('|', " "));
+    commands.iter().map(|it| table_row(it, category)).collect()
+}
+
+fn table_row(command: &Command, category: Option<&str>) -> String {
     let mut summary = command.summary.to_owned();
     if let Some((_, replacement)) = command.deprecated {
         summary += &format!(" *Deprecated* in favor of {replacement}.");
@@ -91,7 +115,8 @@ fn table_row(command: &Command) -> String {
         summary += " *Internal.*";
     }
     let syntax = command_syntax(command).replace('|', "\\|");
-    let categories: Vec<&str> = command.categories().names().collect();
+    let mut categories = Vec::from_iter(command.categories().names().map(str::to_owned));
+    categories.extend(category.map(|name| format!("@{name}")));
     format!("| `{syntax}` | {summary} | `{}` |\n", categories.join(" "))
 }
 
