@@ -7,7 +7,7 @@
 use alloc::vec::{self, Vec};
 use core::fmt;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 
 use crate::cursor::{Cursor, RawString, Stop};
 use crate::error::RdbErrorKind;
@@ -23,12 +23,12 @@ const VERSION_MASK: u64 = (1 << VERSION_BITS) - 1;
 
 /// The tag that precedes each item.
 mod tag {
-    pub(super) const END: u64 = 0;
-    pub(super) const SIGNED: u64 = 1;
-    pub(super) const UNSIGNED: u64 = 2;
-    pub(super) const FLOAT: u64 = 3;
-    pub(super) const DOUBLE: u64 = 4;
-    pub(super) const STRING: u64 = 5;
+    pub(super) const END: u8 = 0;
+    pub(super) const SIGNED: u8 = 1;
+    pub(super) const UNSIGNED: u8 = 2;
+    pub(super) const FLOAT: u8 = 3;
+    pub(super) const DOUBLE: u8 = 4;
+    pub(super) const STRING: u8 = 5;
 }
 
 /// The nine-character name of a module data type, which is packed into its 64-bit module ID.
@@ -99,17 +99,20 @@ impl fmt::Display for ModuleName {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct ModuleValue {
     id: u64,
-    items: Vec<Item>,
+    /// Each item as a tag byte followed by eight bytes, by a length byte and a short string, or by
+    /// nothing for a long string. A vector of items would take 16 times the size of small ones.
+    items: Vec<u8>,
+    long_strings: Vec<Bytes>,
 }
 
+/// The tag in [`ModuleValue::items`] of the next of the long strings.
+const LONG_STRING: u8 = 0xff;
+
 /// One number or string of a value. Floating-point numbers are kept as their bits.
-#[derive(Clone, Debug, Eq, PartialEq)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[derive(Clone, Debug)]
 enum Item {
-    Signed(u64),
-    Unsigned(u64),
-    Float(u32),
-    Double(u64),
+    /// A tag other than [`tag::STRING`], and its number.
+    Number(u8, u64),
     String(Bytes),
 }
 
@@ -118,6 +121,7 @@ impl ModuleValue {
         Self {
             id,
             items: Vec::new(),
+            long_strings: Vec::new(),
         }
     }
 
@@ -136,35 +140,48 @@ impl ModuleValue {
     /// Returns the approximate size of the decoded value in bytes.
     #[must_use]
     pub fn memory(&self) -> usize {
-        let len = |item: &Item| match item {
-            Item::String(text) => text.len(),
-            _ => 0,
-        };
-        size_of_val(&self.items[..]) + self.items.iter().map(len).sum::<usize>()
+        let strings = self.long_strings.iter().map(Bytes::len);
+        self.items.len() + strings.sum::<usize>()
     }
 
     /// Returns a reader of the value's numbers and strings.
     #[must_use]
     pub fn into_reader(self) -> ModuleReader {
-        ModuleReader(self.items.into_iter())
+        ModuleReader {
+            items: self.items.into(),
+            long_strings: self.long_strings.into_iter(),
+        }
     }
 
     /// Decodes the next item in `input`. Returns `true` once the value is complete.
     pub(crate) fn step(&mut self, input: &mut Input) -> Result<bool, Stop> {
-        let Next(item) = input.record()?;
-        let has_ended = item.is_none();
-        self.items.extend(item);
-        Ok(has_ended)
+        match input.record()? {
+            Next(None) => return Ok(true),
+            Next(Some(Item::Number(tag, number))) => {
+                self.items.push(tag);
+                self.items.extend_from_slice(&number.to_le_bytes());
+            }
+            Next(Some(Item::String(text))) => {
+                if let Ok(len) = u8::try_from(text.len()) {
+                    self.items.extend_from_slice(&[tag::STRING, len]);
+                    self.items.extend_from_slice(&text);
+                } else {
+                    self.items.push(LONG_STRING);
+                    self.long_strings.push(text);
+                }
+            }
+        }
+        Ok(false)
     }
 
     pub(crate) fn write_items(&self, out: &mut ModuleWriter<'_>) {
-        for item in &self.items {
-            match *item {
-                Item::Signed(number) => out.number(tag::SIGNED, number),
-                Item::Unsigned(number) => out.unsigned(number),
-                Item::Float(bits) => out.fixed(tag::FLOAT, &bits.to_le_bytes()),
-                Item::Double(bits) => out.fixed(tag::DOUBLE, &bits.to_le_bytes()),
-                Item::String(ref text) => out.string(text),
+        let mut reader = self.clone().into_reader();
+        while let Some(item) = reader.next() {
+            match item {
+                Item::Number(tag::FLOAT, bits) => out.fixed(tag::FLOAT, &bits.to_le_bytes()[..4]),
+                Item::Number(tag::DOUBLE, bits) => out.fixed(tag::DOUBLE, &bits.to_le_bytes()),
+                Item::Number(tag, number) => out.number(tag, number),
+                Item::String(text) => out.string(&text),
             }
         }
     }
@@ -184,18 +201,16 @@ impl Record for Next {
 
     fn scan(cursor: &mut Cursor<'_>) -> Result<RawNext, Stop> {
         let at = cursor.position();
-        Ok(RawNext::Decoded(Some(match cursor.number()? {
+        let tag = u8::try_from(cursor.number()?).unwrap_or(u8::MAX);
+        let number = match tag {
             tag::END => return Ok(RawNext::Decoded(None)),
-            tag::SIGNED => Item::Signed(cursor.number()?),
-            tag::UNSIGNED => Item::Unsigned(cursor.number()?),
-            tag::FLOAT => Item::Float(u32::from_le_bytes(cursor.array()?)),
-            tag::DOUBLE => Item::Double(u64::from_le_bytes(cursor.array()?)),
+            tag::SIGNED | tag::UNSIGNED => cursor.number()?,
+            tag::FLOAT => u32::from_le_bytes(cursor.array()?).into(),
+            tag::DOUBLE => u64::from_le_bytes(cursor.array()?),
             tag::STRING => return cursor.string().map(RawNext::String),
-            other => {
-                let code = u8::try_from(other).unwrap_or(u8::MAX);
-                return Err(Stop::bad(RdbErrorKind::UnknownOpcode(code), at));
-            }
-        })))
+            _ => return Err(Stop::bad(RdbErrorKind::UnknownOpcode(tag), at)),
+        };
+        Ok(RawNext::Decoded(Some(Item::Number(tag, number))))
     }
 
     fn take(raw: &RawNext, bytes: &Bytes) -> Result<Self, Stop> {
@@ -213,7 +228,10 @@ pub(crate) fn skip_item(cursor: &mut Cursor<'_>) -> Result<bool, Stop> {
 
 /// Reads the numbers and strings of a [`ModuleValue`], in the order in which they were saved.
 #[derive(Debug)]
-pub struct ModuleReader(vec::IntoIter<Item>);
+pub struct ModuleReader {
+    items: Bytes,
+    long_strings: vec::IntoIter<Bytes>,
+}
 
 /// The error of a [`ModuleReader`] whose next item is missing or has another kind.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
@@ -224,7 +242,25 @@ impl ModuleReader {
     /// Returns `true` if all items have been read.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.0.len() == 0
+        self.items.is_empty()
+    }
+
+    /// Returns the next item. Returns `None` at the end, and for deserialized items that are
+    /// malformed.
+    fn next(&mut self) -> Option<Item> {
+        match self.take(1)?[0] {
+            LONG_STRING => self.long_strings.next().map(Item::String),
+            tag::STRING => {
+                let len = self.take(1)?[0];
+                self.take(len.into()).map(Item::String)
+            }
+            tag @ tag::SIGNED..=tag::DOUBLE => Some(Item::Number(tag, self.take(8)?.get_u64_le())),
+            _ => None,
+        }
+    }
+
+    fn take(&mut self, len: usize) -> Option<Bytes> {
+        (len <= self.items.len()).then(|| self.items.split_to(len))
     }
 
     /// Reads an unsigned integer.
@@ -232,8 +268,8 @@ impl ModuleReader {
     /// # Errors
     /// Fails unless the next item is an integer.
     pub fn unsigned(&mut self) -> Result<u64, ModuleReadError> {
-        match self.0.next() {
-            Some(Item::Unsigned(number) | Item::Signed(number)) => Ok(number),
+        match self.next() {
+            Some(Item::Number(tag::SIGNED | tag::UNSIGNED, number)) => Ok(number),
             _ => Err(ModuleReadError("an integer")),
         }
     }
@@ -251,8 +287,8 @@ impl ModuleReader {
     /// # Errors
     /// Fails unless the next item is such a number.
     pub fn float(&mut self) -> Result<f32, ModuleReadError> {
-        match self.0.next() {
-            Some(Item::Float(bits)) => Ok(f32::from_bits(bits)),
+        match self.next() {
+            Some(Item::Number(tag::FLOAT, bits)) => Ok(f32::from_bits(bits as u32)),
             _ => Err(ModuleReadError("a float")),
         }
     }
@@ -262,8 +298,8 @@ impl ModuleReader {
     /// # Errors
     /// Fails unless the next item is such a number.
     pub fn double(&mut self) -> Result<f64, ModuleReadError> {
-        match self.0.next() {
-            Some(Item::Double(bits)) => Ok(f64::from_bits(bits)),
+        match self.next() {
+            Some(Item::Number(tag::DOUBLE, bits)) => Ok(f64::from_bits(bits)),
             _ => Err(ModuleReadError("a double")),
         }
     }
@@ -273,7 +309,7 @@ impl ModuleReader {
     /// # Errors
     /// Fails unless the next item is a string.
     pub fn string(&mut self) -> Result<Bytes, ModuleReadError> {
-        match self.0.next() {
+        match self.next() {
             Some(Item::String(text)) => Ok(text),
             _ => Err(ModuleReadError("a string")),
         }
@@ -291,7 +327,7 @@ impl<'a> ModuleWriter<'a> {
         writer.number(id);
         let mut out = Self(writer);
         save(&mut out);
-        out.0.number(tag::END);
+        out.0.number(tag::END.into());
         out.0.flush_if_full();
     }
 
@@ -317,18 +353,18 @@ impl<'a> ModuleWriter<'a> {
 
     /// Writes a string.
     pub fn string(&mut self, text: &[u8]) {
-        self.0.number(tag::STRING);
+        self.0.number(tag::STRING.into());
         self.0.text(text);
         self.0.flush_if_full();
     }
 
-    fn number(&mut self, tag: u64, number: u64) {
-        self.0.number(tag);
+    fn number(&mut self, tag: u8, number: u64) {
+        self.0.number(tag.into());
         self.0.number(number);
     }
 
-    fn fixed(&mut self, tag: u64, bytes: &[u8]) {
-        self.0.number(tag);
+    fn fixed(&mut self, tag: u8, bytes: &[u8]) {
+        self.0.number(tag.into());
         self.0.raw(bytes);
     }
 }

@@ -117,3 +117,19 @@ fn module_name_needs_nine_characters_of_its_alphabet() {
         assert_eq!(ModuleName::new(name), None, "{name}");
     }
 }
+
+#[test]
+fn tiny_items_take_a_small_multiple_of_their_encoded_size() {
+    let payload = dump::write(10, false, |value| {
+        value.module(NAME, 0, |out| {
+            for _ in 0..10_000 {
+                out.unsigned(0);
+                out.string(b"");
+            }
+        });
+    });
+    let Ok(Value::Module(value)) = read(&payload) else {
+        panic!("not a module value");
+    };
+    assert!(value.memory() < 3 * payload.len());
+}
