@@ -107,6 +107,7 @@ impl<H> Catalog<H> {
     }
 
     /// Returns the set that contains `command`, or `None` for a built-in command.
+    #[doc(hidden)]
     #[must_use]
     pub fn set_of(&self, command: &Command<impl Sized>) -> Option<&'static CommandSet<H>> {
         let mut sets = self.sets.iter().filter(|_| command.group == Group::Module);
@@ -115,6 +116,7 @@ impl<H> Catalog<H> {
     }
 
     /// Returns the set whose ACL category is `name`, which excludes the `@`. Ignores ASCII case.
+    #[doc(hidden)]
     #[must_use]
     pub fn set_of_category(&self, name: &[u8]) -> Option<&'static CommandSet<H>> {
         let mut sets = self.sets.iter().copied();

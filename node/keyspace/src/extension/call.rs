@@ -21,6 +21,8 @@ pub struct Call<'a> {
     pub db: Database<'a>,
     /// The writer for the reply, in the client's protocol version.
     pub reply: ReplyWriter<'a>,
+    /// The request in which the host has checked the keys, even if a handler changes `args`.
+    request: Args<'a>,
     spec: &'static Command,
     now: UnixMillis,
     is_replay: bool,
@@ -76,7 +78,7 @@ impl<'a> Call<'a> {
     /// Returns the keys of the request, in the order in which the command declares them.
     pub fn keys(&self) -> impl Iterator<Item = Key<'a>> + Clone + use<'a> {
         let writes = self.spec.flags.contains(CommandFlags::WRITE);
-        let keys = self.spec.keys(self.args);
+        let keys = self.spec.keys(self.request);
         let keys = keys.filter(|found| !found.rule.flags.contains(KeyFlags::NOT_KEY));
         keys.map(move |found| Key {
             name: found.key,
@@ -111,6 +113,7 @@ pub fn run(
         args: ctx.args,
         db: Database::new(ctx.keyspace, ctx.effects, access),
         reply: ctx.reply.reborrow(),
+        request: ctx.args,
         spec,
         now: ctx.now,
         is_replay: ctx.from_primary,

@@ -20,13 +20,23 @@
 ///
 /// | Field | Meaning |
 /// | --- | --- |
-/// | `flags` | [Command flags](crate::command::CommandFlags): `write` or `readonly`, `denyoom` if the command can use more memory, and `fast` if it takes constant time |
-/// | `keys` | The [flags](crate::command::KeyFlags) of each key in the syntax, as in `"RW update, RO access"` |
+/// | `flags` | [Command flags](crate::command::CommandFlags): `write` or `readonly`, `denyoom` if the command can use more memory, and `fast` if it takes constant time. `admin`, `noscript`, `movablekeys`, `skip_monitor` and `skip_slowlog` are also allowed. |
+/// | `keys` | The [flags](crate::command::KeyFlags) of each key in the syntax, as in `"RW update, RO access"`. ACL rules require read permission for `access`, and write permission for `insert`, `update` and `delete`. |
 /// | `rules` | [Key specifications](crate::command::KeySpec), instead of `keys`, for keys at other positions |
 /// | `arity`, `acl` | The arity and further ACL categories, if the syntax and the flags do not imply them |
 /// | `since`, `cost` | The first version and the time complexity, for `COMMAND DOCS` |
 ///
-/// Invalid syntax, an unknown flag and an invalid type name are compile errors.
+/// Invalid syntax, an unknown flag and an invalid type name are compile errors. So is a declaration
+/// that would bypass a check, such as a changed key for which no write permission is required:
+///
+/// ```compile_fail,E0080
+/// # fn set(_: &mut shoal_keyspace::extension::Call<'_>) -> Result<(), shoal_keyspace::extension::Error> { Ok(()) }
+/// shoal_keyspace::extension! {
+///     static NOTES { name: "notes", version: 1, category: "note", types: [] }
+///     /// Stores a note.
+///     fn set "NOTE.SET key text" { flags: "write", keys: "RW access" }
+/// }
+/// ```
 #[macro_export]
 macro_rules! extension {
     (

@@ -63,6 +63,7 @@
 //! - A command is replicated as the client sent it, so its effect must depend only on its arguments
 //!   and its keys. Otherwise it must call [`Database::replicate_as`].
 //! - A value is migrated as one `RESTORE` payload, so its saved form must stay below 500 MiB.
+//! - A handler writes exactly one well-formed reply, and leaves earlier output in the writer alone.
 //! - A handler runs while no other command does, and cannot block. A panic stops a node.
 
 mod call;

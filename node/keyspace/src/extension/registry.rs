@@ -4,7 +4,7 @@ use core::fmt;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use shoal_commands::{AclCategories, Catalog, Command, CommandSet};
+use shoal_commands::{AclCategories, Catalog, Command, CommandFlags, CommandSet, Group, KeyFlags};
 use shoal_rdb::{ModuleName, ModuleValue};
 
 use super::error::Error;
@@ -33,11 +33,7 @@ impl Extension {
     ) -> Self {
         let mut at = 0;
         while at < described.len() {
-            let has_subcommands = !described[at].subcommands.is_empty();
-            assert!(
-                !has_subcommands,
-                "each command of an extension needs its own name"
-            );
+            check_declaration(&described[at]);
             at += 1;
         }
         assert!(!category.is_empty(), "an extension needs an ACL category");
@@ -75,6 +71,52 @@ impl Extension {
     #[must_use]
     pub const fn commands(&self) -> &CommandSet {
         &self.described
+    }
+}
+
+/// Panics, at compile time, if the host could not enforce its rules for `command`.
+const fn check_declaration(command: &Command) {
+    use CommandFlags as Flags;
+    const ACCESS: Flags = Flags::WRITE.union(Flags::READONLY);
+    const ALLOWED: Flags = ACCESS
+        .union(Flags::DENYOOM)
+        .union(Flags::FAST)
+        .union(Flags::ADMIN)
+        .union(Flags::NOSCRIPT)
+        .union(Flags::MOVABLEKEYS)
+        .union(Flags::SKIP_MONITOR)
+        .union(Flags::SKIP_SLOWLOG);
+    /// The key flags for which ACL rules require the permission to write.
+    const CHANGES: KeyFlags = KeyFlags::INSERT
+        .union(KeyFlags::UPDATE)
+        .union(KeyFlags::DELETE);
+
+    assert!(
+        command.subcommands.is_empty(),
+        "each command needs its own name"
+    );
+    let is_plain = matches!(command.group, Group::Module) && command.key_finder.is_none();
+    assert!(
+        is_plain,
+        "the fields `group` and `finder` are not supported"
+    );
+    assert!(
+        ALLOWED.contains(command.flags),
+        "a command has an unsupported flag"
+    );
+    let access = command.flags.intersection(ACCESS).bits().count_ones();
+    assert!(
+        access == 1 || access == 0 && command.key_specs.is_empty(),
+        "a command with keys needs either the flag `write` or the flag `readonly`"
+    );
+    let mut at = 0;
+    while at < command.key_specs.len() {
+        let flags = command.key_specs[at].flags;
+        assert!(
+            !command.flags.contains(Flags::WRITE) || flags.intersects(CHANGES.union(KeyFlags::RO)),
+            "each key of a write needs the flag `RO`, `insert`, `update` or `delete`"
+        );
+        at += 1;
     }
 }
 

@@ -73,6 +73,7 @@ fn fail_late(call: &mut Call<'_>) -> Result<(), Error> {
 }
 
 fn undeclared_write(call: &mut Call<'_>) -> Result<(), Error> {
+    call.args = call.args.slice(1..);
     call.db.remove(call.key()?).map(drop)
 }
 
