@@ -13,7 +13,6 @@ use crate::encodings::context::BEFORE_ANY_EXPIRY;
 use crate::entry::Entry;
 use crate::events::EventClass;
 use crate::keyspace::Keyspace;
-use crate::rdb::dump_uncompressed;
 use crate::signals::Signals;
 use crate::value::Value;
 
@@ -141,20 +140,11 @@ impl<'a> Database<'a> {
     #[cold]
     pub(super) fn replicate_values<'k>(&mut self, keys: impl Iterator<Item = Key<'k>>) {
         self.effects.propagation = Propagation::Verbatim;
-        let is_enabled = self.effects.enabled;
-        for key in keys.filter(|key| key.is_writable && is_enabled) {
-            let key = key.name();
-            match self.keyspace.tables.get(self.access.db, key) {
-                None => self.effects.propagate_deletion(true, key),
-                Some(entry) if ModuleBox::of(entry).is_some() => {
-                    let mut digits = itoa::Buffer::new();
-                    let expiry = digits.format(entry.expiry().unwrap_or(0)).as_bytes();
-                    let payload = dump_uncompressed(entry);
-                    let command = [b"RESTORE", key, expiry, &payload, b"REPLACE", b"ABSTTL"];
-                    self.effects.instead(&command);
-                }
+        for key in keys.filter(|key| key.is_writable) {
+            match self.keyspace.tables.get(self.access.db, key.name()) {
+                None => self.effects.propagate_deletion(true, key.name()),
                 // A handler cannot have changed a value of a built-in type.
-                Some(_) => {}
+                Some(entry) => ModuleBox::replicate(entry, self.effects),
             }
         }
     }

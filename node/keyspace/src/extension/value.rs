@@ -11,6 +11,7 @@ use shoal_resp::Args;
 use super::error::Error;
 use crate::defrag::{Mover, ValueCursor};
 use crate::digest::Digest;
+use crate::effects::Effects;
 use crate::encodings::commands::Commands;
 use crate::encodings::context::EditContext;
 use crate::encodings::data_type::DataType;
@@ -137,6 +138,29 @@ impl ModuleBox {
             View::Boxed(Value::Module(value)) => Some(value),
             _ => None,
         }
+    }
+
+    /// Propagates `entry` as `RESTORE` instead of the running command, unless it has a built-in type.
+    pub(crate) fn replicate(entry: &Entry, effects: &mut Effects) {
+        if effects.enabled && Self::of(entry).is_some() {
+            let (mut digits, payload) = (itoa::Buffer::new(), dump_uncompressed(entry));
+            let expiry = digits.format(entry.expiry().unwrap_or(0)).as_bytes();
+            effects.instead(&[
+                b"RESTORE",
+                entry.key(),
+                expiry,
+                &payload,
+                b"REPLACE",
+                b"ABSTTL",
+            ]);
+        }
+    }
+
+    /// Returns whether `entry` holds a module value that takes more than `len_max` bytes when saved.
+    pub(crate) fn exceeds(entry: &Entry, len_max: usize) -> bool {
+        // Only a value that is nearly that large in memory is worth serializing.
+        Self::of(entry).is_some_and(|value| value.0.memory() > len_max / 4)
+            && dump_uncompressed(entry).len() > len_max
     }
 
     pub(crate) fn type_name(&self) -> &'static str {

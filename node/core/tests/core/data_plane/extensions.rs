@@ -301,6 +301,8 @@ fn replica_receives_changes_and_replacements_but_no_write_without_effect() {
     rig.ask(client, "NOTE.STAMP a");
     let expected = ["MULTI", "DEL a", "NOTE.SET a 1767225600000", "EXEC"].map(encode);
     assert_eq!(rig.read_bytes(replica), expected.concat());
+    rig.ask(client, "COPY a b");
+    assert_contains(&rig.read(replica), "RESTORE\r\n$1\r\nb\r\n");
 }
 
 #[test]

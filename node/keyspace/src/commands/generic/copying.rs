@@ -5,6 +5,7 @@ use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
+use crate::extension::ModuleBox;
 
 /// Implements `RENAME key newkey`.
 pub(crate) fn rename(ctx: &mut Ctx<'_>) -> Outcome {
@@ -86,6 +87,10 @@ pub(crate) fn copy(ctx: &mut Ctx<'_>) -> Outcome {
     if target.exists() && !replace {
         ctx.reply.integer(0);
         return Ok(());
+    }
+    if db == ctx.db {
+        // A Redis replica refuses to copy the values of some module types.
+        ModuleBox::replicate(&copied, ctx.effects);
     }
     ctx.keyspace.delete(target);
     let target = ctx.keyspace.locate(access, to);
