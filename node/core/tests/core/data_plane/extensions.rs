@@ -9,7 +9,7 @@ use crate::support::{Rig, START, assert_contains, bulk, config, encode, half_a_c
 
 const OK: &str = "+OK\r\n";
 
-/// Text, of which `bad` is invalid when stored.
+/// Text, of which `bad` is invalid when stored, and `growing` stands for 2 MiB.
 #[derive(Clone, Debug)]
 struct Note(Vec<u8>);
 
@@ -24,6 +24,7 @@ impl ValueType for Note {
     fn load(input: &mut ModuleReader, _: u16) -> Result<Self, Error> {
         match input.string()?.to_vec() {
             text if text == b"bad" => Err(Error::new("a bad note")),
+            text if text == b"growing" => Ok(Self(vec![0; 2 << 20])),
             text => Ok(Self(text)),
         }
     }
@@ -371,7 +372,7 @@ fn value_that_the_extension_rejects_stops_the_load_with_its_reason() {
 
 #[test]
 fn restore_accepts_only_a_complete_valid_value_of_a_known_type() {
-    let (mut rig, client) = start("");
+    let (mut rig, client) = start("proto-max-bulk-len 1mb");
     let restore = |rig: &mut Rig, client, payload: &[u8]| {
         rig.call(client, &[b"RESTORE", b"a", b"0", payload, b"REPLACE"])
     };
@@ -385,6 +386,8 @@ fn restore_accepts_only_a_complete_valid_value_of_a_known_type() {
     ] {
         assert_eq!(restore(&mut rig, client, &bad), "-ERR Bad data format\r\n");
     }
+    let growing = payload(|out| out.string(b"growing"));
+    assert_contains(&restore(&mut rig, client, &growing), "proto-max-bulk-len");
     rig.expect(client, "NOTE.GET a", &bulk("x"));
 
     let (mut plain, [client]) = Rig::standalone("").with_clients();

@@ -9,6 +9,7 @@ use crate::encodings::hash::Hash;
 use crate::entry::Entry;
 use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
+use crate::extension::ModuleBox;
 use crate::numbers::parse_int;
 use crate::rdb::{PORTABLE_VERSION, portable_payload};
 use crate::times::{TimeForm, is_past};
@@ -49,6 +50,10 @@ pub(crate) fn restore(ctx: &mut Ctx<'_>) -> Outcome {
     let when = expiry(ctx, ttl, options);
     // Decode the payload first, so that an invalid one does not delete the existing key.
     let entry = entry(ctx, when)?;
+    // A module value can grow when it is converted from another encoding version.
+    if !ctx.from_primary && ModuleBox::exceeds(&entry, ctx.string_len_max()) {
+        return Err(ErrorReply::StringTooLong);
+    }
     let replaced = ctx.keyspace.delete(location);
     if when.is_some_and(|when| is_past(when, ctx)) {
         if replaced {
