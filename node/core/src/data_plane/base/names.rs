@@ -1,6 +1,6 @@
 //! Command name resolution with extensions and `rename-command`.
 //!
-//! ACL rules and `COMMAND` use the original names. Clients, scripts and the AOF use the new names.
+//! ACL rules and `COMMAND` use the original names. Clients and scripts use the new names.
 //! If no command is renamed, resolution costs one extra check.
 
 use std::collections::BTreeMap;
@@ -59,6 +59,18 @@ impl Names {
             |spec: &Option<&CommandSpec>| spec.is_some_and(|it| it.name == original.name);
         let (new_name, _) = renamed.iter().find(|(_, spec)| is_original(spec))?;
         Some(new_name.clone())
+    }
+
+    /// Like [`Self::resolve`], but also accepts an original name that `rename-command` has removed.
+    /// An AOF rewrite uses the original names.
+    pub(crate) fn resolve_stored(
+        &self,
+        args: Args<'_>,
+    ) -> Result<&'static CommandSpec, Box<CommandError>> {
+        self.resolve(args).or_else(|error| match *error {
+            CommandError::Unknown { .. } => self.extensions.commands().resolve(args),
+            _ => Err(error),
+        })
     }
 
     /// Looks up the command of a request, and checks its arity.

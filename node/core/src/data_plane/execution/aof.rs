@@ -105,7 +105,7 @@ fn replay_command(
     offset: u64,
 ) -> Result<(), AofLoadError> {
     let commands = plane.telemetry.stats.commands;
-    let essential = match plane.env.names.resolve(args) {
+    let essential = match plane.env.names.resolve_stored(args) {
         Ok(spec) => {
             let scripting = Attributes::REPLAYED | Attributes::MANAGES_FUNCTIONS;
             spec.flags.intersects(MAY_WRITE)

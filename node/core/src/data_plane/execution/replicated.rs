@@ -53,7 +53,11 @@ pub(crate) fn apply_replicated(
         }
         return Ok(());
     }
-    let spec = plane.env.names.resolve(args).map_err(ApplyError::unknown)?;
+    let spec = match plane.persistence.is_loading_files() {
+        true => plane.env.names.resolve_stored(args),
+        false => plane.env.names.resolve(args),
+    };
+    let spec = spec.map_err(ApplyError::unknown)?;
     plane.replication.last_applied = Some(spec);
     if db >= plane.env.settings.databases {
         return Err(ApplyError::unknown("ERR DB index is out of range"));

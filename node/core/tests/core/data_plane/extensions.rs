@@ -313,6 +313,10 @@ fn values_survive_a_restart_with_every_kind_of_persistence() {
         ("appendonly yes", "PING"),
         ("appendonly yes", "BGREWRITEAOF"),
         ("appendonly yes\naof-use-rdb-preamble no", "BGREWRITEAOF"),
+        (
+            "appendonly yes\naof-use-rdb-preamble no\nrename-command RESTORE \"\"",
+            "BGREWRITEAOF",
+        ),
     ] {
         // One value is longer than any argument may be.
         let text = format!("proto-max-bulk-len 1mb\n{text}");
