@@ -206,7 +206,9 @@ pub fn for_version(payload: &[u8], version: u16) -> Result<Cow<'_, [u8]>, DumpEr
     if header.version <= version && (same_family || header.version <= VERSION_MAX) {
         return Ok(Cow::Borrowed(payload));
     }
-    let value = read(payload, &Limits::default())?;
+    let mut parts = Parts::new(payload, &Limits::default())?;
+    parts.keep_module_values();
+    let value = join(parts)?;
     if version <= VERSION_MAX && matches!(value, Value::TimedHash(_)) {
         return Err(DumpError::BadFormat(RdbErrorKind::FieldExpires));
     }
@@ -217,9 +219,13 @@ pub fn for_version(payload: &[u8], version: u16) -> Result<Cow<'_, [u8]>, DumpEr
 /// Decodes and fully validates the value in a payload.
 ///
 /// # Errors
-/// Returns [`DumpError`] if the footer or the value is invalid.
+/// Returns [`DumpError`] if the footer or the value is invalid, and for a module value, which
+/// [`Parts::keep_module_values`] can decode.
 pub fn read(payload: &[u8], limits: &Limits) -> Result<Value, DumpError> {
-    let mut parts = Parts::new(payload, limits)?;
+    join(Parts::new(payload, limits)?)
+}
+
+fn join(mut parts: Parts) -> Result<Value, DumpError> {
     let checked = parts.is_compact();
     let (mut whole, mut unique) = (None::<Value>, Unique::default());
     while let Some(part) = parts.next()? {

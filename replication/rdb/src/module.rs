@@ -91,7 +91,9 @@ impl fmt::Display for ModuleName {
 /// let name = ModuleName::new("ReJSON-RL").unwrap();
 /// let payload = dump::write(10, true, |value| value.module(name, 3, |out| out.string(b"[1]")));
 ///
-/// let Ok(Value::Module(value)) = dump::read(&payload, &Limits::default()) else { panic!() };
+/// let mut parts = dump::Parts::new(&payload, &Limits::default()).unwrap();
+/// parts.keep_module_values();
+/// let Ok(Some(Value::Module(value))) = parts.next() else { panic!() };
 /// assert_eq!((value.name(), value.version()), (name, 3));
 /// assert_eq!(value.into_reader().string().unwrap(), "[1]");
 /// ```

@@ -43,6 +43,7 @@ pub struct Parts {
     input: Input,
     next: Next,
     keeps_extended_streams: bool,
+    keeps_module_values: bool,
 }
 
 #[derive(Debug)]
@@ -85,6 +86,7 @@ impl Parts {
             input,
             next,
             keeps_extended_streams: false,
+            keeps_module_values: false,
         })
     }
 
@@ -92,6 +94,12 @@ impl Parts {
     /// state. By default, such a stream is [converted](crate::ExtendedStream::into_plain).
     pub const fn keep_extended_streams(&mut self) {
         self.keeps_extended_streams = true;
+    }
+
+    /// Makes the decoder return [`Value::Module`] for the value of a module type. By default, such
+    /// a value is unsupported.
+    pub const fn keep_module_values(&mut self) {
+        self.keeps_module_values = true;
     }
 
     /// Returns `true` if [`next`](Self::next) has returned all parts of the value.
@@ -136,6 +144,9 @@ impl Parts {
                 self.last(value, true)
             }
             Next::Decoded(value) => self.last(value, true),
+            Next::First(Assembly::Module(value)) if !self.keeps_module_values => {
+                Err(DumpError::BadFormat(RdbErrorKind::Module(value.name())))
+            }
             Next::First(assembly) => self.step(assembly, true),
             Next::More(assembly) => self.step(assembly, false),
         }

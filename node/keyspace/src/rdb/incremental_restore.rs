@@ -58,6 +58,7 @@ impl IncrementalRestore {
         };
         let mut parts = Parts::with_version_check(payload, &limits, options.version_check)?;
         parts.keep_extended_streams();
+        parts.keep_module_values();
         Ok(Self {
             parts,
             extensions: keyspace.extensions().clone(),

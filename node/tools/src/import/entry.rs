@@ -61,13 +61,15 @@ pub(super) fn explain_rejection(payload: &[u8], error: &str) -> String {
     }
 }
 
-/// Decodes a payload. Unlike [`dump::read`], keeps the state of an [`ExtendedStream`].
+/// Decodes a payload. Unlike [`dump::read`], accepts a module value, and keeps the state of an
+/// [`ExtendedStream`].
 pub(super) fn read_payload(payload: &[u8]) -> Result<Value, DumpError> {
-    if !is_extended_stream(payload) {
+    if !is_extended_stream(payload) && !modules::is_in(payload) {
         return dump::read(payload, &Limits::default());
     }
     let mut parts = Parts::new(payload, &Limits::default())?;
     parts.keep_extended_streams();
+    parts.keep_module_values();
     let mut whole = Value::StreamNodes(Vec::new());
     while let Some(part) = parts.next()? {
         whole = whole.joined(part);

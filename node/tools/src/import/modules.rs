@@ -2,19 +2,21 @@
 //! load them. The extensions of this program are needed only to compare and to check them.
 
 use shoal_keyspace::{Extension, Extensions, KeyspaceConfig, Store, UnixMillis};
-use shoal_rdb::{Limits, ModuleName, ModuleValue, Value, ValueType, dump};
+use shoal_rdb::{ModuleName, ModuleValue, Value, ValueType};
 
-use super::entry::write_payload;
+use super::entry::{read_payload, write_payload};
 use super::source::VERSION;
 use super::target::Target;
 use crate::extensions::extensions;
 
+/// Returns whether a `DUMP` payload has a module value.
+pub(super) fn is_in(payload: &[u8]) -> bool {
+    payload.first() == Some(&ValueType::Module.id())
+}
+
 /// Returns the name of the type in a `DUMP` payload, if it is a module type.
 pub(super) fn type_in(payload: &[u8]) -> Option<ModuleName> {
-    payload
-        .first()
-        .filter(|id| **id == ValueType::Module.id())?;
-    match dump::read(payload, &Limits::default()) {
+    match is_in(payload).then(|| read_payload(payload))? {
         Ok(Value::Module(value)) => Some(value.name()),
         _ => None,
     }

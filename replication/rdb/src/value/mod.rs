@@ -74,8 +74,8 @@ pub enum Value {
     /// Like [`Value::Stream`], with the state of `XADD IDMP` and `XNACK`. Readers return this
     /// variant only on request; see [`ExtendedStream`].
     ExtendedStream(Box<ExtendedStream>),
-    /// The value of a module type, which always has one part. A [`Reader`](crate::Reader) returns
-    /// this variant only [on request](crate::Reader::keep_module_values).
+    /// The value of a module type, which always has one part. Readers return this variant only
+    /// [on request](crate::Reader::keep_module_values).
     Module(ModuleValue),
 }
 

@@ -5,12 +5,16 @@ use shoal_rdb::{
     Writer, WriterConfig, dump,
 };
 
-use crate::common::{assert_rejected, read, read_body};
-
 const NAME: ModuleName = ModuleName::new("ReJSON-RL").unwrap();
 const OTHER: ModuleName = ModuleName::new("other_0-9").unwrap();
 /// The type byte and the module ID that Redis writes for version 3 of [`NAME`].
 const HEAD: &[u8] = b"\x07\x81\x45\xe2\x52\x38\xdf\x91\x2c\x03";
+
+fn read(payload: &[u8]) -> Result<Value, dump::DumpError> {
+    let mut parts = dump::Parts::new(payload, &Limits::default())?;
+    parts.keep_module_values();
+    Ok(parts.next()?.unwrap())
+}
 
 fn save(out: &mut ModuleWriter<'_>) {
     out.unsigned(u64::MAX);
@@ -68,11 +72,18 @@ fn module_value_keeps_every_kind_of_item() {
 }
 
 #[test]
-fn malformed_module_value_is_rejected() {
-    assert_rejected(HEAD, RdbErrorKind::UnexpectedEnd);
-    assert_rejected(&[HEAD, b"\x06"].concat(), RdbErrorKind::UnknownOpcode(6));
-    assert_rejected(&[HEAD, b"\0\0"].concat(), RdbErrorKind::TrailingBytes);
-    assert!(read_body(&[HEAD, b"\0"].concat()).is_ok());
+fn malformed_or_unrequested_module_value_is_rejected() {
+    let payload = |items: &[u8]| dump::append_footer([HEAD, items].concat(), 10);
+    let error = |kind| Err(dump::DumpError::BadFormat(kind));
+    assert_eq!(read(&payload(b"")), error(RdbErrorKind::UnexpectedEnd));
+    assert_eq!(
+        read(&payload(b"\x06")),
+        error(RdbErrorKind::UnknownOpcode(6))
+    );
+    assert_eq!(read(&payload(b"\0\0")), error(RdbErrorKind::TrailingBytes));
+    assert!(read(&payload(b"\0")).is_ok());
+    let unrequested = dump::read(&payload(b"\0"), &Limits::default());
+    assert_eq!(unrequested, error(RdbErrorKind::Module(NAME)));
 }
 
 #[test]
