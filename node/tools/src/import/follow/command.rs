@@ -239,7 +239,6 @@ pub(super) mod tests {
             ("DOC.RESET", Effect::Unknown),
         ] {
             assert_eq!(effect(text), expected, "{text}");
-            assert_eq!(effect_in("shoal_version:1", text), expected, "{text}");
         }
     }
 

@@ -20,13 +20,12 @@ impl SourceCommands {
 
     /// Reads the source's modules from its reply to `INFO`.
     pub(super) fn handle_info(&mut self, info: &Info) {
-        let is_shoal = info.get("shoal_version").is_some();
         let is_listed = |name| {
             let mut modules = info.fields().filter(|(field, _)| *field == "module");
             modules.any(|(_, line)| Info::subfield(line, "name") == Some(name))
         };
         let names = self.catalog.sets().iter().map(|set| set.name());
-        self.shared = names.filter(|name| is_shoal || is_listed(*name)).collect();
+        self.shared = names.filter(|name| is_listed(*name)).collect();
     }
 
     pub(super) fn find(&self, args: Args<'_>) -> Option<&'static Command> {
