@@ -26,7 +26,13 @@ type Items = (Vec<Item>, Result<(), RdbError>, u64);
 
 /// Parses `stream` in reads of `piece` bytes. Returns the items, the result and the final offset.
 fn items(stream: &[u8], piece: usize) -> Items {
-    items_of(Reader::new(limits()), stream, piece)
+    items_of(reader(limits()), stream, piece)
+}
+
+fn reader(limits: Limits) -> Reader {
+    let mut reader = Reader::new(limits);
+    reader.keep_module_values();
+    reader
 }
 
 fn limits() -> Limits {
@@ -151,7 +157,7 @@ fn assert_round_trips(entries: &[Item], version: u16) {
     assert_eq!(header.map(|header| header.version), Some(expected_version));
     // Read back with the default limits. Converting a value from an old encoding can produce a
     // string longer than the limit used for the fuzz input.
-    let (found, result, _) = items_of(Reader::new(Limits::default()), &file, 4096);
+    let (found, result, _) = items_of(reader(Limits::default()), &file, 4096);
     assert_eq!(result, Ok(()));
     let found = self::entries(&found);
     assert_eq!(found.len(), entries.len());
