@@ -218,7 +218,10 @@ fn contents(primaries: &[u16]) -> Contents {
         for key in keys {
             let expiry = text_of(&client.receive());
             if let Some(payload) = client.receive().as_bytes() {
-                let value = dump::read(payload, &Limits::default()).unwrap();
+                let mut parts = dump::Parts::new(payload, &Limits::default()).unwrap();
+                parts.keep_module_values();
+                let parts = std::iter::from_fn(|| parts.next().unwrap());
+                let value = parts.reduce(Value::joined).unwrap();
                 all.insert((db, key), (expiry, value));
             }
         }
