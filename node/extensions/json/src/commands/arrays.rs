@@ -123,12 +123,15 @@ pub(super) fn arrpop(call: &mut Call<'_>) -> Result<(), Error> {
         call.db.notify("json.arrpop", call.key()?);
         if path_index > 2 {
             // A replica would refuse the option, because the replication link uses RESP2.
-            let arguments = call
-                .args
-                .iter()
-                .take(2)
-                .chain(call.args.iter().skip(4).take(2));
-            call.db.replicate_as(&arguments.collect::<Vec<_>>());
+            let mut command = vec![call.arg(0), call.arg(1)];
+            command.extend(call.args.iter().skip(path_index).take(2));
+            let dotted;
+            if request::is_keyword(call, path_index, "FORMAT") {
+                // Without the dot, the replica would take this legacy path for the option.
+                dotted = [b".", call.arg(path_index)].concat();
+                command[2] = &dotted;
+            }
+            call.db.replicate_as(&command);
         }
     }
     let write = |element: Option<&Vec<u8>>, reply: &mut ReplyWriter<'_>| match element {

@@ -18,6 +18,14 @@ fn replicated_commands_mean_the_same_in_both_families() {
         ("JSON.NUMINCRBY k $[0] 1", "JSON.NUMINCRBY k $[0] 1"),
         ("JSON.MSET k $[0] 1 k $[1] 1", ""),
         ("JSON.DEL k $[0]", "JSON.DEL k"),
+        (
+            r#"JSON.SET k $ {"format":[1]}"#,
+            r#"JSON.SET k $ {"format":[1]}"#,
+        ),
+        (
+            "JSON.ARRPOP k FORMAT STRINGS format 0",
+            "JSON.ARRPOP k .format 0",
+        ),
     ] {
         primary.line(line);
         assert_eq!(primary.replicated, replicated, "{line}");
