@@ -13,7 +13,7 @@ use crate::text::scan;
 /// One buffer holds every label, followed by its value if that is a leaf, or else by the index of a
 /// child node. An item that grows moves to the end of the buffer, which is compacted when a quarter
 /// of it is unused.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub(super) struct Items {
     buffer: Vec<u8>,
     slots: VecDeque<Slot>,
@@ -31,6 +31,20 @@ struct Slot([u8; 6]);
 
 const LONG_ITEM: usize = (1 << 11) - 1;
 const WORD: usize = size_of::<usize>();
+
+impl Clone for Items {
+    fn clone(&self) -> Self {
+        // A clone has no spare capacity, so its children can be smaller.
+        let children = self.children.clone();
+        Self {
+            buffer: self.buffer.clone(),
+            slots: self.slots.clone(),
+            children_heap_bytes: children.iter().map(|it| it.value().heap_bytes()).sum(),
+            children,
+            ..*self
+        }
+    }
+}
 
 impl Items {
     /// Splits the container at the start of `text`.

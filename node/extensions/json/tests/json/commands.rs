@@ -276,3 +276,17 @@ fn only_changes_publish_events() {
     let event = |line: &str| format!("json.{}", line.split(' ').next().unwrap().to_lowercase());
     assert_eq!(events, changes.map(event));
 }
+
+#[test]
+fn memory_of_a_copy_falls_when_its_large_member_is_deleted() {
+    let mut server = Server::new();
+    let (large, small) = ("x".repeat(800_000), "x".repeat(1000));
+    server.line(&format!(
+        r#"JSON.SET k $ {{"large":"{large}","small":"{small}"}}"#
+    ));
+    server.line(r#"JSON.STRAPPEND k $.large "y""#);
+    assert_eq!(server.line("COPY k copy"), ":1");
+    assert_eq!(server.line("JSON.DEL copy $.large"), ":1");
+    let usage: usize = server.line("MEMORY USAGE copy")[1..].parse().unwrap();
+    assert!(usage < 4000, "{usage}");
+}
