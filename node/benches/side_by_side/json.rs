@@ -1,7 +1,7 @@
 //! Compares the JSON commands with valkey-json, on documents of 1 KB and 1 MB.
 //!
-//! The section runs only if `SIDE_BY_SIDE_JSON_MODULE` names the valkey-json library. Its peer is
-//! always Valkey.
+//! The peer is always Valkey, with the library that `SIDE_BY_SIDE_JSON_MODULE` names. Without that
+//! variable, the section measures only Shoal.
 
 use std::env;
 use std::error::Error;
@@ -16,7 +16,6 @@ use crate::parts::comparison::Comparison;
 use crate::parts::program::Program;
 use crate::parts::server::Server;
 
-const PROGRAMS: [Program; 2] = [Program::Shoal, Program::Valkey];
 /// The text of all documents of a dataset, in bytes.
 const DATASET_BYTES: usize = 64_000_000;
 /// The most bytes of documents that a pipeline and a run transfer.
@@ -73,25 +72,24 @@ pub(crate) fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
     if !crate::chosen("json", "JSON") {
         return Ok(());
     }
-    let Ok(module) = env::var("SIDE_BY_SIDE_JSON_MODULE") else {
-        let remedy = "set SIDE_BY_SIDE_JSON_MODULE to the path of valkey-json's libjson.so";
-        if env::var_os("SIDE_BY_SIDE").is_some() {
-            return Err(format!("cannot run the section json: {remedy}").into());
-        }
-        println!("\nSkipping the section json: {remedy}.");
-        return Ok(());
-    };
-    let module = Path::new(&module)
-        .canonicalize()
-        .map_err(|error| format!("cannot open SIDE_BY_SIDE_JSON_MODULE={module}: {error}"))?;
-    let labels = PROGRAMS.map(Program::label);
+    let mut programs = vec![(Program::Shoal, Vec::new())];
+    if let Ok(module) = env::var("SIDE_BY_SIDE_JSON_MODULE") {
+        let path = Path::new(&module)
+            .canonicalize()
+            .map_err(|error| format!("cannot open SIDE_BY_SIDE_JSON_MODULE={module}: {error}"))?;
+        let options = vec!["--loadmodule".to_owned(), path.display().to_string()];
+        programs.push((Program::Valkey, options));
+    } else {
+        println!("\nTo compare with valkey-json, set SIDE_BY_SIDE_JSON_MODULE to its libjson.so.");
+    }
+    let labels = Vec::from_iter(programs.iter().map(|(program, _)| program.label()));
     let title = "JSON: CPU µs per command, resident bytes per document";
     println!("\n{}", Comparison::header_of(title, &labels));
     for shape in &SHAPES {
         for (size, bytes) in [("1 KB", 1000), ("1 MB", 1_000_000)] {
             let dataset = Dataset::new(shape, bytes, scale);
             let name = format!("{}, {size}", shape.name);
-            compare_dataset(&dataset, &name, &module.to_string_lossy(), scale)?;
+            compare_dataset(&dataset, &name, &programs, scale)?;
         }
     }
     Ok(())
@@ -100,15 +98,13 @@ pub(crate) fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
 fn compare_dataset(
     dataset: &Dataset<'_>,
     name: &str,
-    module: &str,
+    programs: &[(Program, Vec<String>)],
     scale: Scale,
 ) -> Result<(), Box<dyn Error>> {
     let mut sides = Vec::new();
-    for (program, options) in PROGRAMS
-        .into_iter()
-        .zip([&[][..], &["--loadmodule", module]])
-    {
-        sides.push(Side::start(program, options, dataset, scale)?);
+    for (program, options) in programs {
+        let options = Vec::from_iter(options.iter().map(String::as_str));
+        sides.push(Side::start(*program, &options, dataset, scale)?);
     }
     thread::sleep(scale.settle_time);
     let memory = Comparison::measure(&mut sides, 1, |side| {

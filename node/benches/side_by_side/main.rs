@@ -19,7 +19,7 @@
 //! - `SIDE_BY_SIDE_SHOAL=path` measures another build.
 //! - `SIDE_BY_SIDE_PEER=redis8,valkey` lists the servers to compare with. Each is `redis` (the
 //!   default), `redis8`, `valkey` or a path. An empty list measures only Shoal.
-//! - `SIDE_BY_SIDE_JSON_MODULE=path` names the library of valkey-json, which `json` needs.
+//! - `SIDE_BY_SIDE_JSON_MODULE=path` names the library of valkey-json, the peer in `json`.
 //! - `SIDE_BY_SIDE_CHART=path` writes an SVG chart of the command benchmarks.
 
 #![allow(clippy::print_stdout)]
