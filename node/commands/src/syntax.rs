@@ -338,6 +338,7 @@ const fn parse_kind(name: &str) -> Option<ArgKind> {
         b"string" => ArgKind::String,
         b"integer" => ArgKind::Integer,
         b"double" => ArgKind::Double,
+        b"key" => ArgKind::Key,
         _ => return None,
     })
 }

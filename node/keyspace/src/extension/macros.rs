@@ -15,8 +15,8 @@
 ///
 /// The syntax determines the arity, the positions of the keys and the reply to `COMMAND DOCS`. It
 /// consists of `KEYWORDS`, `arguments`, `[optional]`, `(one | other)` and `repeated...` parts. An
-/// argument named `key` is a key, and a type can follow a name, as in `count:integer`. Subcommands
-/// are not supported.
+/// argument can have a type, as in `count:integer` and `target:key`; one named `key` is a key.
+/// Subcommands are not supported.
 ///
 /// | Field | Meaning |
 /// | --- | --- |
