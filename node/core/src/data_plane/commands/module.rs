@@ -52,5 +52,5 @@ pub(super) fn unload(cx: ModuleContext<'_>, call: &Call<'_>) -> Outcome {
         true => "the module is compiled in, and can't be unloaded",
         false => "no such module with that name",
     };
-    Err(format!("ERR Error unloading module: {reason}").into())
+    Err(format!("ERR Error unloading module: {reason}"))
 }

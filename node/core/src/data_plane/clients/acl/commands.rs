@@ -165,7 +165,7 @@ pub(crate) fn cat_among<H: 'static>(
             } else if let Some(set) = sets.iter().find(is_named) {
                 set.commands().iter().map(|spec| spec.name).collect()
             } else {
-                return Err(format!("ERR Unknown category '{shown}'").into());
+                return Err(format!("ERR Unknown category '{shown}'"));
             }
         }
     };
