@@ -112,7 +112,10 @@ shoal_keyspace::extension! {
 
 fn boot(text: &str, disk: MemoryDisk) -> (Rig, ClientId) {
     let text = format!("enable-debug-command yes\nrepl-diskless-sync no\n{text}");
-    let (mut rig, notes) = (Rig::standalone(""), Extensions::new([&NOTES]).unwrap());
+    let (mut rig, notes) = (
+        Rig::standalone(""),
+        Extensions::new([&NOTES]).expect("no conflict"),
+    );
     rig.plane = DataPlane::from_disk_with_extensions(config(&text), notes, 1, START);
     rig.disk = disk;
     rig.run_pending();
@@ -125,7 +128,7 @@ fn start(text: &str) -> (Rig, ClientId) {
 }
 
 fn payload(save: impl FnOnce(&mut ModuleWriter<'_>)) -> Vec<u8> {
-    let name = ModuleName::new(Note::NAME).unwrap();
+    let name = ModuleName::new(Note::NAME).expect("a valid name");
     dump::write(10, false, |value| value.module(name, 2, save))
 }
 
