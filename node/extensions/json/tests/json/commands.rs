@@ -290,3 +290,14 @@ fn memory_of_a_copy_falls_when_its_large_member_is_deleted() {
     let usage: usize = server.line("MEMORY USAGE copy")[1..].parse().unwrap();
     assert!(usage < 4000, "{usage}");
 }
+
+#[test]
+fn regular_expressions_follow_the_rules_of_unicode() {
+    let mut server = Server::new();
+    for pattern in ["(?i)é", r"^\\w$", r"\\p{Lu}"] {
+        server.line(r#"JSON.SET k $ ["É","-"]"#);
+        let reply = server.line(&format!(r#"JSON.DEL k $[?(@=~"{pattern}")]"#));
+        assert_eq!(reply, ":1", "{pattern}");
+        assert!(server.line("JSON.GET k").ends_with(r#"["-"]"#), "{pattern}");
+    }
+}
