@@ -8,15 +8,24 @@ use crate::path::Location;
 use crate::text::string;
 use crate::tree::{Change, Kind, Node, Value};
 
+/// Redis deletes one more array element for each repetition of a match. A replica that fails on such
+/// a command copies its primary again. This crate replicates the resulting document instead.
+const AMBIGUOUS: Error = Error::from_static("ERR cannot replay JSON.DEL with a repeated match");
+
 pub(super) fn del(call: &mut Call<'_>) -> Result<(), Error> {
     let (key, path) = (call.key()?, request::path(call, 2)?);
     let mut budget = Budget::new(request::source(call));
+    let (is_replay, mut remainder) = (call.is_replay(), None);
     let outcome = request::edit(&mut call.db, key, |document| {
         if path.is_root() {
             return Ok((1, true));
         }
         budget.allow_for(document.value().text_len());
-        let matches = path.outermost(document.value(), &mut budget)?;
+        let (matches, is_repeated) =
+            path.outermost_and_repetition(document.value(), &mut budget)?;
+        if is_repeated && is_replay {
+            return Err(AMBIGUOUS);
+        }
         let mut locations: Vec<_> = matches.into_iter().map(|(location, _)| location).collect();
         if locations.is_empty() {
             return Ok((0, false));
@@ -26,6 +35,7 @@ pub(super) fn del(call: &mut Call<'_>) -> Result<(), Error> {
         for siblings in locations.chunk_by(|a, b| parent(a) == parent(b)) {
             remove_siblings(document, siblings);
         }
+        remainder = is_repeated.then(|| document.value().to_text().into_owned());
         Ok((locations.len(), document.value().text_len() == 2))
     })?;
     let (count, deletes_key) = outcome.unwrap_or_default();
@@ -33,6 +43,9 @@ pub(super) fn del(call: &mut Call<'_>) -> Result<(), Error> {
         call.db.remove(key)?;
         // A Valkey replica would keep the empty document.
         call.db.replicate_as(&[b"JSON.DEL", key.name()]);
+    } else if let Some(text) = remainder {
+        call.db
+            .replicate_as(&[b"JSON.SET", key.name(), b"$", &text]);
     }
     if count > 0 {
         call.db.notify("json.del", key);

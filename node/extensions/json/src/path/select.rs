@@ -46,12 +46,24 @@ impl Path<'_> {
         root: Value<'v>,
         budget: &mut Budget,
     ) -> Result<Matches<'v>, Error> {
-        let mut matches = self.locate(root, budget)?;
+        Ok(self.outermost_and_repetition(root, budget)?.0)
+    }
+
+    /// Like [`outermost`](Self::outermost), and also returns whether one of those was repeated.
+    pub(crate) fn outermost_and_repetition<'v>(
+        &self,
+        root: Value<'v>,
+        budget: &mut Budget,
+    ) -> Result<(Matches<'v>, bool), Error> {
+        let (mut matches, mut is_repeated) = (self.locate(root, budget)?, false);
         if matches.len() > 1 {
             matches.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
-            matches.dedup_by(|(inner, _), (outer, _)| inner.starts_with(outer));
+            matches.dedup_by(|(inner, _), (outer, _)| {
+                is_repeated |= inner == outer;
+                inner.starts_with(outer)
+            });
         }
-        Ok(matches)
+        Ok((matches, is_repeated))
     }
 
     fn select<'v>(

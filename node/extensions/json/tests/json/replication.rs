@@ -18,6 +18,8 @@ fn replicated_commands_mean_the_same_in_both_families() {
         ("JSON.NUMINCRBY k $[0] 1", "JSON.NUMINCRBY k $[0] 1"),
         ("JSON.MSET k $[0] 1 k $[1] 1", ""),
         ("JSON.DEL k $[0]", "JSON.DEL k"),
+        ("JSON.SET k $ [1,2,3]", "JSON.SET k $ [1,2,3]"),
+        ("JSON.DEL k $[0,0]", "JSON.SET k $ [2,3]"),
         (
             r#"JSON.SET k $ {"format":[1]}"#,
             r#"JSON.SET k $ {"format":[1]}"#,
@@ -96,4 +98,13 @@ fn addition_to_a_document_that_valkey_has_emptied_applies() {
         replayed("[1]", &["JSON.DEL k $[0]", "JSON.SET k $ 2 XX"]),
         "2"
     );
+}
+
+#[test]
+fn replayed_deletion_with_a_repeated_match_fails_instead_of_guessing() {
+    let mut replica = Server::new();
+    replica.replay(&["JSON.SET", "k", "$", "[1,2,3]"]);
+    let reply = replica.replay(&["JSON.DEL", "k", "$[0,0]"]);
+    assert!(reply.contains("repeated match"), "{reply}");
+    assert!(replica.line("JSON.GET k").ends_with("[1,2,3]"));
 }
