@@ -24,6 +24,7 @@
 /// | `keys` | The [flags](crate::command::KeyFlags) of each key in the syntax, as in `"RW update, RO access"`. ACL rules require read permission for `access`, and write permission for `insert`, `update` and `delete`. |
 /// | `rules` | [Key specifications](crate::command::KeySpec), instead of `keys`, for keys at other positions |
 /// | `arity`, `acl` | The arity and further ACL categories, if the syntax and the flags do not imply them |
+/// | `tips` | Hints for clients and tools. With `module_replay:exact`, `shoal import` replays the command of a Redis module with the same `name`, instead of copying its keys again. |
 /// | `since`, `cost` | The first version and the time complexity, for `COMMAND DOCS` |
 ///
 /// Invalid syntax, an unknown flag and an invalid type name are compile errors. So is a declaration

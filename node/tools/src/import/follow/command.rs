@@ -203,6 +203,8 @@ pub(super) mod tests {
         static DOCUMENTS { name: "docs", version: 1, category: "docs", types: [] }
         /// Has a key that is not its first argument.
         fn set "DOC.SET mode key" { flags: "write", keys: "RW update", }
+        /// Has the same result in every server.
+        fn exact "DOC.EXACT key" { flags: "write", keys: "RW update", tips: &["module_replay:exact"], }
         /// Has several keys.
         fn mset "DOC.MSET pair=(key value)..." { flags: "write", keys: "RW update", }
         /// Has no keys.
@@ -218,7 +220,10 @@ pub(super) mod tests {
     }
 
     fn effect(text: &'static str) -> Effect {
-        effect_in("module:name=other,ver=1\r\nmodule:name=docs,ver=1", text)
+        effect_in(
+            "shoal_version:1\r\nmodule:name=other,ver=1\r\nmodule:name=docs,ver=1",
+            text,
+        )
     }
 
     /// Returns the effect of a command in a source whose reply to `INFO` is `info`.
@@ -248,6 +253,14 @@ pub(super) mod tests {
         let recopy = Effect::Recopy(vec![key(2, "a")]);
         assert_eq!(effect_in(info, "DOC.SET m a"), recopy);
         assert_eq!(effect_in(info, "SET a 1"), Effect::OneKey(1));
+    }
+
+    #[test]
+    fn command_of_a_redis_module_is_replayed_only_if_it_is_declared_exact() {
+        let (info, recopy) = ("module:name=docs,ver=1", Effect::Recopy(vec![key(2, "a")]));
+        assert_eq!(effect_in(info, "DOC.SET m a"), recopy);
+        assert_eq!(effect_in(info, "DOC.EXACT a"), Effect::OneKey(1));
+        assert_eq!(effect_in("module:name=other", "DOC.EXACT a"), recopy);
     }
 
     #[test]
