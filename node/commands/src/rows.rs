@@ -373,6 +373,10 @@ impl Rows {
             let is_pair =
                 matches!(arg.kind, ArgKind::Block) && matches!(arg.arguments[0].kind, ArgKind::Key);
             if matches!(arg.kind, ArgKind::Key) || is_pair {
+                assert!(
+                    !flags.is_empty(),
+                    "the syntax has more keys than the field `keys` has flags for"
+                );
                 let comma = count_fields(flags, b',') > 1;
                 let mut end = 0;
                 while end < flags.len() && flags.as_bytes()[end] != b',' {

@@ -161,6 +161,10 @@ impl<const N: usize> SyntaxParser<'_, N> {
             arg.display = Some(shown);
         }
         if matches!(arg.kind, ArgKind::Key) {
+            assert!(
+                self.key_spec_count > 0,
+                "a command with a key needs the field `keys`"
+            );
             let last = self.key_spec_count - 1;
             let rule = if self.next_key_spec < last {
                 self.next_key_spec

@@ -27,8 +27,9 @@
 /// | `tips` | Hints for clients and tools. With `module_replay:exact`, `shoal import` replays the command of a Redis module with the same `name`, instead of copying its keys again. |
 /// | `since`, `cost` | The first version and the time complexity, for `COMMAND DOCS` |
 ///
-/// Invalid syntax, an unknown flag and an invalid type name are compile errors. So is a declaration
-/// that would bypass a check, such as a changed key for which no write permission is required:
+/// The summary is required. Invalid syntax and an unknown flag are compile errors that quote the
+/// syntax or the flag. An invalid type name does not compile either, nor does a declaration that
+/// would bypass a check, such as a changed key for which no write permission is required:
 ///
 /// ```compile_fail,E0080
 /// # fn set(_: &mut shoal_keyspace::extension::Call<'_>) -> Result<(), shoal_keyspace::extension::Error> { Ok(()) }
