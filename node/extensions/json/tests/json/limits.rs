@@ -175,7 +175,9 @@ fn path_that_multiplies_its_work_is_refused() {
     );
     assert_eq!(client.line("JSON.STRLEN k $[?@=~'^x+$']"), "<100000>");
     let groups = format!("JSON.STRLEN k $[?@=~'{}']", "()".repeat(1000));
-    assert_eq!(client.line(&groups), "<>");
+    assert_refused(&mut client, &groups, "work limit");
+    let classes = format!("JSON.STRLEN k $[?@=~'(?i){}']", "[^x]".repeat(1000));
+    assert_refused(&mut client, &classes, "work limit");
 
     let mut client = Client::with(&repeated(&repeated("0", 50_000), 1));
     let zeros = repeated("0", 10_000);
