@@ -242,7 +242,7 @@ impl Loader<'_> {
             (b"user", [user, ..]) => self.user(user, tokens)?,
             (b"loadmodule", [path, ..]) => {
                 return Err(format!(
-                    "Shoal does not support modules and cannot load {}; remove this line. JSON and Bloom filters are built in. Can't load module: server aborting",
+                    "Shoal does not support modules and cannot load {}; remove this line. The shoal binary needs no module for JSON and Bloom filters. Can't load module: server aborting",
                     lossy(path)
                 ));
             }
