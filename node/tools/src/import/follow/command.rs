@@ -197,7 +197,7 @@ pub(super) mod tests {
         Ok(())
     }
 
-    use {reply_ok as mset, reply_ok as reset, reply_ok as set};
+    use {reply_ok as exact, reply_ok as mset, reply_ok as reset, reply_ok as set};
 
     shoal_keyspace::extension! {
         static DOCUMENTS { name: "docs", version: 1, category: "docs", types: [] }
