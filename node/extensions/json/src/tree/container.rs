@@ -2,8 +2,7 @@
 
 use std::hash::{DefaultHasher, Hasher};
 
-use hashbrown::HashTable;
-
+use super::index::Index;
 use super::items::Items;
 use super::{Change, Value};
 use crate::text::scan;
@@ -16,7 +15,7 @@ pub(crate) struct Container {
     is_object: bool,
     items: Items,
     /// The positions of the members by name. Empty for an array, and optional for a small object.
-    index: HashTable<u32>,
+    index: Index,
     /// The seed of the index: a hash of the items at the time when the index was built. An
     /// extension has no source of randomness, and with this seed, names that were chosen to collide
     /// change the seed that they were chosen for.
@@ -29,7 +28,7 @@ impl Container {
         let mut container = Self {
             is_object: text[0] == b'{',
             items: Items::new(text),
-            index: HashTable::new(),
+            index: Index::with_capacity(0),
             seed: 0,
         };
         container.build_index(container.len());
@@ -51,7 +50,7 @@ impl Container {
     }
 
     pub(super) fn heap_bytes(&self) -> usize {
-        size_of::<Self>() + self.items.heap_bytes() + self.index.allocation_size()
+        size_of::<Self>() + self.items.heap_bytes() + self.index.heap_bytes()
     }
 
     /// Returns the name and the value at `position`. The name of an element is empty.
@@ -65,11 +64,10 @@ impl Container {
 
     pub(super) fn member(&self, name: &[u8]) -> Option<(usize, Value<'_>)> {
         let has_name = |position| scan::has_name(self.items.bytes(position), name);
-        let position = if self.index.is_empty() {
+        let position = if self.index.len() == 0 {
             (0..self.len()).find(|&position| has_name(position))?
         } else {
-            let hash = hash(self.seed, name);
-            *(self.index).find(hash, |&position| has_name(position as usize))? as usize
+            self.index.find(hash(self.seed, name), has_name)?
         };
         Some((position, self.items.value(position, name.len() + 1)))
     }
@@ -138,14 +136,9 @@ impl Container {
             return;
         };
         let (seed, last) = (self.seed, self.len() - 1);
-        let is_removed = |entry: &u32| *entry as usize == position;
-        if let Ok(entry) = self.index.find_entry(hash(seed, name), is_removed) {
-            entry.remove();
-            let moved = hash(seed, name_at(&self.items, last));
-            if let Some(entry) = self.index.find_mut(moved, |&entry| entry as usize == last) {
-                *entry = position as u32;
-            }
-        }
+        self.index.remove(hash(seed, name), position);
+        let moved = hash(seed, name_at(&self.items, last));
+        self.index.relocate(moved, last, position);
         self.items.swap_remove(position);
         if self.len() < self.index.capacity() / 8 {
             self.build_index(self.len());
@@ -154,21 +147,20 @@ impl Container {
 
     /// Replaces the index with one that has room for `capacity` members.
     fn build_index(&mut self, capacity: usize) {
-        self.index = HashTable::new();
+        self.index = Index::with_capacity(0);
         if !self.is_object || self.len() <= LINEAR_MEMBERS {
             return;
         }
         let mut hasher = DefaultHasher::new();
         hasher.write(self.items.buffer());
         self.seed = hasher.finish();
-        self.index = HashTable::with_capacity(capacity);
+        self.index = Index::with_capacity(capacity);
         (0..self.len()).for_each(|position| self.index_member(position));
     }
 
     fn index_member(&mut self, position: usize) {
-        let hash_at = |position: &u32| hash(self.seed, name_at(&self.items, *position as usize));
-        let position = position as u32;
-        (self.index).insert_unique(hash_at(&position), position, hash_at);
+        let hash_at = |position| hash(self.seed, name_at(&self.items, position));
+        self.index.insert(position, hash_at);
     }
 }
 

@@ -8,6 +8,7 @@
 //! A *location* identifies a value by its position in each container from the root.
 
 mod container;
+mod index;
 mod items;
 mod long_string;
 mod node;

@@ -301,3 +301,19 @@ fn regular_expressions_follow_the_rules_of_unicode() {
         assert!(server.line("JSON.GET k").ends_with(r#"["-"]"#), "{pattern}");
     }
 }
+
+#[test]
+fn members_are_found_while_an_object_grows_beyond_16_bit_positions() {
+    let mut server = Server::new();
+    let members = Vec::from_iter((0..57_000).map(|n| format!(r#""m{n}":{n}"#)));
+    server.line(&format!("JSON.SET k $ {{{}}}", members.join(",")));
+    for n in 57_000..66_000 {
+        server.line(&format!("JSON.SET k $.m{n} {n}"));
+    }
+    assert_eq!(server.line("JSON.DEL k $.m7"), ":1");
+    for n in [0, 57_343, 57_344, 65_535, 65_536, 65_999] {
+        let reply = server.line(&format!("JSON.GET k $.m{n}"));
+        assert!(reply.ends_with(&format!("[{n}]")), "{n}: {reply}");
+    }
+    assert!(server.line("JSON.GET k $.m7").ends_with("[]"));
+}
