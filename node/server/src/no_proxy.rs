@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use shoal_acl::Catalog;
 use shoal_config::Config;
 use shoal_slots::ClusterView;
 
@@ -19,7 +20,7 @@ use crate::tls::Tls;
 pub(crate) struct ProxyPort;
 
 impl ProxyPort {
-    pub(crate) fn new(_: Connector, _: Tls) -> Self {
+    pub(crate) fn new(_: Catalog, _: Connector, _: Tls) -> Self {
         Self
     }
 
