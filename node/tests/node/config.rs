@@ -45,6 +45,7 @@ const INVALID_COMMAND_LINES: &[&str] = &[
     "--proc-title-template {nope}",
     "--shutdown-on-sigint save nosave",
     "--rename-command no-such-command x",
+    "--rename-command json.get x",
     "--nonsense 1",
     "--nonsense",
     "--include",

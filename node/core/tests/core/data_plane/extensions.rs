@@ -369,6 +369,34 @@ fn node_without_the_extension_refuses_its_files_and_names_the_cause() {
 }
 
 #[test]
+fn node_without_the_extension_skips_its_values_on_request() {
+    for (text, save) in [
+        ("", "SAVE"),
+        ("appendonly yes\naof-use-rdb-preamble no", "BGREWRITEAOF"),
+    ] {
+        let (mut rig, client) = start(text);
+        rig.ask_all(client, &["NOTE.SET a x", "SET b x"]);
+        rig.ask_and_run(client, save);
+        rig.advance_ms(2000);
+        let mut plain = Rig::boot(&format!("rdb-skip-unknown yes\n{text}"), rig.disk.clone());
+        assert!(
+            !fatal(&plain) && plain.logged("test-note"),
+            "{:?}",
+            plain.log
+        );
+        let client = plain.client();
+        plain.expect(client, "KEYS *", "*1\r\n$1\r\nb\r\n");
+    }
+}
+
+#[test]
+fn extension_cannot_be_unloaded() {
+    let (mut rig, client) = start("enable-module-command yes");
+    rig.expect_contains(client, "MODULE UNLOAD notes", "compiled in");
+    rig.expect(client, "NOTE.SET a x", OK);
+}
+
+#[test]
 fn value_that_the_extension_rejects_stops_the_load_with_its_reason() {
     let (mut rig, client) = start("");
     rig.ask_all(client, &["NOTE.SET a bad", "SAVE"]);
