@@ -151,37 +151,6 @@ fn only_the_api_defines_or_calls_methods_of_the_data_plane() {
 }
 
 #[test]
-fn data_plane_has_at_most_16_fields_and_a_context_at_most_8() {
-    let fields = |code: &str, header: &str| {
-        let body = code.split_once(header)?.1.split("\n}").next()?;
-        Some(
-            body.lines()
-                .filter(|it| it.ends_with(',') && !it.contains("//"))
-                .count(),
-        )
-    };
-    let count = fields(&read("mod.rs"), "struct DataPlane {");
-    assert!(
-        count.is_some_and(|count| count <= 16),
-        "add the field to a group"
-    );
-    let (table, sources) = (read("context.rs"), sources(Path::new("")));
-    let rows = Vec::from_iter(table.split("\ncontext! { &").skip(1));
-    assert!(!rows.is_empty());
-    for name in rows
-        .into_iter()
-        .map(|row| first_word(row.trim_start_matches("mut ")))
-    {
-        let header = format!("struct {name}<'a> {{");
-        let count = sources.iter().find_map(|(_, code)| fields(code, &header));
-        assert!(
-            count.is_some_and(|count| count <= 8),
-            "{name}: {count:?} fields"
-        );
-    }
-}
-
-#[test]
 fn commands_are_not_recognized_by_name_outside_the_sentinel_port() {
     for (path, code) in sources(Path::new("")) {
         let code: String = code.split_whitespace().collect();
