@@ -482,6 +482,13 @@ impl Primary {
         self.peers.get(&key).is_some_and(|it| it.capa_foreign_data)
     }
 
+    /// Returns whether a connection has announced `capa no-keys`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_no_keys(&self, key: ReplicaKey) -> bool {
+        self.peers.get(&key).is_some_and(|it| it.capa_no_keys)
+    }
+
     /// Returns the identity that a connection has announced for synchronous replication. This also
     /// works before the connection has sent PSYNC.
     #[must_use]

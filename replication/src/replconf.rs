@@ -65,6 +65,8 @@ pub enum ReplconfOption {
     CapaNoFailover,
     /// `capa foreign-data`: the replica's dataset and offset are still those of another shard.
     CapaForeignData,
+    /// `capa no-keys`: the replica's dataset has no keys.
+    CapaNoKeys,
 }
 
 impl ReplconfOption {
@@ -96,6 +98,7 @@ impl ReplconfOption {
             }
             b"capa" if value.eq_ignore_ascii_case(b"no-failover") => Ok(Self::CapaNoFailover),
             b"capa" if value.eq_ignore_ascii_case(b"foreign-data") => Ok(Self::CapaForeignData),
+            b"capa" if value.eq_ignore_ascii_case(b"no-keys") => Ok(Self::CapaNoKeys),
             b"capa" => Ok(Self::CapaOther),
             b"ack" => number(value).map(position).map(Self::Ack),
             b"fack" => number(value).map(position).map(Self::FsyncedAck),

@@ -159,6 +159,7 @@ pub struct Replica {
     announce_coordinated_failover: bool,
     announce_no_failover: bool,
     announce_foreign_data: bool,
+    announce_no_keys: bool,
     /// When the next ACK or keepalive newline is due.
     next_heartbeat: Instant,
     out: VecDeque<Bytes>,
@@ -208,6 +209,7 @@ impl Replica {
             announce_coordinated_failover: false,
             announce_no_failover: false,
             announce_foreign_data: false,
+            announce_no_keys: false,
             next_heartbeat: now.instant,
             out: VecDeque::new(),
             events: VecDeque::new(),

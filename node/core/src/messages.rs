@@ -22,7 +22,7 @@ use crate::cluster_request::ClusterCall;
 pub use crate::compat::AdminRequest;
 use crate::management::{RegisterWrite, ToManager};
 use crate::sentinel::SentinelReport;
-pub use crate::topology::Topology;
+pub use crate::topology::{ShardPlace, Topology};
 
 /// An ID that matches a request to its response. The data plane allocates it.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
@@ -79,6 +79,9 @@ pub enum ToData {
     /// Whether this replica has not synchronized since it joined its shard. Sent when that changes,
     /// before the [`Self::BecomeReplicaOf`] that it concerns.
     ForeignData(bool),
+    /// This node's place in its shard. Sent when that changes, before the messages that it concerns,
+    /// and on a primary after nodes.conf lists all nodes of the shard.
+    Shard(Box<ShardPlace>),
     /// Asks the data plane which slots contain keys. It replies with [`ToControl::Loaded`].
     ///
     /// Sent after this node is promoted, because the old primary may have replicated keys of slots

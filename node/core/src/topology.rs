@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use shoal_coordinator::SyncView;
-use shoal_slots::{ClusterView, NodeId};
+use shoal_slots::{ClusterView, Epoch, NodeId, ShardId};
 
 use crate::messages::ToData;
 
@@ -13,9 +13,21 @@ use crate::messages::ToData;
 /// or the cluster record. Each field is `None` if its subject is unchanged.
 #[derive(Clone, Debug, Default)]
 pub struct Topology {
+    shard: Option<Box<ShardPlace>>,
     pub(crate) sync: Option<Option<Box<SyncView>>>,
     pub(crate) view: Option<Arc<ClusterView>>,
     pub(crate) role: Option<NewRole>,
+}
+
+/// The content of [`ToData::Shard`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ShardPlace {
+    pub(crate) id: ShardId,
+    /// This node's own config epoch.
+    pub(crate) epoch: Epoch,
+    /// The other nodes that may have a copy of the shard's data.
+    pub(crate) peers: Vec<NodeId>,
 }
 
 #[derive(Clone, Debug)]
@@ -51,7 +63,10 @@ impl Topology {
             ),
         };
         let (sync, view) = (self.sync.map(ToData::Sync), self.view.map(ToData::View));
-        [sync, promotion, view, demotion].into_iter().flatten()
+        let shard = self.shard.map(ToData::Shard);
+        [shard, sync, promotion, view, demotion]
+            .into_iter()
+            .flatten()
     }
 
     /// Returns the changes that `message` makes, or `None` if it has another subject.
@@ -59,6 +74,7 @@ impl Topology {
         let mut topology = Self::default();
         match message {
             ToData::Topology(all) => topology.clone_from(all),
+            ToData::Shard(shard) => topology.shard = Some(shard.clone()),
             ToData::Sync(sync) => topology.sync = Some(sync.clone()),
             ToData::View(view) => topology.view = Some(Arc::clone(view)),
             ToData::BecomePrimary => topology.role = Some(NewRole::Primary),
@@ -91,6 +107,7 @@ impl Topology {
             return None;
         }
         Some(ToData::Topology(Box::new(Self {
+            shard: second.shard.or(first.shard),
             sync: second.sync.or(first.sync),
             view: second.view.or(first.view),
             role: second.role.or(first.role),

@@ -96,6 +96,7 @@ pub(super) struct Peer {
     pub(super) capa_coordinated_failover: bool,
     pub(super) capa_no_failover: bool,
     pub(super) capa_foreign_data: bool,
+    pub(super) capa_no_keys: bool,
     pub(super) epoch: Option<Epoch>,
     pub(super) incarnation: Option<Incarnation>,
     pub(super) snapshot_only: bool,

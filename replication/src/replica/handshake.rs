@@ -76,6 +76,12 @@ impl Replica {
         self.announce_foreign_data = is_on;
     }
 
+    /// Sets whether subsequent handshakes add `capa no-keys` to the node ID.
+    #[doc(hidden)]
+    pub const fn announce_no_keys(&mut self, is_on: bool) {
+        self.announce_no_keys = is_on;
+    }
+
     /// Returns the expected primary while the handshake waits for [`Replica::confirm_primary`].
     #[must_use]
     pub const fn unconfirmed_primary(&self) -> Option<NodeId> {
@@ -192,6 +198,9 @@ impl Replica {
             }
             if self.announce_no_failover {
                 args.extend([b"capa".as_slice(), b"no-failover"]);
+            }
+            if self.announce_no_keys {
+                args.extend([b"capa".as_slice(), b"no-keys"]);
             }
             if self.announce_foreign_data {
                 args.extend([b"capa".as_slice(), b"foreign-data"]);

@@ -21,6 +21,7 @@ mod primary_probe;
 mod replicated_migrations;
 mod save_retry;
 mod sentinel;
+mod shard;
 mod views;
 mod waiters;
 
@@ -49,6 +50,7 @@ use primary_probe::{PrimaryProbe, Progress};
 use replicated_migrations::ReplicatedMigrations;
 use save_retry::{SUSPENDED, SaveRetry};
 use sentinel::SentinelAgent;
+use shard::ShardReporter;
 
 /// Initial capacity for a log line, in bytes. Few lines are longer.
 const USUAL_LINE_LEN: usize = 192;
@@ -103,6 +105,7 @@ pub struct ControlPlane {
     reported_sync: Option<SyncView>,
     reported_forgotten: bool,
     reported_foreign_data: bool,
+    shard: ShardReporter,
     /// Present only if `sentinel-port` is set.
     sentinel: Option<Box<SentinelAgent>>,
     /// Present only if `cluster-managed` is set.
@@ -168,6 +171,7 @@ impl ControlPlane {
             reported_sync: None,
             reported_forgotten: false,
             reported_foreign_data: false,
+            shard: ShardReporter::default(),
             events: VecDeque::new(),
             now,
         };
@@ -730,11 +734,15 @@ impl ControlPlane {
                     primary,
                     host,
                     port,
-                } => self.send_to_data(ToData::BecomeReplicaOf {
-                    primary,
-                    host,
-                    port,
-                }),
+                } => {
+                    self.send_to_data(ToData::BecomeReplicaOf {
+                        primary,
+                        host,
+                        port,
+                    });
+                    // The primary answers `PSYNC` only once it knows of this replica.
+                    self.coordinator.ping(self.now, primary);
+                }
                 Output::StopReplicating => self.send_to_data(ToData::BecomePrimary),
                 Output::DropAll => self.send_to_data(ToData::FlushAll),
                 Output::DropSlots(slots) => self.handle_lost_slots(slots),
@@ -792,7 +800,9 @@ impl ControlPlane {
     fn send_view(&mut self) {
         self.send_sync_view();
         let gossip = self.coordinator.gossip();
-        if self.views.take(self.now.instant, gossip) {
+        let has_new_view = self.views.take(self.now.instant, gossip);
+        self.shard.report(gossip, has_new_view, &mut self.barrier);
+        if has_new_view {
             self.history.record_suspects(self.now, gossip);
             let view = Arc::new(gossip.view());
             if let Some(management) = &mut self.management {

@@ -196,6 +196,13 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     {
         return Flow::Hold;
     }
+    let (view, primary) = (&plane.env.view, &plane.replication.primary);
+    let (_, sender) = primary.announced_port_and_id(key_of(call.client));
+    if sender.is_some_and(|id| plane.persistence.lost_data.is_unlisted(id, view))
+        && !plane.env.settings.lost_data_timeout.is_zero()
+    {
+        return Flow::Hold;
+    }
     let name = replica_name(&plane.replication.primary, &plane.clients, call.client);
     plane.outbox.log(
         LogLevel::Notice,
@@ -214,6 +221,14 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         Some(_) => Upstream::None,
         None => upstream_state(&plane.into()),
     };
+    // In a cluster, offset 0 stands for no data, so a copy with keys needs a higher one.
+    if plane.env.settings.cluster_enabled
+        && (source, successor) == (Upstream::None, None)
+        && plane.keyspace.total_keys() > 0
+    {
+        plane.replication.primary.begin_stream();
+        plane.replication.stream.note_growth();
+    }
     let timed_fields = plane.keyspace.has_field_ttls();
     plane.replication.primary.set_has_field_ttls(timed_fields);
     let refused = plane.replication.primary.stats().partial_refused;

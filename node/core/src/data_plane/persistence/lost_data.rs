@@ -1,12 +1,13 @@
 //! Protects the replicas of a primary that restarts without its data, or with older data.
 //!
-//! If nodes.conf lists slots and replicas, a full resync would erase the writes that only the
-//! replicas still have. The primary therefore refuses clients and resyncs at first, and collects
-//! the offsets from its replicas' `PSYNC` requests. The replica with the highest offset is granted
-//! a partial resync, and is then sent `CLUSTER FAILOVER FORCE REPLICAID`, as in
+//! If nodes.conf lists slots, and other nodes in the shard, a full resync would erase the writes that
+//! only those nodes still have. The primary therefore refuses clients and resyncs at first, and
+//! collects the positions from its replicas' `PSYNC` requests. The replica with the newest copy is
+//! granted a partial resync, and is then sent `CLUSTER FAILOVER FORCE REPLICAID`, as in
 //! `SHUTDOWN FAILOVER`. If that replica does not support the command, this node stops responding on
 //! the cluster bus to trigger an automatic failover.
 
+use core::cmp::Ordering;
 use core::time::Duration;
 use std::collections::BTreeMap;
 
@@ -29,12 +30,14 @@ const ELECTION_MAX: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub(crate) struct LostData {
     recovery: Option<Recovery>,
+    /// The other nodes of the shard according to nodes.conf, once the control plane has named them.
+    peers: Option<Vec<NodeId>>,
 }
 
 /// The data with which a primary has restarted.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LoadedCopy {
-    /// The replication ID in the files. They have none if the node had no backlog.
+    /// The replication ID in the files, if they have one.
     pub(crate) replid: Option<ReplId>,
     pub(crate) offset: ReplOffset,
     /// The wait for a replica that does not report its offset, while a majority is reachable.
@@ -42,18 +45,31 @@ pub(crate) struct LoadedCopy {
 }
 
 impl LoadedCopy {
-    /// Returns whether `replica` continues this copy. Any ID other than the stored one and those that
-    /// this node has generated since is abandoned or from another shard, whatever its offset.
-    fn is_behind(&self, replica: History, primary: &Primary) -> bool {
-        replica.offset > self.offset && primary.descends_from(replica.replid, self.replid)
+    /// Returns whether `replica` is newer than this copy. `has_keys` is `false` if the replica has
+    /// stated that it has none.
+    fn is_behind(&self, replica: History, has_keys: bool, primary: &Primary) -> bool {
+        let has_higher_offset = replica.offset > self.offset;
+        let compare = |own| Primary::compare_histories(replica.replid, own);
+        match self.replid.and_then(compare) {
+            Some(Ordering::Equal) => has_higher_offset,
+            Some(Ordering::Greater) => has_keys || has_higher_offset,
+            // The replica is outdated, or has the abandoned writes of a former primary.
+            Some(Ordering::Less) => false,
+            // An operator may have installed the files in order to fill an empty shard.
+            None if !has_keys => false,
+            None if self.replid.is_some_and(|it| primary.is_of_other_shard(it)) => true,
+            // The files are from another server, so this node has begun its own history since.
+            None if self.replid.is_some() && primary.is_of_current_epoch(replica.replid) => true,
+            None => has_higher_offset && primary.generated_at(replica.replid).is_some(),
+        }
     }
 }
 
 #[derive(Debug)]
 struct Recovery {
     loaded: Option<LoadedCopy>,
-    /// Whether the node has restarted, instead of being promoted without its data.
-    is_restart: bool,
+    /// A copy of [`LostData::peers`].
+    peers: Vec<NodeId>,
     /// When the node started.
     since: Instant,
     /// When a replica without an offer was last flagged `PFAIL`, but not `FAIL`. That state lasts
@@ -70,8 +86,8 @@ struct ReplicaOffer {
     /// `None` unless the replica is ahead of this node.
     history: Option<History>,
     offset: Option<ReplOffset>,
-    /// The time in the replication ID, if this node has generated it.
-    generated_at: Option<u64>,
+    /// Whether this node has generated the replication ID in its current config epoch.
+    is_current: bool,
     /// The cluster node that has sent the request, if it can be identified.
     node: Option<NodeId>,
     /// The replica's node ID. Only replicas that support `CLUSTER FAILOVER FORCE REPLICAID`
@@ -96,8 +112,25 @@ enum Stage {
 }
 
 impl LostData {
+    /// Records the other nodes of the shard.
+    pub(crate) fn set_peers(&mut self, peers: Vec<NodeId>) {
+        if let Some(recovery) = &mut self.recovery {
+            recovery.peers.clone_from(&peers);
+        }
+        self.peers = Some(peers);
+    }
+
+    /// Returns whether `node` is a member of the cluster that this primary would not wait for after a
+    /// restart. Such a node must not get a copy yet, because the restart would erase it.
+    pub(crate) fn is_unlisted(&self, node: NodeId, view: &ClusterView) -> bool {
+        self.peers.as_ref().is_some_and(|it| !it.contains(&node))
+            && view.my_role() == Role::Primary
+            && view.find(&node).is_some()
+            && !self.is_lost()
+    }
+
     /// Starts looking for a replica that is ahead of `loaded` and can take over, if this node is a
-    /// primary with slots and replicas. `loaded` is `None` if startup has found no data file.
+    /// primary with slots and peers. `loaded` is `None` if startup has found no data file.
     pub(crate) fn begin(
         &mut self,
         loaded: Option<LoadedCopy>,
@@ -105,12 +138,12 @@ impl LostData {
         timeout: Duration,
         outbox: &mut Outbox,
     ) {
-        let replicas = view.replicas_of(view.myself()).count();
+        let replicas = replicas(view, self.peers.as_deref().unwrap_or_default()).count();
         let owner = view.my_role() == Role::Primary && !view.my_slots().is_empty();
         if !owner || replicas == 0 || timeout.is_zero() {
             return;
         }
-        self.collect_offers(loaded, true, outbox);
+        self.collect_offers(loaded, outbox);
         if let Some(LoadedCopy { offset, .. }) = loaded {
             let text = format!("Checking whether a replica is ahead of the loaded offset {offset}");
             return outbox.log(LogLevel::Notice, text);
@@ -122,26 +155,20 @@ impl LostData {
         outbox.log(LogLevel::Warning, text);
     }
 
-    /// Like [`Self::begin`], for a replica that was promoted without its data. The other nodes of the
-    /// shard may not be known as its replicas yet.
+    /// Like [`Self::begin`], for a replica that was promoted without its data.
     pub(crate) fn begin_after_promotion(&mut self, timeout: Duration, outbox: &mut Outbox) {
         if !timeout.is_zero() {
-            self.collect_offers(None, false, outbox);
+            self.collect_offers(None, outbox);
             let text =
                 "This node was promoted without its data. Waiting for a replica to take over.";
             outbox.log(LogLevel::Warning, text);
         }
     }
 
-    fn collect_offers(
-        &mut self,
-        loaded: Option<LoadedCopy>,
-        is_restart: bool,
-        outbox: &mut Outbox,
-    ) {
+    fn collect_offers(&mut self, loaded: Option<LoadedCopy>, outbox: &mut Outbox) {
         self.recovery = Some(Recovery {
             loaded,
-            is_restart,
+            peers: self.peers.clone().unwrap_or_default(),
             since: outbox.now.instant,
             suspected_at: outbox.now.instant,
             offers: BTreeMap::new(),
@@ -172,7 +199,7 @@ impl LostData {
     ) -> Option<NodeId> {
         let recovery = self.recovery.as_mut()?;
         let (port, id) = primary.announced_port_and_id(replica);
-        let node = identify(view, host, port, id);
+        let node = identify(view, &recovery.peers, host, port, id);
         // Change captures and backups announce no port. Any other unknown sender may be a Redis replica
         // behind NAT, so its offer counts until all replicas have been identified.
         if node.is_none() && port == 0 {
@@ -186,17 +213,17 @@ impl LostData {
         let history = history.filter(|history| history.offset.0 > 0);
         // The offset of another shard can be the highest, but stands for none of this shard's data.
         let history = history.filter(|_| !primary.has_foreign_data(replica));
+        let history = history.filter(|it| !primary.is_of_other_shard(it.replid));
+        let has_keys = !primary.has_no_keys(replica);
         let may_take_over = !primary.declines_failover(replica);
         let history = history.filter(|it| {
-            let is_ahead = |own: LoadedCopy| may_take_over && own.is_behind(*it, primary);
+            let is_ahead = |own: LoadedCopy| may_take_over && own.is_behind(*it, has_keys, primary);
             recovery.loaded.is_none_or(is_ahead)
         });
         let offer = ReplicaOffer {
             history,
             offset: request.offset(),
-            generated_at: history
-                .filter(|_| recovery.is_restart)
-                .and_then(|it| primary.generated_at(it.replid)),
+            is_current: history.is_some_and(|it| primary.is_of_current_epoch(it.replid)),
             node,
             id,
             may_take_over,
@@ -334,8 +361,8 @@ impl Recovery {
     }
 
     /// Returns the replicas that have not reported their offsets.
-    fn absent<'a>(&self, view: &'a ClusterView) -> impl Iterator<Item = &'a ViewNode> {
-        let replicas = view.replicas_of(view.myself());
+    fn absent<'a>(&'a self, view: &'a ClusterView) -> impl Iterator<Item = &'a ViewNode> {
+        let replicas = replicas(view, &self.peers);
         replicas.filter(|replica| self.offers.values().all(|it| it.node != Some(replica.id)))
     }
 
@@ -356,15 +383,19 @@ impl Recovery {
     }
 
     /// Returns the best replica to promote. Only replicas with data qualify. They are ranked by their
-    /// support for `CLUSTER FAILOVER FORCE REPLICAID`, then by the latest ID of this node, then by
+    /// support for `CLUSTER FAILOVER FORCE REPLICAID`, then by the start of their history, then by
     /// offset, and last by whether they accept automatic promotion.
     fn best(&self) -> Option<(&str, ReplicaOffer)> {
+        let start = |history: History| Primary::history_start(history.replid);
+        // The history of another server has no known start. Only a current one is certainly later.
+        let mut histories = self.offers.values().filter_map(|it| it.history);
+        let are_ordered = histories.all(|it| start(it).is_some());
         let with_data = self.offers.iter().filter_map(|(name, offer)| {
-            let offset = offer.history?.offset;
+            let history = offer.history?;
             let rank = (
                 offer.id.is_some(),
-                offer.generated_at,
-                offset,
+                start(history).filter(|_| are_ordered || offer.is_current),
+                history.offset,
                 offer.may_take_over,
             );
             Some((rank, name.as_str(), *offer))
@@ -374,12 +405,26 @@ impl Recovery {
     }
 }
 
+/// Returns the nodes that replicate this primary, or will do so once they learn of its promotion.
+fn replicas<'a>(view: &'a ClusterView, peers: &'a [NodeId]) -> impl Iterator<Item = &'a ViewNode> {
+    let follows =
+        |node: &ViewNode| node.role == Role::Replica && node.primary == Some(view.myself());
+    let nodes = view.nodes().iter();
+    nodes.filter(move |node| follows(node) || peers.contains(&node.id))
+}
+
 /// Returns the cluster node that has announced this node ID, or else the replica at this address.
-fn identify(view: &ClusterView, ip: &str, port: u16, id: Option<NodeId>) -> Option<NodeId> {
+fn identify(
+    view: &ClusterView,
+    peers: &[NodeId],
+    ip: &str,
+    port: u16,
+    id: Option<NodeId>,
+) -> Option<NodeId> {
     if let Some(id) = id {
         return view.find(&id).map(|_| id);
     }
-    let mut replicas = view.replicas_of(view.myself());
+    let mut replicas = replicas(view, peers);
     let has_port = |it: &ViewNode| port != 0 && [it.port, it.tls_port].contains(&port);
     Some(replicas.find(|it| it.ip == ip && has_port(it))?.id)
 }

@@ -8,11 +8,16 @@ use shoal_slots::{Epoch, ReplId, ReplOffset, ShardId};
 /// The name of the RDB AUX field that holds a [`CopyVersion`].
 pub(crate) const VERSION_AUX: &[u8] = b"shoal-copy";
 
+/// The name of the RDB AUX field that holds [`ReplPosition::replid`] in a file without `repl-id`.
+pub(crate) const REPLID_AUX: &[u8] = b"shoal-copy-id";
+
 /// The place of a dataset in its shard's replication stream.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(crate) struct ReplPosition {
     /// The replication ID and offset, if the data equals the stream up to exactly that offset.
     pub(crate) history: Option<History>,
+    /// Without a `history`: the replication ID under which the version's offset counts.
+    pub(crate) inexact_replid: Option<ReplId>,
     /// The database that the stream has selected at that offset.
     pub(crate) stream_db: u32,
     pub(crate) version: Option<CopyVersion>,
@@ -25,6 +30,17 @@ impl ReplPosition {
         exact.max(self.version.map(|it| it.offset))
     }
 
+    /// Returns the replication ID to which [`Self::offset`] belongs, if it is known.
+    pub(crate) fn replid(&self) -> Option<ReplId> {
+        self.history.map(|it| it.replid).or(self.inexact_replid)
+    }
+
+    /// Returns a point of the stream that the data has reached, and possibly passed.
+    pub(crate) fn reached(&self) -> Option<History> {
+        let (replid, offset) = (self.replid()?, self.offset()?);
+        Some(History { replid, offset })
+    }
+
     /// Returns the position at `offset` in the same stream.
     pub(crate) fn at(self, offset: ReplOffset) -> Self {
         Self {
@@ -35,9 +51,11 @@ impl ReplPosition {
     }
 
     /// Parses `<replication ID>:<offset> <database> <version>`, where `-` is an absent part.
+    /// An inexact ID has no offset.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let mut fields = text.split(' ');
-        let history = match fields.next()?.split_once(':') {
+        let first = fields.next()?;
+        let history = match first.split_once(':') {
             Some((replid, offset)) => Some(History {
                 replid: ReplId::parse(replid.as_bytes()).ok()?,
                 offset: offset.parse().ok()?,
@@ -46,6 +64,7 @@ impl ReplPosition {
         };
         Some(Self {
             history,
+            inexact_replid: ReplId::parse(first.as_bytes()).ok(),
             stream_db: fields.next()?.parse().ok()?,
             version: CopyVersion::parse(fields.next()?),
         })
@@ -54,9 +73,10 @@ impl ReplPosition {
 
 impl fmt::Display for ReplPosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.history {
-            Some(History { replid, offset }) => write!(f, "{replid}:{offset}")?,
-            None => f.write_str("-")?,
+        match (self.history, self.inexact_replid) {
+            (Some(History { replid, offset }), _) => write!(f, "{replid}:{offset}")?,
+            (None, Some(replid)) => write!(f, "{replid}")?,
+            (None, None) => f.write_str("-")?,
         }
         match self.version {
             Some(version) => write!(f, " {} {version}", self.stream_db),
@@ -65,8 +85,8 @@ impl fmt::Display for ReplPosition {
     }
 }
 
-/// A lower bound on the progress of a cluster node's data. Unlike a [`History`], it can be compared
-/// across replication IDs, but does not allow a partial resync.
+/// A lower bound on the progress of a cluster node's data. Unlike a [`History`], it does not allow
+/// a partial resync.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct CopyVersion {
     pub(crate) offset: ReplOffset,

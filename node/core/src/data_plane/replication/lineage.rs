@@ -4,7 +4,7 @@
 //! or else [`Replication::diverge`]. Data files take their position from here.
 
 use shoal_replication::{History, Primary, ShardState};
-use shoal_slots::{Epoch, ReplOffset};
+use shoal_slots::{Epoch, ReplId, ReplOffset};
 
 use super::primary_link::PrimaryLink;
 use super::sync::SyncReplication;
@@ -20,6 +20,8 @@ use crate::data_plane::persistence::position::{CopyVersion, ReplPosition};
 pub(crate) struct Lineage {
     state: State,
     version: Option<CopyVersion>,
+    /// The replication ID under which the offset in `version` counts.
+    replid: Option<ReplId>,
     /// On a restarted primary that has not served yet: its new history, and the position in its files.
     restored: Option<(History, ReplPosition)>,
     /// Whether this primary waits for a replica to take over, and may use that replica's history.
@@ -52,8 +54,10 @@ impl Lineage {
                 primary.stream_db().unwrap_or(0),
             ),
         };
+        let history = history.filter(|_| self.state == State::Intact);
         ReplPosition {
-            history: history.filter(|_| self.state == State::Intact),
+            history,
+            inexact_replid: self.version.and(self.replid).filter(|_| history.is_none()),
             stream_db,
             version: self.version,
         }
@@ -67,17 +71,25 @@ impl Lineage {
 
     /// Records the position that startup has loaded, after `primary` has been restored from it.
     pub(crate) fn restore(&mut self, loaded: ReplPosition, primary: &Primary) {
-        self.version = loaded.version;
+        (self.version, self.replid) = (loaded.version, loaded.replid());
         self.restored = (!primary.is_following()).then(|| (primary.history(), loaded));
     }
 
     /// Returns a primary that is demoted before it has served to the replication ID in its files,
     /// which its successor knows. Returns the database that the stream had selected.
     pub(crate) fn rewind(&mut self, primary: &mut Primary) -> Option<u32> {
-        let loaded = self.unchanged_position(primary)?;
-        self.restored = None;
-        primary.adopt(loaded.history?);
-        Some(loaded.stream_db)
+        let unchanged = self.unchanged_position(primary);
+        let (_, loaded) = self.restored.take()?;
+        if let Some(history) = unchanged.and_then(|it| it.history) {
+            primary.adopt(history);
+            return Some(loaded.stream_db);
+        }
+        // An ID that was generated after the restart would make the loaded data rank as new.
+        if unchanged.is_some() || self.is_yielding {
+            let history = primary.rename(loaded.reached()?);
+            primary.adopt(history);
+        }
+        None
     }
 
     /// Records that a full resync is about to discard the data.
@@ -87,7 +99,7 @@ impl Lineage {
 
     /// Records that a full resync has loaded a snapshot of this `version`.
     pub(crate) const fn finish_resync(&mut self, version: Option<CopyVersion>) {
-        (self.state, self.version) = (State::Intact, version);
+        (self.state, self.version, self.replid) = (State::Intact, version, None);
     }
 
     /// Returns whether an unfinished full resync has discarded the data. An AOF rewrite would then
@@ -203,6 +215,7 @@ impl Replication {
             });
             let offset = offset(&self.primary, upstream);
             lineage.version = Some(CopyVersion { offset, epoch });
+            lineage.replid = Some(self.primary.replid());
         }
         if persistence.aof.is_appending() && !persistence.aof.is_loading() {
             let position = lineage.position(&self.primary, upstream);

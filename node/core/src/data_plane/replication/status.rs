@@ -68,7 +68,12 @@ pub(crate) fn status(
             has_data: keyspace.total_keys() > 0,
         },
         None => PrimaryLinkStatus::None,
-        Some(upstream) => upstream.status(keyspace.total_keys() > 0),
+        Some(upstream) => {
+            // A replica can restart from a file that it saved in its former shard.
+            let history = upstream.history();
+            let is_foreign = history.is_some_and(|it| primary.is_of_other_shard(it.replid));
+            upstream.status(keyspace.total_keys() > 0 && !is_foreign)
+        }
     };
     let is_online = |info: &ReplicaInfo<'_>| info.stage == ReplicaStage::Online;
     let online = primary.replicas().filter(is_online);

@@ -1,5 +1,7 @@
 //! Applies messages from the control plane.
 
+use shoal_slots::Role;
+
 use super::link::serve_link;
 use super::load::slots_with_keys;
 use super::migrations::{advance_slot_migrations, drop_slots};
@@ -40,6 +42,9 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
                 .replication
                 .primary
                 .set_origin(plane.env.view.me().id, plane.outbox.now);
+            if plane.env.view.my_role() == Role::Primary && !plane.persistence.lost_data.is_lost() {
+                plane.replication.primary.restamp();
+            }
             if has_lost_primary(&plane.env.view) && !has_lost_primary(&previous) {
                 // Reconnect to the primary, so that the handshake checks its node ID again. The
                 // node table has just lost the primary's address, which can mean that the
@@ -178,6 +183,12 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
         }
         ToData::Sentinel(report) => SentinelContext::of(plane).handle_report(*report),
         ToData::ForeignData(is_foreign) => plane.replication.lineage.is_foreign = is_foreign,
+        ToData::Shard(shard) => {
+            plane.replication.primary.set_shard(shard.id, shard.epoch);
+            plane.persistence.lost_data.set_peers(shard.peers);
+            // Retry the `PSYNC` requests of new replicas.
+            plane.pause.release(&mut plane.clients, &plane.outbox);
+        }
         ToData::Forgotten(is_forgotten) => {
             if let Some(sentinel) = &mut plane.sentinel {
                 sentinel.is_forgotten = is_forgotten;

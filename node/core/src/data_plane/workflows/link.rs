@@ -27,6 +27,8 @@ impl ReplicaEventHandler for DataPlane {
             upstream.link.announce_no_failover(declines);
             let is_foreign = self.replication.lineage.is_foreign;
             upstream.link.announce_foreign_data(is_foreign);
+            let is_empty = self.keyspace.total_keys() == 0;
+            upstream.link.announce_no_keys(is_empty);
             let (address, env) = ((upstream.host.as_str(), upstream.port), &mut self.env);
             let member = MemberLogin::at(address, &env.config, &env.view, &mut env.rng);
             upstream.connect(expected, member, &mut self.outbox);

@@ -3,7 +3,7 @@
 
 use shoal_keyspace::Keyspace;
 use shoal_replication::History;
-use shoal_slots::{Slot, SlotSet};
+use shoal_slots::{ReplOffset, Slot, SlotSet};
 
 use super::link::serve_link;
 use super::role::mark_diverged;
@@ -176,8 +176,11 @@ fn protect_replicas(plane: &mut DataPlane, loaded: Option<LoadedCopy>) {
 /// Restores the replication ID and offset from the data files. This node can then request a
 /// partial resync from its primary, and grant one to its own replicas.
 fn restore_position(plane: &mut DataPlane, position: ReplPosition) {
-    if let Some(history) = position.history {
-        let is_replica = plane.is_replica();
+    let is_replica = plane.is_replica();
+    // Without an exact position, a replica still has a copy to offer to a primary that lost its own.
+    let reached = position.reached().filter(|_| is_replica);
+    let renamed = || Some(plane.replication.primary.rename(reached?));
+    if let Some(history) = position.history.or_else(renamed) {
         let primary = &mut plane.replication.primary;
         primary.restore(plane.outbox.now, history, is_replica);
         if let Some(upstream) = plane.replication.upstream.take() {
@@ -190,10 +193,7 @@ fn restore_position(plane: &mut DataPlane, position: ReplPosition) {
             }
             plane.replication.upstream = Some(Box::new(fresh));
         }
-    } else if let Some(offset) = position
-        .offset()
-        .filter(|it| it.0 > 0 && !plane.is_replica())
-    {
+    } else if let Some(offset) = position.offset().filter(|it| it.0 > 0 && !is_replica) {
         // Keep the offsets of the new history comparable with those of the old one.
         let replid = plane.replication.primary.replid();
         let primary = &mut plane.replication.primary;
@@ -228,8 +228,11 @@ pub(super) fn begin_service(plane: &mut DataPlane, loader: Option<Box<RdbLoader>
     if aof.is_diverged() {
         mark_diverged(plane, "the AOF is marked as diverged, or was edited");
     }
-    if let Some(offset) = position.offset().or(aof.reached_offset()) {
-        let history = aof.estimated_history().or(position.history);
+    let has_keys = plane.keyspace.total_keys() > 0;
+    // Keys without a position may be outdated too, unless an operator has chosen them.
+    let unknown = (has_keys && !aof.is_edited()).then_some(ReplOffset(0));
+    if let Some(offset) = position.offset().or(aof.reached_offset()).or(unknown) {
+        let history = aof.estimated_history().or(position.reached());
         protect_replicas(
             plane,
             Some(LoadedCopy {
@@ -238,7 +241,7 @@ pub(super) fn begin_service(plane: &mut DataPlane, loader: Option<Box<RdbLoader>
                 report_timeout: plane.env.config.cluster_node_timeout(),
             }),
         );
-    } else if plane.keyspace.total_keys() == 0 && !plane.persistence.lost_data.is_lost() {
+    } else if !has_keys && !plane.persistence.lost_data.is_lost() {
         // A previous start without data may have created these files.
         note_empty_start(plane);
     }

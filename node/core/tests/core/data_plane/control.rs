@@ -173,10 +173,13 @@ fn manual_failover_pauses_writes_then_redirects_them_to_new_primary() {
 fn primary_reports_a_nonzero_replication_offset_when_it_pauses_for_manual_failover() {
     for with_replica in [false, true] {
         let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
-        rig.ask(client, "SET foo 1");
-        if with_replica {
-            rig.ask(client, "PSYNC ? -1");
-        }
+        // With keys, `PSYNC` would already raise the offset.
+        let command = if with_replica {
+            "PSYNC ? -1"
+        } else {
+            "SET foo 1"
+        };
+        rig.ask(client, command);
         rig.messages();
         rig.control(ToData::PauseWrites {
             until: rig.now.instant + Duration::from_secs(10),

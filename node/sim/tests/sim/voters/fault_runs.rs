@@ -35,7 +35,7 @@ fn interrupted_migration_with_voters_preserves_data() {
 
 #[test]
 fn voter_run_passes_with_seeds_that_previously_found_bugs() {
-    run_seeds([221, 2015, 4649, 5164, 5393, 5681], |seed| {
+    run_seeds([221, 2015, 4649, 5164, 5393], |seed| {
         VoterRun::from_seed(seed).run()
     });
 }

@@ -47,7 +47,10 @@ impl PositionWriter {
     ) -> bool {
         let (offset, start) = (position.offset().unwrap_or_default(), out.len());
         let last = self.last.map(|(last, _)| last).unwrap_or_default();
-        if offset.0 == 0 && last.offset().is_none_or(|it| it.0 == 0) {
+        // At offset 0, only a cluster node that replicates writes a position. It distinguishes the
+        // files of an empty shard from those that a start without data has created.
+        let is_shard_copy = position.history.is_some() && position.version.is_some();
+        if offset.0 == 0 && last.offset().is_none_or(|it| it.0 == 0) && !is_shard_copy {
             return false;
         }
         let is_same_stream = last.at(offset) == position;
@@ -92,6 +95,7 @@ pub(crate) struct PositionReader {
     has_select: bool,
     is_torn: bool,
     is_diverged: bool,
+    is_edited: bool,
     has_skipped_data: bool,
 }
 
@@ -115,7 +119,7 @@ impl PositionReader {
             self.distance = 0;
         } else {
             self.distance += self.tail_len;
-            self.is_diverged |= distance.parse() != Ok(self.distance);
+            self.is_edited |= distance.parse() != Ok(self.distance);
             self.distance += line.len() as u64 + 2;
         }
         self.last = match position.parse() {
@@ -142,12 +146,17 @@ impl PositionReader {
 
     /// Returns whether the AOF is marked as diverged, or was edited.
     pub(crate) const fn is_diverged(&self) -> bool {
-        self.is_diverged
+        self.is_diverged || self.is_edited
+    }
+
+    /// Returns whether a distance shows that commands were removed or inserted.
+    pub(crate) const fn is_edited(&self) -> bool {
+        self.is_edited
     }
 
     /// Returns whether the loaded data is the data that the node had when it wrote the AOF.
     pub(super) const fn is_intact(&self) -> bool {
-        !self.is_diverged && !self.has_skipped_data
+        !self.is_diverged() && !self.has_skipped_data
     }
 
     /// Returns the position of the loaded data.
@@ -156,8 +165,10 @@ impl PositionReader {
         if !self.is_intact() || self.has_select && !self.is_torn {
             return ReplPosition::default();
         }
+        let history = self.last.history.filter(|_| self.tail_len == 0);
         ReplPosition {
-            history: self.last.history.filter(|_| self.tail_len == 0),
+            history,
+            inexact_replid: self.last.replid().filter(|_| history.is_none()),
             ..self.last
         }
     }
@@ -174,7 +185,7 @@ impl PositionReader {
     /// Returns the last replication ID, with an offset that includes the commands after its
     /// annotation.
     pub(crate) fn estimated_history(&self) -> Option<History> {
-        let History { replid, mut offset } = self.last.history?;
+        let History { replid, mut offset } = self.last.reached()?;
         offset.0 = offset.0.saturating_add(self.tail_len);
         Some(History { replid, offset })
     }

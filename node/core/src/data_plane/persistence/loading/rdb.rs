@@ -13,7 +13,9 @@ use shoal_slots::{NodeId, Now, ReplId, ReplOffset, Slot};
 use super::prefetch::{Prefetched, ReadItem};
 use crate::data_plane::base::{Env, LogLevel, Outbox, Redaction};
 use crate::data_plane::dataset::functions::Functions;
-use crate::data_plane::persistence::position::{CopyVersion, ReplPosition, VERSION_AUX};
+use crate::data_plane::persistence::position::{
+    CopyVersion, REPLID_AUX, ReplPosition, VERSION_AUX,
+};
 use crate::data_plane::persistence::snapshots::{CLUSTER_AUX, JOURNAL_AUX};
 
 /// The maximum number of expired keys that a primary deletes in one step at the end of a load. Active
@@ -226,6 +228,7 @@ pub(crate) struct Metadata {
     replid: Option<ReplId>,
     offset: Option<u64>,
     version: Option<CopyVersion>,
+    inexact_replid: Option<ReplId>,
     /// When the snapshot started, in Unix seconds on the writer's clock.
     pub(crate) created: Option<i64>,
     /// The name and version of the server that wrote the file.
@@ -384,6 +387,7 @@ impl RdbLoader {
         }
         ReplPosition {
             history: self.metadata.history(),
+            inexact_replid: self.metadata.inexact_replid,
             stream_db: self.metadata.stream_db.unwrap_or(0),
             version: self.metadata.version,
         }
@@ -541,6 +545,7 @@ impl RdbLoader {
             b"repl-offset" => self.metadata.offset = number(),
             b"cluster-slot-states" => self.metadata.open_slots = value.to_vec(),
             VERSION_AUX => self.metadata.version = CopyVersion::parse(&text),
+            REPLID_AUX => self.metadata.inexact_replid = ReplId::parse(value).ok(),
             CLUSTER_AUX => self.metadata.is_from_cluster = true,
             JOURNAL_AUX => {
                 if let Err(error) = self.metadata.journal.decode(value) {

@@ -9,7 +9,7 @@ use shoal_slots::Now;
 
 use super::Purpose;
 use crate::data_plane::base::PersistenceSettings;
-use crate::data_plane::persistence::position::{ReplPosition, VERSION_AUX};
+use crate::data_plane::persistence::position::{REPLID_AUX, ReplPosition, VERSION_AUX};
 
 /// The name of the AUX field that holds the journal of unfinished atomic slot migrations.
 pub(crate) const JOURNAL_AUX: &[u8] = b"shoal-slot-migrations";
@@ -72,6 +72,9 @@ impl Header<'_> {
         aux("aof-base", if is_base { "1" } else { "0" });
         if let Some(version) = self.position.version {
             writer.aux(VERSION_AUX, version.to_string().as_bytes());
+            if let Some(replid) = self.position.replid().filter(|_| history.is_none()) {
+                writer.aux(REPLID_AUX, replid.as_bytes());
+            }
         }
         if self.is_from_cluster {
             writer.aux(CLUSTER_AUX, b"1");
