@@ -408,9 +408,10 @@ impl Gossip {
                 Some(source) => slots.open.record_import(nodes, now, slot, source),
                 // The slot's previous owner is unknown. It may be a node that was promoted in an
                 // election that this node missed. Such a node has no slots in the local slot table,
-                // so expect a stale claim from every node without slots.
+                // so expect a stale claim from every node without slots, except this node's replicas.
                 None => {
-                    let ids = nodes.iter().map(|peer| peer.id);
+                    let others = nodes.iter().filter(|peer| peer.primary != Some(me));
+                    let ids = others.map(|peer| peer.id);
                     let unaware = ids.filter(|id| !slots.has_slots(id)).collect();
                     slots.open.record_import_from(unaware, now, slot);
                 }

@@ -13,7 +13,9 @@
 //!
 //! The target therefore treats the source's claim as stale until the source has sent a heartbeat
 //! without the slot. The target answers a stale claim by taking a still greater epoch. The same
-//! rule applies to the source's replicas, because they announce their primary's slots.
+//! rule applies to the source's replicas, because they announce their primary's slots. It ends for a
+//! node that becomes a replica of the target: that node then announces the slot as the target's, and
+//! inherits it in a failover.
 //!
 //! An operator can still migrate the slot back, because a node sends a heartbeat without the slot
 //! when it starts importing.
@@ -247,6 +249,14 @@ impl OpenSlots {
     ) {
         self.completed_imports
             .insert(slot, CompletedImport { unaware, at: now });
+    }
+
+    /// Records that `replica` replicates this node, so that its later claims are not stale.
+    pub(crate) fn note_replica(&mut self, replica: &NodeId) {
+        self.completed_imports.retain(|_, import| {
+            import.unaware.remove(replica);
+            !import.unaware.is_empty()
+        });
     }
 
     /// Forgets the slot imports that completed more than a node timeout ago. Claims to those slots

@@ -67,6 +67,9 @@ impl Roles {
         if !slots.follows_gossip() && (claims_slots || slots.has_slots(&header.sender)) {
             return;
         }
+        if header.primary == Some(nodes.me().id) {
+            slots.open.note_replica(&header.sender);
+        }
         // A node that names itself as its primary is treated as a primary.
         match header.primary.filter(|primary| *primary != header.sender) {
             None => {
