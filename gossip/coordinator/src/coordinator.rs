@@ -171,6 +171,7 @@ impl Coordinator {
             Input::DataLost(lost) => {
                 self.has_lost_data = lost;
                 self.update_forced_down();
+                self.adopt_loaded_slots();
             }
             Input::WritesPaused(offset) => {
                 self.gossip.set_offset(offset);
@@ -665,12 +666,23 @@ impl Coordinator {
         }
         let (outdated, current) = (loaded.intersection(&lost), loaded.difference(&lost));
         if may_adopt {
-            self.gossip.adopt_loaded_slots(self.now, &current);
+            let unadopted = self.slot_report.unadopted.get_or_insert_default();
+            unadopted.union_with(&current);
+            self.adopt_loaded_slots();
         }
         // The earlier `DropSlots` has missed the keys that were loaded after it.
         if !outdated.is_empty() && self.gossip.my_role() == Role::Primary {
             self.outputs
                 .push_back(Output::DropSlots(Box::new(outdated)));
+        }
+    }
+
+    /// Makes the loaded keys reachable, unless a replica's newer data may yet replace them. That
+    /// replica would inherit the importing state of slots in which it has no keys.
+    fn adopt_loaded_slots(&mut self) {
+        let is_final = !self.has_lost_data;
+        if let Some(slots) = self.slot_report.unadopted.take_if(|_| is_final) {
+            self.gossip.adopt_loaded_slots(self.now, &slots);
         }
     }
 
@@ -779,6 +791,7 @@ impl EventHandler for Handler<'_> {
     }
 
     fn become_replica_of(&mut self, primary: NodeId) {
+        self.0.slot_report.unadopted = None;
         self.0.notify(Notice::BecameReplica { primary });
         self.0.election.reset();
         self.0.manual.end(ManualEnd::Done);

@@ -14,6 +14,8 @@ pub(crate) struct SlotReport {
     /// Whether the keys may be an outdated copy of another node's data.
     pub(crate) is_distrusted: bool,
     lost: Option<Box<SlotSet>>,
+    /// The reported slots, while a replica may have newer data than this node has loaded.
+    pub(crate) unadopted: Option<Box<SlotSet>>,
 }
 
 impl SlotReport {
@@ -24,6 +26,9 @@ impl SlotReport {
 
     /// Records that other nodes have taken `slots` from this node.
     pub(crate) fn handle_lost(&mut self, slots: &SlotSet) {
+        if let Some(unadopted) = &mut self.unadopted {
+            unadopted.subtract(slots);
+        }
         if self.is_outstanding {
             self.lost.get_or_insert_default().union_with(slots);
         }
@@ -31,7 +36,7 @@ impl SlotReport {
 
     /// Ends the wait for the report. Returns the slots that were lost during the wait.
     pub(crate) fn finish(&mut self) -> SlotSet {
-        let lost = core::mem::take(self).lost;
-        lost.map(|slots| *slots).unwrap_or_default()
+        (self.is_outstanding, self.is_distrusted) = (false, false);
+        self.lost.take().map(|slots| *slots).unwrap_or_default()
     }
 }

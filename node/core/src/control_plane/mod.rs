@@ -279,7 +279,7 @@ impl ControlPlane {
                 shard,
             }),
             ToControl::Starting => self.report(Input::Loading),
-            ToControl::DataLost(lost) => self.report(Input::DataLost(lost)),
+            ToControl::DataLost(lost) => self.handle_data_lost(lost),
             ToControl::LoadedMemberData => self.coordinator.distrust_loaded_keys(),
             ToControl::Loaded { slots } => self.claim_loaded_slots(&slots),
             ToControl::SlotChange { args } => self.follow_set_slot(&args),
@@ -556,7 +556,22 @@ impl ControlPlane {
                         cluster with these keys, run CLUSTER ADDSLOTSRANGE 0 16383";
             self.log(LogLevel::Warning, text.into());
         }
-        let taken = ours.difference(&before);
+        self.log_adopted_slots(&before, loaded);
+    }
+
+    /// Handles the start or the end of a restarted primary's wait for a replica with newer data. The
+    /// work of [`Self::claim_loaded_slots`] takes effect only at the end.
+    fn handle_data_lost(&mut self, is_lost: bool) {
+        let before = self.gossip().slots_of(&self.gossip().my_id());
+        let importing: SlotSet = self.gossip().importing().map(|(slot, _)| slot).collect();
+        self.report(Input::DataLost(is_lost));
+        self.log_adopted_slots(&before, &SlotSet::full().difference(&importing));
+    }
+
+    /// Logs the slots that this node owns beyond `before`, and those of `loaded` that it imports.
+    fn log_adopted_slots(&mut self, before: &SlotSet, loaded: &SlotSet) {
+        let ours = self.gossip().slots_of(&self.gossip().my_id());
+        let taken = ours.difference(before);
         if !taken.is_empty() {
             self.notice(format!(
                 "Found keys in slots {taken}, which belonged to no node. Assigning these slots to this node"

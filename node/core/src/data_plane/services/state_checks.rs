@@ -12,6 +12,7 @@ use crate::data_plane::clients::Flags;
 use crate::data_plane::persistence::aof::Aof;
 use crate::data_plane::persistence::snapshots::Snapshots;
 use crate::data_plane::replication::primary_link::PrimaryLink;
+use crate::data_plane::replication::sync::accesses_data;
 
 const MASTER_DOWN: &str =
     "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.";
@@ -67,7 +68,7 @@ impl StateChecks<'_> {
         } else if is_loading {
             LOADING
         } else if self.slow_path.contains(SlowPath::YIELDING)
-            && !spec.key_specs.is_empty()
+            && (!spec.key_specs.is_empty() || accesses_data(spec, flags))
             && !flags.contains(CommandFlags::PUBSUB)
         {
             // The cluster state changes only later, and `cluster-allow-reads-when-down` overrides it.
