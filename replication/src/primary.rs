@@ -28,7 +28,7 @@ use bytes::{Buf, Bytes};
 use rand_core::SeedableRng;
 use rand_pcg::Pcg64Mcg;
 use shoal_resp::write_command;
-use shoal_slots::{Instant, NodeId, Now, ReplId, ReplOffset};
+use shoal_slots::{Epoch, Instant, NodeId, Now, ReplId, ReplOffset, ShardId};
 
 use crate::backlog::Backlog;
 use crate::config::PrimaryConfig;
@@ -402,6 +402,26 @@ impl Primary {
             let args: [&[u8]; 5] = [b"REPLCONF", b"COMMIT", offset, b"LEASE", b"0"];
             write_command(&mut marker, &args[..if releases_lease { 5 } else { 3 }]);
             self.append(&marker);
+        }
+        may_append
+    }
+
+    /// Appends `REPLCONF PRIMARY-EPOCH <shard> <epoch>`, which states that the preceding stream has all
+    /// writes that the shard committed in earlier epochs. Returns `false` like [`Self::append_commit`].
+    #[doc(hidden)]
+    pub fn append_epoch(&mut self, shard: ShardId, epoch: Epoch) -> bool {
+        let may_append = !self.following && !self.paused && self.has_backlog();
+        if may_append {
+            let (mut command, mut digits) = (Vec::new(), itoa::Buffer::new());
+            let epoch = digits.format(epoch.0).as_bytes();
+            let args = [
+                b"REPLCONF".as_slice(),
+                b"PRIMARY-EPOCH",
+                shard.as_bytes(),
+                epoch,
+            ];
+            write_command(&mut command, &args);
+            self.append(&command);
         }
         may_append
     }

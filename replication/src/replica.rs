@@ -514,6 +514,7 @@ impl Replica {
         self.stream.select(stream_db.unwrap_or(0));
         (self.stream.write_end, self.stream.committed) = (self.offset(), None);
         self.stream.is_lease_released = false;
+        self.stream.epoch = None;
         self.sync.ack_limit = self.sync.ack_limit.map(|_| ReplOffset(0));
         if !connected {
             self.reconnect(now);

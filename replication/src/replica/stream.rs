@@ -7,7 +7,7 @@
 
 use bytes::{Bytes, BytesMut};
 use shoal_resp::{Args, Limits, Progress, RequestParser};
-use shoal_slots::ReplOffset;
+use shoal_slots::{Epoch, ReplOffset, ShardId};
 
 use crate::error::StreamError;
 
@@ -72,6 +72,8 @@ enum CommandKind {
         offset: ReplOffset,
         releases_lease: bool,
     },
+    /// `REPLCONF PRIMARY-EPOCH`.
+    Epoch(ShardId, Epoch),
     /// Input that is not applied, such as a PING. It only advances the replication offset.
     Nothing,
     Command,
@@ -97,6 +99,8 @@ pub(super) struct Stream {
     pub(super) committed: Option<ReplOffset>,
     /// Whether that marker has released the primary's read lease.
     pub(super) is_lease_released: bool,
+    /// The arguments of the last `REPLCONF PRIMARY-EPOCH`.
+    pub(super) epoch: Option<(ShardId, Epoch)>,
 }
 
 impl Default for Stream {
@@ -114,6 +118,7 @@ impl Default for Stream {
             write_end: ReplOffset(0),
             committed: None,
             is_lease_released: false,
+            epoch: None,
         }
     }
 }
@@ -352,6 +357,7 @@ impl Stream {
                 offset,
                 releases_lease,
             } => (self.committed, self.is_lease_released) = (Some(offset), releases_lease),
+            CommandKind::Epoch(shard, epoch) => self.epoch = Some((shard, epoch)),
             // As in Redis, a misplaced EXEC, DISCARD or MULTI has no effect.
             CommandKind::Multi
             | CommandKind::Exec
@@ -404,6 +410,14 @@ fn kind(args: Args<'_>) -> Result<CommandKind, StreamError> {
                 offset: ReplOffset(offset),
                 releases_lease: args.iter().skip(3).eq([b"LEASE".as_slice(), b"0"]),
             }
+        } else if option.eq_ignore_ascii_case(b"PRIMARY-EPOCH")
+            && let Some(Ok(shard)) = args.get(2).map(ShardId::parse)
+            && let Some(Ok(epoch)) = args
+                .get(3)
+                .and_then(crate::psync::signed)
+                .map(u64::try_from)
+        {
+            CommandKind::Epoch(shard, Epoch(epoch))
         } else {
             CommandKind::Nothing
         }

@@ -1,6 +1,6 @@
 //! The replica's side of synchronous replication: its identity, and prompt acknowledgments.
 
-use shoal_slots::{Now, ReplOffset};
+use shoal_slots::{Epoch, Now, ReplOffset, ShardId};
 
 use super::{Phase, Replica};
 use crate::event::DisconnectReason;
@@ -69,6 +69,14 @@ impl Replica {
     #[must_use]
     pub const fn committed(&self) -> Option<ReplOffset> {
         self.stream.committed
+    }
+
+    /// Returns the shard and the primary epoch whose start this replica has last applied, since the
+    /// last full resync.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn applied_epoch(&self) -> Option<(ShardId, Epoch)> {
+        self.stream.epoch
     }
 
     /// Returns whether the primary's last marker has released its read lease.

@@ -210,7 +210,10 @@ impl Replication {
                 if is_current && shard.epoch != ShardState::NO_SLOTS {
                     Some((shard.id, shard.epoch))
                 } else {
-                    lineage.version?.epoch
+                    let applied = upstream.and_then(|it| it.link.applied_epoch());
+                    let stored = lineage.version.and_then(|it| it.epoch);
+                    let known = applied.into_iter().chain(stored);
+                    known.max_by_key(|(id, epoch)| (*id == shard.id, *epoch))
                 }
             });
             let offset = offset(&self.primary, upstream);

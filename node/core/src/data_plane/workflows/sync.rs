@@ -138,6 +138,10 @@ pub(super) fn update_sync_role(plane: &mut DataPlane) {
     sync.handle_view(&plane.env.view);
     let primary = &mut plane.replication.primary;
     primary.keep_backlog(sync.node.set().is_some());
+    let shard = sync.node.shard();
+    if sync.is_leading() && primary.append_epoch(shard.id, shard.epoch) {
+        plane.replication.stream.note_growth();
+    }
     // Retry the `PSYNC` requests that have waited for this epoch.
     plane.pause.release(clients, outbox);
     update_slow_path(plane);
