@@ -73,6 +73,7 @@ fn truncate_to_timestamp_removes_later_commands() {
     let path = manifest(home.path());
     let text = expect_success(check(&["--truncate-to-timestamp", "1795158589"], &path, ""));
     assert_contains!(text, "to timestamp 1795158589");
+    assert_contains!(text, "stop all other nodes of its shard");
     let file = std::fs::read(home.path().join("appendonly.aof.1.incr.aof")).unwrap();
     let text = String::from_utf8(file).unwrap();
     assert!(text.contains("#TS:1795158589") && !text.contains("#TS:1795158590"));

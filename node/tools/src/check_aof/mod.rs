@@ -16,6 +16,11 @@ use shoal_platform::error_text;
 use crate::terminal::print;
 use file::{Checked, Mode, check_file};
 
+/// The advice after a point-in-time recovery.
+const OTHER_COPIES: &str = "In a cluster, a node that still has the removed commands takes over and \
+    undoes this. Before you start this node, stop all other nodes of its shard, and move their AOF \
+    directories and RDB files away.";
+
 /// The error for an invalid or unreadable AOF. The reason has already been printed.
 #[derive(Debug)]
 struct Invalid;
@@ -138,7 +143,7 @@ fn print_result(checked: Checked, name: &str, kind: &str, mode: Mode) {
         (Checked::Valid, _) => format!("{kind} {name} is valid"),
         (Checked::Empty, _) => format!("{kind} {name} is empty"),
         (Checked::Truncated, Mode::TruncateTo(time)) => {
-            format!("Successfully truncated AOF {name} to timestamp {time}")
+            format!("Successfully truncated AOF {name} to timestamp {time}\n{OTHER_COPIES}")
         }
         (Checked::Truncated, _) => format!("Successfully truncated AOF {name}"),
     };
