@@ -24,6 +24,7 @@ mod large_values;
 mod linearizability;
 mod managed;
 mod missing_extension;
+mod newest;
 mod operator;
 mod proxy_runs;
 mod random_faults;

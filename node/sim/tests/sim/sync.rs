@@ -11,6 +11,7 @@ mod lost_nodes_conf;
 mod membership;
 mod migration;
 mod newest_copy;
+mod non_members;
 mod replicas;
 mod replies;
 mod restarts;
