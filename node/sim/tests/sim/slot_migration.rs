@@ -3,6 +3,7 @@
 
 mod clients;
 mod copies;
+mod durability;
 mod fault_runs;
 mod forwarding;
 mod interference;

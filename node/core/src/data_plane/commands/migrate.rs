@@ -15,7 +15,7 @@ use crate::data_plane::resharding::key_migration::{
 use crate::data_plane::resharding::slot_migration::{ExportRequest, SlotMigrator, check_import};
 use crate::data_plane::sentinel::Sentinel;
 use crate::data_plane::sentinel::standalone::check_slot_move;
-use crate::data_plane::services::propagate_background_effects;
+use crate::data_plane::services::{import_spares_keys, propagate_background_effects};
 use crate::data_plane::workflows::advance_key_migrations;
 
 /// `MIGRATE host port key|"" db timeout [COPY] [REPLACE] [AUTH password | AUTH2 user password]
@@ -185,7 +185,8 @@ pub(crate) fn syncslots(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     if !SlotMigrator::of(plane).may_propagate() {
         return Err("ERR The target is failing over or shutting down".into());
     }
-    SlotMigrator::of(plane).begin_import(call.client, plan);
+    let spares_keys = import_spares_keys(plane);
+    SlotMigrator::of(plane).begin_import(call.client, plan, spares_keys);
     let flags = Flags::SLOT_IMPORT | Flags::NO_EVICT;
     plane.clients.set_flag(call.client, flags, true);
     Ok(Reply::Ok)

@@ -39,6 +39,13 @@ fn apply(plane: &mut DataPlane, client: ClientId, request: Request<'_>) -> Resul
         if message == Message::SnapshotEof && !job.machine.has_extensions() {
             session.db = 0;
         }
+        if message == Message::SnapshotEof
+            && (plane.persistence).relies_on_snapshots(&plane.env.settings.saving)
+            && job.begin_save(&plane.keyspace, &mut plane.persistence.snapshots)
+        {
+            scheduler::begin_next_job(plane);
+            return Ok(Flow::Next);
+        }
         job.machine.handle_message(now, &message);
         return Ok(Flow::Next);
     }
@@ -53,6 +60,7 @@ fn apply(plane: &mut DataPlane, client: ClientId, request: Request<'_>) -> Resul
                 return Err(describe(spec, args, "not limited to the migrating slots"));
             }
             let db = session.db;
+            job.has_unsaved_changes = true;
             write(plane, client, db, spec, run, request)
         }
         _ if attributes(spec).contains(Attributes::SELECTS_DATABASE) => {

@@ -46,7 +46,9 @@ pub(crate) fn apply_replicated(
                 .add(slots, &plane.env.view);
         } else if let Some(message) = message.filter(|_| plane.env.settings.cluster_enabled) {
             let migrations = &mut plane.resharding.slot_migrations;
-            migrations.replay(plane.outbox.now, &message);
+            if let Some(import) = migrations.replay(plane.outbox.now, &message) {
+                SlotMigrator::of(plane).save_imported(&import.slots);
+            }
             SlotMigrator::of(plane).hide_copies();
             // Count a change, so that a replica appends the message to its AOF.
             plane.persistence.dirty += 1;

@@ -10,6 +10,7 @@ pub(crate) mod snapshots;
 use shoal_config::Config;
 use shoal_slots::Now;
 
+use super::base::PersistenceSettings;
 use super::clients::replies::barrier::Progress;
 use aof::Aof;
 use loading::Loading;
@@ -44,6 +45,11 @@ impl Persistence {
     /// Returns whether the node is starting, or is loading an RDB file or the AOF.
     pub(crate) fn is_loading_files(&self) -> bool {
         self.loading.is_loading() || self.aof.is_loading()
+    }
+
+    /// Returns whether the node has save points and no AOF, so that a restart loads the RDB file.
+    pub(crate) fn relies_on_snapshots(&self, saving: &PersistenceSettings) -> bool {
+        !saving.points.is_empty() && !self.aof.is_appending() && !self.aof.awaits_base()
     }
 
     /// Returns how far the AOF is written and synced, for the reply barrier.

@@ -1,5 +1,6 @@
 //! Compares the used memory with `maxmemory`, and evicts keys.
 
+use shoal_config::options;
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 
 use super::import_mode::is_in_import_mode;
@@ -9,6 +10,9 @@ use crate::data_plane::base::ClientId;
 use crate::data_plane::clients::Flags;
 use crate::data_plane::dataset::evict::EvictResult;
 use crate::data_plane::dataset::memory::MemoryUsage;
+
+/// The share of `maxmemory` from which a node that has evicted keys counts as a full cache.
+const FULL_PERCENT: u64 = 95;
 
 /// Returns the memory that each component reports.
 pub(crate) fn memory_usage(plane: &DataPlane) -> MemoryUsage {
@@ -34,6 +38,17 @@ pub(crate) fn memory_usage(plane: &DataPlane) -> MemoryUsage {
         aof: plane.persistence.aof.memory(),
         timing: plane.telemetry.timing.commands().memory(),
     }
+}
+
+/// Returns `true` if an import that begins now must fail instead of making this node evict keys.
+///
+/// No operator confirms the migrations of the autopilot, and their sizes are estimates. A cache that
+/// its own clients keep full is exempt, because it could otherwise never receive slots.
+pub(crate) fn import_spares_keys(plane: &DataPlane) -> bool {
+    let used = plane.dataset.memory.limited(&memory_usage(plane));
+    let is_full = used >= plane.env.settings.maxmemory / 100 * FULL_PERCENT;
+    plane.env.config.read(options::CLUSTER_AUTOPILOT)
+        && !(is_full && plane.keyspace.stats().evicted > 0)
 }
 
 /// Compares the used memory with `maxmemory`.
@@ -82,6 +97,9 @@ pub(crate) fn evict_keys(plane: &mut DataPlane) -> EvictResult {
         check_maxmemory(plane);
     }
     if !plane.dataset.evictor.is_over() || !may_evict(plane) {
+        return EvictResult::Done;
+    }
+    if plane.resharding.slot_migrations.free_memory() {
         return EvictResult::Done;
     }
     if is_in_import_mode(plane) {

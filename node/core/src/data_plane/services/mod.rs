@@ -19,7 +19,9 @@ pub(crate) use expiry::{expire_keys, run_slow_expiry};
 pub(crate) use import_mode::{
     apply_import_mode, end_import_lease, expire_import_lease, update_import_mode,
 };
-pub(crate) use maxmemory::{check_maxmemory, evict_keys, is_out_of_memory, memory_usage};
+pub(crate) use maxmemory::{
+    check_maxmemory, evict_keys, import_spares_keys, is_out_of_memory, memory_usage,
+};
 pub(crate) use propagation::{
     Propagator, note_offset, propagate_background_effects, propagate_effects,
 };

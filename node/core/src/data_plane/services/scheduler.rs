@@ -82,7 +82,12 @@ fn begin_snapshot(plane: &mut DataPlane, purpose: Purpose) {
 
 /// Returns an RDB writer that has written everything that precedes the keys.
 pub(crate) fn rdb_writer(plane: &DataPlane, purpose: Purpose) -> Writer {
-    snapshot_header(plane).rdb(purpose, &plane.env.settings.saving)
+    let saved = plane.resharding.slot_migrations.journal_to_save();
+    let mut header = snapshot_header(plane);
+    if purpose.is_saved() {
+        header.journal = &saved;
+    }
+    header.rdb(purpose, &plane.env.settings.saving)
 }
 
 fn snapshot_header(plane: &DataPlane) -> Header<'_> {
@@ -122,7 +127,7 @@ pub(crate) fn snapshot_ended(plane: &mut DataPlane, ended: SnapshotResult) {
     plane.keyspace.abort_snapshot();
     plane.persistence.dirty = plane.persistence.dirty.saturating_sub(saved);
     match purpose {
-        Purpose::Background | Purpose::Flush => {}
+        Purpose::Background | Purpose::Flush | Purpose::Import => {}
         // Return early for `DEBUG RELOAD` and shutdown, so that the next queued snapshot does
         // not start yet. The handler of the `Followup` decides when to start it.
         Purpose::Reload(ticket, options) if done => {
@@ -184,7 +189,10 @@ pub(crate) fn begin_next_job(plane: &mut DataPlane) {
     if must_wait(plane) {
         return;
     }
-    if let Some(purpose) = plane.persistence.snapshots.dequeue() {
+    // After a failed full resync, the file may be all that is left of the data.
+    if let Some(purpose) = plane.persistence.snapshots.dequeue()
+        && !(purpose == Purpose::Import && plane.replication.lineage.is_discarded())
+    {
         begin_snapshot(plane, purpose);
     }
     if !plane.persistence.snapshots.is_busy() {

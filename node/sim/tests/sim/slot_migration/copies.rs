@@ -114,7 +114,16 @@ fn copies_are_discarded_after_debug_loadaof() {
 
 #[test]
 fn replica_discards_copies_when_target_reloads_an_older_rdb_file() {
-    let mut world = cluster(&[TARGET]);
+    assert_reload_discards_copies("save \"\"\n");
+}
+
+#[test]
+fn target_discards_copies_when_it_reloads_the_rdb_file_of_the_import() {
+    assert_reload_discards_copies("");
+}
+
+fn assert_reload_discards_copies(conf: &str) {
+    let mut world = cluster_with(&[TARGET], conf);
     // Use more keys than one step deletes.
     fill(&mut world, 5000);
     assert_eq!(world.run(TARGET, &["SAVE"]), OK);

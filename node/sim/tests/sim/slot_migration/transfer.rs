@@ -10,7 +10,7 @@ fn number(world: &mut World, n: HostId, name: &str) -> usize {
 
 #[test]
 fn progress_fields_count_keys_and_bytes_done_and_remaining() {
-    let mut world = filled(&[], "rdb-key-save-delay 10000\n");
+    let mut world = filled(&[], "rdb-key-save-delay 10000\nsave \"\"\n");
     assert_eq!(begin(&mut world), OK);
     let mut before = (0, 0);
     for _ in 0..3 {

@@ -153,6 +153,11 @@ impl Aof {
         self.appender.is_appending()
     }
 
+    /// Returns whether the AOF is turned on, but its files lack the dataset until a rewrite ends.
+    pub(crate) fn awaits_base(&self) -> bool {
+        self.appender.state() == State::Waiting
+    }
+
     /// Returns whether the AOF is being loaded, or is about to be reloaded.
     pub(crate) const fn is_loading(&self) -> bool {
         self.start.is_some() || self.reload.is_some()
@@ -272,7 +277,7 @@ impl Aof {
             "aof_pending_rewrite": u8::from(self.rewrite.is_scheduled()),
         };
         lines.extend(self.appender.lines());
-        if self.appender.state() == State::Waiting {
+        if self.awaits_base() {
             lines.extend(lines! { "aof_awaiting_base": 1 });
         }
         lines

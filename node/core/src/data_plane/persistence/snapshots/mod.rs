@@ -59,6 +59,9 @@ pub(crate) enum Purpose {
     Reload(Ticket, ReloadOptions),
     /// The save that follows `FLUSHALL`, so that the RDB file does not keep the deleted keys.
     Flush,
+    /// The save of the keys of a slot import. Unlike that of a background save, its failure does
+    /// not make the node refuse writes.
+    Import,
     /// The final save before a shutdown.
     Shutdown,
     /// A disk-based full resync, for replicas that must be sent the snapshot's length before its
@@ -78,7 +81,7 @@ impl Purpose {
     }
 
     /// Returns whether the snapshot is saved as `dbfilename`.
-    const fn is_saved(self) -> bool {
+    pub(crate) const fn is_saved(self) -> bool {
         !matches!(self, Self::Sync(_) | Self::Rewrite | Self::SetAside(_))
     }
 
@@ -145,6 +148,10 @@ pub(crate) struct SaveStatus {
     pub(crate) last_rewrite_memory: u64,
     /// The number of saves started.
     pub(crate) saves: u64,
+    /// The number of snapshots started, for any purpose.
+    pub(crate) begun: u64,
+    /// The value of `begun` just after the start of the last snapshot that reached `dbfilename`.
+    pub(crate) last_saved: u64,
 }
 
 /// The running snapshot.
@@ -340,7 +347,7 @@ impl Snapshots {
         changes.saturating_sub(flushed.map_or(0, |job| job.unsaved))
     }
 
-    /// Increments `rdb_saves` in `INFO` for a `SAVE` command.
+    /// Increments `rdb_saves` in `INFO` for a save that is not a background save.
     pub(crate) const fn count_save(&mut self) {
         self.status.saves += 1;
     }
@@ -384,6 +391,13 @@ impl Snapshots {
         self.queue.push_back(purpose);
     }
 
+    /// Queues a [`Purpose::Import`], unless one is already waiting.
+    pub(crate) fn enqueue_for_import(&mut self) {
+        if !self.queue.contains(&Purpose::Import) {
+            self.enqueue(Purpose::Import);
+        }
+    }
+
     /// Dequeues the next snapshot, unless one is running.
     pub(crate) fn dequeue(&mut self) -> Option<Purpose> {
         if self.job.is_some() {
@@ -417,6 +431,7 @@ impl Snapshots {
             }
         }
         self.delayed = DelayedWrites::default();
+        self.status.begun += 1;
         self.job = Some(Box::new(Job {
             purpose,
             started: now,
@@ -439,6 +454,7 @@ impl Snapshots {
                 "saving"
             }
             Purpose::Sync(_) => "RDB transfer",
+            Purpose::Import => return self.count_save(),
             _ => return,
         };
         let text = format!("Background {what} started by pid {pid}");
@@ -557,6 +573,7 @@ impl Snapshots {
             status.last_save = seconds(outbox.now);
             status.saved_at = outbox.now.instant;
             status.failed = false;
+            status.last_saved = status.begun;
         }
         if purpose == Purpose::Rewrite {
             status.last_rewrite_memory = job.memory_peak;

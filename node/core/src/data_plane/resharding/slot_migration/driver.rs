@@ -61,6 +61,8 @@ impl SlotMigrator<'_> {
         imports.retain_mut(|job| self.advance_import(job));
         self.resharding.slot_migrations.imports = imports;
         self.clean_up();
+        let migrations = &mut self.resharding.slot_migrations;
+        migrations.is_freeing_memory &= migrations.is_deleting();
         self.update_pause();
     }
 
@@ -193,8 +195,9 @@ impl SlotMigrator<'_> {
         self.outbox.answer(ticket, reply);
     }
 
-    /// Starts the import that `client` has requested with `ESTABLISH`.
-    pub(crate) fn begin_import(&mut self, client: ClientId, plan: Plan) {
+    /// Starts the import that `client` has requested with `ESTABLISH`. With `spares_keys`, it fails
+    /// instead of making this node evict keys.
+    pub(crate) fn begin_import(&mut self, client: ClientId, plan: Plan, spares_keys: bool) {
         let (id, source, slots) = (plan.id, plan.source, Box::new(plan.slots.clone()));
         let text = format!("Slot import {id} from {source} started");
         self.outbox.log(LogLevel::Notice, text);
@@ -205,7 +208,8 @@ impl SlotMigrator<'_> {
             .as_ref()
             .map(|sync| sync.record_version);
         let migrations = &mut self.resharding.slot_migrations;
-        migrations.begin_import(self.outbox.now, client, plan, record_version);
+        let job = migrations.begin_import(self.outbox.now, client, plan, record_version);
+        job.spares_keys = spares_keys;
         self.hide_copies();
     }
 
@@ -215,6 +219,7 @@ impl SlotMigrator<'_> {
         if let Some(session) = self.clients.get(job.client) {
             job.machine.handle_activity(session.last_active);
         }
+        job.advance_save(now, &self.persistence.snapshots);
         let may_take_over =
             self.may_propagate() && !self.resharding.slot_migrations.breakpoints.takeover;
         job.machine.advance(now, may_take_over);
@@ -250,7 +255,7 @@ impl SlotMigrator<'_> {
                 None => break,
             }
         }
-        let (state, last_received) = (job.machine.state(), job.machine.last_received());
+        let (state, last_received) = (job.state(), job.machine.last_received());
         job.entry.update(now, state, last_received);
         match job.machine.outcome() {
             // The new primary decides the outcome of an interrupted import, and reports it here.
@@ -260,6 +265,9 @@ impl SlotMigrator<'_> {
                 .history
                 .follow(job.entry.clone()),
             Some(outcome) if !is_open => {
+                if *outcome == Outcome::Success && job.has_unsaved_changes {
+                    self.save_imported(&job.plan.slots);
+                }
                 self.end(&job.plan, Direction::Import, outcome);
                 let (entry, progress) = (job.entry.clone(), job.progress(self.keyspace));
                 let history = &mut self.resharding.slot_migrations.history;
@@ -269,6 +277,19 @@ impl SlotMigrator<'_> {
         }
         self.clients.close_after_reply(job.client);
         false
+    }
+
+    /// Queues a snapshot if this node relies on snapshots, and has imported keys of `slots`. The
+    /// files of the source's shard are about to lose those keys.
+    pub(crate) fn save_imported(&mut self, slots: &SlotSet) {
+        let (persistence, saving) = (&mut *self.persistence, &self.env.settings.saving);
+        let has_keys = |slot| self.keyspace.count_keys_in_slot(slot) > 0;
+        if persistence.relies_on_snapshots(saving)
+            && !persistence.is_loading_files()
+            && slots.iter().any(has_keys)
+        {
+            persistence.snapshots.enqueue_for_import();
+        }
     }
 
     /// Advances an import's wait for the replicas and the AOF. Returns `true` if the wait has just
@@ -292,6 +313,9 @@ impl SlotMigrator<'_> {
         let ReplicationWait::Waiting { offset, position } = job.replication else {
             return false;
         };
+        if self.persistence.aof.awaits_base() {
+            return false;
+        }
         let is_replicated = match &self.replication.sync {
             Some(sync) => sync.has_committed(offset),
             None => replicas_have(offset, &self.replication.primary, &self.env.view),

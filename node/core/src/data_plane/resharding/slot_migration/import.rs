@@ -1,12 +1,13 @@
-//! A migration to this node: its connection, and its wait for the replicas and the AOF.
+//! A migration to this node: its connection, and its wait for the replicas and the disk.
 
 use shoal_keyspace::Keyspace;
-use shoal_migration::{Import, MigrationConfig, Plan};
+use shoal_migration::{Import, Message, MigrationConfig, Plan};
 use shoal_replication::{Primary, ReplicaStage};
 use shoal_slots::{ClusterState, ClusterView, Now, ReplOffset, Role, ViewNode};
 
 use super::status::{Entry, Progress};
 use crate::data_plane::base::ClientId;
+use crate::data_plane::persistence::snapshots::Snapshots;
 
 /// The progress of an [`ImportEvent::Replicate`](shoal_migration::ImportEvent::Replicate).
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -23,6 +24,19 @@ pub(super) enum ReplicationWait {
     },
 }
 
+/// The progress of the snapshot that puts the imported keys into the RDB file of a node without an
+/// AOF. The source may replace its own file at any time after the takeover.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum Save {
+    /// Keys are still arriving, or the import needs no snapshot.
+    None,
+    /// All keys have arrived, when `begun` snapshots had started. A later one must reach the file.
+    Waiting {
+        begun: u64,
+    },
+    Done,
+}
+
 /// A running import.
 #[derive(Debug)]
 pub(crate) struct ImportJob {
@@ -32,6 +46,11 @@ pub(crate) struct ImportJob {
     pub(super) client: ClientId,
     pub(super) replication: ReplicationWait,
     pub(super) entry: Entry,
+    pub(super) save: Save,
+    /// Whether the source has changed a key since the snapshot was requested.
+    pub(crate) has_unsaved_changes: bool,
+    /// Whether the import fails at `maxmemory`, instead of making the node evict its own keys.
+    pub(super) spares_keys: bool,
     /// With synchronous replication, the version of the cluster record when the import began.
     pub(super) record_version: Option<u64>,
 }
@@ -51,7 +70,47 @@ impl ImportJob {
             client,
             replication: ReplicationWait::Idle,
             entry,
+            save: Save::None,
+            has_unsaved_changes: false,
+            spares_keys: false,
             record_version,
+        }
+    }
+
+    /// Handles `SNAPSHOT-EOF` by queuing a snapshot, if the slots have keys. Returns `true` if so.
+    /// The state machine then gets the message after the save, which may exceed its timeouts.
+    pub(crate) fn begin_save(&mut self, keyspace: &Keyspace, snapshots: &mut Snapshots) -> bool {
+        let is_needed = self.save == Save::None
+            && self.machine.accepts_data()
+            && self.progress(keyspace).keys_done > 0;
+        if is_needed {
+            let begun = snapshots.status().begun;
+            (self.save, self.has_unsaved_changes) = (Save::Waiting { begun }, false);
+            snapshots.enqueue_for_import();
+        }
+        is_needed
+    }
+
+    /// Continues or fails the import once its snapshot has ended.
+    pub(super) fn advance_save(&mut self, now: Now, snapshots: &Snapshots) {
+        let Save::Waiting { begun } = self.save else {
+            return;
+        };
+        if snapshots.status().last_saved > begun {
+            self.save = Save::Done;
+            self.machine.handle_message(now, &Message::SnapshotEof);
+        } else if !snapshots.is_busy() {
+            let reason = "The target cannot save the imported keys in its RDB file. Check its \
+                          disk and its log";
+            self.machine.fail(reason.into());
+        }
+    }
+
+    /// Returns the `state` that `CLUSTER GETSLOTMIGRATIONS` reports.
+    pub(super) fn state(&self) -> &'static str {
+        match self.save {
+            Save::Waiting { .. } if self.machine.outcome().is_none() => "waiting-for-replicas",
+            _ => self.machine.state(),
         }
     }
 

@@ -25,7 +25,7 @@ impl SlotMigrator<'_> {
     pub(super) fn journal(&mut self, message: &Message) {
         let (now, migrations) = (self.outbox.now, &mut self.resharding.slot_migrations);
         match message {
-            Message::Finish { .. } => migrations.replay(now, message),
+            Message::Finish { .. } => drop(migrations.replay(now, message)),
             _ => drop(migrations.copies.apply(message)),
         }
         let mut command = Vec::new();

@@ -27,7 +27,9 @@ mod status;
 
 use shoal_config::{Config, options};
 use shoal_keyspace::Keyspace;
-use shoal_migration::{Direction, Failure, Journal, Message, MigrationConfig, MigrationId, Plan};
+use shoal_migration::{
+    Direction, Failure, Journal, Message, MigrationConfig, MigrationId, Plan, Record,
+};
 use shoal_resp::RequestError;
 use shoal_slots::{ClusterView, Instant, Now, Role, Slot, SlotSet};
 
@@ -39,7 +41,7 @@ use crate::messages::Ticket;
 use copies::Copies;
 use departures::Departures;
 use export::ExportJob;
-use import::ImportJob;
+use import::{ImportJob, Save};
 use status::History;
 
 pub(crate) use driver::SlotMigrator;
@@ -76,6 +78,8 @@ pub(crate) struct SlotMigrations {
     deferred_failover: Option<Instant>,
     /// Whether the voters may have completed an interrupted import, or still can.
     pub(crate) may_receive_slots: bool,
+    /// Whether an import has failed at `maxmemory`, and its copies may not be deleted yet.
+    is_freeing_memory: bool,
     pub(crate) breakpoints: Breakpoints,
 }
 
@@ -167,6 +171,31 @@ impl SlotMigrations {
         self.copies.journal()
     }
 
+    /// Returns the journal for the node's RDB file. An import whose keys have all arrived counts as
+    /// complete, so that a restart after the takeover keeps them.
+    pub(crate) fn journal_to_save(&self) -> Journal {
+        let mut journal = self.journal().clone();
+        for job in self.imports.iter().filter(|job| job.save != Save::None) {
+            journal.apply(&Message::Complete(job.plan.id));
+        }
+        journal
+    }
+
+    /// Fails the imports for which no key may be evicted, because the node is over `maxmemory`.
+    /// Returns `true` until their copies are deleted, which frees the memory instead.
+    #[inline]
+    pub(crate) fn free_memory(&mut self) -> bool {
+        for job in &mut self.imports {
+            if job.spares_keys && job.machine.accepts_data() {
+                let reason = "Ran out of memory (OOM) during slot import. With cluster-autopilot \
+                              yes, the target evicts no keys for an import";
+                job.machine.fail(reason.into());
+                self.is_freeing_memory = true;
+            }
+        }
+        self.is_freeing_memory
+    }
+
     /// Returns the time at which [`SlotMigrator::advance_all`] must run next. `key_delay` is the value
     /// of `rdb-key-save-delay`.
     #[inline]
@@ -203,10 +232,12 @@ impl SlotMigrations {
         client: ClientId,
         plan: Plan,
         record_version: Option<u64>,
-    ) {
+    ) -> &mut ImportJob {
         let entry = self.history.new_entry(now, Direction::Import, &plan);
         let job = ImportJob::new(now, client, plan, self.config, entry, record_version);
+        let index = self.imports.len();
         self.imports.push(job);
+        &mut self.imports[index]
     }
 
     /// Handles an event of an export's connection. Returns `false` if no export uses `link`.
@@ -324,17 +355,23 @@ impl SlotMigrations {
         }
     }
 
-    /// Applies a journal message from the primary, the AOF or an RDB file.
-    pub(crate) fn replay(&mut self, now: Now, message: &Message) {
+    /// Applies a journal message from the primary, the AOF or an RDB file. Returns the import that
+    /// the message ends with success.
+    pub(crate) fn replay(&mut self, now: Now, message: &Message) -> Option<Record> {
         let ended = self.copies.apply(message);
-        if let (Message::Finish { failure: None, .. }, Some(import)) = (message, &ended) {
+        let is_success = matches!(message, Message::Finish { failure: None, .. });
+        let imported = ended.clone().filter(|_| is_success);
+        if let Some(import) = &imported {
             self.departures.remove(&import.slots);
         }
         self.history.replay(now, message, ended);
+        imported
     }
 
     /// Applies the journal that an RDB file contains.
     pub(crate) fn restore(&mut self, now: Now, journal: &Journal) {
+        // A reload can bring back the copies of a migration whose copies were just deleted.
+        self.copies.stop();
         for message in journal.messages() {
             self.replay(now, &message);
         }

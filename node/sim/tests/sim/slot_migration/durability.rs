@@ -1,0 +1,99 @@
+//! The keys of a migration reach the target's files before the source can drop them from its own.
+
+use core::time::Duration;
+
+use shoal_sim::{DiskFault, Loss};
+
+use super::*;
+
+fn restart_all(world: &mut World) {
+    let hosts = world.hosts();
+    (hosts.iter()).for_each(|it| world.crash(*it, Loss::Unsynced));
+    (hosts.iter()).for_each(|it| world.restart(*it).expect("the node starts"));
+    world.advance_ms(6000);
+}
+
+fn is_saved(world: &mut World, n: HostId) -> bool {
+    let info = world.cmd(n, "INFO persistence");
+    info_field(&info, "rdb_changes_since_last_save") == "0"
+}
+
+#[test]
+fn saved_keys_survive_a_power_failure_of_all_nodes_at_each_stage() {
+    for steps in 0.. {
+        let mut world = filled(&[], "");
+        assert_eq!(world.run(SOURCE, &["SAVE"]), OK);
+        migrate(&mut world);
+        world.advance(Duration::from_millis(2) * steps);
+        let is_over = count(&mut world, SOURCE) == NONE;
+        if is_over {
+            assert_eq!(world.run(SOURCE, &["SAVE"]), OK);
+        }
+        restart_all(&mut world);
+        let owner = world.owner_of(b"a").expect("an owner");
+        assert_has_all_keys(&mut world, owner);
+        if is_over {
+            return assert_eq!(owner, TARGET);
+        }
+    }
+}
+
+#[test]
+fn save_that_takes_longer_than_repl_timeout_only_delays_the_takeover() {
+    let mut world = filled(&[], "repl-timeout 3\n");
+    assert_eq!(
+        world.cmd(TARGET, "CONFIG SET rdb-key-save-delay 100000"),
+        OK
+    );
+    assert_eq!(begin(&mut world), OK);
+    world.advance_ms(4000);
+    assert_eq!(state(&mut world, TARGET), "waiting-for-replicas");
+    assert_eq!(world.cmd(SOURCE, "SET {a}:0 value-0"), OK);
+    world.advance_ms(2000);
+    assert_succeeds(&mut world);
+}
+
+#[test]
+fn target_saves_again_if_keys_have_changed_since_its_snapshot() {
+    let mut world = filled(&[], "");
+    hold_before_pause(&mut world);
+    assert_eq!(world.cmd(SOURCE, "SET {a}:late x"), OK);
+    assert_eq!(world.run(SOURCE, &["SAVE"]), OK);
+    allow_pause(&mut world);
+    assert_succeeds(&mut world);
+    restart_all(&mut world);
+    assert_eq!(world.cmd(TARGET, "EXISTS {a}:late"), ":1\r\n");
+}
+
+#[test]
+fn replica_of_the_target_saves_after_the_import() {
+    let mut world = filled(&[TARGET], "");
+    assert_eq!(begin(&mut world), OK);
+    assert_succeeds(&mut world);
+    assert!(is_saved(&mut world, D));
+}
+
+#[test]
+fn target_that_cannot_save_fails_the_import_and_keeps_accepting_writes() {
+    let mut world = filled(&[], "");
+    world.set_disk_fault(TARGET, Some(DiskFault::Full { room: 100 }));
+    migrate(&mut world);
+    world.advance_ms(500);
+    assert_failed(&mut world, SOURCE, "cannot save the imported keys");
+    assert_has_all_keys(&mut world, SOURCE);
+    assert_clean(&mut world, TARGET);
+    assert_eq!(world.cmd(TARGET, "SET b x"), OK);
+}
+
+#[test]
+fn takeover_waits_until_the_aof_of_the_target_has_a_base() {
+    let mut world = filled(&[], "");
+    assert_eq!(world.cmd(TARGET, "DEBUG POPULATE 20 {b}"), OK);
+    let command = "CONFIG SET rdb-key-save-delay 100000 appendonly yes";
+    assert_eq!(world.cmd(TARGET, command), OK);
+    assert_eq!(begin(&mut world), OK);
+    world.advance_ms(1000);
+    assert_eq!(state(&mut world, TARGET), "waiting-for-replicas");
+    world.advance_ms(2000);
+    assert_succeeds(&mut world);
+}
