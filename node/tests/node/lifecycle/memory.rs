@@ -36,7 +36,7 @@ fn plan_that_would_evict_keys_is_refused_unless_eviction_is_allowed() {
 }
 
 #[test]
-fn rebalance_stops_when_the_target_evicts_keys_despite_the_estimate() {
+fn rebalance_is_refused_if_the_moving_slots_have_more_than_their_share_of_the_data() {
     let nodes = start(&shoal(), 2);
     for (node, first, last) in [(&nodes[0], "0", "12287"), (&nodes[1], "12288", "16383")] {
         node.ok(&["CLUSTER", "ADDSLOTSRANGE", first, last]);
@@ -47,5 +47,6 @@ fn rebalance_stops_when_the_target_evicts_keys_despite_the_estimate() {
     fill(&nodes[0], 8192..=12287);
     fill(&nodes[1], 12288..=16383);
     limit(&nodes[1], 7_000_000);
-    assert_fails(&["rebalance", &nodes[0].address(), "-y"], "has evicted");
+    assert_fails(&["rebalance", &nodes[0].address(), "-y"], "would evict");
+    assert_eq!(nodes[1].text(&["DBSIZE"]), "100");
 }

@@ -25,7 +25,8 @@ pub enum Change {
     AddVoters(Vec<NodeId>),
     /// Takes the vote from a node.
     RemoveVoter(NodeId),
-    /// Moves the highest slots of a primary to another, atomically.
+    /// Moves the highest slots of a primary to another, atomically. Skips the slots that do not fit
+    /// into the memory of the target's shard.
     MoveSlots {
         /// The source.
         from: NodeId,
@@ -40,6 +41,16 @@ pub enum Change {
     Reset(NodeId),
     /// Removes a node from the node table of every running member.
     Forget(NodeId),
+    /// Takes one step toward emptying some primaries: moves slots of the first to one of the targets,
+    /// atomically. Fails unless all slots of all sources fit into the memory of the targets' shards.
+    MergeShards {
+        /// The sources.
+        from: Vec<NodeId>,
+        /// The targets.
+        to: Vec<NodeId>,
+        /// The maximum number of slots that this change moves.
+        count: usize,
+    },
 }
 
 /// The reason why a [`Change`] has failed. It may still have taken effect.

@@ -8,6 +8,7 @@ use shoal_slots::{Address, NodeId, Slot, SlotSet};
 
 use crate::error::{Error, refuse};
 use crate::goal::{NodeRef, PREFIX_LEN_MIN};
+use crate::memory::Memory;
 use crate::placement::{Location, failure_domains, is_loopback};
 use crate::status::{Peer, Status};
 use crate::step::Name;
@@ -167,6 +168,12 @@ impl Node {
     #[must_use]
     pub const fn data_size(&self) -> u64 {
         self.status.memory.data
+    }
+
+    /// Returns the memory usage and limit. A node that has not replied has neither.
+    #[must_use]
+    pub const fn memory(&self) -> Memory {
+        self.status.memory
     }
 
     /// Returns the number of function libraries, or 0 if the node has not replied.
@@ -334,20 +341,6 @@ impl Cluster {
                 "Waiting for {root} to reach {node} on the cluster bus"
             ))
         })
-    }
-
-    /// Returns a copy with only these nodes, for a prediction that concerns no others.
-    pub(crate) fn only(&self, ids: &[NodeId]) -> Self {
-        Self {
-            root: self.root,
-            nodes: ids
-                .iter()
-                .filter_map(|id| self.node(*id))
-                .cloned()
-                .collect(),
-            ids: BTreeMap::new(),
-            is_predicted: true,
-        }
     }
 
     pub(crate) fn node_mut(&mut self, id: NodeId) -> Option<&mut Node> {

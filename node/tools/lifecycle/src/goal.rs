@@ -235,7 +235,7 @@ pub struct Config {
     pub transfer_timeout: Duration,
     /// The `AUTH` or `AUTH2` arguments with which `MIGRATE` logs in to the target.
     pub migrate_auth: Vec<String>,
-    /// Whether a plan that would make a node evict keys has a warning, instead of being refused. The
+    /// Whether a plan that could make a node evict keys has a warning, instead of being refused. The
     /// default is `false`. Evictions of which the plan has not warned always end the operation.
     pub allow_eviction: bool,
     /// Whether a plan that gives data to a node without the cluster's ACL users or options has a

@@ -13,10 +13,12 @@ use crate::copies::Copies;
 use crate::create::{BusWatch, Summary};
 use crate::error::{Error, refuse};
 use crate::execute::Executor;
+use crate::files::Files;
 use crate::fitness::{self, Report};
-use crate::goal::{Config, Force, Goal, NodeRef};
+use crate::goal::{Config, Force, Goal, Measure, NodeRef};
 use crate::io::{Counters, Effect, Io, Wait};
 use crate::lock::Lock;
+use crate::memory;
 use crate::planner::{Next, Planner, Prediction};
 use crate::step::Step;
 use crate::survey::Surveyor;
@@ -111,7 +113,10 @@ impl Run<'_> {
             {
                 *weights = Weights::measure(self.io, &cluster, *by).await?;
             }
-            match planner.predict(goal, cluster.clone(), self.config)? {
+            match self
+                .predict(&planner, &cluster, self.config.allow_eviction)
+                .await?
+            {
                 Prediction::Wait(text) => wait.pause(text).await?,
                 Prediction::Plan(mut plan, handovers) => {
                     let report = Report::collect(self.io, &cluster, &handovers).await?;
@@ -126,6 +131,27 @@ impl Run<'_> {
                 }
             }
         }
+    }
+
+    /// Predicts the remaining steps. Measures the slots first if their sizes can matter.
+    async fn predict(
+        &self,
+        planner: &Planner,
+        cluster: &Cluster,
+        allows_eviction: bool,
+    ) -> Result<Prediction, Error> {
+        let moves_slots = matches!(
+            self.goal,
+            Goal::Rebalance(_) | Goal::RemoveShard(_) | Goal::MoveSlots { .. }
+        );
+        let needs_sizes = moves_slots
+            && memory::is_scarce(cluster)
+            && !matches!(planner.next(cluster)?, Next::Wait(_) | Next::Done);
+        let sizes = match needs_sizes {
+            true => Weights::measure(self.io, cluster, Measure::Memory).await?,
+            false => Weights::default(),
+        };
+        planner.predict(self.goal, cluster.clone(), &sizes, allows_eviction)
     }
 
     async fn execute(&mut self, planner: &Planner) -> Result<(), Error> {
@@ -181,7 +207,7 @@ impl Run<'_> {
                     io.perform(Effect::Begin(step.clone())).await;
                 }
             }
-            match self.perform(&cluster, &listed, &steps).await {
+            match self.perform(planner, &cluster, &listed, &steps).await {
                 Ok(()) if is_repeated && failures == 0 => wait.pause(awaited_effect(step)).await?,
                 Ok(()) => (failures, wait) = (0, Wait::new(io, config.timeout)),
                 Err(error @ (Error::Refused(_) | Error::Unfit(_) | Error::Timeout { .. })) => {
@@ -209,6 +235,7 @@ impl Run<'_> {
 
     async fn perform(
         &self,
+        planner: &Planner,
         cluster: &Cluster,
         listed: &[&Node],
         steps: &[Step],
@@ -220,7 +247,21 @@ impl Run<'_> {
             let report = Report::collect(self.io, cluster, &handovers).await?;
             report.check()?;
         }
-        let io = self.io;
+        // The data or the limits may have changed too, so the end state is checked again.
+        if steps.iter().any(gives_data) && !self.expects_eviction && memory::is_scarce(cluster) {
+            self.predict(planner, cluster, false).await?;
+        }
+        let (io, config) = (self.io, self.config);
+        let files = Files {
+            io,
+            config,
+            cluster,
+        };
+        // An operator who asks for a failover may have no time for a snapshot.
+        if !self.goal.is_failover() {
+            let results = files.confirm(&Vec::from_iter(steps)).await;
+            results.into_iter().collect::<Result<(), _>>()?;
+        }
         Copies { io, cluster }.confirm_targets(steps).await?;
         let executor = Executor {
             io: self.io,
@@ -230,7 +271,13 @@ impl Run<'_> {
             expects_eviction: self.expects_eviction,
             allows_key_by_key: true,
         };
-        executor.execute_all(steps).await
+        executor.execute_all(steps).await?;
+        match steps {
+            [Step::Migrate { source, target, .. }] => {
+                files.confirm_move(source.id, target.id).await
+            }
+            _ => Ok(()),
+        }
     }
 
     const fn refuses_differences(&self) -> bool {
@@ -267,6 +314,13 @@ impl Run<'_> {
             }
         }
     }
+}
+
+const fn gives_data(step: &Step) -> bool {
+    matches!(
+        step,
+        Step::Migrate { .. } | Step::Replicate { .. } | Step::Promote(_)
+    )
 }
 
 const fn drops_keys(step: &Step) -> bool {

@@ -81,6 +81,12 @@ pub(crate) struct Status {
     pub(crate) function_libraries: u64,
     pub(crate) memory: Memory,
     pub(crate) is_valkey: bool,
+    pub(crate) is_shoal: bool,
+    pub(crate) has_aof: bool,
+    /// Whether the process has saved a snapshot, or loaded keys from one.
+    pub(crate) has_used_snapshot: bool,
+    /// The number of changes since the last snapshot.
+    pub(crate) unsaved_changes: u64,
     /// The result of [`is_synced`].
     pub(crate) is_synced: bool,
     /// `None` if synchronous replication is off.
@@ -155,8 +161,14 @@ impl Status {
             keys: info.key_count(),
             databases: info.databases().map(|(db, _)| db).collect(),
             function_libraries: info.number("number_of_libraries").unwrap_or(0),
-            memory: Memory::from(&info),
+            memory: Memory::parse(&info),
             is_valkey: info.get("server_name") == Some("valkey"),
+            is_shoal: info.get("shoal_version").is_some(),
+            has_aof: info.get("aof_enabled") == Some("1"),
+            has_used_snapshot: ["rdb_saves", "rdb_last_load_keys_loaded"]
+                .iter()
+                .any(|it| info.number::<u64>(it) > Some(0)),
+            unsaved_changes: info.number("rdb_changes_since_last_save").unwrap_or(0),
             is_synced: is_synced(&info),
             sync: SyncStatus::parse(&info),
             offset: info.number("master_repl_offset").unwrap_or(0),
@@ -194,6 +206,17 @@ impl Status {
     /// Returns `true` if the node is known to stay in its shard when the shard loses its last slot.
     pub(crate) fn stays_in_shard(&self) -> bool {
         self.option(REPLICA_MIGRATION) == Some("no")
+    }
+
+    /// Returns `true` if the node has an AOF or save points. If its options cannot be read, a
+    /// snapshot counts instead of the latter.
+    pub(crate) fn persists(&self) -> bool {
+        self.has_aof || (self.option("save")).map_or(self.has_used_snapshot, |it| !it.is_empty())
+    }
+
+    /// Returns `true` unless the node is known to have neither an AOF nor save points.
+    pub(crate) fn may_persist(&self) -> bool {
+        self.has_aof || self.option("save") != Some("")
     }
 
     pub(crate) fn sentinel_port(&self) -> Option<u16> {

@@ -11,11 +11,13 @@ use crate::cluster::{Cluster, Node};
 use crate::copies::Copies;
 use crate::error::{Error, refuse};
 use crate::execute::Executor;
+use crate::files::Files;
 use crate::fitness::{self, Report};
 use crate::goal::{Config, Goal, Measure};
 use crate::io::{Effect, Io, Wait};
 use crate::lock::Lock;
-use crate::memory;
+use crate::memory::{self, Room};
+use crate::merge;
 use crate::planner::{descending, member};
 use crate::step::Step;
 use crate::survey::Surveyor;
@@ -27,7 +29,8 @@ const UNFORCED: &Goal = &Goal::Rebalance(Measure::Slots);
 /// The pauses before further surveys, while the members disagree about the last change.
 const SETTLE_DELAYS_MS: [u64; 4] = [100, 200, 400, 800];
 
-pub(crate) async fn steer(io: Io, member: Address, config: Config) -> Result<(), Error> {
+pub(crate) async fn steer(io: Io, member: Address, mut config: Config) -> Result<(), Error> {
+    config.allow_differences = false;
     let mut surveyor = Surveyor::new(io.clone(), member, Vec::new());
     let mut lock = Lock::new(&io, UNFORCED, &config);
     let result = loop {
@@ -88,6 +91,9 @@ impl Batch<'_> {
             plans.push(self.steps(change).await.map_err(Failure::from));
         }
         let checked = self.check_fitness(&mut plans).await;
+        if checked.is_ok() {
+            self.check_files(&mut plans).await;
+        }
         let steps = Vec::from_iter(plans.iter().flatten().flatten());
         let (io, cluster) = (self.io, self.cluster);
         if let Err(error) = checked.and(Copies { io, cluster }.confirm(&steps).await) {
@@ -113,7 +119,7 @@ impl Batch<'_> {
         results
     }
 
-    /// Returns the steps of `change`, unless its data would not fit into the receiving node.
+    /// Returns the steps of `change`, unless its data would not fit into the receiving nodes.
     async fn steps(&self, change: &Change) -> Result<Vec<Step>, Error> {
         let name = |id: &NodeId| member(self.cluster, *id).map(Node::name);
         let step = match change {
@@ -135,44 +141,84 @@ impl Batch<'_> {
                 to,
                 count,
                 bytes,
-            } => Step::Migrate {
-                slots: Box::new(self.select(*from, *count, *bytes).await?),
-                source: name(from)?,
-                target: name(to)?,
-                is_atomic: true,
-            },
+            } => {
+                let (source, target) = (member(self.cluster, *from)?, member(self.cluster, *to)?);
+                migrate(
+                    self.select(source, target, *count, *bytes).await?,
+                    source,
+                    target,
+                )?
+            }
+            Change::MergeShards { from, to, count } => self.merge(from, to, *count).await?,
             Change::Reset(node) => Step::Reset(name(node)?),
             Change::Forget(node) => Step::Forget(name(node)?),
         };
-        if let Change::Attach {
-            node: a,
-            primary: b,
-        }
-        | Change::MoveSlots { from: a, to: b, .. } = *change
-        {
-            let mut pair = self.cluster.only(&[a, b]);
-            if let Some(shortage) = memory::predict(&step, &Weights::default(), &mut pair) {
-                refuse!("{}. Raise its maxmemory", shortage.text);
-            }
+        if let Some(shortage) = memory::check(&step, self.cluster) {
+            refuse!("{}. Raise its maxmemory", shortage.text);
         }
         Ok(vec![step])
     }
 
+    /// Selects the highest slots of `source` that fit into `bytes`, and into the shard of `target`.
     async fn select(
         &self,
-        from: NodeId,
+        source: &Node,
+        target: &Node,
         count: usize,
         bytes: Option<u64>,
     ) -> Result<SlotSet, Error> {
-        let source = member(self.cluster, from)?;
+        let room = Room::for_move(self.cluster, source, target, count);
+        let limit = room.bytes.min(bytes.unwrap_or(u64::MAX));
         let slots = match bytes {
-            None => descending(&source.slots).take(count).collect(),
-            Some(bytes) => weights::highest_within(self.io, source, count, bytes).await?,
+            _ if limit == 0 => SlotSet::new(),
+            None if limit >= source.data_size() => descending(&source.slots).take(count).collect(),
+            _ => weights::highest_within(self.io, source, count, limit, bytes.is_some()).await?,
         };
-        if slots.is_empty() {
-            refuse!("{} has no slot that is small enough to move", source.name());
+        if slots.is_empty() && limit == room.bytes {
+            let (node, source) = (room.node.name(), source.name());
+            refuse!("{node} has no room for another slot of {source}. Raise its maxmemory");
         }
         Ok(slots)
+    }
+
+    /// Returns the next migration from `from` to `to`, if all slots of `from` fit there.
+    async fn merge(&self, from: &[NodeId], to: &[NodeId], count: usize) -> Result<Step, Error> {
+        let members = |ids: &[NodeId]| -> Result<Vec<&Node>, Error> {
+            ids.iter().map(|id| member(self.cluster, *id)).collect()
+        };
+        let (sources, targets) = (members(from)?, members(to)?);
+        if sources.is_empty() || targets.is_empty() {
+            refuse!("Merging shards needs a source and a target");
+        }
+        let sizes = Weights::measure_on(self.io, sources.clone(), Measure::Memory).await?;
+        let slots = Vec::from_iter(sources.iter().map(|it| &it.slots));
+        let rooms = targets.iter().map(|it| Room::of(self.cluster, it).bytes);
+        match merge::next_move(&slots, rooms.collect(), &sizes, count) {
+            Ok((slots, target)) => migrate(slots, sources[0], targets[target]),
+            Err(slot) => refuse!(
+                "The data does not fit into the remaining shards: none has room for slot {slot} \
+                 with about {:.1} MB. Raise their maxmemory",
+                sizes.of(slot) as f64 / 1e6
+            ),
+        }
+    }
+
+    /// Fails the plans that would delete files whose data the other nodes cannot write to theirs.
+    async fn check_files(&self, plans: &mut [Result<Vec<Step>, Failure>]) {
+        let (io, config, cluster) = (self.io, self.config, self.cluster);
+        let steps = Vec::from_iter(plans.iter().flatten().flatten());
+        let files = Files {
+            io,
+            config,
+            cluster,
+        };
+        let mut results = files.confirm(&steps).await.into_iter();
+        for plan in plans {
+            let count = plan.as_ref().map_or(0, Vec::len);
+            if let Some(error) = results.by_ref().take(count).filter_map(Result::err).last() {
+                *plan = Err(error.into());
+            }
+        }
     }
 
     /// Fails the plans that would give data or clients to a node that is unfit for them.
@@ -191,4 +237,16 @@ impl Batch<'_> {
         }
         Ok(())
     }
+}
+
+fn migrate(slots: SlotSet, source: &Node, target: &Node) -> Result<Step, Error> {
+    if slots.is_empty() {
+        refuse!("{} has no slot that is small enough to move", source.name());
+    }
+    Ok(Step::Migrate {
+        slots: Box::new(slots),
+        source: source.name(),
+        target: target.name(),
+        is_atomic: true,
+    })
 }

@@ -28,8 +28,17 @@ impl Weights {
         if by == Measure::Slots {
             return Ok(Self::default());
         }
+        Self::measure_on(io, cluster.primaries().collect(), by).await
+    }
+
+    /// Like [`Self::measure`], for the slots of some primaries. The others get the weight 0.
+    pub(crate) async fn measure_on(
+        io: &Io,
+        primaries: Vec<&Node>,
+        by: Measure,
+    ) -> Result<Self, Error> {
         let mut weights = vec![0; Slot::all().count()];
-        for primary in cluster.primaries() {
+        for primary in primaries {
             let text = format!("Measuring the slots of {}", primary.address);
             io.perform(Effect::Progress(text, Counters::new())).await;
             let slots = Vec::from_iter(primary.slots.iter());
@@ -60,12 +69,13 @@ impl Weights {
 }
 
 /// Returns up to `count` of the highest slots of `primary`, whose keys use at most `bytes` of memory
-/// together. Skips the slots without keys, and stops measuring once most of `bytes` is used.
+/// together. With `only_data`, skips the slots without keys, and stops once most of `bytes` is used.
 pub(crate) async fn highest_within(
     io: &Io,
     primary: &Node,
     count: usize,
     mut bytes: u64,
+    only_data: bool,
 ) -> Result<SlotSet, Error> {
     let (mut selected, mut weights) = (Vec::new(), vec![0; Slot::all().count()]);
     let (slots, remainder) = (Vec::from_iter(primary.slots.iter()), bytes / 8);
@@ -73,12 +83,12 @@ pub(crate) async fn highest_within(
         measure_slots(io, primary, slots, Measure::Memory, &mut weights).await?;
         for slot in slots.iter().rev() {
             let weight = weights[usize::from(slot.get())];
-            if (1..=bytes).contains(&weight) && selected.len() < count {
+            if (u64::from(only_data)..=bytes).contains(&weight) && selected.len() < count {
                 bytes -= weight;
                 selected.push(*slot);
             }
         }
-        if selected.len() == count || bytes <= remainder {
+        if selected.len() == count || only_data && bytes <= remainder {
             break;
         }
     }
@@ -96,8 +106,10 @@ async fn measure_slots(
     for &db in &primary.status.databases {
         for slots in slots.chunks(SLOTS_PER_REQUEST) {
             let counts = count_keys(io, address, db, slots).await?;
+            let counts = slots.iter().zip(counts).filter(|it| it.1 > 0);
+            let (slots, counts): (Vec<Slot>, Vec<u64>) = counts.unzip();
             let sizes = match by {
-                Measure::Memory => mean_sizes(io, address, db, slots).await?,
+                Measure::Memory if !slots.is_empty() => mean_sizes(io, address, db, &slots).await?,
                 _ => vec![1; slots.len()],
             };
             for ((slot, count), size) in slots.iter().zip(counts).zip(sizes) {

@@ -188,12 +188,12 @@ impl Executor<'_> {
         self.migrate_key_by_key(slots, source, target).await
     }
 
-    /// Fails if `target` has evicted keys since the survey. The plan's estimate misses slots that
-    /// hold more than their share of the data.
+    /// Fails if `target` has evicted keys since the survey. The measurement of the slots can miss a
+    /// large key. A full cache evicts keys with or without a migration.
     async fn check_evictions(&self, target: &Node) -> Result<(), Error> {
         let (before, name) = (target.status.memory, target.name());
-        if before.evicts && !self.expects_eviction {
-            let after = Memory::from(&self.info(&name).await?);
+        if before.evicts && !before.is_full_cache() && !self.expects_eviction {
+            let after = Memory::parse(&self.info(&name).await?);
             if let evicted @ 1.. = after.evicted_keys.saturating_sub(before.evicted_keys) {
                 refuse!(
                     "{name} has evicted {evicted} keys during the migration. Raise its maxmemory \

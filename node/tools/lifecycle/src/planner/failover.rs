@@ -117,7 +117,8 @@ impl Failover {
             false => {
                 let replicas = cluster.replicas_of(primary.id);
                 let replicas = replicas.filter(|it| it.is_synced() && it.is_sync_eligible());
-                replicas.max_by_key(|it| (!it.avoids_failover, it.offset()))
+                let fits = |it: &Node| it.memory().can_replace(&primary.memory());
+                replicas.max_by_key(|it| (fits(it), !it.avoids_failover, it.offset()))
             }
         };
         if let Some(node) = chosen.filter(|_| is_stopped(&primary) && self.force != Force::None) {

@@ -199,12 +199,14 @@ impl Planner {
         }
     }
 
-    /// Predicts all steps, assuming that each succeeds and that nothing else changes.
+    /// Predicts all steps, assuming that each succeeds and that nothing else changes. `sizes` is the
+    /// memory usage of the slots.
     pub(crate) fn predict(
         &self,
         goal: &Goal,
         mut cluster: Cluster,
-        config: &Config,
+        sizes: &Weights,
+        allows_eviction: bool,
     ) -> Result<Prediction, Error> {
         let has_voters = cluster.voters().next().is_some();
         let voters = |cluster: &Cluster| match has_voters {
@@ -213,11 +215,6 @@ impl Planner {
         };
         let (mut plan, voters_before) = (Plan::default(), voters(&cluster));
         let (remarks, mut handovers) = (self.remarks(goal, &cluster), BTreeSet::new());
-        let equal_weights = Weights::default();
-        let weights = match self {
-            Self::Rebalance { weights, .. } => weights,
-            _ => &equal_weights,
-        };
         if let Self::Create(creation) = self {
             plan.notes.clone_from(&creation.notes);
         }
@@ -238,12 +235,14 @@ impl Planner {
             };
             plan.warnings.extend(warnings::of(&cluster, &step));
             handovers.extend(fitness::handovers(&cluster, goal, &step));
-            if let Some(Shortage { text, evicts }) = memory::predict(&step, weights, &mut cluster) {
-                if evicts && !config.allow_eviction {
+            if let Some(Shortage { text, evicts }) = memory::predict(&step, sizes, &mut cluster) {
+                if evicts && !allows_eviction {
                     refuse!("{text}. Raise its maxmemory, or allow eviction");
                 }
                 plan.expects_eviction |= evicts;
-                plan.warnings.push(text);
+                if !plan.warnings.contains(&text) {
+                    plan.warnings.push(text);
+                }
             }
             step.predict(&mut cluster);
             plan.steps.push(step);

@@ -15,6 +15,7 @@ pub(super) fn next(cluster: &Cluster) -> Next {
         *counts.entry(&*primary.domain).or_default() += 1;
         let replicas = cluster.replicas_of(primary.id);
         let replicas = replicas.filter(|it| it.is_synced() && it.is_sync_eligible());
+        let replicas = replicas.filter(|it| it.memory().can_replace(&primary.memory()));
         edges.extend(replicas.map(|replica| (&*primary.domain, &*replica.domain, replica)));
     }
     let replica = next_failover(&counts, &edges);

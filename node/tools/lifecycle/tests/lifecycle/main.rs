@@ -6,10 +6,12 @@
 mod create;
 mod differences;
 mod failover;
+mod files;
 mod goals;
 mod harness;
 mod interruptions;
 mod lock;
+mod memory;
 mod races;
 mod refusals;
 mod removal;

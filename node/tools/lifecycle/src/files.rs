@@ -1,0 +1,235 @@
+//! The check before a step that gives up a node's data files: the nodes that keep the data must have
+//! it in files too.
+
+use std::collections::BTreeMap;
+
+use shoal_observer::Info;
+use shoal_slots::NodeId;
+
+use crate::cluster::{Cluster, Node};
+use crate::error::{Error, refuse};
+use crate::goal::Config;
+use crate::io::{Io, Request, Wait};
+use crate::planner::member;
+use crate::step::Step;
+
+/// The data files of the nodes that a survey has found.
+pub(crate) struct Files<'a> {
+    pub(crate) io: &'a Io,
+    pub(crate) config: &'a Config,
+    pub(crate) cluster: &'a Cluster,
+}
+
+/// The state of a node's data files.
+enum Evidence {
+    Written,
+    /// The node relies on snapshots, and has changes that none contains.
+    Unsaved,
+    /// The node is working on its files, as the text describes.
+    Pending(String),
+}
+
+impl<'a> Files<'a> {
+    /// Returns the result of [`Self::secure`] for each of `steps`. A node that cannot write its files
+    /// fails only the steps that depend on it.
+    pub(crate) async fn confirm(&self, steps: &[&Step]) -> Vec<Result<(), Error>> {
+        let keepers = Vec::from_iter(steps.iter().map(|step| self.keepers(step)));
+        let all = keepers.iter().flatten().flatten().copied();
+        let failures = self.secure(all).await;
+        let check = |nodes: Vec<&Node>| {
+            let failure = nodes.iter().find_map(|it| failures.get(&it.id));
+            failure.cloned().map_or(Ok(()), Err)
+        };
+        keepers.into_iter().map(|it| it.and_then(check)).collect()
+    }
+
+    /// Ensures that the shard of `target` has written the slots that it has received from `source`,
+    /// whose files are about to lose them. Only the import of a Shoal node does that by itself.
+    pub(crate) async fn confirm_move(&self, source: NodeId, target: NodeId) -> Result<(), Error> {
+        let (source, target) = (member(self.cluster, source)?, member(self.cluster, target)?);
+        let keepers = self.shard(target).filter(|_| source.status.persists());
+        match self.secure(keepers).await.into_values().next() {
+            Some(Error::Unreachable { .. }) | None => Ok(()),
+            Some(error) => refuse!("The slots have moved, but their keys are not saved: {error}"),
+        }
+    }
+
+    /// Returns the nodes that must have their data in files before `step`.
+    fn keepers(&self, step: &Step) -> Result<Vec<&'a Node>, Error> {
+        let cluster = self.cluster;
+        let name = match step {
+            Step::Replicate { replica: name, .. } | Step::Detach(name) | Step::Reset(name) => name,
+            // If the new primary restarted without the data, the old one would copy that state.
+            Step::Promote(name) => {
+                let node = member(cluster, name.id)?;
+                let persists =
+                    node.status.may_persist() && cluster.primary_of(node).status.persists();
+                return Ok(Vec::from_iter(persists.then_some(node)));
+            }
+            _ => return Ok(Vec::new()),
+        };
+        let Some(node) = cluster.node(name.id).filter(|it| it.status.persists()) else {
+            return Ok(Vec::new());
+        };
+        let primary = cluster.current_primary_of(node);
+        if primary.slots.is_empty() {
+            // A snapshot keeps the keys of slots that have left, and any shard may own those now.
+            let is_outdated = !node.status.has_aof && node.status.unsaved_changes > 0;
+            let owners = cluster.members().filter(|it| !it.slots.is_empty());
+            let owners = owners.filter(|_| is_outdated || node.keys() > 0);
+            let owners = owners.filter(|it| it.status.may_persist());
+            return owners.map(|it| check_up(node, it)).collect();
+        }
+        let keepers = self.shard(check_up(node, primary)?);
+        let keepers = Vec::from_iter(keepers.filter(|it| it.id != node.id));
+        if keepers.is_empty() && !self.config.allow_differences {
+            return Err(Error::Unfit(format!(
+                "{name} is the last node of its shard that writes the data to disk. Turn on \
+                 appendonly or save on {}",
+                primary.name()
+            )));
+        }
+        Ok(keepers)
+    }
+
+    /// Returns `primary` and its synchronized replicas, as far as they have persistence.
+    fn shard(&self, primary: &'a Node) -> impl Iterator<Item = &'a Node> + use<'a> {
+        let replicas = self.cluster.replicas_of(primary.id);
+        let shard = replicas.filter(|it| it.is_synced()).chain([primary]);
+        shard.filter(|it| it.status.may_persist())
+    }
+
+    /// Waits until each of `nodes` has its current data in the files that a restart loads, and
+    /// requests a snapshot where that takes one. Returns the nodes that fail, with the reasons.
+    async fn secure(&self, nodes: impl Iterator<Item = &'a Node>) -> BTreeMap<NodeId, Error> {
+        // Each node has a flag for whether it has accepted `BGSAVE`.
+        let mut pending = BTreeMap::from_iter(nodes.map(|it| (it.id, (it, false))));
+        let mut failures = BTreeMap::new();
+        let mut wait = Wait::new(self.io, self.config.timeout);
+        while !pending.is_empty() {
+            let nodes = Vec::from_iter(core::mem::take(&mut pending).into_values());
+            let request = |it: &(&Node, bool)| Request::to(&it.0.address).with("INFO");
+            let responses = self.io.exchange(nodes.iter().map(request).collect()).await;
+            let (mut unsaved, mut text) = (Vec::new(), None);
+            for ((node, is_saving), response) in nodes.into_iter().zip(responses) {
+                let reply = response.and_then(|mut it| it.remove(0));
+                match reply.and_then(|it| self.evidence(node, &Info::from(&it), is_saving)) {
+                    Ok(Evidence::Written) => {}
+                    Ok(Evidence::Unsaved) => unsaved.push(node),
+                    Ok(Evidence::Pending(reason)) => {
+                        pending.insert(node.id, (node, is_saving));
+                        text.get_or_insert(reason);
+                    }
+                    Err(error) => drop(failures.insert(node.id, error)),
+                }
+            }
+            for (node, result) in unsaved.iter().zip(self.save(&unsaved).await) {
+                match result {
+                    Ok(()) if node.status.is_shoal => {}
+                    Err(error @ Error::Unreachable { .. }) => drop(failures.insert(node.id, error)),
+                    Err(error) if !is_busy(&error) => {
+                        let cause = format!("a snapshot ({error})");
+                        failures.insert(node.id, cannot_write(node, &cause));
+                    }
+                    result => {
+                        pending.insert(node.id, (*node, result.is_ok()));
+                        text.get_or_insert(format!("Waiting for {} to save", node.name()));
+                    }
+                }
+            }
+            if let Some(text) = text
+                && let Err(error) = wait.pause(text).await
+            {
+                failures.extend(pending.into_keys().map(|id| (id, error.clone())));
+                break;
+            }
+        }
+        failures
+    }
+
+    /// Requests a snapshot from each of `nodes`. On Shoal, `SAVE` blocks no other client, and its
+    /// failure does not make the node refuse writes, as that of `BGSAVE` does.
+    async fn save(&self, nodes: &[&Node]) -> Vec<Result<(), Error>> {
+        if nodes.is_empty() {
+            return Vec::new();
+        }
+        let request = |node: &&Node| match node.status.is_shoal {
+            true => Request::to(&node.address).with("SAVE").slow(),
+            false => Request::to(&node.address).with("BGSAVE"),
+        };
+        let responses = self.io.exchange(nodes.iter().map(request).collect()).await;
+        let responses = responses.into_iter();
+        responses.map(|it| it?.remove(0).map(drop)).collect()
+    }
+
+    /// Evaluates the reply of `node` to `INFO`. `is_saving` is whether it has accepted `BGSAVE`.
+    fn evidence(&self, node: &Node, info: &Info, is_saving: bool) -> Result<Evidence, Error> {
+        let (name, is) = (node.name(), |field, value| info.get(field) == Some(value));
+        let number = |field| info.number::<u64>(field).unwrap_or(0);
+        if info.get("run_id").unwrap_or_default() != node.run_id() {
+            return Err(Error::Failed(format!(
+                "{name} has restarted since the survey"
+            )));
+        }
+        // A primary has the newest data. Without its files, those of a replica must be as new.
+        let primary = self.cluster.primary_of(node);
+        if !primary.status.may_persist() && number("master_repl_offset") < primary.offset() {
+            let text = format!("Waiting for {name} to catch up with its primary");
+            return Ok(Evidence::Pending(text));
+        }
+        let writes = |file| {
+            let keys = number("current_save_keys_processed");
+            Evidence::Pending(format!("Waiting for {name} to write {file} ({keys} keys)"))
+        };
+        if is("aof_enabled", "1") {
+            let is_rewriting = is("aof_rewrite_in_progress", "1");
+            let has_failed = is("aof_last_bgrewrite_status", "err") && !is_rewriting;
+            // Other servers do not report whether a rewrite is the one that follows a full resync.
+            let lacks_base = match node.status.is_shoal {
+                true => is("aof_awaiting_base", "1"),
+                false => is_rewriting || has_failed || is("aof_rewrite_scheduled", "1"),
+            };
+            return match lacks_base {
+                _ if is("aof_last_write_status", "err") => Err(cannot_write(node, "its AOF")),
+                true if has_failed => Err(cannot_write(node, "its AOF")),
+                true => Ok(writes("its AOF")),
+                false => Ok(Evidence::Written),
+            };
+        }
+        // Other servers count no change for a full resync.
+        let is_unchanged = node.status.is_shoal
+            && number("rdb_saves") > 0
+            && is("rdb_changes_since_last_save", "0");
+        match is_saving {
+            _ if is_unchanged => Ok(Evidence::Written),
+            _ if is("rdb_bgsave_in_progress", "1") => Ok(writes("a snapshot")),
+            true if is("rdb_last_bgsave_status", "ok") => Ok(Evidence::Written),
+            true => Err(cannot_write(node, "a snapshot")),
+            false => Ok(Evidence::Unsaved),
+        }
+    }
+}
+
+/// Returns `keeper`, or fails if it is not running.
+fn check_up<'a>(node: &Node, keeper: &'a Node) -> Result<&'a Node, Error> {
+    match keeper.is_up() {
+        true => Ok(keeper),
+        false => Err(Error::Failed(format!(
+            "The primary {} is down, so the files of {} may have the last copy of some keys",
+            keeper.name(),
+            node.name()
+        ))),
+    }
+}
+
+/// Returns `true` if a node has refused to save because it is writing another file.
+fn is_busy(error: &Error) -> bool {
+    error.is_reply_with("already in progress") || error.is_reply_with("Another child process")
+}
+
+fn cannot_write(node: &Node, file: &str) -> Error {
+    Error::Refused(format!(
+        "{} cannot write {file}, so a crash would lose its data. Check its disk and its log",
+        node.name()
+    ))
+}
