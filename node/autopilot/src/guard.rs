@@ -88,6 +88,14 @@ pub(crate) fn check(layout: &Layout, policy: &Policy, change: &Change) -> Verdic
         Change::MoveSlots {
             from, to, count, ..
         } => guard.move_slots(guard.up(from)?, guard.up(to)?, count),
+        Change::MergeShards {
+            ref from,
+            ref to,
+            count,
+        } => {
+            let from = guard.up(*from.first().ok_or("There is no shard to empty")?)?;
+            (to.iter()).try_for_each(|id| guard.move_slots(from, guard.up(*id)?, count))
+        }
         Change::Reset(node) => guard.reset(guard.up(node)?),
         Change::Forget(node) => guard.forget(guard.member(node)?),
         _ => Err(format!("The autopilot has no rule for {change:?}")),
@@ -144,11 +152,13 @@ impl<'a> Guard<'a> {
             node.has_settings,
             "Waiting for {node} to apply the shared settings"
         );
+        check_memory(node, primary)?;
         self.leave_shard(node)
     }
 
     fn promote(&self, node: &Member) -> Verdict {
         let primary = node.primary.ok_or("A primary cannot be promoted")?;
+        check_memory(node, self.member(primary)?)?;
         require!(node.is_copy(), "Waiting for {node} to synchronize");
         require!(
             node.has_settings,
@@ -246,6 +256,16 @@ impl<'a> Guard<'a> {
         );
         Ok(())
     }
+}
+
+/// Fails if `node` would evict keys or refuse writes in the place of `primary`.
+pub(crate) fn check_memory(node: &Member, primary: &Member) -> Verdict {
+    require!(
+        node.can_hold(primary),
+        "{node} has too little memory for the data of {primary}. Raise its maxmemory, or add a \
+         larger node"
+    );
+    Ok(())
 }
 
 fn check_no_dependents(layout: &Layout, node: &Member) -> Verdict {

@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-use shoal_lifecycle::Change;
+use shoal_lifecycle::{Change, Memory};
 use shoal_slots::{Address, NodeId};
 
 /// The number of hash slots.
@@ -68,6 +68,10 @@ pub struct Member {
     pub manual_changes: u64,
     /// A text that changes when the node restarts.
     pub run_id: String,
+    pub(crate) memory: Memory,
+    /// Whether the node is a replica that would evict keys or refuse writes if it were promoted. It
+    /// then counts as no copy.
+    pub(crate) is_too_small: bool,
 }
 
 /// The condition of a [`Member`].
@@ -127,6 +131,15 @@ impl Layout {
             Change::MoveSlots {
                 from, to, count, ..
             } => self.move_slots(from, to, count),
+            Change::MergeShards {
+                ref from,
+                ref to,
+                count,
+            } => {
+                if let Some((from, to)) = from.first().zip(to.first()) {
+                    self.move_slots(*from, *to, count);
+                }
+            }
             _ => {}
         }
     }
@@ -226,6 +239,8 @@ impl Member {
             has_libraries: true,
             manual_changes: 0,
             run_id: String::new(),
+            memory: Memory::default(),
+            is_too_small: false,
         }
     }
 
@@ -255,11 +270,18 @@ impl Member {
         self.is_up() && self.primary.is_none() && !self.awaits_promotion
     }
 
+    /// Returns `true` if the node has enough memory for the data of `primary`.
+    pub(crate) fn can_hold(&self, primary: &Self) -> bool {
+        self.memory.can_replace(&primary.memory)
+    }
+
     /// Returns `true` if the node has the current data of its shard, and can serve it.
     pub(crate) fn is_copy(&self) -> bool {
         match self.primary {
             None => self.serves(),
-            Some(_) => self.is_up() && self.is_synced && self.is_sync_eligible,
+            Some(_) => {
+                self.is_up() && self.is_synced && self.is_sync_eligible && !self.is_too_small
+            }
         }
     }
 }

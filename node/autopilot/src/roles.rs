@@ -71,7 +71,7 @@ impl<'a> Shard<'a> {
 
     /// Returns the members that count toward the target, even if they are still synchronizing.
     pub(crate) fn staying(&self) -> impl Iterator<Item = &'a Member> + Clone {
-        let counts = |it: &&Member| it.is_sync_eligible || it.slots > 0;
+        let counts = |it: &&Member| it.is_sync_eligible && !it.is_too_small || it.slots > 0;
         (self.members().filter(counts)).filter(|it| it.is_up() && !it.is_draining)
     }
 
@@ -88,6 +88,12 @@ impl<'a> Shard<'a> {
     /// Returns the number of failure domains that have a staying member.
     pub(crate) fn domains(&self) -> usize {
         BTreeSet::from_iter(self.staying().map(|it| &it.domain)).len()
+    }
+
+    /// Returns the amount of data that all members can receive, in bytes.
+    pub(crate) fn room(&self) -> u64 {
+        let rooms = self.members().map(|it| it.memory.room());
+        rooms.min().unwrap_or(u64::MAX)
     }
 
     /// Returns the number of synchronized copies beyond `copies`.

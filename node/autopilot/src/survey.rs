@@ -48,6 +48,9 @@ impl Layout {
                 },
                 manual_changes: number("cluster_manual_changes").unwrap_or(0),
                 run_id: node.run_id().into(),
+                memory: node.memory(),
+                is_too_small: (node.primary.and_then(|id| cluster.node(id)))
+                    .is_some_and(|primary| !node.memory().can_replace(&primary.memory())),
             }
         };
         let members = cluster.nodes().iter();

@@ -45,6 +45,8 @@ struct Seen {
     down_since: Option<Instant>,
     /// The run ID and the number of manual changes in the last reply.
     reply: Option<(String, u64)>,
+    /// The last known `maxmemory`.
+    limit: u64,
 }
 
 /// The changes that back off together.
@@ -106,6 +108,16 @@ impl Timers {
         if before.is_none() {
             self.arrival = self.now;
         }
+        let old_limit = before.as_ref().map_or(0, |it| it.limit);
+        let limit = if member.is_up() {
+            member.memory.limit()
+        } else {
+            old_limit
+        };
+        // A migration that did not fit may fit now.
+        if limit != old_limit {
+            (self.backoffs).retain(|subject, _| !matches!(subject, Subject::Migration(..)));
+        }
         let (down_since, old_reply) = before.map_or((None, None), |it| (it.down_since, it.reply));
         let has_replied = matches!(member.health, Health::Up | Health::Reset);
         let reply = has_replied.then(|| (member.run_id.clone(), member.manual_changes));
@@ -122,6 +134,7 @@ impl Timers {
         Seen {
             down_since: (!member.is_up()).then(|| down_since.unwrap_or(self.now)),
             reply: reply.or(old_reply),
+            limit,
         }
     }
 
@@ -136,6 +149,8 @@ impl Timers {
             let round = self.round.get_or_insert_default();
             round.sources.insert(from);
             round.targets.insert(to);
+            self.repeated = None;
+        } else if let Change::MergeShards { .. } = change {
             self.repeated = None;
         }
         let repeated = self.repeated.take().filter(|it| it.0 == *change);
@@ -245,6 +260,9 @@ impl Subject {
             Change::RemoveVoter(node) => Self::Vote(node),
             Change::Reset(node) | Change::Forget(node) => Self::Removal(node),
             Change::MoveSlots { from, to, .. } => Self::Migration(from, to),
+            Change::MergeShards { ref from, .. } => {
+                return from.iter().map(|id| Self::Migration(*id, *id)).collect();
+            }
             _ => return Vec::new(),
         }]
     }

@@ -3,6 +3,7 @@
 use core::cmp::Reverse;
 
 use super::planner::{Goal, Planner, attach};
+use crate::guard;
 use crate::layout::Member;
 use crate::roles::Shard;
 
@@ -45,7 +46,8 @@ pub(super) fn refill(planner: &mut Planner<'_>) -> Option<Goal> {
         .min_by_key(|index| shards[*index].staying().count())
     {
         let short = shards[index].clone();
-        let Some(node) = take_spare(planner, &mut shards, |it| short.neighbors(it)) else {
+        let cost = |it: &Member| it.can_hold(short.primary).then(|| short.neighbors(it));
+        let Some(node) = take_spare(planner, &mut shards, cost) else {
             break;
         };
         changes.push(attach(node, short.primary));
@@ -62,12 +64,16 @@ fn take_best<'a>(
     is_short: impl Fn(&Shard<'_>) -> bool,
 ) -> Option<(&'a Member, usize)> {
     let short = shards.iter().enumerate().filter(|it| is_short(it.1));
+    let short = short.filter(|it| nodes.iter().any(|node| node.can_hold(it.1.primary)));
     let fewest = short.clone().map(|it| it.1.staying().count()).min()?;
     let neediest = short.filter(|it| it.1.staying().count() == fewest);
     let mut best = None;
     for (index, shard) in neediest {
-        let costs = nodes.iter().map(|it| shard.neighbors(it));
-        let (cost, at) = costs.zip(0..).min()?;
+        let fitting = nodes
+            .iter()
+            .zip(0..)
+            .filter(|it| it.0.can_hold(shard.primary));
+        let (cost, at) = fitting.map(|(it, at)| (shard.neighbors(it), at)).min()?;
         best = best.into_iter().chain([(cost, index, at)]).min();
         if cost == 0 {
             break;
@@ -77,16 +83,16 @@ fn take_best<'a>(
 }
 
 /// Removes a spare from one of `shards`: one whose domain its shard does not need, and among those,
-/// one with the lowest `cost`.
+/// one with the lowest `cost`. A spare without a cost is unsuitable.
 pub(super) fn take_spare<'a>(
     planner: &Planner<'_>,
     shards: &mut [Shard<'a>],
-    cost: impl Fn(&Member) -> usize,
+    cost: impl Fn(&Member) -> Option<usize>,
 ) -> Option<&'a Member> {
     let copies = planner.copies;
     let spares = (shards.iter().enumerate())
         .flat_map(|(index, shard)| shard.spares(copies).map(move |it| (index, it)));
-    let spares = spares.filter(|it| planner.can_place(it.1));
+    let spares = spares.filter(|it| planner.can_place(it.1) && cost(it.1).is_some());
     let (index, node) = spares.min_by_key(|&(index, node)| {
         let (shard, cost) = (&shards[index], cost(node));
         let is_needed = shard.needs_domain_of(node, copies);
@@ -101,6 +107,10 @@ pub(super) fn shortage(planner: &Planner<'_>) -> Option<String> {
     let (copies, roles) = (planner.copies, &planner.roles);
     if let Some(shard) = roles.shards.iter().find(|it| it.staying().count() < copies) {
         let (primary, count) = (shard.primary, shard.staying().count());
+        let mut running = shard.replicas.iter().filter(|it| it.is_up());
+        if let Some(reason) = running.find_map(|it| guard::check_memory(it, primary).err()) {
+            return Some(reason);
+        }
         return Some(format!(
             "The shard of {primary} has {count} of {copies} copies, and there is no spare. Add a \
              node"

@@ -71,7 +71,7 @@ fn detach_spares(planner: &Planner<'_>, groups: &[Shard<'_>], count: usize) -> V
     let mut changes = Vec::new();
     while changes.len() < count {
         let neighbors = |node: &Member| free.iter().filter(|it| it.domain == node.domain).count();
-        let Some(spare) = take_spare(planner, &mut shards, neighbors) else {
+        let Some(spare) = take_spare(planner, &mut shards, |it| Some(neighbors(it))) else {
             break;
         };
         free.push(spare);
@@ -124,14 +124,20 @@ fn form_shards<'a>(
     changes
 }
 
-/// Gives each of `nodes` to the shard that lacks its domain, or else has the fewest members.
+/// Gives each of `nodes` to a shard whose data it can hold: the one that lacks its domain, or else
+/// has the fewest members.
 fn add_spares<'a>(planner: &Planner<'a>, nodes: impl Iterator<Item = &'a Member>) -> Vec<Change> {
     let mut shards = planner.roles.shards.clone();
     shards.retain(|it| it.primary.serves());
     let place = |node: &'a Member| {
         let shard = shards.iter_mut().min_by_key(|it| {
             let is_spread = !it.lacks_domain_of(node, planner.copies);
-            (is_spread, it.members().count(), it.neighbors(node))
+            (
+                !node.can_hold(it.primary),
+                is_spread,
+                it.members().count(),
+                it.neighbors(node),
+            )
         })?;
         shard.replicas.push(node);
         Some(attach(node, shard.primary))

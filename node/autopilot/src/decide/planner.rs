@@ -168,6 +168,10 @@ impl<'a> Planner<'a> {
             Change::MoveSlots {
                 from, to, count, ..
             } => format!("move {count} slots from {} to {}", name(from), name(to)),
+            Change::MergeShards { from, count, .. } => {
+                let from = from.first().map(name).unwrap_or_default();
+                format!("move up to {count} slots from {from} to a shard with room for them")
+            }
             Change::Reset(node) => format!("reset {}", name(node)),
             Change::Forget(node) => format!("forget {}", name(node)),
             _ => format!("{change:?}"),

@@ -6,6 +6,7 @@ use super::planner::{Goal, Planner};
 use crate::balance;
 use crate::guard::MOVED_SLOTS_MAX;
 use crate::layout::{Member, SLOTS};
+use crate::roles::Shard;
 
 /// The number of migrations that one decision considers, if the better ones are not possible.
 const ALTERNATIVES_MAX: usize = 64;
@@ -22,7 +23,26 @@ pub(super) fn empty_surplus_shard(planner: &mut Planner<'_>) -> Option<Goal> {
         (copies.min(planner.copies), shard.primary.slots)
     });
     let source = shards[0].primary;
-    let mut targets = Vec::from_iter(shards[surplus..].iter().map(|it| it.primary));
+    let (leaving, staying) = shards.split_at(surplus);
+    let bytes = (leaving.iter().map(|it| it.primary.bytes)).fold(0, u64::saturating_add);
+    if bytes > staying.iter().map(Shard::room).fold(0, u64::saturating_add) {
+        planner.wait(format!(
+            "The shard of {source} stays, because the data does not fit into the maxmemory of the \
+             remaining shards with 10% to spare. Raise maxmemory or cluster-autopilot-shards"
+        ));
+        return None;
+    }
+    // If some shard cannot take all of the data, the sizes of the slots decide where they go.
+    if staying.iter().any(|it| it.room() < bytes) {
+        let primaries = |shards: &[Shard<'_>]| shards.iter().map(|it| it.primary.id).collect();
+        let change = Change::MergeShards {
+            from: primaries(leaving),
+            to: primaries(staying),
+            count: source.slots.min(MOVED_SLOTS_MAX),
+        };
+        return planner.propose("Emptying a surplus shard", vec![change]);
+    }
+    let mut targets = Vec::from_iter(staying.iter().map(|it| it.primary));
     targets.sort_by_key(|it| it.slots);
     let mut changes = targets.into_iter().filter_map(|target| {
         let room = SLOTS.div_ceil(wanted).saturating_sub(target.slots);

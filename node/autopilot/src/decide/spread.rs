@@ -17,7 +17,8 @@ pub(super) fn copies(planner: &mut Planner<'_>) -> Option<Goal> {
     let change = spares
         .filter(|it| planner.can_place(it))
         .find_map(|spare| {
-            let shard = shards.iter().find(|it| it.lacks_domain_of(spare, copies))?;
+            let shard = (shards.iter().filter(|it| spare.can_hold(it.primary)))
+                .find(|it| it.lacks_domain_of(spare, copies))?;
             Some(attach(spare, shard.primary))
         })?;
     planner.propose_if_calm("Spreading the copies", vec![change])

@@ -196,6 +196,11 @@ impl Leader {
             }
             (_, Some(Decision::Wait(reason))) => report.wait(cx, &reason),
             (_, Some(Decision::Idle)) => report.idle(cx),
+            (Action::Progress(text), _) => {
+                current
+                    .as_ref()
+                    .inspect(|goal| report.progress(goal, &text));
+            }
             (Action::Changed(results), _) => {
                 if let Some(goal) = current.take() {
                     self.record(cx, &goal, &results, report);

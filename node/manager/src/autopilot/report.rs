@@ -100,6 +100,11 @@ impl Report {
         (self.state, self.detail) = (State::Working, goal.to_string());
     }
 
+    /// Shows what the current goal is doing or waiting for.
+    pub(super) fn progress(&mut self, goal: &Goal, text: &str) {
+        self.detail = format!("{goal}. {}", one_line(text));
+    }
+
     pub(super) fn complete(&mut self, cx: &mut Context, goal: &Goal) {
         cx.log(LogLevel::Notice, format!("Autopilot has completed: {goal}"));
         self.completed += 1;

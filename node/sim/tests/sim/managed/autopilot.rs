@@ -8,9 +8,9 @@ use shoal_slots::{NodeId, SyncMode};
 use super::{await_founded, field, founded, text, text_on, unfounded, wait_for};
 
 pub(super) const GRACE: Duration = Duration::from_secs(4);
-const KEYS: usize = 20;
+pub(super) const KEYS: usize = 20;
 
-fn conf(lines: &str) -> String {
+pub(super) fn conf(lines: &str) -> String {
     let grace = GRACE.as_secs();
     format!("cluster-autopilot yes\ncluster-autopilot-grace {grace}\n{lines}")
 }
@@ -61,7 +61,7 @@ fn running(world: &World) -> Vec<HostId> {
 }
 
 /// Returns the running nodes that know others.
-fn members(world: &World) -> Vec<HostId> {
+pub(super) fn members(world: &World) -> Vec<HostId> {
     let has_peers = |it: &HostId| world.gossip(*it).is_some_and(|it| it.nodes().len() > 1);
     running(world).into_iter().filter(has_peers).collect()
 }
@@ -85,7 +85,7 @@ pub(super) fn sizes(world: &World) -> Vec<usize> {
     shards(world).iter().map(Vec::len).collect()
 }
 
-fn slots(world: &World, host: HostId) -> usize {
+pub(super) fn slots(world: &World, host: HostId) -> usize {
     (world.gossip(host)).map_or(0, |it| it.slot_count_of(&it.my_id()))
 }
 
@@ -124,7 +124,7 @@ pub(super) fn await_detail(world: &mut World, part: &str, is_met: impl Fn(&World
     panic!("{lines}\nexpected '{part}', but found {detail:?} and {shards:?}");
 }
 
-fn await_idle(world: &mut World) {
+pub(super) fn await_idle(world: &mut World) {
     await_detail(world, "at its target", |_| true);
 }
 
@@ -147,7 +147,7 @@ pub(super) fn drain(world: &mut World, host: HostId) -> NodeId {
     id
 }
 
-fn share(world: &mut World, name: &str, value: &str) {
+pub(super) fn share(world: &mut World, name: &str, value: &str) {
     let command = ["CLUSTER", "CONFIG-SET", name, value];
     assert_eq!(text(world, leader(world), &command), "OK");
 }

@@ -12,6 +12,8 @@ mod distribution;
 mod lock;
 
 mod autopilot;
+mod durability;
+mod memory;
 
 mod races;
 

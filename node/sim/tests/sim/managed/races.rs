@@ -181,7 +181,7 @@ fn member_that_takes_the_address_of_a_surveyed_node_does_not_get_its_command() {
 #[test]
 #[ignore = "slow"]
 fn command_that_arrives_after_its_timeout_does_not_remove_a_second_copy() {
-    let mut world = piloted(5, 5, "");
+    let mut world = piloted(5, 5, "save \"\"");
     let (shard, world) = (shards(&world).remove(1), &mut world);
     let tool = take_lock(world, shard[0]);
     for replica in &shard[1..] {

@@ -1,0 +1,108 @@
+//! The autopilot deletes a node's files only after the remaining nodes have written the data.
+
+use core::time::Duration;
+
+use shoal_sim::{DiskFault, HostId, Loss, World};
+
+use super::autopilot::*;
+use super::{text, wait_for};
+
+const ONE_SHARD: &str = "cluster-autopilot-shards 1\ncluster-autopilot-replicas 2\n";
+
+fn save_all(world: &mut World) {
+    for host in members(world) {
+        assert_eq!(text(world, host, &["SAVE"]), "OK");
+    }
+}
+
+/// Cuts the power of all members, restarts them, and checks that each key is served.
+fn assert_survives_power_failure(world: &mut World) {
+    let hosts = members(world);
+    (hosts.iter()).for_each(|it| world.crash(*it, Loss::Unsynced));
+    start(world, hosts.iter().map(|it| it.0));
+    wait_for(world, "all keys", |world| {
+        (0..KEYS).map(|it| it.to_string()).all(|key| {
+            let owner = world.owner_of(key.as_bytes());
+            owner.is_some_and(|owner| text(world, owner, &["GET", &key]) == key)
+        })
+    });
+}
+
+/// Replaces all three nodes of a shard by nodes that have `lines`.
+fn replace_all_nodes(world: &mut World, lines: &str) {
+    (3..6).for_each(|it| world.append_conf(HostId(it), lines));
+    start(world, 3..6);
+    await_target(world, |it| sizes(it) == [6]);
+    let old = [0, 1, 2].map(|it| drain(world, HostId(it)));
+    await_target(world, |world| old.iter().all(|it| !is_listed(world, *it)));
+}
+
+#[test]
+#[ignore = "slow"]
+fn drain_keeps_the_old_aofs_until_the_new_nodes_have_written_theirs() {
+    let mut world = piloted(6, 3, &format!("{ONE_SHARD}appendonly yes\nsave \"\""));
+    replace_all_nodes(&mut world, "\nrdb-key-save-delay 2000000\n");
+    assert_survives_power_failure(&mut world);
+}
+
+#[test]
+#[ignore = "slow"]
+fn drain_keeps_the_old_snapshots_until_the_new_nodes_have_saved() {
+    let mut world = piloted(6, 3, ONE_SHARD);
+    save_all(&mut world);
+    replace_all_nodes(&mut world, "");
+    assert_survives_power_failure(&mut world);
+}
+
+#[test]
+fn replica_saves_before_the_autopilot_promotes_it() {
+    let mut world = piloted(3, 3, ONE_SHARD);
+    let old = shards(&world)[0][0];
+    drain(&mut world, old);
+    wait_for(&mut world, "the promotion", |it| {
+        shards(it).iter().any(|shard| shard[0] != old)
+    });
+    let new = shards(&world)[0][0];
+    let info = text(&mut world, new, &["INFO", "persistence"]);
+    assert!(info.contains("rdb_changes_since_last_save:0"), "{info}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn drain_waits_and_says_why_if_a_remaining_node_cannot_save() {
+    let mut world = piloted(4, 4, ONE_SHARD);
+    let [primary, leaving, ..] = shards(&world)[0][..] else {
+        panic!("a shard has four nodes");
+    };
+    let command = ["CONFIG", "SET", "rdb-key-save-delay", "10000"];
+    assert_eq!(text(&mut world, primary, &command), "OK");
+    let old = drain(&mut world, leaving);
+    // The disk is full only during the save, because a node exits if it cannot write nodes.conf.
+    wait_for(&mut world, "the save", |world| {
+        !text(world, primary, &["INFO"]).contains("current_save_keys_total:0")
+    });
+    world.set_disk_fault(primary, Some(DiskFault::Full { room: 0 }));
+    for _ in 0..2000 {
+        if world.log().to_string().contains("No space left") {
+            break;
+        }
+        pass(&mut world, Duration::from_millis(1));
+    }
+    world.set_disk_fault(primary, None);
+    await_detail(&mut world, "cannot write a snapshot", |it| sizes(it) == [4]);
+    assert_eq!(text(&mut world, primary, &["SET", "new", "x"]), "OK");
+    await_target(&mut world, |it| !is_listed(it, old));
+}
+
+#[test]
+#[ignore = "slow"]
+fn saved_keys_survive_a_power_failure_after_the_cluster_has_grown_or_shrunk() {
+    for count in [1, 3] {
+        let mut world = piloted(6, 4, "cluster-autopilot-shards 2");
+        save_all(&mut world);
+        share(&mut world, "cluster-autopilot-shards", &count.to_string());
+        start(&mut world, (4..6).filter(|_| count == 3));
+        await_target(&mut world, |it| sizes(it).len() == count);
+        assert_survives_power_failure(&mut world);
+    }
+}
