@@ -1,6 +1,6 @@
 //! Borrows the *contexts* from [`DataPlane`].
 //!
-//! A context is a struct of references to at most eight fields. Code that takes a context instead
+//! A context is a struct of references to some of its fields. Code that takes a context instead
 //! of the whole data plane can be in a lower layer, and its declaration lists all the state that
 //! it can read or change. `Context::of(plane)` creates one.
 //!
