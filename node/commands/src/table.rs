@@ -1500,7 +1500,7 @@ macro_rules! full_table {
         tips: &["nondeterministic_output"],
     } with DENY_REPLAYED_SCRIPT
     /// Takes, uses or releases the topology lock of a managed cluster. Shoal only.
-    cluster Lock "CLUSTER LOCK subcommand=(ACQUIRE [holder] | USE token:integer | RELEASE)" => management::forward {
+    cluster Lock "CLUSTER LOCK subcommand=(acquire=(ACQUIRE [holder]) | USE token:integer | RELEASE)" => management::forward {
         group: Cluster, since: "9.0.0", cost: "O(1)", flags: "admin noscript loading stale no_multi",
     }
     /// Carries a request between the nodes of a managed cluster. Shoal only.
