@@ -27,7 +27,7 @@ fn replica() -> Node {
 }
 
 /// Applies the propagated effects of `command` to `replica`.
-fn replicate(replica: &mut Node, effects: &Effects, command: &[&[u8]], now: i64) {
+pub(crate) fn replicate(replica: &mut Node, effects: &Effects, command: &[&[u8]], now: i64) {
     let mut stream = Vec::new();
     for expired in &effects.expired {
         write_command(&mut stream, &[b"DEL", &expired.key]);

@@ -21,6 +21,7 @@ mod random_choice;
 mod rdb;
 mod signals;
 mod slot_deletion;
+mod sort_store;
 mod sparse_ttls;
 mod store;
 mod store_events;

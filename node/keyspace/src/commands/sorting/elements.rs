@@ -26,7 +26,7 @@ impl Texts {
         self.ends.push(self.bytes.len());
     }
 
-    fn push_element(&mut self, element: Element<'_>) {
+    pub(super) fn push_element(&mut self, element: Element<'_>) {
         self.push(element.text(&mut itoa::Buffer::new()));
     }
 

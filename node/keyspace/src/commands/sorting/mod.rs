@@ -13,8 +13,12 @@ use request::Request;
 
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
-use crate::encodings::list::{End, Limits, List};
+use crate::effects::Effects;
+use crate::encodings::list::{Direction, End, Limits, List, ListRef};
 use crate::events::EventClass;
+
+/// Maximum number of elements in one propagated `RPUSH`.
+const ELEMENTS_PER_COMMAND: usize = 1024;
 
 /// Implements `SORT key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA]
 /// [STORE destination]`.
@@ -71,6 +75,11 @@ fn store(ctx: &mut Ctx<'_>, key: &[u8], request: &Request<'_>, texts: &Texts, or
         }
     }
     let len = list.as_ref().len();
+    // A replica could compute another list from patterns. Equal weights keep the order of a set's
+    // hash table, whose seed differs, and a replica reads hash fields that have expired.
+    if ctx.effects.enabled && (request.by.is_some() || !request.gets.is_empty()) {
+        propagate_list(ctx.effects, key, list.as_ref());
+    }
     let existed = ctx.store(key, list);
     if len > 0 {
         ctx.notify(EventClass::LIST, "sortstore", key);
@@ -80,6 +89,19 @@ fn store(ctx: &mut Ctx<'_>, key: &[u8], request: &Request<'_>, texts: &Texts, or
         ctx.effects.changed(1);
     }
     ctx.reply.integer(len as i64);
+}
+
+/// Propagates commands that replace `key` with `list`.
+fn propagate_list(effects: &mut Effects, key: &[u8], list: ListRef<'_>) {
+    effects.instead(&[b"DEL", key]);
+    for from in (0..list.len()).step_by(ELEMENTS_PER_COMMAND) {
+        let count = ELEMENTS_PER_COMMAND.min(list.len() - from);
+        let mut texts = Texts::default();
+        list.for_each_in_range(from, count, Direction::Forward, |it| texts.push_element(it));
+        let mut command: Vec<&[u8]> = vec![b"RPUSH", key];
+        command.extend((0..texts.len()).map(|index| texts.get(index)));
+        effects.instead(&command);
+    }
 }
 
 impl Request<'_> {
