@@ -1141,7 +1141,7 @@ macro_rules! full_table {
     fn keys "KEYS pattern" {
         group: Generic, since: "1.0.0", cost: "O(N) where N is the number of keys in the database", flags: "readonly",
         acl: "@dangerous @keyspace", tips: &["request_policy:all_shards", "nondeterministic_output_order"],
-    }
+    } with SCANS_KEYS
     /// Returns the name of a random key.
     fn randomkey "RANDOMKEY" {
         group: Generic, since: "1.0.0", cost: "O(1)", flags: "readonly",
@@ -2210,6 +2210,6 @@ macro_rules! full_table {
     function Stats "FUNCTION STATS" => functions::stats {
         group: Scripting, since: "7.0.0", cost: "O(1)", flags: "noscript allow_busy",
         tips: &["nondeterministic_output", "request_policy:all_shards", "response_policy:special"],
-    }
+    } with READS_FUNCTIONS
     } };
 }

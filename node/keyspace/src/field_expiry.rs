@@ -1,11 +1,11 @@
 //! Active expiry of hash fields.
 //!
 //! An expired field is invisible to commands, and an incremental cycle removes it. As in Valkey,
-//! reads do not remove expired fields, so a read-only command changes nothing.
+//! reads do not remove expired fields, except with strict expiry (`keyspace/strict_expiry.rs`).
 
 use shoal_slots::UnixMillis;
 
-use crate::access::Access;
+use crate::access::{Access, Location};
 use crate::effects::Effects;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::context::BEFORE_ANY_EXPIRY;
@@ -19,6 +19,8 @@ use crate::tables::Tables;
 
 /// Approximate number of fields of a large hash that are checked in one step.
 const FIELDS_PER_STEP: usize = 64;
+/// Maximum number of fields in one propagated `HDEL`.
+const FIELDS_PER_COMMAND: usize = 1024;
 /// Number of hash fields without a TTL that active expiry may skip for one unit of its work budget.
 /// Skipping takes time in a small hash, where every field must be read to find those with a TTL.
 const SKIPPED_PER_UNIT: usize = 32;
@@ -187,19 +189,7 @@ impl FieldCycle {
             tables.for_maintenance().0.prioritize(location);
             return (checked, 0);
         }
-        if !expired.is_empty() {
-            let names = expired.iter().map(Vec::as_slice);
-            let changed = tables.edit_value(
-                signals,
-                location,
-                Signals::maybe_touched,
-                // Expired fields must be visible here, so that they can be removed.
-                (options, BEFORE_ANY_EXPIRY),
-                |value, context| Some(Hash::of(value)?.remove_all(names, context)),
-            );
-            let emptied = changed.is_some_and(|(_, emptied)| emptied);
-            note_expired_fields(self.db, &key, &expired, emptied, effects);
-        }
+        delete_fields(tables, signals, options, location, &key, &expired, effects);
         if at != END {
             self.hashes.push(key);
             self.position_in_hash = at;
@@ -208,19 +198,37 @@ impl FieldCycle {
     }
 }
 
-fn note_expired_fields(
-    db: usize,
+/// Deletes the expired fields `names` of the hash at `location`, and records the effects.
+pub(crate) fn delete_fields(
+    tables: &mut Tables,
+    signals: &mut Signals,
+    options: &Options,
+    location: Location,
     key: &[u8],
     names: &[Vec<u8>],
-    emptied: bool,
     effects: &mut Effects,
 ) {
+    if names.is_empty() {
+        return;
+    }
+    let changed = tables.edit_value(
+        signals,
+        location,
+        Signals::maybe_touched,
+        // Expired fields must be visible here, so that they can be removed.
+        (options, BEFORE_ANY_EXPIRY),
+        |value, context| {
+            Some(Hash::of(value)?.remove_all(names.iter().map(Vec::as_slice), context))
+        },
+    );
     effects.changed(names.len() as u64);
-    effects.event(EventClass::HASH, "hexpired", db, key);
-    let mut command: Vec<&[u8]> = vec![b"HDEL", key];
-    command.extend(names.iter().map(Vec::as_slice));
-    effects.instead(&command);
-    if emptied {
-        effects.event(EventClass::GENERIC, "del", db, key);
+    effects.event(EventClass::HASH, "hexpired", location.db, key);
+    for chunk in names.chunks(FIELDS_PER_COMMAND) {
+        let mut command: Vec<&[u8]> = vec![b"HDEL", key];
+        command.extend(chunk.iter().map(Vec::as_slice));
+        effects.instead(&command);
+    }
+    if changed.is_some_and(|(_, emptied)| emptied) {
+        effects.event(EventClass::GENERIC, "del", location.db, key);
     }
 }

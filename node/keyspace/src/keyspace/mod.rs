@@ -15,11 +15,13 @@ pub(crate) mod prefetch;
 pub(crate) mod reload;
 mod signals;
 mod snapshot;
+mod strict_expiry;
 
 use rand_core::SeedableRng;
 use rand_pcg::Pcg64Mcg;
 use shoal_slots::{SLOT_COUNT, Slot, UnixMillis};
 
+use self::strict_expiry::StrictExpiry;
 use crate::access::is_expired;
 use crate::call_state::{CallState, Payloads};
 use crate::database::Database;
@@ -136,6 +138,7 @@ pub struct Keyspace {
     pub(crate) call: CallState,
     pub(crate) payloads: Payloads,
     expirer: Expirer,
+    strict_expiry: StrictExpiry,
     evictor: Evictor,
     pub(crate) options: Options,
     pub(crate) stats: KeyspaceStats,
@@ -156,6 +159,7 @@ impl Keyspace {
             call: CallState::default(),
             payloads: Payloads::default(),
             expirer: Expirer::default(),
+            strict_expiry: StrictExpiry::default(),
             evictor: Evictor::default(),
             options: config.options,
             stats: KeyspaceStats::default(),
@@ -298,7 +302,8 @@ impl Keyspace {
         let database = self.tables.visible(db).filter(|_| self.is_cluster())?;
         let table = database.table(slot.index())?;
         let next = table.scan(reverse_cursor_bits(position), &mut |entry| {
-            if !is_expired(entry, now) {
+            // This scan cannot delete a key, so strict expiry forbids it to skip one.
+            if self.strict_expiry.is_on || !is_expired(entry, now) {
                 f(entry.key(), entry.type_name());
             }
         });

@@ -263,7 +263,7 @@ pub(super) fn check_and_run(
         let text = "ERR Replica can't interact with the keyspace";
         return Admission::of(plane).reject(client, spec, text);
     }
-    if plane.replication.sync.is_some() {
+    if plane.replication.sync.is_some() && !plane.gate.passes_while_busy(spec) {
         match SyncChecks::of(plane).check(client, spec, flags, args) {
             Verdict::Run => {}
             Verdict::Hold => return Flow::Hold,

@@ -18,7 +18,7 @@ use super::blocked::execute_for;
 use super::checks::{finish_command, recheck_queued};
 use super::monitor::{CommandSource, feed_monitors};
 use super::operation::suspend_operation;
-use super::run::{run_on_keyspace, run_server_command};
+use super::run::{run_nested_server_command, run_on_keyspace};
 use super::{KnownKeys, Recorder, serve_ready};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, ClientId, Flow};
@@ -203,7 +203,7 @@ fn execute_one(plane: &mut DataPlane, client: ClientId, queued: &Queued, asking:
             Notifier::of(plane).track_reads(client, None, spec, args);
         }
         _ => {
-            run_server_command(plane, client, spec, spec.flags, args);
+            run_nested_server_command(plane, client, spec, args);
         }
     }
     feed_monitors(plane, CommandSource::Client(client), true, spec, args);

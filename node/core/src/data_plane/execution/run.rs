@@ -12,7 +12,10 @@ use crate::data_plane::base::{Call, ClientId, Flow, OwnedRequest, Request};
 use crate::data_plane::clients::blocking::{Attempt, Waiter};
 use crate::data_plane::clients::node_logins::is_management_traffic;
 use crate::data_plane::clients::{Flags, Notifier};
-use crate::data_plane::services::{apply_import_mode, propagate_effects, update_slow_path};
+use crate::data_plane::replication::sync::reads_hash_fields;
+use crate::data_plane::services::{
+    apply_import_mode, delete_expired_fields_read, propagate_effects, update_slow_path,
+};
 
 /// Upper bound on the bytes that RESP adds to a bulk string.
 const BULK_FRAMING_MAX: usize = 32;
@@ -201,9 +204,25 @@ pub(super) fn after_handler(
     {
         propagate_effects(plane, client, db, spec, request);
     }
+    if plane.replication.sync.is_some() && reads_hash_fields(spec) {
+        delete_expired_fields_read(plane, db, spec, request.args);
+    }
     if let Some(sync) = &mut plane.replication.sync {
         sync.note_keyspace_command(spec, request.args, slot);
     }
+}
+
+/// Like [`run_server_command`], for a command of a transaction or a script.
+pub(super) fn run_nested_server_command(
+    plane: &mut DataPlane,
+    client: ClientId,
+    spec: &'static CommandSpec,
+    args: Args<'_>,
+) {
+    if let Some(sync) = &mut plane.replication.sync {
+        sync.note_nested_command(spec);
+    }
+    run_server_command(plane, client, spec, spec.flags, args);
 }
 
 /// Runs the handler of a non-keyspace command, such as a connection, server or cluster command.
@@ -221,7 +240,9 @@ pub(super) fn run_server_command(
         spec,
         args,
     };
-    if let Some(sync) = &mut plane.replication.sync {
+    if let Some(sync) = &mut plane.replication.sync
+        && !plane.gate.passes_while_busy(spec)
+    {
         sync.note_node_command(
             spec,
             flags,

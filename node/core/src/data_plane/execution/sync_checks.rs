@@ -2,7 +2,7 @@
 //! be wrong.
 
 use shoal_keyspace::Keyspace;
-use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, Group, attributes};
+use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 use shoal_resp::Args;
 use shoal_slots::{Slot, UnixMillis};
 
@@ -10,7 +10,7 @@ use crate::data_plane::base::{ClientId, Outbox};
 use crate::data_plane::clients::pause::Pause;
 use crate::data_plane::clients::{Clients, Flags};
 use crate::data_plane::replication::sync::{
-    NOT_PROMOTED, RUNS_SCRIPT, SyncReplication, accesses_data,
+    NOT_PROMOTED, RUNS_SCRIPT, SyncReplication, accesses_data, reads_hash_fields,
 };
 use crate::data_plane::resharding::slot_migration::SlotMigrations;
 
@@ -92,9 +92,10 @@ impl SyncChecks<'_> {
         let (keyspace, now) = (self.keyspace, self.outbox.now.unix());
         let has_expired =
             |key| keyspace.contains(db, key, UnixMillis(0)) && !keyspace.contains(db, key, now);
+        let unnamed = Attributes::SCANS_KEYS | Attributes::READS_UNNAMED_KEYS;
         self.pause.is_active()
             && (keys().any(has_expired)
-                || attributes(spec).contains(Attributes::SCANS_KEYS) && keyspace.expiring(db) > 0
-                || (is_script || spec.group == Group::Hash) && keyspace.has_field_ttls())
+                || (is_script || attributes(spec).intersects(unnamed)) && keyspace.expiring(db) > 0
+                || (is_script || reads_hash_fields(spec)) && keyspace.has_field_ttls())
     }
 }

@@ -85,6 +85,12 @@ impl Gate {
         self.holds_loads() || self.reload.is_some()
     }
 
+    /// Returns whether the gate is closed, and admits the command because it serves to inspect or end
+    /// a long script. No commit can happen meanwhile, so its reply must not wait for one.
+    pub(crate) fn passes_while_busy(&self, spec: &CommandSpec) -> bool {
+        self.is_closed() && spec.flags.contains(CommandFlags::ALLOW_BUSY)
+    }
+
     /// Returns whether loading must wait too, which is the case unless only a reload holds the gate.
     #[inline]
     pub(crate) const fn holds_loads(&self) -> bool {

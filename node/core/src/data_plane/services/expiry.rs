@@ -1,9 +1,11 @@
-//! Active expiry.
+//! Active expiry, and the deletion of the expired hash fields that a command has read.
 //!
 //! Expiry and eviction change the dataset without a client command. A replica leaves them to its
 //! primary, and both stop during a pause so that the replication offset stays fixed.
 
 use shoal_keyspace::Propagation;
+use shoal_keyspace::command::CommandSpec;
+use shoal_resp::Args;
 
 use super::{Propagator, check_maxmemory, propagate_background_effects};
 use crate::data_plane::DataPlane;
@@ -44,18 +46,36 @@ pub(crate) fn expire_keys(plane: &mut DataPlane, cycle: ExpireCycle) {
         &mut plane.keyspace,
         &mut plane.dataset.effects,
     ) {
-        plane.persistence.dirty += plane.dataset.effects.dirty;
-        if let Propagation::Instead(commands) =
-            core::mem::take(&mut plane.dataset.effects.propagation)
-        {
-            for args in &commands {
-                let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
-                Propagator::of(plane).command(db, &args);
-            }
-        }
-        propagate_background_effects(plane);
+        propagate_field_deletions(plane, db);
     }
     check_maxmemory(plane);
+}
+
+/// Deletes the expired hash fields that a command has treated as missing. With synchronous
+/// replication, its reply waits for the deletions, so that no successor has those fields.
+pub(crate) fn delete_expired_fields_read(
+    plane: &mut DataPlane,
+    db: usize,
+    spec: &CommandSpec,
+    args: Args<'_>,
+) {
+    let (now, effects) = (plane.outbox.now.unix(), &mut plane.dataset.effects);
+    (plane.keyspace).delete_expired_fields_read(db, spec, args, now, effects);
+    if effects.dirty > 0 {
+        propagate_field_deletions(plane, db);
+    }
+}
+
+fn propagate_field_deletions(plane: &mut DataPlane, db: usize) {
+    plane.persistence.dirty += plane.dataset.effects.dirty;
+    if let Propagation::Instead(commands) = core::mem::take(&mut plane.dataset.effects.propagation)
+    {
+        for args in &commands {
+            let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
+            Propagator::of(plane).command(db, &args);
+        }
+    }
+    propagate_background_effects(plane);
 }
 
 /// Runs the slow expiry cycle, if a cron tick has requested one since the last.

@@ -29,6 +29,8 @@ pub(crate) fn update_slow_path(plane: &mut DataPlane) {
     let keeps_expired = is_passive || paused || plane.env.settings.import_mode;
     plane.keyspace.set_replica(keeps_expired);
     plane.keyspace.set_expired_keys(ExpiredKeys::ByRole);
+    let is_synchronous = plane.replication.sync.is_some();
+    plane.keyspace.set_strict_expiry(is_synchronous);
 }
 
 /// In debug builds, panics if a condition has begun to apply since [`update_slow_path`], which

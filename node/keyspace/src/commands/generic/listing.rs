@@ -18,7 +18,7 @@ const PREFETCH_DISTANCE: usize = 16;
 pub(crate) fn keys(ctx: &mut Ctx<'_>) {
     let pattern = Glob::new(ctx.arg(1));
     let mark = ctx.reply.mark();
-    let (mut count, mut table) = (0, 0);
+    let (mut count, mut table, mut expired) = (0, 0, Vec::new());
     while let Some(entries) = ctx.keyspace.tables.visible(ctx.db).and_then(|db| {
         table = db.next_with(table, KeyFilter::All)?;
         db.table(table)
@@ -33,16 +33,22 @@ pub(crate) fn keys(ctx: &mut Ctx<'_>) {
             if let Some(later) = ahead.next() {
                 later.prefetch();
             }
-            // Skip expired keys; the active expiry cycle deletes them later.
+            // Without strict expiry, leave expired keys to the active expiry cycle.
             let visible = ctx.sees_expired() || !is_expired(entry, ctx.now);
             if visible && pattern.matches(entry.key()) {
                 count += 1;
                 ctx.reply.bulk(entry.key());
+            } else if !visible && ctx.expires_strictly() && pattern.matches(entry.key()) {
+                expired.push(entry.key().to_vec());
             }
         }
         table += 1;
     }
     ctx.reply.array_since(mark, count);
+    let access = ctx.access();
+    for key in expired {
+        ctx.keyspace.find(access, &key, ctx.effects);
+    }
 }
 
 /// Implements `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`.

@@ -121,6 +121,9 @@ fn list<'a>(
     );
     if let Some(hash) = hash {
         hash.for_each(now, |field, value| each(&mut ctx.reply, field, value));
+        if hash.has_ttls() {
+            ctx.note_field_read(key, None);
+        }
     }
     Ok(())
 }

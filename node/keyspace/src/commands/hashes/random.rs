@@ -27,7 +27,10 @@ fn random_field(ctx: &mut Ctx<'_>) -> Outcome {
     let now = access.now_for_fields();
     match hash.and_then(|hash| hash.random(now, &mut rng)) {
         Some((field, _)) => bulk_item(&mut ctx.reply, field),
-        None => ctx.reply.null(),
+        None => {
+            ctx.reply.null();
+            ctx.note_field_read(key, None);
+        }
     }
     ctx.keyspace.rng = rng;
     Ok(())
@@ -46,6 +49,7 @@ fn random_fields(ctx: &mut Ctx<'_>) -> Outcome {
     let (reply, now) = (&mut ctx.reply, access.now_for_fields());
     if count < 0 && hash.random(now, &mut rng).is_none() {
         reply.array(0);
+        ctx.note_field_read(key, None);
     } else if count < 0 {
         begin(reply, times, with_values);
         hash.random_repeating(count.unsigned_abs(), now, &mut rng, |pair| {
@@ -58,10 +62,14 @@ fn random_fields(ctx: &mut Ctx<'_>) -> Outcome {
         });
     } else {
         let chosen = hash.random_distinct(times, now, &mut rng);
+        let has_all = chosen.len() < times && hash.has_ttls();
         begin(reply, chosen.len(), with_values);
         chosen
             .into_iter()
             .for_each(|pair| push(reply, pair, with_values));
+        if has_all {
+            ctx.note_field_read(key, None);
+        }
     }
     ctx.keyspace.rng = rng;
     Ok(())

@@ -18,18 +18,30 @@ pub(crate) fn hscan(ctx: &mut Ctx<'_>) -> Outcome {
     };
     let hash = hash_of(entry)?;
     let options = ScanOptions::parse(ctx.args.slice(3..), Scanned::Hash)?;
-    let (next, found) = page(hash, access.now_for_fields(), cursor, &options);
+    let mut skipped = Vec::new();
+    let (next, found) = page(
+        hash,
+        access.now_for_fields(),
+        cursor,
+        &options,
+        &mut skipped,
+    );
     reply_page(&mut ctx.reply, next, &found);
+    if !skipped.is_empty() {
+        ctx.note_field_read(key, Some(skipped));
+    }
     Ok(())
 }
 
 /// Performs one HSCAN step. Returns the next cursor and the matching fields and values. A
-/// listpack-encoded hash is returned whole in a single step.
+/// listpack-encoded hash is returned whole in a single step. Adds the expired fields that a step over a
+/// hash table skips to `skipped`.
 fn page<'h>(
     hash: HashRef<'h>,
     now: UnixMillis,
     cursor: Cursor,
     options: &ScanOptions<'_>,
+    skipped: &mut Vec<Vec<u8>>,
 ) -> (Cursor, Vec<Element<'h>>) {
     let mut found = Vec::new();
     let mut keep = |field: Element<'h>, value: Element<'h>| {
@@ -44,6 +56,8 @@ fn page<'h>(
         HashRef::Table(table) => scan_table(table.table(), cursor, options, &mut |entry| {
             if let Some(field) = field_of(entry).filter(|field| field.is_alive(now)) {
                 keep(Element::Str(entry.key()), field.value);
+            } else {
+                skipped.push(entry.key().to_vec());
             }
         }),
         HashRef::Pack(_) | HashRef::Timed(_) => {

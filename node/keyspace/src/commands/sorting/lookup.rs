@@ -61,12 +61,12 @@ impl<'a> Pattern<'a> {
         let entry = ctx.keyspace.entry(location)?;
         match *self {
             Self::Field { field, .. } => {
-                let value = Hash::view(entry)?.get(
-                    field,
-                    ctx.keyspace.hasher(),
-                    access.now_for_fields(),
-                )?;
-                Some(value.to_vec())
+                let found = Hash::view(entry)?.find(field, ctx.keyspace.hasher())?;
+                if found.is_alive(access.now_for_fields()) {
+                    return Some(found.value.to_vec());
+                }
+                ctx.note_field_read(&key, Some(vec![field.to_vec()]));
+                None
             }
             _ => entry.string(&mut itoa::Buffer::new()).map(<[u8]>::to_vec),
         }

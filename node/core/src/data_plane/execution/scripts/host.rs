@@ -23,7 +23,7 @@ use crate::data_plane::clients::replies::reply_limit::REPLY_TOO_LARGE;
 use crate::data_plane::clients::{Blocked, Flags, Notifier};
 use crate::data_plane::execution::monitor::{CommandSource, feed_monitors};
 use crate::data_plane::execution::replicated::apply_on_keyspace;
-use crate::data_plane::execution::run::{after_handler, reads_all_keys, run_server_command};
+use crate::data_plane::execution::run::{after_handler, reads_all_keys, run_nested_server_command};
 use crate::data_plane::execution::{Recorder, only_key};
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::replication::stream::Destinations;
@@ -351,7 +351,7 @@ impl<'a> Host<'a> {
         let (version, blocked) = (session.version, session.blocked);
         session.version = call.version;
         session.db = self.state.db;
-        run_server_command(self.plane, self.state.client, spec, spec.flags, call.args);
+        run_nested_server_command(self.plane, self.state.client, spec, call.args);
         if let Some(session) = self.plane.clients.get_mut(self.state.client) {
             session.version = version;
             self.state.db = session.db;

@@ -1,6 +1,6 @@
 //! Identifies the commands whose replies wait for a commit, and the errors for those that cannot.
 
-use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
+use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, Group, attributes};
 
 use super::SyncReplication;
 use super::role::SyncRole;
@@ -26,6 +26,12 @@ pub(crate) fn accesses_data(spec: &CommandSpec, flags: CommandFlags) -> bool {
         || attributes(spec).intersects(RUNS_SCRIPT | Attributes::READS_FUNCTIONS)
         // The reply shows whether a watched key has changed.
         || Transaction::is_exec(spec)
+}
+
+/// Returns whether a command's result may depend on the expiry of hash fields.
+#[inline]
+pub(crate) fn reads_hash_fields(spec: &CommandSpec) -> bool {
+    spec.group == Group::Hash || attributes(spec).contains(Attributes::READS_UNNAMED_KEYS)
 }
 
 impl SyncReplication {

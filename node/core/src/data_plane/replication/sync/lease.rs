@@ -4,7 +4,7 @@
 //! [`SyncReplication::unconfirmed_commands`]. A reply is exempt only if that count has not changed
 //! during its request, which may be a whole transaction or script.
 
-use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
+use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, Group, attributes};
 use shoal_replication::{Primary, Replica, ShardState, SyncSet};
 use shoal_resp::Args;
 use shoal_slots::{Instant, Now, Slot};
@@ -98,6 +98,15 @@ impl SyncReplication {
             self.note_read(Extent::NoSlot);
         } else {
             self.unconfirmed_commands += u64::from(accesses_data(spec, flags));
+        }
+    }
+
+    /// Accounts for a command that is not on keys, inside a script or a transaction. Commands such as
+    /// `INFO` and `CLUSTER GETKEYSINSLOT` reveal data without being flagged as reads. Alone they are
+    /// exempt from the guarantee, but the script or transaction is not.
+    pub(crate) fn note_nested_command(&mut self, spec: &CommandSpec) {
+        if spec.group != Group::Connection && !attributes(spec).intersects(RUNS_SCRIPT) {
+            self.note_read(Extent::Everything);
         }
     }
 

@@ -44,7 +44,7 @@ use role::SyncRole;
 use succession::Succession;
 use uncommitted::UncommittedWrites;
 
-pub(crate) use checks::{NOT_PROMOTED, RUNS_SCRIPT, accesses_data};
+pub(crate) use checks::{NOT_PROMOTED, RUNS_SCRIPT, accesses_data, reads_hash_fields};
 pub(crate) use commit::Committer;
 pub(crate) use incarnation_file::LoadedData;
 pub(crate) use status::info_lines;
