@@ -295,9 +295,7 @@ enum_codec! { Message,
 }
 
 fn validate_replica(replica: &Replica) -> Result<()> {
-    let (committed, latest) = (&replica.committed, replica.latest());
-    let is_ordered = replica.uncommitted.is_none() || latest.stamp > committed.stamp;
-    if is_ordered && latest.id == committed.id && latest.stamp.term <= replica.term {
+    if replica.has_ordered_copies() {
         Ok(())
     } else {
         Err(DecodeError::Invalid("order of copies"))

@@ -85,4 +85,11 @@ impl Replica {
             .take_if(|(key, base)| record.version_of(*key) > *base || !record.is_active());
         self.committed = record;
     }
+
+    /// Returns whether the uncommitted copy succeeds the committed one, and the term covers both.
+    pub(crate) fn has_ordered_copies(&self) -> bool {
+        let (committed, latest) = (&self.committed, self.latest());
+        let is_ordered = self.uncommitted.is_none() || latest.stamp > committed.stamp;
+        is_ordered && latest.id == committed.id && latest.stamp.term <= self.term
+    }
 }

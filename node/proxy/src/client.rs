@@ -315,4 +315,12 @@ impl Client {
         cx.client_memory = cx.client_memory - self.accounted + memory;
         self.accounted = memory;
     }
+
+    pub(crate) fn check_invariants(&self, cx: &Context) {
+        assert!(!self.is_queued);
+        assert!(!self.is_unflushed || cx.unflushed.contains(&self.id));
+        // Output that neither the driver nor the timer knows about would never be written.
+        let has_output = !self.session.exchange.output.is_empty();
+        assert!(!has_output || self.is_announced || self.is_unflushed);
+    }
 }

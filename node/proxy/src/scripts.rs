@@ -11,6 +11,8 @@ pub(crate) type Sha = [u8; 20];
 
 /// The memory that a cached script needs in addition to its command.
 const OVERHEAD: usize = 96;
+/// The most scripts for which debug builds recompute the memory.
+const CHECKED_MAX: usize = 64;
 
 #[derive(Default)]
 pub(crate) struct Scripts {
@@ -64,6 +66,14 @@ impl Scripts {
 
     pub(crate) const fn memory(&self) -> usize {
         self.memory
+    }
+
+    pub(crate) fn check_invariants(&self) {
+        assert_eq!(self.commands.len(), self.oldest_first.len());
+        if self.commands.len() <= CHECKED_MAX {
+            let sizes = self.commands.values().map(|it| it.capacity() + OVERHEAD);
+            assert_eq!(sizes.sum::<usize>(), self.memory);
+        }
     }
 }
 

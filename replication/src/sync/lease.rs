@@ -73,6 +73,10 @@ impl Lease {
                 .map_or(Instant::ORIGIN, |it| it.instant + interval())
         })
     }
+
+    pub(super) fn check_invariants(&self) {
+        assert!(!self.length.is_zero() || self.since.is_none() && self.requested.is_none());
+    }
 }
 
 /// A node's promise to remove no member as a primary while that member may still hold a lease.

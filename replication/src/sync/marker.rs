@@ -62,4 +62,9 @@ impl Markers {
             self.write_end = end;
         }
     }
+
+    pub(super) fn check_invariants(&self, committed: ReplOffset) {
+        assert!(self.announced <= committed);
+        assert!(self.announce_at.is_none() || self.announced < committed);
+    }
 }

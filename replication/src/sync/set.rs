@@ -127,6 +127,7 @@ impl SyncSet {
         for (node, incarnation) in shard.members.iter().filter(|(node, _)| **node != me) {
             self.follower(now, *node, *incarnation).joining_at = None;
         }
+        self.check_invariants();
     }
 
     pub(super) fn poll_proposal(&mut self) -> Option<SyncMembers> {
@@ -200,6 +201,7 @@ impl SyncSet {
         if core::mem::take(&mut follower.is_new) {
             self.markers.announce_again(end);
         }
+        self.check_invariants();
     }
 
     /// Marks the nodes that the failure detector suspects. Such a member is removed as soon as it is
@@ -235,6 +237,7 @@ impl SyncSet {
     pub fn marker_appended(&mut self, offsets: Range<ReplOffset>) {
         let Range { start, end } = offsets;
         self.markers.appended(start, end, self.committed);
+        self.check_invariants();
     }
 
     /// Returns whether this primary may answer reads of committed data without a barrier (S10).
@@ -321,6 +324,7 @@ impl SyncSet {
             .filter(|at| *at > now)
             .chain(self.promise_end)
             .min();
+        self.check_invariants();
     }
 
     /// Excludes `stall` from the time that replicas take to acknowledge, because the primary neither
@@ -417,5 +421,28 @@ impl SyncSet {
             });
         }
         &mut self.replicas[index]
+    }
+
+    /// In debug builds, panics if the state contradicts itself.
+    fn check_invariants(&self) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        let (me, proposed) = (self.me.0, self.proposed.iter().flatten());
+        for awaited in self.members.iter().chain(proposed).filter(|it| *it.0 != me) {
+            let is_awaited = |it: &&Follower| (&it.node, &it.incarnation) == awaited;
+            assert_eq!(self.replicas.iter().filter(is_awaited).count(), 1);
+        }
+        for follower in self.replicas.iter().filter(|it| it.node != me) {
+            assert!(follower.joining_at.is_none() || !follower.is_in(&self.members));
+        }
+        if let Some(proposed) = &self.proposed {
+            assert_eq!(proposed.get(&me), Some(&self.me.1));
+        }
+        if self.awaits_predecessor() {
+            assert!(self.proposed.is_none() && self.committed == ReplOffset(0));
+        }
+        self.markers.check_invariants(self.committed);
+        self.lease.check_invariants();
     }
 }

@@ -38,6 +38,16 @@ impl Role {
             Self::Candidate(round) | Self::Leader(round) => Some(round),
         }
     }
+
+    pub(super) fn check_invariants(&self, me: NodeId, replica: &Replica) {
+        let (Self::Candidate(round) | Self::Leader(round)) = self else {
+            return;
+        };
+        assert!(round.replies.contains_key(&me));
+        assert!(round.queue.len().max(round.writes.len()) <= MAX_QUEUED);
+        // A candidate has voted for itself in a new term, in which no leader can have written a copy.
+        assert!(!self.is_candidate() || replica.latest().stamp.term < replica.term);
+    }
 }
 
 /// A request to all voters, and the proposals that wait for its result.

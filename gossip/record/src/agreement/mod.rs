@@ -223,6 +223,7 @@ impl Agreement {
         } else if let Some(mut consensus) = self.consensus() {
             consensus.handle_proposal(proposal);
         }
+        self.check_invariants();
         true
     }
 
@@ -242,6 +243,7 @@ impl Agreement {
         } else if let Some(mut consensus) = self.consensus() {
             consensus.handle_write(write.clone());
         }
+        self.check_invariants();
     }
 
     /// Repeats or gives up the unfinished work for which [`Self::needs_retry`] returned `true`.
@@ -249,6 +251,7 @@ impl Agreement {
         if let Some(mut consensus) = self.consensus() {
             consensus.retry();
         }
+        self.check_invariants();
     }
 
     /// Detaches this node from its record for good, without the voters' agreement. This is for
@@ -364,6 +367,7 @@ impl Agreement {
             | Message::Stored { id, .. }
             | Message::Reject { id, .. } => self.forward(from, id, message),
         }
+        self.check_invariants();
     }
 
     /// Handles a proposal or write from a node with the record `base`, and updates whichever of the
@@ -478,5 +482,20 @@ impl Agreement {
         self.outputs
             .push_back(Output::Committed(Arc::clone(record)));
         true
+    }
+
+    /// In debug builds, panics if the state contradicts itself.
+    fn check_invariants(&self) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        let Some(replica) = &self.state.replica else {
+            return assert_eq!(self.role, Role::Follower);
+        };
+        // A restart would refuse a stored state that violates this.
+        assert!(replica.has_ordered_copies());
+        if replica.is_active() {
+            self.role.check_invariants(self.me, replica);
+        }
     }
 }

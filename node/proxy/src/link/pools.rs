@@ -112,4 +112,14 @@ impl Pools {
             links[node.get()] = link;
         }
     }
+
+    /// `links` is the number of links that belong to a pool.
+    pub(crate) fn check_invariants(&self, links: usize) {
+        let listed = self.pools.iter().flat_map(|(_, pool)| &pool.links);
+        assert_eq!(listed.filter(|it| **it != LinkId::NONE).count(), links);
+        assert_eq!(self.by_key.len(), self.pools.len());
+        for (id, pool) in self.pools.iter() {
+            assert_eq!(pool.sessions == 0, self.idle.iter().any(|it| it.0 == id));
+        }
+    }
 }

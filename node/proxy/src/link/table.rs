@@ -152,4 +152,17 @@ impl Links {
             self.memory += link.accounted;
         }
     }
+
+    pub(crate) fn check_invariants(&self) {
+        let (mut count, mut memory, mut pooled) = (0, 0, 0);
+        for (id, link) in self.table.iter() {
+            (count, memory) = (count + 1, memory + link.accounted);
+            if let Owner::Pool(pool) = link.owner {
+                assert_eq!(self.pools.link(pool, link.node), id);
+                pooled += 1;
+            }
+        }
+        assert_eq!((count, memory), (self.len(), self.memory));
+        self.pools.check_invariants(pooled);
+    }
 }

@@ -17,6 +17,8 @@ use crate::{Config, ConnectionId, Output, Stats, wire};
 
 /// The interval of the periodic work, during which the proxy has connections.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+/// The most connections for which debug builds check the invariants, which takes linear time.
+const CHECKED_CONNECTIONS_MAX: usize = 64;
 
 /// A proxy, with all its connections to clients and nodes.
 ///
@@ -182,6 +184,7 @@ impl Proxy {
             Kind::Link => cx.links.consume_output(id, count, &mut cx.outbox),
             _ => cx.discovery.consume_output(id, count),
         }
+        self.check_invariants();
     }
 
     /// Returns the next action for the driver.
@@ -275,6 +278,7 @@ impl Proxy {
             cx.discovery
                 .handle_timeout(cx.now, &cx.topology, &cx.config, &mut cx.outbox);
         }
+        self.check_invariants();
     }
 
     #[inline]
@@ -321,6 +325,27 @@ impl Proxy {
         }
         self.cx.counters().evictions += 1;
         true
+    }
+
+    /// In debug builds, panics if a count or an index differs from the state that it summarizes.
+    fn check_invariants(&self) {
+        let (cx, clients) = (&self.cx, &self.clients.table);
+        if !cfg!(debug_assertions) || clients.len() + cx.links.len() > CHECKED_CONNECTIONS_MAX {
+            return;
+        }
+        let (mut count, mut memory) = (0, 0);
+        for (id, client) in clients.iter() {
+            client.check_invariants(cx);
+            let wake_at = client.session.exchange.job.hold.wake_at;
+            assert!(wake_at.is_none_or(|at| cx.waiting.contains(&(at, id))));
+            (count, memory) = (count + 1, memory + client.accounted);
+        }
+        assert_eq!((count, memory), (clients.len(), cx.client_memory));
+        assert_eq!(count as u64, cx.stats().clients);
+        assert!(cx.waiting.len() <= count && self.clients.queue.is_empty());
+        assert_eq!(cx.unflushed.is_empty(), cx.flush_at.is_none());
+        cx.links.check_invariants();
+        cx.scripts.check_invariants();
     }
 }
 

@@ -58,4 +58,13 @@ impl Applier {
             ..Self::default()
         };
     }
+
+    /// Checks the state after [`Self::advance`], and that `wanted` is in force or about to be.
+    pub(super) fn check_invariants(&self, wanted: Option<&Edition>) {
+        let is_idle = self.running.is_none() && !self.has_failed;
+        assert!(!is_idle || wanted.is_none_or(|it| self.applied == Some(it.revision())));
+        assert!(!self.has_failed || self.running.is_none());
+        assert!(!self.is_partial || self.applied.is_some());
+        assert!(self.applied.is_none() || self.tried.is_some());
+    }
 }

@@ -136,4 +136,19 @@ impl Keeper {
             cx.respond(asker, answer.clone());
         }
     }
+
+    pub(super) fn check_invariants(&self) {
+        assert!(self.store.staged.len() <= Store::MAX_STAGED);
+        match (&self.unsaved, &self.saving, self.current()) {
+            (Some(askers), saving, _) => {
+                assert!(askers.len() <= WAITERS_MAX);
+                assert!(saving.is_some() || self.has_failed);
+            }
+            (None, Some((saving, _)), Some(current)) => {
+                assert_eq!(*saving, Some(current.revision()))
+            }
+            (None, None, Some(current)) => assert_eq!(self.saved, Some(current.revision())),
+            (None, _, None) => {}
+        }
+    }
 }

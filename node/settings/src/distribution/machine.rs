@@ -282,6 +282,7 @@ impl Distribution {
         self.apply();
         self.editor.advance(&self.keeper, &mut self.cx);
         self.publisher.advance(&mut self.cx);
+        self.check_invariants();
     }
 
     /// Obtains and saves the document that the register names.
@@ -324,5 +325,20 @@ impl Distribution {
         cx.outputs.extend(started.map(Output::ApplyLibraries));
         let is_untried = |it: &Edition| Some(it.revision()) != self.libraries.tried;
         self.gate.update(users, wanted.is_some_and(is_untried));
+    }
+
+    /// In debug builds, panics if the state contradicts itself, or due work has not been started.
+    fn check_invariants(&self) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        self.keeper.check_invariants();
+        self.users.check_invariants(self.keeper.current());
+        self.libraries.check_invariants(None);
+        assert!(self.cx.facts.is_primary || self.libraries.applied.is_none());
+        self.gate.poll.check_invariants();
+        self.fetcher.poll.check_invariants();
+        self.editor.proposer.poll.check_invariants();
+        self.publisher.proposer.poll.check_invariants();
     }
 }

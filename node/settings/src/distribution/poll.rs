@@ -103,4 +103,9 @@ impl Poll {
     pub(super) fn retry(&mut self) {
         self.answers.retain(|_, answer| !answer.is_negative());
     }
+
+    pub(super) fn check_invariants(&self) {
+        assert!(self.question.is_some() || self.answers.is_empty() && !self.is_waiting());
+        assert!(!self.pending.keys().any(|it| self.answers.contains_key(it)));
+    }
 }

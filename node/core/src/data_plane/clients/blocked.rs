@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_slots::Instant;
 
+use super::Session;
 use super::wait::Wait;
 use crate::data_plane::base::ClientId;
 use crate::messages::Ticket;
@@ -128,5 +129,23 @@ impl Waiting {
             .first()
             .filter(|(deadline, _)| *deadline <= now)
             .map(|(_, client)| *client)
+    }
+
+    pub(super) fn check_invariants<'a>(&self, sessions: impl Iterator<Item = &'a Session>) {
+        let (mut deadlines, mut tickets, mut for_acks) = (0, 0, 0);
+        for (client, blocked) in sessions.filter_map(|it| Some((it.id, it.blocked?))) {
+            if let Some(deadline) = blocked.deadline() {
+                assert!(self.deadlines.contains(&(deadline, client)));
+                deadlines += 1;
+            }
+            tickets += usize::from(!blocked.is_shown());
+            for_acks += usize::from(matches!(blocked, Blocked::Wait(_)));
+        }
+        let indexed = (
+            self.deadlines.len(),
+            self.tickets.len(),
+            self.for_acks.len(),
+        );
+        assert_eq!((deadlines, tickets, for_acks), indexed);
     }
 }

@@ -132,6 +132,18 @@ impl ClientMemory {
         self.inputs.advance(now);
         self.outputs.advance(now);
     }
+
+    pub(super) fn check_invariants<'a>(&self, sessions: impl Iterator<Item = &'a Session>) {
+        let (mut all, mut closing) = (ClientUsage::default(), 0);
+        for session in sessions {
+            all.held += session.counted.held;
+            all.announced += session.counted.announced;
+            all.reserved += session.counted.reserved;
+            all.stream += session.counted.stream;
+            closing += usize::from(session.is_closing());
+        }
+        assert_eq!((all, closing), (self.all, self.closing));
+    }
 }
 
 impl Session {

@@ -997,4 +997,17 @@ impl Clients {
     pub(crate) fn output_len(&self, client: ClientId) -> usize {
         self.get(client).map_or(0, |it| it.output.len())
     }
+
+    /// Panics if a count or an index differs from the sessions, at the end of a call.
+    pub(crate) fn check_invariants(&self) {
+        self.sessions.check_invariants();
+        self.memory.check_invariants(self.iter());
+        self.waiting.check_invariants(self.iter());
+        for session in self.iter() {
+            assert!(session.sent <= session.output.len());
+            let is_resuming = session.flags.contains(Flags::RESUMING);
+            assert_eq!(is_resuming, self.resumed.contains(&session.id));
+            self.barrier.check_invariants(session);
+        }
+    }
 }

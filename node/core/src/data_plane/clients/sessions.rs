@@ -89,6 +89,11 @@ impl Sessions {
     pub(crate) fn at(&self, index: usize) -> Option<&Session> {
         self.entries.get(index)?.session.as_deref()
     }
+
+    pub(super) fn check_invariants(&self) {
+        assert_eq!(self.len + self.free.len(), self.entries.len());
+        assert_eq!(self.len, self.iter().count());
+    }
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ mod cron;
 mod disk;
 mod followup;
 mod gate;
+mod invariants;
 mod link;
 mod load;
 mod migrations;

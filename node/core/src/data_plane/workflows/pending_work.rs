@@ -13,6 +13,7 @@ use shoal_slots::Now;
 use super::disk::flush_aof;
 use super::follow_up;
 use super::gate::open_gate;
+use super::invariants::check_invariants;
 use super::migrations::advance_slot_migrations;
 use super::replicas::serve_replicas;
 use super::sync::advance_sync;
@@ -245,6 +246,7 @@ fn finish_call(plane: &mut DataPlane) {
     }
     let now = plane.outbox.now.instant;
     plane.telemetry.end_iteration(now);
+    check_invariants(plane);
 }
 
 /// Performs the steps that end a call, except those that execute the commands of clients.

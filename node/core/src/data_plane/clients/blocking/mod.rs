@@ -277,4 +277,26 @@ impl BlockedClients {
         let wakes_on_delete = |queue: &&WaitQueue| queue.even_if_deleted > 0;
         self.queues.values().filter(wakes_on_delete).count()
     }
+
+    pub(crate) fn check_invariants(&self, clients: &Clients) {
+        let (mut entries, mut even_if_deleted) = (0, 0);
+        for (client, waiter) in clients
+            .iter()
+            .filter_map(|it| Some((it.id, it.waiter.as_ref()?)))
+        {
+            for name in &waiter.keys {
+                let queue = self.queues.get(name);
+                assert_eq!(
+                    queue.and_then(|it| it.clients.get(&waiter.number)),
+                    Some(&client)
+                );
+            }
+            entries += waiter.keys.len();
+            even_if_deleted += waiter.keys.len() * usize::from(waiter.even_if_deleted);
+        }
+        let sum = |count: fn(&WaitQueue) -> usize| self.queues.values().map(count).sum();
+        assert_eq!(entries, sum(|it| it.clients.len()));
+        assert_eq!(even_if_deleted, sum(|it| it.even_if_deleted));
+        assert_eq!(0usize, sum(|it| it.clients.is_empty().into()));
+    }
 }

@@ -233,6 +233,33 @@ impl PubSub {
             });
         }
     }
+
+    /// Panics unless the listeners match the subscriptions of `sessions`.
+    pub(crate) fn check_invariants<'a>(&self, sessions: impl Iterator<Item = &'a Session>) {
+        const TOPICS: [Topic; 3] = [Topic::Channel, Topic::Pattern, Topic::Shard];
+        let mut count = 0;
+        for session in sessions {
+            let is_subscribed = session.flags.contains(Flags::SUBSCRIBED);
+            assert_eq!(is_subscribed, session.subscriptions.is_some());
+            let Some(subscriptions) = &session.subscriptions else {
+                continue;
+            };
+            let mut bytes = 0;
+            for topic in TOPICS {
+                for (name, number) in subscriptions.of(topic) {
+                    let listeners = self.listeners(topic).get(name);
+                    assert_eq!(listeners.and_then(|it| it.get(number)), Some(&session.id));
+                    (count, bytes) = (count + 1, bytes + name.len() + ENTRY_OVERHEAD);
+                }
+            }
+            assert_eq!(bytes, subscriptions.bytes);
+        }
+        let all = TOPICS
+            .into_iter()
+            .flat_map(|it| self.listeners(it).values());
+        // An empty list counts too, because it must have been removed.
+        assert_eq!(count, all.map(|it| it.len().max(1)).sum::<usize>());
+    }
 }
 
 /// Writes a subscribe or unsubscribe confirmation with the client's subscription count.

@@ -138,6 +138,33 @@ impl WatchedKeys {
             }
         }
     }
+
+    pub(crate) fn check_invariants(&self, clients: &Clients) {
+        let mut count = 0;
+        for (client, transaction) in clients
+            .iter()
+            .filter_map(|it| Some((it.id, it.transaction.as_ref()?)))
+        {
+            let mut bytes = 0;
+            for key in &transaction.watched {
+                assert!(
+                    self.clients
+                        .get(&key.name)
+                        .is_some_and(|it| it.contains(&client))
+                );
+                (count, bytes) = (count + 1, bytes + key.memory());
+            }
+            assert_eq!(bytes, transaction.watched_bytes);
+        }
+        // An empty set counts too, because it must have been removed.
+        assert_eq!(
+            count,
+            self.clients
+                .values()
+                .map(|it| it.len().max(1))
+                .sum::<usize>()
+        );
+    }
 }
 
 /// The state that `WATCH` and `UNWATCH` change.

@@ -99,6 +99,23 @@ impl Barrier {
         let released = session.held.as_ref().map_or(0, |held| held.released);
         released.min(session.output.len())
     }
+
+    /// Panics if the barrier has lost track of a session, whose output would then wait forever.
+    pub(crate) fn check_invariants(&self, session: &Session) {
+        let is_open = !session.flags.contains(Flags::DISCARD_OUTPUT);
+        let Some(held) = session.held.as_ref().filter(|_| is_open) else {
+            return;
+        };
+        assert!(held.marks.len() <= MARKS_MAX);
+        if held.marks.is_empty() {
+            assert!(!session.flags.contains(Flags::THROTTLED));
+        } else {
+            assert!(self.active && self.holding.contains(&session.id));
+            assert!(held.released <= held.marked() && held.marked() <= session.output.len());
+        }
+        let is_listed = |list: &[ClientId]| list.contains(&session.id);
+        assert!(!held.submitted || is_listed(&self.submitted) || is_listed(&self.parked));
+    }
 }
 
 /// A range of withheld output: the bytes of the output buffer up to offset `end` may be sent once
