@@ -2,7 +2,7 @@
 
 use shoal_sim::{DiskFaultRun, Fsync, InjectedBug};
 
-use crate::seeds::{first_detection, run_half, run_seeds};
+use crate::seeds::{first_detection, run_half};
 
 /// The number of seeds in the full tier.
 const SEEDS: u64 = 100;
@@ -19,13 +19,6 @@ fn durable_writes_survive_crashes_and_disk_faults_with_even_seeds() {
 #[test]
 fn durable_writes_survive_crashes_and_disk_faults_with_odd_seeds() {
     run_half(1, SEEDS, |seed| DiskFaultRun::from_seed(seed).run());
-}
-
-const REGRESSION_SEEDS: [u64; 1] = [562];
-
-#[test]
-fn disk_fault_simulation_passes_with_seeds_that_previously_found_bugs() {
-    run_seeds(REGRESSION_SEEDS, |seed| DiskFaultRun::from_seed(seed).run());
 }
 
 /// Returns the message of the check that detects a deliberate bug.

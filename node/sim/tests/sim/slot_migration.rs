@@ -7,6 +7,7 @@ mod durability;
 mod fault_runs;
 mod forwarding;
 mod interference;
+mod scripts;
 mod takeover;
 mod transfer;
 

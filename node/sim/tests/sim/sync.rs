@@ -8,6 +8,7 @@ mod expiry;
 mod failover;
 mod fault_runs;
 mod leases;
+mod loads;
 mod lost_nodes_conf;
 mod membership;
 mod migration;

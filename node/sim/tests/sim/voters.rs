@@ -5,6 +5,7 @@ mod commands;
 mod failover;
 mod fault_runs;
 mod forgotten;
+mod lagging;
 mod reset;
 mod standalone;
 

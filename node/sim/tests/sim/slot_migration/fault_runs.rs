@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use shoal_sim::MigrationRun;
 
-use crate::seeds::{run_half, run_seeds};
+use crate::seeds::run_half;
 
 /// The number of seeds in the full tier.
 const SEEDS: u64 = 200;
@@ -42,15 +42,6 @@ fn interrupted_migration_preserves_data_with_even_seeds() {
 #[test]
 fn interrupted_migration_preserves_data_with_odd_seeds() {
     run(1);
-}
-
-const REGRESSION_SEEDS: [u64; 6] = [348, 789, 1803, 2016, 6669, 8571];
-
-#[test]
-fn migration_run_passes_with_seeds_that_previously_found_bugs() {
-    run_seeds(REGRESSION_SEEDS, |seed| {
-        MigrationRun::from_seed(seed).run().outcome
-    });
 }
 
 #[test]

@@ -6,7 +6,7 @@ use core::cell::Cell;
 
 use shoal_sim::{SimError, SyncRun};
 
-use crate::seeds::{run_half, run_seeds};
+use crate::seeds::run_half;
 
 /// The number of seeds in the full tier.
 const SEEDS: u64 = 300;
@@ -87,11 +87,4 @@ fn sync_run_is_deterministic() {
     let fingerprint = |seed| SyncRun::from_seed(seed).run().outcome.log.fingerprint();
     assert_eq!(fingerprint(1), fingerprint(1));
     assert_ne!(fingerprint(1), fingerprint(2));
-}
-
-#[test]
-fn sync_run_passes_with_seeds_that_previously_found_bugs() {
-    run_seeds([1606, 7052, 9732], |seed| {
-        SyncRun::from_seed(seed).run().outcome
-    });
 }

@@ -2,7 +2,7 @@
 
 use shoal_sim::{MigrationRun, VoterRun};
 
-use crate::seeds::{run_half, run_seeds};
+use crate::seeds::run_half;
 
 /// The number of seeds in the full tier.
 const SEEDS: u64 = 200;
@@ -31,11 +31,4 @@ fn interrupted_migration_with_voters_preserves_data() {
     if totals.runs >= SEEDS / 4 {
         assert!(totals.moved >= totals.runs, "{totals:?}");
     }
-}
-
-#[test]
-fn voter_run_passes_with_seeds_that_previously_found_bugs() {
-    run_seeds([221, 2015, 4649, 5164, 5393], |seed| {
-        VoterRun::from_seed(seed).run()
-    });
 }
