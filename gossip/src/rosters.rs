@@ -310,6 +310,8 @@ struct Announced {
     /// A hash of the slots that this node lists in its heartbeats.
     slots: u64,
     config_epoch: Epoch,
+    /// Whether the node is a replica with a nonzero offset, which `CLUSTER SLOTS` then lists.
+    is_synced_replica: bool,
     ip: IpText,
     ports: [u16; 3],
     flags: NodeFlags,
@@ -326,6 +328,7 @@ impl Announced {
             primary: header.primary,
             slots,
             config_epoch: header.config_epoch,
+            is_synced_replica: header.primary.is_some() && header.offset.0 > 0,
             ip: header.ip,
             ports: [header.port, header.pport, header.cport],
             flags: header.flags,

@@ -5,6 +5,7 @@ use core::time::Duration;
 
 use crate::common::{Cluster, Node, T, config};
 use shoal_simnet::{Faults, Transport};
+use shoal_slots::ReplOffset;
 
 fn sent(cluster: &Cluster) -> u64 {
     let nodes = cluster.nodes.iter();
@@ -62,6 +63,24 @@ fn hostname_change_reaches_all_nodes_within_node_timeout() {
         let id = cluster.id(3);
         let took = cluster.run_until("known", |c| {
             c.all(|c, n| c.gossip(n).node(&id).unwrap().hostname == "three.example" || n == 3)
+        });
+        assert!(took <= T, "{took:?}, seed {seed}");
+    }
+}
+
+/// `CLUSTER SLOTS` lists a replica only if its offset is not zero.
+#[test]
+fn first_offset_of_a_replica_reaches_all_nodes_within_node_timeout() {
+    for seed in 0..10 {
+        let mut cluster = Cluster::with_replicas(seed, 10, Faults::default());
+        cluster.nodes[13].gossip.set_offset(ReplOffset(0));
+        cluster.run_until("no offset", |c| {
+            c.all(|c, n| c.peer(n, 13).repl_offset == ReplOffset(0))
+        });
+        cluster.run_for(3 * T);
+        cluster.nodes[13].gossip.set_offset(ReplOffset(14));
+        let took = cluster.run_until("known", |c| {
+            c.all(|c, n| c.peer(n, 13).repl_offset > ReplOffset(0))
         });
         assert!(took <= T, "{took:?}, seed {seed}");
     }
