@@ -1,6 +1,8 @@
 //! Members that fail unnoticed, or return with an old record.
 
-use shoal_sim::{HostId, Slot, World};
+use core::time::Duration;
+
+use shoal_sim::{HostId, Options, Slot, World};
 
 use super::{A, B, C, D, cluster_with_voters, id, ok};
 use crate::support::{E, F, WorldExt};
@@ -16,12 +18,24 @@ fn election_does_not_wait_for_a_sibling_that_failed_with_the_primary() {
     const G: HostId = HostId(6);
     // The delays cover the phases of the pings.
     for (delay, (survivor, sibling)) in (0..1000).step_by(170).zip([(D, G), (G, D)].repeat(3)) {
-        let mut world = cluster_with_voters(9, 3);
+        // With a short node timeout, every peer is pinged often enough anyway.
+        let options = Options {
+            nodes: 9,
+            node_timeout: Duration::from_secs(15),
+            ..Options::default()
+        };
+        let mut world = World::preconfigured(1, options, 3).unwrap();
+        world.wait_for(20_000, World::is_fully_healthy);
+        world.add_voters(&[A, B, C]).unwrap();
         world.advance_ms(2000 + delay);
         world.isolate(A);
         world.isolate(sibling);
-        // The node timeout is 2 s. A replica that waits for its sibling needs another 500 ms or more.
-        world.wait_for(2450, |world| world.is_primary(survivor));
+        let primary = world.id_of(A).unwrap();
+        world.wait_for(20_000, |it| {
+            it.view(survivor).node(&primary).unwrap().is_failed()
+        });
+        // A replica that waits for its sibling has the usual election delay of 500 ms or more.
+        world.wait_for(400, |world| world.is_primary(survivor));
     }
 }
 
