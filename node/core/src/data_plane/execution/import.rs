@@ -16,7 +16,9 @@ use crate::data_plane::clients::Blocked;
 use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::resharding::slot_migration::may_be_in_minority;
-use crate::data_plane::services::{Propagator, StateChecks, is_out_of_memory, scheduler};
+use crate::data_plane::services::{
+    Propagator, StateChecks, is_out_of_memory, scheduler, update_slow_path,
+};
 
 /// A failure message quotes at most this many bytes of a key.
 const KEY_SHOWN_MAX: usize = 128;
@@ -44,6 +46,7 @@ fn apply(plane: &mut DataPlane, client: ClientId, request: Request<'_>) -> Resul
             && job.begin_save(&plane.keyspace, &mut plane.persistence.snapshots)
         {
             scheduler::begin_next_job(plane);
+            update_slow_path(plane);
             return Ok(Flow::Next);
         }
         job.machine.handle_message(now, &message);

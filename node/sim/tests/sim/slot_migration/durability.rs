@@ -97,3 +97,17 @@ fn takeover_waits_until_the_aof_of_the_target_has_a_base() {
     world.advance_ms(2000);
     assert_succeeds(&mut world);
 }
+
+/// A debug assertion fails if the change skips the checks for a running snapshot.
+#[test]
+fn change_that_arrives_with_the_end_of_the_keys_is_checked_against_the_snapshot() {
+    let mut world = cluster_with(&[], "rdb-key-save-delay 100000\n");
+    let (link, source, name) = (world.client(TARGET), id(SOURCE), "a".repeat(40));
+    let establish = format!("ESTABLISH SOURCE {source} NAME {name} SLOTSRANGE {SLOT} {SLOT}");
+    world.ask(link, &format!("CLUSTER SYNCSLOTS {establish}"));
+    let commands = "CLUSTER SYNCSLOTS ACK\r\nMSET {a}1 x {a}2 x {a}3 x\r\n\
+                    CLUSTER SYNCSLOTS SNAPSHOT-EOF\r\nSET {a}4 x\r\n";
+    world.send(link, commands.as_bytes());
+    world.advance_ms(10);
+    assert_eq!(count(&mut world, TARGET), ":4\r\n");
+}
