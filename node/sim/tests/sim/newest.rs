@@ -31,6 +31,7 @@ fn cluster(nodes: u32, conf: &str, has_voters: bool) -> World {
 }
 
 /// Runs `test` with each kind of persistence, with and without voters.
+#[allow(clippy::print_stdout, reason = "a failing test shows its mode")]
 fn in_each_mode(nodes: u32, test: impl Fn(&mut World)) {
     for conf in [NO_FILES, RDB, AOF] {
         for has_voters in [false, true] {

@@ -81,6 +81,21 @@ fn new_replica_gets_no_copy_until_nodes_conf_of_the_primary_lists_it() {
 }
 
 #[test]
+fn new_replica_gets_no_copy_while_its_announcement_is_lost() {
+    let mut world = cluster(4, NO_FILES, false);
+    ok(&mut world, B, "SET c new");
+    ok(&mut world, B, "DEBUG DROP-CLUSTER-PACKET-FILTER -2");
+    let command = format!("CLUSTER REPLICATE {}", id(&world, B));
+    ok(&mut world, D, &command);
+    world.advance_ms(300);
+    assert!(!world.is_in_sync(D));
+    ok(&mut world, B, "DEBUG DROP-CLUSTER-PACKET-FILTER -1");
+    await_copy(&mut world, D, B);
+    world.reboot(B);
+    assert_eq!(assert_kept(&mut world, "c"), D);
+}
+
+#[test]
 fn replica_with_a_torn_aof_counts_as_a_copy() {
     let mut world = cluster(4, AOF, false);
     write(&mut world, A, "b", "old", 1);
@@ -109,6 +124,22 @@ fn replica_that_restarts_from_a_file_of_its_former_shard_is_not_promoted() {
 }
 
 #[test]
+fn replica_that_restarts_from_a_file_of_its_former_shard_wins_no_election() {
+    let mut world = cluster(4, "cluster-replica-validity-factor 0\n", false);
+    write(&mut world, A, "b", "old", 1);
+    ok(&mut world, D, "SAVE");
+    ok(&mut world, B, "SET c new");
+    attach(&mut world, D, B);
+    ok(&mut world, B, "SAVE");
+    world.advance_ms(200);
+    world.crash_all(&[B, D], Loss::Nothing);
+    world.restart(D).unwrap();
+    world.advance_ms(10_000);
+    world.restart(B).unwrap();
+    assert_eq!(assert_kept(&mut world, "c"), B);
+}
+
+#[test]
 fn later_history_outranks_a_higher_offset_among_replicas() {
     let mut world = cluster(7, NO_FILES, false);
     block_resync(&mut world, A);
@@ -134,15 +165,23 @@ fn restart_does_not_make_the_file_of_a_former_primary_rank_as_new() {
     write(&mut world, A, "b", "old", 2);
     // The file that `FLUSHALL` saves has no exact position.
     ok(&mut world, A, "FLUSHALL");
+    world.wait_for(1000, |it| {
+        it.files(A).iter().any(|it| it.0.ends_with("dump.rdb"))
+    });
     write(&mut world, A, "b", "new", 2);
     block_resync(&mut world, G);
     ok(&mut world, G, "CONFIG SET cluster-replica-no-failover yes");
     world.kill_and_await_promotion(A, D);
     world.append_conf(A, "masteruser nobody\nmasterauth wrong\n");
+    // A loads its file as a primary, and learns of the failover only then.
+    world.isolate(A);
     world.restart(A).unwrap();
+    world.advance_ms(300);
+    world.network_mut().heal();
     world.wait_for(20_000, |it| it.is_healthy() && !it.is_primary(A));
     ok(&mut world, G, "CONFIG SET cluster-replica-no-failover no");
-    world.reboot(D);
+    world.kill(D);
+    world.restart_empty(D);
     for host in [A, G] {
         allow_resync(&mut world, host);
     }
