@@ -18,6 +18,7 @@ mod peer;
 mod replid;
 mod snapshot;
 mod stream;
+mod successor;
 mod sync;
 
 use alloc::collections::{BTreeMap, VecDeque};
@@ -240,6 +241,10 @@ impl Primary {
     /// current offset. Disconnects all replicas, which can then resume with a partial resync.
     pub fn become_primary(&mut self, now: Now) {
         let new_replid = self.next_replid();
+        self.lead(now, new_replid);
+    }
+
+    fn lead(&mut self, now: Now, new_replid: ReplId) {
         self.switch_replid(new_replid);
         self.following = false;
         self.restart_backlog_ttl(now);
