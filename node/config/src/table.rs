@@ -722,6 +722,9 @@ options! {
     (SENTINEL_REQUIREPASS: Option<Vec<u8>>, "sentinel-requirepass", "", CREDENTIAL, "", IMMUTABLE | SENSITIVE),
     /// CPUs for the threads that serve clients and the cluster bus.
     (SERVER_CPULIST: Option<String>, "server_cpulist", "", optional_text(Check::Any), "", IMMUTABLE) => server_cpulist,
+    /// Maximum number of files in which a node sets aside data that may be the last copy. At the
+    /// limit, the node keeps such data and waits. With `0`, it discards the data.
+    (SET_ASIDE_MAX_FILES: usize, "set-aside-max-files", "", int(0, 1000), "4", MUTABLE),
     /// Maximum number of members in a set of integers with the compact `intset` encoding.
     (SET_MAX_INTSET_ENTRIES: u64, "set-max-intset-entries", "", int(0, LONG_MAX), "512", MUTABLE) => set_max_intset_entries,
     /// Maximum number of members in a set with the compact `listpack` encoding.

@@ -168,6 +168,16 @@ impl MemoryDisk {
                 let len = self.file(&path).ok_or_else(not_found)?.len() as u64;
                 return Ok(DiskDone::Length { len });
             }
+            DiskOperation::List { path } => {
+                let prefix = match path.as_str() {
+                    "" | "." => String::new(),
+                    path => format!("{}/", path.strip_suffix('/').unwrap_or(path)),
+                };
+                let names = self.names().filter_map(|it| it.strip_prefix(&prefix));
+                let names = Vec::from_iter(names.filter(|it| !it.contains('/')));
+                let bytes = names.join("\0").into();
+                return Ok(DiskDone::Read { bytes });
+            }
             // Directories are not modeled, so creating one always succeeds.
             _ => {}
         }

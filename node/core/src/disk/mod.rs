@@ -172,6 +172,11 @@ pub enum DiskOperation {
         /// The path of the file.
         path: String,
     },
+    /// Lists a directory. Returns [`DiskDone::Read`] with the names, separated by NUL bytes.
+    List {
+        /// The path of the directory.
+        path: String,
+    },
 }
 
 impl DiskOperation {

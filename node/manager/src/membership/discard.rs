@@ -8,7 +8,6 @@ use core::time::Duration;
 
 use shoal_autopilot::membership::{Obstacle, Remains, check_discard};
 use shoal_core::LogLevel;
-use shoal_core::management::set_aside_file;
 use shoal_lifecycle::{Action, Address, Cluster, Operation};
 use shoal_observer::Info;
 use shoal_resp::Frame;
@@ -109,13 +108,11 @@ impl Discard {
                 }
             }
             (Phase::SettingAside(call), Input::Response(id, response)) if call == id => {
-                if first_error(response).is_some() {
-                    return Err(failure(format!(
-                        "it cannot save its keys in {}. The server log has the cause",
-                        set_aside_file(self.remains.node)
-                    )));
+                if let Some(error) = first_error(response) {
+                    return Err(failure(format!("it cannot save its keys: {error}")));
                 }
-                self.reset(cx)?;
+                let file = frames_of(response)?[0].as_bytes().unwrap_or_default();
+                self.reset(cx, &String::from_utf8_lossy(file))?;
             }
             (Phase::Resetting(call), Input::Response(id, response)) if call == id => {
                 return frames_of(response).map(|_| true);
@@ -125,15 +122,18 @@ impl Discard {
         Ok(false)
     }
 
-    fn reset(&mut self, cx: &mut Context) -> Result<(), Obstacle> {
+    fn reset(&mut self, cx: &mut Context, file: &str) -> Result<(), Obstacle> {
         if cx.facts.has_majority() || cx.my_id() != self.remains.node {
             return Err(Obstacle::wait("the state of this node has just changed"));
         }
+        let fate = match file {
+            "" => "deleted, because set-aside-max-files is 0".into(),
+            _ => format!("now in {file}. Delete that file unless they are missing"),
+        };
         let text = format!(
             "This node was forgotten, and its shard is healthy without it. Resetting it, to join \
-             as a new node. Its {} keys are now in {}. Delete that file unless they are missing",
+             as a new node. Its {} keys are {fate}",
             self.remains.keys,
-            set_aside_file(self.remains.node)
         );
         cx.log(LogLevel::Warning, text);
         // After a crash between the two commands, the node has keys, and so stays out.

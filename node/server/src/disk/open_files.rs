@@ -133,6 +133,12 @@ fn execute_without_opening(operation: DiskOperation) -> io::Result<DiskDone> {
             let len = fs::metadata(path)?.len();
             return Ok(DiskDone::Length { len });
         }
+        DiskOperation::List { path } => {
+            let entries = fs::read_dir(if path.is_empty() { "." } else { &path })?;
+            let names = entries.map(|it| Ok(it?.file_name().into_encoded_bytes()));
+            let bytes = names.collect::<io::Result<Vec<_>>>()?.join(&0).into();
+            return Ok(DiskDone::Read { bytes });
+        }
         other => return unknown(&other),
     }
     Ok(DiskDone::Done)

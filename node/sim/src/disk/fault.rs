@@ -41,6 +41,7 @@ const fn changes(operation: &DiskOperation) -> bool {
             | DiskOperation::ReadAt { .. }
             | DiskOperation::Read { .. }
             | DiskOperation::Length { .. }
+            | DiskOperation::List { .. }
             | DiskOperation::Close { .. }
     )
 }

@@ -30,6 +30,7 @@ mod proxy_runs;
 mod random_faults;
 mod regressions;
 mod sentinel;
+mod set_aside;
 mod shutdown_failover;
 mod slot_migration;
 mod slot_stats;

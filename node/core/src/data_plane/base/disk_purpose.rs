@@ -26,6 +26,10 @@ pub(crate) enum DiskPurpose {
     },
     /// A step in writing a snapshot file.
     Snapshot { file: FileKey, step: SnapshotStep },
+    /// The search for set-aside files.
+    SetAsideList,
+    /// The rename that sets the RDB file aside.
+    SetAsideRename,
     /// A step in sending an RDB file to replicas.
     Transfer { file: FileKey, step: TransferStep },
     /// An operation on the incarnation file.

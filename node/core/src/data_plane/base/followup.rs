@@ -61,6 +61,10 @@ pub(crate) enum Followup {
     FinalSnapshotEnded {
         done: bool,
     },
+    /// A set-aside file is durable, or has failed.
+    SetAsideEnded {
+        done: bool,
+    },
     /// Continue the shutdown now that the AOF is flushed.
     ContinueShutdown,
 }

@@ -238,6 +238,9 @@ pub(crate) fn ask_control_for(
     if let Some(slot) = slot_to_set(&request) {
         plane.resharding.slot_changes.note_asked(ticket, slot);
     }
+    if matches!(request, ClusterRequest::Reset { .. }) && !plane.is_replica() {
+        plane.persistence.pending_reset = Some(ticket);
+    }
     // The manager of a forgotten node deletes the keys after the reset. With synchronous
     // replication, the node accepts no write before it.
     let ignores_keys = matches!(request, ClusterRequest::Reset { hard: true })

@@ -10,7 +10,6 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, NOT_AN_INTEGER, Outcome, Reply, SYNTAX};
 use crate::data_plane::clients::Flags;
 use crate::data_plane::clients::management::NOT_MANAGED;
-use crate::data_plane::persistence::snapshots::Purpose;
 
 /// Passes a subcommand to the manager.
 pub(crate) fn forward(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
@@ -67,7 +66,7 @@ pub(crate) fn request(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         b"EDIT-AS" => shared_settings::edit_as(plane, call),
         b"APPLY" => shared_settings::apply(plane, call),
         b"APPLY-LIBRARIES" => shared_settings::apply_libraries(plane, call),
-        b"SET-ASIDE" => persistence::save_for(plane, call, Purpose::SetAside).into(),
+        b"SET-ASIDE" => persistence::set_aside(plane, call).into(),
         _ => forward(plane, call),
     }
 }

@@ -3,9 +3,9 @@
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, Flow, LogLevel};
 use crate::data_plane::clients::{Blocked, Flags};
+use crate::data_plane::persistence::set_aside::{Cause, SetAside};
 use crate::data_plane::persistence::snapshots::Purpose;
-use crate::data_plane::services::scheduler;
-use crate::messages::Ticket;
+use crate::data_plane::services::{guard, scheduler};
 
 const IN_PROGRESS: &str = "ERR Background save already in progress";
 const OTHER_JOB: &str = "ERR Another child process is active (AOF?): can't BGSAVE right now. Use BGSAVE SCHEDULE in \
@@ -17,14 +17,24 @@ pub(crate) fn save(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         return plane.clients.error(call.client, IN_PROGRESS);
     }
     plane.persistence.snapshots.count_save();
-    save_for(plane, call, Purpose::Save)
-}
-
-/// Blocks the client until a snapshot has ended.
-pub(super) fn save_for(plane: &mut DataPlane, call: &Call<'_>, why: fn(Ticket) -> Purpose) -> Flow {
     let ticket = plane.outbox.new_ticket();
     plane.clients.block(call.client, Blocked::Job(ticket));
-    scheduler::want_snapshot(plane, why(ticket));
+    scheduler::want_snapshot(plane, Purpose::Save(ticket));
+    Flow::Stop
+}
+
+/// `CLUSTER MANAGER SET-ASIDE`: replies with the name of the file once it is durable, or with an
+/// empty name if `set-aside-max-files` is 0.
+pub(super) fn set_aside(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    if !SetAside::is_enabled(&plane.env.config) {
+        plane.clients.reply(call.client).simple("");
+        return Flow::Next;
+    }
+    let ticket = plane.outbox.new_ticket();
+    if let Err(reason) = guard::set_aside(plane, Cause::Forgotten(ticket)) {
+        return plane.clients.error(call.client, &format!("ERR {reason}"));
+    }
+    plane.clients.block(call.client, Blocked::Job(ticket));
     Flow::Stop
 }
 

@@ -88,6 +88,7 @@ pub(crate) fn replicaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         return Flow::Next;
     }
     follow(plane, &host, port);
+    plane.persistence.provenance.has_consent = true;
     plane.clients.ok(call.client)
 }
 

@@ -1,9 +1,12 @@
 //! Persistence: the AOF, snapshots, loading, and the final save before a shutdown.
 
+pub(crate) mod ancestry;
 pub(crate) mod aof;
 pub(crate) mod loading;
 pub(crate) mod lost_data;
 pub(crate) mod position;
+pub(crate) mod provenance;
+pub(crate) mod set_aside;
 pub(crate) mod shutdown;
 pub(crate) mod snapshots;
 
@@ -12,9 +15,12 @@ use shoal_slots::Now;
 
 use super::base::PersistenceSettings;
 use super::clients::replies::barrier::Progress;
+use crate::messages::Ticket;
 use aof::Aof;
 use loading::Loading;
 use lost_data::LostData;
+use provenance::Provenance;
+use set_aside::SetAside;
 use shutdown::Shutdown;
 use snapshots::Snapshots;
 
@@ -25,6 +31,10 @@ pub(crate) struct Persistence {
     pub(crate) loading: Loading,
     /// Recovery state for a node that owns slots but started without their keys.
     pub(crate) lost_data: LostData,
+    pub(crate) provenance: Provenance,
+    pub(crate) set_aside: SetAside,
+    /// The ticket of a pending `CLUSTER RESET` on this primary.
+    pub(crate) pending_reset: Option<Ticket>,
     pub(crate) shutdown: Shutdown,
     /// The number of changes to the dataset since the last snapshot.
     pub(crate) dirty: u64,
@@ -37,6 +47,9 @@ impl Persistence {
             snapshots: Snapshots::new(now),
             loading: Loading::default(),
             lost_data: LostData::default(),
+            provenance: Provenance::default(),
+            set_aside: SetAside::default(),
+            pending_reset: None,
             shutdown: Shutdown::default(),
             dirty: 0,
         }

@@ -331,6 +331,12 @@ impl PrimaryLink {
         now.or(self.link.down_since())
     }
 
+    /// Returns the time since this replica last received the stream, if it has since its start.
+    pub(crate) fn data_age(&self, now: Now) -> Option<Duration> {
+        let silence = self.is_up().then(|| self.silence(now));
+        silence.or(self.down_for(now))
+    }
+
     pub(crate) fn is_at(&self, host: &str, port: u16) -> bool {
         self.host == host && self.port == port
     }

@@ -3,6 +3,7 @@
 //! They cannot re-enter the data plane: no command or workflow runs during a call to one.
 
 mod expiry;
+pub(crate) mod guard;
 mod import_mode;
 mod maxmemory;
 mod propagation;

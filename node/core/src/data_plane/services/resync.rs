@@ -5,6 +5,7 @@ use shoal_config::DisklessLoad;
 use shoal_keyspace::Keyspace;
 use shoal_replication::History;
 
+use super::guard::{self, Verdict};
 use super::scheduler;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{
@@ -14,6 +15,7 @@ use crate::data_plane::persistence::loading::{
     Accepted, Duplicates, IncomingSnapshot, LoadError, LoadFor, RdbLoader, ResyncPlan, ResyncStep,
     log_loading,
 };
+use crate::data_plane::persistence::provenance::Provenance;
 use crate::data_plane::resharding::slot_changes::open_slots;
 use crate::disk::{FileKey, Lane};
 use crate::messages::ToControl;
@@ -39,8 +41,10 @@ pub(crate) fn begin(plane: &mut DataPlane, len: Option<u64>, history: Option<His
     let (now, pid) = (plane.outbox.now, plane.env.process.pid);
     let incoming = IncomingSnapshot::new(ResyncPlan {
         len,
+        history,
         started: now,
         mode,
+        has_keys: plane.keyspace.total_keys() > 0,
         same_history: history
             .is_some_and(|history| history.replid == plane.replication.primary.replid()),
         accepted: Accepted::new(&plane.keyspace, &plane.env),
@@ -83,17 +87,35 @@ pub(crate) fn advance(plane: &mut DataPlane) {
         let (saving, outbox) = (&plane.env.settings.saving, &mut plane.outbox);
         match incoming.advance(&mut plane.keyspace, saving, outbox) {
             ResyncStep::Wait => return,
-            ResyncStep::DiscardDataset => discard_dataset(plane),
+            ResyncStep::DiscardDataset => {
+                plane.persistence.provenance.unloaded_keys += plane.keyspace.total_keys() as u64;
+                discard_dataset(plane);
+            }
             ResyncStep::ValidateFunctions(sources, offset) => {
-                match plane.dataset.functions.try_all(&sources, outbox) {
-                    Ok(()) => incoming.functions_accepted(outbox),
-                    Err(reason) => {
-                        let error = LoadError::Function { offset, reason };
-                        fail(plane, &error.report(plane.outbox.redaction));
+                if let Err(reason) = plane.dataset.functions.try_all(&sources, outbox) {
+                    let error = LoadError::Function { offset, reason };
+                    fail(plane, &error.report(plane.outbox.redaction));
+                }
+            }
+            ResyncStep::AwaitApproval => {
+                let offer = incoming.offer();
+                match offer.map_or(Verdict::Wait, |it| guard::check_resync(plane, &it)) {
+                    Verdict::Wait => return,
+                    Verdict::Refuse(reason) => refuse(plane, &reason),
+                    Verdict::Proceed => {
+                        if let Some(incoming) = plane.replication.incoming() {
+                            incoming.approve(&mut plane.outbox);
+                        }
                     }
                 }
             }
             ResyncStep::LoadFile(path) => {
+                if let Some(offer) = incoming.offer() {
+                    let provenance = &mut plane.persistence.provenance;
+                    *provenance = Provenance::new(offer.known_ancestry(), link.node());
+                    provenance.unloaded_keys = offer.keys;
+                    plane.persistence.set_aside.clear_resync();
+                }
                 discard_dataset(plane);
                 let accepted = Accepted::new(&plane.keyspace, &plane.env);
                 let loader = RdbLoader::new(&accepted, Duplicates::Refused);
@@ -230,6 +252,9 @@ pub(crate) fn finish(plane: &mut DataPlane, loader: &mut RdbLoader) {
         // A legacy `SYNC` does not report the primary's replication ID.
         None => plane.replication.primary.adopt_without_replid(),
     }
+    let ancestry = loader.ancestry().with(link.link.history());
+    plane.persistence.provenance = Provenance::new(ancestry, link.node());
+    plane.persistence.set_aside.clear_resync();
     let lineage = &mut plane.replication.lineage;
     lineage.finish_resync(loader.position().version);
     if link.has_skipped_keys {
@@ -272,6 +297,14 @@ pub(crate) fn fail(plane: &mut DataPlane, why: &str) {
             "Cannot load the full resync snapshot from the primary: {why}"
         ));
         link.link.snapshot_failed(plane.outbox.now);
+    }
+}
+
+/// Discards a snapshot that must not replace the dataset yet, and restarts the handshake.
+pub(crate) fn refuse(plane: &mut DataPlane, reason: &str) {
+    if plane.replication.is_resyncing() {
+        let why = format!("Keeping data that the primary may lack, because {reason}");
+        fail(plane, &why);
     }
 }
 

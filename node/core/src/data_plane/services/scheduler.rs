@@ -12,7 +12,6 @@ use crate::data_plane::persistence::snapshots::{
     CowGauge, CowLimiter, Header, NewSnapshot, Purpose, SnapshotFile, SnapshotResult,
 };
 use crate::disk::{DiskOperation, Lane};
-use crate::management::set_aside_file;
 
 /// Starts a snapshot, or queues it if another one is running or the dataset is being loaded.
 pub(crate) fn want_snapshot(plane: &mut DataPlane, purpose: Purpose) {
@@ -39,12 +38,9 @@ fn begin_snapshot(plane: &mut DataPlane, purpose: Purpose) {
             None,
         )),
         _ => {
-            let target = match purpose {
-                Purpose::SetAside(_) => {
-                    path_of(&plane.env.config, &set_aside_file(plane.env.view.me().id))
-                }
-                _ => rdb_path(&plane.env.config),
-            };
+            let target = (plane.persistence.set_aside.target(&plane.env.config))
+                .filter(|_| purpose == Purpose::SetAside)
+                .unwrap_or_else(|| rdb_path(&plane.env.config));
             Some((
                 path_of(&plane.env.config, &format!("temp-{pid}.rdb")),
                 Some(target),
@@ -97,6 +93,7 @@ fn snapshot_header(plane: &DataPlane) -> Header<'_> {
         memory: plane.keyspace.memory_used(),
         timed_fields: (plane.keyspace.has_field_ttls()).then_some(plane.keyspace.options().family),
         position: plane.replication.position(),
+        ancestry: plane.persistence.provenance.stored_ancestry(),
         functions: plane.dataset.functions.sources().collect(),
         journal: plane.resharding.slot_migrations.journal(),
     }
@@ -134,7 +131,8 @@ pub(crate) fn snapshot_ended(plane: &mut DataPlane, ended: SnapshotResult) {
             return plane.outbox.then(Followup::ReloadSnapshot(ticket, options));
         }
         Purpose::Shutdown => return plane.outbox.then(Followup::FinalSnapshotEnded { done }),
-        Purpose::Save(ticket) | Purpose::SetAside(ticket) | Purpose::Reload(ticket, _) => {
+        Purpose::SetAside => plane.outbox.then(Followup::SetAsideEnded { done }),
+        Purpose::Save(ticket) | Purpose::Reload(ticket, _) => {
             let reply = if done { "+OK\r\n" } else { "-ERR\r\n" };
             plane.outbox.answer(ticket, reply);
         }
@@ -209,6 +207,7 @@ pub(crate) fn begin_due_snapshots(plane: &mut DataPlane) {
     }
     begin_next_job(plane);
     if !plane.persistence.aof.is_rewriting()
+        && plane.persistence.provenance.unloaded_keys == 0
         && plane.persistence.snapshots.is_save_due(
             plane.persistence.dirty,
             &plane.env.settings.saving,
@@ -285,13 +284,16 @@ pub(crate) fn save_flushed(plane: &mut DataPlane) {
     }
 }
 
-/// Like [`save_flushed`], for a replica that has left its shard.
+/// Like [`save_flushed`], for a node that has left its shard.
 ///
-/// Even without save points, a full resync leaves an RDB file. A managed node deletes it, because a
-/// node that starts with keys but no slots joins no shard.
+/// Even without save points, a full resync leaves an RDB file. It is deleted, because a restart
+/// would otherwise load the keys of the former shard.
 pub(crate) fn save_reset(plane: &mut DataPlane) {
-    save_flushed(plane);
-    if plane.clients.management.is_some() && plane.env.settings.saving.points.is_empty() {
+    // A forgotten primary still has its keys, and its manager's `FLUSHALL` saves next.
+    if plane.keyspace.total_keys() == 0 {
+        save_flushed(plane);
+    }
+    if plane.env.settings.saving.points.is_empty() {
         let path = rdb_path(&plane.env.config);
         let remove = DiskOperation::Remove { path };
         (plane.outbox).submit_disk_op(Lane::Snapshot, remove, DiskPurpose::Cleanup);

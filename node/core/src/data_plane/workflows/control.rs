@@ -16,7 +16,7 @@ use crate::data_plane::replication::{StatusReporter, has_lost_primary, offset};
 use crate::data_plane::resharding::slot_changes::SlotReplicator;
 use crate::data_plane::sentinel::{SentinelContext, standalone};
 use crate::data_plane::services::{
-    Propagator, Publisher, reconcile_clients, scheduler, unblock, update_slow_path,
+    Propagator, Publisher, guard, reconcile_clients, scheduler, unblock, update_slow_path,
 };
 use crate::management::ToManager;
 use crate::messages::{ToControl, ToData};
@@ -78,6 +78,7 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
                 plane.pause.release(&mut plane.clients, &plane.outbox);
             }
             plane.telemetry.slot_stats.clear_lost_slots(&plane.env.view);
+            guard::handle_view(plane);
             if plane.persistence.loading.role_known() {
                 plane.persistence.aof.find(&mut plane.outbox);
             }
@@ -161,12 +162,19 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
         ToData::Sync(view) => handle_sync_view(plane, view.map(|view| *view)),
         ToData::FlushAll => {
             mark_diverged(plane, "the node was reset");
+            guard::disown(plane);
             plane.keyspace.flush(None);
             plane.persistence.dirty += 1;
             scheduler::save_reset(plane);
             Propagator::of(plane).command(0, &[b"FLUSHALL"]);
         }
-        ToData::AdminReply { ticket, reply } => plane.outbox.answer(ticket, reply),
+        ToData::AdminReply { ticket, reply } => {
+            let reset = plane.persistence.pending_reset.take_if(|it| *it == ticket);
+            if reset.is_some() && reply.starts_with(b"+") {
+                scheduler::save_reset(plane);
+            }
+            plane.outbox.answer(ticket, reply);
+        }
         ToData::TellSlotChange { ticket, args } => {
             SlotReplicator::of(plane).replicate(ticket, args)
         }

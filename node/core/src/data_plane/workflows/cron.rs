@@ -9,6 +9,7 @@ use shoal_slots::Instant;
 use super::gate::abort_obstructing_script;
 use super::link::serve_link;
 use super::load::advance_load;
+use super::set_aside::poll_set_aside;
 use super::{advance_key_migrations, begin_shutdown, follow_up, pause_changed, poll_shutdown};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::Settings;
@@ -214,6 +215,7 @@ fn cron(plane: &mut DataPlane) {
     if let Some(sync) = &mut plane.replication.sync {
         sync.discard_overdue(&mut plane.clients, &mut plane.outbox);
     }
+    poll_set_aside(plane);
     scheduler::begin_due_snapshots(plane);
     if plane.env.settings.cluster_enabled {
         SlotReplicator::of(plane).poll();

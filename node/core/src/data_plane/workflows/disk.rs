@@ -5,10 +5,10 @@ use super::follow_up;
 use super::link::serve_link;
 use super::load::file_loaded;
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{DiskPurpose, rdb_path};
+use crate::data_plane::base::{DiskPurpose, Followup, rdb_path};
 use crate::data_plane::clients::acl::AclFile;
-use crate::data_plane::services::{resync, scheduler, unblock};
-use crate::disk::DiskAnswer;
+use crate::data_plane::services::{guard, resync, scheduler, unblock};
+use crate::disk::{DiskAnswer, DiskErrorKind};
 
 pub(super) fn apply_disk_result(plane: &mut DataPlane, purpose: DiskPurpose, answer: DiskAnswer) {
     let (result, took) = (answer.result, answer.took);
@@ -46,11 +46,22 @@ pub(super) fn apply_disk_result(plane: &mut DataPlane, purpose: DiskPurpose, ans
             if resync::file_step_done(plane, file, step, &result) {
                 return serve_link(plane);
             }
+            plane.persistence.set_aside.note_result(&result);
             let (config, outbox) = (&plane.env.config, &mut plane.outbox);
             let snapshots = &mut plane.persistence.snapshots;
             if let Some(ended) = snapshots.step_done(file, step, result, config, outbox) {
                 scheduler::snapshot_ended(plane, ended);
             }
+        }
+        DiskPurpose::SetAsideList => plane.persistence.set_aside.handle_list(result),
+        DiskPurpose::SetAsideRename => {
+            plane.persistence.set_aside.note_result(&result);
+            let is_missing = matches!(&result, Err(it) if it.kind == DiskErrorKind::NotFound);
+            if is_missing {
+                plane.persistence.set_aside.note_no_file();
+            }
+            let done = result.is_ok() || is_missing;
+            plane.outbox.then(Followup::SetAsideEnded { done });
         }
         DiskPurpose::Transfer { file, step } => {
             let (primary, outbox) = (&mut plane.replication.primary, &mut plane.outbox);
@@ -74,6 +85,7 @@ pub(super) fn apply_disk_result(plane: &mut DataPlane, purpose: DiskPurpose, ans
 /// every call that the I/O driver makes into the data plane.
 #[inline]
 pub(super) fn flush_aof(plane: &mut DataPlane) {
+    guard::track(plane);
     plane
         .replication
         .record_position(&mut plane.persistence, &plane.env.settings, false);

@@ -2,6 +2,7 @@
 
 use super::control::apply_control;
 use super::load::{begin_service, note_empty_start};
+use super::set_aside::set_aside_ended;
 use super::{
     advance_key_migrations, become_primary, follow, reload_snapshot, run_shutdown_step, submit,
 };
@@ -135,6 +136,7 @@ pub(super) fn apply_followup(plane: &mut DataPlane, followup: Followup) {
             }
             check_maxmemory(plane);
         }
+        Followup::SetAsideEnded { done } => set_aside_ended(plane, done),
         Followup::ContinueShutdown => run_shutdown_step(plane, ShutdownStep::SaveSnapshot),
     }
 }

@@ -16,6 +16,8 @@ use crate::data_plane::persistence::loading::{
 };
 use crate::data_plane::persistence::lost_data::LoadedCopy;
 use crate::data_plane::persistence::position::ReplPosition;
+use crate::data_plane::persistence::provenance::Provenance;
+use crate::data_plane::persistence::set_aside::SetAside;
 use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::replication::sync::LoadedData;
 use crate::data_plane::replication::{StatusReporter, link_config};
@@ -203,6 +205,21 @@ fn restore_position(plane: &mut DataPlane, position: ReplPosition) {
     lineage.restore(position, &plane.replication.primary);
 }
 
+/// Restores the provenance from the data files, and looks for set-aside files.
+fn restore_provenance(plane: &mut DataPlane, loader: Option<&RdbLoader>) {
+    let aof = &plane.persistence.aof.loaded;
+    let ancestry = loader.map_or_else(|| aof.ancestry(), RdbLoader::ancestry);
+    let source = plane.replication.upstream.as_ref().and_then(|it| it.node());
+    let mut provenance = Provenance::new(ancestry, source);
+    // The writes after the last annotation have no exact offset.
+    if let Some((latest, end)) = ancestry.latest().zip(aof.estimated_history()) {
+        provenance.advance(latest, end.offset);
+    }
+    provenance.has_consent = plane.persistence.provenance.has_consent;
+    plane.persistence.provenance = provenance;
+    SetAside::list(&plane.env.config, &mut plane.outbox);
+}
+
 /// Deletes the expired keys that `loader` has kept, if this node expires keys now.
 fn delete_expired(plane: &mut DataPlane, loader: &RdbLoader) {
     update_slow_path(plane);
@@ -220,6 +237,7 @@ fn delete_expired(plane: &mut DataPlane, loader: &RdbLoader) {
 /// Completes startup. `loader` is present if the dataset came from an RDB file.
 pub(super) fn begin_service(plane: &mut DataPlane, loader: Option<Box<RdbLoader>>) {
     plane.persistence.loading.end_start();
+    restore_provenance(plane, loader.as_deref());
     let aof = plane.persistence.aof.loaded;
     let position = loader
         .as_ref()

@@ -9,7 +9,7 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::base::{LogLevel, Request};
 use crate::data_plane::execution::run_without_reply;
 use crate::data_plane::resharding::slot_migration::SlotMigrator;
-use crate::data_plane::services::Propagator;
+use crate::data_plane::services::{Propagator, guard};
 
 /// Advances all migrations, and deletes migrated keys unless writes are paused.
 pub(crate) fn advance_key_migrations(plane: &mut DataPlane) {
@@ -36,7 +36,7 @@ pub(crate) fn advance_key_migrations(plane: &mut DataPlane) {
     follow_up(plane);
 }
 
-/// Deletes the keys of `slots` on this node and its replicas.
+/// Deletes the keys of `slots`, which other nodes have taken, as soon as the guard allows it.
 pub(super) fn drop_slots(plane: &mut DataPlane, slots: &SlotSet) {
     // A deletion during the load would be missing from the stream that the loaded offset refers
     // to. The control plane repeats its request once it knows which slots have keys.
@@ -44,8 +44,14 @@ pub(super) fn drop_slots(plane: &mut DataPlane, slots: &SlotSet) {
         return;
     }
     let slots = SlotMigrator::of(plane).delete_journaled(slots);
+    let slots = guard::check_lost_slots(plane, slots);
+    delete_slots(plane, &slots);
+}
+
+/// Deletes the keys of `slots` on this node and its replicas.
+pub(super) fn delete_slots(plane: &mut DataPlane, slots: &SlotSet) {
     if Propagator::of(plane).is_recorded() {
-        SlotMigrator::of(plane).announce_departure(&slots);
+        SlotMigrator::of(plane).announce_departure(slots);
         // Propagate one `DEL` per key, as Redis does.
         for db in 0..plane.keyspace.database_count() {
             for slot in slots.iter() {

@@ -17,6 +17,7 @@ mod pending_work;
 mod replicas;
 mod role;
 mod schedule;
+mod set_aside;
 mod shutdown;
 mod sync;
 

@@ -10,6 +10,10 @@ use crate::data_plane::replication::{StatusReporter, link_config};
 use crate::data_plane::resharding::slot_migration::SlotMigrator;
 use crate::data_plane::services::{ROLE_CHANGED, end_import_lease, resync, unblock};
 
+/// The number of node timeouts without a link after which a promotion no longer counts as a
+/// failover, but as a return to older data. This is the default `cluster-replica-validity-factor`.
+const DATA_AGE_MAX: u32 = 10;
+
 /// Makes this node a replica of the given primary.
 pub(crate) fn follow(plane: &mut DataPlane, host: &str, port: u16) {
     let old = plane.replication.upstream.as_ref();
@@ -100,6 +104,12 @@ fn leave_primary(plane: &mut DataPlane) -> Option<Box<PrimaryLink>> {
 /// Promotes this replica to primary. It gets a new replication ID, and keeps the old one as its
 /// secondary ID so that other replicas can do a partial resync.
 pub(crate) fn become_primary(plane: &mut DataPlane) {
+    let now = plane.outbox.now;
+    let age = plane
+        .replication
+        .upstream
+        .as_ref()
+        .and_then(|it| it.data_age(now));
     if leave_primary(plane).is_none() {
         return;
     }
@@ -111,7 +121,12 @@ pub(crate) fn become_primary(plane: &mut DataPlane) {
         LogLevel::Notice,
         "Discarding previously cached master state.",
     );
-    plane.replication.primary.become_primary(plane.outbox.now);
+    let ping_period = plane.replication.primary.config().ping_period;
+    let age_max = plane.env.config.cluster_node_timeout() * DATA_AGE_MAX + ping_period;
+    match age {
+        Some(age) if age <= age_max => plane.replication.primary.become_successor(now),
+        _ => plane.replication.primary.become_primary(now),
+    }
     let (id, second) = (
         plane.replication.primary.replid(),
         plane.replication.primary.replid2(),

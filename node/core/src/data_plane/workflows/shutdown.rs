@@ -161,7 +161,8 @@ pub(crate) fn run_shutdown_step(plane: &mut DataPlane, step: ShutdownStep) {
                 plane.outbox.log(LogLevel::Warning, text);
                 scheduler::stop_background_save(plane);
             }
-            let has_points = !plane.env.settings.saving.points.is_empty();
+            let has_points = !plane.env.settings.saving.points.is_empty()
+                && plane.persistence.provenance.unloaded_keys == 0;
             if plane.persistence.shutdown.wants_snapshot(has_points) {
                 let text = "Saving the final RDB snapshot before exiting.";
                 plane.outbox.log(LogLevel::Notice, text);

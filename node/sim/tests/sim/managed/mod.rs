@@ -17,6 +17,8 @@ mod memory;
 
 mod races;
 
+mod forgotten_replica;
+
 mod fault_runs;
 
 use core::time::Duration;

@@ -45,6 +45,7 @@ pub(super) fn persistence(plane: &DataPlane) -> Lines {
         "module_fork_last_cow_size": 0,
     });
     lines.extend(plane.persistence.aof.size_lines());
+    lines.extend(plane.persistence.set_aside.lines(&plane.env.config));
     let full_resync = || {
         let upstream = plane.replication.upstream.as_ref();
         upstream?.incoming.as_ref()?.load_progress()

@@ -16,6 +16,7 @@ use std::io::Write;
 use shoal_replication::History;
 use shoal_slots::ReplOffset;
 
+use crate::data_plane::persistence::ancestry::Ancestry;
 use crate::data_plane::persistence::position::ReplPosition;
 
 const POSITION: &str = "#REPL:";
@@ -87,6 +88,7 @@ impl PositionWriter {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct PositionReader {
     last: ReplPosition,
+    ancestry: Ancestry,
     /// The number of bytes after `last`.
     tail_len: u64,
     /// The number of bytes from the last position without a distance to the end of `last`.
@@ -101,8 +103,8 @@ pub(crate) struct PositionReader {
 
 impl PositionReader {
     /// Handles the position in an RDB base file.
-    pub(super) const fn handle_base(&mut self, position: ReplPosition) {
-        self.last = position;
+    pub(super) const fn handle_base(&mut self, position: ReplPosition, ancestry: Ancestry) {
+        (self.last, self.ancestry) = (position, ancestry);
     }
 
     /// Handles an annotation without its line terminator.
@@ -126,6 +128,9 @@ impl PositionReader {
             Ok(offset) => self.last.at(offset),
             Err(_) => ReplPosition::parse(position).unwrap_or_default(),
         };
+        if let Some(history) = self.last.history {
+            self.ancestry.record(history);
+        }
         (self.tail_len, self.has_select) = (0, false);
     }
 
@@ -170,6 +175,14 @@ impl PositionReader {
             history,
             inexact_replid: self.last.replid().filter(|_| history.is_none()),
             ..self.last
+        }
+    }
+
+    /// Returns the ancestry of the loaded data, which is unknown without a position.
+    pub(crate) fn ancestry(&self) -> Ancestry {
+        match self.position().offset() {
+            Some(_) => self.ancestry,
+            None => Ancestry::default(),
         }
     }
 

@@ -278,11 +278,11 @@ impl AofLoader {
         let Some(rdb) = self.snapshot() else {
             return;
         };
-        let (rest, position) = (rdb.rest(), rdb.position());
+        let (rest, position, ancestry) = (rdb.rest(), rdb.position(), rdb.ancestry());
         if rdb.counts.left_out > 0 {
             self.positions.handle_skipped_data();
         }
-        self.positions.handle_base(position);
+        self.positions.handle_base(position, ancestry);
         if self.old {
             let text = "Reading the remaining AOF tail...";
             outbox.log(LogLevel::Notice, text);

@@ -7,18 +7,21 @@
 //! - `swapdb`: parse it as it arrives, into a temporary keyspace that then replaces the live one.
 //! - `disabled`: store it in a file first, so that memory never holds two large datasets.
 //!
-//! An invalid snapshot leaves the old data, its RDB file and its replication history unchanged.
+//! An invalid snapshot leaves the old data, its RDB file and its replication history unchanged. A
+//! valid one replaces them only after the caller has approved it.
 
 use bytes::Bytes;
 use shoal_config::DisklessLoad;
 use shoal_keyspace::{Keyspace, KeyspaceConfig};
 use shoal_rdb::Header;
+use shoal_replication::History;
 use shoal_slots::{Instant, Now};
 
 use super::chunks::Chunks;
 use super::probe::Validator;
 use super::{Accepted, Duplicates, LoadError, LoadProgress, RdbLoader};
 use crate::data_plane::base::{DiskResult, LogLevel, Outbox, PersistenceSettings, SnapshotStep};
+use crate::data_plane::persistence::provenance::Offer;
 use crate::data_plane::persistence::snapshots::{Pace, SnapshotFile};
 use crate::disk::FileKey;
 
@@ -35,8 +38,11 @@ const DELAYED_STEP_LEN: usize = 16 * 1024;
 pub(crate) struct ResyncPlan {
     /// The announced length in bytes, or `None` if an EOF marker ends the snapshot.
     pub(crate) len: Option<u64>,
+    pub(crate) history: Option<History>,
     pub(crate) started: Now,
     pub(crate) mode: DisklessLoad,
+    /// Whether the old dataset has keys.
+    pub(crate) has_keys: bool,
     /// Whether the snapshot has the same replication ID as this replica's old dataset. Clients may
     /// read the old dataset during the load only if this is `true`.
     pub(crate) same_history: bool,
@@ -61,6 +67,15 @@ impl ResyncPlan {
     /// `false` if `key-load-delay` is set.
     const fn is_small(len: usize, saving: &PersistenceSettings) -> bool {
         len <= SMALL_SNAPSHOT_MAX && saving.load_delay == 0
+    }
+
+    /// Describes a snapshot that `loader` has parsed completely.
+    const fn offer(&self, loader: &RdbLoader) -> Offer {
+        Offer {
+            history: self.history,
+            ancestry: loader.metadata.ancestry,
+            keys: loader.keys(),
+        }
     }
 
     /// Loads a small snapshot into a new keyspace, leaving the live one unchanged.
@@ -108,9 +123,12 @@ pub(crate) enum ResyncStep {
     /// Discard the old dataset and its replication history.
     DiscardDataset,
     /// Check that these function libraries can be loaded, and then call
-    /// [`IncomingSnapshot::functions_accepted`]. If a library fails to load, the error message
+    /// [`IncomingSnapshot::advance`] again. If a library fails to load, the error message
     /// reports the `u64` as the byte offset in the snapshot.
     ValidateFunctions(Vec<Bytes>, u64),
+    /// Decide whether [`IncomingSnapshot::offer`] may replace the old data, and if so call
+    /// [`IncomingSnapshot::approve`].
+    AwaitApproval,
     /// Discard the old dataset and load this file.
     LoadFile(String),
     /// Replace the dataset with the loaded snapshot.
@@ -129,6 +147,9 @@ pub(crate) struct IncomingSnapshot {
     /// Received bytes that are not processed yet.
     chunks: Chunks,
     destination: Destination,
+    /// Present once enough of the snapshot has been parsed for an approval.
+    offer: Option<Offer>,
+    is_approved: bool,
 }
 
 /// How the bytes of the incoming snapshot are processed: buffered, parsed, or stored in a file.
@@ -156,6 +177,8 @@ struct Parsed {
     loader: RdbLoader,
     /// Whether the parser still has buffered input.
     unfinished: bool,
+    /// Whether the whole snapshot has been loaded.
+    has_ended: bool,
     pace: Pace,
 }
 
@@ -163,8 +186,6 @@ struct Parsed {
 struct Stored {
     file: SnapshotFile,
     validation: Validation,
-    /// Whether the final validation has run, which happens once after the last byte is received.
-    validated: bool,
     /// The disk error, if writing failed.
     failure: Option<String>,
 }
@@ -192,6 +213,8 @@ impl IncomingSnapshot {
             complete: false,
             chunks: Chunks::default(),
             destination: Destination::Buffered,
+            offer: None,
+            is_approved: false,
         }
     }
 
@@ -217,6 +240,8 @@ impl IncomingSnapshot {
     /// `None` at any other time.
     pub(crate) fn serves_old_data(&self) -> Option<bool> {
         match &self.destination {
+            // The old dataset is intact, and may have to be saved before the swap.
+            Destination::Parsed(parsed) if parsed.keyspace.is_some() && parsed.has_ended => None,
             Destination::Parsed(parsed) => {
                 Some(parsed.keyspace.is_some() && self.plan.same_history)
             }
@@ -229,7 +254,8 @@ impl IncomingSnapshot {
         match &self.destination {
             Destination::Parsed(_) => self.chunks.len() < WAITING_MAX,
             Destination::Stored(stored) => stored.file.has_room(),
-            Destination::Buffered | Destination::InFile { .. } | Destination::Loaded(_) => true,
+            Destination::Buffered => self.offer.is_none(),
+            Destination::InFile { .. } | Destination::Loaded(_) => true,
         }
     }
 
@@ -281,7 +307,11 @@ impl IncomingSnapshot {
             }
             Destination::Loaded(_) => Ok(ResyncStep::Complete),
         };
-        step.unwrap_or_else(|error| ResyncStep::Fail(error.report(outbox.redaction)))
+        match step {
+            Ok(ResyncStep::Complete) if !self.is_approved => ResyncStep::AwaitApproval,
+            Ok(step) => step,
+            Err(error) => ResyncStep::Fail(error.report(outbox.redaction)),
+        }
     }
 
     /// Decides whether to store the snapshot in a file, parse it as it arrives, or load it all at
@@ -303,15 +333,18 @@ impl IncomingSnapshot {
             self.destination = Destination::Stored(Box::new(Stored {
                 file: SnapshotFile::create(temp_path, Some(target), saving, outbox),
                 validation: Validation::Small(Chunks::default()),
-                validated: false,
                 failure: None,
             }));
         } else if !ResyncPlan::is_small(self.chunks.len(), saving) {
             let swap = mode == DisklessLoad::SwapDb;
+            if !swap && self.plan.has_keys && !self.is_approved {
+                return self.preview().map(Some);
+            }
             self.destination = Destination::Parsed(Box::new(Parsed {
                 keyspace: swap.then(|| self.plan.new_keyspace()),
                 loader: RdbLoader::new(&self.plan.accepted, Duplicates::Refused),
                 unfinished: false,
+                has_ended: false,
                 pace: Pace::from(outbox.now.instant),
             }));
             if !swap {
@@ -320,9 +353,29 @@ impl IncomingSnapshot {
             log_loading(outbox);
         } else if self.complete {
             let loaded = self.plan.load_detached(&self.chunks, outbox)?;
+            self.offer = Some(self.plan.offer(&loaded.loader));
             self.destination = Destination::Loaded(Box::new(loaded));
         }
         Ok(None)
+    }
+
+    /// Asks for an approval on the basis of the snapshot's start, because `flush-before-load`
+    /// discards the old keys before the rest arrives.
+    fn preview(&mut self) -> Result<ResyncStep, LoadError> {
+        if self.offer.is_none() {
+            let mut probe = Validator::new(&self.plan.accepted, self.plan.databases);
+            self.chunks.iter().try_for_each(|bytes| probe.feed(bytes))?;
+            let keys = probe.keys.max(probe.announced_keys);
+            if keys == 0 && !self.complete && self.chunks.len() < WAITING_MAX {
+                return Ok(ResyncStep::Wait);
+            }
+            self.offer = Some(Offer {
+                history: self.plan.history,
+                ancestry: probe.ancestry,
+                keys,
+            });
+        }
+        Ok(ResyncStep::AwaitApproval)
     }
 
     /// Loads the buffered bytes, at the rate that `key-load-delay` allows.
@@ -357,9 +410,12 @@ impl IncomingSnapshot {
         if !self.complete {
             return Ok(ResyncStep::Wait);
         }
-        if let Destination::Parsed(parsed) = &mut self.destination {
+        if let Destination::Parsed(parsed) = &mut self.destination
+            && !core::mem::replace(&mut parsed.has_ended, true)
+        {
             parsed.loader.finish()?;
             parsed.loader.log_lines(outbox);
+            self.offer = Some(self.plan.offer(&parsed.loader));
         }
         Ok(ResyncStep::Complete)
     }
@@ -392,20 +448,28 @@ impl IncomingSnapshot {
             }
             stored.file.write(bytes, outbox);
         }
-        if !self.complete || stored.validated {
+        if !self.complete || self.is_approved {
             return Ok(ResyncStep::Wait);
         }
-        stored.validated = true;
+        if self.offer.is_some() {
+            return Ok(ResyncStep::AwaitApproval);
+        }
         let (functions, offset) = match &mut stored.validation {
             Validation::Small(chunks) => {
                 let loaded = self.plan.load_detached(chunks, outbox)?;
                 let functions = loaded.loader.metadata.functions.clone();
                 let offset = loaded.loader.offset();
+                self.offer = Some(self.plan.offer(&loaded.loader));
                 stored.validation = Validation::Loaded(Box::new(loaded));
                 (functions, offset)
             }
             Validation::Validator(probe) => {
                 probe.finish()?;
+                self.offer = Some(Offer {
+                    history: self.plan.history,
+                    ancestry: probe.ancestry,
+                    keys: probe.keys,
+                });
                 (core::mem::take(&mut probe.functions), probe.offset())
             }
             Validation::Loaded(_) => return Ok(ResyncStep::Wait),
@@ -413,9 +477,14 @@ impl IncomingSnapshot {
         Ok(ResyncStep::ValidateFunctions(functions, offset))
     }
 
-    /// Starts the final fsync and rename of the snapshot file. The caller must first check that the
-    /// snapshot's function libraries can be loaded.
-    pub(crate) fn functions_accepted(&self, outbox: &mut Outbox) {
+    /// Describes the snapshot, from the first [`ResyncStep::AwaitApproval`] on.
+    pub(crate) const fn offer(&self) -> Option<Offer> {
+        self.offer
+    }
+
+    /// Lets the snapshot replace the old data. Starts the final fsync and rename of its file.
+    pub(crate) fn approve(&mut self, outbox: &mut Outbox) {
+        self.is_approved = true;
         if let Destination::Stored(stored) = &self.destination {
             stored.file.finish(outbox);
         }

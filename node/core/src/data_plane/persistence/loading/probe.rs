@@ -6,6 +6,7 @@ use shoal_rdb::{Item, Reader, Value};
 
 use super::rdb::writer_of;
 use super::{Accepted, LoadError};
+use crate::data_plane::persistence::ancestry::{ANCESTRY_AUX, Ancestry};
 
 /// A streaming RDB validator.
 #[derive(Debug)]
@@ -17,6 +18,11 @@ pub(super) struct Validator {
     writer: String,
     /// The source code of the function libraries found so far.
     pub(super) functions: Vec<Bytes>,
+    pub(super) ancestry: Option<Ancestry>,
+    /// The number of keys found so far.
+    pub(super) keys: u64,
+    /// The number of keys that the databases found so far declare.
+    pub(super) announced_keys: u64,
 }
 
 impl Validator {
@@ -27,6 +33,9 @@ impl Validator {
             databases,
             writer: String::new(),
             functions: Vec::new(),
+            ancestry: None,
+            keys: 0,
+            announced_keys: 0,
         }
     }
 
@@ -39,7 +48,11 @@ impl Validator {
             let Some(item) = next? else {
                 return Ok(());
             };
+            self.keys += u64::from(matches!(item, Item::Entry { .. }));
             match item {
+                Item::Aux { name, value } if name == ANCESTRY_AUX => {
+                    self.ancestry = Some(Ancestry::parse(&String::from_utf8_lossy(&value)));
+                }
                 Item::Aux { name, value } if name.ends_with(b"-ver") => {
                     self.writer = writer_of(&name, &value);
                 }
@@ -56,6 +69,9 @@ impl Validator {
                     ..
                 } => {
                     LoadError::check_module(&self.extensions, &key, value, self.reader.offset())?;
+                }
+                Item::ResizeDb { keys, .. } => {
+                    self.announced_keys = self.announced_keys.saturating_add(keys);
                 }
                 Item::Function(source) => self.functions.push(source),
                 _ => {}

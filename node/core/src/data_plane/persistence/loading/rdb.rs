@@ -13,6 +13,7 @@ use shoal_slots::{NodeId, Now, ReplId, ReplOffset, Slot};
 use super::prefetch::{Prefetched, ReadItem};
 use crate::data_plane::base::{Env, LogLevel, Outbox, Redaction};
 use crate::data_plane::dataset::functions::Functions;
+use crate::data_plane::persistence::ancestry::{ANCESTRY_AUX, Ancestry};
 use crate::data_plane::persistence::position::{
     CopyVersion, REPLID_AUX, ReplPosition, VERSION_AUX,
 };
@@ -229,6 +230,7 @@ pub(crate) struct Metadata {
     offset: Option<u64>,
     version: Option<CopyVersion>,
     inexact_replid: Option<ReplId>,
+    pub(crate) ancestry: Option<Ancestry>,
     /// When the snapshot started, in Unix seconds on the writer's clock.
     pub(crate) created: Option<i64>,
     /// The name and version of the server that wrote the file.
@@ -393,6 +395,12 @@ impl RdbLoader {
         }
     }
 
+    /// Returns the ancestry of the loaded data, which is unknown if keys were skipped.
+    pub(crate) fn ancestry(&self) -> Ancestry {
+        let stored = self.metadata.ancestry.filter(|_| self.counts.left_out == 0);
+        stored.unwrap_or_default().with(self.position().history)
+    }
+
     /// Counts the expired keys as expired instead of loaded, as Redis does on a primary.
     pub(crate) fn count_expired(&mut self) {
         let expired = core::mem::take(&mut self.expired_count);
@@ -546,6 +554,7 @@ impl RdbLoader {
             b"cluster-slot-states" => self.metadata.open_slots = value.to_vec(),
             VERSION_AUX => self.metadata.version = CopyVersion::parse(&text),
             REPLID_AUX => self.metadata.inexact_replid = ReplId::parse(value).ok(),
+            ANCESTRY_AUX => self.metadata.ancestry = Some(Ancestry::parse(&text)),
             CLUSTER_AUX => self.metadata.is_from_cluster = true,
             JOURNAL_AUX => {
                 if let Err(error) = self.metadata.journal.decode(value) {

@@ -9,6 +9,7 @@ use shoal_slots::Now;
 
 use super::Purpose;
 use crate::data_plane::base::PersistenceSettings;
+use crate::data_plane::persistence::ancestry::{ANCESTRY_AUX, Ancestry};
 use crate::data_plane::persistence::position::{REPLID_AUX, ReplPosition, VERSION_AUX};
 
 /// The name of the AUX field that holds the journal of unfinished atomic slot migrations.
@@ -27,6 +28,7 @@ pub(crate) struct Header<'a> {
     /// field has a TTL. A replica that requires a specific variant overrides this default.
     pub(crate) timed_fields: Option<Family>,
     pub(crate) position: ReplPosition,
+    pub(crate) ancestry: Ancestry,
     /// The source code of the function libraries.
     pub(crate) functions: Vec<&'a [u8]>,
     /// The unfinished atomic slot migrations.
@@ -76,6 +78,8 @@ impl Header<'_> {
                 writer.aux(REPLID_AUX, replid.as_bytes());
             }
         }
+        let ancestry = self.ancestry.with(history);
+        writer.aux(ANCESTRY_AUX, ancestry.to_string().as_bytes());
         if self.is_from_cluster {
             writer.aux(CLUSTER_AUX, b"1");
         }

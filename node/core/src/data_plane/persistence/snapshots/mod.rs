@@ -53,8 +53,8 @@ pub(crate) enum Purpose {
     Background,
     /// `SAVE`, with the ID of the request to answer.
     Save(Ticket),
-    /// Like `Save`, but to a file that the node never loads or replaces.
-    SetAside(Ticket),
+    /// A set-aside file, which the node never loads or replaces.
+    SetAside,
     /// `DEBUG RELOAD`, which loads the file afterward, with the ID of the request to answer.
     Reload(Ticket, ReloadOptions),
     /// The save that follows `FLUSHALL`, so that the RDB file does not keep the deleted keys.
@@ -82,7 +82,7 @@ impl Purpose {
 
     /// Returns whether the snapshot is saved as `dbfilename`.
     pub(crate) const fn is_saved(self) -> bool {
-        !matches!(self, Self::Sync(_) | Self::Rewrite | Self::SetAside(_))
+        !matches!(self, Self::Sync(_) | Self::Rewrite | Self::SetAside)
     }
 
     /// Returns which part of the dataset the snapshot includes.

@@ -1,0 +1,91 @@
+//! The replication IDs from which a dataset descends.
+
+use core::fmt;
+
+use shoal_replication::{History, Primary};
+use shoal_slots::{ReplId, ReplOffset};
+
+/// The name of the RDB AUX field that holds an [`Ancestry`].
+pub(crate) const ANCESTRY_AUX: &[u8] = b"shoal-ancestry";
+
+/// The number of replication IDs that a dataset remembers.
+const GENERATIONS: usize = 16;
+
+/// The replication IDs that a dataset has had, latest first. The data includes each ID's stream up
+/// to at least the given offset.
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+pub(crate) struct Ancestry([Option<History>; GENERATIONS]);
+
+impl Ancestry {
+    pub(crate) const fn latest(&self) -> Option<History> {
+        self.0[0]
+    }
+
+    /// Records that the data has reached `history`.
+    pub(crate) fn record(&mut self, history: History) {
+        if self.latest().is_some_and(|it| it.replid != history.replid) {
+            self.0.rotate_right(1);
+        }
+        self.0[0] = Some(history);
+    }
+
+    /// Returns a copy that has [recorded](Self::record) `history`, if there is one.
+    pub(crate) fn with(mut self, history: Option<History>) -> Self {
+        history.into_iter().for_each(|it| self.record(it));
+        self
+    }
+
+    /// Returns whether this dataset may replace `other`, whose last write ends at `last_write`.
+    ///
+    /// It may if it has that write. It also may if it has left their common history in a failover,
+    /// because the promoted replica never acknowledged the writes that it lacks.
+    pub(crate) fn supersedes(&self, other: &Self, last_write: ReplOffset) -> bool {
+        for (age, ancestor) in other.iter().enumerate() {
+            let mut shared = self.iter().enumerate();
+            if let Some((index, own)) = shared.find(|(_, it)| it.replid == ancestor.replid) {
+                let has_last_write = age == 0 && own.offset >= last_write;
+                // Of two failovers from the same history, either may be the later one.
+                let is_rival = (1..=age).any(|it| other.has_ended_in_failover(it));
+                return has_last_write || self.has_ended_in_failover(index) && !is_rival;
+            }
+        }
+        false
+    }
+
+    /// Returns whether the promotion of an up-to-date replica has ended the ID at `index`.
+    fn has_ended_in_failover(&self, index: usize) -> bool {
+        let next = index.checked_sub(1).and_then(|it| self.0[it]);
+        next.zip(self.0[index])
+            .is_some_and(|(next, ended)| Primary::is_successor(next.replid, ended.replid))
+    }
+
+    fn iter(&self) -> impl Iterator<Item = &History> {
+        self.0.iter().flatten()
+    }
+
+    /// Parses `<replication ID>:<offset>` pairs, separated by spaces, up to the first invalid one.
+    pub(crate) fn parse(text: &str) -> Self {
+        let mut pairs = text.split(' ').map_while(|pair| {
+            let (replid, offset) = pair.split_once(':')?;
+            Some(History {
+                replid: ReplId::parse(replid.as_bytes()).ok()?,
+                offset: offset.parse().ok()?,
+            })
+        });
+        let mut ancestry = Self::default();
+        for (entry, pair) in ancestry.0.iter_mut().zip(&mut pairs) {
+            *entry = Some(pair);
+        }
+        ancestry
+    }
+}
+
+impl fmt::Display for Ancestry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (index, History { replid, offset }) in self.iter().enumerate() {
+            let separator = if index == 0 { "" } else { " " };
+            write!(f, "{separator}{replid}:{offset}")?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,79 @@
+//! Tracks where this node's dataset comes from, for the comparison with a full resync's snapshot.
+
+use shoal_replication::History;
+use shoal_slots::{NodeId, ReplOffset};
+
+use super::ancestry::Ancestry;
+
+/// The origin of this node's dataset.
+#[derive(Debug, Default)]
+pub(crate) struct Provenance {
+    ancestry: Ancestry,
+    /// The offset in the latest replication ID after which the dataset has not changed.
+    last_write: ReplOffset,
+    /// The cluster node from which the data was last replicated.
+    pub(crate) source: Option<NodeId>,
+    /// Whether the data lacks writes of its ancestry, because this replica has skipped them.
+    pub(crate) is_incomplete: bool,
+    /// Whether `REPLICAOF` has chosen a primary with which this node has yet to synchronize.
+    pub(crate) has_consent: bool,
+    /// The number of keys that only the RDB file can still have, because an unfinished full resync
+    /// has emptied the dataset. The other fields then describe that file.
+    pub(crate) unloaded_keys: u64,
+}
+
+/// The snapshot of a full resync.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Offer {
+    /// `None` after a legacy `SYNC`.
+    pub(crate) history: Option<History>,
+    /// `None` if the primary is Redis, Valkey or an earlier release.
+    pub(crate) ancestry: Option<Ancestry>,
+    pub(crate) keys: u64,
+}
+
+impl Offer {
+    /// Returns all that is known of the snapshot's ancestry.
+    pub(crate) fn known_ancestry(&self) -> Ancestry {
+        self.ancestry.unwrap_or_default().with(self.history)
+    }
+}
+
+impl Provenance {
+    /// Describes a dataset that has just been loaded.
+    pub(crate) fn new(ancestry: Ancestry, source: Option<NodeId>) -> Self {
+        Self {
+            ancestry,
+            last_write: ancestry.latest().map(|it| it.offset).unwrap_or_default(),
+            source,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) const fn latest(&self) -> Option<History> {
+        self.ancestry.latest()
+    }
+
+    pub(crate) const fn last_write(&self) -> ReplOffset {
+        self.last_write
+    }
+
+    /// Records that the data has reached `history`, and has not changed since `last_write`.
+    #[inline]
+    pub(crate) fn advance(&mut self, history: History, last_write: ReplOffset) {
+        self.ancestry.record(history);
+        self.last_write = last_write;
+    }
+
+    /// Returns the ancestry to store in a snapshot.
+    pub(crate) fn stored_ancestry(&self) -> Ancestry {
+        match self.is_incomplete || self.unloaded_keys > 0 {
+            true => Ancestry::default(),
+            false => self.ancestry,
+        }
+    }
+
+    pub(crate) fn is_superseded_by(&self, offer: &Offer) -> bool {
+        (offer.known_ancestry()).supersedes(&self.ancestry, self.last_write)
+    }
+}

@@ -1,0 +1,216 @@
+//! The RDB files in which a node keeps data that it had to discard without knowing of another copy.
+//!
+//! The node never loads, replaces or deletes such a file. Each may be the last copy of its data, so
+//! at the limit the node writes no more of them, and keeps the data instead.
+
+use core::time::Duration;
+
+use shoal_config::{Config, options};
+use shoal_slots::{Instant, SlotSet};
+
+use crate::data_plane::base::{
+    DiskPurpose, DiskResult, Env, Lines, LogLevel, Outbox, lines, path_of,
+};
+use crate::disk::{DiskDone, DiskOperation, Lane};
+use crate::management::set_aside_file;
+use crate::messages::Ticket;
+
+/// The beginnings of the file names.
+const PREFIXES: [&str; 3] = ["set-aside-", "lost-slots-", "forgotten-"];
+/// The interval at which the node looks for deleted files, and repeats a failed attempt.
+const POLL_PERIOD: Duration = Duration::from_secs(1);
+
+/// The reason for a file.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub(crate) enum Cause {
+    /// A full resync is about to replace the dataset.
+    Resync,
+    /// The node is about to delete the keys of these slots.
+    LostSlots(Box<SlotSet>),
+    /// The manager is about to reset this forgotten node, and waits for the reply with this ticket.
+    Forgotten(Ticket),
+}
+
+/// The existing files, and the one that is being written.
+#[derive(Debug, Default)]
+pub(crate) struct SetAside {
+    /// The names of the files in `dir`, in ascending order.
+    files: Vec<String>,
+    polled_at: Instant,
+    job: Option<Job>,
+    /// The reason why the node keeps data that it should discard.
+    failure: Option<String>,
+    /// The progress of the file for a full resync. It applies only while the dataset is unchanged.
+    pub(crate) for_resync: Option<Progress>,
+    /// The slots of other nodes whose keys wait for a file.
+    pub(crate) lost_slots: Option<Box<SlotSet>>,
+}
+
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Progress {
+    Writing,
+    Durable,
+}
+
+#[derive(Debug)]
+struct Job {
+    cause: Cause,
+    name: String,
+    disk_error: Option<String>,
+}
+
+impl SetAside {
+    /// Returns whether `set-aside-max-files` is above 0.
+    pub(crate) fn is_enabled(config: &Config) -> bool {
+        config.read(options::SET_ASIDE_MAX_FILES) > 0
+    }
+
+    /// Returns the path of the file that is being written.
+    pub(crate) fn target(&self, config: &Config) -> Option<String> {
+        self.job.as_ref().map(|job| path_of(config, &job.name))
+    }
+
+    /// Chooses an unused name for a new file, and returns its path. The caller writes the file, and
+    /// then calls [`Self::end`].
+    ///
+    /// # Errors
+    /// Returns the reason why no file can be written now.
+    pub(crate) fn begin(
+        &mut self,
+        cause: Cause,
+        env: &Env,
+        outbox: &mut Outbox,
+    ) -> Result<String, String> {
+        if self.job.is_some() {
+            return Err("another file is being written".into());
+        }
+        if self.files.len() >= env.config.read(options::SET_ASIDE_MAX_FILES) {
+            let reason = "set-aside-max-files is reached. Move a file away, or raise the limit";
+            return Err(self.fail(reason.into(), outbox));
+        }
+        let time = outbox.now.unix().secs();
+        let usual = match cause {
+            Cause::Resync => format!("{}{time}.rdb", PREFIXES[0]),
+            Cause::LostSlots(_) => format!("{}{time}.rdb", PREFIXES[1]),
+            Cause::Forgotten(_) => set_aside_file(env.view.me().id),
+        };
+        let (mut name, mut number) = (usual.clone(), 1);
+        while self.files.contains(&name) {
+            number += 1;
+            name = usual.replace(".rdb", &format!("-{number}.rdb"));
+        }
+        let path = path_of(&env.config, &name);
+        self.job = Some(Job {
+            cause,
+            name,
+            disk_error: None,
+        });
+        Ok(path)
+    }
+
+    /// Remembers the error of a disk operation, which may explain a failure of the current file.
+    pub(crate) fn note_result(&mut self, result: &DiskResult) {
+        if let (Some(job), Err(error)) = (&mut self.job, result) {
+            job.disk_error = Some(error.to_string());
+        }
+    }
+
+    /// Records that there was no RDB file to rename.
+    pub(crate) fn note_no_file(&mut self) {
+        if let Some(job) = &mut self.job {
+            job.name.clear();
+        }
+    }
+
+    /// Ends the current file. Returns its cause, and its name or the reason for its failure.
+    pub(crate) fn end(
+        &mut self,
+        is_durable: bool,
+        outbox: &mut Outbox,
+    ) -> Option<(Cause, Result<String, String>)> {
+        let job = self.job.take()?;
+        if !is_durable {
+            let error = job.disk_error.unwrap_or_default();
+            let reason = format!("the file cannot be written: {error}");
+            return Some((job.cause, Err(self.fail(reason, outbox))));
+        }
+        self.failure = None;
+        if !job.name.is_empty() {
+            let text = format!(
+                "Set the data aside in {}, because it may be the last copy. Run shoal doctor",
+                job.name
+            );
+            outbox.log(LogLevel::Warning, text);
+            self.files.push(job.name.clone());
+            self.files.sort();
+            self.files.dedup();
+        }
+        Some((job.cause, Ok(job.name)))
+    }
+
+    fn fail(&mut self, reason: String, outbox: &mut Outbox) -> String {
+        if self.failure.replace(reason.clone()).as_ref() != Some(&reason) {
+            let text = format!("Keeping data that must be set aside first, because {reason}");
+            outbox.log(LogLevel::Warning, text);
+        }
+        reason
+    }
+
+    /// Records that no data waits for a file any more, unless that of lost slots does.
+    #[inline]
+    pub(crate) fn clear_resync(&mut self) {
+        self.for_resync = None;
+        if self.lost_slots.is_none() {
+            self.failure = None;
+        }
+    }
+
+    /// Returns `true` once per [`POLL_PERIOD`] while there are files or lost slots.
+    pub(crate) fn is_poll_due(&mut self, now: Instant) -> bool {
+        let is_idle = self.files.is_empty() && self.lost_slots.is_none();
+        let is_due = !is_idle && now.since(self.polled_at) >= POLL_PERIOD;
+        if is_due {
+            self.polled_at = now;
+        }
+        is_due
+    }
+
+    /// Requests the names in `dir`. The lane orders the result with the creation of new files.
+    pub(crate) fn list(config: &Config, outbox: &mut Outbox) {
+        let list = DiskOperation::List { path: config.dir() };
+        outbox.submit_disk_op(Lane::Snapshot, list, DiskPurpose::SetAsideList);
+    }
+
+    pub(crate) fn handle_list(&mut self, result: DiskResult) {
+        if let Ok(DiskDone::Read { bytes }) = result {
+            let is_set_aside = |name: &&str| {
+                PREFIXES.iter().any(|it| name.starts_with(it))
+                    && name.ends_with(".rdb")
+                    && !name.contains(char::is_control)
+            };
+            let names = String::from_utf8_lossy(&bytes);
+            self.files = (names.split('\0').filter(is_set_aside))
+                .map(String::from)
+                .collect();
+            self.files.sort();
+        }
+    }
+
+    /// Returns the fields of `INFO persistence`.
+    pub(crate) fn lines(&self, config: &Config) -> Lines {
+        let mut lines = Lines::default();
+        if !self.files.is_empty() {
+            lines.extend(lines! { "set_aside_files": self.files.len() });
+        }
+        for (index, name) in self.files.iter().enumerate() {
+            lines.push((
+                format!("set_aside_file{index}").into(),
+                path_of(config, name),
+            ));
+        }
+        if let Some(reason) = &self.failure {
+            lines.extend(lines! { "set_aside_error": reason });
+        }
+        lines
+    }
+}

@@ -1,0 +1,222 @@
+//! Decides whether this node may discard data, and otherwise sets the data aside first.
+//!
+//! Every step that discards keys without an operator's command asks this module. `set-aside.md` in
+//! the manual lists the steps, and the evidence that each one needs.
+
+use shoal_replication::History;
+use shoal_slots::{ReplOffset, Role, SlotSet, ViewNode};
+
+use super::scheduler;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{DiskPurpose, rdb_path};
+use crate::data_plane::persistence::provenance::{Offer, Provenance};
+use crate::data_plane::persistence::set_aside::{Cause, Progress, SetAside};
+use crate::data_plane::persistence::snapshots::Purpose;
+use crate::disk::{DiskOperation, Lane};
+
+/// The guard's answer to a full resync.
+pub(super) enum Verdict {
+    Proceed,
+    /// The data is being set aside.
+    Wait,
+    /// The node must keep its data, for this reason.
+    Refuse(String),
+}
+
+/// Decides whether `offer` may replace the dataset and the RDB file.
+pub(super) fn check_resync(plane: &mut DataPlane, offer: &Offer) -> Verdict {
+    match plane.persistence.set_aside.for_resync {
+        Some(Progress::Writing) => return Verdict::Wait,
+        Some(Progress::Durable) => return Verdict::Proceed,
+        None if has_other_copy(plane, offer) => return Verdict::Proceed,
+        None => {}
+    }
+    if may_be_forgotten(plane) {
+        let reason = "the voters have not confirmed that this node is still a member";
+        return Verdict::Refuse(reason.into());
+    }
+    if !SetAside::is_enabled(&plane.env.config) {
+        return Verdict::Proceed;
+    }
+    if let Err(reason) = set_aside(plane, Cause::Resync) {
+        return Verdict::Refuse(reason);
+    }
+    plane.persistence.set_aside.for_resync = Some(Progress::Writing);
+    Verdict::Wait
+}
+
+/// Returns whether the node can lose no key to `offer` that it must keep.
+fn has_other_copy(plane: &DataPlane, offer: &Offer) -> bool {
+    let own = &plane.persistence.provenance;
+    let keys = match plane.replication.lineage.is_discarded() {
+        true => own.unloaded_keys,
+        false => own.unloaded_keys + plane.keyspace.total_keys() as u64,
+    };
+    if keys == 0 || own.has_consent || own.is_superseded_by(offer) {
+        return true;
+    }
+    let is_comparable = offer.keys.saturating_mul(2) >= keys;
+    if plane.replication.lineage.is_foreign {
+        let journal = plane.resharding.slot_migrations.journal();
+        let has_migrated = count_keys(plane, &journal.copies(&SlotSet::new())) == keys;
+        return is_former_shard_up(plane) || has_migrated && is_comparable;
+    }
+    offer.ancestry.is_none() && is_comparable && seems_newer(plane, offer.history)
+}
+
+/// Returns whether the shard that this replica has left still serves its slots.
+fn is_former_shard_up(plane: &DataPlane) -> bool {
+    let (view, source) = (&plane.env.view, plane.persistence.provenance.source);
+    let Some((index, node)) = source.and_then(|id| view.find(&id)) else {
+        return false;
+    };
+    let owner = node.primary.unwrap_or(index);
+    let is_up = |it: &ViewNode| it.role == Role::Primary && !it.failing && !it.suspected;
+    Some(owner) != view.my_primary_index()
+        && view.node(owner).is_some_and(is_up)
+        && !view.table().slots_of(owner).is_empty()
+}
+
+/// Judges the snapshot of a primary that sends no ancestry. It passes after a failover, or if its
+/// offset has reached this node's last write.
+fn seems_newer(plane: &DataPlane, offered: Option<History>) -> bool {
+    let (own, replication) = (&plane.persistence.provenance, &plane.replication);
+    let primary = replication.upstream.as_ref().and_then(|it| it.node());
+    let has_led = |it: History| replication.primary.generated_at(it.replid).is_some();
+    primary != own.source
+        || own.latest().is_some_and(has_led)
+        || offered.is_none_or(|it| it.offset >= own.last_write())
+}
+
+/// Returns whether the manager may yet find that the cluster has forgotten this node. The manager
+/// then decides about the keys.
+fn may_be_forgotten(plane: &DataPlane) -> bool {
+    let Some(management) = &plane.clients.management else {
+        return false;
+    };
+    // After a start, unreachable voters count as online for up to one and a half node timeouts.
+    let uptime = plane.outbox.now.instant.since(plane.env.started.instant);
+    let is_settled = uptime >= plane.env.config.cluster_node_timeout() * 2;
+    (management.facts.as_ref())
+        .is_none_or(|it| it.record.is_some() && !(is_settled && it.has_majority()))
+}
+
+/// Returns those of `slots` whose keys may be deleted now. The keys of the others, which no
+/// migration has copied, are set aside first.
+pub(crate) fn check_lost_slots(plane: &mut DataPlane, slots: SlotSet) -> SlotSet {
+    let has_keys = |slot: &_| plane.keyspace.count_keys_in_slot(*slot) > 0;
+    let kept: SlotSet = slots.iter().filter(has_keys).collect();
+    if kept.is_empty() || !SetAside::is_enabled(&plane.env.config) {
+        return slots;
+    }
+    let waiting = (plane.persistence.set_aside.lost_slots).get_or_insert_default();
+    waiting.union_with(&kept);
+    let cause = Cause::LostSlots(waiting.clone());
+    // After a failure, the slots stay in `lost_slots` until the next attempt.
+    let _ = set_aside(plane, cause);
+    slots.difference(&kept)
+}
+
+/// Removes `wanted` from the slots whose keys wait for a file. Returns those that were waiting.
+pub(crate) fn take_lost_slots(plane: &mut DataPlane, wanted: &SlotSet) -> SlotSet {
+    let lost = &mut plane.persistence.set_aside.lost_slots;
+    let waiting = lost.take().unwrap_or_default();
+    *lost = Some(Box::new(waiting.difference(wanted))).filter(|it| !it.is_empty());
+    waiting.intersection(wanted)
+}
+
+/// Cancels the deletion of waiting keys that the new view gives a use. On a replica, the primary
+/// decides about all keys.
+pub(crate) fn handle_view(plane: &mut DataPlane) {
+    if let Some(waiting) = &plane.persistence.set_aside.lost_slots {
+        let view = &plane.env.view;
+        let is_used = |slot: &_| {
+            view.my_role() != Role::Primary
+                || view.is_mine(*slot)
+                || view.importing(*slot).is_some()
+        };
+        let used = waiting.iter().filter(is_used).collect();
+        take_lost_slots(plane, &used);
+    }
+}
+
+fn count_keys(plane: &DataPlane, slots: &SlotSet) -> u64 {
+    let counts = slots.iter().map(|it| plane.keyspace.count_keys_in_slot(it));
+    counts.sum::<usize>() as u64
+}
+
+/// Starts to set the dataset aside. [`Followup::SetAsideEnded`] reports the result.
+///
+/// # Errors
+/// Returns the reason why no file can be written now.
+///
+/// [`Followup::SetAsideEnded`]: crate::data_plane::base::Followup::SetAsideEnded
+pub(crate) fn set_aside(plane: &mut DataPlane, cause: Cause) -> Result<(), String> {
+    let persistence = &mut plane.persistence;
+    let to = (persistence.set_aside).begin(cause, &plane.env, &mut plane.outbox)?;
+    if persistence.provenance.unloaded_keys > 0 {
+        let from = rdb_path(&plane.env.config);
+        let rename = DiskOperation::Rename { from, to };
+        (plane.outbox).submit_disk_op(Lane::Snapshot, rename, DiskPurpose::SetAsideRename);
+    } else {
+        scheduler::want_snapshot(plane, Purpose::SetAside);
+    }
+    Ok(())
+}
+
+/// Records that the dataset no longer descends from its ancestry. An RDB file that was never loaded
+/// is set aside, because the next save would replace it.
+pub(crate) fn disown(plane: &mut DataPlane) {
+    if plane.persistence.provenance.unloaded_keys > 0 && SetAside::is_enabled(&plane.env.config) {
+        // A primary cannot wait, and the failure is in the server log.
+        let _ = set_aside(plane, Cause::Resync);
+    }
+    plane.persistence.provenance = Provenance::default();
+}
+
+/// Updates the provenance at the end of a call into the data plane.
+#[inline]
+pub(crate) fn track(plane: &mut DataPlane) {
+    let (replication, own) = (&plane.replication, &mut plane.persistence.provenance);
+    let lineage = &replication.lineage;
+    let (history, last_write) = if let Some(upstream) = &replication.upstream {
+        own.is_incomplete |= lineage.is_diverged();
+        // A demoted node can have a new ID under which it has never served.
+        let is_current = |it: &History| {
+            upstream.is_up() || own.latest().is_some_and(|own| own.replid == it.replid)
+        };
+        let Some(history) = upstream.history().filter(is_current) else {
+            return;
+        };
+        if !upstream.is_up() {
+            return own.advance(history, own.last_write().max(upstream.link.last_write()));
+        }
+        (own.source, own.has_consent) = (upstream.node(), false);
+        (history, upstream.link.last_write())
+    } else if replication.is_serving_primary(&plane.persistence) {
+        let own = &plane.persistence.provenance;
+        if own.is_incomplete || own.unloaded_keys > 0 || lineage.is_discarded() {
+            disown(plane);
+        }
+        let own = &mut plane.persistence.provenance;
+        (own.source, own.has_consent) = (None, false);
+        let history = plane.replication.primary.history();
+        (history, history.offset)
+    } else {
+        return;
+    };
+    let (primary, own) = (
+        &plane.replication.primary,
+        &mut plane.persistence.provenance,
+    );
+    // The previous ID may have advanced in the call that replaced it.
+    if let Some(latest) = own.latest().filter(|it| it.replid != history.replid)
+        && let Some(next) = primary.second_offset()
+        && primary.replid2() == latest.replid
+    {
+        let offset = ReplOffset(next.0.saturating_sub(1));
+        own.advance(History { offset, ..latest }, offset);
+    }
+    own.advance(history, last_write);
+    plane.persistence.set_aside.clear_resync();
+}
