@@ -72,6 +72,7 @@ mod replication_matrix;
 mod restart;
 mod restore;
 mod sentinel;
+mod set_aside;
 mod simulate;
 mod single;
 mod slot_migration;

@@ -22,6 +22,10 @@ pub(crate) struct Inspection {
     pub(super) can_evict: bool,
     pub(super) copy: CopyStatus,
     pub(super) has_import_lease: bool,
+    /// The paths of the files in which the node has set data aside.
+    pub(super) set_aside_files: Vec<String>,
+    /// The reason why the node cannot write another such file.
+    pub(super) set_aside_error: Option<String>,
     /// The seconds until each loaded certificate expires, or `None` if the node does not report it.
     pub(super) certificates: Option<Vec<(&'static str, u64)>>,
     /// The IP address and listening port of each server that replicates the node.
@@ -64,6 +68,9 @@ impl Inspection {
         self.zone = zone.map(Into::into);
         self.copy = CopyStatus::parse(info);
         self.has_import_lease = info.get("import_lease") == Some("1");
+        let files = (0..).map_while(|index| info.get(&format!("set_aside_file{index}")));
+        self.set_aside_files = files.map(Into::into).collect();
+        self.set_aside_error = info.get("set_aside_error").map(Into::into);
         self.replicas = info.replicas().filter_map(replica).collect();
         let has_any = |name| {
             let databases = info.fields().filter(|(field, _)| field.starts_with("db"));

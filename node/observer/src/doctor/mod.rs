@@ -14,6 +14,7 @@ mod nodes;
 mod options;
 mod placement;
 pub(crate) mod recovery;
+mod set_aside;
 mod settings;
 mod shards;
 mod slots;
@@ -82,6 +83,7 @@ const COMMON_RULES: &[Rule] = &[
     unexamined::report,
     nodes::loading,
     nodes::disks,
+    set_aside::files,
     nodes::memory,
     import_mode::is_on,
     nodes::clients,

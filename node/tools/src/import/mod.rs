@@ -154,8 +154,8 @@ async fn import(
     has_switched: &Cell<bool>,
 ) -> Result<String, String> {
     let address = &options.target.address;
-    let mut target = Target::open(options.login.prepare(&options.target)?, address.clone()).await?;
-    let text = &options.source;
+    let (text, access) = (&options.source, options.login.prepare(&options.target)?);
+    let mut target = Target::open_for(access, address.clone(), Source::is_file(text)).await?;
     let (source, name) = if Source::is_file(text) {
         // Canonicalize the path, so that the state file gets the same name from any directory.
         let name = std::fs::canonicalize(text).map_or(text.clone(), |it| it.display().to_string());

@@ -37,6 +37,15 @@ pub(super) struct Target {
 impl Target {
     /// Connects to `seed` and loads the slot map. Fails unless every slot has an owner.
     pub(super) async fn open(access: Access, seed: Address) -> Result<Self, String> {
+        Self::open_for(access, seed, false).await
+    }
+
+    /// Like [`Self::open`], but also accepts a standalone server if the source `is_file`.
+    pub(super) async fn open_for(
+        access: Access,
+        seed: Address,
+        is_file: bool,
+    ) -> Result<Self, String> {
         let (mut client, is_cluster) = connect_seed(&access, &seed).await?;
         if !is_cluster && let Ok(Some(names)) = master_names(&mut client).await {
             let name = names.first().map_or("", String::as_str);
@@ -47,13 +56,13 @@ impl Target {
                 example.unwrap_or_default()
             ));
         }
-        if !is_cluster {
+        if !is_cluster && !is_file {
             return Err(format!(
                 "The target {seed} is not in cluster mode. To copy data to a standalone server, \
                  use REPLICAOF instead"
             ));
         }
-        Self::open_as(access, seed, false).await
+        Self::open_as(access, seed, !is_cluster).await
     }
 
     /// Like [`Self::open`], for a caller that knows whether `seed` is a standalone server.

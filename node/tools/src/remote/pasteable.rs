@@ -21,6 +21,7 @@ impl LoginOptions {
         for (index, word) in words.iter().enumerate() {
             let is_first_argument = match words[..index] {
                 [.., last] if program(last, "redis-cli") => ["-h ", "--cluster "].contains(word),
+                [.., first, "import ", _] if program(first, "shoal") => is_node(word),
                 [.., before, _] => program(before, "shoal") && is_node(word),
                 _ => false,
             };
@@ -51,6 +52,7 @@ mod tests {
             "Run:\n    shoal call @db1:7000 --node db1:7000 --save -- ACL DELUSER redis-cli x",
             "shoal failover @[::1]:7000 --force ; shoal doctor @db1:7000",
             "'redis-cli @-h db1 -p 7000 info', or: redis-cli @--cluster fix db1:7000",
+            "shoal import /data/set-aside-1.rdb @db1:7000 --replace",
             "Use 'shoal failover @NODE --takeover', or run shoal failover with --to db1:7000",
         ] {
             let expected = text.replace('@', "--tls --user 'a b' ");

@@ -1,0 +1,52 @@
+//! The checks for data that a node has set aside, or cannot set aside.
+
+use shoal_slots::Instant;
+
+use super::{Findings, finding, member_address, responsive};
+use crate::cluster_view::ClusterView;
+use crate::message::Level;
+use crate::shell_word;
+
+pub(super) fn files(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    for (id, member) in responsive(cluster) {
+        let address = cluster.address(id);
+        let target = match cluster.is_standalone {
+            true => cluster.address(cluster.shard(id)),
+            false => member_address(cluster).to_owned(),
+        };
+        for path in &member.inspection.set_aside_files {
+            let name = path.rsplit('/').next().unwrap_or_default();
+            // Only the file of a full resync is likely to be newer than the current data.
+            let (flag, effect) = match name.starts_with("set-aside-") {
+                true => (
+                    "--replace",
+                    "overwrites keys that clients have changed since, unlike --keep",
+                ),
+                false => (
+                    "--keep",
+                    "adds the missing keys, including any that clients have deleted since",
+                ),
+            };
+            findings.push(finding(
+                Level::Warning,
+                &[id],
+                format!("{address} has set data aside that may be the last copy: {path}"),
+                format!(
+                    "If no data is missing, delete the file. An import with {flag} {effect}. To \
+                     bring the data back, run on that node's host: shoal import {} {} {flag}",
+                    shell_word(path),
+                    shell_word(&target),
+                ),
+            ));
+        }
+        if let Some(reason) = &member.inspection.set_aside_error {
+            findings.push(finding(
+                Level::Warning,
+                &[id],
+                format!("{address} cannot set its data aside: {reason}"),
+                "The node keeps the data meanwhile, and a replica does not replicate. Make room in \
+                 its data directory. To let it discard the data, set set-aside-max-files to 0",
+            ));
+        }
+    }
+}
