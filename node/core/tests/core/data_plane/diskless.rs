@@ -89,6 +89,24 @@ fn replica_serves_old_data_during_async_diskless_load_if_replication_id_is_uncha
 }
 
 #[test]
+fn small_snapshot_that_arrives_slowly_is_loaded_asynchronously() {
+    let mut net = servers("swapdb");
+    net.ask(0, "CONFIG SET repl-backlog-size 16384");
+    net.replicate(1, 0);
+    net.ask(0, "CONFIG SET rdb-key-save-delay 100000");
+    net.unreachable.push(0);
+    net.cut(1);
+    for n in 0..80 {
+        net.ask(0, &format!("SET key:{n} {}", "v".repeat(10_000)));
+    }
+    net.unreachable.clear();
+    net.advance_ms(5000);
+    assert_eq!(net.info(1, "async_loading"), "1");
+    net.advance_ms(10_000);
+    net.expect(1, "DBSIZE", ":80\r\n");
+}
+
+#[test]
 fn option_changed_during_a_diskless_load_is_still_in_effect_afterward() {
     let mut net = servers("swapdb");
     fall_behind(&mut net);

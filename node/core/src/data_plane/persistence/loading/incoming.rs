@@ -10,6 +10,8 @@
 //! An invalid snapshot leaves the old data, its RDB file and its replication history unchanged. A
 //! valid one replaces them only after the caller has approved it.
 
+use core::time::Duration;
+
 use bytes::Bytes;
 use shoal_config::DisklessLoad;
 use shoal_keyspace::{Keyspace, KeyspaceConfig};
@@ -27,6 +29,9 @@ use crate::disk::FileKey;
 
 /// A snapshot of up to this many bytes is buffered and then loaded all at once.
 const SMALL_SNAPSHOT_MAX: usize = 1024 * 1024;
+/// With `swapdb`, a snapshot that is still incomplete after this time is parsed as it arrives,
+/// whatever its size. `async_loading` then shows the resync, as in Redis.
+const SMALL_SNAPSHOT_WAIT: Duration = Duration::from_secs(1);
 /// The limit on snapshot bytes that are received but not yet processed. At this limit, the replica
 /// stops reading from the primary.
 const WAITING_MAX: usize = 1024 * 1024;
@@ -328,6 +333,8 @@ impl IncomingSnapshot {
             return Ok(Some(ResyncStep::Wait));
         }
         let mode = self.plan.mode;
+        let is_slow = outbox.now.instant.since(self.plan.started.instant) >= SMALL_SNAPSHOT_WAIT;
+        let is_async = mode == DisklessLoad::SwapDb && self.plan.same_history;
         if mode == DisklessLoad::Disabled {
             let (temp_path, target) = (self.plan.temp_path.clone(), self.plan.target.clone());
             self.destination = Destination::Stored(Box::new(Stored {
@@ -335,7 +342,7 @@ impl IncomingSnapshot {
                 validation: Validation::Small(Chunks::default()),
                 failure: None,
             }));
-        } else if !ResyncPlan::is_small(self.chunks.len(), saving) {
+        } else if is_async && is_slow || !ResyncPlan::is_small(self.chunks.len(), saving) {
             let swap = mode == DisklessLoad::SwapDb;
             if !swap && self.plan.has_keys && !self.is_approved {
                 return self.preview().map(Some);
