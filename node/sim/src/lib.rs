@@ -5,10 +5,12 @@
 // shutdown, and `CLUSTER` replies compared with captures from Redis 7.2. To run the tests of one
 // file, name its module: `cargo test -p shoal-sim --test sim slot_migration::`.
 
+mod bug;
 mod check;
 mod clients;
 mod compat;
 mod disk;
+mod draw;
 mod fault_runs;
 mod linearizability;
 mod log;
@@ -21,6 +23,7 @@ mod trace;
 mod wires;
 mod world;
 
+pub use bug::InjectedBug;
 pub use check::Violation;
 #[allow(deprecated, reason = "re-exports the old names")]
 pub use compat::*;
@@ -32,13 +35,14 @@ pub use fault_runs::{
 };
 pub use linearizability::{Anomaly, LogHistory};
 pub use log::{EventLog, Traffic};
+pub use node::Jump;
 pub use regressions::{Prevention, Regression};
 pub use scenario::{
-    Action, BuiltInScenario, FileError, Jump, Nodes, Report, Scenario, ScenarioEvent, Shrunk, Step,
+    Action, BuiltInScenario, FileError, Nodes, Report, Scenario, ScenarioEvent, Shrunk, Step,
     TimedEvent,
 };
 pub use trace::{Trace, TraceEvent};
-pub use world::{Connection, InjectedBug, Options, SimError, World};
+pub use world::{Connection, Options, SimError, World};
 
 // The crates that appear in the public API, and their most used types.
 pub use bytes::{self, Bytes};

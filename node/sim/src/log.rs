@@ -7,8 +7,6 @@ use std::fmt;
 use shoal_simnet::HostId;
 use shoal_slots::Instant;
 
-use crate::scenario::{ScenarioEvent, TimedEvent};
-
 /// The number of recent entries that are kept as text.
 const KEPT: usize = 400;
 
@@ -21,7 +19,20 @@ pub struct EventLog {
     /// The number of entries that are kept in addition to [`KEPT`].
     pub(crate) extra_entries: usize,
     /// The events since the last [`Self::take_recorded`]. `None` unless recording is enabled.
-    recorded: Option<Vec<TimedEvent>>,
+    recorded: Option<Vec<(Duration, NodeEvent)>>,
+}
+
+/// An event that a log can record for its reader.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub(crate) enum NodeEvent {
+    /// A line of a node's log, or a note about its machine.
+    Noted(HostId, String),
+    /// A replica started an election.
+    Stands(HostId),
+    /// The first node voted for the second.
+    Voted([HostId; 2]),
+    /// The autopilot on this node has a new goal, or a new reason to wait.
+    Autopilot(HostId, String),
 }
 
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -51,18 +62,15 @@ impl EventLog {
         if self.tail.len() == KEPT + self.extra_entries {
             self.tail.pop_front();
         }
-        self.emit(now, || ScenarioEvent::Noted(host, entry.text.clone()));
+        self.emit(now, || NodeEvent::Noted(host, entry.text.clone()));
         self.tail.push_back(entry);
     }
 
-    /// Records a scenario event for `take_recorded`, if recording is enabled. The event does not
+    /// Records an event for `take_recorded`, if recording is enabled. The event does not
     /// affect the log's event count or its fingerprint (the hash of the run).
-    pub(crate) fn emit(&mut self, now: Instant, what: impl FnOnce() -> ScenarioEvent) {
+    pub(crate) fn emit(&mut self, now: Instant, what: impl FnOnce() -> NodeEvent) {
         if let Some(recorded) = &mut self.recorded {
-            recorded.push(TimedEvent {
-                at: now - Instant::ORIGIN,
-                what: what(),
-            });
+            recorded.push((now - Instant::ORIGIN, what()));
         }
     }
 
@@ -70,7 +78,7 @@ impl EventLog {
         self.recorded.get_or_insert_default();
     }
 
-    pub(crate) fn take_recorded(&mut self) -> Vec<TimedEvent> {
+    pub(crate) fn take_recorded(&mut self) -> Vec<(Duration, NodeEvent)> {
         let recorded = self.recorded.as_mut();
         recorded.map(core::mem::take).unwrap_or_default()
     }

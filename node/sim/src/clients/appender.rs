@@ -12,7 +12,7 @@ use super::connection::Connection;
 use super::list::List;
 use super::write::command;
 use super::writer::{ClientContext, refusal};
-use crate::scenario::Draw;
+use crate::draw::Draw;
 
 /// The maximum number of operations that await their replies on one connection.
 const PIPELINE_DEPTH: usize = 3;

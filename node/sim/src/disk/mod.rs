@@ -12,7 +12,7 @@ use shoal_slots::Instant;
 mod fault;
 mod strip_multi;
 
-use crate::world::InjectedBug;
+use crate::bug::InjectedBug;
 pub use fault::DiskFault;
 
 /// The kind of a crash, which determines how much written data is lost.

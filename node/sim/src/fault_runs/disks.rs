@@ -11,9 +11,10 @@ use shoal_simnet::{Faults, HostId};
 use shoal_slots::Instant;
 
 use super::{Outcome, disk_fault, number_in, pick, repair_and_converge};
+use crate::bug::InjectedBug;
 use crate::clients::{ClientOptions, Group};
 use crate::disk::Loss;
-use crate::world::{InjectedBug, Options, SimError, World};
+use crate::world::{Options, SimError, World};
 
 /// The longest period of acknowledged writes that a power failure may lose with
 /// `appendfsync everysec`. It is the sum of three parts:

@@ -12,7 +12,7 @@ use shoal_slots::{ClusterState, SLOT_COUNT, SlotSet};
 use super::{Outcome, RECOVERY, repair_and_converge};
 use crate::clients::ClientOptions;
 use crate::disk::Loss;
-use crate::scenario::Draw;
+use crate::draw::Draw;
 use crate::world::{Options, SimError, World};
 
 /// The time that a failover may take beyond the node timeout.

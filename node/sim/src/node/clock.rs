@@ -4,10 +4,17 @@ use core::time::Duration;
 
 use shoal_slots::{Instant, Now};
 
-use crate::scenario::Jump;
-
 /// The rate of a correct clock, in percent.
 pub(crate) const EXACT: u32 = 100;
+
+/// A sudden change of a node's wall clock.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub enum Jump {
+    /// Sets the clock forward.
+    Forward(Duration),
+    /// Sets the clock back.
+    Back(Duration),
+}
 
 /// Converts between the simulation's time and that of one machine.
 #[derive(Clone, Copy, Debug)]

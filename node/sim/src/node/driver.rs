@@ -15,12 +15,12 @@ use shoal_gossip::{LinkChange, LinkId, Transmit};
 use shoal_simnet::{ConnId, HostId, Transport};
 
 use super::{LocalClients, NodeContext, Process};
+use crate::bug::InjectedBug;
 use crate::disk::Disk;
+use crate::log::NodeEvent;
 use crate::packed::pack;
-use crate::scenario::ScenarioEvent;
 use crate::trace::{Trace, TraceEvent};
 use crate::wires::Wire;
-use crate::world::InjectedBug;
 
 /// The message type of a vote request, as encoded in the packet header.
 const AUTH_REQUEST: &[u8] = &[0, 5];
@@ -86,7 +86,7 @@ impl Driver<'_, '_> {
                 let to = self.world.network.peer(conn, self.host);
                 self.world.sent_votes.push((to, packet.clone()));
                 if let Some(to) = to {
-                    let voted = || ScenarioEvent::Voted([self.host, to]);
+                    let voted = || NodeEvent::Voted([self.host, to]);
                     self.world.log.emit(now, voted);
                 }
             }
@@ -94,9 +94,7 @@ impl Driver<'_, '_> {
             // election only for the first of those packets.
             Some(AUTH_REQUEST) if self.process.asked_votes != Some(now) => {
                 self.process.asked_votes = Some(now);
-                self.world
-                    .log
-                    .emit(now, || ScenarioEvent::Stands(self.host));
+                self.world.log.emit(now, || NodeEvent::Stands(self.host));
             }
             _ => {}
         }

@@ -14,7 +14,7 @@ use shoal_simnet::Transport;
 use shoal_slots::Instant;
 
 use super::driver::Driver;
-use crate::scenario::ScenarioEvent;
+use crate::log::NodeEvent;
 use crate::wires::Wire;
 
 /// The ticket and the file of the manager's disk operations. The data plane counts its own from 0.
@@ -189,7 +189,7 @@ impl Driver<'_, '_> {
                 if let FromManager::Info(info) = &message
                     && let Some(activity) = thread.set_info(info)
                 {
-                    let event = || ScenarioEvent::Autopilot(self.host, activity);
+                    let event = || NodeEvent::Autopilot(self.host, activity);
                     self.world.log.emit(self.world.true_now, event);
                 }
                 data.handle_manager(now, message);

@@ -19,14 +19,15 @@ use shoal_manager::Manager;
 use shoal_simnet::{Arrival, ConnId, HostId, Network};
 use shoal_slots::{Instant, Now};
 
+use crate::bug::InjectedBug;
 use crate::disk::{Disk, Done};
 use crate::log::{EventLog, Traffic};
 use crate::trace::{Trace, TraceEvent};
 use crate::wires::Wires;
-use crate::world::InjectedBug;
 pub(crate) use addresses::Addresses;
 use clock::Clock;
 pub(crate) use clock::EXACT;
+pub use clock::Jump;
 use driver::Driver;
 use local::LocalClients;
 use manager::ManagerThread;

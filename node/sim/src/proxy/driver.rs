@@ -11,7 +11,7 @@ use shoal_simnet::{Arrival, ConnId, HostId, Transport};
 use shoal_slots::Instant;
 
 use super::Pipe;
-use crate::scenario::Draw;
+use crate::draw::Draw;
 use crate::world::{Connection, SimError, World};
 
 /// The number of timeouts at one instant from which a proxy counts as spinning.

@@ -10,7 +10,7 @@ use shoal_proxy::{Config, Stats};
 use shoal_simnet::HostId;
 use shoal_slots::Instant;
 
-use crate::scenario::Draw;
+use crate::draw::Draw;
 use crate::world::{SimError, World};
 use driver::Driver;
 

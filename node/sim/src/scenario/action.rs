@@ -9,6 +9,7 @@ use shoal_slots::SyncMode;
 use super::Nodes;
 use crate::clients::Workload;
 use crate::disk::{DiskFault, Loss};
+use crate::node::Jump;
 use crate::world::{SimError, World};
 
 /// The maximum pause between two writes of a client that [`Action::Appenders`] starts.
@@ -50,15 +51,6 @@ pub enum Action {
     /// Starts the nodes for the first time. In a scenario with `cluster-founders`, they are absent
     /// until then.
     Add(Nodes),
-}
-
-/// A sudden change of a node's wall clock.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum Jump {
-    /// Sets the clock forward.
-    Forward(Duration),
-    /// Sets the clock back.
-    Back(Duration),
 }
 
 impl Action {

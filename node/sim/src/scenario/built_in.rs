@@ -7,8 +7,9 @@ use core::time::Duration;
 use shoal_simnet::HostId;
 use shoal_slots::SLOT_COUNT;
 
-use super::{Action, Jump, Nodes, Scenario, Step};
+use super::{Action, Nodes, Scenario, Step};
 use crate::disk::Loss;
+use crate::node::Jump;
 use crate::node::config::MANAGED;
 
 /// A built-in scenario, applied with [`Scenario::with`].

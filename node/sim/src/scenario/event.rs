@@ -8,6 +8,7 @@ use shoal_simnet::HostId;
 use shoal_slots::SLOT_COUNT;
 
 use super::Action;
+use crate::log::NodeEvent;
 
 /// An event with its time.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -85,6 +86,15 @@ impl fmt::Display for ScenarioEvent {
 }
 
 impl ScenarioEvent {
+    pub(super) fn from_node(event: NodeEvent) -> Self {
+        match event {
+            NodeEvent::Noted(host, text) => Self::Noted(host, text),
+            NodeEvent::Stands(host) => Self::Stands(host),
+            NodeEvent::Voted(hosts) => Self::Voted(hosts),
+            NodeEvent::Autopilot(host, text) => Self::Autopilot(host, text),
+        }
+    }
+
     /// Converts a change reported by [`shoal_observer::Snapshot::changes_since`] to a scenario
     /// event. Returns `None` for kinds of change that scenarios do not report.
     pub(super) fn from_change(kind: Kind, hosts: Vec<HostId>, served: usize) -> Option<Self> {

@@ -4,7 +4,6 @@
 mod action;
 mod built_in;
 mod confirmed_writes;
-mod draw;
 mod event;
 mod feed;
 mod file;
@@ -23,18 +22,18 @@ use shoal_core::Extensions;
 use shoal_observer::Message;
 use shoal_simnet::HostId;
 
-pub use action::{Action, Jump};
+pub use action::Action;
 pub use built_in::BuiltInScenario;
-pub(crate) use draw::Draw;
 pub use event::{ScenarioEvent, TimedEvent};
 pub use file::FileError;
 pub use nodes::Nodes;
 pub use report::Report;
 pub use shrink::Shrunk;
 
+use crate::bug::InjectedBug;
 use crate::fault_runs::{Outcome, check_replicas_converge};
 use crate::node::config::config;
-use crate::world::{InjectedBug, Options, SimError, World};
+use crate::world::{Options, SimError, World};
 use feed::Feed;
 use watch::Watch;
 

@@ -4,9 +4,9 @@ use core::time::Duration;
 
 use shoal_simnet::{Faults, HostId};
 
-use super::draw::Draw;
 use super::{Action, Nodes, Scenario, Step};
 use crate::disk::{DiskFault, Loss};
+use crate::draw::Draw;
 use crate::world::Options;
 
 impl Scenario {
@@ -100,6 +100,21 @@ const COMMANDS: [&str; 8] = [
 ];
 
 impl Draw {
+    fn one(&mut self, nodes: u32) -> Nodes {
+        HostId(self.below(nodes)).into()
+    }
+
+    /// Selects each node with probability 1/2, and at least one.
+    fn some(&mut self, nodes: u32) -> Nodes {
+        let hosts = (0..nodes).map(HostId);
+        let drawn: Nodes = hosts.filter(|_| self.below(2) == 0).collect();
+        if drawn.is_empty() {
+            self.one(nodes)
+        } else {
+            drawn
+        }
+    }
+
     fn incident(&mut self, nodes: u32) -> Action {
         match self.below(8) {
             0..3 => {

@@ -7,8 +7,9 @@ use shoal_slots::SyncMode;
 
 use super::file::number;
 use super::time::{self, Time};
-use super::{Action, Jump, Nodes, Step};
+use super::{Action, Nodes, Step};
 use crate::disk::{DiskFault, Loss};
+use crate::node::Jump;
 
 const USAGE: [(&str, &str); 18] = [
     ("wait", "wait TIME"),

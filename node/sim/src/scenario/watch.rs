@@ -257,8 +257,9 @@ impl<'a> Watch<'a> {
 
     /// Reports the log lines and votes recorded since the last call.
     fn emit_recorded(&mut self, world: &mut World) {
-        for event in world.log_mut().take_recorded() {
-            self.pass_on(&event);
+        for (at, event) in world.log_mut().take_recorded() {
+            let what = ScenarioEvent::from_node(event);
+            self.pass_on(&TimedEvent { at, what });
         }
     }
 

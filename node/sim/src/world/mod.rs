@@ -27,15 +27,14 @@ use shoal_slots::Instant;
 
 pub use connection::Connection;
 pub use error::SimError;
-pub use options::{InjectedBug, Options};
+pub use options::Options;
 pub(crate) use session::Session;
 
 use crate::check::Checker;
 use crate::clients::{ClientContext, ClientOptions, Clients, FIRST_CLIENT, slot_of};
 use crate::disk::{Disk, Loss};
 use crate::log::{EventLog, Traffic};
-use crate::node::{Addresses, Node, NodeContext};
-use crate::scenario::Jump;
+use crate::node::{Addresses, Jump, Node, NodeContext};
 use schedule::Schedule;
 
 const START_UNIX_MICROS: u64 = 1_700_000_000_000_000;

@@ -10,7 +10,7 @@ use shoal_slots::{NodeId, SLOT_COUNT, Slot, SyncMode};
 use super::lag::Lag;
 use super::setup::Setup;
 use super::{CommandOutcome, ensure};
-use crate::scenario::ScenarioEvent;
+use crate::log::NodeEvent;
 use crate::world::{SimError, World};
 
 /// The hash tags of all keys. Their slots are in different shards at the start.
@@ -117,8 +117,8 @@ impl Cluster {
 
     pub(super) fn run_for(&mut self, time: Duration) -> Result<(), SimError> {
         self.world.run_for(time)?;
-        for event in self.world.log_mut().take_recorded() {
-            if let ScenarioEvent::Noted(host, text) = event.what
+        for (_, event) in self.world.log_mut().take_recorded() {
+            if let NodeEvent::Noted(host, text) = event
                 && text.contains("Promoting the newest copy")
             {
                 let proven = self.proven_members(host);

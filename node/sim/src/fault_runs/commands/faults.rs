@@ -12,7 +12,7 @@ use shoal_slots::{Instant, Slot};
 use super::cluster::{Cluster, Removed, TAGS};
 use super::setup::{NODE_TIMEOUT, Setup};
 use crate::disk::{DiskFault, Loss};
-use crate::scenario::Draw;
+use crate::draw::Draw;
 use crate::world::SimError;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

@@ -19,7 +19,7 @@ use shoal_simnet::HostId;
 pub use proxy::{ProxyOutcome, ProxyRun};
 
 use super::Outcome;
-use crate::scenario::Draw;
+use crate::draw::Draw;
 use crate::world::SimError;
 use cluster::Cluster;
 use faults::{Injector, Trigger};

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use shoal_simnet::HostId;
 
-use crate::scenario::Draw;
+use crate::draw::Draw;
 use crate::world::Options;
 
 pub(super) const NODE_TIMEOUT: Duration = Duration::from_millis(500);

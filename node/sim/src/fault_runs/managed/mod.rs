@@ -19,7 +19,7 @@ pub use growth::{GrowthOutcome, GrowthRun};
 
 use super::Outcome;
 use crate::clients::{LOGIN, Workload};
-use crate::scenario::Draw;
+use crate::draw::Draw;
 use crate::world::{SimError, World};
 use edits::Edits;
 use faults::Injector;

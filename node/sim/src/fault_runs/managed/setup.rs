@@ -2,8 +2,8 @@
 
 use core::time::Duration;
 
+use crate::draw::Draw;
 use crate::node::config::MANAGED;
-use crate::scenario::Draw;
 use crate::world::Options;
 
 /// The DNS name of all machines. Machine `n` also has the name `node-n`.

@@ -8,7 +8,8 @@ use shoal_simnet::{Faults, HostId};
 use shoal_slots::{Instant, NodeId, SlotSet};
 
 use crate::disk::Loss;
-use crate::scenario::{Action, Draw};
+use crate::draw::Draw;
+use crate::scenario::Action;
 use crate::world::{SimError, World};
 
 /// The interval between checks for promoted replicas.

@@ -19,8 +19,9 @@ use shoal_simnet::HostId;
 use shoal_slots::Slot;
 
 use super::{Outcome, pick};
+use crate::bug::InjectedBug;
 use crate::clients::{ClientOptions, slot_of};
-use crate::world::{InjectedBug, Options, Session, SimError, World};
+use crate::world::{Options, Session, SimError, World};
 use injector::FaultInjector;
 
 /// The number of writing clients. The operator migrates only the slots that these clients write to.

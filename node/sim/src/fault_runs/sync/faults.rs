@@ -8,7 +8,7 @@ use super::Run;
 use super::copies::INCARNATION_FILE;
 use super::setup::{Persistence, Topology};
 use crate::disk::Loss;
-use crate::scenario::Jump;
+use crate::node::Jump;
 use crate::world::SimError;
 
 /// The size of a value that overflows the replication backlog.

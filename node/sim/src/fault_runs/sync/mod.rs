@@ -12,8 +12,8 @@ use shoal_slots::{ShardId, SlotSet, SyncMode};
 
 use super::{Outcome, check_replicas_converge};
 use crate::clients::{List, Workload};
+use crate::draw::Draw;
 use crate::node::EXACT;
-use crate::scenario::Draw;
 use crate::world::{SimError, World};
 use copies::Machine;
 use setup::{Setup, Topology};

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use shoal_slots::SyncMode;
 
-use crate::scenario::Draw;
+use crate::draw::Draw;
 use crate::world::Options;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

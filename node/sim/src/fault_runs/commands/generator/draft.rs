@@ -6,7 +6,7 @@ use shoal_script::sha1_hex;
 use super::key_kind::KeyKind;
 use super::scripts::{self, Script};
 use super::{Learned, Target, templates, values};
-use crate::scenario::Draw;
+use crate::draw::Draw;
 
 /// The `DUMP` payload of the string `10`: type, value, RDB version and checksum.
 const STRING_DUMP: &[u8] = b"\x00\xc0\x0a\x09\x00\xbe\x6d\x06\x89\x5a\x28\x00\x0a";

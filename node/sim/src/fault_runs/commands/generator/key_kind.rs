@@ -2,7 +2,7 @@
 
 use shoal_commands::{Catalog, Command, CommandFlags, Group};
 
-use crate::scenario::Draw;
+use crate::draw::Draw;
 
 const KEYS_PER_KIND: u32 = 2;
 const KINDS: [&str; 11] = [

@@ -22,7 +22,7 @@ use shoal_resp::Frame;
 pub(crate) use class::{Class, Effect, Reply, Scope};
 pub(crate) use exclusions::exclusion;
 
-use crate::scenario::Draw;
+use crate::draw::Draw;
 use draft::Draft;
 use key_kind::KeyKind;
 

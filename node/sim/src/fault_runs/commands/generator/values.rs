@@ -4,7 +4,7 @@ use shoal_commands::{ArgKind, Command, Group};
 use shoal_slots::Slot;
 
 use super::{Target, extensions, scripts};
-use crate::scenario::Draw;
+use crate::draw::Draw;
 
 /// Lengths beyond the limits of the compact encodings.
 const LONG_LENGTHS: [usize; 5] = [45, 65, 65, 300, 9000];

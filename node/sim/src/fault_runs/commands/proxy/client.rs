@@ -12,9 +12,9 @@ use super::request::{
 };
 use super::session::Session;
 use super::{Rules, SimError, TAGS};
+use crate::draw::Draw;
 use crate::fault_runs::commands::workloads::Args;
 use crate::proxy::ProxyHost;
-use crate::scenario::Draw;
 use crate::world::World;
 
 /// The number of outstanding replies from which a worker sends nothing more.

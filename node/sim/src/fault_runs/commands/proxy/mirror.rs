@@ -6,9 +6,9 @@ use shoal_core::Extensions;
 
 use super::request::Request;
 use super::{Phase, Rules, SimError, TAGS};
+use crate::draw::Draw;
 use crate::fault_runs::commands::generator::{Effect, Generator, Reply, Target};
 use crate::fault_runs::commands::workloads::{Args, Model};
-use crate::scenario::Draw;
 
 pub(super) struct Mirror {
     generator: Generator,

@@ -8,9 +8,9 @@ use shoal_simnet::HostId;
 use shoal_slots::{Instant, Slot};
 
 use super::{Args, encode, split};
+use crate::draw::Draw;
 use crate::fault_runs::commands::cluster::Cluster;
 use crate::fault_runs::commands::ensure;
-use crate::scenario::Draw;
 use crate::world::{Connection, SimError, World};
 
 const REPLY_TIMEOUT: Duration = Duration::from_millis(1500);

@@ -2,9 +2,9 @@
 
 use super::client::{Client, Progress};
 use super::{Workload, split};
+use crate::draw::Draw;
 use crate::fault_runs::commands::cluster::Cluster;
 use crate::fault_runs::commands::ensure;
-use crate::scenario::Draw;
 use crate::world::{SimError, World};
 
 /// The TTL of each key in milliseconds. Some keys expire during a failover, and others outlast it.

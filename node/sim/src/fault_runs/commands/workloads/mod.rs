@@ -10,7 +10,7 @@ mod queue;
 use shoal_slots::Slot;
 
 use super::cluster::{Cluster, TAGS};
-use crate::scenario::Draw;
+use crate::draw::Draw;
 use crate::world::{SimError, World};
 use explorer::Explorer;
 use lane::Lane;

@@ -4,9 +4,9 @@ use shoal_resp::Frame;
 
 use super::client::{Client, Progress, is_refusal};
 use super::{Workload, split};
+use crate::draw::Draw;
 use crate::fault_runs::commands::cluster::Cluster;
 use crate::fault_runs::commands::ensure;
-use crate::scenario::Draw;
 use crate::world::{SimError, World};
 
 const BATCHES: u32 = 250;

@@ -6,9 +6,9 @@ use shoal_resp::Frame;
 
 use super::client::{Client, Progress};
 use super::{Workload, split};
+use crate::draw::Draw;
 use crate::fault_runs::commands::cluster::Cluster;
 use crate::fault_runs::commands::ensure;
-use crate::scenario::Draw;
 use crate::world::{SimError, World};
 
 /// Pushes increasing numbers to one list, from which the workers move them to another.

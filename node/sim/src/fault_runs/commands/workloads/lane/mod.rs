@@ -13,10 +13,10 @@ use shoal_resp::Frame;
 
 use super::client::{Client, Progress};
 use super::{Workload, split};
+use crate::draw::Draw;
 use crate::fault_runs::commands::cluster::Cluster;
 use crate::fault_runs::commands::ensure;
 use crate::fault_runs::commands::generator::Target;
-use crate::scenario::Draw;
 use crate::world::{SimError, World};
 pub(crate) use model::Model;
 use model::State;

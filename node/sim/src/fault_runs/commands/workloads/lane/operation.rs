@@ -5,9 +5,9 @@ use shoal_core::shoal_keyspace::command::CommandFlags;
 use shoal_resp::Frame;
 
 use super::model::Model;
+use crate::draw::Draw;
 use crate::fault_runs::commands::generator::{Effect, Generator, Reply, Request, Scope, Target};
 use crate::fault_runs::commands::workloads::{Args, describe, split};
-use crate::scenario::Draw;
 use crate::world::SimError;
 
 const BATCH: &str = include_str!("batch.lua");

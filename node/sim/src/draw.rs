@@ -1,12 +1,10 @@
-//! Random choices for generating scenarios.
+//! Random choices for generating scenarios and runs.
 
 use core::time::Duration;
 
 use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
-use shoal_simnet::{Faults, HostId};
-
-use super::Nodes;
+use shoal_simnet::Faults;
 
 /// A source of choices: a seeded generator, or the input of a fuzzer.
 pub(crate) struct Draw {
@@ -65,21 +63,6 @@ impl Draw {
             delay_max: Duration::from_millis(u64::from(1 + self.below(delay_millis))),
             loss_percent: self.percent(loss),
             ..Faults::default()
-        }
-    }
-
-    pub(crate) fn one(&mut self, nodes: u32) -> Nodes {
-        HostId(self.below(nodes)).into()
-    }
-
-    /// Selects each node with probability 1/2, and at least one.
-    pub(crate) fn some(&mut self, nodes: u32) -> Nodes {
-        let hosts = (0..nodes).map(HostId);
-        let drawn: Nodes = hosts.filter(|_| self.below(2) == 0).collect();
-        if drawn.is_empty() {
-            self.one(nodes)
-        } else {
-            drawn
         }
     }
 }
