@@ -11,7 +11,7 @@ mod clients;
 mod compat;
 mod disk;
 mod draw;
-mod fault_runs;
+mod harness;
 mod linearizability;
 mod log;
 mod node;
@@ -28,7 +28,7 @@ pub use check::Violation;
 #[allow(deprecated, reason = "re-exports the old names")]
 pub use compat::*;
 pub use disk::{DiskFault, Loss};
-pub use fault_runs::{
+pub use harness::{
     CommandOutcome, CommandRun, DiskFaultRun, Fsync, GrowthOutcome, GrowthRun, ManagedOutcome,
     ManagedRun, MigrationOutcome, MigrationRun, OperatorRun, Outcome, ProxyOutcome, ProxyRun,
     SyncOutcome, SyncRun, VoterRun,

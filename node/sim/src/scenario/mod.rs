@@ -31,7 +31,7 @@ pub use report::Report;
 pub use shrink::Shrunk;
 
 use crate::bug::InjectedBug;
-use crate::fault_runs::{Outcome, check_replicas_converge};
+use crate::harness::{Outcome, check_replicas_converge};
 use crate::node::config::config;
 use crate::world::{Options, SimError, World};
 use feed::Feed;

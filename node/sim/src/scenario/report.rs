@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use crate::fault_runs::Outcome;
+use crate::harness::Outcome;
 use crate::log::Traffic;
 use crate::world::World;
 

@@ -9,7 +9,7 @@ use super::step::{is_final, newest_state};
 use super::writers::claims;
 use super::{NODE_TIMEOUT, Persistence, Run, SOURCE, TARGET, below, open, pipeline};
 use crate::disk::Loss;
-use crate::fault_runs::RECOVERY;
+use crate::harness::RECOVERY;
 use crate::world::{SimError, World};
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

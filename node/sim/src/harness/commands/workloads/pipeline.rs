@@ -5,8 +5,8 @@ use shoal_resp::Frame;
 use super::client::{Client, Progress, is_refusal};
 use super::{Workload, split};
 use crate::draw::Draw;
-use crate::fault_runs::commands::cluster::Cluster;
-use crate::fault_runs::commands::ensure;
+use crate::harness::commands::cluster::Cluster;
+use crate::harness::commands::ensure;
 use crate::world::{SimError, World};
 
 const BATCHES: u32 = 250;

@@ -13,7 +13,7 @@ use super::request::{
 use super::session::Session;
 use super::{Rules, SimError, TAGS};
 use crate::draw::Draw;
-use crate::fault_runs::commands::workloads::Args;
+use crate::harness::commands::workloads::Args;
 use crate::proxy::ProxyHost;
 use crate::world::World;
 

@@ -7,9 +7,9 @@ use shoal_core::{ClientId, DataPlane, Extensions, PeerInfo};
 use shoal_resp::{Decoder, Frame, Limits};
 use shoal_slots::{Instant, Now};
 
-use crate::fault_runs::commands::ensure;
-use crate::fault_runs::commands::setup::NODE_TIMEOUT;
-use crate::fault_runs::commands::workloads::{Args, encode, split};
+use crate::harness::commands::ensure;
+use crate::harness::commands::setup::NODE_TIMEOUT;
+use crate::harness::commands::workloads::{Args, encode, split};
 use crate::node::config::config;
 use crate::world::SimError;
 

@@ -13,7 +13,7 @@ use shoal_simnet::HostId;
 use super::history::{History, number, stamps, static_keys};
 use super::request::{LISTS, Request, Stamp, list_key, tag_of};
 use super::{SimError, TAGS, ensure};
-use crate::fault_runs::commands::workloads::{Args, describe};
+use crate::harness::commands::workloads::{Args, describe};
 use crate::proxy::{Pipe, ProxyHost};
 use crate::world::World;
 

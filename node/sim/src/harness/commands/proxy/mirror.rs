@@ -7,8 +7,8 @@ use shoal_core::Extensions;
 use super::request::Request;
 use super::{Phase, Rules, SimError, TAGS};
 use crate::draw::Draw;
-use crate::fault_runs::commands::generator::{Effect, Generator, Reply, Target};
-use crate::fault_runs::commands::workloads::{Args, Model};
+use crate::harness::commands::generator::{Effect, Generator, Reply, Target};
+use crate::harness::commands::workloads::{Args, Model};
 
 pub(super) struct Mirror {
     generator: Generator,

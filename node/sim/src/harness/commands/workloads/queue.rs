@@ -7,8 +7,8 @@ use shoal_resp::Frame;
 use super::client::{Client, Progress};
 use super::{Workload, split};
 use crate::draw::Draw;
-use crate::fault_runs::commands::cluster::Cluster;
-use crate::fault_runs::commands::ensure;
+use crate::harness::commands::cluster::Cluster;
+use crate::harness::commands::ensure;
 use crate::world::{SimError, World};
 
 /// Pushes increasing numbers to one list, from which the workers move them to another.

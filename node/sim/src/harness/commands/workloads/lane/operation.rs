@@ -6,8 +6,8 @@ use shoal_resp::Frame;
 
 use super::model::Model;
 use crate::draw::Draw;
-use crate::fault_runs::commands::generator::{Effect, Generator, Reply, Request, Scope, Target};
-use crate::fault_runs::commands::workloads::{Args, describe, split};
+use crate::harness::commands::generator::{Effect, Generator, Reply, Request, Scope, Target};
+use crate::harness::commands::workloads::{Args, describe, split};
 use crate::world::SimError;
 
 const BATCH: &str = include_str!("batch.lua");

@@ -3,8 +3,8 @@
 use super::client::{Client, Progress};
 use super::{Workload, split};
 use crate::draw::Draw;
-use crate::fault_runs::commands::cluster::Cluster;
-use crate::fault_runs::commands::ensure;
+use crate::harness::commands::cluster::Cluster;
+use crate::harness::commands::ensure;
 use crate::world::{SimError, World};
 
 /// The TTL of each key in milliseconds. Some keys expire during a failover, and others outlast it.

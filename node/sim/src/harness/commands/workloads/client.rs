@@ -9,8 +9,8 @@ use shoal_slots::{Instant, Slot};
 
 use super::{Args, encode, split};
 use crate::draw::Draw;
-use crate::fault_runs::commands::cluster::Cluster;
-use crate::fault_runs::commands::ensure;
+use crate::harness::commands::cluster::Cluster;
+use crate::harness::commands::ensure;
 use crate::world::{Connection, SimError, World};
 
 const REPLY_TIMEOUT: Duration = Duration::from_millis(1500);

@@ -14,7 +14,7 @@ use shoal_simnet::HostId;
 use shoal_slots::Slot;
 
 use super::{Operator, primaries};
-use crate::fault_runs::RECOVERY;
+use crate::harness::RECOVERY;
 use crate::world::{SimError, World};
 
 const MAX_KEYS_PER_MIGRATE: u32 = 4;

@@ -3,8 +3,8 @@
 use super::client::{Client, Progress, is_refusal};
 use super::{Workload, split};
 use crate::draw::Draw;
-use crate::fault_runs::commands::cluster::Cluster;
-use crate::fault_runs::commands::generator::{Effect, Generator, Scope, Target};
+use crate::harness::commands::cluster::Cluster;
+use crate::harness::commands::generator::{Effect, Generator, Scope, Target};
 use crate::world::{SimError, World};
 
 /// The length of a value that a node receives and serializes in several steps.

@@ -10,7 +10,7 @@ use shoal_slots::{Instant, Role, Slot};
 
 use super::data::{ANCHOR, EXPIRY, Key, LARGE_ELEMENTS, Type, Write};
 use super::{below, open, pipeline};
-use crate::fault_runs::pick;
+use crate::harness::pick;
 use crate::world::{Session, SimError, World};
 
 /// The time after which a client closes its connection, without knowing the result of its write.

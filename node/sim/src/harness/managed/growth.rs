@@ -9,7 +9,7 @@ use shoal_slots::SLOT_COUNT;
 use super::describe;
 use super::fleet::Fleet;
 use super::setup::{Persistence, Policy, Setup};
-use crate::fault_runs::Outcome;
+use crate::harness::Outcome;
 use crate::world::{Options, SimError, World};
 
 const FIRST_NODES: u32 = 6;

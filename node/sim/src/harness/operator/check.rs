@@ -7,7 +7,7 @@ use super::injector::FaultInjector;
 use super::slots::owns;
 use super::{WRITERS, primaries};
 use crate::clients::{Kind, slot_of};
-use crate::fault_runs::number_in;
+use crate::harness::number_in;
 use crate::world::{SimError, World};
 
 /// The number of keys that are created once in each client's slot and never modified.
