@@ -7,6 +7,7 @@ use rand_pcg::Pcg64Mcg;
 use shoal_simnet::Faults;
 
 /// A source of choices: a seeded generator, or the input of a fuzzer.
+#[derive(Clone)]
 pub(crate) struct Draw {
     rng: Pcg64Mcg,
     input: Option<std::vec::IntoIter<u8>>,

@@ -4,6 +4,21 @@
 // `tests/sim` has the workspace's multi-node tests in virtual time: elections, slot migration,
 // shutdown, and `CLUSTER` replies compared with captures from Redis 7.2. To run the tests of one
 // file, name its module: `cargo test -p shoal-sim --test sim slot_migration::`.
+//
+// Each module imports only from the rows below it:
+//
+// ```text
+// compat                             deprecated names
+// regressions                        scripted failures of Redis and Valkey clusters
+// scenario                           runs from a text file
+// harness                            randomized runs
+// proxy                              proxies on the simulated network
+// world                              the event loop
+// clients                            clients on the simulated network
+// node check                         a machine with its driver, and the invariants
+// disk log linearizability trace
+// bug draw minimize packed wires
+// ```
 
 mod bug;
 mod check;
@@ -14,6 +29,7 @@ mod draw;
 mod harness;
 mod linearizability;
 mod log;
+mod minimize;
 mod node;
 mod packed;
 mod proxy;
@@ -29,9 +45,9 @@ pub use check::Violation;
 pub use compat::*;
 pub use disk::{DiskFault, Loss};
 pub use harness::{
-    CommandOutcome, CommandRun, DiskFaultRun, Fsync, GrowthOutcome, GrowthRun, ManagedOutcome,
-    ManagedRun, MigrationOutcome, MigrationRun, OperatorRun, Outcome, ProxyOutcome, ProxyRun,
-    SyncOutcome, SyncRun, VoterRun,
+    CombinedOutcome, CombinedRun, CommandOutcome, CommandRun, DiskFaultRun, Fsync, GrowthOutcome,
+    GrowthRun, ManagedOutcome, ManagedRun, MigrationOutcome, MigrationRun, Minimize, Minimized,
+    OperatorRun, Outcome, ProxyOutcome, ProxyRun, SyncOutcome, SyncRun, VoterRun,
 };
 pub use linearizability::{Anomaly, LogHistory};
 pub use log::{EventLog, Traffic};

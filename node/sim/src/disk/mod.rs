@@ -54,6 +54,10 @@ pub(crate) struct Disk {
     pub(crate) is_suspended: bool,
     /// The number of saves of nodes.conf, and of writes and renames of other files.
     pub(crate) changes: u64,
+    /// The number of operations that have removed, replaced or shortened a file, including crashes.
+    pub(crate) replacements: u64,
+    /// The limit for the total size of the files. nodes.conf does not count, and always fits.
+    pub(crate) capacity: Option<usize>,
 }
 
 #[derive(Debug)]
@@ -195,7 +199,19 @@ impl Disk {
             operation,
             DiskOperation::Write { .. } | DiskOperation::Rename { .. }
         ));
-        let result = match &mut self.fault {
+        self.replacements += u64::from(matches!(
+            operation,
+            DiskOperation::Rename { .. }
+                | DiskOperation::Remove { .. }
+                | DiskOperation::Discard { .. }
+                | DiskOperation::Truncate { .. }
+                | DiskOperation::SetLen { .. }
+        ));
+        let used = || self.files().iter().map(|(_, len)| len).sum();
+        let mut full = (self.capacity).map(|it| DiskFault::Full {
+            room: it.saturating_sub(used()),
+        });
+        let result = match self.fault.as_mut().or(full.as_mut()) {
             Some(fault) => fault.carry_out(&mut self.files, operation),
             None => self.files.execute(operation),
         };
@@ -224,6 +240,7 @@ impl Disk {
 
     pub(crate) fn crash(&mut self, loss: Loss, rng: &mut impl Rng) {
         let mut below = |n: usize| usize::try_from(rng.next_u64()).unwrap_or(0) % n.max(1);
+        self.replacements += 1;
         if self.is_faulty() {
             self.writes.clear();
         }
@@ -302,6 +319,7 @@ impl Disk {
 
     /// Deletes a file, and syncs the disk so that a power failure cannot bring the file back.
     pub(crate) fn remove(&mut self, path: &str) {
+        self.replacements += 1;
         let old = core::mem::take(&mut self.files);
         for name in old.names().filter(|name| *name != path) {
             self.files.put(name, old.file(name).unwrap_or_default());
@@ -311,6 +329,7 @@ impl Disk {
 
     /// Shortens a file durably. A missing file is ignored.
     pub(crate) fn truncate(&mut self, path: &str, len: usize) {
+        self.replacements += 1;
         let (path, len) = (path.to_owned(), len as u64);
         let _ = self.files.execute(DiskOperation::Truncate { path, len });
     }

@@ -113,6 +113,13 @@ impl ProxyHost {
         }
     }
 
+    /// Restarts the proxy with another seed, which is also its home if it has one.
+    pub(crate) fn move_to(&mut self, world: &mut World, seed: HostId) {
+        self.kill(world);
+        self.config.seeds[0].host = seed.to_string();
+        self.home = self.home.map(|_| seed);
+    }
+
     pub(crate) fn freeze(&mut self, world: &mut World, time: Duration) {
         world.note(self.host, format_args!("proxy frozen for {time:?}"));
         self.frozen_until = world.now() + time;

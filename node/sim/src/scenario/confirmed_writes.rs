@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use shoal_simnet::HostId;
 
 use crate::clients::{ClientOptions, Group};
-use crate::harness::number_at;
+use crate::harness::number_in;
 use crate::world::{SimError, World};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
@@ -72,4 +72,19 @@ impl ConfirmedWrites {
             self.promoted += 1;
         }
     }
+}
+
+/// Returns the sequence number of the last write that `host` has applied to `group`, a set of keys
+/// that are written together.
+///
+/// Returns `None` if the node is down or replies with an error.
+fn number_at(world: &mut World, host: HostId, group: Group) -> Result<Option<u64>, SimError> {
+    let (writer, kind) = group;
+    let read = kind.read(writer);
+    let read: Vec<&str> = read.iter().map(String::as_str).collect();
+    let replies = world.send_commands(host, &[&["READONLY"], &read]);
+    let Some(reply) = replies.get(1).filter(|reply| reply.as_error().is_none()) else {
+        return Ok(None);
+    };
+    number_in(host, group, reply).map(Some)
 }

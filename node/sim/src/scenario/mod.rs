@@ -31,7 +31,7 @@ pub use report::Report;
 pub use shrink::Shrunk;
 
 use crate::bug::InjectedBug;
-use crate::harness::{Outcome, check_replicas_converge};
+use crate::harness::{Outcome, check_convergence};
 use crate::node::config::config;
 use crate::world::{Options, SimError, World};
 use feed::Feed;
@@ -230,7 +230,10 @@ impl Scenario {
             watch.emit(world, event);
         }
         if self.clients > 0 {
-            check_replicas_converge(world)?;
+            world.clients.set_paused(true);
+            // Let commands in flight complete.
+            world.run_for(Duration::from_secs(2))?;
+            check_convergence(world)?;
             report.outcome.promoted = watch.check_confirmed_writes(world)?;
         }
         Ok(())

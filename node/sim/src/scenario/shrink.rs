@@ -7,6 +7,7 @@ use shoal_core::Extensions;
 use shoal_simnet::HostId;
 
 use super::{Action, Scenario, Step};
+use crate::minimize::drop_chunks;
 use crate::world::SimError;
 
 /// A minimized scenario, returned by [`Scenario::shrink`].
@@ -67,24 +68,17 @@ impl Shrunk {
 
     /// Removes steps that the scenario does not need in order to fail. Returns whether any were
     /// removed.
-    ///
-    /// Tries to remove half of the steps at once, then a quarter, and so on down to single steps.
     fn drop_steps(&mut self, trials: Trials<'_>) -> bool {
-        let before = self.scenario.steps.len();
-        let mut chunk = before.div_ceil(2);
-        while chunk > 0 {
-            let mut index = 0;
-            while index < self.scenario.steps.len() {
-                let mut smaller = self.scenario.clone();
-                let end = (index + chunk).min(smaller.steps.len());
-                smaller.steps.drain(index..end);
-                if !self.take(smaller, trials) {
-                    index += chunk;
-                }
-            }
-            chunk /= 2;
-        }
-        self.scenario.steps.len() < before
+        drop_chunks(&mut self.scenario.steps.clone(), |steps| {
+            let steps = steps.to_vec();
+            self.take(
+                Scenario {
+                    steps,
+                    ..self.scenario.clone()
+                },
+                trials,
+            )
+        })
     }
 
     /// Tries to simplify each step by halving its set of nodes or its wait time. Returns whether

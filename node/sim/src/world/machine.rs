@@ -59,7 +59,9 @@ impl World {
     /// Does nothing while the node is running.
     pub fn replace_disk(&mut self, host: HostId, nodes_conf: Option<String>) {
         if let Some(node) = self.node_mut(host).filter(|node| node.process.is_none()) {
+            let replacements = node.disk.replacements + 1;
             node.disk = Disk::default();
+            node.disk.replacements = replacements;
             if let Some(text) = nodes_conf {
                 node.disk.put(text);
             }
@@ -125,13 +127,17 @@ impl World {
     /// file's data. A nodes.conf that was saved without fsync may therefore be empty or partial
     /// afterward. Does nothing if the node is down.
     pub fn lose_power(&mut self, host: HostId) {
+        self.tear_nodes_conf(host);
+        self.crash(host, Loss::Torn);
+    }
+
+    pub(crate) fn tear_nodes_conf(&mut self, host: HostId) {
         if let Some(node) = self.nodes.get_mut(host.0 as usize)
             && node.process.is_some()
             && let Some(len) = node.disk.tear_nodes_conf(&mut self.rng)
         {
             self.note(host, format_args!("unsynced nodes.conf cut to {len} bytes"));
         }
-        self.crash(host, Loss::Torn);
     }
 
     /// Like [`Self::restart`], but the new process takes `per_key` to load each key or AOF command,
@@ -166,6 +172,13 @@ impl World {
         match fault {
             Some(fault) => self.note(host, format_args!("disk fault injected: {fault:?}")),
             None => self.note(host, format_args!("disk repaired")),
+        }
+    }
+
+    /// Limits the total size of a node's files. The node may then exit with a fatal error.
+    pub(crate) fn limit_disk(&mut self, host: HostId, capacity: Option<usize>) {
+        if let Some(node) = self.node_mut(host) {
+            node.disk.capacity = capacity;
         }
     }
 

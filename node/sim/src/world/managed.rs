@@ -32,12 +32,6 @@ impl World {
         running.map(|node| node.host)
     }
 
-    /// Returns whether a node is running, and has loaded its files.
-    pub(crate) fn has_loaded(&self, host: HostId) -> bool {
-        let process = self.node(host).and_then(|node| node.process.as_ref());
-        process.is_some_and(|process| process.has_loaded)
-    }
-
     /// Returns a field that a node's manager adds to `CLUSTER INFO`.
     pub(crate) fn manager_field(&self, host: HostId, name: &str) -> Option<&str> {
         let process = self.node(host)?.process.as_ref()?;
@@ -54,6 +48,11 @@ impl World {
     /// Returns the number of operations that have changed a machine's current disk.
     pub(crate) fn disk_changes(&self, host: HostId) -> u64 {
         self.node(host).map_or(0, |node| node.disk.changes)
+    }
+
+    /// Returns the number of operations that have removed, replaced or shortened a machine's files.
+    pub(crate) fn disk_replacements(&self, host: HostId) -> u64 {
+        self.node(host).map_or(0, |node| node.disk.replacements)
     }
 
     /// Sends a command that needs no login, and returns its reply if that arrives at once.

@@ -593,7 +593,8 @@ impl World {
             return Ok(());
         };
         node.has_failed_to_load = node.has_damaged_files && !process.has_loaded;
-        if !self.allows_fatal_errors && !node.disk.is_faulty() && !node.has_failed_to_load {
+        let is_disk_at_fault = node.disk.is_faulty() || node.disk.capacity.is_some();
+        if !self.allows_fatal_errors && !is_disk_at_fault && !node.has_failed_to_load {
             return Err(SimError::Died(format!("{host}: {reason}")));
         }
         self.crash(host, Loss::Nothing);

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use shoal_sim::{CommandOutcome, CommandRun};
 
-use crate::seeds::seeds;
+use crate::seeds::{print_minimized, seeds};
 use crate::support::extensions;
 
 /// The number of seeds in each mode in the full tier.
@@ -29,6 +29,9 @@ fn run_all(create: fn(u64) -> CommandRun) {
         }
         if let Err(error) = &report.outcome.result {
             println!("seed {seed}: {error}");
+            if failed.is_empty() {
+                print_minimized(&create(seed));
+            }
             failed.push(seed);
             continue;
         }

@@ -2,14 +2,16 @@
 
 use shoal_sim::{DiskFaultRun, Fsync, InjectedBug};
 
-use crate::seeds::{first_detection, run_half};
+use crate::seeds::{first_detection, minimizing, run_half};
 
 /// The number of seeds in the full tier.
 const SEEDS: u64 = 100;
 
 #[test]
 fn durable_writes_survive_crashes_and_disk_faults_with_even_seeds() {
-    let totals = run_half(0, SEEDS, |seed| DiskFaultRun::from_seed(seed).run());
+    let totals = run_half(0, SEEDS, |seed| {
+        minimizing(DiskFaultRun::from_seed(seed), DiskFaultRun::run)
+    });
     assert!(
         totals.acknowledged > 100 * totals.runs,
         "too few writes: {totals:?}"
@@ -18,7 +20,9 @@ fn durable_writes_survive_crashes_and_disk_faults_with_even_seeds() {
 
 #[test]
 fn durable_writes_survive_crashes_and_disk_faults_with_odd_seeds() {
-    run_half(1, SEEDS, |seed| DiskFaultRun::from_seed(seed).run());
+    run_half(1, SEEDS, |seed| {
+        minimizing(DiskFaultRun::from_seed(seed), DiskFaultRun::run)
+    });
 }
 
 /// Returns the message of the check that detects a deliberate bug.

@@ -4,7 +4,7 @@
 
 use shoal_sim::{ProxyOutcome, ProxyRun};
 
-use crate::seeds::seeds;
+use crate::seeds::{print_minimized, seeds};
 use crate::support::extensions;
 
 /// The number of seeds in each mode in the full tier.
@@ -26,6 +26,9 @@ fn run_all(create: fn(u64) -> ProxyRun) {
         }
         if let Err(error) = &report.outcome.result {
             println!("seed {seed}: {error}");
+            if failed.is_empty() {
+                print_minimized(&create(seed));
+            }
             failed.push(seed);
         } else {
             passed.push(report);

@@ -2,7 +2,7 @@
 
 #![allow(clippy::print_stdout, reason = "a test prints its totals")]
 
-use shoal_sim::{Outcome, Scenario, SimError};
+use shoal_sim::{Minimize, Outcome, Scenario, SimError};
 use shoal_testkit::by_tier;
 
 /// The maximum number of seeds of a test in the quick tier.
@@ -64,6 +64,21 @@ pub fn run_seeds(seeds: impl IntoIterator<Item = u64>, run: impl Fn(u64) -> Outc
     }
     println!("{totals:?}");
     totals
+}
+
+/// Returns the outcome of `run`, which `execute` produces. Prints its fewest faults if it fails.
+pub fn minimizing<R: Minimize>(run: R, execute: impl FnOnce(&R) -> Outcome) -> Outcome {
+    let outcome = execute(&run);
+    if outcome.result.is_err() {
+        print_minimized(&run);
+    }
+    outcome
+}
+
+/// Prints the fewest faults with which a failed run still fails.
+pub fn print_minimized(run: &impl Minimize) {
+    let minimized = run.minimize().expect("the failure is reproducible");
+    println!("minimized:\n{minimized}");
 }
 
 /// The maximum number of runs for minimizing a failed scenario.

@@ -10,7 +10,7 @@ use shoal_sim::{
 };
 
 use super::{cluster, text};
-use crate::seeds::seeds;
+use crate::seeds::{print_minimized, seeds};
 
 /// The number of seeds in the full tier.
 const SEEDS: u64 = 100;
@@ -18,15 +18,15 @@ const SEEDS: u64 = 100;
 const LOGS_MAX: usize = 20;
 /// Events that each half of the full tier must have.
 const COVERED: [&str; 17] = [
-    "check: linearizable lists",
+    "check: a linearizable list",
     "check: revoked password after a start",
     "edit: acknowledged",
-    "fault: any during the founding",
-    "fault: destroy a node",
-    "fault: isolate the leader",
-    "fault: kill a node",
-    "fault: partition a node with its zone",
-    "fault: wipe a node",
+    "fault: StallProcess",
+    "fault: Destroy",
+    "procedure: IsolateLeader",
+    "fault: Crash",
+    "scope: a zone",
+    "fault: Wipe",
     "manager: CLUSTER ADDVOTER",
     "manager: CLUSTER DELVOTER",
     "manager: CLUSTER FAILOVER",
@@ -50,6 +50,9 @@ fn run(parity: u64) {
         }
         if let Err(error) = result.outcome.result {
             println!("seed {seed}: {error}");
+            if failed.is_empty() {
+                print_minimized(&ManagedRun::from_seed(seed));
+            }
             failed.push(seed);
         }
         runs += 1;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use shoal_sim::MigrationRun;
 
-use crate::seeds::run_half;
+use crate::seeds::{minimizing, run_half};
 
 /// The number of seeds in the full tier.
 const SEEDS: u64 = 200;
@@ -23,7 +23,7 @@ fn run(parity: u64) {
         for (histogram, name) in histograms.iter_mut().zip([run.step, run.fault]) {
             *histogram.entry(name).or_insert(0u64) += 1;
         }
-        run.outcome
+        minimizing(MigrationRun::from_seed(seed), |_| run.outcome)
     });
     let [steps, faults] = histograms.into_inner();
     println!("{steps:?}\n{faults:?}");

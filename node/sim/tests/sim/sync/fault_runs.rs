@@ -6,7 +6,7 @@ use core::cell::Cell;
 
 use shoal_sim::{SimError, SyncRun};
 
-use crate::seeds::run_half;
+use crate::seeds::{minimizing, run_half};
 
 /// The number of seeds in the full tier.
 const SEEDS: u64 = 300;
@@ -18,7 +18,7 @@ fn run(parity: u64) {
         verified.update(|sum| sum + result.verified);
         replica_reads.update(|sum| sum + result.replica_reads);
         unclean.update(|sum| sum + result.unclean_failovers);
-        result.outcome
+        minimizing(SyncRun::from_seed(seed), |_| result.outcome)
     });
     let [verified, replica_reads, unclean] =
         [verified, replica_reads, unclean].map(Cell::into_inner);
@@ -48,7 +48,9 @@ fn histories_are_linearizable_with_odd_seeds() {
 #[test]
 fn histories_with_read_leases_and_tolerated_drift_are_linearizable() {
     let totals = run_half(0, SEEDS, |seed| {
-        SyncRun::from_seed(seed).with_read_leases(10).run().outcome
+        minimizing(SyncRun::from_seed(seed).with_read_leases(10), |it| {
+            it.run().outcome
+        })
     });
     assert!(totals.runs < SEEDS / 2 || totals.promoted > totals.runs);
 }

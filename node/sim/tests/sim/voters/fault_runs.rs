@@ -2,13 +2,15 @@
 
 use shoal_sim::{MigrationRun, VoterRun};
 
-use crate::seeds::run_half;
+use crate::seeds::{minimizing, run_half};
 
 /// The number of seeds in the full tier.
 const SEEDS: u64 = 200;
 
 fn run(parity: u64) {
-    let totals = run_half(parity, SEEDS, |seed| VoterRun::from_seed(seed).run());
+    let totals = run_half(parity, SEEDS, |seed| {
+        minimizing(VoterRun::from_seed(seed), VoterRun::run)
+    });
     if totals.runs >= SEEDS / 2 {
         assert!(totals.promoted > totals.runs, "{totals:?}");
     }
@@ -26,7 +28,11 @@ fn shards_serve_again_within_node_timeout_plus_two_seconds_with_odd_seeds() {
 
 #[test]
 fn interrupted_migration_with_voters_preserves_data() {
-    let run = |seed| MigrationRun::from_seed(seed).with_voters().run().outcome;
+    let run = |seed| {
+        minimizing(MigrationRun::from_seed(seed).with_voters(), |it| {
+            it.run().outcome
+        })
+    };
     let totals = run_half(0, SEEDS / 2, run);
     if totals.runs >= SEEDS / 4 {
         assert!(totals.moved >= totals.runs, "{totals:?}");

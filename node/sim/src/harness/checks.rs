@@ -1,0 +1,234 @@
+//! The checks that do not depend on a workload.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use shoal_simnet::HostId;
+use shoal_slots::{ClusterState, Slot};
+
+use super::cluster::{Cluster, Removed, TAGS, TIMEOUT};
+use super::generator;
+use crate::world::{SimError, World};
+
+/// The memory in bytes that an idle node may keep beyond its baseline, in pools and statistics.
+const MEMORY_SLACK: u64 = 16 * 1024;
+/// The capacity in bytes of the two buffers that the AOF keeps for reuse.
+const AOF_BUFFERS_MAX: u64 = 2 * 256 * 1024;
+/// The `INFO` fields that are 0 on an empty node without clients.
+const IDLE_FIELDS: [&str; 8] = [
+    "blocked_clients",
+    "tracking_clients",
+    "total_blocking_keys",
+    "pubsub_channels",
+    "pubsub_patterns",
+    "pubsubshard_channels",
+    "lazyfree_pending_objects",
+    "sync_held_clients",
+];
+
+/// Checks that nodes with the same replication ID and offset have the same data, and records which
+/// nodes are members. Skips nodes that are loading, or too busy to reply.
+pub(super) fn check_digests(cluster: &mut Cluster) -> Result<(), SimError> {
+    let mut positions = BTreeMap::new();
+    for host in cluster.hosts() {
+        let world = &mut cluster.world;
+        // Any input can end a pause. The commands that then run must precede `INFO`.
+        world.send_commands(host, &[&["PING"]]);
+        let names = ["master_replid", "master_repl_offset", "sync_state"];
+        let [Some(id), Some(offset), state] = world.peek_replication_info(host, names) else {
+            continue;
+        };
+        let is_loading = world
+            .data(host)
+            .is_some_and(|it| it.replication_status().loading);
+        // A restarted primary that yields to a replica borrows that replica's ID and offset. It
+        // reports the cluster as down meanwhile.
+        let may_be_yielding = state.is_none()
+            && world
+                .gossip(host)
+                .is_some_and(|it| it.myself().is_primary() && it.state() != ClusterState::Ok);
+        if is_loading || may_be_yielding || !world.is_in_sync(host) {
+            continue;
+        }
+        if let Some(other) = positions.insert((id, offset.clone()), host) {
+            ensure!(
+                world.digest_of(host) == world.digest_of(other),
+                "{host} and {other} have different data at offset {offset} of one history: {:?}",
+                different_keys(world, [host, other])
+            );
+        }
+        if state.is_some_and(|it| it == "member" || it == "ok" && world.owns_slots(host)) {
+            cluster.machine_mut(host).may_lack_proof = false;
+        }
+    }
+    Ok(())
+}
+
+fn different_keys(world: &World, hosts: [HostId; 2]) -> BTreeSet<String> {
+    let [one, other] = hosts.map(|host| {
+        let mut digests = BTreeSet::new();
+        let Some(keyspace) = world.data(host).map(|it| it.keyspace()) else {
+            return digests;
+        };
+        for db in 0..keyspace.database_count() {
+            for key in Slot::all().flat_map(|slot| keyspace.keys_of(db, slot, usize::MAX)) {
+                let name = format!("{} in database {db}", key.escape_ascii());
+                digests.insert((name, keyspace.digest_value(db, &key)));
+            }
+        }
+        digests
+    });
+    one.symmetric_difference(&other)
+        .map(|(name, _)| name.clone())
+        .collect()
+}
+
+/// Checks that every running replica reaches the offset and the data of its primary.
+pub(crate) fn check_convergence(world: &mut World) -> Result<(), SimError> {
+    world.run_until(TIMEOUT, |it| {
+        it.is_healthy()
+            && it.running_hosts().all(|host| it.is_in_sync(host))
+            && it.replicas_caught_up()
+    })?;
+    for (replica, primary) in world.replicas() {
+        ensure!(
+            world.digest_of(replica) == world.digest_of(primary),
+            "replica {replica} has different data from its primary {primary}: {:?}",
+            different_keys(world, [replica, primary])
+        );
+    }
+    Ok(())
+}
+
+/// Checks that no failover has left a settled shard with two primaries that own different slots.
+pub(super) fn check_shards(cluster: &Cluster) -> Result<(), SimError> {
+    for host in cluster.hosts_where(|it, _| cluster.world.owns_slots(it)) {
+        let primary = cluster.primary_of(host).unwrap_or(host);
+        let slots = |host| {
+            cluster
+                .world
+                .gossip(host)
+                .map(|it| it.slots_of(&it.my_id()))
+        };
+        let overlaps = slots(host)
+            .zip(slots(primary))
+            .is_some_and(|(one, other)| one.intersects(&other));
+        ensure!(
+            overlaps || !cluster.is_settled(),
+            "a shard is split between {host} and {primary}"
+        );
+    }
+    Ok(())
+}
+
+/// Checks that a removed node accepts no write. The rules of Redis allow it to, and they apply
+/// without voters, and to a node that has no evidence of voters.
+pub(super) fn check_serves_nothing(
+    cluster: &mut Cluster,
+    removed: Removed,
+) -> Result<(), SimError> {
+    let Removed {
+        host,
+        id,
+        is_forgotten,
+    } = removed;
+    if !(cluster.setup.is_synchronous() || cluster.setup.voters > 0 && is_forgotten) {
+        return Ok(());
+    }
+    for tag in TAGS {
+        let record = cluster.world.newest_record();
+        // Nodes can refuse to forget a member, which may then be promoted.
+        if record.and_then(|it| it.owner(Slot::of_key(tag.as_bytes()))) == cluster.world.id_of(host)
+        {
+            continue;
+        }
+        match cluster.world.ask(host, &["DEL", tag]) {
+            Ok(reply) => ensure!(
+                reply.as_error().is_some(),
+                "{host} serves as a second primary after the removal of node {id}"
+            ),
+            Err(SimError::Refused(_)) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
+}
+
+/// Records the commands that are in no node's `INFO commandstats`.
+pub(super) fn find_unexecuted_commands(cluster: &mut Cluster) -> Result<(), SimError> {
+    let catalog = cluster.setup.extensions.catalog();
+    let mut names: BTreeSet<&str> = generator::commands(&catalog)
+        .map(|spec| spec.name)
+        .collect();
+    for host in cluster.hosts() {
+        for (field, value) in Info::read(cluster, host, &["INFO", "commandstats"])?.fields() {
+            if !value.starts_with("calls=0,") {
+                names.remove(field.trim_start_matches("cmdstat_"));
+            }
+        }
+    }
+    cluster.totals.unexecuted = names;
+    Ok(())
+}
+
+/// Returns the memory of a node that has had no clients and no keys yet.
+pub(super) fn memory_baseline(cluster: &mut Cluster) -> Result<u64, SimError> {
+    let host = cluster.hosts()[0];
+    Ok(Info::read(cluster, host, &["INFO", "memory"])?.memory())
+}
+
+/// Deletes all keys, and checks that every node releases its memory and its state about clients.
+pub(super) fn check_memory(cluster: &mut Cluster) -> Result<(), SimError> {
+    let baseline = cluster.baseline;
+    cluster.ask_primaries(&["FLUSHALL"])?;
+    let limit = baseline + MEMORY_SLACK + u64::from(cluster.setup.has_aof()) * AOF_BUFFERS_MAX;
+    let deadline = cluster.world.now() + TIMEOUT;
+    for host in cluster.hosts() {
+        cluster.world.close_half_open(host)?;
+        loop {
+            cluster.world.ask(host, &["CONFIG", "RESETSTAT"])?;
+            let sections = ["INFO", "memory", "clients", "stats", "replication"];
+            let info = Info::read(cluster, host, &sections)?;
+            let nonzero = IDLE_FIELDS.into_iter().find(|name| info.number(name) > 0);
+            let memory = info.memory();
+            if memory <= limit && nonzero.is_none() {
+                break;
+            }
+            ensure!(
+                cluster.world.now() < deadline,
+                "{host} has not returned to its baseline of {baseline} bytes: {memory} bytes, \
+                 nonzero field {nonzero:?}"
+            );
+            cluster.run_for(Duration::from_millis(200))?;
+        }
+    }
+    Ok(())
+}
+
+/// A reply to `INFO`.
+struct Info(String);
+
+impl Info {
+    fn read(cluster: &mut Cluster, host: HostId, command: &[&str]) -> Result<Self, SimError> {
+        let reply = cluster.world.ask(host, command)?;
+        ensure!(reply.as_error().is_none(), "{host} refuses INFO: {reply:?}");
+        Ok(Self(
+            String::from_utf8_lossy(reply.as_bytes().unwrap_or_default()).into_owned(),
+        ))
+    }
+
+    fn fields(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.lines().filter_map(|line| line.split_once(':'))
+    }
+
+    /// Returns a numeric field, or 0 if it is absent.
+    fn number(&self, name: &str) -> u64 {
+        let field = self.fields().find(|(field, _)| *field == name);
+        field.and_then(|(_, value)| value.parse().ok()).unwrap_or(0)
+    }
+
+    /// Returns the used memory in bytes, without the replication backlog.
+    fn memory(&self) -> u64 {
+        self.number("used_memory") - self.number("mem_total_replication_buffers")
+    }
+}

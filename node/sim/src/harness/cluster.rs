@@ -1,0 +1,533 @@
+//! The simulated cluster, and the consequences of the faults that the checks must allow for.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use shoal_resp::Frame;
+use shoal_simnet::HostId;
+use shoal_slots::{NodeId, ShardId, Slot, SlotSet};
+
+use super::ledger::Ledger;
+use super::machine::Machine;
+use super::migration::{Migration, Step};
+use super::outcome::Outcome;
+use super::setup::{Persistence, SEED_NAME, Setup};
+use crate::disk::Loss;
+use crate::draw::Draw;
+use crate::log::NodeEvent;
+use crate::proxy::ProxyHost;
+use crate::world::{SimError, World};
+
+/// The hash tags of most keys. Their slots are in different shards of a cluster of three.
+pub(super) const TAGS: [&str; 3] = ["a", "b", "c"];
+/// The limit for each wait. It exceeds the minute for which failed AOF rewrites back off.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(150);
+pub(super) const INCARNATION_FILE: &str = "nodes.conf.incarnation";
+
+pub(super) struct Cluster {
+    pub(super) world: World,
+    pub(super) setup: Setup,
+    pub(super) machines: Vec<Machine>,
+    pub(super) proxies: Vec<ProxyHost>,
+    pub(super) ledger: Ledger,
+    /// Whether every acknowledged write must still exist.
+    pub(super) is_lossless: bool,
+    /// The slots of the shards that have had an unclean failover.
+    pub(super) abandoned: SlotSet,
+    /// Slots whose keys were flushed (`true`), or may have been evicted. A workload takes them.
+    pub(super) deletions: Vec<(SlotSet, bool)>,
+    /// The `maxmemory` of a large and of a small node, if memory is finite.
+    pub(super) memory_limits: Option<[u64; 2]>,
+    /// Whether something other than a plan may have given a primary more data than it can hold.
+    pub(super) may_overflow: bool,
+    /// The node that the operator has to replace. A run has at most one.
+    pub(super) removed: Option<Removed>,
+    /// The time of the last fault that may have destroyed data.
+    pub(super) last_loss: Duration,
+    /// Whether nodes may have left their shards, or the cluster.
+    pub(super) has_changed_members: bool,
+    /// The groups of slots that workloads write to, and that the operator migrates.
+    pub(super) busy_slots: Vec<Vec<Slot>>,
+    /// The last atomic migration that the operator has started.
+    pub(super) migration: Option<Migration>,
+    /// The time since which no key-by-key migration has run, or `Duration::MAX` during one.
+    pub(super) resharded_until: Duration,
+    /// The node that the next incident probably affects, unless it affects that node's primary.
+    pub(super) focus: HostId,
+    /// The memory in bytes of a node that has had no clients and no keys.
+    pub(super) baseline: u64,
+    pub(super) totals: Totals,
+    /// The shard of each busy slot, and the [`World::views`] from which it was read.
+    owners: (BTreeMap<Slot, ShardId>, u64),
+}
+
+/// A node that has lost its nodes.conf, or that the other nodes have forgotten.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Removed {
+    pub(super) host: HostId,
+    pub(super) id: NodeId,
+    pub(super) is_forgotten: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Totals {
+    pub(super) outcome: Outcome,
+    /// How often each fault, command and check has occurred.
+    pub(super) counts: BTreeMap<String, u64>,
+    /// The step of a migration at which the last incident was aimed.
+    pub(super) step: Option<Step>,
+    /// The commands that no node has executed.
+    pub(super) unexecuted: BTreeSet<&'static str>,
+}
+
+impl Totals {
+    pub(super) fn get(&self, name: &str) -> u64 {
+        self.counts.get(name).copied().unwrap_or(0)
+    }
+
+    pub(super) fn add(&mut self, name: &str, count: u64) {
+        *self.counts.entry(name.to_owned()).or_default() += count;
+    }
+}
+
+impl Cluster {
+    /// Creates the machines, and starts none.
+    pub(super) fn new(seed: u64, setup: Setup) -> Self {
+        let mut world = World::stopped(seed, setup.options.clone());
+        // The cause of a wrong state can be anywhere in the run.
+        world.log_mut().extra_entries = 4000;
+        world.log_mut().record();
+        for (host, lines) in &setup.own_conf {
+            world.append_conf(*host, lines);
+        }
+        let mut cluster = Self {
+            world,
+            setup,
+            machines: Vec::new(),
+            proxies: Vec::new(),
+            ledger: Ledger::default(),
+            is_lossless: true,
+            abandoned: SlotSet::new(),
+            deletions: Vec::new(),
+            memory_limits: None,
+            may_overflow: false,
+            removed: None,
+            last_loss: Duration::ZERO,
+            has_changed_members: false,
+            busy_slots: Vec::new(),
+            migration: None,
+            resharded_until: Duration::ZERO,
+            focus: HostId(0),
+            baseline: 0,
+            totals: Totals::default(),
+            owners: Default::default(),
+        };
+        cluster
+            .world
+            .hosts()
+            .into_iter()
+            .for_each(|host| cluster.register(host));
+        cluster
+    }
+
+    /// Starts the nodes, and forms the cluster unless they do that themselves.
+    pub(super) fn form(&mut self, draw: &mut Draw) -> Result<(), SimError> {
+        let mut hosts = self.shuffled(draw);
+        if self.setup.management.is_some() {
+            for host in hosts {
+                self.start(host)?;
+                self.run_for(Duration::from_millis(draw.pick(&[0, 0, 10, 300])))?;
+            }
+            return Ok(());
+        }
+        let (world, setup) = (&mut self.world, &self.setup);
+        if setup.meets {
+            world.start_empty();
+            world.form_cluster(setup.shards)?;
+        } else {
+            world.start_with_spare_shards(setup.shards, setup.spares)?;
+            world.run_until(TIMEOUT, World::is_fully_healthy)?;
+        }
+        hosts.sort_by_key(|host| Some(*host) != setup.arbiter);
+        match setup.voters {
+            // The target of a migration then takes its epoch without agreement.
+            0 => world.allow_epoch_conflicts(),
+            count => world.add_voters(&hosts[..count])?,
+        }
+        if setup.is_synchronous() {
+            world.set_sync_replication(setup.mode)?;
+        }
+        world.network_mut().faults_mut().delay_max = setup.network_delay;
+        self.run_for(Duration::ZERO)?;
+        self.machines
+            .iter_mut()
+            .for_each(|it| it.may_lack_proof = false);
+        Ok(())
+    }
+
+    /// Configures the next machine of the world, and registers it in DNS.
+    fn register(&mut self, host: HostId) {
+        let (world, name) = (&mut self.world, format!("node-{}", host.0));
+        let mut machine = Machine::default();
+        if let Some(management) = self.setup.management {
+            machine.zone = host.0.checked_rem(management.zones);
+            if let Some(zone) = machine.zone {
+                world.append_conf(host, &format!("availability-zone zone-{zone}\n"));
+            }
+            if management.has_hostnames {
+                world.append_conf(host, &format!("cluster-announce-hostname {name}\n"));
+            }
+        }
+        world.set_extensions(host, self.setup.extensions.clone());
+        world.set_dns(&name, &[host]);
+        self.machines.push(machine);
+        self.world.set_dns(SEED_NAME, &self.hosts());
+    }
+
+    /// Adds a stopped machine, which is large if memory is finite.
+    pub(super) fn add_machine(&mut self) -> HostId {
+        let host = self.world.add_machine();
+        self.register(host);
+        if let Some([limit, _]) = self.memory_limits {
+            self.world
+                .append_conf(host, &format!("maxmemory {limit}\n"));
+        }
+        host
+    }
+
+    pub(super) fn machine(&self, host: HostId) -> &Machine {
+        &self.machines[host.0 as usize]
+    }
+
+    pub(super) fn machine_mut(&mut self, host: HostId) -> &mut Machine {
+        &mut self.machines[host.0 as usize]
+    }
+
+    /// Returns the machines that have not been switched off for good.
+    pub(super) fn hosts(&self) -> Vec<HostId> {
+        self.hosts_where(|_, _| true)
+    }
+
+    pub(super) fn hosts_where(&self, accept: impl Fn(HostId, &Machine) -> bool) -> Vec<HostId> {
+        let all = (0..).map(HostId).zip(&self.machines);
+        let accepted = all.filter(|(host, it)| !it.is_gone && accept(*host, it));
+        accepted.map(|(host, _)| host).collect()
+    }
+
+    pub(super) fn shuffled(&self, draw: &mut Draw) -> Vec<HostId> {
+        let mut hosts = self.hosts();
+        hosts.sort_by_cached_key(|_| draw.below(256));
+        hosts
+    }
+
+    /// Returns a random running node that `accept` returns `true` for.
+    pub(super) fn pick(&self, draw: &mut Draw, accept: impl Fn(HostId) -> bool) -> Option<HostId> {
+        let hosts = self.hosts_where(|host, _| self.world.is_running(host) && accept(host));
+        (!hosts.is_empty()).then(|| draw.pick(&hosts))
+    }
+
+    /// Returns whether a running node belongs to the cluster, and does not refuse all clients.
+    pub(super) fn is_member(&self, host: HostId) -> bool {
+        let field = |name| self.world.manager_field(host, name);
+        self.world.is_running(host)
+            && self.machine(host).shard.is_some()
+            && (self.setup.management.is_none() || field("cluster_membership") == Some("member"))
+            && field("cluster_refusing_clients").is_none()
+    }
+
+    /// Returns the node on which the autopilot runs, and its state.
+    pub(super) fn autopilot(&self) -> Option<(HostId, &str)> {
+        self.world.running_hosts().find_map(|host| {
+            self.world.manager_field(host, "cluster_autopilot_detail")?;
+            Some((host, self.world.manager_field(host, "cluster_autopilot")?))
+        })
+    }
+
+    /// Returns whether the running members agree, their replicas are connected, no slot is being
+    /// imported, and the autopilot has nothing to do.
+    pub(super) fn is_settled(&self) -> bool {
+        let world = &self.world;
+        let members = self.hosts_where(|host, it| it.shard.is_some() && world.is_running(host));
+        let slots = |host: &HostId| world.gossip(*host).map(|it| it.slots_digest());
+        let is_ready = |host: &HostId| {
+            let is_importing = world
+                .data(*host)
+                .is_some_and(|it| !it.keyspace().hidden_slots().is_empty());
+            world.is_in_sync(*host) && !is_importing && slots(host) == slots(&members[0])
+        };
+        members.iter().all(is_ready)
+            && self
+                .autopilot()
+                .is_none_or(|(_, state)| state == "idle" || state == "off")
+    }
+
+    /// Returns the machine that has the files of the node `id`.
+    pub(super) fn host_of(&self, id: NodeId) -> Option<HostId> {
+        let index = self.machines.iter().position(|it| it.id == Some(id));
+        index.map(|it| HostId(it as u32))
+    }
+
+    /// Returns the machines in the shard of `host`, including `host` and those that are down.
+    pub(super) fn shard_of(&self, host: HostId) -> Vec<HostId> {
+        let shard = self.machine(host).shard;
+        self.hosts_where(|other, it| other == host || shard.is_some() && it.shard == shard)
+    }
+
+    /// Returns the running node of `host`'s shard that claims slots with the greatest epoch.
+    pub(super) fn primary_of(&self, host: HostId) -> Option<HostId> {
+        let owners = self
+            .shard_of(host)
+            .into_iter()
+            .filter(|it| self.world.owns_slots(*it));
+        owners.max_by_key(|host| self.world.gossip(*host).map(|it| it.myself().config_epoch))
+    }
+
+    /// Returns `host` unless it leads its shard, and otherwise one of its replicas if it has any.
+    pub(super) fn replica_near(&self, host: HostId) -> HostId {
+        let (primary, shard) = (self.primary_of(host), self.shard_of(host).into_iter());
+        (shard.min_by_key(|it| (Some(*it) == primary, *it != host))).unwrap_or(host)
+    }
+
+    /// Advances time, updates what is known about the machines, and checks conservation.
+    pub(super) fn run_for(&mut self, time: Duration) -> Result<(), SimError> {
+        self.world.run_for(time)?;
+        for (_, event) in self.world.log_mut().take_recorded() {
+            if let NodeEvent::Noted(host, text) = event
+                && text.contains("Promoting the newest copy")
+            {
+                let proven = self.proven_members(host);
+                ensure!(
+                    proven.is_empty(),
+                    "{host} starts an unclean failover despite {proven:?}"
+                );
+                self.count("cluster: promotes the newest copy");
+                self.is_lossless = false;
+            }
+        }
+        for (host, machine) in (0..).map(HostId).zip(&mut self.machines) {
+            machine.lag.poll(&mut self.world, host, self.setup.lag)?;
+            self.totals.outcome.promoted += u64::from(machine.observe(&self.world, host));
+        }
+        self.count_moves();
+        let evicts =
+            |host| (self.world.data(host)).is_some_and(|it| it.keyspace().stats().evicted > 0);
+        if self.may_overflow && self.world.running_hosts().any(evicts) {
+            self.ledger.release();
+        }
+        if !self.is_lossless {
+            self.ledger.acknowledged = 0;
+        }
+        (self.ledger).check(&self.world, self.setup.persistence != Persistence::None)
+    }
+
+    fn count_moves(&mut self) {
+        let (owners, views) = &mut self.owners;
+        if core::mem::replace(views, self.world.views()) == *views && !owners.is_empty() {
+            return;
+        }
+        for slot in self.busy_slots.iter().flatten() {
+            let owner = self.world.owner_of_slot(*slot);
+            if let Some(shard) = owner.and_then(|it| self.machines[it.0 as usize].shard) {
+                let has_moved = owners.insert(*slot, shard).is_some_and(|old| old != shard);
+                self.totals.outcome.moved += u64::from(has_moved);
+            }
+        }
+    }
+
+    pub(super) fn count(&mut self, name: &str) {
+        self.totals.add(name, 1);
+    }
+
+    /// Counts and logs something that the run does to `host`.
+    pub(super) fn record(&mut self, host: HostId, name: &str) {
+        self.count(name);
+        self.world.note(host, format_args!("> {name}"));
+    }
+
+    /// Delays the next `round_trips` between the planes of `host`.
+    pub(super) fn delay_control_plane(&mut self, host: HostId, round_trips: u32) {
+        let lag = &mut self.machines[host.0 as usize].lag;
+        lag.extend(&mut self.world, host, round_trips);
+    }
+
+    pub(super) fn crash(&mut self, host: HostId, loss: Loss) {
+        self.machine_mut(host).power_losses += u32::from(loss != Loss::Nothing);
+        // A node that has handed its keys to this one cannot know that they are lost now.
+        let (served, shard) = (self.ledger.visible(host), self.shard_of(host));
+        for other in self.hosts().into_iter().filter(|it| !shard.contains(it)) {
+            self.ledger.waive(
+                other,
+                if self.world.owns_slots(host) {
+                    served
+                } else {
+                    0
+                },
+            );
+        }
+        self.world.crash(host, loss);
+        self.last_loss = self.world.elapsed();
+        self.ledger.excuse(&self.world);
+    }
+
+    /// Kills a node, and empties its disk.
+    pub(super) fn wipe(&mut self, host: HostId) {
+        self.crash(host, Loss::Unsynced);
+        self.world.replace_disk(host, None);
+        self.ledger.excuse(&self.world);
+        let machine = self.machine_mut(host);
+        (machine.id, machine.shard, machine.may_lack_proof) = (None, None, true);
+        self.has_changed_members = true;
+    }
+
+    /// Switches a machine off for good, and removes it from DNS.
+    pub(super) fn switch_off(&mut self, host: HostId) {
+        self.wipe(host);
+        self.machine_mut(host).is_gone = true;
+        self.world.set_dns(&format!("node-{}", host.0), &[]);
+        self.world.set_dns(SEED_NAME, &self.hosts());
+    }
+
+    /// Starts a node if it is down. Deletes data that it has refused to load after a loss of files.
+    pub(super) fn start(&mut self, host: HostId) -> Result<(), SimError> {
+        if self.world.is_running(host) || self.machine(host).is_gone {
+            return Ok(());
+        }
+        let (now, has_claim) = (self.world.elapsed(), self.has_claim(host));
+        let machine = self.machine_mut(host);
+        (machine.started, machine.had_majority, machine.disturbed) = (now, now, now);
+        (machine.lacked_majority, machine.skips_save) = (None, false);
+        machine.may_lack_proof |= !has_claim;
+        if self.world.has_failed_to_load(host) {
+            self.world.lose_files(host, |path| {
+                !path.starts_with("nodes.conf") || path == INCARNATION_FILE
+            });
+            self.ledger.excuse(&self.world);
+        }
+        let has_id = self.world.nodes_conf(host).is_some();
+        match self.world.restart(host) {
+            // Refusing to start is one way not to become a second primary.
+            Err(SimError::CannotStart(_)) if self.is_removed(host) => return Ok(()),
+            result => result?,
+        }
+        let id = self.world.id_of(host).filter(|_| has_id);
+        ensure!(
+            id.is_none_or(|it| self.machine(host).ids.contains(&it)),
+            "{host} has restarted with a new ID, although its nodes.conf was not deleted"
+        );
+        self.machines[host.0 as usize].observe(&self.world, host);
+        Ok(())
+    }
+
+    pub(super) fn has_small_nodes(&self) -> bool {
+        self.memory_limits
+            .is_some_and(|[large, small]| small < large)
+    }
+
+    pub(super) fn is_removed(&self, host: HostId) -> bool {
+        self.removed.is_some_and(|it| it.host == host)
+    }
+
+    /// Returns whether the incarnation file of `host` claims that the data files are complete.
+    pub(super) fn has_claim(&self, host: HostId) -> bool {
+        let saves = match self.setup.persistence {
+            Persistence::None => false,
+            // Unrestricted explorers also send `SHUTDOWN NOSAVE`. Their runs are not lossless.
+            Persistence::Snapshots(_) => self.is_lossless && !self.machine(host).skips_save,
+            Persistence::Aof(_) => true,
+        };
+        saves && (self.world.file(host, INCARNATION_FILE)).is_some_and(|it| it.ends_with(b"\n"))
+    }
+
+    /// Returns the members of the sync set of `host`'s shard that must be electable when they run.
+    pub(super) fn proven_members(&self, host: HostId) -> Vec<HostId> {
+        let record = self.world.newest_record();
+        let mut hosts = self.shard_of(host);
+        hosts.retain(|host| {
+            let machine = self.machine(*host);
+            let entries = record.iter().flat_map(|it| it.shards().values());
+            let mut sets = entries.filter_map(|entry| entry.sync.as_ref());
+            !machine.may_lack_proof
+                && !self.is_removed(*host)
+                && (self.world.is_running(*host) && !machine.skips_save || self.has_claim(*host))
+                && sets.any(|set| machine.id.is_some_and(|id| set.members.contains_key(&id)))
+        });
+        hosts
+    }
+
+    /// Records the operator's consent to lose what the rest of the shard has, and `host` lacks.
+    pub(super) fn accept_copy_of(&mut self, host: HostId) {
+        self.is_lossless = false;
+        for other in self.shard_of(host).into_iter().filter(|it| *it != host) {
+            self.ledger.waive(other, !self.ledger.in_memory(host));
+        }
+    }
+
+    /// Sends an operator's command without waiting for the reply. Returns `false` if the node is
+    /// down, or has refused the command at once.
+    pub(super) fn send(&mut self, host: HostId, command: &str) -> bool {
+        let replies = self.world.send_as_operator(host, command);
+        if let Some(error) = replies.first().and_then(Frame::as_error) {
+            self.world
+                .note(host, format_args!("reply: {}", error.escape_ascii()));
+            return false;
+        }
+        self.world.is_running(host)
+    }
+
+    /// Starts an atomic migration. Returns `false` if it was refused.
+    pub(super) fn migrate(&mut self, source: HostId, target: HostId, slots: &SlotSet) -> bool {
+        let ranges = slots
+            .ranges()
+            .map(|it| format!("{} {} ", it.start(), it.end()));
+        let (ranges, id) = (String::from_iter(ranges), self.world.id_of(target));
+        let command = id.map(|id| format!("CLUSTER MIGRATESLOTS SLOTSRANGE {ranges}NODE {id}"));
+        let is_started = command.is_some_and(|it| self.send(source, &it));
+        if is_started {
+            let slots = slots.iter().take(8).collect();
+            self.migration = Some(Migration {
+                source,
+                target,
+                slots,
+            });
+            self.may_overflow = true;
+        }
+        is_started
+    }
+
+    /// Waits until the slots of [`TAGS`] accept writes, which failovers and atomic migrations pause.
+    pub(super) fn await_writes(&mut self) -> Result<(), SimError> {
+        TAGS.into_iter().try_for_each(|key| {
+            self.ask_owner(Slot::of_key(key.as_bytes()), &["DEL", key])
+                .map(drop)
+        })
+    }
+
+    /// Calls [`Self::ask_owner`] for each shard that has slots.
+    pub(super) fn ask_primaries(&mut self, words: &[&str]) -> Result<(), SimError> {
+        let views = self
+            .world
+            .running_hosts()
+            .filter_map(|it| self.world.gossip(it));
+        let slots = Vec::from_iter(views.filter_map(|it| it.slots_of(&it.my_id()).first()));
+        slots
+            .into_iter()
+            .try_for_each(|slot| self.ask_owner(slot, words).map(drop))
+    }
+
+    /// Repeats an idempotent command at the owner of `slot` until it succeeds.
+    pub(super) fn ask_owner(&mut self, slot: Slot, words: &[&str]) -> Result<Frame, SimError> {
+        let deadline = self.world.now() + TIMEOUT;
+        loop {
+            let owner = self.world.owner_of_slot(slot);
+            match owner.map(|host| self.world.ask(host, words)) {
+                Some(Ok(reply)) if reply.as_error().is_none() => return Ok(reply),
+                Some(Err(error)) if !matches!(error, SimError::Refused(_)) => return Err(error),
+                last => ensure!(
+                    self.world.now() < deadline,
+                    "slot {slot} is not served: {last:?}"
+                ),
+            }
+            self.run_for(Duration::from_millis(100))?;
+        }
+    }
+}

@@ -1,0 +1,198 @@
+//! The conservation check: no action of a node removes the last copy of a write.
+//!
+//! The check follows *witnesses*, which are keys that are written once and never deleted. It knows
+//! which machines have each witness in memory and in a file. A witness is *protected* once every
+//! replica has acknowledged it, or once any acknowledgment promises that it survives. A protected
+//! witness must keep a copy. If a file has had it, it must keep a file. Only a fault, the exit of a
+//! process, and the operator's consent excuse a loss.
+
+mod files;
+
+use shoal_simnet::HostId;
+use shoal_slots::UnixMillis;
+
+use crate::world::{SimError, World};
+use files::Files;
+
+/// The start of each witness's key. Its number follows, in three digits.
+const PREFIX: &str = "witness";
+
+/// A set of witnesses, with one bit for each.
+pub(super) type Set = u128;
+
+#[derive(Default)]
+pub(super) struct Ledger {
+    keys: Vec<String>,
+    machines: Vec<Copies>,
+    /// The witnesses that every replica has acknowledged.
+    pub(super) replicated: Set,
+    /// The witnesses that are protected only while the run is lossless.
+    pub(super) acknowledged: Set,
+    /// The witnesses that must keep a file.
+    saved: Set,
+}
+
+/// The witnesses on one machine.
+#[derive(Clone, Default)]
+struct Copies {
+    memory: Set,
+    /// The part of `memory` that is not in the slots of an unfinished import.
+    visible: Set,
+    on_disk: Set,
+    /// The copies whose loss is accepted.
+    waived: Set,
+    /// The number of the running process.
+    process: Option<u64>,
+    /// The state in which `memory` was read: the number of keys and whether the node was loading
+    /// or importing.
+    version: Option<(usize, bool, bool)>,
+    files: Files,
+}
+
+/// The copies that have disappeared since the last reading, and whose loss is excused.
+#[derive(Default)]
+struct Excused {
+    copies: Set,
+    files: Set,
+}
+
+impl Ledger {
+    /// Returns the key and the bit of a new witness, unless there are too many.
+    pub(super) fn add(&mut self, tag: &str) -> Option<(String, Set)> {
+        let bit = Set::checked_shl(1, self.keys.len() as u32)?;
+        let key = format!("{PREFIX}{:03}{{{tag}}}", self.keys.len());
+        self.keys.push(key.clone());
+        Some((key, bit))
+    }
+
+    /// Returns the witnesses whose key `accept` returns `true` for.
+    pub(super) fn select(&self, accept: impl Fn(&[u8]) -> bool) -> Set {
+        select(&self.keys, accept)
+    }
+
+    /// Returns the key of the first witness of a set that is not empty.
+    pub(super) fn first_key(&self, set: Set) -> &str {
+        &self.keys[set.trailing_zeros() as usize]
+    }
+
+    pub(super) fn in_memory(&self, host: HostId) -> Set {
+        self.machines.get(host.0 as usize).map_or(0, |it| it.memory)
+    }
+
+    /// Returns the witnesses that a node has in memory, outside of unfinished imports.
+    pub(super) fn visible(&self, host: HostId) -> Set {
+        self.machines
+            .get(host.0 as usize)
+            .map_or(0, |it| it.visible)
+    }
+
+    /// Accepts the loss of these copies on `host`.
+    pub(super) fn waive(&mut self, host: HostId, set: Set) {
+        if let Some(copies) = self.machines.get_mut(host.0 as usize) {
+            copies.waived |= set & (copies.memory | copies.on_disk);
+        }
+    }
+
+    /// Ends the protection of all witnesses so far.
+    pub(super) const fn release(&mut self) {
+        (self.replicated, self.acknowledged, self.saved) = (0, 0, 0);
+    }
+
+    /// Checks the changes since the last call. Files count as saved only if `is_persistent`.
+    pub(super) fn check(&mut self, world: &World, is_persistent: bool) -> Result<(), SimError> {
+        let excused = self.read(world, false);
+        let (held, on_disk) = self.totals();
+        let lost = (self.replicated | self.acknowledged) & !held & !excused.copies;
+        ensure!(
+            lost == 0,
+            "the last copy of {} keys is gone, such as {}",
+            lost.count_ones(),
+            self.first_key(lost)
+        );
+        let unsaved = self.saved & !on_disk & !excused.files;
+        ensure!(
+            unsaved == 0,
+            "the last file with {} saved keys is gone, such as {}",
+            unsaved.count_ones(),
+            self.first_key(unsaved)
+        );
+        self.settle(&excused);
+        for copies in self.machines.iter().filter(|_| is_persistent) {
+            self.saved |= copies.on_disk & copies.visible & !copies.waived;
+        }
+        self.saved &= self.replicated | self.acknowledged;
+        Ok(())
+    }
+
+    /// Accepts all changes since the last call, because a fault has caused them.
+    pub(super) fn excuse(&mut self, world: &World) {
+        let excused = self.read(world, true);
+        self.settle(&excused);
+    }
+
+    fn settle(&mut self, excused: &Excused) {
+        let (held, _) = self.totals();
+        self.replicated &= held;
+        self.acknowledged &= held;
+        // The remaining files may be those of former owners, which nothing has to keep.
+        self.saved &= !excused.files;
+    }
+
+    /// Returns the witnesses that have any copy, and those that have a file.
+    fn totals(&self) -> (Set, Set) {
+        let add =
+            |(held, on_disk), it: &Copies| (held | it.memory | it.on_disk, on_disk | it.on_disk);
+        self.machines.iter().fold((0, 0), add)
+    }
+
+    fn read(&mut self, world: &World, is_fault: bool) -> Excused {
+        let mut excused = Excused::default();
+        if self.keys.is_empty() {
+            return excused;
+        }
+        (self.machines).resize(world.options().nodes as usize, Copies::default());
+        for (host, copies) in (0..).map(HostId).zip(&mut self.machines) {
+            let (memory, on_disk, process) = (copies.memory, copies.on_disk, copies.process);
+            copies.read(world, host, &self.keys);
+            let waived = if is_fault { Set::MAX } else { copies.waived };
+            let exited = if process == copies.process { 0 } else { memory };
+            let files = on_disk & !copies.on_disk & waived;
+            excused.files |= files;
+            excused.copies |= files | exited | memory & !copies.memory & waived;
+            copies.waived &= copies.memory | copies.on_disk;
+        }
+        excused
+    }
+}
+
+impl Copies {
+    fn read(&mut self, world: &World, host: HostId, keys: &[String]) {
+        self.on_disk = self.files.read(world, host);
+        let data = world.data(host);
+        let process = data.and(world.starts_of(host));
+        let version = data.map(|data| {
+            let (keyspace, is_loading) = (data.keyspace(), data.replication_status().loading);
+            (
+                keyspace.total_keys(),
+                is_loading,
+                keyspace.hidden_slots().is_empty(),
+            )
+        });
+        if (process, version) != (self.process, self.version) {
+            (self.process, self.version) = (process, version);
+            let keyspace = data.map(|it| it.keyspace());
+            self.memory = select(keys, |key| {
+                keyspace.is_some_and(|it| it.contains(0, key, UnixMillis(0)))
+            });
+            self.visible =
+                self.memory & select(keys, |key| keyspace.is_some_and(|it| !it.is_hidden(key)));
+        }
+    }
+}
+
+fn select(keys: &[String], accept: impl Fn(&[u8]) -> bool) -> Set {
+    let bits = keys.iter().enumerate();
+    bits.fold(0, |set, (index, key)| {
+        set | Set::from(accept(key.as_bytes())) << index
+    })
+}

@@ -1,0 +1,93 @@
+//! What the harness knows about one machine, also while its node is down.
+
+use core::time::Duration;
+use std::collections::BTreeSet;
+
+use shoal_simnet::HostId;
+use shoal_slots::{NodeId, Role, ShardId, Slot, SlotSet};
+
+use super::lag::Lag;
+use crate::world::World;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Machine {
+    /// The ID of the node when it last ran. `None` once the disk is lost.
+    pub(super) id: Option<NodeId>,
+    /// All IDs that the machine has had.
+    pub(super) ids: BTreeSet<NodeId>,
+    /// The shard of the node when it last ran, unless it knew no other node.
+    pub(super) shard: Option<ShardId>,
+    pub(super) zone: Option<u32>,
+    /// Whether the machine has been switched off for good.
+    pub(super) is_gone: bool,
+    /// Whether the node may have lost its data or its incarnation since it was last seen as a member.
+    pub(super) may_lack_proof: bool,
+    /// Whether the node was told to exit without saving. It leaves a claim that no file proves.
+    pub(super) skips_save: bool,
+    pub(super) power_losses: u32,
+    pub(super) lag: Lag,
+    pub(super) started: Duration,
+    /// The last time at which the node was suspended or could reach a majority of its voters.
+    pub(super) had_majority: Duration,
+    /// The last time at which the node was suspended or could not reach such a majority.
+    pub(super) lacked_majority: Option<Duration>,
+    /// The last time at which the node was down or suspended, or the network was partitioned.
+    pub(super) disturbed: Duration,
+    owns_slots: bool,
+    is_replica: bool,
+    full_resyncs: u64,
+}
+
+impl Machine {
+    /// Updates the record from the node's state. Returns whether the node has just been promoted.
+    pub(super) fn observe(&mut self, world: &World, host: HostId) -> bool {
+        if !is_active(world, host) || world.network().is_partitioned() {
+            self.disturbed = world.elapsed();
+        }
+        let resyncs = world.full_resyncs(host);
+        self.may_lack_proof |= core::mem::replace(&mut self.full_resyncs, resyncs) != resyncs;
+        let Some(gossip) = world.gossip(host) else {
+            return false;
+        };
+        if self.id.replace(gossip.my_id()) != self.id {
+            self.ids.insert(gossip.my_id());
+        }
+        let has_peers = gossip.nodes().filter(|it| !it.handshake).nth(1).is_some();
+        self.shard = has_peers.then(|| gossip.my_shard());
+        let owns_slots = world.owns_slots(host);
+        // A demotion can abort a script that has written.
+        self.may_lack_proof |= core::mem::replace(&mut self.owns_slots, owns_slots) && !owns_slots;
+        core::mem::replace(&mut self.is_replica, !gossip.myself().is_primary()) && owns_slots
+    }
+}
+
+/// Returns whether a node is running and not suspended.
+pub(super) fn is_active(world: &World, host: HostId) -> bool {
+    world.is_running(host) && !world.is_process_suspended(host)
+}
+
+/// Returns whether a node is running as a primary.
+pub(super) fn is_primary(world: &World, host: HostId) -> bool {
+    world
+        .gossip(host)
+        .is_some_and(|it| it.myself().is_primary())
+}
+
+/// Returns the ID of a running node's primary, or its own ID if it is a primary.
+pub(super) fn primary_id(world: &World, host: HostId) -> Option<NodeId> {
+    let me = world.gossip(host)?.myself();
+    Some(me.primary.unwrap_or(me.id))
+}
+
+/// Returns whether the data plane of `host` considers itself the primary of `slot`.
+pub(super) fn claims(world: &World, host: HostId, slot: Slot) -> bool {
+    let view = world.data(host).map(|data| data.view());
+    view.is_some_and(|view| view.my_role() == Role::Primary && view.is_mine(slot))
+}
+
+/// Returns the slots that a node [`claims`].
+pub(super) fn claimed_slots(world: &World, host: HostId) -> SlotSet {
+    Slot::all()
+        .filter(|slot| claims(world, host, *slot))
+        .collect()
+}

@@ -1,0 +1,226 @@
+//! Executes a schedule: waits for each entry's trigger, starts its incident, and repairs faults.
+
+use core::time::Duration;
+use std::collections::VecDeque;
+
+use shoal_core::PrimaryLinkStatus;
+use shoal_simnet::HostId;
+use shoal_slots::Instant;
+
+use super::checks::{check_digests, check_shards};
+use super::cluster::Cluster;
+use super::fault::Fault;
+use super::migration::Step;
+use super::operator::Operator;
+use super::schedule::{Entry, Incident, Procedure, Role, Trigger};
+use crate::draw::Draw;
+use crate::world::SimError;
+
+#[derive(Default)]
+pub(super) struct Nemesis {
+    entries: VecDeque<Entry>,
+    /// The start of the wait for the first entry, and the [`World::views`](crate::World) then.
+    waiting_since: (Instant, u64),
+    /// The time of the first entry, once its trigger has fired.
+    due: Option<Instant>,
+    /// The node whose state has fired the trigger.
+    triggered: Option<HostId>,
+    /// The focus of the previous entry.
+    focus: Option<u32>,
+    repairs: Vec<(Instant, Fault, HostId)>,
+    /// A line for each incident that has started.
+    pub(super) record: Vec<String>,
+}
+
+impl Nemesis {
+    pub(super) fn schedule(&mut self, entries: impl IntoIterator<Item = Entry>, cluster: &Cluster) {
+        self.entries.extend(entries);
+        self.restart_wait(cluster);
+    }
+
+    /// Starts the pause before the next entry anew.
+    pub(super) fn restart_wait(&mut self, cluster: &Cluster) {
+        self.waiting_since = (cluster.world.now(), cluster.world.views());
+        (self.due, self.triggered) = (None, None);
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.entries.is_empty() && self.repairs.is_empty()
+    }
+
+    /// Returns whether the next incident is aimed at a step that can be shorter than a tick.
+    pub(super) fn needs_every_event(&self) -> bool {
+        (self.entries.front()).is_some_and(|it| matches!(it.trigger, Some(Trigger::Migration(_))))
+    }
+
+    pub(super) fn repair_later(&mut self, due: Instant, fault: Fault, host: HostId) {
+        self.repairs.push((due, fault, host));
+    }
+
+    /// Forgets the pending repairs, because the caller repairs everything.
+    pub(super) fn cancel_repairs(&mut self) {
+        self.repairs.clear();
+    }
+
+    /// Performs the repairs that are due.
+    pub(super) fn repair(&mut self, cluster: &mut Cluster) -> Result<(), SimError> {
+        let now = cluster.world.now();
+        for (_, fault, host) in Vec::from_iter(self.repairs.extract_if(.., |it| it.0 <= now)) {
+            cluster
+                .world
+                .note(host, format_args!("> repair: {fault:?}"));
+            // A shutdown can depend on a fault that lasts until the end of the schedule.
+            if !fault.repair(cluster, host)? && !self.entries.is_empty() {
+                self.repair_later(now + cluster.setup.node_timeout() / 5, fault, host);
+            }
+        }
+        Ok(())
+    }
+
+    /// Starts the next fault or operation if it is due. Returns a procedure that is due instead,
+    /// unless another one `is_busy`.
+    pub(super) fn poll(
+        &mut self,
+        cluster: &mut Cluster,
+        operator: &mut Operator,
+        is_busy: bool,
+    ) -> Result<Option<(Procedure, HostId, Entry)>, SimError> {
+        let Some(entry) = self.entries.front().copied() else {
+            return Ok(None);
+        };
+        let waits_for_procedure = matches!(entry.incident, Incident::Procedure(_))
+            || entry.trigger == Some(Trigger::Success);
+        if is_busy && waits_for_procedure || !self.is_due(cluster, operator, &entry) {
+            return Ok(None);
+        }
+        self.entries.pop_front();
+        if let Some(Trigger::Migration(_)) = entry.trigger
+            && let Some(step) =
+                (cluster.migration.as_ref()).and_then(|it| it.step(&mut cluster.world))
+        {
+            cluster.totals.step = Some(step);
+            cluster.count(&format!("trigger: migration step {step:?}"));
+        } else {
+            check_digests(cluster)?;
+            check_shards(cluster)?;
+        }
+        // The ledger must see what the nodes have done so far, before a fault excuses it.
+        cluster.run_for(Duration::ZERO)?;
+        let host = self.choose_host(cluster, &entry);
+        self.restart_wait(cluster);
+        let mut draw = Draw::new(entry.seed.into());
+        let name = match entry.incident {
+            Incident::Fault(fault) => {
+                cluster
+                    .world
+                    .note(host, format_args!("> injecting {fault:?}"));
+                let victims = fault.apply(cluster, host, &mut draw)?;
+                let is_lossy = fault.is_lossy() && !victims.is_empty();
+                cluster.is_lossless &= cluster.setup.is_synchronous() || !is_lossy;
+                cluster.may_overflow |= is_lossy && cluster.has_small_nodes();
+                for (index, victim) in (0..).zip(&victims) {
+                    // The nodes of one fault return at slightly different times.
+                    let lasts = entry.lasts + entry.lasts * draw.below(50 * index.min(1) + 1) / 100;
+                    self.repair_later(
+                        cluster.world.now() + lasts + cluster.setup.tick,
+                        fault,
+                        *victim,
+                    );
+                }
+                (!victims.is_empty()).then(|| format!("fault: {fault:?}"))
+            }
+            Incident::Operation(operation) => {
+                let started = operation.start(cluster, operator, host, &mut draw);
+                started.map(|()| format!("operation: {operation:?}"))
+            }
+            Incident::Procedure(procedure) => Some(format!("procedure: {procedure:?}")),
+        };
+        match name {
+            Some(name) => {
+                cluster.record(host, &name);
+                let (at, Entry { trigger, lasts, .. }) = (cluster.world.elapsed(), entry);
+                self.record.push(format!(
+                    "{at:.3?} at {host}: {name} (trigger {trigger:?}, for {lasts:?})"
+                ));
+            }
+            // No effect will come that the next entry could wait for.
+            None => self.waiting_since.1 = u64::MAX,
+        }
+        Ok(match entry.incident {
+            Incident::Procedure(procedure) => Some((procedure, host, entry)),
+            _ => None,
+        })
+    }
+
+    fn is_due(&mut self, cluster: &mut Cluster, operator: &Operator, entry: &Entry) -> bool {
+        let (now, (since, views)) = (cluster.world.now(), self.waiting_since);
+        let timeout = cluster.setup.node_timeout();
+        let has_fired = self.due.is_some()
+            || match entry.trigger {
+                None => true,
+                Some(Trigger::Success) => {
+                    // The autopilot starts many goals only after a grace period.
+                    let patience = cluster
+                        .setup
+                        .management
+                        .map_or(timeout * 6, |it| it.grace * 10);
+                    let is_quiet = !operator.has_tool()
+                        && cluster.is_settled()
+                        && (cluster.migration.as_ref()).is_none_or(|it| {
+                            it.step(&mut cluster.world)
+                                .is_none_or(|it| it == Step::Finished)
+                        });
+                    let has_succeeded = is_quiet && cluster.world.views() != views;
+                    if has_succeeded && views != u64::MAX {
+                        cluster.count("trigger: directly after a success");
+                    }
+                    has_succeeded || now > since + if is_quiet { timeout * 2 } else { patience }
+                }
+                Some(Trigger::Calm) => {
+                    let is_calm = |host| {
+                        cluster.world.elapsed() > cluster.machine(host).disturbed + timeout * 2
+                    };
+                    cluster.hosts().into_iter().all(is_calm) || now > since + timeout * 8
+                }
+                Some(Trigger::Migration(step)) => {
+                    let reached =
+                        (cluster.migration.as_ref()).map(|it| it.step(&mut cluster.world));
+                    reached.is_none_or(|it| it >= Some(step)) || now > since + timeout * 3 / 2
+                }
+                Some(trigger) => {
+                    self.triggered = cluster
+                        .hosts()
+                        .into_iter()
+                        .find(|it| is_in_state(cluster, *it, trigger));
+                    self.triggered.is_some() || now > since + timeout * 3 / 2
+                }
+            };
+        has_fired && now >= *self.due.get_or_insert(now + entry.pause)
+    }
+
+    fn choose_host(&mut self, cluster: &mut Cluster, entry: &Entry) -> HostId {
+        let hosts = cluster.hosts();
+        if self.focus.replace(entry.focus) != self.focus || !hosts.contains(&cluster.focus) {
+            cluster.focus = hosts[entry.focus as usize % hosts.len()];
+        }
+        cluster.focus = self.triggered.unwrap_or(cluster.focus);
+        let host = match entry.role {
+            Role::Itself => None,
+            Role::Primary => cluster.primary_of(cluster.focus),
+            Role::Leader => cluster.autopilot().map(|(host, _)| host),
+        };
+        host.unwrap_or(cluster.focus)
+    }
+}
+
+fn is_in_state(cluster: &Cluster, host: HostId, trigger: Trigger) -> bool {
+    cluster.world.data(host).is_some_and(|data| {
+        let status = data.replication_status();
+        match trigger {
+            Trigger::Loading => status.loading,
+            Trigger::Empty => status.loading && data.keyspace().total_keys() < 4,
+            Trigger::Lagging => cluster.machine(host).lag.is_active(),
+            _ => matches!(status.link, PrimaryLinkStatus::Down { .. }),
+        }
+    })
+}

@@ -1,0 +1,210 @@
+//! The operator's unfinished work: commands that await replies, wishes, and nodes that have left.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use shoal_core::shoal_coordinator::shoal_record::Record;
+use shoal_lifecycle::Goal;
+use shoal_simnet::HostId;
+use shoal_slots::NodeId;
+
+use super::cluster::Cluster;
+use super::setup::Policy;
+use super::tool::{Command, Tool};
+use crate::disk::Loss;
+use crate::draw::Draw;
+use crate::world::{SimError, World};
+
+/// The pause before a command that has failed is repeated.
+const RETRY_INTERVAL: Duration = Duration::from_millis(300);
+/// The time after which the operator attends to a node that has been reset.
+const RESET_DELAY: Duration = Duration::from_millis(300);
+/// The time after which the operator gives up a forgotten node.
+const REJOIN_TIME: Duration = Duration::from_secs(20);
+
+#[derive(Default)]
+pub(super) struct Operator {
+    /// The target that the operator has last asked for.
+    pub(super) policy: Policy,
+    /// Whether the autopilot's options may differ from `policy`, or it may be paused.
+    pub(super) has_changed_options: bool,
+    /// For each node that was drained, whether that is still wanted.
+    pub(super) drains: BTreeMap<NodeId, bool>,
+    out_since: BTreeMap<HostId, Duration>,
+    /// The commands whose outcome does not matter.
+    commands: Vec<Command>,
+    /// The connection that holds the topology lock, and the time at which to close it.
+    lock: Option<(Command, Duration)>,
+    tool: Option<Tool>,
+    /// The commands that are repeated until they succeed, after all `commands` have ended. One that
+    /// names a node is dropped if that node is not a member.
+    duties: VecDeque<(String, Option<NodeId>)>,
+    attempt: Option<Command>,
+    next_attempt: Duration,
+    last_error: String,
+}
+
+impl Operator {
+    pub(super) fn wants_drained(&self, id: NodeId) -> bool {
+        self.drains.get(&id) == Some(&true)
+    }
+
+    pub(super) const fn has_tool(&self) -> bool {
+        self.tool.is_some()
+    }
+
+    /// Returns the command that has yet to succeed, if there is one.
+    pub(super) fn problem(&self) -> Option<String> {
+        if !self.commands.is_empty() || self.has_tool() {
+            return Some("a command has not ended".into());
+        }
+        let (command, _) = self.duties.front()?;
+        Some(format!("{command} has not succeeded: {}", self.last_error))
+    }
+
+    /// Sends a command, and keeps its connection open until the reply arrives.
+    pub(super) fn send(&mut self, world: &mut World, host: HostId, command: &str) {
+        let words = Vec::from_iter(command.split_whitespace());
+        self.commands.push(Command::send(world, host, &words));
+    }
+
+    /// Holds the topology lock for `time`, unless the operator already does.
+    pub(super) fn take_lock(&mut self, world: &mut World, host: HostId, time: Duration) {
+        self.lock.get_or_insert_with(|| {
+            let command = Command::send(world, host, &["CLUSTER", "LOCK", "ACQUIRE"]);
+            (command, world.elapsed() + time)
+        });
+    }
+
+    /// Starts a lifecycle command at a member.
+    pub(super) fn start_tool(&mut self, member: HostId, goal: Goal) {
+        self.tool.get_or_insert_with(|| Tool::new(member, goal));
+    }
+
+    /// Releases the lock, and repeats the last wishes until the cluster accepts them.
+    pub(super) fn leave(&mut self, cluster: &mut Cluster) {
+        if let Some((command, _)) = self.lock.take() {
+            command.close(&mut cluster.world);
+        }
+        if self.has_changed_options {
+            let options = self.policy.options(' ');
+            let command = format!("CLUSTER CONFIG-SET {options}cluster-autopilot yes");
+            self.duties.push_back((command, None));
+        }
+        for (id, is_wanted) in &self.drains {
+            let verb = if *is_wanted { "DRAIN" } else { "UNDRAIN" };
+            (self.duties).push_back((format!("CLUSTER AUTOPILOT {verb} {id}"), Some(*id)));
+        }
+    }
+
+    /// Collects replies, and switches off the nodes that have been drained.
+    pub(super) fn poll(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Result<(), SimError> {
+        let world = &mut cluster.world;
+        let ended = self.commands.extract_if(.., |it| it.poll(world).is_some());
+        for command in Vec::from_iter(ended) {
+            command.close(world);
+        }
+        if let Some((command, _)) = self.lock.take_if(|it| it.1 <= world.elapsed()) {
+            command.close(world);
+        }
+        if let Some(result) = self.tool.as_mut().and_then(|it| it.poll(world)) {
+            self.tool.take().into_iter().for_each(|it| it.close(world));
+            match result {
+                Ok(()) => cluster.record(HostId(0), "operator: lifecycle command succeeds"),
+                Err(error) => world.note(HostId(0), format_args!("> tool fails: {error}")),
+            }
+        }
+        if cluster.setup.management.is_none() {
+            return Ok(());
+        }
+        self.poll_duties(cluster, draw);
+        let mut hosts = Vec::from_iter(cluster.world.running_hosts()).into_iter();
+        hosts.try_for_each(|host| self.attend_if_out(cluster, host, draw))
+    }
+
+    /// Switches off or restarts a node that has been reset. A forgotten node first gets time to
+    /// rejoin by itself, which it does not do if it may have the only copy of a key, or has crashed
+    /// during its reset.
+    fn attend_if_out(
+        &mut self,
+        cluster: &mut Cluster,
+        host: HostId,
+        draw: &mut Draw,
+    ) -> Result<(), SimError> {
+        let (world, now) = (&cluster.world, cluster.world.elapsed());
+        let is_out = world.manager_field(host, "cluster_membership") == Some("out");
+        if !is_out && !has_crashed_during_reset(world, host) {
+            self.out_since.remove(&host);
+            return Ok(());
+        }
+        let since = *self.out_since.entry(host).or_insert(now);
+        let is_reset = is_out && world.gossip(host).is_some_and(|it| it.nodes().len() == 1);
+        if now < since + if is_reset { RESET_DELAY } else { REJOIN_TIME } {
+            return Ok(());
+        }
+        self.out_since.remove(&host);
+        if is_reset && draw.one_in(4) {
+            cluster.record(host, "operator: restart a removed node");
+            cluster.crash(host, Loss::Nothing);
+            return cluster.start(host);
+        }
+        let kind = if is_reset { "removed" } else { "forgotten" };
+        cluster.record(host, &format!("operator: switch off a {kind} node"));
+        cluster.switch_off(host);
+        Ok(())
+    }
+
+    fn poll_duties(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Option<()> {
+        let (command, node) = self.duties.front().filter(|_| self.commands.is_empty())?;
+        if let Some(attempt) = &mut self.attempt {
+            let result = attempt.poll(&mut cluster.world)?;
+            self.attempt.take()?.close(&mut cluster.world);
+            match result {
+                Ok(_) => drop(self.duties.pop_front()),
+                Err(error) => {
+                    self.last_error = error;
+                    self.next_attempt = cluster.world.elapsed() + RETRY_INTERVAL;
+                }
+            }
+        } else if node.is_some_and(|it| !members(cluster).contains(&it)) {
+            self.duties.pop_front();
+        } else if cluster.world.elapsed() >= self.next_attempt {
+            let (host, words) = (
+                cluster.pick(draw, |it| cluster.is_member(it))?,
+                command.split_whitespace(),
+            );
+            let words = Vec::from_iter(words);
+            self.attempt = Some(Command::send(&mut cluster.world, host, &words));
+        }
+        Some(())
+    }
+}
+
+/// Returns whether a node has saved its keys and taken a new ID, but has then loaded the keys again.
+fn has_crashed_during_reset(world: &World, host: HostId) -> bool {
+    let is_set_aside = |(name, _): &(String, usize)| name.contains("forgotten-");
+    let refusal = world.manager_field(host, "cluster_refusing_clients");
+    refusal.is_some_and(|it| it.contains("keys or slots of its own"))
+        && world.files(host).iter().any(is_set_aside)
+}
+
+/// Returns the members that the running voters know.
+pub(super) fn members(cluster: &Cluster) -> BTreeSet<NodeId> {
+    let voters = cluster
+        .world
+        .newest_record()
+        .into_iter()
+        .flat_map(Record::voters);
+    known_to(cluster, voters.map(|(id, _)| *id))
+}
+
+/// Returns the members that any of the running `nodes` knows.
+pub(super) fn known_to(
+    cluster: &Cluster,
+    nodes: impl IntoIterator<Item = NodeId>,
+) -> BTreeSet<NodeId> {
+    let hosts = nodes.into_iter().filter_map(|id| cluster.host_of(id));
+    let views = hosts.filter_map(|host| cluster.world.gossip(host));
+    let peers = views.flat_map(|gossip| gossip.nodes());
+    peers.filter(|it| !it.handshake).map(|it| it.id).collect()
+}

@@ -1,0 +1,47 @@
+//! The public types of runs. Each draws a setup, workloads and a schedule from its seed.
+
+mod combined;
+mod commands;
+mod disks;
+mod growth;
+mod managed;
+mod migration;
+mod operator;
+mod proxy;
+mod sync;
+mod voters;
+
+pub use combined::{CombinedOutcome, CombinedRun};
+pub use commands::{CommandOutcome, CommandRun};
+pub use disks::{DiskFaultRun, Fsync};
+pub use growth::{GrowthOutcome, GrowthRun};
+pub use managed::{ManagedOutcome, ManagedRun};
+pub use migration::{MigrationOutcome, MigrationRun};
+pub use operator::OperatorRun;
+pub use proxy::{ProxyOutcome, ProxyRun};
+pub use sync::{SyncOutcome, SyncRun};
+pub use voters::VoterRun;
+
+use super::plan::{Minimize, Minimized};
+
+macro_rules! minimize {
+    ($($preset:ty),*) => {$(
+        impl Minimize for $preset {
+            fn minimize(&self) -> Option<Minimized> {
+                self.plan().minimize()
+            }
+        }
+    )*};
+}
+
+minimize!(
+    CombinedRun,
+    CommandRun,
+    DiskFaultRun,
+    ManagedRun,
+    MigrationRun,
+    OperatorRun,
+    ProxyRun,
+    SyncRun,
+    VoterRun
+);

@@ -1,0 +1,165 @@
+//! Plain clients behind proxies.
+
+use shoal_core::Extensions;
+use shoal_slots::SyncMode;
+
+use crate::draw::Draw;
+use crate::harness::checks;
+use crate::harness::fault::Fault::*;
+use crate::harness::operation::Operation::*;
+use crate::harness::outcome::Outcome;
+use crate::harness::plan::Plan;
+use crate::harness::schedule::{Mix, Procedure::Reshard, Trigger, incidents};
+use crate::harness::setup::{Caution, NODE_TIMEOUT, Persistence, Setup};
+use crate::harness::workloads::{PROXY_USER, Proxied};
+
+/// A randomized run in which clients without cluster support use two proxies, which run inside
+/// nodes or on their own hosts.
+///
+/// Every run has planned failovers and slot migrations. Two runs in three also have *outages*:
+/// crashes, freezes and partitions of nodes and proxies, and resets of their links. In one run in
+/// four, the nodes lack `CLIENT ORDERED`, as Redis and Valkey do.
+///
+/// The run checks that:
+///
+/// - No write executes twice, and none that was answered with an error has executed.
+/// - A client's commands on one slot, or all of them in strict order, execute in the order sent.
+/// - No redirection of a node reaches a client, and every error that a script makes up does.
+/// - With synchronous replication, the history of each list is linearizable.
+/// - With synchronous replication or without outages, no acknowledged write, popped element or
+///   update under `WATCH` is lost, and `SCAN` and `KEYS` return every key that existed throughout,
+///   unless they overlap a key-by-key migration.
+/// - Without outages, no client gets an error or is closed, and no subscriber misses a message. Only
+///   the subscriber of a shard channel may be closed.
+/// - After the last repair, commands succeed again, and the cache of a tracking client is current.
+/// - Without clients, the proxies and the nodes release their links and their memory.
+///
+/// ```
+/// let report = shoal_sim::ProxyRun::from_seed(1).run();
+/// assert_eq!(report.outcome.result, Ok(()));
+/// ```
+#[derive(Clone, Debug)]
+pub struct ProxyRun {
+    seed: u64,
+    is_synchronous: bool,
+    /// An `Option`, so that the constructor can be `const`.
+    extensions: Option<Extensions>,
+}
+
+/// The result and statistics of a [`ProxyRun`].
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct ProxyOutcome {
+    /// The result of the checks. `acknowledged` counts the appends, and `moved` each move of a
+    /// slot with keys.
+    pub outcome: Outcome,
+    /// Whether the run required every acknowledged write to survive until its end.
+    pub is_lossless: bool,
+    /// The number of requests that the proxies sent again.
+    pub retries: u64,
+    /// The number of errors that clients received, except those that scripts made up.
+    pub errors: u64,
+    /// The number of clients that a proxy closed.
+    pub closed: u64,
+}
+
+impl ProxyRun {
+    /// Creates the run for `seed`, with `sync-replication yes`.
+    #[must_use]
+    pub const fn from_seed(seed: u64) -> Self {
+        Self {
+            seed,
+            is_synchronous: true,
+            extensions: None,
+        }
+    }
+
+    /// Returns the run for the same seed with `sync-replication no`. Only such runs migrate slots
+    /// key by key.
+    #[must_use]
+    pub const fn with_mode_off(mut self) -> Self {
+        self.is_synchronous = false;
+        self
+    }
+
+    /// Returns a run whose nodes and proxies have `extensions`.
+    ///
+    /// One more client of each proxy sends their commands, as in a
+    /// [`CommandRun`](super::CommandRun::with_extensions), and compares the replies with those of a
+    /// standalone server. If the `JSON.*` commands exist, half of the lists and the counter under
+    /// `WATCH` are JSON documents.
+    #[must_use]
+    pub fn with_extensions(mut self, extensions: Extensions) -> Self {
+        self.extensions = Some(extensions);
+        self
+    }
+
+    /// Runs the simulation.
+    #[must_use]
+    pub fn run(&self) -> ProxyOutcome {
+        let totals = self.plan().execute();
+        ProxyOutcome {
+            is_lossless: totals.get("run: lossless") > 0,
+            retries: totals.get("proxy: retries"),
+            errors: totals.get("proxy: errors"),
+            closed: totals.get("proxy: closed clients"),
+            outcome: totals.outcome,
+        }
+    }
+
+    pub(super) fn plan(&self) -> Plan {
+        let draw = &mut Draw::new(self.seed ^ 0x9801_1E50_0000_0000);
+        let topology = draw.pick(&[(1, 2), (1, 3), (2, 2), (2, 2), (2, 2), (3, 2)]);
+        let mut setup = Setup::draw(draw, topology);
+        setup.extensions = self.extensions.clone().unwrap_or_default();
+        setup.caution = Caution::Proof;
+        setup.options.disk_delay = setup.options.disk_delay.min(NODE_TIMEOUT / 100);
+        setup.persist(Persistence::Aof("always"));
+        setup.synchronize(
+            if self.is_synchronous {
+                SyncMode::Yes
+            } else {
+                SyncMode::No
+            },
+            draw.below(2),
+        );
+        setup.set("sync-read-lease", if setup.shards == 2 { 0 } else { 200 });
+        setup.set("cluster-require-full-coverage", draw.pick(&["yes", "no"]));
+        setup.set("cluster-allow-reads-when-down", draw.pick(&["yes", "no"]));
+        setup.options.conf += "cluster-allow-replica-migration no\nsync-replica-timeout 300\n";
+        setup.options.conf += PROXY_USER;
+
+        let (has_outages, is_sharded) = (!draw.one_in(3), setup.shards > 1);
+        let mut mix = Mix::new(incidents![PlannedFailover], NODE_TIMEOUT);
+        mix.durations.pop();
+        if is_sharded {
+            mix.incidents.extend(incidents![MigrateSlot]);
+        }
+        if has_outages {
+            let outages = incidents! {
+                KillClients, ForcedFailover, Crash, Crash, Shutdown, StallReplication, StallProcess,
+                StallProcess, DelayControlPlane, Partition, DisturbProxy, DisturbProxy,
+                DisturbProxy,
+            };
+            mix.incidents
+                .extend((0..3 + draw.below(3)).map(|_| draw.pick(&outages)));
+            mix.triggers = vec![None, None, Some(Trigger::Disconnected)];
+        } else if is_sharded && !self.is_synchronous {
+            // Synchronous replication refuses such a migration, and an outage can lose its keys.
+            mix.incidents.extend(incidents![Reshard, Reshard]);
+        }
+        let mut schedule = mix.draw(2 + draw.below(5), draw);
+        if self.is_synchronous && !has_outages {
+            // A demoted node cannot commit replies until it has its new primary's stream, and closes
+            // the clients that wait for them if its role changes again before then.
+            schedule
+                .iter_mut()
+                .for_each(|it| it.pause += NODE_TIMEOUT / 2);
+        }
+        let mut plan = Plan::new(self.seed, setup, schedule, move |cluster, draw| {
+            Ok(vec![Box::new(Proxied::start(cluster, draw, has_outages)?)])
+        });
+        plan.finish = |run| checks::check_memory(&mut run.cluster);
+        plan
+    }
+}

@@ -1,0 +1,247 @@
+//! The end of the faults: repairs all of them, and takes the steps that the manual asks of an
+//! operator.
+
+use core::time::Duration;
+
+use shoal_simnet::HostId;
+use shoal_slots::SlotSet;
+
+use super::cluster::{Cluster, TIMEOUT};
+use super::fault::repair_all;
+use super::machine::{is_primary, primary_id};
+use super::run::Run;
+use super::setup::Caution;
+use super::{checks, target};
+use crate::node::{CLIENT_PORT, EXACT};
+use crate::world::SimError;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The time for which the operator waits before each intervention that can lose data.
+const PATIENCE: Duration = Duration::from_secs(5);
+/// A time after which a restarted primary has left its initial `CLUSTERDOWN` state.
+const STARTUP: Duration = Duration::from_millis(2500);
+
+/// Stops the workloads, lets the cluster recover, and checks the workloads' data.
+pub(super) fn verify(run: &mut Run) -> Result<(), SimError> {
+    run.is_stopped = true;
+    (run.workloads.iter_mut()).for_each(|it| it.stop(&mut run.cluster));
+    recover(run)?;
+    checks::check_shards(&run.cluster)?;
+    (run.workloads.iter_mut()).try_for_each(|it| it.verify(&mut run.cluster, &mut run.draw))
+}
+
+/// Runs until all nodes are up, all replicas are connected and all shards serve.
+pub(super) fn recover(run: &mut Run) -> Result<(), SimError> {
+    let cluster = &mut run.cluster;
+    cluster
+        .world
+        .note(HostId(0), format_args!("> repair all faults"));
+    run.nemesis.cancel_repairs();
+    repair_all(cluster)?;
+    if cluster.setup.slowest_clock.is_some() {
+        (cluster.hosts().into_iter()).for_each(|host| cluster.world.set_clock_rate(host, EXACT));
+    }
+    run.operator.leave(cluster);
+    if let Some(removed) = cluster.removed {
+        run.advance(STARTUP)?;
+        checks::check_serves_nothing(&mut run.cluster, removed)?;
+        run.cluster.wipe(removed.host);
+        run.cluster.removed = None;
+    }
+    let start = run.cluster.world.now();
+    let mut next_intervention = start + PATIENCE;
+    loop {
+        run.advance(POLL_INTERVAL)?;
+        repair_all(&mut run.cluster)?;
+        let Some(problem) = find_problem(run) else {
+            return Ok(());
+        };
+        let (now, cluster) = (run.cluster.world.now(), &mut run.cluster);
+        ensure!(
+            now < start + TIMEOUT,
+            "the cluster has not recovered: {problem}{}",
+            target::describe(&mut cluster.world)
+        );
+        if cluster.setup.caution == Caution::Survival {
+            if target::needs_node(cluster, &run.operator) {
+                let host = cluster.add_machine();
+                cluster.record(host, "operator: add a missing node");
+            }
+            continue;
+        }
+        if !run.operator.has_tool() {
+            adopt_outsiders(cluster)?;
+        }
+        restore_sync_options(cluster);
+        if now >= next_intervention {
+            next_intervention = now + PATIENCE;
+            let mut promoted = Vec::new();
+            for host in cluster.hosts() {
+                let shard = cluster.machine(host).shard;
+                if !promoted.contains(&shard) && promote_if_lost(cluster, host) {
+                    promoted.push(shard);
+                }
+            }
+        }
+    }
+}
+
+/// Returns the reason why the cluster does not count as recovered.
+pub(super) fn find_problem(run: &mut Run) -> Option<String> {
+    let cluster = &mut run.cluster;
+    if let Some(problem) = run.operator.problem() {
+        return Some(problem);
+    }
+    if cluster.setup.caution == Caution::Survival {
+        return target::find_problem(cluster, &run.operator);
+    }
+    if let Some(host) = cluster.world.refusing_primaries().first() {
+        let [state] = cluster.world.peek_replication_info(*host, ["sync_state"]);
+        return Some(format!(
+            "{host} has sync_state:{}",
+            state.unwrap_or_default()
+        ));
+    }
+    for host in cluster.hosts() {
+        let data = cluster.world.data(host);
+        let is_busy =
+            data.is_some_and(|it| it.is_shutting_down() || it.replication_status().loading);
+        if is_busy || !cluster.world.is_in_sync(host) {
+            return Some(format!("{host} is down or disconnected from its primary"));
+        }
+        if !cluster.is_member(host) || is_unused(cluster, host) || is_outsider(cluster, host) {
+            return Some(format!("{host} is in no shard"));
+        }
+    }
+    if cluster
+        .autopilot()
+        .is_some_and(|(_, state)| state == "working")
+    {
+        return Some("the autopilot is working".into());
+    }
+    (!cluster.world.is_healthy()).then(|| "the nodes disagree, or a slot is not served".into())
+}
+
+/// Returns whether a node is a primary without slots, although the setup has no use for one.
+fn is_unused(cluster: &Cluster, host: HostId) -> bool {
+    let setup = &cluster.setup;
+    let is_spare = match setup.arbiter {
+        Some(arbiter) => arbiter == host,
+        None => {
+            setup.spares > 0 && cluster.machine(host).shard.is_some() || setup.management.is_some()
+        }
+    };
+    is_primary(&cluster.world, host) && !cluster.world.owns_slots(host) && !is_spare
+}
+
+/// Returns whether a running node has a state of its own, and no node that serves slots knows it.
+fn is_outsider(cluster: &Cluster, host: HostId) -> bool {
+    let (world, Some(gossip)) = (&cluster.world, cluster.world.gossip(host)) else {
+        return false;
+    };
+    let others = cluster.hosts_where(|it, machine| it != host && machine.shard.is_some());
+    let is_known = |other: &HostId| {
+        world
+            .gossip(*other)
+            .is_some_and(|it| it.node(&gossip.my_id()).is_some())
+    };
+    match cluster.machine(host).shard {
+        None => {
+            world.owns_slots(host)
+                || world
+                    .data(host)
+                    .is_some_and(|it| it.keyspace().total_keys() > 0)
+        }
+        Some(_) => others.iter().any(|it| world.owns_slots(*it)) && !others.iter().any(is_known),
+    }
+}
+
+/// Takes the next step in making each node outside the shards a replica of the smallest shard.
+pub(super) fn adopt_outsiders(cluster: &mut Cluster) -> Result<(), SimError> {
+    if !cluster.has_changed_members || cluster.setup.management.is_some() {
+        return Ok(());
+    }
+    for host in cluster.hosts() {
+        if is_outsider(cluster, host) {
+            cluster.record(host, "operator: wipe a former member");
+            cluster.wipe(host);
+            cluster.start(host)?;
+        }
+        let primaries = cluster
+            .hosts_where(|it, machine| machine.shard.is_some() && cluster.world.owns_slots(it));
+        let primary = primaries
+            .into_iter()
+            .min_by_key(|it| cluster.shard_of(*it).len());
+        let Some((primary, id)) = primary.and_then(|it| Some((it, cluster.world.id_of(it)?)))
+        else {
+            continue;
+        };
+        let is_known = cluster
+            .world
+            .gossip(host)
+            .is_some_and(|it| it.node(&id).is_some());
+        if cluster.machine(host).shard.is_none() || is_unused(cluster, host) && !is_known {
+            cluster.send(host, &format!("CLUSTER MEET {primary} {CLIENT_PORT}"));
+        } else if is_unused(cluster, host) {
+            cluster.send(host, &format!("CLUSTER REPLICATE {id}"));
+        }
+    }
+    Ok(())
+}
+
+/// Makes all replicas eligible, and lowers `min-sync-replicas` to what the smallest shard has.
+fn restore_sync_options(cluster: &mut Cluster) {
+    let Some(record) = cluster
+        .world
+        .newest_record()
+        .filter(|_| cluster.setup.is_synchronous())
+    else {
+        return;
+    };
+    let current = usize::from(record.sync_options().min_replicas);
+    let owners = cluster.hosts_where(|it, _| cluster.world.owns_slots(it));
+    let replicas = owners.iter().map(|it| cluster.shard_of(*it).len() - 1);
+    let feasible = replicas.fold(cluster.setup.min_sync_replicas as usize, usize::min);
+    if let Some(owner) = owners.first().filter(|_| current != feasible) {
+        cluster.send(
+            *owner,
+            &format!("CLUSTER CONFIG-SET min-sync-replicas {feasible}"),
+        );
+    }
+    for host in cluster.hosts() {
+        cluster
+            .world
+            .send_commands(host, &[&["CONFIG", "SET", "sync-eligible", "yes"]]);
+    }
+}
+
+/// Promotes `host` by hand if its shard has slots but no working primary, and the faults explain
+/// that. Returns `false` if it is not, or refuses because a full resync has emptied it.
+fn promote_if_lost(cluster: &mut Cluster, host: HostId) -> bool {
+    let is_led = cluster.primary_of(host).is_some_and(|primary| {
+        let [state] = cluster.world.peek_replication_info(primary, ["sync_state"]);
+        state.is_none_or(|it| it != "awaiting-promotion")
+    });
+    let primary = primary_id(&cluster.world, host);
+    let slots = primary.and_then(|id| Some(cluster.world.gossip(host)?.slots_of(&id)));
+    let slots = slots.unwrap_or_else(SlotSet::new);
+    if is_led || slots.is_empty() || !cluster.proven_members(host).is_empty() {
+        return false;
+    }
+    let command = match cluster.setup.is_synchronous() {
+        true => "CLUSTER FAILOVER UNCLEAN",
+        // The primary is gone for good, and a replica without recent data starts no election.
+        false if primary.is_some_and(|id| cluster.host_of(id).is_none()) => {
+            "CLUSTER FAILOVER TAKEOVER"
+        }
+        false => return false,
+    };
+    cluster.is_lossless = false;
+    let is_accepted = cluster.send(host, command);
+    if is_accepted {
+        cluster.record(host, "operator: promote by hand");
+        cluster.accept_copy_of(host);
+        cluster.abandoned.union_with(&slots);
+    }
+    is_accepted
+}

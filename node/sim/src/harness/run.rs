@@ -1,0 +1,118 @@
+//! The loop that advances a run.
+
+use core::time::Duration;
+
+use shoal_simnet::HostId;
+
+use super::cluster::Cluster;
+use super::nemesis::Nemesis;
+use super::operator::Operator;
+use super::safety::Safety;
+use super::schedule::{Entry, Procedure};
+use super::workloads::Workloads;
+use crate::draw::Draw;
+use crate::world::SimError;
+
+pub(super) struct Run {
+    pub(super) cluster: Cluster,
+    pub(super) operator: Operator,
+    pub(super) nemesis: Nemesis,
+    pub(super) workloads: Workloads,
+    /// The source of the choices of the clients and the operator. The incidents have their own, so
+    /// a different reply does not change them.
+    pub(super) draw: Draw,
+    /// Whether the workloads send no commands.
+    pub(super) is_stopped: bool,
+    /// Whether the next incidents may start during the current procedure.
+    pub(super) is_interruptible: bool,
+    safety: Safety,
+}
+
+impl Run {
+    pub(super) fn new(cluster: Cluster, draw: Draw) -> Self {
+        let mut operator = Operator::default();
+        operator.policy = cluster
+            .setup
+            .management
+            .map(|it| it.policy)
+            .unwrap_or_default();
+        Self {
+            cluster,
+            operator,
+            nemesis: Nemesis::default(),
+            workloads: Vec::new(),
+            draw,
+            is_stopped: false,
+            is_interruptible: false,
+            safety: Safety::default(),
+        }
+    }
+
+    /// Executes the schedule up to its next procedure. Returns `None` after the last repair.
+    pub(super) fn next_procedure(
+        &mut self,
+    ) -> Result<Option<(Procedure, HostId, Entry)>, SimError> {
+        while !self.nemesis.is_done() {
+            self.tick(self.cluster.setup.tick)?;
+            let procedure = self
+                .nemesis
+                .poll(&mut self.cluster, &mut self.operator, false)?;
+            if procedure.is_some() {
+                return Ok(procedure);
+            }
+        }
+        Ok(None)
+    }
+
+    /// Advances time within a procedure, or after the schedule.
+    pub(super) fn advance(&mut self, time: Duration) -> Result<(), SimError> {
+        let end = self.cluster.world.now() + time;
+        while self.cluster.world.now() < end {
+            // Without clients, only the checks and the operator need ticks.
+            let tick = self
+                .cluster
+                .setup
+                .tick
+                .max(Duration::from_millis(50) * self.is_stopped.into());
+            self.tick(tick.min(end - self.cluster.world.now()))?;
+            if self.is_interruptible {
+                self.nemesis
+                    .poll(&mut self.cluster, &mut self.operator, true)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Advances time until `problem` returns `None`, and fails with its text after `limit`.
+    pub(super) fn advance_until(
+        &mut self,
+        limit: Duration,
+        problem: impl Fn(&mut Cluster) -> Option<String>,
+    ) -> Result<(), SimError> {
+        let deadline = self.cluster.world.now() + limit;
+        while let Some(problem) = problem(&mut self.cluster) {
+            ensure!(self.cluster.world.now() < deadline, "{problem}");
+            self.advance(self.cluster.setup.tick.max(Duration::from_millis(10)))?;
+        }
+        Ok(())
+    }
+
+    fn tick(&mut self, mut time: Duration) -> Result<(), SimError> {
+        let (cluster, draw) = (&mut self.cluster, &mut self.draw);
+        for workload in self.workloads.iter_mut().filter(|_| !self.is_stopped) {
+            workload.step(cluster, draw)?;
+        }
+        if self.nemesis.needs_every_event() {
+            time = time.min(cluster.world.time_to_next_event().unwrap_or(time));
+        }
+        cluster.run_for(time)?;
+        if cluster.setup.management.is_some() {
+            self.safety.check(cluster)?;
+        }
+        self.operator.poll(cluster, draw)?;
+        for workload in &mut self.workloads {
+            workload.watch(cluster)?;
+        }
+        self.nemesis.repair(cluster)
+    }
+}

@@ -1,0 +1,240 @@
+//! A connection that follows one slot from node to node.
+
+use core::time::Duration;
+
+use bytes::BytesMut;
+use shoal_resp::{Decoder, Frame, Limits};
+use shoal_simnet::HostId;
+use shoal_slots::{Instant, Slot};
+
+use super::{Args, encode, split};
+use crate::draw::Draw;
+use crate::harness::cluster::Cluster;
+use crate::world::{Connection, SimError, World};
+
+const REPLY_TIMEOUT: Duration = Duration::from_millis(1500);
+const RECONNECT_DELAY: Duration = Duration::from_millis(60);
+
+/// The starts of the errors which depend on the state of a node, and mean that the command has had
+/// no effect.
+const REFUSALS: [&str; 14] = [
+    "MOVED ",
+    "TRYAGAIN ",
+    "CLUSTERDOWN ",
+    "MASTERDOWN ",
+    "LOADING ",
+    "BUSY ",
+    "READONLY ",
+    "MISCONF ",
+    "NOSYNCREPLICAS ",
+    "UNBLOCKED ",
+    "EXECABORT Transaction discarded because of: ",
+    "ERR Script killed ",
+    "ERR Can not execute the command on a stale replica",
+    "ERR Script attempted to execute a write command while the cluster is down",
+];
+
+pub(super) fn is_refusal(reply: &Frame) -> bool {
+    let error = reply.as_error().unwrap_or_default();
+    REFUSALS
+        .iter()
+        .any(|start| error.starts_with(start.as_bytes()))
+}
+
+/// The result of [`Client::poll`].
+pub(super) enum Progress {
+    Waiting,
+    /// The client can make its next call.
+    Ready,
+    /// The replies to all commands of the call.
+    Replied(Vec<Frame>),
+    /// The node has refused the call, and the client has disconnected.
+    Refused,
+}
+
+pub(super) struct Client {
+    pub(super) slot: Slot,
+    pub(super) reads_replicas: bool,
+    /// The database that the next connection selects.
+    pub(super) db: u32,
+    /// The node of the current or last connection.
+    pub(super) host: HostId,
+    /// The longest pause between two calls, in milliseconds.
+    think_millis: u32,
+    link: Option<Link>,
+    /// The end of the current pause, or the timeout of the current call.
+    due: Instant,
+}
+
+struct Link {
+    connection: Connection,
+    input: BytesMut,
+    decoder: Decoder,
+    replies: Vec<Frame>,
+    /// The number of commands in the current call.
+    awaited: usize,
+    /// The number of calls, of which the first is the handshake.
+    calls: u32,
+}
+
+impl Client {
+    pub(super) fn new(tag: &str, think_millis: u32) -> Self {
+        Self {
+            slot: Slot::of_key(tag.as_bytes()),
+            reads_replicas: false,
+            db: 0,
+            host: HostId(0),
+            think_millis,
+            link: None,
+            due: Instant::ORIGIN,
+        }
+    }
+
+    /// Connects if necessary, and collects the replies to the current call. A call whose connection
+    /// closes or times out has no result.
+    pub(super) fn poll(
+        &mut self,
+        cluster: &mut Cluster,
+        draw: &mut Draw,
+    ) -> Result<Progress, SimError> {
+        let now = cluster.world.now();
+        let Some(link) = &mut self.link else {
+            if now >= self.due {
+                self.connect(cluster, draw);
+            }
+            return Ok(Progress::Waiting);
+        };
+        if link.awaited == 0 && now < self.due {
+            return Ok(Progress::Waiting);
+        }
+        let world = &mut cluster.world;
+        link.receive(world)?;
+        if link.awaited > 0 && link.replies.len() >= link.awaited {
+            let count = core::mem::take(&mut link.awaited);
+            let replies: Vec<Frame> = link.replies.drain(..count).collect();
+            if replies.iter().any(is_refusal) {
+                let is_handshake = link.calls == 1;
+                self.disconnect(world);
+                return Ok(if is_handshake {
+                    Progress::Waiting
+                } else {
+                    Progress::Refused
+                });
+            }
+            if link.calls > 1 {
+                self.due = now + Duration::from_millis(draw.below(self.think_millis + 1).into());
+                return Ok(Progress::Replied(replies));
+            }
+            let is_accepted = replies.iter().all(|it| it.as_error().is_none());
+            ensure!(
+                is_accepted,
+                "{} fails the handshake: {replies:?}",
+                self.host
+            );
+            self.due = now;
+        }
+        if !world.is_connected(link.connection) || link.awaited > 0 && now >= self.due {
+            self.disconnect(world);
+        } else if link.awaited == 0 {
+            return Ok(Progress::Ready);
+        }
+        Ok(Progress::Waiting)
+    }
+
+    /// Connects to any node that serves the slot according to its own view, however outdated.
+    fn connect(&mut self, cluster: &mut Cluster, draw: &mut Draw) {
+        let world = &mut cluster.world;
+        self.due = world.now() + RECONNECT_DELAY;
+        let mut hosts = world.hosts();
+        hosts.retain(|host| {
+            world.gossip(*host).is_some_and(|gossip| {
+                let me = gossip.myself();
+                let primary = if self.reads_replicas {
+                    me.primary
+                } else {
+                    Some(me.id)
+                };
+                primary.is_some() && gossip.slot_owner(self.slot) == primary
+            })
+        });
+        // Without synchronous replication, reads on a former primary can be stale, which would look
+        // like a lost write.
+        if cluster.is_lossless && !cluster.setup.is_synchronous() && !self.reads_replicas {
+            hosts.retain(|host| world.id_of(*host) == world.newest_owner(self.slot));
+        }
+        if hosts.is_empty() {
+            return;
+        }
+        self.host = draw.pick(&hosts);
+        // `MONITOR` shows a whole command in one line.
+        let mut limits = Limits::default();
+        limits.line_len_max = 8 << 20;
+        self.link = world.connect(self.host).map(|connection| Link {
+            connection,
+            input: BytesMut::new(),
+            decoder: Decoder::new(limits),
+            replies: Vec::new(),
+            awaited: 0,
+            calls: 0,
+        });
+        let mode = if self.reads_replicas {
+            "READONLY"
+        } else {
+            "READWRITE"
+        };
+        self.call(world, &[split(mode), split(&format!("SELECT {}", self.db))]);
+    }
+
+    /// Returns whether nothing but the handshake was sent on the connection.
+    pub(super) fn is_new(&self) -> bool {
+        self.link.as_ref().is_none_or(|link| link.calls == 1)
+    }
+
+    /// Sends commands whose replies [`Self::poll`] returns.
+    pub(super) fn call(&mut self, world: &mut World, commands: &[Args]) {
+        self.send(world, commands);
+        if let Some(link) = &mut self.link {
+            link.awaited = commands.len();
+            self.due = world.now() + REPLY_TIMEOUT;
+        }
+    }
+
+    /// Sends commands whose replies [`Self::take_frames`] returns.
+    pub(super) fn send(&mut self, world: &mut World, commands: &[Args]) {
+        if let Some(link) = &mut self.link {
+            link.calls += 1;
+            world.send(link.connection, &encode(commands));
+        }
+    }
+
+    /// Returns the frames that have arrived outside of a call.
+    pub(super) fn take_frames(&mut self) -> Vec<Frame> {
+        let link = self.link.as_mut();
+        link.map(|it| core::mem::take(&mut it.replies))
+            .unwrap_or_default()
+    }
+
+    /// Sets the time after which the current call is abandoned, or else the next one is made.
+    pub(super) fn set_timer(&mut self, world: &World, millis: u32) {
+        self.due = world.now() + Duration::from_millis(millis.into());
+    }
+
+    pub(super) fn disconnect(&mut self, world: &mut World) {
+        if let Some(link) = self.link.take() {
+            world.disconnect(link.connection);
+        }
+        self.due = world.now() + RECONNECT_DELAY;
+    }
+}
+
+impl Link {
+    fn receive(&mut self, world: &mut World) -> Result<(), SimError> {
+        self.input
+            .extend_from_slice(&world.receive(self.connection));
+        let invalid = |error| SimError::Wrong(format!("a reply is not valid RESP: {error}"));
+        while let Some(frame) = self.decoder.decode(&mut self.input).map_err(invalid)? {
+            self.replies.push(frame);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,266 @@
+//! Edits of the shared settings, and a model of the values that they may leave.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use shoal_resp::Frame;
+use shoal_simnet::HostId;
+
+use super::Workload;
+use crate::draw::Draw;
+use crate::harness::cluster::{Cluster, TIMEOUT};
+use crate::harness::tool::Command;
+use crate::world::{SimError, World};
+
+/// Options that can be shared, and that have no effect on a run.
+const OPTIONS: [&str; 2] = ["slowlog-max-len", "acllog-max-len"];
+
+/// Something that an edit changes.
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
+enum Subject {
+    /// A user, whose value is its only password.
+    User(u32),
+    /// A library, whose value is the suffix of its only function.
+    Library(u32),
+    Option(&'static str),
+}
+
+/// A number that only one edit writes. `None` if the subject does not exist, or is not shared.
+type Value = Option<u32>;
+
+#[derive(Default)]
+struct History {
+    /// The value of the last edit that was acknowledged, and the time of the reply.
+    acknowledged: (Value, Duration),
+    /// The values of the edits that are pending or have failed. They may take effect at any time.
+    uncertain: BTreeSet<Value>,
+    /// The values that an acknowledged edit has replaced.
+    replaced: Vec<u32>,
+}
+
+impl History {
+    fn allows(&self, value: Value) -> bool {
+        self.acknowledged.0 == value || self.uncertain.contains(&value)
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Edits {
+    next: Duration,
+    subjects: BTreeMap<Subject, History>,
+    pending: Vec<(Command, Subject, Value)>,
+    last_value: u32,
+    /// For each machine, the start time of the last process whose logins were checked.
+    checked: BTreeMap<HostId, Duration>,
+}
+
+impl Workload for Edits {
+    fn step(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Result<(), SimError> {
+        if cluster.world.elapsed() >= self.next {
+            self.next = cluster.world.elapsed() + Duration::from_millis(draw.below(8000).into());
+            self.begin(cluster, draw);
+        }
+        Ok(())
+    }
+
+    fn watch(&mut self, cluster: &mut Cluster) -> Result<(), SimError> {
+        self.poll(cluster)
+    }
+
+    fn verify(&mut self, cluster: &mut Cluster, _: &mut Draw) -> Result<(), SimError> {
+        let deadline = cluster.world.now() + TIMEOUT;
+        while let Some(problem) = self.find_problem(cluster) {
+            ensure!(
+                cluster.world.now() < deadline,
+                "the shared settings are wrong: {problem}"
+            );
+            cluster.run_for(Duration::from_millis(250))?;
+            self.poll(cluster)?;
+        }
+        Ok(())
+    }
+}
+
+impl Edits {
+    /// Sends up to three concurrent edits of different subjects, each to a random member.
+    fn begin(&mut self, cluster: &mut Cluster, draw: &mut Draw) {
+        for _ in 0..1 + draw.below(3) {
+            let subject = match draw.below(6) {
+                0..3 => Subject::User(draw.below(2)),
+                3..5 => Subject::Library(draw.below(2)),
+                _ => Subject::Option(draw.pick(&OPTIONS)),
+            };
+            let is_free = self.pending.iter().all(|it| it.1 != subject);
+            let Some(host) = cluster
+                .pick(draw, |it| cluster.is_member(it))
+                .filter(|_| is_free)
+            else {
+                continue;
+            };
+            self.last_value += 1;
+            let history = self.subjects.entry(subject).or_default();
+            let deletes = history.acknowledged.0.is_some() && draw.one_in(4);
+            let value = (!deletes).then_some(1000 + self.last_value);
+            history.uncertain.insert(value);
+            let words = subject.edit(value);
+            let words = Vec::from_iter(words.iter().map(String::as_str));
+            let command = Command::send(&mut cluster.world, host, &words);
+            self.pending.push((command, subject, value));
+        }
+    }
+
+    /// Collects the replies, and checks the logins of the nodes that have begun to serve.
+    fn poll(&mut self, cluster: &mut Cluster) -> Result<(), SimError> {
+        for (mut command, subject, value) in core::mem::take(&mut self.pending) {
+            let Some(result) = command.poll(&mut cluster.world) else {
+                self.pending.push((command, subject, value));
+                continue;
+            };
+            command.close(&mut cluster.world);
+            let history = self.subjects.entry(subject).or_default();
+            if result.is_ok() {
+                history.uncertain.remove(&value);
+                history.replaced.extend(history.acknowledged.0);
+                history.acknowledged = (value, cluster.world.elapsed());
+                cluster.count("edit: acknowledged");
+            } else {
+                cluster.count("edit: failed");
+            }
+        }
+        for host in Vec::from_iter(cluster.world.running_hosts()) {
+            let machine = cluster.machine(host);
+            let started = machine.started;
+            if machine.lacked_majority.is_none()
+                && self.checked.get(&host) != Some(&started)
+                && is_served(&mut cluster.world, host, &["PING"])
+            {
+                self.checked.insert(host, started);
+                self.check_logins(cluster, host, started)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that a node has the passwords that were acknowledged before it was `started`.
+    fn check_logins(
+        &self,
+        cluster: &mut Cluster,
+        host: HostId,
+        started: Duration,
+    ) -> Result<(), SimError> {
+        for (subject, history) in &self.subjects {
+            let (Subject::User(user), (current, at)) = (subject, history.acknowledged) else {
+                continue;
+            };
+            if at > started {
+                continue;
+            }
+            let revoked = history.replaced.iter().map(|it| (*it, false));
+            let current = current.filter(|_| history.uncertain.is_empty());
+            for (password, is_valid) in revoked.chain(current.map(|it| (it, true))) {
+                if logs_in(&mut cluster.world, host, *user, password) != is_valid {
+                    return Err(SimError::Wrong(format!(
+                        "{host} serves with outdated users: the password {password} of user{user} \
+                         should be {}",
+                        if is_valid { "valid" } else { "revoked" }
+                    )));
+                }
+                cluster.count(match is_valid {
+                    true => "check: new password after a start",
+                    false => "check: revoked password after a start",
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns a setting in which the nodes differ, or that has lost an acknowledged edit.
+    fn find_problem(&self, cluster: &mut Cluster) -> Option<String> {
+        if !self.pending.is_empty() {
+            return Some("a reply is missing".into());
+        }
+        let world = &mut cluster.world;
+        let hosts = Vec::from_iter(world.running_hosts());
+        let users = Vec::from_iter(hosts.iter().map(|it| world.inspect(*it, &["ACL", "LIST"])));
+        if let Some(index) = users.iter().position(|it| *it != users[0]) {
+            return Some(format!(
+                "{} and {} have different users",
+                hosts[0], hosts[index]
+            ));
+        }
+        for (subject, history) in &self.subjects {
+            // An option that is not shared may have any value on each node.
+            if matches!(subject, Subject::Option(_)) && history.allows(None) {
+                continue;
+            }
+            let values = hosts.iter().map(|it| subject.read(world, *it, history));
+            let values = Vec::from_iter(values);
+            if !values
+                .iter()
+                .all(|it| *it == values[0] && history.allows(*it))
+            {
+                let expected = history.acknowledged.0;
+                return Some(format!("{subject:?} is {values:?} instead of {expected:?}"));
+            }
+        }
+        None
+    }
+}
+
+impl Subject {
+    /// Returns the command that gives the subject a value.
+    fn edit(self, value: Value) -> Vec<String> {
+        let words = |text: String| Vec::from_iter(text.split(' ').map(String::from));
+        match (self, value) {
+            (Self::User(user), Some(password)) => words(format!(
+                "ACL SETUSER user{user} on resetpass >{password} +ping"
+            )),
+            (Self::User(user), None) => words(format!("ACL DELUSER user{user}")),
+            (Self::Library(library), Some(suffix)) => {
+                let code = format!(
+                    "#!lua name=library{library}\n\
+                     redis.register_function('f{suffix}', function() return 1 end)"
+                );
+                [words("FUNCTION LOAD REPLACE".into()), vec![code]].concat()
+            }
+            (Self::Library(library), None) => words(format!("FUNCTION DELETE library{library}")),
+            (Self::Option(name), Some(value)) => {
+                words(format!("CLUSTER CONFIG-SET {name} {value}"))
+            }
+            (Self::Option(name), None) => words(format!("CLUSTER CONFIG-UNSET {name}")),
+        }
+    }
+
+    fn read(self, world: &mut World, host: HostId, history: &History) -> Value {
+        let number = |bytes: &[u8]| core::str::from_utf8(bytes).ok()?.parse().ok();
+        match self {
+            Self::User(user) => {
+                let values = history.uncertain.iter().chain([&history.acknowledged.0]);
+                let mut passwords = values.flatten().chain(&history.replaced).copied();
+                passwords.find(|it| logs_in(world, host, user, *it))
+            }
+            Self::Library(library) => {
+                let name = format!("library{library}");
+                let reply = world.inspect(host, &["FUNCTION", "LIST", "LIBRARYNAME", &name])?;
+                let functions = reply.as_items()?.first()?.as_items()?.get(5)?.as_items()?;
+                let name = functions.first()?.as_items()?.get(1)?.as_bytes()?;
+                number(name.strip_prefix(b"f")?)
+            }
+            Self::Option(name) => {
+                let reply = world.inspect(host, &["CONFIG", "GET", name])?;
+                number(reply.as_items()?.get(1)?.as_bytes()?)
+            }
+        }
+    }
+}
+
+fn logs_in(world: &mut World, host: HostId, user: u32, password: u32) -> bool {
+    let (user, password) = (format!("user{user}"), password.to_string());
+    is_served(world, host, &["AUTH", &user, &password])
+}
+
+/// Returns whether a new client's command succeeds at once.
+fn is_served(world: &mut World, host: HostId, words: &[&str]) -> bool {
+    let replies = world.send_commands(host, &[words]);
+    replies.first().map(Frame::as_error) == Some(None)
+}

@@ -1,0 +1,96 @@
+//! A client that sends any command, including those whose result no model can predict.
+
+use super::client::{Client, Progress, is_refusal};
+use super::{Workload, split};
+use crate::draw::Draw;
+use crate::harness::cluster::Cluster;
+use crate::harness::generator::{Effect, Generator, Scope, Target};
+use crate::world::SimError;
+
+/// The length of a value that a node receives and serializes in several steps.
+const HUGE_LEN: usize = 1_100_000;
+
+/// Pipelines commands on keys that it shares with other explorers, without waiting for replies.
+///
+/// The replies only have to be valid RESP. The checks of digests and memory cover the effects.
+pub(super) struct Explorer {
+    tag: &'static str,
+    /// Whether commands may affect other keys, other clients and the cluster.
+    is_unrestricted: bool,
+    client: Client,
+    generator: Generator,
+    /// Whether a command may have blocked the connection or changed its mode.
+    is_altered: bool,
+}
+
+impl Explorer {
+    pub(super) fn new(tag: &'static str, is_unrestricted: bool, cluster: &Cluster) -> Self {
+        Self {
+            tag,
+            is_unrestricted,
+            client: Client::new(tag, 0),
+            generator: Generator::new(cluster.setup.extensions.catalog()),
+            is_altered: false,
+        }
+    }
+}
+
+impl Workload for Explorer {
+    fn step(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Result<(), SimError> {
+        let Progress::Ready = self.client.poll(cluster, draw)? else {
+            return Ok(());
+        };
+        let (world, databases) = (&mut cluster.world, cluster.setup.databases);
+        if self.client.take_frames().iter().any(is_refusal) || self.is_altered && draw.one_in(2) {
+            self.client.disconnect(world);
+            self.client.reads_replicas = draw.one_in(4);
+            self.client.db = draw.below(databases);
+            self.is_altered = false;
+            return Ok(());
+        }
+        let mut commands = if draw.one_in(100) {
+            Generator::setup()
+        } else {
+            Vec::new()
+        };
+        let target = Target {
+            tag: self.tag,
+            unix_millis: world.unix_millis(),
+            databases,
+        };
+        for _ in 0..=draw.below(6) {
+            let request = self.generator.draw(draw, &target);
+            let is_allowed = match request.class.scope {
+                Scope::Keys | Scope::Node => true,
+                Scope::Dataset => self.is_unrestricted || request.class.effect == Effect::None,
+                Scope::Disruptive => self.is_unrestricted,
+            };
+            if is_allowed {
+                self.is_altered |= request.class.blocks || request.class.changes_connection;
+                commands.push(request.args);
+            }
+        }
+        if draw.one_in(500) {
+            let key = format!("{{{}}}huge", self.tag);
+            let mut set = split(&format!("PSETEX {key} 200"));
+            set.push(vec![b'x'; HUGE_LEN]);
+            commands.extend([set, split(&format!("DUMP {key}"))]);
+        }
+        if draw.one_in(5) {
+            commands.insert(0, split("MULTI"));
+            commands.push(split("EXEC"));
+        }
+        let texts: Vec<String> = commands.iter().map(super::describe).collect();
+        world.note(
+            self.client.host,
+            format_args!("explorer: {}", texts.join("; ")),
+        );
+        self.client.send(world, &commands);
+        self.client.set_timer(world, draw.below(120));
+        Ok(())
+    }
+
+    fn stop(&mut self, cluster: &mut Cluster) {
+        self.client.disconnect(&mut cluster.world);
+    }
+}

@@ -1,0 +1,352 @@
+//! A *lane*: the keys of one hash tag, with a single writer whose commands a model predicts.
+//!
+//! The writer executes each operation on the model first, so every state that a node may hold is
+//! known. Each new connection starts by reading all keys. That shows whether an operation without a
+//! reply has survived, and the model continues from the state that was read.
+
+mod model;
+mod operation;
+
+use std::collections::BTreeSet;
+
+use shoal_resp::Frame;
+
+use super::client::{Client, Progress};
+use super::{Workload, split};
+use crate::draw::Draw;
+use crate::harness::cluster::Cluster;
+use crate::harness::generator::Target;
+use crate::world::SimError;
+pub(crate) use model::Model;
+use model::State;
+use operation::{Operation, Operations};
+
+/// The amount by which absolute expiry times are postponed, so that none is reached during a run.
+const EXPIRY_SHIFT_MILLIS: u64 = 30 * 86_400_000;
+
+pub(super) struct Lane {
+    tag: &'static str,
+    model: Model,
+    operations: Operations,
+    /// The state after each operation, by its number. Operation 0 stands for the empty lane.
+    states: Vec<State>,
+    /// The last operation that is known to have taken effect.
+    current: usize,
+    /// The last operation and its expected result, while its outcome is unknown.
+    pending: Option<(Operation, Frame)>,
+    /// The operations that are known not to have survived.
+    lost: BTreeSet<usize>,
+    /// For each state or message that a client other than the writer has seen, the operations that
+    /// can have caused it. With synchronous replication, one of them must survive.
+    observed: BTreeSet<Vec<usize>>,
+    writer: Client,
+    /// Whether the writer's current call reads all keys.
+    is_reading: bool,
+    /// Whether the writer sometimes disconnects in the middle of an operation.
+    is_impatient: bool,
+    replica_reader: Option<Client>,
+    /// The longest suspension of the replica reader's script, in round trips to the control plane.
+    reader_waits: u32,
+    /// Whether that script is suspended before it reads, instead of halfway through.
+    reader_waits_first: bool,
+    /// The oldest operation whose state the replica reader may still see on its connection.
+    reader_floor: usize,
+    /// A client that blocks on a list which is empty between operations.
+    blocker: Option<Client>,
+    subscriber: Option<Client>,
+}
+
+impl Lane {
+    pub(super) fn new(
+        tag: &'static str,
+        cluster: &mut Cluster,
+        draw: &mut Draw,
+    ) -> Result<Self, SimError> {
+        let (now, databases) = (cluster.world.unix_millis(), cluster.setup.databases);
+        let mut model = Model::new(tag, databases, now, cluster.setup.extensions.clone())?;
+        let target = Target {
+            tag,
+            unix_millis: now + EXPIRY_SHIFT_MILLIS,
+            databases,
+        };
+        let operations = Operations::new(target, cluster.setup.extensions.catalog(), draw);
+        if operations.has_functions {
+            let load = ["FUNCTION", "LOAD", "REPLACE", &operation::library()];
+            model.execute(0, &[load.map(Vec::from).into()])?;
+            cluster.ask_primaries(&load)?;
+        }
+        let mut replica_reader = Client::new(tag, 300);
+        replica_reader.reads_replicas = true;
+        Ok(Self {
+            tag,
+            model,
+            operations,
+            states: vec![State::new()],
+            current: 0,
+            pending: None,
+            lost: BTreeSet::new(),
+            observed: BTreeSet::new(),
+            writer: Client::new(tag, 120),
+            is_reading: false,
+            is_impatient: draw.one_in(3),
+            replica_reader: draw.one_in(2).then_some(replica_reader),
+            reader_waits: draw.pick(&[0, 0, 10, 50]),
+            reader_waits_first: draw.one_in(2),
+            reader_floor: 0,
+            blocker: draw.one_in(4).then(|| Client::new(tag, 0)),
+            subscriber: draw.one_in(4).then(|| Client::new(tag, 0)),
+        })
+    }
+
+    fn step_writer(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Result<(), SimError> {
+        match self.writer.poll(cluster, draw)? {
+            Progress::Ready if self.writer.is_new() => {
+                self.is_reading = true;
+                let dump = self.model.dump_command().map(Vec::from);
+                self.writer.call(&mut cluster.world, &[dump.into()]);
+            }
+            Progress::Ready if draw.one_in(25) => {
+                self.writer.disconnect(&mut cluster.world);
+                self.writer.db = draw.below(cluster.setup.databases);
+            }
+            Progress::Ready => self.send_operation(cluster, draw)?,
+            Progress::Replied(replies) if self.is_reading => {
+                self.resume_from(cluster, &replies[0])?
+            }
+            Progress::Replied(replies) => {
+                self.check_result(cluster, &replies[replies.len() - 1])?
+            }
+            Progress::Refused if !self.is_reading => {
+                self.note(cluster, "refused");
+                self.pending = None;
+                self.lost.insert(self.states.len() - 1);
+            }
+            Progress::Waiting | Progress::Refused => {}
+        }
+        Ok(())
+    }
+
+    fn send_operation(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Result<(), SimError> {
+        if draw.one_in(4) {
+            self.operations.learn_payload(draw, &mut self.model)?;
+        }
+        let operation = self.operations.draw(draw, self.states.len() as u64);
+        // A command that blocks would never be served, because the lane has no other writer.
+        let Some(expected) = self
+            .model
+            .execute(self.writer.db, &operation.commands)?
+            .pop()
+        else {
+            return Ok(());
+        };
+        self.states.push(self.model.state()?);
+        self.note(cluster, &operation.describe());
+        if operation.waits > 0 {
+            cluster.delay_control_plane(self.writer.host, operation.waits);
+        }
+        self.writer.call(&mut cluster.world, &operation.commands);
+        if self.is_impatient && draw.one_in(4) {
+            self.writer.set_timer(&cluster.world, draw.below(20));
+        }
+        (self.pending, self.is_reading) = (Some((operation, expected)), false);
+        Ok(())
+    }
+
+    fn check_result(&mut self, cluster: &mut Cluster, result: &Frame) -> Result<(), SimError> {
+        let Some((operation, expected)) = self.pending.take() else {
+            return Ok(());
+        };
+        // The library can be lost like any other write.
+        if !cluster.is_lossless && result.as_error() == Some(b"ERR Function not found") {
+            self.writer.disconnect(&mut cluster.world);
+            return Ok(());
+        }
+        if let Some(mismatch) = operation.mismatch(result, &expected) {
+            let (tag, host) = (self.tag, self.writer.host);
+            return Err(SimError::Wrong(format!(
+                "lane {tag}: {host} has replied {mismatch}"
+            )));
+        }
+        if operation.waits > 0 {
+            self.note(cluster, "acknowledged");
+        }
+        self.current = self.states.len() - 1;
+        cluster.totals.outcome.acknowledged += 1;
+        Ok(())
+    }
+
+    /// Checks the keys that a primary has returned, and copies them to the model.
+    fn resume_from(&mut self, cluster: &mut Cluster, dump: &Frame) -> Result<(), SimError> {
+        let matching = self.find_operations(dump, "a primary")?;
+        let (tag, current, last) = (self.tag, self.current, self.states.len() - 1);
+        let was_pending = self.pending.take().is_some();
+        if was_pending && matching.contains(&last) {
+            self.current = last;
+        } else {
+            self.lost.extend(was_pending.then_some(last));
+            if !matching.contains(&current) {
+                ensure!(
+                    !cluster.is_lossless,
+                    "lane {tag}: operation {current} is the last that took effect, but a primary \
+                     has the state after {matching:?}"
+                );
+                self.current = matching[0];
+            }
+        }
+        self.note(
+            cluster,
+            &format!("continues from operation {}", self.current),
+        );
+        self.model.restore(dump)
+    }
+
+    /// Returns the operations after which the lane had the state of `dump`. Fails if there is none.
+    fn find_operations(&mut self, dump: &Frame, source: &str) -> Result<Vec<usize>, SimError> {
+        let state = self.model.state_of(dump)?;
+        let numbers = 0..self.states.len();
+        let matching: Vec<usize> = numbers
+            .clone()
+            .filter(|it| self.states[*it] == state)
+            .collect();
+        if matching.is_empty() {
+            let distance = |it: &usize| self.states[*it].symmetric_difference(&state).count();
+            let closest = numbers.rev().min_by_key(distance).unwrap_or(0);
+            return Err(SimError::Wrong(format!(
+                "lane {}: {source} has a state that no operation has left. The closest is that \
+                 after operation {closest}:{}",
+                self.tag,
+                self.model.difference(&state, &self.states[closest])
+            )));
+        }
+        Ok(matching)
+    }
+
+    fn step_replica_reader(
+        &mut self,
+        cluster: &mut Cluster,
+        draw: &mut Draw,
+    ) -> Result<(), SimError> {
+        let Some(reader) = &mut self.replica_reader else {
+            return Ok(());
+        };
+        let (progress, host, tag) = (reader.poll(cluster, draw)?, reader.host, self.tag);
+        match progress {
+            Progress::Ready if draw.one_in(10) => reader.disconnect(&mut cluster.world),
+            Progress::Ready => {
+                if reader.is_new() {
+                    self.reader_floor = 0;
+                }
+                let waits = draw.below(self.reader_waits + 1);
+                if waits > 0 {
+                    cluster
+                        .world
+                        .note(host, format_args!("lane {tag}: read with {waits} waits"));
+                    cluster.delay_control_plane(host, waits);
+                }
+                let mut dump = Vec::from(self.model.dump_command().map(Vec::from));
+                let position = if self.reader_waits_first {
+                    "first"
+                } else {
+                    "halfway"
+                };
+                dump.extend([waits.to_string().into(), position.into()]);
+                reader.call(&mut cluster.world, &[dump]);
+            }
+            Progress::Replied(replies) => {
+                let matching = self.find_operations(&replies[0], &format!("replica {host}"))?;
+                let floor = self.reader_floor;
+                let oldest = matching.iter().find(|it| **it >= floor);
+                ensure!(
+                    oldest.is_some() || !(cluster.setup.is_synchronous() && cluster.is_lossless),
+                    "lane {tag}: replica {host} has gone back from operation {floor} to {matching:?}"
+                );
+                self.reader_floor = oldest.copied().unwrap_or(0);
+                self.observed.insert(matching);
+                cluster.count("check: read of a replica");
+            }
+            Progress::Waiting | Progress::Refused => {}
+        }
+        Ok(())
+    }
+
+    fn step_observers(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Result<(), SimError> {
+        let tag = self.tag;
+        if let Some(blocker) = &mut self.blocker {
+            match blocker.poll(cluster, draw)? {
+                Progress::Ready => {
+                    let pop = split(&format!("BLPOP {{{tag}}}transient 1"));
+                    blocker.call(&mut cluster.world, &[pop]);
+                }
+                Progress::Replied(replies) => ensure!(
+                    replies[0].is_null(),
+                    "lane {tag}: a blocked client was served during an operation: {replies:?}"
+                ),
+                Progress::Waiting | Progress::Refused => {}
+            }
+        }
+        if let Some(subscriber) = &mut self.subscriber
+            && let Progress::Ready = subscriber.poll(cluster, draw)?
+        {
+            if subscriber.is_new() {
+                subscriber.call(
+                    &mut cluster.world,
+                    &[split(&format!("SUBSCRIBE lane-{tag}"))],
+                );
+            }
+            let numbers = subscriber.take_frames().into_iter().filter_map(|message| {
+                str::from_utf8(message.as_items()?.last()?.as_bytes()?)
+                    .ok()?
+                    .parse()
+                    .ok()
+            });
+            self.observed.extend(numbers.map(|number| vec![number]));
+        }
+        Ok(())
+    }
+
+    fn note(&self, cluster: &mut Cluster, text: &str) {
+        let (tag, number) = (self.tag, self.states.len() - 1);
+        cluster.world.note(
+            self.writer.host,
+            format_args!("lane {tag} #{number}: {text}"),
+        );
+    }
+}
+
+impl Workload for Lane {
+    fn step(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Result<(), SimError> {
+        self.step_observers(cluster, draw)?;
+        self.step_writer(cluster, draw)?;
+        self.step_replica_reader(cluster, draw)
+    }
+
+    fn stop(&mut self, cluster: &mut Cluster) {
+        let world = &mut cluster.world;
+        self.writer.disconnect(world);
+        let others = [
+            &mut self.replica_reader,
+            &mut self.blocker,
+            &mut self.subscriber,
+        ];
+        others
+            .into_iter()
+            .flatten()
+            .for_each(|it| it.disconnect(world));
+    }
+
+    fn verify(&mut self, cluster: &mut Cluster, _: &mut Draw) -> Result<(), SimError> {
+        let command = self.model.dump_command();
+        let dump = cluster.ask_owner(self.writer.slot, &command.each_ref().map(String::as_str))?;
+        self.resume_from(cluster, &dump)?;
+        if cluster.is_lossless && cluster.setup.is_synchronous() {
+            for causes in &self.observed {
+                ensure!(
+                    causes.iter().any(|it| !self.lost.contains(it)),
+                    "lane {}: a replica or a message has revealed the lost operation {causes:?}",
+                    self.tag
+                );
+            }
+        }
+        Ok(())
+    }
+}

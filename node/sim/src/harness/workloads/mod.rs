@@ -1,0 +1,140 @@
+//! The clients of a run. Each workload has its own keys and its own checks.
+
+mod backups;
+mod client;
+mod durability;
+mod edits;
+mod explorer;
+mod lane;
+mod leases;
+mod lists;
+mod migration;
+mod pipeline;
+mod proxy;
+mod queue;
+mod resharding;
+mod witnesses;
+mod writers;
+
+use shoal_slots::Slot;
+
+use super::cluster::{Cluster, TAGS};
+use crate::draw::Draw;
+use crate::world::SimError;
+pub(super) use backups::Backups;
+pub(super) use durability::Durability;
+pub(super) use edits::Edits;
+use explorer::Explorer;
+use lane::{Lane, Model};
+use leases::Leases;
+pub(super) use lists::Lists;
+pub(super) use migration::Migrated;
+use pipeline::Pipeline;
+pub(super) use proxy::{PROXY_USER, Proxied};
+use queue::Queue;
+pub(super) use resharding::Resharded;
+pub(super) use witnesses::{Memory, Witnesses};
+pub(super) use writers::Writers;
+pub(crate) use writers::number_in;
+
+/// The arguments of a command, including its name.
+type Args = Vec<Vec<u8>>;
+
+pub(super) type Workloads = Vec<Box<dyn Workload>>;
+
+pub(super) trait Workload {
+    /// Checks the replies that have arrived, and sends the commands that are due. Runs before each
+    /// tick, unless the workloads are stopped.
+    fn step(&mut self, _: &mut Cluster, _: &mut Draw) -> Result<(), SimError> {
+        Ok(())
+    }
+
+    /// Runs after each tick and before the next incident, even while the workloads are stopped.
+    fn watch(&mut self, _: &mut Cluster) -> Result<(), SimError> {
+        Ok(())
+    }
+
+    /// Closes the connections, before the cluster recovers.
+    fn stop(&mut self, _: &mut Cluster) {}
+
+    /// Checks the workload's keys in the recovered cluster.
+    fn verify(&mut self, _: &mut Cluster, _: &mut Draw) -> Result<(), SimError> {
+        Ok(())
+    }
+
+    /// Continues after [`Self::verify`], because further faults follow.
+    fn resume(&mut self, _: &mut Cluster) {}
+}
+
+/// Stores the initial data, and returns a random subset of the workloads that use the whole command
+/// table. `is_alone` allows commands that would disturb other workloads.
+pub(super) fn random_commands(
+    cluster: &mut Cluster,
+    draw: &mut Draw,
+    is_alone: bool,
+) -> Result<Workloads, SimError> {
+    cluster
+        .busy_slots
+        .extend(TAGS.map(|tag| vec![Slot::of_key(tag.as_bytes())]));
+    let [first, second, shared] = TAGS;
+    if cluster.setup.has_ballast {
+        for number in 0..8 {
+            let key = format!("ballast{number}{{{}}}", draw.pick(&TAGS));
+            cluster.ask_owner(
+                Slot::of_key(key.as_bytes()),
+                &["SETRANGE", &key, "20000", "x"],
+            )?;
+        }
+    }
+    let mut workloads: Workloads = Vec::new();
+    if draw.one_in(3) {
+        workloads.push(Box::new(Backups::default()));
+    }
+    // Commands such as `FLUSHALL` would invalidate the checks of the other workloads.
+    if is_alone && draw.one_in(10) {
+        cluster.is_lossless = false;
+        for tag in [first, shared, shared] {
+            workloads.push(Box::new(Explorer::new(tag, true, cluster)));
+        }
+        return Ok(workloads);
+    }
+    workloads.push(Box::new(Lane::new(first, cluster, draw)?));
+    if draw.one_in(8) {
+        workloads.push(Box::new(Lane::new(second, cluster, draw)?));
+    }
+    for _ in 0..draw.pick(&[0, 0, 0, 1, 2]) * u32::from(is_alone) {
+        workloads.push(Box::new(Explorer::new(shared, false, cluster)));
+    }
+    if draw.one_in(2) {
+        workloads.push(Box::new(Leases::new(draw.pick(&TAGS))));
+    }
+    if draw.one_in(4) {
+        workloads.push(Box::new(Queue::new(draw.pick(&TAGS))));
+    }
+    if draw.one_in(8) {
+        workloads.push(Box::new(Pipeline::new(draw.pick(&TAGS))));
+    }
+    Ok(workloads)
+}
+
+/// Splits a command at its spaces.
+fn split(command: &str) -> Args {
+    command.split(' ').map(Vec::from).collect()
+}
+
+fn encode(commands: &[Args]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    for args in commands {
+        let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
+        shoal_resp::write_command(&mut bytes, &args);
+    }
+    bytes
+}
+
+/// Formats a command for the event log, with long arguments shortened.
+fn describe(args: &Args) -> String {
+    let words = args
+        .iter()
+        .map(|arg| arg[..arg.len().min(32)].escape_ascii().to_string());
+    words.collect::<Vec<_>>().join(" ")
+}

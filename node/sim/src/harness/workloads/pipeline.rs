@@ -1,0 +1,106 @@
+//! A connection that is never idle, like that of a multiplexing client under load.
+
+use shoal_resp::Frame;
+
+use super::client::{Client, Progress, is_refusal};
+use super::{Workload, split};
+use crate::draw::Draw;
+use crate::harness::cluster::Cluster;
+use crate::world::SimError;
+
+const BATCHES: u32 = 250;
+const VALUE_LEN: usize = 8000;
+/// The number of commands without a reply at which the client waits. One in three returns the value.
+const WINDOW: usize = 24;
+/// The limit for the connection's memory: several times the replies that can be outstanding.
+const MEMORY_MAX: usize = 3 * WINDOW * VALUE_LEN;
+
+/// Increments a counter and reads a large value at every tick, and checks the connection's memory.
+pub(super) struct Pipeline {
+    tag: &'static str,
+    client: Client,
+    batches_left: u32,
+    outstanding: usize,
+    counter: i64,
+    /// Whether `counter` was returned on the current connection.
+    is_counter_current: bool,
+}
+
+impl Pipeline {
+    pub(super) fn new(tag: &'static str) -> Self {
+        Self {
+            tag,
+            client: Client::new(tag, 0),
+            batches_left: BATCHES,
+            outstanding: 0,
+            counter: 0,
+            is_counter_current: false,
+        }
+    }
+
+    fn check(&mut self, reply: &Frame, is_lossless: bool) -> Result<(), SimError> {
+        let (host, last) = (self.client.host, self.counter);
+        if let Frame::Integer(counter) = *reply {
+            let is_valid = if self.is_counter_current {
+                counter == last + 1
+            } else {
+                counter > last || !is_lossless
+            };
+            ensure!(
+                is_valid,
+                "{host} has incremented the counter from {last} to {counter}"
+            );
+            (self.counter, self.is_counter_current) = (counter, true);
+        } else if let Some(line) = reply.as_bytes().filter(|it| it.starts_with(b"id=")) {
+            let line = String::from_utf8_lossy(line);
+            let memory = line
+                .split(' ')
+                .find_map(|it| it.strip_prefix("tot-mem=")?.parse().ok());
+            let is_bounded = memory.is_some_and(|it: usize| it <= MEMORY_MAX);
+            ensure!(
+                is_bounded,
+                "the memory of a busy connection to {host} grows: {line}"
+            );
+        }
+        Ok(())
+    }
+}
+
+impl Workload for Pipeline {
+    fn step(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Result<(), SimError> {
+        if self.batches_left == 0 || !matches!(self.client.poll(cluster, draw)?, Progress::Ready) {
+            return Ok(());
+        }
+        let (world, tag) = (&mut cluster.world, self.tag);
+        if self.client.is_new() {
+            (self.outstanding, self.is_counter_current) = (0, false);
+            let create = split(&format!("SETRANGE page{{{tag}}} {VALUE_LEN} x"));
+            self.client.call(world, &[create]);
+            return Ok(());
+        }
+        for reply in self.client.take_frames() {
+            if is_refusal(&reply) {
+                self.client.disconnect(world);
+                return Ok(());
+            }
+            ensure!(self.outstanding > 0, "{reply:?} is the reply to no command");
+            self.outstanding -= 1;
+            self.check(&reply, cluster.is_lossless)?;
+        }
+        if self.outstanding < WINDOW {
+            let batch = [
+                &format!("INCR counter{{{tag}}}"),
+                &format!("GET page{{{tag}}}"),
+                "CLIENT INFO",
+            ];
+            self.client.send(world, &batch.map(split));
+            self.outstanding += batch.len();
+            self.batches_left -= 1;
+        }
+        Ok(())
+    }
+
+    fn stop(&mut self, cluster: &mut Cluster) {
+        self.client.disconnect(&mut cluster.world);
+    }
+}

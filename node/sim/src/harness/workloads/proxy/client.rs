@@ -1,0 +1,299 @@
+//! The choice of a client's commands.
+
+use core::time::Duration;
+
+use shoal_script::sha1_hex;
+use shoal_slots::Instant;
+
+use super::history::{History, static_keys};
+use super::mirror::Mirror;
+use super::request::{
+    APPEND, CHANNELS, COUNTER, FORGE, FORGERIES, LISTS, QUEUE, Request, Storage, list_key,
+};
+use super::session::Session;
+use super::{Rules, SimError, TAGS};
+use crate::draw::Draw;
+use crate::harness::workloads::Args;
+use crate::proxy::ProxyHost;
+use crate::world::World;
+
+/// The number of outstanding replies from which a worker sends nothing more.
+const OUTSTANDING_MAX: usize = 12;
+
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum Role {
+    /// Sends pipelines of all kinds of writes and reads.
+    Worker,
+    Scanner,
+    Subscriber,
+    /// Caches the lengths of the lists, and reads only those that are not cached.
+    Tracker,
+    /// Sends the commands of extensions. See [`Mirror`].
+    Mirrored,
+}
+
+/// A client without cluster support. It connects again when its connection ends, but repeats no
+/// command.
+pub(super) struct Client {
+    role: Role,
+    session: Option<Session>,
+    mirror: Option<Mirror>,
+    /// Whether the next pipeline must wait for all earlier replies.
+    must_wait: bool,
+    due: Instant,
+}
+
+impl Client {
+    pub(super) const fn new(role: Role) -> Self {
+        Self {
+            role,
+            session: None,
+            mirror: None,
+            must_wait: false,
+            due: Instant::ORIGIN,
+        }
+    }
+
+    pub(super) fn mirrored(mirror: Mirror) -> Self {
+        Self {
+            mirror: Some(mirror),
+            ..Self::new(Role::Mirrored)
+        }
+    }
+
+    pub(super) const fn session(&self) -> Option<&Session> {
+        self.session.as_ref()
+    }
+
+    pub(super) fn receive(
+        &mut self,
+        world: &mut World,
+        history: &mut History,
+    ) -> Result<(), SimError> {
+        if let Some(session) = &mut self.session
+            && !session.receive(world, history)?
+        {
+            self.session = None;
+        }
+        Ok(())
+    }
+
+    /// Connects or sends a pipeline, if that is due.
+    pub(super) fn send(
+        &mut self,
+        world: &mut World,
+        proxy: &mut ProxyHost,
+        history: &mut History,
+        draw: &mut Draw,
+    ) -> Result<(), SimError> {
+        if world.now() < self.due {
+            return Ok(());
+        }
+        self.due = world.now() + Duration::from_millis(draw.below(80).into());
+        let is_new = self.session.is_none();
+        if is_new {
+            self.session = Session::open(proxy, history);
+        } else if self.role == Role::Worker && draw.one_in(100) {
+            // The commands in flight may or may not execute.
+            self.session = None;
+        }
+        let Some(session) = &mut self.session else {
+            return Ok(());
+        };
+        let limit = if self.must_wait { 0 } else { OUTSTANDING_MAX };
+        if !is_new && session.outstanding() > limit {
+            return Ok(());
+        }
+        let mut pipeline = Pipeline {
+            session,
+            draw,
+            rules: history.rules,
+            commands: Vec::new(),
+        };
+        self.must_wait = true;
+        match self.role {
+            _ if is_new => pipeline.greet(self.role),
+            Role::Worker => self.must_wait = pipeline.work(),
+            Role::Scanner => pipeline.scan(),
+            Role::Subscriber => {}
+            Role::Tracker => pipeline.fill_cache(),
+            Role::Mirrored => {
+                if let Some(mirror) = &mut self.mirror {
+                    let connection = pipeline.session.number();
+                    pipeline.commands = mirror.draw(connection, history.rules, pipeline.draw)?;
+                }
+            }
+        }
+        let commands = pipeline.commands;
+        if !commands.is_empty() {
+            session.send(world, history, commands);
+        }
+        Ok(())
+    }
+}
+
+/// The commands that a client is about to send.
+struct Pipeline<'a> {
+    session: &'a mut Session,
+    draw: &'a mut Draw,
+    rules: Rules,
+    commands: Vec<(Request, Args)>,
+}
+
+impl Pipeline<'_> {
+    /// Adds a command whose words are separated by spaces.
+    fn add(&mut self, request: Request, command: &str) {
+        self.add_words(request, command.split(' '));
+    }
+
+    fn add_words<'w>(&mut self, request: Request, words: impl IntoIterator<Item = &'w str>) {
+        let words = words.into_iter().map(Vec::from);
+        self.commands.push((request, words.collect()));
+    }
+
+    /// Adds the first commands of a connection. Few profiles are drawn, so that links are shared.
+    fn greet(&mut self, role: Role) {
+        let is_resp3 = match role {
+            Role::Tracker => true,
+            // The model replies in RESP2.
+            Role::Mirrored => false,
+            _ => self.draw.one_in(4),
+        };
+        match (is_resp3, self.draw.one_in(4)) {
+            (true, true) => self.add(Request::Prepare, "HELLO 3 AUTH app secret"),
+            (true, false) => self.add(Request::Prepare, "HELLO 3"),
+            (false, true) => self.add(Request::Prepare, "AUTH app secret"),
+            (false, false) => self.add(Request::Prepare, "PING"),
+        }
+        match role {
+            Role::Worker => {
+                self.add_words(Request::Prepare, ["SCRIPT", "LOAD", APPEND]);
+                if self.rules.storage == Storage::Json {
+                    let script = Storage::Json.script(APPEND);
+                    self.add_words(Request::Prepare, ["SCRIPT", "LOAD", &script]);
+                }
+            }
+            Role::Scanner | Role::Mirrored => {}
+            Role::Subscriber => {
+                let channel = self.draw.pick(&[0, 1]);
+                let name = ["SUBSCRIBE", "SSUBSCRIBE"][channel];
+                self.add_words(Request::Subscribe(channel), [name, CHANNELS[channel]]);
+            }
+            Role::Tracker => {
+                let mode = self.draw.pick(&["", "", " BCAST"]);
+                self.add(Request::Prepare, &format!("CLIENT TRACKING ON{mode}"));
+            }
+        }
+    }
+
+    /// Adds a worker's commands. Returns whether the next ones depend on their replies.
+    fn work(&mut self) -> bool {
+        if let Some(value) = self.session.counter.take() {
+            self.add(Request::Prepare, "MULTI");
+            self.add(Request::Prepare, &self.rules.storage.set_counter(value + 1));
+            self.add(Request::Commit(value + 1), "EXEC");
+        }
+        let favorite = self.draw.below(LISTS as u32) as usize;
+        for _ in 0..self.draw.pick(&[1, 2, 3, 6]) {
+            let any = self.draw.below(LISTS as u32) as usize;
+            let list = self.draw.pick(&[favorite, any]);
+            match self.draw.below(8) {
+                0..5 => self.append(list),
+                5 => {
+                    let read = Request::Read(list, self.session.stamp());
+                    self.add(read, &self.rules.storage_of(list).read(&list_key(list)));
+                }
+                _ => self.add_other(),
+            }
+        }
+        let watches = self.draw.one_in(6);
+        if watches {
+            self.add(Request::Prepare, &format!("WATCH {COUNTER}"));
+            self.add(Request::ReadCounter, &self.rules.storage.get_counter());
+        }
+        watches
+    }
+
+    fn append(&mut self, list: usize) {
+        let (key, stamp) = (list_key(list), self.session.stamp());
+        let storage = self.rules.storage_of(list);
+        let (mut entries, value) = (vec![(list, stamp)], storage.element(stamp));
+        let [script, forge] = [APPEND, FORGE].map(|it| storage.script(it));
+        let append = |entries, forgery| Request::Append { entries, forgery };
+        match self.draw.below(10) {
+            0 => self.add_words(append(entries, None), ["EVAL", &script, "1", &key, &value]),
+            1 => {
+                let sha = sha1_hex(script.as_bytes()).escape_ascii().to_string();
+                self.add_words(append(entries, None), ["EVALSHA", &sha, "1", &key, &value]);
+            }
+            2 => {
+                let error = self.draw.pick(&FORGERIES);
+                let words = ["EVAL", &forge, "1", &key, &value, error];
+                self.add_words(append(entries, Some(error)), words);
+            }
+            3 | 4 => {
+                if self.draw.one_in(2) {
+                    entries.push(((list + TAGS.len()) % LISTS, self.session.stamp()));
+                }
+                self.add(Request::Prepare, "MULTI");
+                for (list, stamp) in &entries {
+                    let command = self.rules.storage_of(*list).append(*list, *stamp);
+                    self.add(Request::Prepare, &command);
+                }
+                self.add(Request::Prepare, "TIME");
+                self.add(append(entries, None), "EXEC");
+            }
+            _ => self.add(append(entries, None), &storage.append(list, stamp)),
+        }
+    }
+
+    fn add_other(&mut self) {
+        let stamp = self.session.stamp();
+        let own = TAGS.map(|tag| format!("own{}{{{tag}}}", self.session.number()));
+        match self.draw.below(32) {
+            0..6 => self.add(Request::Push(stamp), &format!("RPUSH {QUEUE} {}", stamp.0)),
+            6..12 => {
+                let timeout = self.draw.pick(&["0.01", "0.05", "0.4"]);
+                self.add_words(Request::Pop, ["BLPOP", QUEUE, timeout]);
+            }
+            12..16 => {
+                let pairs = own.map(|key| format!("{key} {}", stamp.0));
+                self.add(Request::SetOwn(stamp), &format!("MSET {}", pairs.join(" ")));
+            }
+            16..20 => self.add(Request::GetOwn, &format!("MGET {}", own.join(" "))),
+            20 => self.add(Request::AtLeast(0), "WAIT 1 20"),
+            _ => {
+                let channel = self.draw.pick(&[0, 1]);
+                let (name, value) = (["PUBLISH", "SPUBLISH"][channel], stamp.0.to_string());
+                self.add_words(
+                    Request::Publish(channel, stamp),
+                    [name, CHANNELS[channel], &value],
+                );
+            }
+        }
+    }
+
+    fn scan(&mut self) {
+        let keys = Vec::from_iter(static_keys());
+        let all = Request::AtLeast(keys.len() as i64);
+        match self.draw.below(8) {
+            0 => self.add(all, "DBSIZE"),
+            1 => self.add(all, &format!("EXISTS {}", keys.join(" "))),
+            2 => self.add(Request::Keys, "KEYS static*"),
+            _ => {}
+        }
+        let (cursor, count) = (self.session.cursor, self.draw.pick(&[5, 20, 100]));
+        self.add(Request::Scan, &format!("SCAN {cursor} COUNT {count}"));
+    }
+
+    fn fill_cache(&mut self) {
+        for list in 0..LISTS {
+            if !self.session.cache.contains_key(&list) && self.draw.one_in(2) {
+                self.add(
+                    Request::Cache(list),
+                    &self.rules.storage_of(list).length(list),
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,225 @@
+//! What all clients have sent and received, and the checks that compare it with the final data.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use shoal_resp::Frame;
+use shoal_slots::Slot;
+
+use super::request::{COUNTER, LISTS, QUEUE, Request, Stamp, Storage, list_key};
+use super::{Cluster, Rules, SimError, TAGS};
+use crate::LogHistory;
+
+/// Returns the keys that exist during the whole run. Some are in the slots that migrate.
+pub(super) fn static_keys() -> impl Iterator<Item = String> {
+    let tags = TAGS.into_iter().chain(["d", "e"]);
+    tags.flat_map(|tag| (0..2).map(move |number| format!("static{number}{{{tag}}}")))
+}
+
+pub(super) struct History {
+    pub(super) rules: Rules,
+    pub(super) connections: u64,
+    pub(super) acknowledged: u64,
+    pub(super) errors: u64,
+    pub(super) closed: u64,
+    /// The end of the last key-by-key migration, or `Duration::MAX` during one.
+    pub(super) resharded_until: Duration,
+    lists: [LogHistory; LISTS],
+    /// The final length of each list.
+    pub(super) lengths: [usize; LISTS],
+    /// The writes that were answered with an error, and those whose effect a client has seen.
+    refused: BTreeSet<Stamp>,
+    seen: BTreeSet<Stamp>,
+    pushed: BTreeSet<Stamp>,
+    popped: BTreeSet<Stamp>,
+    unanswered_pops: usize,
+    /// The values to which the counter was set.
+    commits: BTreeSet<u64>,
+    unanswered_commits: u64,
+    /// The channel and the stamp of each acknowledged message, and the time at which it was sent.
+    pub(super) published: Vec<(usize, Stamp, Duration)>,
+    /// The first observation that only a lost write can explain.
+    loss: Option<String>,
+}
+
+impl History {
+    pub(super) fn new(rules: Rules) -> Self {
+        Self {
+            rules,
+            connections: 0,
+            acknowledged: 0,
+            errors: 0,
+            closed: 0,
+            resharded_until: Duration::ZERO,
+            lists: Default::default(),
+            lengths: [0; LISTS],
+            refused: BTreeSet::new(),
+            seen: BTreeSet::new(),
+            pushed: BTreeSet::new(),
+            popped: BTreeSet::new(),
+            unanswered_pops: 0,
+            commits: BTreeSet::new(),
+            unanswered_commits: 0,
+            published: Vec::new(),
+            loss: None,
+        }
+    }
+
+    /// Records a request as unanswered.
+    pub(super) fn note_sent(&mut self, request: &Request, now: Duration) {
+        match request {
+            Request::Append { entries, .. } => {
+                for (list, stamp) in entries {
+                    self.lists[*list].append(stamp.0, now, None);
+                }
+            }
+            Request::Pop => self.unanswered_pops += 1,
+            Request::Commit(_) => self.unanswered_commits += 1,
+            _ => {}
+        }
+    }
+
+    /// Records that a request was answered with an error, and so must have had no effect.
+    pub(super) fn note_refused(&mut self, request: &Request) {
+        self.errors += 1;
+        match request {
+            Request::Append { entries, .. } => self.refused.extend(entries.iter().map(|it| it.1)),
+            Request::Push(stamp) | Request::Publish(_, stamp) => _ = self.refused.insert(*stamp),
+            Request::Pop => self.note_popped(None),
+            Request::Commit(_) => self.note_commit(None),
+            _ => {}
+        }
+    }
+
+    pub(super) fn note_seen(&mut self, stamp: Stamp) {
+        self.seen.insert(stamp);
+    }
+
+    pub(super) fn note_appended(&mut self, list: usize, stamp: Stamp, [sent, now]: [Duration; 2]) {
+        self.acknowledged += 1;
+        self.lists[list].append(stamp.0, sent, Some(now));
+    }
+
+    pub(super) fn note_read(
+        &mut self,
+        list: usize,
+        entries: &[Stamp],
+        [sent, now]: [Duration; 2],
+    ) -> Result<(), SimError> {
+        self.check_entries(&list_key(list), entries)?;
+        // Without synchronous replication, a former primary can serve a stale read.
+        if self.rules.is_synchronous {
+            self.lists[list].read(entries.iter().map(|it| it.0).collect(), sent, now);
+        }
+        Ok(())
+    }
+
+    /// Checks that a list has each connection's entries at most once, and in the order sent.
+    fn check_entries(&mut self, key: &str, entries: &[Stamp]) -> Result<(), SimError> {
+        let mut last = BTreeMap::new();
+        for (index, stamp) in entries.iter().enumerate() {
+            if let Some(earlier) = last.insert(stamp.connection(), stamp)
+                && earlier >= stamp
+            {
+                ensure!(
+                    !entries[..index].contains(stamp),
+                    "the write of {stamp:?} to {key} has executed twice"
+                );
+                return Err(SimError::Wrong(format!(
+                    "the write of {earlier:?} to {key} has overtaken that of {stamp:?}"
+                )));
+            }
+        }
+        self.seen.extend(entries);
+        Ok(())
+    }
+
+    pub(super) fn note_pushed(&mut self, job: Stamp) {
+        self.pushed.insert(job);
+    }
+
+    pub(super) fn note_popped(&mut self, job: Option<Stamp>) {
+        self.unanswered_pops -= 1;
+        self.seen.extend(job);
+        if job.is_some_and(|it| !self.popped.insert(it)) {
+            self.note_loss(format!("the job {job:?} was popped twice"));
+        }
+    }
+
+    pub(super) fn note_commit(&mut self, value: Option<u64>) {
+        self.unanswered_commits -= 1;
+        if value.is_some_and(|it| !self.commits.insert(it)) {
+            self.note_loss(format!("two watched transactions have written {value:?}"));
+        }
+    }
+
+    /// Records a failure, unless the run turns out to allow lost writes.
+    pub(super) fn note_loss(&mut self, text: String) {
+        self.loss.get_or_insert(text);
+    }
+
+    /// Reads the data from the nodes of the recovered cluster, and checks the whole history.
+    pub(super) fn verify(&mut self, cluster: &mut Cluster) -> Result<(), SimError> {
+        for list in 0..LISTS {
+            let (key, sent) = (list_key(list), cluster.world.elapsed());
+            let entries = self.read_list(cluster, &key, self.rules.storage_of(list))?;
+            self.lengths[list] = entries.len();
+            let log = entries.iter().map(|it| it.0).collect();
+            self.lists[list].read(log, sent, cluster.world.elapsed());
+            if let Err(anomaly) = self.lists[list].check() {
+                self.note_loss(format!("{key} is not linearizable: {anomaly}"));
+            }
+        }
+        let jobs = BTreeSet::from_iter(self.read_list(cluster, QUEUE, Storage::BuiltIn)?);
+        let lost = &(&self.pushed - &self.popped) - &jobs;
+        if lost.len() > self.unanswered_pops {
+            self.note_loss(format!("the jobs {lost:?} were popped for no client"));
+        }
+        if let Some(job) = jobs.intersection(&self.popped).next() {
+            self.note_loss(format!("the popped job {job:?} is still in the queue"));
+        }
+        let reply = ask(cluster, COUNTER, &self.rules.storage.get_counter())?;
+        let (counter, commits) = (number(&reply).unwrap_or(0), self.commits.len() as u64);
+        if !(commits..=commits + self.unanswered_commits).contains(&counter) {
+            self.note_loss(format!("{commits} increments have led to {counter}"));
+        }
+        let applied = Vec::from_iter(self.refused.intersection(&self.seen));
+        ensure!(
+            applied.is_empty(),
+            "the writes of {applied:?} have executed, but were answered with errors"
+        );
+        let loss = self.loss.take().filter(|_| cluster.is_lossless);
+        loss.map_or(Ok(()), |text| Err(SimError::Wrong(text)))
+    }
+
+    fn read_list(
+        &mut self,
+        cluster: &mut Cluster,
+        key: &str,
+        storage: Storage,
+    ) -> Result<Vec<Stamp>, SimError> {
+        let reply = ask(cluster, key, &storage.read(key))?;
+        let entries = stamps(&reply);
+        let entries = entries.ok_or_else(|| SimError::Wrong(format!("{key} is {reply:?}")))?;
+        self.check_entries(key, &entries)?;
+        Ok(entries)
+    }
+}
+
+/// Sends a command, whose words are separated by spaces, to the owner of `key`.
+fn ask(cluster: &mut Cluster, key: &str, command: &str) -> Result<Frame, SimError> {
+    let words = Vec::from_iter(command.split(' '));
+    cluster.ask_owner(Slot::of_key(key.as_bytes()), &words)
+}
+
+/// Parses a string that contains a number.
+pub(super) fn number(frame: &Frame) -> Option<u64> {
+    str::from_utf8(frame.as_bytes()?).ok()?.parse().ok()
+}
+
+pub(super) fn stamps(frame: &Frame) -> Option<Vec<Stamp>> {
+    // `JSON.RESP` starts an array with a bracket.
+    let is_bracket = |it: &&Frame| it.as_bytes() == Some(b"[");
+    let items = frame.as_items()?.iter().skip_while(is_bracket);
+    items.map(|it| number(it).map(Stamp)).collect()
+}

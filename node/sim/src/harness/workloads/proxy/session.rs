@@ -1,0 +1,406 @@
+//! One connection of a client, and the checks of its replies and pushes.
+
+use core::cell::RefCell;
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::rc::Rc;
+
+use bytes::BytesMut;
+use shoal_proxy::Order;
+use shoal_resp::{Decoder, Frame, Limits, write_command};
+use shoal_simnet::HostId;
+
+use super::history::{History, number, stamps, static_keys};
+use super::request::{LISTS, Request, Stamp, list_key, tag_of};
+use super::{SimError, TAGS};
+use crate::harness::workloads::{Args, describe};
+use crate::proxy::{Pipe, ProxyHost};
+use crate::world::World;
+
+/// With `cluster-allow-reads-when-down`, a script starts and fails at its first write. The proxy
+/// cannot hold it, because the error is the script's.
+const SCRIPT_REFUSED: &str = "ERR Script attempted to execute a write command while the cluster";
+
+/// The codes of the errors that a proxy may return once its hold timeout has passed.
+const TIMEOUT_CODES: [&str; 8] = [
+    "BUSY",
+    "CLUSTERDOWN",
+    "LOADING",
+    "MASTERDOWN",
+    "MISCONF",
+    "NOSYNCREPLICAS",
+    "PARTIAL",
+    "TRYAGAIN",
+];
+
+/// The codes of the errors that are meant only for a proxy.
+const REDIRECTION_CODES: [&str; 3] = ["ASK", "MOVED", "SKIPPED"];
+
+pub(super) struct Session {
+    proxy: HostId,
+    order: Order,
+    pipe: Rc<RefCell<Pipe>>,
+    input: BytesMut,
+    decoder: Decoder,
+    /// The requests without a reply, and the times at which they were sent.
+    pending: VecDeque<(Request, Duration)>,
+    last_stamp: Stamp,
+    /// Whether a command on which later ones rely has failed.
+    has_failed: bool,
+    /// The last acknowledged entry of each list.
+    appended: [Option<Stamp>; LISTS],
+    /// For each hash tag, the latest time in microseconds at which a command is known to have run.
+    executed_at: [u64; TAGS.len()],
+    /// The value of the connection's own keys, if they are known to be equal.
+    own_value: Option<Stamp>,
+    /// The value of the counter, once it is watched and read.
+    pub(super) counter: Option<u64>,
+    pub(super) cursor: u64,
+    /// The start of the current scan, and the keys that it has returned.
+    scan: Option<(Duration, BTreeSet<Vec<u8>>)>,
+    /// The channel, and the time at which the subscription was confirmed.
+    subscription: Option<(usize, Duration)>,
+    messages: BTreeSet<Stamp>,
+    /// The cached length of each list.
+    pub(super) cache: BTreeMap<usize, i64>,
+}
+
+impl Session {
+    /// Returns `None` if the proxy is down.
+    pub(super) fn open(proxy: &mut ProxyHost, history: &mut History) -> Option<Self> {
+        let pipe = proxy.connect()?;
+        history.connections += 1;
+        Some(Self {
+            proxy: proxy.host,
+            order: proxy.config().order,
+            pipe,
+            input: BytesMut::new(),
+            decoder: Decoder::new(Limits::default()),
+            pending: VecDeque::new(),
+            last_stamp: Stamp::first(history.connections),
+            has_failed: false,
+            appended: [None; LISTS],
+            executed_at: [0; TAGS.len()],
+            own_value: None,
+            counter: None,
+            cursor: 0,
+            scan: None,
+            subscription: None,
+            messages: BTreeSet::new(),
+            cache: BTreeMap::new(),
+        })
+    }
+
+    pub(super) const fn number(&self) -> u64 {
+        self.last_stamp.connection()
+    }
+
+    pub(super) const fn stamp(&mut self) -> Stamp {
+        self.last_stamp.0 += 1;
+        self.last_stamp
+    }
+
+    pub(super) fn outstanding(&self) -> usize {
+        self.pending.len()
+    }
+
+    /// Sends a pipeline. Each request comes with the words of its command.
+    pub(super) fn send(
+        &mut self,
+        world: &mut World,
+        history: &mut History,
+        pipeline: Vec<(Request, Args)>,
+    ) {
+        let (now, mut text) = (world.elapsed(), String::new());
+        for (request, words) in pipeline {
+            let args = Vec::from_iter(words.iter().map(Vec::as_slice));
+            write_command(&mut self.pipe.borrow_mut().requests, &args);
+            text.extend([&describe(&words), "; "]);
+            history.note_sent(&request, now);
+            self.pending.push_back((request, now));
+        }
+        world.note(self.proxy, format_args!("client {}: {text}", self.number()));
+    }
+
+    /// Checks everything that has arrived. Returns whether the connection is still usable.
+    pub(super) fn receive(
+        &mut self,
+        world: &mut World,
+        history: &mut History,
+    ) -> Result<bool, SimError> {
+        let (number, mut pipe) = (self.number(), self.pipe.borrow_mut());
+        let (bytes, is_closed) = (core::mem::take(&mut pipe.replies), pipe.is_closed);
+        drop(pipe);
+        self.input.extend_from_slice(&bytes);
+        let invalid = |error| SimError::Wrong(format!("a reply is not valid RESP: {error}"));
+        while !bytes.is_empty()
+            && !self.has_failed
+            && let Some(frame) = self.decoder.decode(&mut self.input).map_err(invalid)?
+        {
+            if !self.handle_push(&frame, history)? {
+                self.handle_reply(&frame, world, history)?;
+            }
+        }
+        if is_closed {
+            let first = self.pending.front();
+            world.note(
+                self.proxy,
+                format_args!("client {number} closed at {first:?}"),
+            );
+            history.closed += 1;
+            // The slot of a shard channel may have moved.
+            let has_shard_channel = self.subscription.is_some_and(|it| it.0 == 1);
+            ensure!(
+                has_shard_channel || history.rules.allows_failures(),
+                "client {number} was closed without a fault"
+            );
+        }
+        Ok(!is_closed && !self.has_failed)
+    }
+
+    /// Returns `false` if `frame` is a reply.
+    fn handle_push(&mut self, frame: &Frame, history: &mut History) -> Result<bool, SimError> {
+        let Some([kind, .., content]) = frame.as_items() else {
+            return Ok(false);
+        };
+        match kind.as_bytes() {
+            Some(b"message" | b"smessage") => {
+                let stamp = number(content).map(Stamp);
+                ensure!(
+                    stamp.is_some_and(|it| self.messages.insert(it)),
+                    "client {} has received {frame:?} twice",
+                    self.number()
+                );
+                stamp.into_iter().for_each(|it| history.note_seen(it));
+            }
+            Some(b"invalidate") => self.cache.retain(|list, _| {
+                let key = list_key(*list);
+                let is_other = |it: &Frame| it.as_bytes() != Some(key.as_bytes());
+                (content.as_items()).is_some_and(|keys| keys.iter().all(is_other))
+            }),
+            _ => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    fn handle_reply(
+        &mut self,
+        reply: &Frame,
+        world: &mut World,
+        history: &mut History,
+    ) -> Result<(), SimError> {
+        let number = self.number();
+        let Some((request, sent)) = self.pending.pop_front() else {
+            let text = format!("client {number} gets {reply:?} without a request");
+            return Err(SimError::Wrong(text));
+        };
+        let own_error = match request {
+            Request::Append { forgery, .. } => forgery.map(str::as_bytes),
+            // The error is the command's own, and is compared with the model's.
+            Request::Mirrored(_) => reply.as_error().filter(|error| !is_refusal(error)),
+            _ => None,
+        };
+        let is_valid = match reply.as_error() {
+            Some(error) if Some(error) != own_error => {
+                let error = String::from_utf8_lossy(error);
+                world.note(
+                    self.proxy,
+                    format_args!("client {number}: {request:?}: {error}"),
+                );
+                self.handle_error(&request, &error, history)
+            }
+            error if error != own_error => false,
+            _ => (self.handle_result(&request, reply, [sent, world.elapsed()], history)?).is_some(),
+        };
+        ensure!(is_valid, "client {number} gets {reply:?} for {request:?}");
+        Ok(())
+    }
+
+    /// Returns whether the error is allowed.
+    fn handle_error(&mut self, request: &Request, error: &str, history: &mut History) -> bool {
+        history.note_refused(request);
+        match request {
+            Request::Prepare
+            | Request::ReadCounter
+            | Request::Subscribe(_)
+            | Request::Mirrored(_) => {
+                self.has_failed = true;
+            }
+            Request::SetOwn(_) if error.starts_with("PARTIAL") => self.own_value = None,
+            _ => {}
+        }
+        let cause = error.trim_start_matches("EXECABORT Transaction discarded because of: ");
+        let code = cause.split(' ').next().unwrap_or_default();
+        let is_expected = TIMEOUT_CODES.contains(&code) || error.starts_with(SCRIPT_REFUSED);
+        history.rules.allows_failures() && is_expected
+    }
+
+    /// Checks the reply of a request that has executed. Returns `None` if it has the wrong form.
+    fn handle_result(
+        &mut self,
+        request: &Request,
+        reply: &Frame,
+        times: [Duration; 2],
+        history: &mut History,
+    ) -> Result<Option<()>, SimError> {
+        match request {
+            Request::Append { entries, .. } => {
+                for &(list, stamp) in entries {
+                    history.note_appended(list, stamp, times);
+                    self.appended[list] = Some(stamp);
+                }
+                self.check_time(entries[0], reply)?;
+            }
+            &Request::Read(list, stamp) => {
+                let Some(entries) = stamps(reply) else {
+                    return Ok(None);
+                };
+                history.note_read(list, &entries, times)?;
+                self.check_read(list, stamp, &entries, history)?;
+            }
+            _ => return Ok(self.record(request, reply, times, history)),
+        }
+        Ok(Some(()))
+    }
+
+    /// Checks the order of a command whose reply ends with that of `TIME`.
+    fn check_time(&mut self, (list, stamp): (usize, Stamp), reply: &Frame) -> Result<(), SimError> {
+        let time = reply.as_items().and_then(<[Frame]>::last).and_then(stamps);
+        if let Some([seconds, micros]) = time.as_deref() {
+            let tag = if self.order == Order::Strict {
+                0
+            } else {
+                tag_of(list)
+            };
+            let at = seconds.0 * 1_000_000 + micros.0;
+            ensure!(
+                core::mem::replace(&mut self.executed_at[tag], at) <= at,
+                "the write of {stamp:?} has overtaken an earlier command of its client"
+            );
+        }
+        Ok(())
+    }
+
+    /// Checks that a read has the connection's earlier appends, and none of its later ones.
+    fn check_read(
+        &self,
+        list: usize,
+        read: Stamp,
+        entries: &[Stamp],
+        history: &mut History,
+    ) -> Result<(), SimError> {
+        let last = entries.iter().rfind(|it| it.connection() == self.number());
+        ensure!(
+            last.is_none_or(|it| *it < read),
+            "the write of {last:?} has overtaken the read {read:?}"
+        );
+        if history.rules.is_synchronous && last.copied() != self.appended[list] {
+            history.note_loss(format!("the read {read:?} has missed its client's write"));
+        }
+        Ok(())
+    }
+
+    /// Records the reply to any other request. Returns `None` if it has the wrong form.
+    fn record(
+        &mut self,
+        request: &Request,
+        reply: &Frame,
+        [sent, now]: [Duration; 2],
+        history: &mut History,
+    ) -> Option<()> {
+        match *request {
+            Request::Prepare | Request::Append { .. } | Request::Read(..) => {}
+            Request::Push(job) => history.note_pushed(job),
+            Request::Pop => history.note_popped(match reply.as_items() {
+                Some(items) => Some(Stamp(number(items.get(1)?)?)),
+                None => None,
+            }),
+            Request::SetOwn(stamp) => self.own_value = Some(stamp),
+            Request::GetOwn => {
+                let expected = self.own_value.filter(|_| history.rules.is_synchronous);
+                if expected.is_some_and(|it| stamps(reply) != Some(vec![it; TAGS.len()])) {
+                    history.note_loss(format!("MGET returns {reply:?}, and not {expected:?}"));
+                }
+            }
+            Request::ReadCounter => self.counter = Some(number(reply).unwrap_or(0)),
+            Request::Commit(value) => history.note_commit(reply.as_items().map(|_| value)),
+            Request::Scan => {
+                let [cursor, keys] = reply.as_items()? else {
+                    return None;
+                };
+                self.cursor = number(cursor)?;
+                let scan = self.scan.get_or_insert((sent, BTreeSet::new()));
+                scan.1.extend(key_set(keys)?);
+                if let Some((start, keys)) = self.scan.take_if(|_| self.cursor == 0) {
+                    check_keys("SCAN", &keys, start, history);
+                }
+            }
+            Request::Keys => check_keys("KEYS", &key_set(reply)?, sent, history),
+            Request::AtLeast(minimum) => {
+                if reply.as_integer()? < minimum {
+                    history.note_loss(format!("a count is {reply:?}, and below {minimum}"));
+                }
+            }
+            Request::Publish(channel, stamp) => history.published.push((channel, stamp, sent)),
+            Request::Subscribe(channel) => self.subscription = Some((channel, now)),
+            Request::Mirrored(ref expected) => {
+                if expected.as_ref().is_some_and(|it| it != reply) {
+                    let number = self.number();
+                    history.note_loss(format!(
+                        "client {number} gets {reply:?}, and not {expected:?}"
+                    ));
+                }
+            }
+            Request::Cache(list) => _ = self.cache.insert(list, reply.as_integer()?),
+        }
+        Some(())
+    }
+
+    /// Describes the oldest request without a reply.
+    pub(super) fn find_unanswered(&self) -> Option<String> {
+        let (number, request) = (self.number(), self.pending.front()?);
+        Some(format!("client {number} gets no reply to {request:?}"))
+    }
+
+    /// Describes a message or an invalidation that has not arrived. Call this after
+    /// [`History::verify`].
+    pub(super) fn find_missing_push(&self, history: &History) -> Option<String> {
+        let number = self.number();
+        let mut cached = self.cache.iter();
+        if let Some(entry) = cached.find(|it| history.lengths[*it.0] as i64 != *it.1) {
+            return Some(format!("client {number} has the stale entry {entry:?}"));
+        }
+        // The cluster bus loses messages during an outage.
+        let (channel, since) = self.subscription.filter(|_| !history.rules.has_outages)?;
+        let mut due = (history.published.iter()).filter(|it| it.0 == channel && it.2 >= since);
+        let message = due.find(|it| !self.messages.contains(&it.1))?;
+        Some(format!("client {number} has missed {message:?}"))
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.pipe.borrow_mut().is_closed = true;
+    }
+}
+
+/// Returns whether an error means that a command has not executed.
+fn is_refusal(error: &[u8]) -> bool {
+    let code = error.split(|it| *it == b' ').next().unwrap_or_default();
+    let mut codes = TIMEOUT_CODES.iter().chain(&REDIRECTION_CODES);
+    codes.any(|it| it.as_bytes() == code)
+}
+
+fn key_set(keys: &Frame) -> Option<BTreeSet<Vec<u8>>> {
+    let keys = keys.as_items()?.iter();
+    keys.map(|it| it.as_bytes().map(Vec::from)).collect()
+}
+
+/// Checks the result of a listing that began at `start`.
+fn check_keys(command: &str, keys: &BTreeSet<Vec<u8>>, start: Duration, history: &mut History) {
+    if start >= history.resharded_until
+        && let Some(key) = static_keys().find(|it| !keys.contains(it.as_bytes()))
+    {
+        history.note_loss(format!("{command} has missed {key}"));
+    }
+}

@@ -1,0 +1,113 @@
+//! A job queue with one producer and competing workers that block.
+
+use std::collections::BTreeSet;
+
+use shoal_resp::Frame;
+
+use super::client::{Client, Progress};
+use super::{Workload, split};
+use crate::draw::Draw;
+use crate::harness::cluster::Cluster;
+use crate::world::SimError;
+
+/// Pushes increasing numbers to one list, from which the workers move them to another.
+///
+/// No job may be duplicated or reordered. While the run is lossless, no job may be lost or delivered
+/// twice.
+pub(super) struct Queue {
+    ready: String,
+    taken: String,
+    producer: Client,
+    workers: [Client; 2],
+    last_job: u64,
+    acknowledged: Vec<u64>,
+    delivered: BTreeSet<u64>,
+}
+
+impl Queue {
+    pub(super) fn new(tag: &str) -> Self {
+        Self {
+            ready: format!("ready{{{tag}}}"),
+            taken: format!("taken{{{tag}}}"),
+            producer: Client::new(tag, 150),
+            workers: [50, 300].map(|think| Client::new(tag, think)),
+            last_job: 0,
+            acknowledged: Vec::new(),
+            delivered: BTreeSet::new(),
+        }
+    }
+
+    fn read(&self, cluster: &mut Cluster, key: &str) -> Result<Vec<u64>, SimError> {
+        let reply = cluster.ask_owner(self.producer.slot, &["LRANGE", key, "0", "-1"])?;
+        reply
+            .as_items()
+            .unwrap_or_default()
+            .iter()
+            .map(job_in)
+            .collect()
+    }
+}
+
+impl Workload for Queue {
+    fn step(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Result<(), SimError> {
+        let (ready, taken) = (&self.ready, &self.taken);
+        match self.producer.poll(cluster, draw)? {
+            Progress::Ready => {
+                self.last_job += 1;
+                let push = split(&format!("RPUSH {ready} {}", self.last_job));
+                self.producer.call(&mut cluster.world, &[push]);
+            }
+            Progress::Replied(_) => self.acknowledged.push(self.last_job),
+            Progress::Waiting | Progress::Refused => {}
+        }
+        for worker in &mut self.workers {
+            match worker.poll(cluster, draw)? {
+                Progress::Ready => {
+                    let timeout = draw.pick(&["0", "0.05"]);
+                    let take = split(&format!("BLMOVE {ready} {taken} LEFT RIGHT {timeout}"));
+                    worker.call(&mut cluster.world, &[take]);
+                }
+                Progress::Replied(replies) if !replies[0].is_null() => {
+                    let job = job_in(&replies[0])?;
+                    let is_new = self.delivered.insert(job);
+                    ensure!(
+                        is_new || !cluster.is_lossless,
+                        "job {job} was delivered twice"
+                    );
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn stop(&mut self, cluster: &mut Cluster) {
+        let world = &mut cluster.world;
+        self.producer.disconnect(world);
+        self.workers.iter_mut().for_each(|it| it.disconnect(world));
+    }
+
+    fn verify(&mut self, cluster: &mut Cluster, _: &mut Draw) -> Result<(), SimError> {
+        let taken = self.read(cluster, &self.taken)?;
+        let all = [taken.clone(), self.read(cluster, &self.ready)?].concat();
+        ensure!(
+            all.is_sorted_by(|a, b| a < b),
+            "jobs are duplicated or reordered: {all:?}"
+        );
+        let pushes = self.acknowledged.iter().filter(|job| !all.contains(job));
+        let moves = self.delivered.iter().filter(|job| !taken.contains(job));
+        let lost: Vec<&u64> = pushes.chain(moves).collect();
+        ensure!(
+            lost.is_empty() || !cluster.is_lossless,
+            "writes of the jobs {lost:?} are lost"
+        );
+        Ok(())
+    }
+}
+
+fn job_in(reply: &Frame) -> Result<u64, SimError> {
+    let job = reply
+        .as_bytes()
+        .and_then(|it| str::from_utf8(it).ok()?.parse().ok());
+    job.ok_or_else(|| SimError::Wrong(format!("the queue has returned {reply:?} as a job")))
+}

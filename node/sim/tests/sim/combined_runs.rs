@@ -1,0 +1,103 @@
+//! The runs that combine all features, and check that no node destroys the last copy of a write.
+
+#![allow(clippy::print_stdout, reason = "a test prints its totals")]
+
+use std::collections::BTreeMap;
+
+use shoal_sim::{CombinedRun, DiskFaultRun, Fsync, InjectedBug, Minimize};
+
+use crate::seeds::{print_minimized, seeds};
+
+/// The number of seeds in the full tier.
+const SEEDS: u64 = 300;
+/// Events that each half of the full tier must have.
+const COVERED: [&str; 16] = [
+    "fault: CrashShard",
+    "fault: LimitDisk",
+    "manager: CLUSTER MIGRATESLOTS",
+    "operation: Drain",
+    "operation: MergeShard",
+    "operation: RemoveShard",
+    "operation: Replace",
+    "operator: lifecycle command succeeds",
+    "setup: AOF",
+    "setup: a small node",
+    "setup: managed with proxies",
+    "setup: no voters",
+    "setup: random commands",
+    "setup: snapshots",
+    "setup: synchronous",
+    "trigger: directly after a success",
+];
+
+/// Runs the even (`parity` 0) or odd (1) seeds, and lists all that fail.
+fn run(parity: u64) {
+    let seeds = seeds(SEEDS);
+    let is_replay = seeds.end - seeds.start == 1;
+    let (mut runs, mut counts, mut failed) = (0, BTreeMap::<String, u64>::new(), Vec::new());
+    for seed in seeds.filter(|seed| seed % 2 == parity) {
+        let result = CombinedRun::from_seed(seed).run();
+        if is_replay {
+            println!("{}", result.outcome.log);
+        }
+        if let Err(error) = result.outcome.result {
+            println!("seed {seed}: {error}");
+            if failed.is_empty() {
+                print_minimized(&CombinedRun::from_seed(seed));
+            }
+            failed.push(seed);
+        }
+        runs += 1;
+        for (name, count) in result.counts {
+            *counts.entry(name).or_default() += count;
+        }
+    }
+    println!("{runs} runs: {counts:#?}");
+    assert!(
+        failed.is_empty(),
+        "failed seeds: {failed:?}\nreplay: SHOAL_SEED=<n> cargo test -p shoal-sim combined_runs_pass"
+    );
+    for name in COVERED.into_iter().filter(|_| runs >= SEEDS / 2) {
+        assert!(counts.get(name) > Some(&0), "no run had the event {name}");
+    }
+}
+
+#[test]
+fn combined_runs_pass_with_even_seeds() {
+    run(0);
+}
+
+#[test]
+fn combined_runs_pass_with_odd_seeds() {
+    run(1);
+}
+
+#[test]
+fn combined_run_is_deterministic() {
+    let fingerprint = |seed| CombinedRun::from_seed(seed).run().outcome.log.fingerprint();
+    assert_eq!(fingerprint(1), fingerprint(1));
+    assert_ne!(fingerprint(1), fingerprint(2));
+}
+
+#[test]
+fn failure_from_an_injected_bug_is_minimized_to_at_most_five_faults() {
+    let mut runs = (0..100).map(|seed| {
+        let mut run = DiskFaultRun::from_seed(seed).with_bug(InjectedBug::LieAboutSyncs);
+        run.set_fsync(Fsync::Always);
+        run
+    });
+    let minimized = runs
+        .find_map(|it| it.minimize())
+        .expect("a check detects the bug");
+    assert!(minimized.outcome.result.is_err());
+    assert!((1..=5).contains(&minimized.incidents.len()), "{minimized}");
+    assert!(
+        minimized.to_string().contains("fault: Crash"),
+        "{minimized}"
+    );
+}
+
+#[test]
+fn run_that_passes_has_nothing_to_minimize() {
+    assert!(DiskFaultRun::from_seed(0).minimize().is_none());
+}
