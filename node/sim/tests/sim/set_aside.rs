@@ -1,5 +1,7 @@
 //! A node sets its data aside before it discards what may be the last copy, and only then.
 
+mod races;
+
 use shoal_core::ToData;
 use shoal_sim::{DiskFault, HostId, Loss, World};
 use shoal_slots::NodeId;

@@ -26,7 +26,10 @@ pub(super) struct Copies {
 impl Copies {
     #[inline]
     pub(super) fn is_empty(&self) -> bool {
-        self.journal.records().is_empty() && !self.is_deleting() && !self.changed
+        self.journal.records().is_empty()
+            && self.ending.is_empty()
+            && !self.is_deleting()
+            && !self.changed
     }
 
     pub(super) const fn is_deleting(&self) -> bool {
@@ -95,6 +98,14 @@ impl Copies {
             let succeeded = record.copies(&view.my_slots()).is_empty();
             let reason = self.interruption.unwrap_or("Process restarted");
             self.end(record.id, (!succeeded).then(|| reason.into()), view);
+        }
+    }
+
+    /// Ends the record of an export that has lost slots before its grant. The keys are not copies,
+    /// because the target deletes what it has received.
+    pub(super) fn abandon_export(&mut self, id: MigrationId) {
+        if self.apply(&Message::ExportEnd(id)).is_some() {
+            self.ending.push((id, Message::ExportEnd(id)));
         }
     }
 

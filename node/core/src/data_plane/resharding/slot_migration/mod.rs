@@ -28,7 +28,7 @@ mod status;
 use shoal_config::{Config, options};
 use shoal_keyspace::Keyspace;
 use shoal_migration::{
-    Direction, Failure, Journal, Message, MigrationConfig, MigrationId, Plan, Record,
+    Direction, Failure, Journal, Message, MigrationConfig, MigrationId, Owner, Plan, Record,
 };
 use shoal_resp::RequestError;
 use shoal_slots::{ClusterView, Instant, Now, Role, Slot, SlotSet};
@@ -282,6 +282,9 @@ impl SlotMigrations {
     pub(crate) fn handle_view(&mut self, now: Now, view: &ClusterView) {
         for job in &mut self.exports {
             let owner = job.machine.plan().owner(view);
+            if owner != Owner::Source && job.is_running() && !job.machine.is_granted() {
+                self.copies.abandon_export(job.machine.plan().id);
+            }
             job.machine.handle_owner(now, owner);
         }
         for job in &mut self.imports {
