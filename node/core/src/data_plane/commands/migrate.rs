@@ -185,6 +185,7 @@ pub(crate) fn syncslots(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     if !SlotMigrator::of(plane).may_propagate() {
         return Err("ERR The target is failing over or shutting down".into());
     }
+    plane.persistence.set_aside.keep_slots(&plan.slots);
     let spares_keys = import_spares_keys(plane);
     SlotMigrator::of(plane).begin_import(call.client, plan, spares_keys);
     let flags = Flags::SLOT_IMPORT | Flags::NO_EVICT;

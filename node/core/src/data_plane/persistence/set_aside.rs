@@ -108,6 +108,18 @@ impl SetAside {
         Ok(path)
     }
 
+    /// Cancels the deletion of the keys of `slots`. The file that is being written no longer counts
+    /// for them, because it lacks the keys that they get from now on.
+    pub(crate) fn keep_slots(&mut self, slots: &SlotSet) {
+        if let Some(Cause::LostSlots(saved)) = self.job.as_mut().map(|job| &mut job.cause) {
+            saved.subtract(slots);
+        }
+        if let Some(waiting) = &mut self.lost_slots {
+            waiting.subtract(slots);
+        }
+        self.lost_slots.take_if(|it| it.is_empty());
+    }
+
     /// Remembers the error of a disk operation, which may explain a failure of the current file.
     pub(crate) fn note_result(&mut self, result: &DiskResult) {
         if let (Some(job), Err(error)) = (&mut self.job, result) {

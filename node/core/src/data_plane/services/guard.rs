@@ -136,7 +136,7 @@ pub(crate) fn handle_view(plane: &mut DataPlane) {
                 || view.importing(*slot).is_some()
         };
         let used = waiting.iter().filter(is_used).collect();
-        take_lost_slots(plane, &used);
+        plane.persistence.set_aside.keep_slots(&used);
     }
 }
 

@@ -48,3 +48,35 @@ fn primary_that_loses_all_slots_before_the_grant_of_their_export_sets_its_data_a
     await_copy(&mut world, A, C);
     assert_set_aside(&mut world, A, 10);
 }
+
+#[test]
+fn slot_that_is_lost_twice_during_one_file_gets_another_file() {
+    let mut world = filled(0, "rdb-key-save-delay 1000000\n");
+    claim(&mut world, B);
+    claim(&mut world, A);
+    write(&mut world, A, 10..12);
+    claim(&mut world, B);
+    assert_eq!(files(&world, A), [""; 0]);
+    assert_eq!(world.run(A, &["CONFIG SET rdb-key-save-delay 0"]), OK);
+    world.wait_for(20_000, |it| keys(it, A) == 0);
+    let files = files(&world, A);
+    assert_eq!(files.len(), 2);
+    assert_eq!(keys_in(&mut world, A, &files[1]), 12);
+}
+
+#[test]
+fn file_for_a_lost_slot_does_not_delete_the_keys_of_a_later_import() {
+    let mut world = filled(0, "save \"\"\n");
+    assert_eq!(world.run(A, &["CONFIG SET rdb-key-save-delay 1000000"]), OK);
+    claim(&mut world, B);
+    write(&mut world, B, 20..25);
+    assert_eq!(world.run(A, &["CLUSTER FLUSHSLOT 3300"]), OK);
+    assert_eq!(world.run(B, &["DEBUG SLOTMIGRATION PREVENT-PAUSE 1"]), OK);
+    assert_eq!(world.run(B, &[&migrate_slot(3300, id(A))]), OK);
+    world.wait_for(1000, |it| keys(it, A) == 5);
+    assert_eq!(world.run(A, &["CONFIG SET rdb-key-save-delay 0"]), OK);
+    world.wait_for(20_000, |it| !files(it, A).is_empty());
+    assert_eq!(world.run(B, &["DEBUG SLOTMIGRATION PREVENT-PAUSE 0"]), OK);
+    world.wait_for(5000, |it| keys(it, B) == 0);
+    assert_eq!(keys(&world, A), 5);
+}
