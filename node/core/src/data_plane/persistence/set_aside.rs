@@ -17,8 +17,10 @@ use crate::messages::Ticket;
 
 /// The beginnings of the file names.
 const PREFIXES: [&str; 3] = ["set-aside-", "lost-slots-", "forgotten-"];
-/// The interval at which the node looks for deleted files, and repeats a failed attempt.
+/// The interval at which the node looks for deleted files, and repeats a refused attempt.
 const POLL_PERIOD: Duration = Duration::from_secs(1);
+/// The pause after a failed write. Each attempt can fill the disk, and so make the AOF fail.
+const RETRY_DELAY: Duration = Duration::from_secs(60);
 
 /// The reason for a file.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -36,7 +38,7 @@ pub(crate) enum Cause {
 pub(crate) struct SetAside {
     /// The names of the files in `dir`, in ascending order.
     files: Vec<String>,
-    polled_at: Instant,
+    poll_at: Instant,
     job: Option<Job>,
     /// The reason why the node keeps data that it should discard.
     failure: Option<String>,
@@ -142,6 +144,9 @@ impl SetAside {
     ) -> Option<(Cause, Result<String, String>)> {
         let job = self.job.take()?;
         if !is_durable {
+            if matches!(job.cause, Cause::LostSlots(_)) {
+                self.poll_at = outbox.now.instant + RETRY_DELAY;
+            }
             let error = job.disk_error.unwrap_or_default();
             let reason = format!("the file cannot be written: {error}");
             return Some((job.cause, Err(self.fail(reason, outbox))));
@@ -180,9 +185,9 @@ impl SetAside {
     /// Returns `true` once per [`POLL_PERIOD`] while there are files or lost slots.
     pub(crate) fn is_poll_due(&mut self, now: Instant) -> bool {
         let is_idle = self.files.is_empty() && self.lost_slots.is_none();
-        let is_due = !is_idle && now.since(self.polled_at) >= POLL_PERIOD;
+        let is_due = !is_idle && now >= self.poll_at;
         if is_due {
-            self.polled_at = now;
+            self.poll_at = now + POLL_PERIOD;
         }
         is_due
     }

@@ -80,3 +80,21 @@ fn file_for_a_lost_slot_does_not_delete_the_keys_of_a_later_import() {
     world.wait_for(5000, |it| keys(it, B) == 0);
     assert_eq!(keys(&world, A), 5);
 }
+
+#[test]
+fn primary_does_not_keep_filling_its_disk_with_the_keys_of_a_lost_slot() {
+    let mut world = filled(0, "");
+    assert_eq!(world.run(A, &["CONFIG SET rdb-key-save-delay 1000000"]), OK);
+    claim(&mut world, B);
+    // The disk fills only after nodes.conf has been saved, because the node would otherwise exit.
+    world.advance_ms(3000);
+    world.set_disk_fault(A, Some(DiskFault::Full { room: 0 }));
+    assert_eq!(world.run(A, &["CONFIG SET rdb-key-save-delay 0"]), OK);
+    await_error(&mut world, A, "No space left on device");
+    clear_log(&mut world, A);
+    world.advance_ms(10_000);
+    assert!(!world.logged(A, "No space left on device"));
+    world.set_disk_fault(A, None);
+    world.wait_for(60_000, |it| keys(it, A) == 0);
+    assert_set_aside(&mut world, A, 10);
+}
