@@ -10,9 +10,14 @@ use crate::data_plane::services::{guard, scheduler};
 const IN_PROGRESS: &str = "ERR Background save already in progress";
 const OTHER_JOB: &str = "ERR Another child process is active (AOF?): can't BGSAVE right now. Use BGSAVE SCHEDULE in \
      order to schedule a BGSAVE whenever possible.";
+const UNLOADED: &str = "ERR An interrupted full resync has emptied the dataset, so the RDB file may \
+     be the last copy. Try again after the next full resync";
 
 /// `SAVE`: blocks only the calling client until the RDB file is written.
 pub(crate) fn save(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    if plane.persistence.provenance.unloaded_keys > 0 {
+        return plane.clients.error(call.client, UNLOADED);
+    }
     if plane.persistence.snapshots.is_saving_in_background() {
         return plane.clients.error(call.client, IN_PROGRESS);
     }
@@ -46,6 +51,9 @@ pub(crate) fn bgsave(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         2 if call.arg_is(1, "CANCEL") => return cancel_bgsave(plane, call),
         _ => return plane.clients.error(call.client, "ERR syntax error"),
     };
+    if plane.persistence.provenance.unloaded_keys > 0 {
+        return plane.clients.error(call.client, UNLOADED);
+    }
     let executing = plane.clients.flags_of(call.client).contains(Flags::MULTI);
     if plane.persistence.snapshots.is_saving_in_background() {
         return plane.clients.error(call.client, IN_PROGRESS);

@@ -98,3 +98,20 @@ fn primary_does_not_keep_filling_its_disk_with_the_keys_of_a_lost_slot() {
     world.wait_for(60_000, |it| keys(it, A) == 0);
     assert_set_aside(&mut world, A, 10);
 }
+
+#[test]
+fn snapshot_that_a_replica_has_not_loaded_survives_a_save_command() {
+    for command in ["SAVE", "BGSAVE"] {
+        let message = ToData::BecomeReplicaOf {
+            primary: NodeId::parse(id(A).as_bytes()).unwrap(),
+            host: A.to_string(),
+            port: 1,
+        };
+        let mut world = with_interrupted_load("", message);
+        let reply = world.run(D, &[command]);
+        world.advance_ms(100);
+        world.reboot(D);
+        world.wait_for(1000, |it| keys(it, D) == 10);
+        assert!(reply.contains("may be the last copy"), "{reply}");
+    }
+}
