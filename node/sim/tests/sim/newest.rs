@@ -6,6 +6,7 @@
 mod claims;
 mod files;
 mod replicas;
+mod saves;
 mod waiting;
 
 use shoal_sim::{HostId, World};

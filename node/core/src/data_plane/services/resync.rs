@@ -105,6 +105,9 @@ pub(crate) fn advance(plane: &mut DataPlane) {
                     Verdict::Proceed => {
                         if let Some(incoming) = plane.replication.incoming() {
                             incoming.approve(&mut plane.outbox);
+                            if incoming.is_replacing_file() {
+                                scheduler::yield_rdb_file(plane);
+                            }
                         }
                     }
                 }

@@ -15,7 +15,7 @@ use crate::disk::{DiskOperation, Lane};
 
 /// Starts a snapshot, or queues it if another one is running or the dataset is being loaded.
 pub(crate) fn want_snapshot(plane: &mut DataPlane, purpose: Purpose) {
-    if plane.persistence.snapshots.is_busy() || plane.is_loading() {
+    if plane.persistence.snapshots.is_busy() || is_data_in_flux(plane) {
         plane.persistence.snapshots.enqueue(purpose);
     } else {
         begin_snapshot(plane, purpose);
@@ -25,7 +25,29 @@ pub(crate) fn want_snapshot(plane: &mut DataPlane, purpose: Purpose) {
 /// Returns whether a snapshot would contain only a part of a load, a script or a transaction.
 /// The AOF and the replicas would also apply the writes of the latter two a second time.
 fn must_wait(plane: &DataPlane) -> bool {
-    plane.replication.stream.is_open() || plane.is_loading()
+    plane.replication.stream.is_open() || is_data_in_flux(plane)
+}
+
+/// Returns whether the dataset is being loaded, or is older than the file that a full resync is
+/// putting in place.
+fn is_data_in_flux(plane: &DataPlane) -> bool {
+    let incoming = plane
+        .replication
+        .upstream
+        .as_ref()
+        .and_then(|it| it.incoming.as_ref());
+    plane.is_loading() || incoming.is_some_and(|it| it.is_replacing_file())
+}
+
+/// Keeps a running save of the old data from overwriting the file of a full resync. A save that a
+/// client or a shutdown waits for starts again after the resync.
+pub(crate) fn yield_rdb_file(plane: &mut DataPlane) {
+    stop_background_save(plane);
+    if plane.persistence.snapshots.is_writing_rdb_file()
+        && let Some(purpose) = cancel_job(plane)
+    {
+        plane.persistence.snapshots.retry(purpose);
+    }
 }
 
 fn begin_snapshot(plane: &mut DataPlane, purpose: Purpose) {

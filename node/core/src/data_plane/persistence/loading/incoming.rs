@@ -484,6 +484,15 @@ impl IncomingSnapshot {
         Ok(ResyncStep::ValidateFunctions(functions, offset))
     }
 
+    /// Returns whether the snapshot is approved, and so replaces the RDB file or has done so.
+    pub(crate) const fn is_replacing_file(&self) -> bool {
+        self.is_approved
+            && matches!(
+                self.destination,
+                Destination::Stored(_) | Destination::InFile { .. }
+            )
+    }
+
     /// Describes the snapshot, from the first [`ResyncStep::AwaitApproval`] on.
     pub(crate) const fn offer(&self) -> Option<Offer> {
         self.offer

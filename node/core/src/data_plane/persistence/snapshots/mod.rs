@@ -302,6 +302,11 @@ impl Snapshots {
         job.purpose.is_background().then_some(job.started)
     }
 
+    /// Returns whether the running snapshot is going to replace `dbfilename`.
+    pub(crate) fn is_writing_rdb_file(&self) -> bool {
+        self.job.as_ref().is_some_and(|job| job.purpose.is_saved())
+    }
+
     /// Returns whether the running snapshot is for an AOF rewrite.
     pub(crate) fn is_rewriting(&self) -> bool {
         let job = self.job.as_ref();
