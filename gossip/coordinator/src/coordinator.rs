@@ -211,6 +211,7 @@ impl Coordinator {
             }
             Command::Reset { hard, has_keys } => {
                 self.gossip.reset(now, hard, has_keys)?;
+                self.slot_report.unadopted = None;
                 self.election.reset();
                 self.manual.end(ManualEnd::Aborted);
                 if hard {

@@ -1,5 +1,7 @@
 //! A primary that waits for a replica to take over neither reveals nor passes on its outdated data.
 
+use shoal_core::ToControl;
+
 use super::*;
 
 #[test]
@@ -40,4 +42,19 @@ fn yielding_primary_leaves_no_open_slot_on_its_successor() {
             assert_eq!(world.view(host).importing().count(), 0);
         }
     }
+}
+
+/// The manager resets a forgotten primary, whose comparison with its replicas ends only later.
+#[test]
+fn primary_that_is_reset_while_it_waits_claims_no_slots_afterward() {
+    let mut world = cluster(4, NO_FILES, false);
+    let report = |world: &mut World, message| {
+        world.with_planes(B, |control, _, now| control.handle_data(now, message));
+    };
+    let slots = world.view(B).slots_of(&world.view(B).my_id()).into();
+    report(&mut world, ToControl::DataLost(true));
+    report(&mut world, ToControl::Loaded { slots });
+    ok(&mut world, B, "CLUSTER RESET HARD");
+    report(&mut world, ToControl::DataLost(false));
+    assert_eq!(world.view(B).slot_count_of(&world.view(B).my_id()), 0);
 }
