@@ -124,6 +124,7 @@ impl Lineage {
         (self.version, self.restored) = (None, None);
         // The new replication ID also forces this node's own replicas into a full resync.
         primary.adopt_without_replid();
+        aof.forget_offsets();
         if let Some(sync) = sync {
             sync.node.renew();
         }

@@ -182,3 +182,22 @@ fn replica_migration_moves_no_member() {
         world.view(spare).myself().primary == world.id_of(B)
     });
 }
+
+/// Writes below a stale commit offset would not wait for the replicas of the node's next shard.
+#[test]
+fn detached_replica_commits_no_offset_of_its_former_shard() {
+    let mut world = plain_cluster(4, 1, ALWAYS);
+    enable(&mut world, SyncMode::Yes);
+    ok(&mut world, A, &format!("SET key {}", "x".repeat(5000)));
+    world.advance_ms(100);
+    ok(&mut world, D, "CLUSTER REPLICATE NO ONE");
+    world.advance_ms(2000);
+    let [committed, end] = ["sync_commit_offset", "master_repl_offset"].map(|name| {
+        world
+            .replication_info(D, name)
+            .unwrap()
+            .parse::<u64>()
+            .unwrap()
+    });
+    assert!(committed <= end && end < 5000, "{committed} of {end}");
+}

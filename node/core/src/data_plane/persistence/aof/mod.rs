@@ -135,6 +135,11 @@ impl Aof {
         self.appender.mark_diverged();
     }
 
+    /// Forgets which replication offsets are durable, because the offsets have started anew.
+    pub(crate) fn forget_offsets(&mut self) {
+        self.appender.reset_offset_mapping();
+    }
+
     /// Records that the current files will lack a write that the replication stream has.
     pub(crate) fn mark_skipped(&mut self) {
         self.appender.mark_skipped();
