@@ -311,7 +311,8 @@ impl Cluster {
         self.count_moves();
         let evicts =
             |host| (self.world.data(host)).is_some_and(|it| it.keyspace().stats().evicted > 0);
-        if self.may_overflow && self.world.running_hosts().any(evicts) {
+        let is_unprotected = !self.setup.sets_aside && !self.is_lossless;
+        if is_unprotected || self.may_overflow && self.world.running_hosts().any(evicts) {
             self.ledger.release();
         }
         if !self.is_lossless {

@@ -86,7 +86,11 @@ impl Operation {
                     cluster.pick(draw, |it| it != primary && cluster.world.owns_slots(it))?;
                 let is_safe =
                     !is_cautious || !is_locked && shard_survives(cluster, replica, &[replica]);
-                (is_safe && !is_primary(&cluster.world, replica)).then_some(())?;
+                // A shard whose primary is gone needs its replica, if only to take over its slots.
+                let is_led = primary != replica
+                    && cluster.removed.is_none()
+                    && cluster.primary_of(replica).is_some();
+                (is_safe && is_led).then_some(())?;
                 cluster.ledger.waive(replica, !0);
                 (cluster.focus, cluster.has_changed_members) = (replica, true);
                 cluster.may_overflow |= cluster.has_small_nodes();
@@ -167,6 +171,8 @@ impl Operation {
                     cluster.is_member(it) && cluster.world.owns_slots(it)
                 })?;
                 cluster.has_changed_members = true;
+                // The operator confirms a plan that only warns, as it does if no node can evict.
+                cluster.may_overflow |= !cluster.setup.evicts;
                 operator.start_tool(member, goal);
                 return Some(());
             }

@@ -77,6 +77,11 @@ pub(super) fn recover(run: &mut Run) -> Result<(), SimError> {
             next_intervention = now + PATIENCE;
             let mut promoted = Vec::new();
             for host in cluster.hosts() {
+                if cluster.setup.sets_aside {
+                    cluster
+                        .world
+                        .send_commands(host, &[&["CONFIG", "SET", "set-aside-max-files", "100"]]);
+                }
                 let shard = cluster.machine(host).shard;
                 if !promoted.contains(&shard) && promote_if_lost(cluster, host) {
                     promoted.push(shard);

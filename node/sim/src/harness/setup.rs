@@ -82,6 +82,10 @@ pub(super) struct Setup {
     pub(super) mode: SyncMode,
     pub(super) min_sync_replicas: u32,
     pub(super) persistence: Persistence,
+    /// Whether `maxmemory-policy` lets nodes evict any key.
+    pub(super) evicts: bool,
+    /// Whether nodes set data aside. Otherwise the operator accepts any loss after a fault.
+    pub(super) sets_aside: bool,
     pub(super) databases: u32,
     /// Whether the dataset is large, so that snapshots are slow and are sent in several parts.
     pub(super) has_ballast: bool,
@@ -174,6 +178,8 @@ impl Setup {
             mode: SyncMode::No,
             min_sync_replicas: 0,
             persistence: Persistence::None,
+            evicts: false,
+            sets_aside: true,
             databases: 1,
             has_ballast: false,
             lag: Duration::from_millis(6),

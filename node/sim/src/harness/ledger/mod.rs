@@ -9,7 +9,7 @@
 mod files;
 
 use shoal_simnet::HostId;
-use shoal_slots::UnixMillis;
+use shoal_slots::{ReplOffset, UnixMillis};
 
 use crate::world::{SimError, World};
 use files::Files;
@@ -43,9 +43,9 @@ struct Copies {
     waived: Set,
     /// The number of the running process.
     process: Option<u64>,
-    /// The state in which `memory` was read: the number of keys and whether the node was loading
-    /// or importing.
-    version: Option<(usize, bool, bool)>,
+    /// The state in which `memory` was read: the number of keys, the replication offset, and whether
+    /// the node was loading or importing.
+    version: Option<(usize, ReplOffset, bool, bool)>,
     files: Files,
 }
 
@@ -171,11 +171,13 @@ impl Copies {
         let data = world.data(host);
         let process = data.and(world.starts_of(host));
         let version = data.map(|data| {
-            let (keyspace, is_loading) = (data.keyspace(), data.replication_status().loading);
+            let (keyspace, status) = (data.keyspace(), data.replication_status());
+            let is_importing = !keyspace.hidden_slots().is_empty();
             (
                 keyspace.total_keys(),
-                is_loading,
-                keyspace.hidden_slots().is_empty(),
+                status.offset,
+                status.loading,
+                is_importing,
             )
         });
         if (process, version) != (self.process, self.version) {
@@ -184,8 +186,9 @@ impl Copies {
             self.memory = select(keys, |key| {
                 keyspace.is_some_and(|it| it.contains(0, key, UnixMillis(0)))
             });
+            let importing = keyspace.filter(|it| !it.hidden_slots().is_empty());
             self.visible =
-                self.memory & select(keys, |key| keyspace.is_some_and(|it| !it.is_hidden(key)));
+                self.memory & !importing.map_or(0, |it| select(keys, |key| it.is_hidden(key)));
         }
     }
 }

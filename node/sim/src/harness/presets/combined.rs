@@ -37,6 +37,7 @@ const GRACE: Duration = Duration::from_secs(1);
 ///   may be one that a node has set aside. So has every acknowledged write, as long as the run has
 ///   had only planned changes or synchronous replication.
 /// - With persistence, such a write always has a file once it has had one.
+/// - Without a fault, no node sets data aside.
 /// - No plan of the autopilot or of a lifecycle command fills a primary, or makes it evict keys.
 /// - The cluster recovers, with the operator's help where the manual asks for that.
 ///
@@ -84,9 +85,14 @@ impl CombinedRun {
                 has_small_node: draw.one_in(3),
             });
         if memory.is_some() {
+            setup.evicts = draw.one_in(2);
             setup.set(
                 "maxmemory-policy",
-                draw.pick(&["noeviction", "allkeys-lru"]),
+                if setup.evicts {
+                    "allkeys-lru"
+                } else {
+                    "noeviction"
+                },
             );
             setup.options.conf += "repl-backlog-size 16kb\n";
         }
@@ -128,6 +134,9 @@ fn draw_setup(draw: &mut Draw) -> Setup {
     } else if setup.arbiter.is_none() {
         setup.voters = draw.pick(&[0, 3]);
     }
+    let files_max = draw.pick(&[0, 1, 4, 4, 4, 4, 4, 4]);
+    setup.sets_aside = files_max > 0;
+    setup.set("set-aside-max-files", files_max);
     if is_managed {
         let mut policy = Policy::draw(draw, None);
         policy.replicas = draw.pick(&[0, 1, 1]);

@@ -204,6 +204,26 @@ impl Workload for Witnesses {
     }
 
     fn verify(&mut self, cluster: &mut Cluster, _: &mut Draw) -> Result<(), SimError> {
+        let files = cluster
+            .hosts()
+            .into_iter()
+            .flat_map(|it| cluster.world.files(it));
+        let is_set_aside =
+            |path: &String| path.starts_with("set-aside-") || path.starts_with("lost-slots-");
+        let files = Vec::from_iter(files.map(|it| it.0).filter(is_set_aside));
+        let is_planned = cluster.is_lossless
+            && !cluster.totals.counts.keys().any(|it| {
+                it.starts_with("fault")
+                    || it.ends_with("ForcedFailover")
+                    || it.starts_with("procedure")
+            });
+        ensure!(
+            files.is_empty() || !is_planned,
+            "planned changes have led to {files:?}"
+        );
+        cluster
+            .totals
+            .add("cluster: files set aside", files.len() as u64);
         let (world, ledger) = (&cluster.world, &cluster.ledger);
         let is_cautious = cluster.setup.caution == Caution::Survival;
         let mut missing = ledger.acknowledged | if is_cautious { self.initial } else { 0 };
