@@ -125,6 +125,27 @@ fn replica_sets_its_data_aside_although_an_older_primary_has_overtaken_its_offse
 }
 
 #[test]
+fn replica_sets_aside_writes_that_follow_the_last_position_in_its_aof() {
+    let mut world = filled(1, "repl-ping-replica-period 1\n");
+    world.append_conf(D, AOF);
+    assert_eq!(world.run(D, &["CONFIG SET appendonly yes"]), OK);
+    // These `PING`s advance the offset by more than the next write does, but not the AOF.
+    world.advance_ms(20_000);
+    assert_eq!(world.run(A, &["SAVE"]), OK);
+    write(&mut world, A, 10..11);
+    world.advance_ms(2000);
+    world.kill(D);
+    let mut aof = world.files(D).into_iter();
+    let (path, len) = aof.find(|it| it.0.ends_with("incr.aof")).unwrap();
+    world.truncate_file(D, &path, len - 3);
+    world.reboot(A);
+    world.advance_ms(3000);
+    world.restart(D).unwrap();
+    await_copy(&mut world, D, A);
+    assert_set_aside(&mut world, D, 11);
+}
+
+#[test]
 fn crash_at_any_step_of_setting_data_aside_leaves_a_copy() {
     for round in 0.. {
         let mut world = filled(1, AOF);

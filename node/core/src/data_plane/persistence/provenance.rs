@@ -11,6 +11,9 @@ pub(crate) struct Provenance {
     ancestry: Ancestry,
     /// The offset in the latest replication ID after which the dataset has not changed.
     last_write: ReplOffset,
+    /// Whether the loaded files had no exact position, as when an AOF ends in writes without one.
+    /// `last_write` is then only a lower bound.
+    pub(crate) has_unplaced_writes: bool,
     /// The cluster node from which the data was last replicated.
     pub(crate) source: Option<NodeId>,
     /// Whether the data lacks writes of its ancestry, because this replica has skipped them.
@@ -74,6 +77,13 @@ impl Provenance {
     }
 
     pub(crate) fn is_superseded_by(&self, offer: &Offer) -> bool {
-        (offer.known_ancestry()).supersedes(&self.ancestry, self.last_write)
+        let offered = offer.known_ancestry();
+        // The primary that still writes a history has all of its writes.
+        let is_live = offered.latest().map(|it| it.replid) == self.latest().map(|it| it.replid);
+        let last_write = match self.has_unplaced_writes && !is_live {
+            true => ReplOffset(u64::MAX),
+            false => self.last_write,
+        };
+        offered.supersedes(&self.ancestry, last_write)
     }
 }

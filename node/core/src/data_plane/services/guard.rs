@@ -218,5 +218,6 @@ pub(crate) fn track(plane: &mut DataPlane) {
         own.advance(History { offset, ..latest }, offset);
     }
     own.advance(history, last_write);
+    own.has_unplaced_writes = false;
     plane.persistence.set_aside.clear_resync();
 }

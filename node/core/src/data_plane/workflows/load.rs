@@ -215,6 +215,8 @@ fn restore_provenance(plane: &mut DataPlane, loader: Option<&RdbLoader>) {
     if let Some((latest, end)) = ancestry.latest().zip(aof.estimated_history()) {
         provenance.advance(latest, end.offset);
     }
+    let position = loader.map_or_else(|| aof.position(), RdbLoader::position);
+    provenance.has_unplaced_writes = position.history.is_none();
     provenance.has_consent = plane.persistence.provenance.has_consent;
     plane.persistence.provenance = provenance;
     SetAside::list(&plane.env.config, &mut plane.outbox);
