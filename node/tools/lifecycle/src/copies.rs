@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use shoal_observer::Info;
 
 use crate::cluster::{Cluster, Node};
-use crate::error::Error;
+use crate::error::{Error, refuse};
 use crate::io::{Io, Request, Wait};
 use crate::planner::member;
 use crate::status::is_synced;
@@ -112,4 +112,22 @@ impl Copies<'_> {
             )),
         }
     }
+}
+
+/// Fails if `node` is a replica with keys that do not come from the history of its running primary.
+/// That primary may have restarted with less data.
+pub(crate) fn check_primary_has_keys_of(cluster: &Cluster, node: &Node) -> Result<(), Error> {
+    let primary = cluster.primary_of(node);
+    let (own, (previous, end)) = (&node.status.replid, &primary.status.previous);
+    let is_covered = *own == primary.status.replid || own == previous && node.offset() < *end;
+    if node.keys() > 0 && !node.is_synced() && primary.is_up() && !is_covered {
+        refuse!(
+            "{} has {} keys that its primary {} may lack. Wait until it has synchronized, or run \
+             shoal doctor. To remove it anyway, stop it first, which leaves its files in place",
+            node.name(),
+            node.keys(),
+            primary.name()
+        );
+    }
+    Ok(())
 }

@@ -7,6 +7,7 @@ use shoal_observer::Info;
 use shoal_slots::NodeId;
 
 use crate::cluster::{Cluster, Node};
+use crate::copies::check_primary_has_keys_of;
 use crate::error::{Error, refuse};
 use crate::goal::Config;
 use crate::io::{Io, Request, Wait};
@@ -68,7 +69,14 @@ impl<'a> Files<'a> {
             }
             _ => return Ok(Vec::new()),
         };
-        let Some(node) = cluster.node(name.id).filter(|it| it.status.persists()) else {
+        let node = cluster.node(name.id);
+        // A replica that moves to another shard sets such keys aside by itself.
+        if let Some(node) = node.filter(|it| !cluster.primary_of(it).slots.is_empty())
+            && !matches!(step, Step::Replicate { .. })
+        {
+            check_primary_has_keys_of(cluster, node)?;
+        }
+        let Some(node) = node.filter(|it| it.status.persists()) else {
             return Ok(Vec::new());
         };
         let primary = cluster.current_primary_of(node);

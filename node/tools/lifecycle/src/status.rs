@@ -92,6 +92,10 @@ pub(crate) struct Status {
     /// `None` if synchronous replication is off.
     pub(crate) sync: Option<SyncStatus>,
     pub(crate) offset: u64,
+    /// The current replication ID.
+    pub(crate) replid: String,
+    /// The previous replication ID, and the first offset that the node does not have of it.
+    pub(crate) previous: (String, u64),
     pub(crate) copy: CopyStatus,
     /// Whether the node is a replica with `replica-priority 0`.
     pub(crate) has_zero_priority: bool,
@@ -172,6 +176,11 @@ impl Status {
             is_synced: is_synced(&info),
             sync: SyncStatus::parse(&info),
             offset: info.number("master_repl_offset").unwrap_or(0),
+            replid: info.get("master_replid").unwrap_or_default().into(),
+            previous: (
+                info.get("master_replid2").unwrap_or_default().into(),
+                info.number("second_repl_offset").unwrap_or(0),
+            ),
             copy: CopyStatus::parse(&info),
             has_zero_priority: info.get("slave_priority") == Some("0"),
             is_cluster_ok: cluster.get("cluster_state") == Some("ok"),

@@ -55,6 +55,36 @@ fn drain_keeps_the_old_snapshots_until_the_new_nodes_have_saved() {
 }
 
 #[test]
+fn drain_keeps_a_replica_whose_primary_has_lost_its_data() {
+    let conf = "cluster-autopilot-shards 1\ncluster-autopilot-replicas 1\nsave \"\"\n\
+                cluster-lost-data-patience 0\ncluster-replica-no-failover yes";
+    let mut world = piloted(3, 3, conf);
+    let [primary, leaving, other] = shards(&world)[0][..] else {
+        panic!("a shard has three nodes");
+    };
+    // `other` discards its data, and `leaving` has no room for a second file.
+    for (host, limit) in [(other, "0"), (leaving, "1")] {
+        let command = ["CONFIG", "SET", "set-aside-max-files", limit];
+        assert_eq!(text(&mut world, host, &command), "OK");
+    }
+    let keys = |world: &mut World| [leaving, other].map(|it| text(world, it, &["DBSIZE"]));
+    for expected in [["0", "0"], ["1", "0"]] {
+        wait_for(&mut world, "a write", |it| {
+            text(it, primary, &["SET", "0", "x"]) == "OK" && keys(it).iter().all(|it| it != "0")
+        });
+        world.crash(primary, Loss::Nothing);
+        world.lose_files(primary, |it| !it.starts_with("nodes.conf"));
+        start(&mut world, [primary.0]);
+        wait_for(&mut world, "the resync", |it| keys(it) == expected);
+    }
+    drain(&mut world, leaving);
+    wait_for(&mut world, "the refusal", |it| {
+        it.log().to_string().contains("may lack. Wait")
+    });
+    assert_eq!(text(&mut world, leaving, &["DBSIZE"]), "1");
+}
+
+#[test]
 fn replica_saves_before_the_autopilot_promotes_it() {
     let mut world = piloted(3, 3, ONE_SHARD);
     let old = shards(&world)[0][0];

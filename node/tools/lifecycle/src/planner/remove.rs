@@ -11,6 +11,7 @@ use shoal_slots::{NodeId, SlotSet};
 use super::balance::descending;
 use super::{Next, first, has_slots, slots, votes};
 use crate::cluster::{Cluster, Node, State};
+use crate::copies::check_primary_has_keys_of;
 use crate::error::{Error, refuse};
 use crate::step::Step;
 
@@ -57,6 +58,9 @@ pub(super) fn next(
     let nodes = cluster.members().filter(|node| leaving.contains(&node.id));
     let mut nodes = Vec::from_iter(nodes);
     if let Some(source) = nodes.iter().copied().find(has_slots) {
+        for node in &nodes {
+            check_primary_has_keys_of(cluster, node)?;
+        }
         // A node that followed its last slot to another shard would make the next run drain that
         // shard.
         let mut running = nodes.iter().filter(|node| node.is_up());
