@@ -45,7 +45,7 @@ pub(super) fn files(cluster: &ClusterView, _: Instant, findings: &mut Findings) 
                 &[id],
                 format!("{address} cannot set its data aside: {reason}"),
                 "The node keeps the data meanwhile, and a replica does not replicate. Make room in \
-                 its data directory. To let it discard the data, set set-aside-max-files to 0",
+                 its data directory, make it writable, or move its set-aside files away. To let it discard the data, set set-aside-max-files to 0",
             ));
         }
     }

@@ -137,8 +137,9 @@ pub(super) fn open(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
         // `redis-cli --cluster fix` would make those copies live, which could bring back deleted
         // keys.
         let discard_or_finish = format!(
-            "If CLUSTER MIGRATESLOTS was interrupted, the keys here are stale copies: send CLUSTER \
-             FLUSHSLOT and CLUSTER SETSLOT ... STABLE for each slot to the primary of this shard. \
+            "If CLUSTER MIGRATESLOTS was interrupted, or this node has restarted from a snapshot that \
+             is older than a migration, the keys here are stale copies: send CLUSTER FLUSHSLOT and \
+             CLUSTER SETSLOT ... STABLE for each slot to the primary of this shard. \
              Only if a key-by-key migration was interrupted, finish it: {fix}"
         );
         for (slots, what, advice) in [

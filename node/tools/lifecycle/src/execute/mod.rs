@@ -270,8 +270,8 @@ impl Executor<'_> {
             {
                 refuse!(
                     "{} has keys in slot {slot}, which it does not own. After a failover during a \
-                     migration, these can be the only copies. To move them to the owner, run \
-                     redis-cli --cluster fix",
+                     migration, these can be the only copies, and after a crash, outdated ones. Run \
+                     shoal doctor to choose between deleting them and redis-cli --cluster fix",
                     node.name()
                 );
             }
