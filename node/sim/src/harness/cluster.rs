@@ -295,7 +295,9 @@ impl Cluster {
             if let NodeEvent::Noted(host, text) = event
                 && text.contains("Promoting the newest copy")
             {
-                let proven = self.proven_members(host);
+                // The election may be over already, and have made `host` a member.
+                let mut proven = self.proven_members(host);
+                proven.retain(|it| *it != host);
                 ensure!(
                     proven.is_empty(),
                     "{host} starts an unclean failover despite {proven:?}"
@@ -398,13 +400,15 @@ impl Cluster {
         (machine.started, machine.had_majority, machine.disturbed) = (now, now, now);
         (machine.lacked_majority, machine.skips_save) = (None, false);
         machine.may_lack_proof |= !has_claim;
-        if self.world.has_failed_to_load(host) {
+        let has_failed = self.world.has_failed_to_load(host);
+        if has_failed {
             self.world.lose_files(host, |path| {
                 !path.starts_with("nodes.conf") || path == INCARNATION_FILE
             });
             self.ledger.excuse(&self.world);
         }
-        let has_id = self.world.nodes_conf(host).is_some();
+        // A start that has failed may have generated an ID that nobody has seen.
+        let has_id = self.world.nodes_conf(host).is_some() && !has_failed;
         match self.world.restart(host) {
             // Refusing to start is one way not to become a second primary.
             Err(SimError::CannotStart(_)) if self.is_removed(host) => return Ok(()),

@@ -71,6 +71,9 @@ impl Operation {
             Self::PlannedFailover => {
                 cluster.may_overflow |= cluster.has_small_nodes();
                 cluster.focus = replica;
+                if !cluster.world.is_in_sync(replica) {
+                    cluster.count("cluster: may promote a rival");
+                }
                 (replica, "CLUSTER FAILOVER".into())
             }
             Self::ForcedFailover => return force_failover(cluster, replica, draw),

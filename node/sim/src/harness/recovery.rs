@@ -4,7 +4,6 @@
 use core::time::Duration;
 
 use shoal_simnet::HostId;
-use shoal_slots::SlotSet;
 
 use super::cluster::{Cluster, TIMEOUT};
 use super::fault::repair_all;
@@ -188,6 +187,11 @@ pub(super) fn adopt_outsiders(cluster: &mut Cluster) -> Result<(), SimError> {
         if cluster.machine(host).shard.is_none() || is_unused(cluster, host) && !is_known {
             cluster.send(host, &format!("CLUSTER MEET {primary} {CLIENT_PORT}"));
         } else if is_unused(cluster, host) {
+            // After a crash, a snapshot can have brought back the keys of slots that have left.
+            if (cluster.world.data(host)).is_some_and(|it| it.keyspace().total_keys() > 0) {
+                cluster.ledger.waive(host, !0);
+                cluster.send(host, "FLUSHALL");
+            }
             cluster.send(host, &format!("CLUSTER REPLICATE {id}"));
         }
     }
@@ -229,7 +233,7 @@ fn promote_if_lost(cluster: &mut Cluster, host: HostId) -> bool {
     });
     let primary = primary_id(&cluster.world, host);
     let slots = primary.and_then(|id| Some(cluster.world.gossip(host)?.slots_of(&id)));
-    let slots = slots.unwrap_or_else(SlotSet::new);
+    let slots = slots.unwrap_or_default();
     if is_led || slots.is_empty() || !cluster.proven_members(host).is_empty() {
         return false;
     }

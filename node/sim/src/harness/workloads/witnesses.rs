@@ -215,6 +215,7 @@ impl Workload for Witnesses {
             && !cluster.totals.counts.keys().any(|it| {
                 it.starts_with("fault")
                     || it.ends_with("ForcedFailover")
+                    || it.ends_with("rival")
                     || it.starts_with("procedure")
             });
         ensure!(
