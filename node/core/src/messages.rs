@@ -79,6 +79,9 @@ pub enum ToData {
     /// Whether this replica has not synchronized since it joined its shard. Sent when that changes,
     /// before the [`Self::BecomeReplicaOf`] that it concerns.
     ForeignData(bool),
+    /// This replica has reached an offset that its primary announced after this process started. Sent
+    /// at most once.
+    CaughtUp,
     /// This node's place in its shard. Sent when that changes, before the messages that it concerns,
     /// and on a primary after nodes.conf lists all nodes of the shard.
     Shard(Box<ShardPlace>),

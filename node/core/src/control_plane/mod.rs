@@ -11,6 +11,7 @@
 
 mod admin;
 mod barrier;
+mod catch_up;
 mod event;
 mod history;
 mod imports;
@@ -91,6 +92,7 @@ pub struct ControlPlane {
     reported_buffers: u64,
     /// The number of online replicas that the data plane last reported.
     replicas_online: u32,
+    catch_up: catch_up::CatchUp,
     replicated_migrations: ReplicatedMigrations,
     primary_probe: PrimaryProbe<Ticket>,
     /// Delays the failover that the primary has requested in the replication stream. After a restart,
@@ -160,6 +162,7 @@ impl ControlPlane {
             management: (config.read(shoal_config::options::CLUSTER_MANAGED)).then(Box::default),
             config,
             replicas_online: 0,
+            catch_up: catch_up::CatchUp::default(),
             replicated_migrations: ReplicatedMigrations::default(),
             primary_probe: PrimaryProbe::new(),
             failover_probe: PrimaryProbe::new(),
@@ -510,6 +513,9 @@ impl ControlPlane {
     fn handle_status(&mut self, status: ReplicationStatus) {
         if let Some(agent) = &mut self.sentinel {
             agent.replication = Some(status);
+        }
+        if (self.catch_up).handle_status(&status, self.coordinator.gossip()) {
+            self.send_to_data(ToData::CaughtUp);
         }
         let before = core::mem::replace(&mut self.replicas_online, status.replicas_online);
         if status.loading {

@@ -22,6 +22,7 @@ mod detach_replica;
 mod disks;
 mod failover;
 mod large_values;
+mod last_copy;
 mod layers;
 mod linearizability;
 mod managed;

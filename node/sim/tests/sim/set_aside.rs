@@ -8,7 +8,7 @@ use shoal_slots::NodeId;
 
 use crate::support::{A, B, D, E, OK, WorldExt, cluster_with, id, info_field};
 
-const AOF: &str = "appendonly yes\nappendfsync always\n";
+pub const AOF: &str = "appendonly yes\nappendfsync always\n";
 /// The ways to load a snapshot. `key-load-delay` makes even a small one take the path of a large one.
 const LOAD_MODES: [&str; 6] = [
     "repl-diskless-load disabled\n",
@@ -20,7 +20,7 @@ const LOAD_MODES: [&str; 6] = [
 ];
 
 /// Returns a cluster in which `A` and its `replicas` have 10 keys in slot 3300.
-fn filled(replicas: usize, conf: &str) -> World {
+pub fn filled(replicas: usize, conf: &str) -> World {
     let conf = format!("repl-diskless-sync-delay 0\ncluster-migration-barrier 9\n{conf}");
     let mut world = cluster_with(&[A, A][..replicas], &conf);
     write(&mut world, A, 0..10);
@@ -28,17 +28,17 @@ fn filled(replicas: usize, conf: &str) -> World {
     world
 }
 
-fn write(world: &mut World, host: HostId, keys: core::ops::Range<usize>) {
+pub fn write(world: &mut World, host: HostId, keys: core::ops::Range<usize>) {
     for key in keys {
         assert_eq!(world.run(host, &[&format!("SET {{b}}{key} value")]), OK);
     }
 }
 
-fn keys(world: &World, host: HostId) -> usize {
+pub fn keys(world: &World, host: HostId) -> usize {
     world.data(host).unwrap().keyspace().total_keys()
 }
 
-fn files(world: &World, host: HostId) -> Vec<String> {
+pub fn files(world: &World, host: HostId) -> Vec<String> {
     let names = world.files(host).into_iter().map(|it| it.0);
     let is_set_aside = |it: &String| it.contains("set-aside-") || it.contains("lost-slots-");
     names.filter(is_set_aside).collect()
@@ -56,14 +56,14 @@ fn keys_in(world: &mut World, host: HostId, path: &str) -> usize {
 }
 
 #[track_caller]
-fn assert_set_aside(world: &mut World, host: HostId, expected: usize) {
+pub fn assert_set_aside(world: &mut World, host: HostId, expected: usize) {
     let files = files(world, host);
     assert_eq!(files.len(), 1, "{files:?}\n{}", world.log());
     assert_eq!(keys_in(world, host, &files[0]), expected);
 }
 
 #[track_caller]
-fn await_copy(world: &mut World, replica: HostId, primary: HostId) {
+pub fn await_copy(world: &mut World, replica: HostId, primary: HostId) {
     world.wait_for(60_000, |it| {
         it.follows(replica, primary)
             && it.is_in_sync(replica)
@@ -73,7 +73,7 @@ fn await_copy(world: &mut World, replica: HostId, primary: HostId) {
 
 /// Checks that `replica` has needed a full resync, and that no node has set data aside.
 #[track_caller]
-fn assert_ordinary_resync(world: &mut World, replica: HostId, primary: HostId) {
+pub fn assert_ordinary_resync(world: &mut World, replica: HostId, primary: HostId) {
     await_copy(world, replica, primary);
     assert!(world.logged(replica, "Full resync"), "{}", world.log());
     for host in world.hosts() {
@@ -81,11 +81,11 @@ fn assert_ordinary_resync(world: &mut World, replica: HostId, primary: HostId) {
     }
 }
 
-fn clear_log(world: &mut World, host: HostId) {
+pub fn clear_log(world: &mut World, host: HostId) {
     world.trace_mut(host).unwrap().log.clear();
 }
 
-fn lose_data(world: &mut World, host: HostId) {
+pub fn lose_data(world: &mut World, host: HostId) {
     world.kill(host);
     world.restart_empty(host);
 }

@@ -18,6 +18,8 @@ pub(crate) struct Provenance {
     pub(crate) source: Option<NodeId>,
     /// Whether the data lacks writes of its ancestry, because this replica has skipped them.
     pub(crate) is_incomplete: bool,
+    /// Whether the data comes from files, and may still lack writes that this node had acknowledged.
+    pub(crate) is_catching_up: bool,
     /// Whether `REPLICAOF` has chosen a primary with which this node has yet to synchronize.
     pub(crate) has_consent: bool,
     /// The number of keys that only the RDB file can still have, because an unfinished full resync

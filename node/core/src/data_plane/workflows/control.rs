@@ -191,6 +191,7 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
         }
         ToData::Sentinel(report) => SentinelContext::of(plane).handle_report(*report),
         ToData::ForeignData(is_foreign) => plane.replication.lineage.is_foreign = is_foreign,
+        ToData::CaughtUp => plane.persistence.provenance.is_catching_up = false,
         ToData::Shard(shard) => {
             plane.replication.primary.set_shard(shard.id, shard.epoch);
             plane.persistence.lost_data.set_peers(shard.peers);

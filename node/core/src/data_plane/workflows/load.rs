@@ -218,6 +218,7 @@ fn restore_provenance(plane: &mut DataPlane, loader: Option<&RdbLoader>) {
     let position = loader.map_or_else(|| aof.position(), RdbLoader::position);
     provenance.has_unplaced_writes = position.history.is_none();
     provenance.has_consent = plane.persistence.provenance.has_consent;
+    provenance.is_catching_up = plane.env.settings.cluster_enabled;
     plane.persistence.provenance = provenance;
     SetAside::list(&plane.env.config, &mut plane.outbox);
 }

@@ -109,6 +109,7 @@ pub(crate) fn become_primary(plane: &mut DataPlane) {
         .replication
         .upstream
         .as_ref()
+        .filter(|_| !plane.persistence.provenance.is_catching_up)
         .and_then(|it| it.data_age(now));
     if leave_primary(plane).is_none() {
         return;

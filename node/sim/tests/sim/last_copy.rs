@@ -1,0 +1,53 @@
+//! A second fault during a catch-up, a change of shard, a failover or a resync destroys no last copy.
+
+use shoal_sim::World;
+
+use crate::set_aside::{
+    AOF, assert_ordinary_resync, assert_set_aside, await_copy, clear_log, files, filled, keys,
+    lose_data, write,
+};
+use crate::support::{A, B, D, E, OK, WorldExt, id};
+
+/// Returns a cluster in which `D` has acknowledged 12 keys, and has just restarted with 10.
+fn with_restarted_replica() -> World {
+    let mut world = filled(1, "");
+    assert_eq!(world.run(D, &["SAVE"]), OK);
+    write(&mut world, A, 10..12);
+    world.wait_for(1000, World::replicas_caught_up);
+    assert_eq!(world.run(A, &["SAVE"]), OK);
+    world.kill(D);
+    world.advance_ms(200);
+    clear_log(&mut world, D);
+    world.restart(D).unwrap();
+    world
+}
+
+#[test]
+fn old_primary_sets_its_data_aside_if_its_successor_was_still_catching_up() {
+    let mut world = with_restarted_replica();
+    assert_eq!(world.run(D, &["CLIENT PAUSE 100000 WRITE"]), OK);
+    world.wait_for(5000, |it| it.logged(D, "Successful partial resync"));
+    world.advance_ms(1000);
+    world.kill_and_await_promotion(A, D);
+    assert_eq!(world.run(D, &["CLIENT UNPAUSE"]), OK);
+    world.advance_ms(1000);
+    assert_eq!(keys(&world, D), 10);
+    world.restart(A).unwrap();
+    await_copy(&mut world, A, D);
+    assert_set_aside(&mut world, A, 12);
+}
+
+#[test]
+fn old_primary_sets_nothing_aside_if_its_restarted_successor_had_caught_up() {
+    let mut world = with_restarted_replica();
+    await_copy(&mut world, D, A);
+    world.advance_ms(1000);
+    world.isolate(A);
+    write(&mut world, A, 12..20);
+    assert_eq!(world.run(A, &["SAVE"]), OK);
+    world.kill_and_await_promotion(A, D);
+    world.network_mut().heal();
+    world.restart(A).unwrap();
+    clear_log(&mut world, A);
+    assert_ordinary_resync(&mut world, A, D);
+}
