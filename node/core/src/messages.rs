@@ -264,6 +264,8 @@ pub enum ToControl {
         /// The node ID that the server at the other end of the replication link should have.
         primary: NodeId,
     },
+    /// Like [`Self::ConfirmPrimary`], for the primary of a shard that this replica has left.
+    ConfirmFormerPrimary(Ticket, NodeId),
     /// `CLUSTER REPLICATE NO ONE`. The client is blocked until the [`ToData::AdminReply`] with this
     /// ticket.
     DetachFromPrimary(Ticket),

@@ -318,6 +318,9 @@ impl ControlPlane {
             ToControl::ConfirmPrimary { ticket, primary } => {
                 self.primary_probe.start(ticket, primary);
             }
+            ToControl::ConfirmFormerPrimary(ticket, primary) => {
+                self.primary_probe.start_former(ticket, primary);
+            }
             ToControl::DetachFromPrimary(ticket) => self.detach_from_primary(ticket),
             ToControl::Register(write) => self.write_register(&write),
             ToControl::ManagerInfo(text) => {

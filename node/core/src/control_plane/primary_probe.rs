@@ -8,7 +8,8 @@
 //! Only a PING sent after the link was opened counts. The PONG to an earlier PING may be the last
 //! packet of a process that has since been replaced.
 //!
-//! The same check shows that the bus is ready for a failover that the primary has requested.
+//! The same check shows that the bus is ready for a failover that the primary has requested, and
+//! that the primary of a shard that this replica has left is still running.
 
 use shoal_coordinator::Coordinator;
 use shoal_slots::{NodeId, Now};
@@ -22,6 +23,8 @@ pub(super) struct PrimaryProbe<T>(Option<Request<T>>);
 struct Request<T> {
     ticket: T,
     primary: NodeId,
+    /// Whether the check continues although this node does not replicate `primary`.
+    is_former: bool,
     /// Whether the primary has been sent a PING since the data plane asked for this check.
     is_pinged: bool,
 }
@@ -47,8 +50,17 @@ impl<T: Copy> PrimaryProbe<T> {
         self.0 = Some(Request {
             ticket,
             primary,
+            is_former: false,
             is_pinged: false,
         });
+    }
+
+    /// Like [`Self::start`], for the primary of a shard that this replica has left.
+    pub(super) const fn start_former(&mut self, ticket: T, primary: NodeId) {
+        self.start(ticket, primary);
+        if let Some(request) = &mut self.0 {
+            request.is_former = true;
+        }
     }
 
     /// Pings the primary as soon as no earlier PING is outstanding, and then checks for its PONG.
@@ -56,8 +68,9 @@ impl<T: Copy> PrimaryProbe<T> {
         let Some(request) = &mut self.0 else {
             return Progress::Idle;
         };
-        let primary = coordinator.gossip().my_primary();
-        let Some(primary) = primary.filter(|primary| primary.id == request.primary) else {
+        let gossip = coordinator.gossip();
+        let is_wanted = request.is_former || gossip.myself().primary == Some(request.primary);
+        let Some(primary) = gossip.node(&request.primary).filter(|_| is_wanted) else {
             self.0 = None;
             return Progress::Idle;
         };
@@ -73,7 +86,7 @@ impl<T: Copy> PrimaryProbe<T> {
             return Progress::Confirmed(ticket);
         }
         coordinator.ping(now, request.primary);
-        let primary = coordinator.gossip().my_primary();
+        let primary = coordinator.gossip().node(&request.primary);
         request.is_pinged = primary.is_some_and(|primary| primary.ping_sent.is_some());
         if request.is_pinged {
             Progress::Pinged

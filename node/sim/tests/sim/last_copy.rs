@@ -2,6 +2,7 @@
 
 use shoal_sim::World;
 
+use crate::newest::{allow_resync, block_resync};
 use crate::set_aside::{
     AOF, assert_ordinary_resync, assert_set_aside, await_copy, clear_log, files, filled, keys,
     lose_data, write,
@@ -50,4 +51,25 @@ fn old_primary_sets_nothing_aside_if_its_restarted_successor_had_caught_up() {
     world.restart(A).unwrap();
     clear_log(&mut world, A);
     assert_ordinary_resync(&mut world, A, D);
+}
+
+#[test]
+fn replica_that_leaves_a_primary_whose_failure_is_undetected_sets_its_data_aside() {
+    let mut world = filled(1, "");
+    world.isolate(A);
+    assert_eq!(world.run(D, &[&format!("CLUSTER REPLICATE {}", id(B))]), OK);
+    await_copy(&mut world, D, B);
+    assert_set_aside(&mut world, D, 10);
+}
+
+#[test]
+fn replica_that_leaves_a_primary_that_has_restarted_empty_sets_its_data_aside() {
+    let mut world = filled(1, "");
+    block_resync(&mut world, D);
+    lose_data(&mut world, A);
+    world.advance_ms(500);
+    assert_eq!(world.run(D, &[&format!("CLUSTER REPLICATE {}", id(B))]), OK);
+    allow_resync(&mut world, D);
+    await_copy(&mut world, D, B);
+    assert_set_aside(&mut world, D, 10);
 }

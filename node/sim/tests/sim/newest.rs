@@ -105,11 +105,11 @@ fn await_promotion(world: &mut World, hosts: &[HostId]) -> HostId {
 }
 
 /// Keeps a node from connecting to a primary, so that its copy keeps its replication ID.
-fn block_resync(world: &mut World, host: HostId) {
+pub fn block_resync(world: &mut World, host: HostId) {
     ok(world, host, "CONFIG SET masterauth wrong masteruser nobody");
 }
 
-fn allow_resync(world: &mut World, host: HostId) {
+pub fn allow_resync(world: &mut World, host: HostId) {
     let reply = world.command(host, &["CONFIG", "SET", "masterauth", "", "masteruser", ""]);
     assert_eq!(reply.unwrap(), OK.as_bytes());
 }

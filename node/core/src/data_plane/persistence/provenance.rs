@@ -16,6 +16,9 @@ pub(crate) struct Provenance {
     pub(crate) has_unplaced_writes: bool,
     /// The cluster node from which the data was last replicated.
     pub(crate) source: Option<NodeId>,
+    /// Whether the link to `source` was up when this replica left it. Otherwise that node may have
+    /// restarted with less data.
+    pub(crate) was_connected: bool,
     /// Whether the data lacks writes of its ancestry, because this replica has skipped them.
     pub(crate) is_incomplete: bool,
     /// Whether the data comes from files, and may still lack writes that this node had acknowledged.

@@ -41,6 +41,8 @@ pub(crate) struct PrimaryLink {
     /// primary's identity over the cluster bus. `None` if no such request was sent for this
     /// connection.
     confirmation: Option<Ticket>,
+    /// The check of the former shard's primary that this connection's full resync has requested.
+    pub(crate) former_primary: Option<FormerPrimary>,
     /// Whether the I/O driver was asked to stop reading from the primary, because too much input is
     /// buffered.
     paused: bool,
@@ -60,6 +62,14 @@ pub(crate) struct PrimaryLink {
     login: Login,
     /// `masteruser` and `masterauth`, which `link` gets unless it is logged in as a node.
     credentials: Option<Credentials>,
+}
+
+/// The progress of a [`ToControl::ConfirmFormerPrimary`] request.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FormerPrimary {
+    pub(crate) ticket: Ticket,
+    pub(crate) asked_at: Instant,
+    pub(crate) has_replied: bool,
 }
 
 /// The state of the connection's login as `shoal-node`.
@@ -90,6 +100,7 @@ impl PrimaryLink {
             incoming: None,
             awaited: None,
             confirmation: None,
+            former_primary: None,
             paused: false,
             sync_times: None,
             addresses: PeerInfo::default(),
@@ -196,6 +207,9 @@ impl PrimaryLink {
         if self.confirmation == Some(ticket) {
             self.link.confirm_primary();
         }
+        if let Some(former) = &mut self.former_primary {
+            former.has_replied |= former.ticket == ticket;
+        }
     }
 
     /// Asks the I/O driver to connect to the primary. In a cluster, `expected` is the node ID that
@@ -212,6 +226,7 @@ impl PrimaryLink {
         self.link.announce_coordinated_failover();
         self.link.expect_primary(expected);
         self.confirmation = None;
+        self.former_primary = None;
         self.paused = false;
         let (host, port) = (host.unwrap_or_else(|| self.host.clone()), self.port);
         let text = format!("Connecting to MASTER {host}:{port}");

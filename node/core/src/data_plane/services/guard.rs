@@ -4,7 +4,7 @@
 //! the manual lists the steps, and the evidence that each one needs.
 
 use shoal_replication::History;
-use shoal_slots::{ReplOffset, Role, SlotSet, ViewNode};
+use shoal_slots::{NodeId, ReplOffset, Role, SlotSet, ViewNode};
 
 use super::scheduler;
 use crate::data_plane::DataPlane;
@@ -12,12 +12,14 @@ use crate::data_plane::base::{DiskPurpose, rdb_path};
 use crate::data_plane::persistence::provenance::{Offer, Provenance};
 use crate::data_plane::persistence::set_aside::{Cause, Progress, SetAside};
 use crate::data_plane::persistence::snapshots::Purpose;
+use crate::data_plane::replication::primary_link::FormerPrimary;
 use crate::disk::{DiskOperation, Lane};
+use crate::messages::ToControl;
 
 /// The guard's answer to a full resync.
 pub(super) enum Verdict {
     Proceed,
-    /// The data is being set aside.
+    /// The data is being set aside, or the former shard's primary has yet to reply.
     Wait,
     /// The node must keep its data, for this reason.
     Refuse(String),
@@ -30,6 +32,9 @@ pub(super) fn check_resync(plane: &mut DataPlane, offer: &Offer) -> Verdict {
         Some(Progress::Durable) => return Verdict::Proceed,
         None if has_other_copy(plane, offer) => return Verdict::Proceed,
         None => {}
+    }
+    if let Some(verdict) = ask_former_primary(plane) {
+        return verdict;
     }
     if may_be_forgotten(plane) {
         let reason = "the voters have not confirmed that this node is still a member";
@@ -59,22 +64,42 @@ fn has_other_copy(plane: &DataPlane, offer: &Offer) -> bool {
     if plane.replication.lineage.is_foreign {
         let journal = plane.resharding.slot_migrations.journal();
         let has_migrated = count_keys(plane, &journal.copies(&SlotSet::new())) == keys;
-        return is_former_shard_up(plane) || has_migrated && is_comparable;
+        return has_migrated && is_comparable;
     }
     offer.ancestry.is_none() && is_comparable && seems_newer(plane, offer.history)
 }
 
-/// Returns whether the shard that this replica has left still serves its slots.
-fn is_former_shard_up(plane: &DataPlane) -> bool {
-    let (view, source) = (&plane.env.view, plane.persistence.provenance.source);
-    let Some((index, node)) = source.and_then(|id| view.find(&id)) else {
-        return false;
-    };
+/// Lets a replica that has changed shards proceed once its former primary has answered a new PING,
+/// because the view shows a failure only after the node timeout. Returns `None` without that evidence.
+fn ask_former_primary(plane: &mut DataPlane) -> Option<Verdict> {
+    let (primary, now) = (former_primary(plane)?, plane.outbox.now.instant);
+    let upstream = plane.replication.upstream.as_mut()?;
+    let request = upstream.former_primary.get_or_insert_with(|| {
+        let ticket = plane.outbox.new_ticket();
+        (plane.outbox).send_to_control(ToControl::ConfirmFormerPrimary(ticket, primary));
+        FormerPrimary {
+            ticket,
+            asked_at: now,
+            has_replied: false,
+        }
+    });
+    if request.has_replied {
+        return Some(Verdict::Proceed);
+    }
+    (now.since(request.asked_at) < plane.env.config.cluster_node_timeout()).then_some(Verdict::Wait)
+}
+
+/// Returns the primary of the shard that this replica has left, if it seems to serve the same data.
+fn former_primary(plane: &DataPlane) -> Option<NodeId> {
+    let (view, own) = (&plane.env.view, &plane.persistence.provenance);
+    let (index, node) = view.find(&own.source?)?;
     let owner = node.primary.unwrap_or(index);
-    let is_up = |it: &ViewNode| it.role == Role::Primary && !it.failing && !it.suspected;
-    Some(owner) != view.my_primary_index()
-        && view.node(owner).is_some_and(is_up)
-        && !view.table().slots_of(owner).is_empty()
+    let is_up = |it: &&ViewNode| it.role == Role::Primary && !it.failing && !it.suspected;
+    let has_copy = plane.replication.lineage.is_foreign
+        && own.was_connected
+        && Some(owner) != view.my_primary_index()
+        && !view.table().slots_of(owner).is_empty();
+    Some(view.node(owner).filter(is_up).filter(|_| has_copy)?.id)
 }
 
 /// Judges the snapshot of a primary that sends no ancestry. It passes after a failover, or if its

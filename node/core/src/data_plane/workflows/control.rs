@@ -16,7 +16,7 @@ use crate::data_plane::replication::{StatusReporter, has_lost_primary, offset};
 use crate::data_plane::resharding::slot_changes::SlotReplicator;
 use crate::data_plane::sentinel::{SentinelContext, standalone};
 use crate::data_plane::services::{
-    Propagator, Publisher, guard, reconcile_clients, scheduler, unblock, update_slow_path,
+    Propagator, Publisher, guard, reconcile_clients, resync, scheduler, unblock, update_slow_path,
 };
 use crate::management::ToManager;
 use crate::messages::{ToControl, ToData};
@@ -104,6 +104,7 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
         ToData::PrimaryConfirmed(ticket) => {
             if let Some(upstream) = &mut plane.replication.upstream {
                 upstream.confirm(ticket);
+                resync::advance(plane);
                 serve_link(plane);
             }
         }

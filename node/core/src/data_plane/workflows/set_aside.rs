@@ -34,8 +34,16 @@ pub(super) fn set_aside_ended(plane: &mut DataPlane, is_durable: bool) {
     }
 }
 
-/// Looks for deleted files, and tries again to set the keys of lost slots aside.
+/// Looks for deleted files, tries again to set the keys of lost slots aside, and ends the wait for a
+/// former primary that does not reply.
 pub(super) fn poll_set_aside(plane: &mut DataPlane) {
+    let upstream = plane.replication.upstream.as_ref();
+    if upstream.is_some_and(|it| it.incoming.is_some() && it.former_primary.is_some())
+        && !plane.gate.is_closed()
+    {
+        resync::advance(plane);
+        serve_link(plane);
+    }
     let now = plane.outbox.now.instant;
     if !plane.gate.is_closed() && plane.persistence.set_aside.is_poll_due(now) {
         SetAside::list(&plane.env.config, &mut plane.outbox);
