@@ -105,6 +105,14 @@ impl Primary {
         stamps.is_some_and(|(it, own)| it.shard != own.shard)
     }
 
+    /// Returns whether the stamps of two IDs name different nodes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn are_of_different_nodes(left: ReplId, right: ReplId) -> bool {
+        let stamps = Stamp::parse(&left).zip(Stamp::parse(&right));
+        stamps.is_some_and(|(left, right)| left.node != right.node)
+    }
+
     /// Returns the config epoch and the time at which the history `replid` began, if it has a stamp.
     #[doc(hidden)]
     #[must_use]

@@ -73,3 +73,31 @@ fn replica_that_leaves_a_primary_that_has_restarted_empty_sets_its_data_aside() 
     await_copy(&mut world, D, B);
     assert_set_aside(&mut world, D, 10);
 }
+
+#[test]
+fn writes_of_a_second_primary_are_set_aside_if_a_replica_of_the_first_succeeds_it() {
+    for has_restarted in [false, true] {
+        let mut world = filled(2, "");
+        assert_eq!(world.run(D, &["SAVE"]), OK);
+        block_resync(&mut world, D);
+        world.reset_replication_link(D).unwrap();
+        write(&mut world, A, 10..50);
+        world.wait_for(1000, |it| keys(it, E) == 50);
+        block_resync(&mut world, E);
+        world.kill(A);
+        if has_restarted {
+            world.reboot(D);
+        }
+        world.advance_ms(100);
+        assert_eq!(world.run(D, &["CLUSTER FAILOVER TAKEOVER"]), OK);
+        world.wait_for(5000, |it| it.follows(E, D));
+        world.advance_ms(3000);
+        write(&mut world, D, 50..52);
+        assert_eq!(world.run(D, &["SAVE"]), OK);
+        world.kill_and_await_promotion(D, E);
+        assert_eq!(files(&world, E), [""; 0]);
+        world.restart(D).unwrap();
+        await_copy(&mut world, D, E);
+        assert_set_aside(&mut world, D, 12);
+    }
+}

@@ -43,6 +43,12 @@ impl Ancestry {
         for (age, ancestor) in other.iter().enumerate() {
             let mut shared = self.iter().enumerate();
             if let Some((index, own)) = shared.find(|(_, it)| it.replid == ancestor.replid) {
+                let is_promoted =
+                    |it: &History| Primary::are_of_different_nodes(it.replid, own.replid);
+                // A promotion that was no failover has also begun a history that clients have used.
+                if other.iter().take(age).any(is_promoted) {
+                    return false;
+                }
                 let has_last_write = age == 0 && own.offset >= last_write;
                 // Of two failovers from the same history, either may be the later one.
                 let is_rival = (1..=age).any(|it| other.has_ended_in_failover(it));
