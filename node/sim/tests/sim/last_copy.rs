@@ -101,3 +101,17 @@ fn writes_of_a_second_primary_are_set_aside_if_a_replica_of_the_first_succeeds_i
         assert_set_aside(&mut world, D, 12);
     }
 }
+
+#[test]
+fn interrupted_flush_before_load_keeps_the_writes_of_the_aof() {
+    let mut world = filled(1, &format!("{AOF}repl-diskless-load flush-before-load\n"));
+    assert_eq!(world.run(D, &["CONFIG SET key-load-delay 1000000"]), OK);
+    assert_eq!(world.run(A, &["DEBUG CHANGE-REPL-ID"]), OK);
+    world.reset_replication_link(D).unwrap();
+    world.wait_for(5000, |it| keys(it, D) < 10);
+    lose_data(&mut world, A);
+    world.advance_ms(1);
+    assert_eq!(world.run(D, &["CONFIG SET key-load-delay 0"]), OK);
+    await_copy(&mut world, D, A);
+    assert_set_aside(&mut world, D, 10);
+}

@@ -26,6 +26,10 @@ pub(crate) fn begin(plane: &mut DataPlane, len: Option<u64>, history: Option<His
         plane.keyspace.total_keys() == 0 && plane.dataset.functions.sources().next().is_none();
     let mode = match plane.env.config.repl_diskless_load() {
         DisklessLoad::OnEmptyDb if !empty => DisklessLoad::Disabled,
+        // If the transfer broke, only the AOF would have the data, and it cannot be set aside.
+        DisklessLoad::FlushBeforeLoad if !empty && plane.env.config.appendonly() => {
+            DisklessLoad::Disabled
+        }
         mode => mode,
     };
     let goal = match mode {
