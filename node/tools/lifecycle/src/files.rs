@@ -30,6 +30,15 @@ enum Evidence {
     Pending(String),
 }
 
+/// The progress of a node toward [`Evidence::Written`].
+#[derive(Clone, Copy, Default)]
+struct Progress {
+    /// Whether the node has accepted `BGSAVE`.
+    is_saving: bool,
+    /// The first `aof_appended_bytes` that the node has reported.
+    aof_end: Option<u64>,
+}
+
 impl<'a> Files<'a> {
     /// Returns the result of [`Self::secure`] for each of `steps`. A node that cannot write its files
     /// fails only the steps that depend on it.
@@ -110,22 +119,21 @@ impl<'a> Files<'a> {
     /// Waits until each of `nodes` has its current data in the files that a restart loads, and
     /// requests a snapshot where that takes one. Returns the nodes that fail, with the reasons.
     async fn secure(&self, nodes: impl Iterator<Item = &'a Node>) -> BTreeMap<NodeId, Error> {
-        // Each node has a flag for whether it has accepted `BGSAVE`.
-        let mut pending = BTreeMap::from_iter(nodes.map(|it| (it.id, (it, false))));
+        let mut pending = BTreeMap::from_iter(nodes.map(|it| (it.id, (it, Progress::default()))));
         let mut failures = BTreeMap::new();
         let mut wait = Wait::new(self.io, self.config.timeout);
         while !pending.is_empty() {
             let nodes = Vec::from_iter(core::mem::take(&mut pending).into_values());
-            let request = |it: &(&Node, bool)| Request::to(&it.0.address).with("INFO");
+            let request = |it: &(&Node, Progress)| Request::to(&it.0.address).with("INFO");
             let responses = self.io.exchange(nodes.iter().map(request).collect()).await;
             let (mut unsaved, mut text) = (Vec::new(), None);
-            for ((node, is_saving), response) in nodes.into_iter().zip(responses) {
+            for ((node, mut progress), response) in nodes.into_iter().zip(responses) {
                 let reply = response.and_then(|mut it| it.remove(0));
-                match reply.and_then(|it| self.evidence(node, &Info::from(&it), is_saving)) {
+                match reply.and_then(|it| self.evidence(node, &Info::from(&it), &mut progress)) {
                     Ok(Evidence::Written) => {}
                     Ok(Evidence::Unsaved) => unsaved.push(node),
                     Ok(Evidence::Pending(reason)) => {
-                        pending.insert(node.id, (node, is_saving));
+                        pending.insert(node.id, (node, progress));
                         text.get_or_insert(reason);
                     }
                     Err(error) => drop(failures.insert(node.id, error)),
@@ -140,7 +148,8 @@ impl<'a> Files<'a> {
                         failures.insert(node.id, cannot_write(node, &cause));
                     }
                     result => {
-                        pending.insert(node.id, (*node, result.is_ok()));
+                        let (is_saving, aof_end) = (result.is_ok(), None);
+                        pending.insert(node.id, (*node, Progress { is_saving, aof_end }));
                         text.get_or_insert(format!("Waiting for {} to save", node.name()));
                     }
                 }
@@ -170,8 +179,13 @@ impl<'a> Files<'a> {
         responses.map(|it| it?.remove(0).map(drop)).collect()
     }
 
-    /// Evaluates the reply of `node` to `INFO`. `is_saving` is whether it has accepted `BGSAVE`.
-    fn evidence(&self, node: &Node, info: &Info, is_saving: bool) -> Result<Evidence, Error> {
+    /// Evaluates the reply of `node` to `INFO`.
+    fn evidence(
+        &self,
+        node: &Node,
+        info: &Info,
+        progress: &mut Progress,
+    ) -> Result<Evidence, Error> {
         let (name, is) = (node.name(), |field, value| info.get(field) == Some(value));
         let number = |field| info.number::<u64>(field).unwrap_or(0);
         if info.get("run_id").unwrap_or_default() != node.run_id() {
@@ -197,10 +211,20 @@ impl<'a> Files<'a> {
                 true => is("aof_awaiting_base", "1"),
                 false => is_rewriting || has_failed || is("aof_rewrite_scheduled", "1"),
             };
+            // Shoal reports these fields while it has unsynced writes.
+            let end = info.number::<u64>("aof_appended_bytes");
+            let awaits_sync = matches!(
+                node.status.option("appendfsync"),
+                Some("everysec" | "always")
+            ) && end
+                .is_some_and(|it| number("aof_synced_bytes") < *progress.aof_end.get_or_insert(it));
             return match lacks_base {
                 _ if is("aof_last_write_status", "err") => Err(cannot_write(node, "its AOF")),
                 true if has_failed => Err(cannot_write(node, "its AOF")),
                 true => Ok(writes("its AOF")),
+                false if awaits_sync => Ok(Evidence::Pending(format!(
+                    "Waiting for {name} to sync its AOF"
+                ))),
                 false => Ok(Evidence::Written),
             };
         }
@@ -208,7 +232,7 @@ impl<'a> Files<'a> {
         let is_unchanged = node.status.is_shoal
             && number("rdb_saves") > 0
             && is("rdb_changes_since_last_save", "0");
-        match is_saving {
+        match progress.is_saving {
             _ if is_unchanged => Ok(Evidence::Written),
             _ if is("rdb_bgsave_in_progress", "1") => Ok(writes("a snapshot")),
             true if is("rdb_last_bgsave_status", "ok") => Ok(Evidence::Written),

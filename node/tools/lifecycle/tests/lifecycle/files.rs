@@ -56,3 +56,16 @@ fn emptied_shard_is_reset_only_after_the_new_owners_have_saved() {
     (harness.world).set_disk_fault(B, Some(DiskFault::Full { room: 0 }));
     harness.assert_refused(&goal, "cannot write a snapshot");
 }
+
+#[test]
+fn replica_is_reset_only_after_its_primary_has_synced_its_aof() {
+    let mut harness = Harness::with_conf(5, "appendonly yes\nappendfsync everysec\n");
+    harness.advance(core::time::Duration::from_secs(2));
+    let goal = Goal::RemoveReplica(member(E));
+    harness.world.suspend_disk(B);
+    harness.advance(core::time::Duration::from_millis(200));
+    harness.config.timeout = core::time::Duration::from_secs(3);
+    harness.assert_refused(&goal, "to sync its AOF");
+    harness.world.resume_disk(B).unwrap();
+    harness.reach(&goal);
+}

@@ -752,11 +752,18 @@ impl Appender {
 
     /// Returns the `INFO` fields about buffered writes and fsyncs.
     pub(super) fn lines(&self) -> Lines {
-        lines! {
+        let mut lines = lines! {
             "aof_buffer_length": self.buffered(),
             "aof_pending_bio_fsync": u8::from(self.output.syncing().is_some()),
             "aof_delayed_fsync": self.delayed_syncs,
+        };
+        if self.awaits_sync(self.position()) {
+            lines.extend(lines! {
+                "aof_appended_bytes": self.position(),
+                "aof_synced_bytes": self.output.synced(),
+            });
         }
+        lines
     }
 }
 
