@@ -69,6 +69,9 @@ impl Keeper {
             self.store = Store::default();
             self.store.cluster = cluster.into();
             self.saved = None;
+            if let Some((revision, _)) = &mut self.saving {
+                *revision = None;
+            }
         }
         is_other
     }
@@ -150,5 +153,29 @@ impl Keeper {
             (None, None, Some(current)) => assert_eq!(self.saved, Some(current.revision())),
             (None, _, None) => {}
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use shoal_slots::NodeId;
+
+    use super::super::facts::Facts;
+    use super::*;
+
+    #[test]
+    fn save_that_ends_in_another_cluster_counts_as_no_version() {
+        let mut cx = Context {
+            me: NodeId::ZERO,
+            facts: Facts::default(),
+            outputs: [].into(),
+        };
+        let revision = Revision::from_register(format!("2 {}", "a".repeat(64)).as_bytes());
+        assert!(revision.is_some());
+        let mut keeper = Keeper::new(Store::default());
+        keeper.saving = Some((revision, Vec::new()));
+        assert!(keeper.enter("other"));
+        keeper.handle_saved(true, &mut cx);
+        assert_eq!(keeper.saved(), None);
     }
 }
