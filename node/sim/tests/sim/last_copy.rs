@@ -115,3 +115,20 @@ fn interrupted_flush_before_load_keeps_the_writes_of_the_aof() {
     await_copy(&mut world, D, A);
     assert_set_aside(&mut world, D, 10);
 }
+
+#[test]
+fn key_that_has_expired_on_the_source_does_not_replace_a_write_after_ask() {
+    let mut world = filled(0, "");
+    let setup = ["DEBUG SET-ACTIVE-EXPIRE 0", "SET {b}x old PX 10"];
+    assert_eq!(world.run(A, &setup), OK);
+    let open = |how, peer| format!("CLUSTER SETSLOT 3300 {how} {}", id(peer));
+    assert_eq!(world.run(B, &[&open("IMPORTING", A)]), OK);
+    assert_eq!(world.run(A, &[&open("MIGRATING", B)]), OK);
+    world.advance_ms(100);
+    assert!(world.run(A, &["SET {b}x new"]).starts_with("-ASK"));
+    assert_eq!(world.run(B, &["ASKING", "SET {b}x new"]), OK);
+    let migrate = format!("MIGRATE {B} 7000 {{b}}x 0 1000 REPLACE");
+    assert_eq!(world.run(A, &[&migrate]), "+NOKEY\r\n");
+    assert_eq!(world.run(B, &["ASKING", "GET {b}x"]), "$3\r\nnew\r\n");
+    assert_eq!(keys(&world, A), 10);
+}
