@@ -56,13 +56,13 @@ fn primary_that_is_demoted_while_loading_keeps_keys_with_extended_ttls() {
 #[test]
 fn rewrite_after_an_interrupted_resync_keeps_the_complete_aof() {
     let mut world = pair(&format!(
-        "{ALWAYS}repl-diskless-load flush-before-load\nenable-debug-command yes\n"
+        "{ALWAYS}repl-diskless-load disabled\nenable-debug-command yes\n"
     ));
     for key in 0..50 {
         ok(&mut world, A, &format!("SET {key} {}", "x".repeat(10_000)));
     }
     let digest = world.digest_of(A);
-    ok(&mut world, B, "CONFIG SET key-load-delay 1000");
+    ok(&mut world, B, "CONFIG SET key-load-delay 100000");
     ok(
         &mut world,
         A,
@@ -72,6 +72,13 @@ fn rewrite_after_an_interrupted_resync_keeps_the_complete_aof() {
     world.cmd(A, "CLIENT KILL TYPE replica");
     until(&mut world, |world| world.digest_of(B) != digest);
     world.kill(A);
+    // A change of the primary's address interrupts the load.
+    let message = shoal_core::ToData::BecomeReplicaOf {
+        primary: world.view(B).myself().primary.unwrap(),
+        host: A.to_string(),
+        port: 1,
+    };
+    world.with_planes(B, |_, data, now| data.handle_control(now, message));
     world.advance_ms(10_000);
     assert_eq!(version(&mut world, B), None);
     assert!(call(&mut world, B, "BGREWRITEAOF").starts_with('+'));
