@@ -105,15 +105,22 @@ fn writes_of_a_second_primary_are_set_aside_if_a_replica_of_the_first_succeeds_i
 #[test]
 fn interrupted_flush_before_load_keeps_the_writes_of_the_aof() {
     let mut world = filled(1, &format!("{AOF}repl-diskless-load flush-before-load\n"));
-    assert_eq!(world.run(D, &["CONFIG SET key-load-delay 1000000"]), OK);
-    assert_eq!(world.run(A, &["DEBUG CHANGE-REPL-ID"]), OK);
+    for key in 0..50 {
+        let command = format!("SET {{b}}{key} {}", "x".repeat(10_000));
+        assert_eq!(world.run(A, &[&command]), OK);
+    }
+    world.wait_for(1000, World::replicas_caught_up);
+    assert_eq!(world.run(D, &["CONFIG SET key-load-delay 100"]), OK);
+    let slow = "CONFIG SET rdb-key-save-delay 100000 rdbcompression no repl-diskless-sync yes";
+    assert_eq!(world.run(A, &[slow, "DEBUG CHANGE-REPL-ID"]), OK);
+    clear_log(&mut world, D);
     world.reset_replication_link(D).unwrap();
-    world.wait_for(5000, |it| keys(it, D) < 10);
+    world.wait_for(5000, |it| it.logged(D, "sync: receiving"));
+    world.advance_ms(3000);
+    assert!(!world.logged(D, "Finished with success"));
     lose_data(&mut world, A);
-    world.advance_ms(1);
-    assert_eq!(world.run(D, &["CONFIG SET key-load-delay 0"]), OK);
     await_copy(&mut world, D, A);
-    assert_set_aside(&mut world, D, 10);
+    assert_set_aside(&mut world, D, 50);
 }
 
 #[test]

@@ -65,7 +65,19 @@ fn replica_is_reset_only_after_its_primary_has_synced_its_aof() {
     harness.world.suspend_disk(B);
     harness.advance(core::time::Duration::from_millis(200));
     harness.config.timeout = core::time::Duration::from_secs(3);
+    // A change to the cluster would wait forever for nodes.conf.
+    harness.intercept = Some(Box::new(|harness, request| {
+        let text = String::from_utf8_lossy(request.bytes());
+        if ["FORGET", "REPLICATE", "RESET"]
+            .iter()
+            .any(|it| text.contains(it))
+        {
+            harness.world.resume_disk(B).unwrap();
+        }
+        None
+    }));
     harness.assert_refused(&goal, "to sync its AOF");
+    harness.intercept = None;
     harness.world.resume_disk(B).unwrap();
     harness.reach(&goal);
 }
