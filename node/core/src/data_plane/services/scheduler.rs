@@ -105,6 +105,10 @@ pub(crate) fn rdb_writer(plane: &DataPlane, purpose: Purpose) -> Writer {
     if purpose.is_saved() {
         header.journal = &saved;
     }
+    let set_aside = plane.resharding.slot_migrations.journal_to_set_aside();
+    if purpose == Purpose::SetAside {
+        header.journal = &set_aside;
+    }
     header.rdb(purpose, &plane.env.settings.saving)
 }
 

@@ -115,3 +115,24 @@ fn snapshot_that_a_replica_has_not_loaded_survives_a_save_command() {
         assert!(reply.contains("may be the last copy"), "{reply}");
     }
 }
+
+#[test]
+fn lost_keys_of_an_interrupted_export_are_set_aside() {
+    for heir in [A, D] {
+        let mut world = filled(usize::from(heir == D), AOF);
+        hold_export(&mut world, &migrate_slot(3300, id(B)));
+        world.advance_ms(100);
+        // Only the nodes.conf of `A` records the loss.
+        world.suspend_data_inbox(A);
+        seize(&mut world, 3300..=3300);
+        world.advance_ms(1500);
+        world.kill(A);
+        match heir == A {
+            true => world.restart(A).unwrap(),
+            false => assert_eq!(world.run(D, &["CLUSTER FAILOVER TAKEOVER"]), OK),
+        }
+        world.advance_ms(100);
+        world.wait_for(5000, |it| keys(it, heir) + keys(it, B) == 0);
+        assert_set_aside(&mut world, heir, 10);
+    }
+}

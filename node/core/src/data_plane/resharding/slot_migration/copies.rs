@@ -75,18 +75,13 @@ impl Copies {
         let Some(record) = self.journal.records().iter().find(|it| it.id == id) else {
             return;
         };
-        // Keys in a slot that is being imported key by key may be the only copy of their data. An
-        // old record can name such a slot if an earlier primary did not keep a journal.
-        let mut copies = record.copies(&view.my_slots());
-        for (slot, _) in view.table().imports() {
-            copies.remove(slot);
-        }
+        let copies = copies_of(record, view);
         self.ending.push((id, end_of(record, failure)));
         self.delete(&copies);
     }
 
     /// Ends the records of the migrations that were interrupted by a failover, a restart or a
-    /// reload. `is_running` returns whether a migration is running in this process.
+    /// reload. `is_running` returns whether a migration is running, or waits for the guard.
     pub(super) fn end_interrupted(
         &mut self,
         view: &ClusterView,
@@ -136,6 +131,17 @@ impl Copies {
             self.set_deleting(SlotSet::new());
         }
     }
+}
+
+/// Returns the slots whose keys are deleted when `record` ends.
+pub(super) fn copies_of(record: &Record, view: &ClusterView) -> SlotSet {
+    // Keys in a slot that is being imported key by key may be the only copy of their data. An
+    // old record can name such a slot if an earlier primary did not keep a journal.
+    let mut copies = record.copies(&view.my_slots());
+    for (slot, _) in view.table().imports() {
+        copies.remove(slot);
+    }
+    copies
 }
 
 /// Returns the message that ends `record`. `failure` is `None` if the migration succeeded.

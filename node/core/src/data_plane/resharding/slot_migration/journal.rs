@@ -2,12 +2,14 @@
 
 use core::time::Duration;
 
-use shoal_migration::{Direction, Journal, Message};
+use shoal_migration::{Direction, Journal, Message, MigrationId};
 use shoal_resp::{ReplyWriter, Version};
 use shoal_slots::{Slot, SlotSet};
 
+use super::copies::copies_of;
 use super::{SlotMigrations, SlotMigrator};
 use crate::data_plane::base::Followup;
+use crate::data_plane::persistence::set_aside::SetAside;
 use crate::messages::ToControl;
 
 /// The first major version of Valkey whose replicas accept `CLUSTER SYNCSLOTS`.
@@ -108,16 +110,45 @@ impl SlotMigrator<'_> {
         }
     }
 
-    /// Schedules the deletion of the keys of those `slots` that the journal covers. Returns the
-    /// other slots.
+    /// Schedules the deletion of the keys of those `slots` that are known to be copies. Returns the
+    /// other slots, which include those of interrupted exports.
     pub(crate) fn delete_journaled(&mut self, slots: &SlotSet) -> SlotSet {
         if !self.is_primary() {
             return slots.clone();
         }
-        let copies = &mut self.resharding.slot_migrations.copies;
-        let journaled = (copies.slots(Direction::Export)).union(&copies.slots(Direction::Import));
-        copies.delete(&slots.intersection(&journaled));
+        let migrations = &mut self.resharding.slot_migrations;
+        let mut journaled = migrations.importing();
+        for record in migrations.journal().records() {
+            if migrations.has_export(record.id) {
+                journaled.union_with(&record.slots);
+            }
+        }
+        migrations.copies.delete(&slots.intersection(&journaled));
         slots.difference(&journaled)
+    }
+
+    /// Leaves the lost slots of interrupted exports to the guard, because the journal does not record
+    /// the grant. Returns these exports, whose records must hide the keys until they are deleted.
+    fn guard_interrupted_exports(&mut self) -> Vec<MigrationId> {
+        let (migrations, view) = (&self.resharding.slot_migrations, &self.env.view);
+        let mut waiting = Vec::new();
+        for record in migrations.journal().records() {
+            if record.direction == Direction::Import || migrations.has_export(record.id) {
+                continue;
+            }
+            let lost = copies_of(record, view).difference(&migrations.importing());
+            let has_keys = |slot| self.keyspace.count_keys_in_slot(slot) > 0;
+            if SetAside::is_enabled(&self.env.config) && lost.iter().any(has_keys) {
+                let slots = self
+                    .persistence
+                    .set_aside
+                    .lost_slots
+                    .get_or_insert_default();
+                slots.union_with(&lost);
+                waiting.push(record.id);
+            }
+        }
+        waiting
     }
 
     /// Fails all migrations and deletes their copies at once, before an RDB file replaces the
@@ -159,6 +190,7 @@ impl SlotMigrator<'_> {
     /// Ends the records of finished and interrupted migrations, and hides the remaining copies.
     pub(super) fn clean_up(&mut self) {
         if self.is_primary() && !self.persistence.is_loading_files() {
+            let waiting = self.guard_interrupted_exports();
             let SlotMigrations {
                 exports,
                 imports,
@@ -169,7 +201,9 @@ impl SlotMigrator<'_> {
             if !*may_receive_slots {
                 copies.end_interrupted(&self.env.view, |id| {
                     let mut exports = exports.iter().map(|job| job.machine.plan());
-                    exports.any(|plan| plan.id == id) || imports.iter().any(|job| job.plan.id == id)
+                    waiting.contains(&id)
+                        || exports.any(|plan| plan.id == id)
+                        || imports.iter().any(|job| job.plan.id == id)
                 });
             }
             // Hide the keys first, which invalidates them in client-side caches.

@@ -156,6 +156,11 @@ impl SlotMigrations {
         })
     }
 
+    /// Returns whether this process still has the job of export `id`.
+    fn has_export(&self, id: MigrationId) -> bool {
+        self.exports.iter().any(|job| job.machine.plan().id == id)
+    }
+
     /// Returns the slots that this shard is importing, or whose copies remain to be deleted.
     pub(crate) fn importing(&self) -> SlotSet {
         let importing = self.copies.slots(Direction::Import);
@@ -177,6 +182,16 @@ impl SlotMigrations {
         let mut journal = self.journal().clone();
         for job in self.imports.iter().filter(|job| job.save != Save::None) {
             journal.apply(&Message::Complete(job.plan.id));
+        }
+        journal
+    }
+
+    /// Returns the journal for a set-aside file. It has no exports, whose keys the file must offer.
+    pub(crate) fn journal_to_set_aside(&self) -> Journal {
+        let mut journal = self.journal().clone();
+        let records = self.journal().records().iter();
+        for record in records.filter(|it| it.direction == Direction::Export) {
+            journal.apply(&Message::ExportEnd(record.id));
         }
         journal
     }
