@@ -30,6 +30,8 @@ pub(crate) enum DiskPurpose {
     SetAsideList,
     /// The rename that sets the RDB file aside.
     SetAsideRename,
+    /// The same rename on a node that stops being a replica. Nothing waits for it.
+    UnloadedRename,
     /// A step in sending an RDB file to replicas.
     Transfer { file: FileKey, step: TransferStep },
     /// An operation on the incarnation file.

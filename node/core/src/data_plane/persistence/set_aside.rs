@@ -9,9 +9,9 @@ use shoal_config::{Config, options};
 use shoal_slots::{Instant, SlotSet};
 
 use crate::data_plane::base::{
-    DiskPurpose, DiskResult, Env, Lines, LogLevel, Outbox, lines, path_of,
+    DiskPurpose, DiskResult, Env, Lines, LogLevel, Outbox, lines, path_of, rdb_path,
 };
-use crate::disk::{DiskDone, DiskOperation, Lane};
+use crate::disk::{DiskDone, DiskErrorKind, DiskOperation, Lane};
 use crate::management::set_aside_file;
 use crate::messages::Ticket;
 
@@ -40,6 +40,8 @@ pub(crate) struct SetAside {
     files: Vec<String>,
     poll_at: Instant,
     job: Option<Job>,
+    /// The new name of the RDB file that [`Self::rename_unloaded`] is renaming.
+    renamed: Option<String>,
     /// The reason why the node keeps data that it should discard.
     failure: Option<String>,
     /// The progress of the file for a full resync. It applies only while the dataset is unchanged.
@@ -96,11 +98,7 @@ impl SetAside {
             Cause::LostSlots(_) => format!("{}{time}.rdb", PREFIXES[1]),
             Cause::Forgotten(_) => set_aside_file(env.view.me().id),
         };
-        let (mut name, mut number) = (usual.clone(), 1);
-        while self.files.contains(&name) {
-            number += 1;
-            name = usual.replace(".rdb", &format!("-{number}.rdb"));
-        }
+        let name = self.unused_name(&usual);
         let path = path_of(&env.config, &name);
         self.job = Some(Job {
             cause,
@@ -108,6 +106,49 @@ impl SetAside {
             disk_error: None,
         });
         Ok(path)
+    }
+
+    fn unused_name(&self, usual: &str) -> String {
+        let pending = self.job.iter().map(|job| &job.name).chain(&self.renamed);
+        let taken = Vec::from_iter(self.files.iter().chain(pending));
+        let (mut name, mut number) = (usual.to_owned(), 1);
+        while taken.contains(&&name) {
+            number += 1;
+            name = usual.replace(".rdb", &format!("-{number}.rdb"));
+        }
+        name
+    }
+
+    /// Sets the RDB file aside for a primary, which cannot delay its saves. A rename needs no room,
+    /// so it proceeds while another file is being written, and up to twice the limit.
+    pub(crate) fn rename_unloaded(&mut self, config: &Config, outbox: &mut Outbox) {
+        if self.files.len() / 2 >= config.read(options::SET_ASIDE_MAX_FILES) {
+            return Self::log_unrenamed("there are too many set-aside files", outbox);
+        }
+        let name = self.unused_name(&format!("{}{}.rdb", PREFIXES[0], outbox.now.unix().secs()));
+        let (from, to) = (rdb_path(config), path_of(config, &name));
+        self.renamed = Some(name);
+        let rename = DiskOperation::Rename { from, to };
+        outbox.submit_disk_op(Lane::Snapshot, rename, DiskPurpose::UnloadedRename);
+    }
+
+    /// Handles the result of [`Self::rename_unloaded`].
+    pub(crate) fn handle_renamed(&mut self, result: DiskResult, outbox: &mut Outbox) {
+        match (self.renamed.take(), result) {
+            (Some(name), Ok(_)) => self.add_file(&name, outbox),
+            (_, Err(error)) if error.kind != DiskErrorKind::NotFound => {
+                Self::log_unrenamed(&error.to_string(), outbox);
+            }
+            _ => {}
+        }
+    }
+
+    fn log_unrenamed(reason: &str, outbox: &mut Outbox) {
+        let text = format!(
+            "Cannot set aside the RDB file of an interrupted full resync: {reason}. Copy it before \
+             the next save replaces it"
+        );
+        outbox.log(LogLevel::Warning, text);
     }
 
     /// Cancels the deletion of the keys of `slots`. The file that is being written no longer counts
@@ -153,16 +194,19 @@ impl SetAside {
         }
         self.failure = None;
         if !job.name.is_empty() {
-            let text = format!(
-                "Set the data aside in {}, because it may be the last copy. Run shoal doctor",
-                job.name
-            );
-            outbox.log(LogLevel::Warning, text);
-            self.files.push(job.name.clone());
-            self.files.sort();
-            self.files.dedup();
+            self.add_file(&job.name, outbox);
         }
         Some((job.cause, Ok(job.name)))
+    }
+
+    fn add_file(&mut self, name: &str, outbox: &mut Outbox) {
+        let text = format!(
+            "Set the data aside in {name}, because it may be the last copy. Run shoal doctor"
+        );
+        outbox.log(LogLevel::Warning, text);
+        self.files.push(name.into());
+        self.files.sort();
+        self.files.dedup();
     }
 
     fn fail(&mut self, reason: String, outbox: &mut Outbox) -> String {

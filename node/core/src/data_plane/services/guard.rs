@@ -193,8 +193,7 @@ pub(crate) fn set_aside(plane: &mut DataPlane, cause: Cause) -> Result<(), Strin
 /// is set aside, because the next save would replace it.
 pub(crate) fn disown(plane: &mut DataPlane) {
     if plane.persistence.provenance.unloaded_keys > 0 && SetAside::is_enabled(&plane.env.config) {
-        // A primary cannot wait, and the failure is in the server log.
-        let _ = set_aside(plane, Cause::Resync);
+        (plane.persistence.set_aside).rename_unloaded(&plane.env.config, &mut plane.outbox);
     }
     plane.persistence.provenance = Provenance::default();
 }

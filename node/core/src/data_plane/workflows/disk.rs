@@ -54,6 +54,9 @@ pub(super) fn apply_disk_result(plane: &mut DataPlane, purpose: DiskPurpose, ans
             }
         }
         DiskPurpose::SetAsideList => plane.persistence.set_aside.handle_list(result),
+        DiskPurpose::UnloadedRename => {
+            (plane.persistence.set_aside).handle_renamed(result, &mut plane.outbox);
+        }
         DiskPurpose::SetAsideRename => {
             plane.persistence.set_aside.note_result(&result);
             let is_missing = matches!(&result, Err(it) if it.kind == DiskErrorKind::NotFound);

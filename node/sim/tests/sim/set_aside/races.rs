@@ -136,3 +136,26 @@ fn lost_keys_of_an_interrupted_export_are_set_aside() {
         assert_set_aside(&mut world, heir, 10);
     }
 }
+
+#[test]
+fn promoted_replica_at_the_file_limit_keeps_its_unloaded_snapshot() {
+    let mut world = filled(1, "repl-diskless-load disabled\nset-aside-max-files 1\n");
+    lose_data(&mut world, A);
+    await_copy(&mut world, D, A);
+    world.advance_ms(3000);
+    write(&mut world, A, 0..12);
+    world.wait_for(1000, World::replicas_caught_up);
+    assert_eq!(world.run(D, &["CONFIG SET key-load-delay 1000000"]), OK);
+    assert_eq!(world.run(A, &["DEBUG CHANGE-REPL-ID"]), OK);
+    world.reset_replication_link(D).unwrap();
+    world.wait_for(5000, |it| keys(it, D) < 12);
+    world.kill(A);
+    world.with_planes(D, |_, data, now| {
+        data.handle_control(now, ToData::BecomePrimary);
+    });
+    world.advance_ms(1800);
+    assert_eq!(world.run(D, &["SAVE"]), OK);
+    let files = files(&world, D);
+    assert_eq!(files.len(), 2);
+    assert_eq!(keys_in(&mut world, D, &files[1]), 12);
+}
