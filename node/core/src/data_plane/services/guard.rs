@@ -50,14 +50,17 @@ pub(super) fn check_resync(plane: &mut DataPlane, offer: &Offer) -> Verdict {
     Verdict::Wait
 }
 
-/// Returns whether the node can lose no key to `offer` that it must keep.
+/// Returns whether the node can lose no data to `offer` that it must keep.
 fn has_other_copy(plane: &DataPlane, offer: &Offer) -> bool {
     let own = &plane.persistence.provenance;
     let keys = match plane.replication.lineage.is_discarded() {
         true => own.unloaded_keys,
         false => own.unloaded_keys + plane.keyspace.total_keys() as u64,
     };
-    if keys == 0 || own.has_consent || own.is_superseded_by(offer) {
+    // A node that joins a shard has often been given the cluster's libraries beforehand.
+    let has_libraries =
+        plane.dataset.functions.sources().next().is_some() && !plane.replication.lineage.is_foreign;
+    if keys == 0 && !has_libraries || own.has_consent || own.is_superseded_by(offer) {
         return true;
     }
     let is_comparable = offer.keys.saturating_mul(2) >= keys;

@@ -48,7 +48,7 @@ pub(crate) fn begin(plane: &mut DataPlane, len: Option<u64>, history: Option<His
         history,
         started: now,
         mode,
-        has_keys: plane.keyspace.total_keys() > 0,
+        has_data: !empty,
         same_history: history
             .is_some_and(|history| history.replid == plane.replication.primary.replid()),
         accepted: Accepted::new(&plane.keyspace, &plane.env),

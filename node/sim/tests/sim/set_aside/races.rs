@@ -159,3 +159,33 @@ fn promoted_replica_at_the_file_limit_keeps_its_unloaded_snapshot() {
     assert_eq!(files.len(), 2);
     assert_eq!(keys_in(&mut world, D, &files[1]), 12);
 }
+
+fn load_library(world: &mut World, host: HostId) {
+    let source = "#!lua name=library\nredis.register_function('f', function() return 1 end)";
+    let reply = world.command(host, &["FUNCTION", "LOAD", source]);
+    assert_eq!(reply.unwrap(), b"$7\r\nlibrary\r\n");
+}
+
+#[test]
+fn replica_with_only_libraries_sets_them_aside() {
+    for conf in LOAD_MODES {
+        let mut world = cluster_with(&[A], &format!("repl-diskless-sync-delay 0\n{conf}"));
+        load_library(&mut world, A);
+        world.wait_for(1000, World::replicas_caught_up);
+        clear_log(&mut world, D);
+        lose_data(&mut world, A);
+        world.wait_for(60_000, |it| it.logged(D, "Finished with success"));
+        assert_set_aside(&mut world, D, 0);
+        assert!(world.cmd(D, "FUNCTION LIST").contains("LUA"));
+    }
+}
+
+#[test]
+fn primary_with_only_libraries_joins_a_shard_without_a_file() {
+    let mut world = filled(0, "");
+    load_library(&mut world, A);
+    load_library(&mut world, B);
+    assert_eq!(world.run(B, &["CLUSTER FLUSHSLOTS"]), OK);
+    assert_eq!(world.run(B, &[&format!("CLUSTER REPLICATE {}", id(A))]), OK);
+    assert_ordinary_resync(&mut world, B, A);
+}

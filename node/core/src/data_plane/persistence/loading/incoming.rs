@@ -46,8 +46,8 @@ pub(crate) struct ResyncPlan {
     pub(crate) history: Option<History>,
     pub(crate) started: Now,
     pub(crate) mode: DisklessLoad,
-    /// Whether the old dataset has keys.
-    pub(crate) has_keys: bool,
+    /// Whether the old dataset has keys or function libraries.
+    pub(crate) has_data: bool,
     /// Whether the snapshot has the same replication ID as this replica's old dataset. Clients may
     /// read the old dataset during the load only if this is `true`.
     pub(crate) same_history: bool,
@@ -344,7 +344,7 @@ impl IncomingSnapshot {
             }));
         } else if is_async && is_slow || !ResyncPlan::is_small(self.chunks.len(), saving) {
             let swap = mode == DisklessLoad::SwapDb;
-            if !swap && self.plan.has_keys && !self.is_approved {
+            if !swap && self.plan.has_data && !self.is_approved {
                 return self.preview().map(Some);
             }
             self.destination = Destination::Parsed(Box::new(Parsed {
