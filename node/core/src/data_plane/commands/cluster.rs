@@ -238,7 +238,9 @@ pub(crate) fn ask_control_for(
     if let Some(slot) = slot_to_set(&request) {
         plane.resharding.slot_changes.note_asked(ticket, slot);
     }
-    if matches!(request, ClusterRequest::Reset { .. }) && !plane.is_replica() {
+    // An empty dataset says nothing about a file that this process has never used.
+    let clears_file = plane.persistence.has_used_rdb_file && !plane.is_replica();
+    if matches!(request, ClusterRequest::Reset { .. }) && clears_file {
         plane.persistence.pending_reset = Some(ticket);
     }
     // The manager of a forgotten node deletes the keys after the reset. With synchronous

@@ -33,6 +33,8 @@ pub(crate) struct Persistence {
     pub(crate) lost_data: LostData,
     pub(crate) provenance: Provenance,
     pub(crate) set_aside: SetAside,
+    /// Whether this process has loaded the RDB file, or has begun to replace it.
+    pub(crate) has_used_rdb_file: bool,
     /// The ticket of a pending `CLUSTER RESET` on this primary.
     pub(crate) pending_reset: Option<Ticket>,
     pub(crate) shutdown: Shutdown,
@@ -49,6 +51,7 @@ impl Persistence {
             lost_data: LostData::default(),
             provenance: Provenance::default(),
             set_aside: SetAside::default(),
+            has_used_rdb_file: false,
             pending_reset: None,
             shutdown: Shutdown::default(),
             dirty: 0,

@@ -77,6 +77,7 @@ pub(crate) fn file_step_done(
     let handled = incoming
         .is_some_and(|incoming| incoming.file_step_done(file, step, result, &mut plane.outbox));
     if handled {
+        plane.persistence.has_used_rdb_file |= matches!(step, SnapshotStep::Closed);
         advance(plane);
     }
     handled

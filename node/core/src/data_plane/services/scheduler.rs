@@ -92,6 +92,7 @@ fn begin_snapshot(plane: &mut DataPlane, purpose: Purpose) {
         unsaved: plane.persistence.dirty,
         pid,
     };
+    plane.persistence.has_used_rdb_file |= purpose.is_saved();
     let snapshots = &mut plane.persistence.snapshots;
     snapshots.begin(new, &mut plane.keyspace, &mut plane.outbox);
     // Run the first step at once, which is enough to serialize a small dataset completely.

@@ -189,3 +189,20 @@ fn primary_with_only_libraries_joins_a_shard_without_a_file() {
     assert_eq!(world.run(B, &[&format!("CLUSTER REPLICATE {}", id(A))]), OK);
     assert_ordinary_resync(&mut world, B, A);
 }
+
+#[test]
+fn reset_of_a_primary_spares_a_file_that_it_has_ignored() {
+    for conf in ["", "save \"\"\n"] {
+        let mut world = filled(0, conf);
+        assert_eq!(world.run(A, &["SAVE"]), OK);
+        let mut names = world.files(A).into_iter().map(|it| it.0);
+        let file = names.find(|it| it.ends_with("dump.rdb")).unwrap();
+        world.kill(A);
+        world.append_conf(A, "\nappendonly yes\n");
+        world.restart(A).unwrap();
+        world.advance_ms(100);
+        assert_eq!(world.run(A, &["CLUSTER RESET SOFT"]), OK);
+        world.advance_ms(100);
+        assert_eq!(keys_in(&mut world, A, &file), 10);
+    }
+}
