@@ -123,9 +123,9 @@ fn lost_keys_of_an_interrupted_export_are_set_aside() {
         hold_export(&mut world, &migrate_slot(3300, id(B)));
         world.advance_ms(100);
         // Only the nodes.conf of `A` records the loss.
-        world.suspend_data_inbox(A);
+        world.suspend_data_plane(A);
         seize(&mut world, 3300..=3300);
-        world.advance_ms(1500);
+        world.advance_ms(500);
         world.kill(A);
         match heir == A {
             true => world.restart(A).unwrap(),
