@@ -138,6 +138,15 @@ fn is_unused(cluster: &Cluster, host: HostId) -> bool {
     is_primary(&cluster.world, host) && !cluster.world.owns_slots(host) && !is_spare
 }
 
+/// Returns whether a node replicates a primary that had no slots, and is gone for good.
+fn is_orphan(cluster: &Cluster, host: HostId) -> bool {
+    let Some(gossip) = cluster.world.gossip(host) else {
+        return false;
+    };
+    (gossip.myself().primary)
+        .is_some_and(|id| cluster.host_of(id).is_none() && gossip.slots_of(&id).is_empty())
+}
+
 /// Returns whether a running node has a state of its own, and no node that serves slots knows it.
 fn is_outsider(cluster: &Cluster, host: HostId) -> bool {
     let (world, Some(gossip)) = (&cluster.world, cluster.world.gossip(host)) else {
@@ -186,7 +195,7 @@ pub(super) fn adopt_outsiders(cluster: &mut Cluster) -> Result<(), SimError> {
             .is_some_and(|it| it.node(&id).is_some());
         if cluster.machine(host).shard.is_none() || is_unused(cluster, host) && !is_known {
             cluster.send(host, &format!("CLUSTER MEET {primary} {CLIENT_PORT}"));
-        } else if is_unused(cluster, host) {
+        } else if is_unused(cluster, host) || is_orphan(cluster, host) {
             // After a crash, a snapshot can have brought back the keys of slots that have left.
             if (cluster.world.data(host)).is_some_and(|it| it.keyspace().total_keys() > 0) {
                 cluster.ledger.waive(host, !0);

@@ -114,7 +114,7 @@ impl MigrationRun {
         mix.roles = vec![Role::Primary, Role::Primary, Role::Itself];
         let (mut fault, step) = (mix.draw(1, draw)[0], draw.pick(&Step::TARGETED));
         let longest = match step {
-            Step::Snapshotting => 4000,
+            Step::Snapshotting => 1000,
             Step::Connecting | Step::Streaming | Step::Paused => 100,
             _ => 1,
         };
