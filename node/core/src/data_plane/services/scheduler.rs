@@ -51,6 +51,21 @@ pub(crate) fn yield_rdb_file(plane: &mut DataPlane) {
 }
 
 fn begin_snapshot(plane: &mut DataPlane, purpose: Purpose) {
+    // An interrupted full resync may have emptied the dataset since this save was requested.
+    if plane.persistence.provenance.unloaded_keys > 0
+        && purpose.is_saved()
+        && purpose != Purpose::Flush
+    {
+        let (done, saved) = (purpose == Purpose::Shutdown, 0);
+        return snapshot_ended(
+            plane,
+            SnapshotResult {
+                purpose,
+                done,
+                saved,
+            },
+        );
+    }
     let pid = plane.env.process.pid;
     let paths = match purpose {
         Purpose::Sync(_) => None,

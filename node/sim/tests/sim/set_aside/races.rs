@@ -117,6 +117,20 @@ fn snapshot_that_a_replica_has_not_loaded_survives_a_save_command() {
 }
 
 #[test]
+fn snapshot_that_a_replica_has_not_loaded_survives_a_forced_final_save() {
+    let message = ToData::BecomeReplicaOf {
+        primary: NodeId::parse(id(A).as_bytes()).unwrap(),
+        host: A.to_string(),
+        port: 1,
+    };
+    let mut world = with_interrupted_load("", message);
+    world.send_commands(D, &[&["SHUTDOWN", "SAVE"]]);
+    world.wait_for(1000, |it| !it.is_running(D));
+    world.restart(D).unwrap();
+    world.wait_for(1000, |it| keys(it, D) == 10);
+}
+
+#[test]
 fn lost_keys_of_an_interrupted_export_are_set_aside() {
     for heir in [A, D] {
         let mut world = filled(usize::from(heir == D), AOF);
