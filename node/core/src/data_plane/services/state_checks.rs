@@ -70,6 +70,8 @@ impl StateChecks<'_> {
         } else if self.slow_path.contains(SlowPath::YIELDING)
             && (!spec.key_specs.is_empty() || accesses_data(spec, flags))
             && !flags.contains(CommandFlags::PUBSUB)
+            // The manager of a forgotten node deletes the keys that it has set aside.
+            && !caller.contains(Flags::MANAGER)
         {
             // The cluster state changes only later, and `cluster-allow-reads-when-down` overrides it.
             CLUSTER_DOWN

@@ -697,7 +697,7 @@ fn forgotten_node_keeps_the_keys_of_slots_that_were_given_away_empty() {
     });
     start(&mut world, &[host]);
     expect_obstacle(&mut world, host, "may have the only copy of its keys");
-    assert_eq!(as_node(&mut world, host, &["DBSIZE"]), "1");
+    assert_eq!(world.data(host).unwrap().keyspace().total_keys(), 1);
 }
 
 #[test]
