@@ -24,8 +24,8 @@ impl CatchUp {
         else {
             return false;
         };
-        // Until a resync, the two offsets may belong to different histories.
-        if matches!(status.link, PrimaryLinkStatus::Down { since: None, .. }) {
+        // Without a link, the two offsets may belong to different histories.
+        if !matches!(status.link, PrimaryLinkStatus::Up { .. }) {
             return false;
         }
         let earlier = self.target.filter(|(id, _)| *id == primary.id);
