@@ -50,6 +50,8 @@ pub(super) fn poll_set_aside(plane: &mut DataPlane) {
         let slots = guard::take_lost_slots(plane, &SlotSet::full());
         let slots = guard::check_lost_slots(plane, slots);
         if !slots.is_empty() {
+            // The file that is being written lacks any keys that these slots get later.
+            plane.persistence.set_aside.keep_slots(&slots);
             delete_slots(plane, &slots);
         }
     }
