@@ -124,7 +124,7 @@ fn snapshot_that_a_replica_has_not_loaded_survives_a_forced_final_save() {
         port: 1,
     };
     let mut world = with_interrupted_load("", message);
-    world.send_commands(D, &[&["SHUTDOWN", "SAVE"]]);
+    world.cmd(D, "SHUTDOWN SAVE");
     world.wait_for(1000, |it| !it.is_running(D));
     world.restart(D).unwrap();
     world.wait_for(1000, |it| keys(it, D) == 10);
