@@ -50,7 +50,8 @@ impl Sender {
     /// whether this call resumed sending.
     ///
     /// On resuming, this node sends a PONG on each peer's inbound link. A peer may have sent a PING
-    /// during the silence, and would not ping again until that PING is answered.
+    /// during the silence, and would not ping again until that PING is answered. For the same
+    /// reason, it repeats each of its own pending PINGs, which may never have been sent.
     pub(crate) fn set_silent(&mut self, cluster: &mut Cluster, silent: bool) -> bool {
         let was_silent = core::mem::replace(&mut self.silent, silent);
         if !was_silent || silent {
@@ -60,6 +61,17 @@ impl Sender {
         let known = links.filter(|link| cluster.links.peer_of(*link).is_some());
         for link in known.collect::<Vec<_>>() {
             self.heartbeat(cluster, kind::PONG, link);
+        }
+        let pending = cluster.links.ids().filter(|link| !link.is_inbound());
+        let pending = pending.filter_map(|link| {
+            let peer = cluster.nodes.known(&cluster.links.peer_of(link)?)?;
+            Some((link, peer.id, peer.ping_sent?))
+        });
+        for (link, id, since) in pending.collect::<Vec<_>>() {
+            self.heartbeat(cluster, kind::PING, link);
+            if let Some(peer) = cluster.nodes.get_mut_transient(&id) {
+                peer.ping_sent = Some(since);
+            }
         }
         true
     }
