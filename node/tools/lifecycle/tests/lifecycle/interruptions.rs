@@ -24,6 +24,8 @@ pub fn kill_after_each_change(start: impl Fn(u64) -> Harness, goal: &Goal, layou
             harness.advance(Duration::from_millis(delay_ms));
             let again = harness.reach(goal);
             assert_eq!(harness.layout(), layout, "{trace:#?}\n{again:#?}");
+            // Gossip completes a `CLUSTER FORGET` that has reached only some members.
+            harness.advance(Duration::from_secs(1));
             harness.assert_layout(layout);
         }
     }
