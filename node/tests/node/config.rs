@@ -210,11 +210,12 @@ fn config_set_and_get_replies_match_redis() {
     ] {
         let args = ["CONFIG", "GET", pattern];
         let (real, mut ours) = (pairs(&real.ask(&args)), pairs(&ours.ask(&args)));
-        // Ignore options that are newer than the installed Redis.
+        // Ignore options that the installed Redis lacks.
         let newer = [
             "aof-load-corrupt-",
             "array-",
             "max-new-",
+            "set-aside-",
             "prefetch-",
             "proxy-",
             "set-max-listpack",
