@@ -176,11 +176,11 @@ impl Nemesis {
                     }
                     has_succeeded || now > since + if is_quiet { timeout * 2 } else { patience }
                 }
-                Some(Trigger::Calm) => {
-                    let is_calm = |host| {
+                Some(Trigger::Stable) => {
+                    let is_stable = |host| {
                         cluster.world.elapsed() > cluster.machine(host).disturbed + timeout * 2
                     };
-                    cluster.hosts().into_iter().all(is_calm) || now > since + timeout * 8
+                    cluster.hosts().into_iter().all(is_stable) || now > since + timeout * 8
                 }
                 Some(Trigger::Migration(step)) => {
                     let reached =

@@ -119,13 +119,13 @@ impl Operator {
         }
         self.poll_duties(cluster, draw);
         let mut hosts = Vec::from_iter(cluster.world.running_hosts()).into_iter();
-        hosts.try_for_each(|host| self.attend_if_out(cluster, host, draw))
+        hosts.try_for_each(|host| self.handle_if_out(cluster, host, draw))
     }
 
     /// Switches off or restarts a node that has been reset. A forgotten node first gets time to
     /// rejoin by itself, which it does not do if it may have the only copy of a key, or has crashed
     /// during its reset.
-    fn attend_if_out(
+    fn handle_if_out(
         &mut self,
         cluster: &mut Cluster,
         host: HostId,

@@ -55,7 +55,7 @@ pub(super) enum Trigger {
     /// The previous incident has had its effect, and the cluster has just settled.
     Success,
     /// No node has been disturbed for two node timeouts.
-    Calm,
+    Stable,
     Loading,
     /// A node is loading, and has only its first few keys.
     Empty,
@@ -172,7 +172,7 @@ impl Mix {
             trigger: match incident {
                 // Most runs allow these faults only in a healthy cluster.
                 Incident::Fault(Fault::Wipe | Fault::Destroy) if draw.one_in(2) => {
-                    Some(Trigger::Calm)
+                    Some(Trigger::Stable)
                 }
                 _ => draw.pick(&self.triggers),
             },

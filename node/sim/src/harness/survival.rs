@@ -86,7 +86,7 @@ pub(super) fn shard_survives(cluster: &Cluster, victim: HostId, victims: &[HostI
         .ledger
         .select(|key| record.owner(Slot::of_key(key)) == Some(primary));
     let sync = record.sync_entry(&primary);
-    let is_calm = |host: &HostId| {
+    let is_stable = |host: &HostId| {
         world.elapsed() > cluster.machine(*host).disturbed + cluster.setup.node_timeout() * 2
     };
     let is_complete = |host: &HostId| {
@@ -98,7 +98,7 @@ pub(super) fn shard_survives(cluster: &Cluster, victim: HostId, victims: &[HostI
     };
     let (lost, kept): (Vec<HostId>, Vec<HostId>) =
         nodes.iter().partition(|it| victims.contains(it));
-    nodes.iter().all(is_calm)
+    nodes.iter().all(is_stable)
         && cluster.host_of(primary).is_some_and(|it| nodes.contains(&it) && is_complete(&it))
         && kept.iter().any(is_complete)
         // The holder of the lock may be about to move a third copy.

@@ -132,8 +132,8 @@ fn snapshot_that_a_replica_has_not_loaded_survives_a_forced_final_save() {
 
 #[test]
 fn lost_keys_of_an_interrupted_export_are_set_aside() {
-    for heir in [A, D] {
-        let mut world = filled(usize::from(heir == D), AOF);
+    for owner in [A, D] {
+        let mut world = filled(usize::from(owner == D), AOF);
         hold_export(&mut world, &migrate_slot(3300, id(B)));
         world.advance_ms(100);
         // Only the nodes.conf of `A` records the loss.
@@ -141,13 +141,13 @@ fn lost_keys_of_an_interrupted_export_are_set_aside() {
         seize(&mut world, 3300..=3300);
         world.advance_ms(500);
         world.kill(A);
-        match heir == A {
+        match owner == A {
             true => world.restart(A).unwrap(),
             false => assert_eq!(world.run(D, &["CLUSTER FAILOVER TAKEOVER"]), OK),
         }
         world.advance_ms(100);
-        world.wait_for(5000, |it| keys(it, heir) + keys(it, B) == 0);
-        assert_set_aside(&mut world, heir, 10);
+        world.wait_for(5000, |it| keys(it, owner) + keys(it, B) == 0);
+        assert_set_aside(&mut world, owner, 10);
     }
 }
 

@@ -58,7 +58,7 @@ impl Mirror {
             let is_predicted = is_current && it.class.reply == Reply::Deterministic;
             (Args::from_iter(it.args.into_iter().map(own)), is_predicted)
         }));
-        if rules.phase == Phase::Calm {
+        if rules.phase == Phase::Faultless {
             let dump = |key: &String| (vec!["DUMP".into(), own(key.clone().into())], true);
             commands.extend(keys.iter().map(dump));
         }

@@ -50,7 +50,7 @@ enum Phase {
     /// The clients only wait for their replies.
     Draining,
     /// The cluster has recovered, and does not change anymore.
-    Calm,
+    Faultless,
 }
 
 impl Rules {
@@ -64,7 +64,7 @@ impl Rules {
 
     /// Returns whether a client may get an error, or be closed.
     fn allows_failures(self) -> bool {
-        self.has_outages && self.phase != Phase::Calm
+        self.has_outages && self.phase != Phase::Faultless
     }
 }
 
@@ -183,7 +183,7 @@ impl Proxied {
             self.turn(
                 cluster,
                 draw,
-                now < end && self.history.rules.phase == Phase::Calm,
+                now < end && self.history.rules.phase == Phase::Faultless,
             )?;
             cluster.run_for(Duration::from_millis(2))?;
         }
@@ -234,7 +234,7 @@ impl Workload for Proxied {
         self.settle((cluster, draw), Duration::from_millis(400), |it, _| {
             it.find_unanswered()
         })?;
-        self.history.rules.phase = Phase::Calm;
+        self.history.rules.phase = Phase::Faultless;
         self.settle((cluster, draw), Duration::from_millis(60), |it, _| {
             it.find_unanswered()
         })?;
