@@ -21,6 +21,16 @@ pub(super) fn of(cluster: &Cluster, step: &Step) -> Vec<String> {
         Step::Replicate { replica, primary } => {
             shared_domain(cluster, replica, primary).map(|warning| vec![warning])
         }
+        Step::Migrate {
+            source,
+            target,
+            is_atomic: false,
+            ..
+        } => cluster.node(source.id).filter(|it| it.status.persists()).map(|_| {
+            vec![format!(
+                "{source} deletes each key before {target} has saved it, so a crash during the move can lose saved keys"
+            )]
+        }),
         _ => None,
     };
     warnings.unwrap_or_default()
