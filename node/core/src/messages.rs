@@ -264,7 +264,8 @@ pub enum ToControl {
         /// The node ID that the server at the other end of the replication link should have.
         primary: NodeId,
     },
-    /// Like [`Self::ConfirmPrimary`], for the primary of a shard that this replica has left.
+    /// Like [`Self::ConfirmPrimary`], for the primary of a shard that this replica has left. There is
+    /// no reply if that node may have restarted since this replica last received its stream.
     ConfirmFormerPrimary(Ticket, NodeId),
     /// `CLUSTER REPLICATE NO ONE`. The client is blocked until the [`ToData::AdminReply`] with this
     /// ticket.

@@ -8,16 +8,26 @@
 //! Only a PING sent after the link was opened counts. The PONG to an earlier PING may be the last
 //! packet of a process that has since been replaced.
 //!
-//! The same check shows that the bus is ready for a failover that the primary has requested, and
-//! that the primary of a shard that this replica has left is still running.
+//! The same check shows that the bus is ready for a failover that the primary has requested.
+//!
+//! It also shows that the primary of a shard that this replica has left has not restarted. For that,
+//! the PONG must arrive on the bus connection that was open when the replica last received data.
 
 use shoal_coordinator::Coordinator;
-use shoal_slots::{NodeId, Now};
+use shoal_gossip::{Gossip, LinkId};
+use shoal_slots::{Instant, NodeId, Now};
+
+use crate::messages::{PrimaryLinkStatus, ReplicationStatus};
 
 /// The pending request, if any, to confirm that the primary is still at its known address
 /// ([`ToControl::ConfirmPrimary`](crate::ToControl::ConfirmPrimary)).
 #[derive(Debug)]
-pub(super) struct PrimaryProbe<T>(Option<Request<T>>);
+pub(super) struct PrimaryProbe<T> {
+    request: Option<Request<T>>,
+    /// The time at which the replication stream last delivered data, and the bus connection to its
+    /// sender at that time.
+    stream: Option<(Instant, Option<LinkId>)>,
+}
 
 #[derive(Debug)]
 struct Request<T> {
@@ -42,12 +52,26 @@ pub(super) enum Progress<T> {
 
 impl<T: Copy> PrimaryProbe<T> {
     pub(super) const fn new() -> Self {
-        Self(None)
+        Self {
+            request: None,
+            stream: None,
+        }
+    }
+
+    /// Remembers the bus connection to the primary, if the stream has delivered new data.
+    pub(super) fn handle_status(&mut self, status: &ReplicationStatus, gossip: &Gossip) {
+        if let PrimaryLinkStatus::Up { last_io } = status.link
+            && self.stream.is_none_or(|(known, _)| known != last_io)
+        {
+            let primary = status.primary.and_then(|id| gossip.node(&id));
+            let connected = primary.filter(|it| gossip.is_connected_to(it));
+            self.stream = Some((last_io, connected.and_then(|it| it.outbound)));
+        }
     }
 
     /// Starts checking that `primary` is still at its known address. Replaces any unfinished check.
     pub(super) const fn start(&mut self, ticket: T, primary: NodeId) {
-        self.0 = Some(Request {
+        self.request = Some(Request {
             ticket,
             primary,
             is_former: false,
@@ -58,20 +82,24 @@ impl<T: Copy> PrimaryProbe<T> {
     /// Like [`Self::start`], for the primary of a shard that this replica has left.
     pub(super) const fn start_former(&mut self, ticket: T, primary: NodeId) {
         self.start(ticket, primary);
-        if let Some(request) = &mut self.0 {
+        if let Some(request) = &mut self.request {
             request.is_former = true;
         }
     }
 
     /// Pings the primary as soon as no earlier PING is outstanding, and then checks for its PONG.
     pub(super) fn advance(&mut self, now: Now, coordinator: &mut Coordinator) -> Progress<T> {
-        let Some(request) = &mut self.0 else {
+        let Some(request) = &mut self.request else {
             return Progress::Idle;
         };
         let gossip = coordinator.gossip();
-        let is_wanted = request.is_former || gossip.myself().primary == Some(request.primary);
-        let Some(primary) = gossip.node(&request.primary).filter(|_| is_wanted) else {
-            self.0 = None;
+        let known_link = self.stream.and_then(|(_, link)| link);
+        let primary = gossip.node(&request.primary);
+        let Some(primary) = primary.filter(|it| match request.is_former {
+            true => known_link.is_some() && it.outbound == known_link,
+            false => gossip.myself().primary == Some(it.id),
+        }) else {
+            self.request = None;
             return Progress::Idle;
         };
         // Wait until the primary has answered the last PING, which clears `ping_sent`. Another
@@ -82,7 +110,7 @@ impl<T: Copy> PrimaryProbe<T> {
         }
         if request.is_pinged {
             let ticket = request.ticket;
-            self.0 = None;
+            self.request = None;
             return Progress::Confirmed(ticket);
         }
         coordinator.ping(now, request.primary);

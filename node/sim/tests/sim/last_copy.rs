@@ -75,6 +75,17 @@ fn replica_that_leaves_a_primary_that_has_restarted_empty_sets_its_data_aside() 
 }
 
 #[test]
+fn replica_sets_its_data_aside_if_its_former_primary_restarts_empty_before_the_resync() {
+    let mut world = filled(1, "");
+    assert_eq!(world.run(B, &["CONFIG SET repl-diskless-sync-delay 5"]), OK);
+    assert_eq!(world.run(D, &[&format!("CLUSTER REPLICATE {}", id(B))]), OK);
+    world.advance_ms(500);
+    lose_data(&mut world, A);
+    await_copy(&mut world, D, B);
+    assert_set_aside(&mut world, D, 10);
+}
+
+#[test]
 fn writes_of_a_second_primary_are_set_aside_if_a_replica_of_the_first_succeeds_it() {
     for has_restarted in [false, true] {
         let mut world = filled(2, "");
@@ -124,7 +135,7 @@ fn interrupted_flush_before_load_keeps_the_writes_of_the_aof() {
 }
 
 #[test]
-fn key_that_has_expired_on_the_source_does_not_replace_a_write_after_ask() {
+fn key_that_has_expired_in_a_migrating_slot_is_not_written_on_both_nodes() {
     let mut world = filled(0, "");
     let setup = ["DEBUG SET-ACTIVE-EXPIRE 0", "SET {b}x old PX 10"];
     assert_eq!(world.run(A, &setup), OK);
@@ -132,10 +143,10 @@ fn key_that_has_expired_on_the_source_does_not_replace_a_write_after_ask() {
     assert_eq!(world.run(B, &[&open("IMPORTING", A)]), OK);
     assert_eq!(world.run(A, &[&open("MIGRATING", B)]), OK);
     world.advance_ms(100);
-    assert!(world.run(A, &["SET {b}x new"]).starts_with("-ASK"));
-    assert_eq!(world.run(B, &["ASKING", "SET {b}x new"]), OK);
+    // After `ASK`, a step back of the source's clock would revive the old value, and migrate it.
+    assert_eq!(world.run(A, &["SET {b}x new"]), OK);
     let migrate = format!("MIGRATE {B} 7000 {{b}}x 0 1000 REPLACE");
-    assert_eq!(world.run(A, &[&migrate]), "+NOKEY\r\n");
+    assert_eq!(world.run(A, &[&migrate]), OK);
     assert_eq!(world.run(B, &["ASKING", "GET {b}x"]), "$3\r\nnew\r\n");
     assert_eq!(keys(&world, A), 10);
 }

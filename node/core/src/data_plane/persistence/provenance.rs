@@ -16,9 +16,6 @@ pub(crate) struct Provenance {
     pub(crate) has_unplaced_writes: bool,
     /// The cluster node from which the data was last replicated.
     pub(crate) source: Option<NodeId>,
-    /// Whether the link to `source` was up when this replica left it. Otherwise that node may have
-    /// restarted with less data.
-    pub(crate) was_connected: bool,
     /// Whether the data lacks writes of its ancestry, because this replica has skipped them.
     pub(crate) is_incomplete: bool,
     /// Whether the data comes from files, and may still lack writes that this node had acknowledged.
@@ -26,7 +23,8 @@ pub(crate) struct Provenance {
     /// Whether `REPLICAOF` has chosen a primary with which this node has yet to synchronize.
     pub(crate) has_consent: bool,
     /// The number of keys that only the RDB file can still have, because an unfinished full resync
-    /// has emptied the dataset. The other fields then describe that file.
+    /// has emptied the dataset. The other fields then describe that file. A file that may have only
+    /// function libraries counts as one key.
     pub(crate) unloaded_keys: u64,
 }
 

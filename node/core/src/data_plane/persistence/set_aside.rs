@@ -21,6 +21,7 @@ const PREFIXES: [&str; 3] = ["set-aside-", "lost-slots-", "forgotten-"];
 const POLL_PERIOD: Duration = Duration::from_secs(1);
 /// The pause after a failed write. Each attempt can fill the disk, and so make the AOF fail.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
+const AT_LIMIT: &str = "set-aside-max-files is reached. Move a file away, or raise the limit";
 
 /// The reason for a file.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -42,6 +43,8 @@ pub(crate) struct SetAside {
     job: Option<Job>,
     /// The new name of the RDB file that [`Self::rename_unloaded`] is renaming.
     renamed: Option<String>,
+    /// Whether that rename has failed, and is repeated at each poll.
+    must_rename: bool,
     /// The reason why the node keeps data that it should discard.
     failure: Option<String>,
     /// The progress of the file for a full resync. It applies only while the dataset is unchanged.
@@ -89,8 +92,7 @@ impl SetAside {
             return Err("another file is being written".into());
         }
         if self.files.len() >= env.config.read(options::SET_ASIDE_MAX_FILES) {
-            let reason = "set-aside-max-files is reached. Move a file away, or raise the limit";
-            return Err(self.fail(reason.into(), outbox));
+            return Err(self.fail(AT_LIMIT.into(), outbox));
         }
         let time = outbox.now.unix().secs();
         let usual = match cause {
@@ -119,11 +121,16 @@ impl SetAside {
         name
     }
 
-    /// Sets the RDB file aside for a primary, which cannot delay its saves. A rename needs no room,
-    /// so it proceeds while another file is being written, and up to twice the limit.
+    /// Sets aside the RDB file of an interrupted full resync, for a node that has stopped being a
+    /// replica. A rename needs no room, so it proceeds while another file is being written, and up
+    /// to twice the limit.
     pub(crate) fn rename_unloaded(&mut self, config: &Config, outbox: &mut Outbox) {
+        self.must_rename = false;
+        if !Self::is_enabled(config) {
+            return;
+        }
         if self.files.len() / 2 >= config.read(options::SET_ASIDE_MAX_FILES) {
-            return Self::log_unrenamed("there are too many set-aside files", outbox);
+            return self.fail_rename(AT_LIMIT, outbox);
         }
         let name = self.unused_name(&format!("{}{}.rdb", PREFIXES[0], outbox.now.unix().secs()));
         let (from, to) = (rdb_path(config), path_of(config, &name));
@@ -137,18 +144,27 @@ impl SetAside {
         match (self.renamed.take(), result) {
             (Some(name), Ok(_)) => self.add_file(&name, outbox),
             (_, Err(error)) if error.kind != DiskErrorKind::NotFound => {
-                Self::log_unrenamed(&error.to_string(), outbox);
+                self.fail_rename(&error.to_string(), outbox);
             }
             _ => {}
         }
     }
 
-    fn log_unrenamed(reason: &str, outbox: &mut Outbox) {
-        let text = format!(
-            "Cannot set aside the RDB file of an interrupted full resync: {reason}. Copy it before \
-             the next save replaces it"
+    fn fail_rename(&mut self, reason: &str, outbox: &mut Outbox) {
+        self.must_rename = true;
+        let reason = format!(
+            "the RDB file of an interrupted full resync cannot be renamed, so saves fail: {reason}"
         );
-        outbox.log(LogLevel::Warning, text);
+        self.fail(reason, outbox);
+    }
+
+    pub(crate) const fn is_renaming(&self) -> bool {
+        self.renamed.is_some()
+    }
+
+    /// Returns whether the RDB file must be renamed before anything replaces it.
+    pub(crate) const fn needs_rdb_file(&self) -> bool {
+        self.must_rename || self.is_renaming()
     }
 
     /// Cancels the deletion of the keys of `slots`. The file that is being written no longer counts
@@ -217,18 +233,18 @@ impl SetAside {
         reason
     }
 
-    /// Records that no data waits for a file any more, unless that of lost slots does.
+    /// Records that no full resync waits for a file any more.
     #[inline]
     pub(crate) fn clear_resync(&mut self) {
         self.for_resync = None;
-        if self.lost_slots.is_none() {
+        if self.lost_slots.is_none() && !self.needs_rdb_file() {
             self.failure = None;
         }
     }
 
-    /// Returns `true` once per [`POLL_PERIOD`] while there are files or lost slots.
+    /// Returns `true` once per [`POLL_PERIOD`] while there are files, or data waits for one.
     pub(crate) fn is_poll_due(&mut self, now: Instant) -> bool {
-        let is_idle = self.files.is_empty() && self.lost_slots.is_none();
+        let is_idle = self.files.is_empty() && self.lost_slots.is_none() && !self.must_rename;
         let is_due = !is_idle && now >= self.poll_at;
         if is_due {
             self.poll_at = now + POLL_PERIOD;
@@ -240,6 +256,13 @@ impl SetAside {
     pub(crate) fn list(config: &Config, outbox: &mut Outbox) {
         let list = DiskOperation::List { path: config.dir() };
         outbox.submit_disk_op(Lane::Snapshot, list, DiskPurpose::SetAsideList);
+    }
+
+    /// Repeats a rename that has failed.
+    pub(crate) fn retry_rename(&mut self, config: &Config, outbox: &mut Outbox) {
+        if self.must_rename {
+            self.rename_unloaded(config, outbox);
+        }
     }
 
     pub(crate) fn handle_list(&mut self, result: DiskResult) {

@@ -27,6 +27,9 @@ pub(super) enum Verdict {
 
 /// Decides whether `offer` may replace the dataset and the RDB file.
 pub(super) fn check_resync(plane: &mut DataPlane, offer: &Offer) -> Verdict {
+    if plane.persistence.set_aside.needs_rdb_file() {
+        return Verdict::Refuse("an earlier RDB file has yet to be set aside".into());
+    }
     match plane.persistence.set_aside.for_resync {
         Some(Progress::Writing) => return Verdict::Wait,
         Some(Progress::Durable) => return Verdict::Proceed,
@@ -65,11 +68,17 @@ fn has_other_copy(plane: &DataPlane, offer: &Offer) -> bool {
     }
     let is_comparable = offer.keys.saturating_mul(2) >= keys;
     if plane.replication.lineage.is_foreign {
-        let journal = plane.resharding.slot_migrations.journal();
-        let has_migrated = count_keys(plane, &journal.copies(&SlotSet::new())) == keys;
-        return has_migrated && is_comparable;
+        let is_granted = plane.resharding.slot_migrations.has_only_own_exports();
+        return is_granted && is_comparable && is_exported(plane);
     }
     offer.ancestry.is_none() && is_comparable && seems_newer(plane, offer.history)
+}
+
+/// Returns whether all keys are in the slots of the journal's migrations.
+fn is_exported(plane: &DataPlane) -> bool {
+    let journal = plane.resharding.slot_migrations.journal();
+    let keys = count_keys(plane, &journal.copies(&SlotSet::new()));
+    keys == plane.keyspace.total_keys() as u64 && plane.persistence.provenance.unloaded_keys == 0
 }
 
 /// Lets a replica that has changed shards proceed once its former primary has answered a new PING,
@@ -92,17 +101,18 @@ fn ask_former_primary(plane: &mut DataPlane) -> Option<Verdict> {
     (now.since(request.asked_at) < plane.env.config.cluster_node_timeout()).then_some(Verdict::Wait)
 }
 
-/// Returns the primary of the shard that this replica has left, if it seems to serve the same data.
+/// Returns the node from which this replica has its data, if the replica has left that node's shard,
+/// and the shard either still serves the data or was exporting all of it.
 fn former_primary(plane: &DataPlane) -> Option<NodeId> {
-    let (view, own) = (&plane.env.view, &plane.persistence.provenance);
-    let (index, node) = view.find(&own.source?)?;
+    let view = &plane.env.view;
+    let (index, node) = view.find(&plane.persistence.provenance.source?)?;
     let owner = node.primary.unwrap_or(index);
-    let is_up = |it: &&ViewNode| it.role == Role::Primary && !it.failing && !it.suspected;
-    let has_copy = plane.replication.lineage.is_foreign
-        && own.was_connected
-        && Some(owner) != view.my_primary_index()
+    let is_up = |it: &ViewNode| it.role == Role::Primary && !it.failing && !it.suspected;
+    let is_served = Some(owner) != view.my_primary_index()
+        && view.node(owner).is_some_and(is_up)
         && !view.table().slots_of(owner).is_empty();
-    Some(view.node(owner).filter(is_up).filter(|_| has_copy)?.id)
+    // Only the source of an export knows its outcome, and sets the keys aside if it has failed.
+    (plane.replication.lineage.is_foreign && (is_served || is_exported(plane))).then_some(node.id)
 }
 
 /// Judges the snapshot of a primary that sends no ancestry. It passes after a failover, or if its
@@ -195,7 +205,7 @@ pub(crate) fn set_aside(plane: &mut DataPlane, cause: Cause) -> Result<(), Strin
 /// Records that the dataset no longer descends from its ancestry. An RDB file that was never loaded
 /// is set aside, because the next save would replace it.
 pub(crate) fn disown(plane: &mut DataPlane) {
-    if plane.persistence.provenance.unloaded_keys > 0 && SetAside::is_enabled(&plane.env.config) {
+    if plane.persistence.provenance.unloaded_keys > 0 {
         (plane.persistence.set_aside).rename_unloaded(&plane.env.config, &mut plane.outbox);
     }
     plane.persistence.provenance = Provenance::default();

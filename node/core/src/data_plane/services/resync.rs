@@ -93,7 +93,9 @@ pub(crate) fn advance(plane: &mut DataPlane) {
         match incoming.advance(&mut plane.keyspace, saving, outbox) {
             ResyncStep::Wait => return,
             ResyncStep::DiscardDataset => {
-                plane.persistence.provenance.unloaded_keys += plane.keyspace.total_keys() as u64;
+                let has_libraries = plane.dataset.functions.sources().next().is_some();
+                let keys = plane.keyspace.total_keys().max(has_libraries.into());
+                plane.persistence.provenance.unloaded_keys += keys as u64;
                 discard_dataset(plane);
             }
             ResyncStep::ValidateFunctions(sources, offset) => {
@@ -121,7 +123,7 @@ pub(crate) fn advance(plane: &mut DataPlane) {
                 if let Some(offer) = incoming.offer() {
                     let provenance = &mut plane.persistence.provenance;
                     *provenance = Provenance::new(offer.known_ancestry(), link.node());
-                    provenance.unloaded_keys = offer.keys;
+                    provenance.unloaded_keys = offer.keys.max(1);
                     plane.persistence.set_aside.clear_resync();
                 }
                 discard_dataset(plane);

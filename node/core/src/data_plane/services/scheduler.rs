@@ -28,15 +28,17 @@ fn must_wait(plane: &DataPlane) -> bool {
     plane.replication.stream.is_open() || is_data_in_flux(plane)
 }
 
-/// Returns whether the dataset is being loaded, or is older than the file that a full resync is
-/// putting in place.
+/// Returns whether the dataset is being loaded, or may be older than an RDB file that a full resync
+/// is putting in place, or that is being set aside.
 fn is_data_in_flux(plane: &DataPlane) -> bool {
     let incoming = plane
         .replication
         .upstream
         .as_ref()
         .and_then(|it| it.incoming.as_ref());
-    plane.is_loading() || incoming.is_some_and(|it| it.is_replacing_file())
+    plane.is_loading()
+        || plane.persistence.set_aside.is_renaming()
+        || incoming.is_some_and(|it| it.is_replacing_file())
 }
 
 /// Keeps a running save of the old data from overwriting the file of a full resync. A save that a
@@ -52,11 +54,15 @@ pub(crate) fn yield_rdb_file(plane: &mut DataPlane) {
 
 fn begin_snapshot(plane: &mut DataPlane, purpose: Purpose) {
     // An interrupted full resync may have emptied the dataset since this save was requested.
-    if plane.persistence.provenance.unloaded_keys > 0
+    let is_emptied = plane.persistence.provenance.unloaded_keys > 0;
+    if (is_emptied || plane.persistence.set_aside.needs_rdb_file())
         && purpose.is_saved()
         && purpose != Purpose::Flush
     {
-        let (done, saved) = (purpose == Purpose::Shutdown, 0);
+        if purpose == Purpose::Background && !is_emptied {
+            plane.persistence.snapshots.note_refused(plane.outbox.now);
+        }
+        let (done, saved) = (purpose == Purpose::Shutdown && is_emptied, 0);
         return snapshot_ended(
             plane,
             SnapshotResult {

@@ -20,10 +20,6 @@ pub(crate) fn follow(plane: &mut DataPlane, host: &str, port: u16) {
     if old.is_some_and(|old| old.is_at(host, port)) {
         return;
     }
-    let provenance = &mut plane.persistence.provenance;
-    if let Some(old) = old.filter(|old| old.node() == provenance.source) {
-        provenance.was_connected = old.is_up();
-    }
     let last_up_at = old.and_then(|old| old.last_up_at(plane.outbox.now));
     let lost_data = &mut plane.persistence.lost_data;
     lost_data.end(&mut plane.replication.primary, &mut plane.outbox);

@@ -34,8 +34,8 @@ pub(super) fn set_aside_ended(plane: &mut DataPlane, is_durable: bool) {
     }
 }
 
-/// Looks for deleted files, tries again to set the keys of lost slots aside, and ends the wait for a
-/// former primary that does not reply.
+/// Looks for deleted files, tries again to set data aside, and ends the wait for a former primary
+/// that does not reply.
 pub(super) fn poll_set_aside(plane: &mut DataPlane) {
     let upstream = plane.replication.upstream.as_ref();
     if upstream.is_some_and(|it| it.incoming.is_some() && it.former_primary.is_some())
@@ -47,6 +47,7 @@ pub(super) fn poll_set_aside(plane: &mut DataPlane) {
     let now = plane.outbox.now.instant;
     if !plane.gate.is_closed() && plane.persistence.set_aside.is_poll_due(now) {
         SetAside::list(&plane.env.config, &mut plane.outbox);
+        (plane.persistence.set_aside).retry_rename(&plane.env.config, &mut plane.outbox);
         let slots = guard::take_lost_slots(plane, &SlotSet::full());
         let slots = guard::check_lost_slots(plane, slots);
         if !slots.is_empty() {

@@ -1,6 +1,9 @@
 //! Slots, roles and disks change while a node decides about its data, or sets it aside.
 
+use core::time::Duration;
+
 use super::*;
+use crate::newest::{allow_resync, block_resync};
 use crate::support::{C, migrate_slot};
 
 /// Makes `host` the owner of slot 3300, without its keys.
@@ -47,6 +50,69 @@ fn primary_that_loses_all_slots_before_the_grant_of_their_export_sets_its_data_a
     world.run(C, &["CLUSTER BUMPEPOCH"]);
     await_copy(&mut world, A, C);
     assert_set_aside(&mut world, A, 10);
+}
+
+#[test]
+fn keys_of_a_slot_that_a_third_node_takes_after_the_grant_are_set_aside() {
+    for first in [3299, 3300] {
+        let mut world = filled(0, "");
+        assert_eq!(
+            world.run(B, &["DEBUG SLOTMIGRATION PREVENT-FAILOVER 1"]),
+            OK
+        );
+        let command = format!(
+            "CLUSTER MIGRATESLOTS SLOTSRANGE {first} 3300 NODE {}",
+            id(B)
+        );
+        assert_eq!(world.run(A, &[&command]), OK);
+        world.advance_ms(100);
+        assert!(
+            world
+                .cmd(A, "CLUSTER GETSLOTMIGRATIONS")
+                .contains("failover-granted")
+        );
+        claim(&mut world, C);
+        world.wait_for(10_000, |it| keys(it, A) + keys(it, B) == 0);
+        assert_set_aside(&mut world, A, 10);
+    }
+}
+
+#[test]
+fn export_of_all_slots_is_no_evidence_for_a_node_that_has_not_seen_its_outcome() {
+    for survivor in [A, D] {
+        let mut world = filled(1, &format!("{AOF}cluster-replica-no-failover yes\n"));
+        assert_eq!(world.run(C, &["DEBUG POPULATE 10 {a}"]), OK);
+        let command = format!("CLUSTER MIGRATESLOTS SLOTSRANGE 0 5460 NODE {}", id(B));
+        hold_export(&mut world, &command);
+        world.advance_ms(100);
+        world.kill(A);
+        for name in ["DELSLOTSRANGE", "ADDSLOTSRANGE"] {
+            assert_eq!(world.run(C, &[&format!("CLUSTER {name} 0 5460")]), OK);
+        }
+        world.run(C, &["CLUSTER BUMPEPOCH"]);
+        if survivor == A {
+            world.restart_slowly(A, Duration::from_millis(100)).unwrap();
+        }
+        await_copy(&mut world, survivor, C);
+        assert_set_aside(&mut world, survivor, 10);
+    }
+}
+
+#[test]
+fn file_for_a_lost_slot_does_not_delete_the_keys_that_the_emptied_slot_gets_later() {
+    let mut world = filled(0, "save \"\"\nrdb-key-save-delay 1000000\n");
+    claim(&mut world, B);
+    assert_eq!(world.run(A, &["CLUSTER FLUSHSLOT 3300"]), OK);
+    world.advance_ms(1500);
+    claim(&mut world, A);
+    write(&mut world, A, 10..12);
+    claim(&mut world, B);
+    assert_eq!(files(&world, A), [""; 0]);
+    assert_eq!(world.run(A, &["CONFIG SET rdb-key-save-delay 0"]), OK);
+    world.wait_for(20_000, |it| keys(it, A) == 0);
+    let files = files(&world, A);
+    assert_eq!(files.len(), 2);
+    assert_eq!(keys_in(&mut world, A, &files[1]), 2);
 }
 
 #[test]
@@ -172,6 +238,57 @@ fn promoted_replica_at_the_file_limit_keeps_its_unloaded_snapshot() {
     let files = files(&world, D);
     assert_eq!(files.len(), 2);
     assert_eq!(keys_in(&mut world, D, &files[1]), 12);
+}
+
+#[test]
+fn promoted_replica_does_not_save_until_it_has_set_its_unloaded_snapshot_aside() {
+    let message = ToData::BecomeReplicaOf {
+        primary: NodeId::parse(id(A).as_bytes()).unwrap(),
+        host: A.to_string(),
+        port: 1,
+    };
+    let mut world = with_interrupted_load("", message);
+    world.suspend_control_inbox(D);
+    world.set_disk_fault(D, Some(DiskFault::Broken));
+    world.with_planes(D, |_, data, now| {
+        data.handle_control(now, ToData::BecomePrimary);
+    });
+    await_error(&mut world, D, "cannot be renamed");
+    world.set_disk_fault(D, None);
+    let reply = world.run(D, &["SAVE"]);
+    world.advance_ms(1500);
+    assert_eq!(world.run(D, &["SAVE"]), OK);
+    assert_set_aside(&mut world, D, 10);
+    assert_eq!(reply, "-ERR\r\n");
+}
+
+#[test]
+fn unloaded_snapshot_with_only_libraries_survives_a_save_command() {
+    let conf =
+        "repl-diskless-sync-delay 0\nrepl-diskless-load flush-before-load\nkey-load-delay 100\n";
+    let mut world = cluster_with(&[A], conf);
+    load_library(&mut world, A);
+    world.wait_for(1000, World::replicas_caught_up);
+    assert_eq!(world.run(D, &["SAVE"]), OK);
+    block_resync(&mut world, D);
+    world.reset_replication_link(D).unwrap();
+    for key in 0..50 {
+        let command = format!("SET {{b}}{key} {}", "x".repeat(10_000));
+        assert_eq!(world.run(A, &[&command]), OK);
+    }
+    let slow = "CONFIG SET rdb-key-save-delay 100000 rdbcompression no";
+    assert_eq!(world.run(A, &[slow, "DEBUG CHANGE-REPL-ID"]), OK);
+    assert_eq!(world.run(D, &["CONFIG SET set-aside-max-files 0"]), OK);
+    clear_log(&mut world, D);
+    allow_resync(&mut world, D);
+    world.wait_for(10_000, |it| it.logged(D, "Flushing old data"));
+    world.kill(A);
+    world.advance_ms(100);
+    assert!(!world.logged(D, "Finished with success"));
+    world.run(D, &["SAVE"]);
+    world.reboot(D);
+    world.advance_ms(100);
+    assert!(world.cmd(D, "FUNCTION LIST").contains("LUA"));
 }
 
 fn load_library(world: &mut World, host: HostId) {

@@ -357,6 +357,11 @@ impl Snapshots {
         self.status.saves += 1;
     }
 
+    /// Records a background save that could not start as a failure.
+    pub(crate) const fn note_refused(&mut self, now: Now) {
+        (self.status.failed, self.status.tried_at) = (true, now.instant);
+    }
+
     /// Handles `BGSAVE SCHEDULE`.
     pub(crate) const fn schedule(&mut self) {
         self.scheduled = true;

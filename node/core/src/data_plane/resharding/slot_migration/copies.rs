@@ -96,8 +96,8 @@ impl Copies {
         }
     }
 
-    /// Ends the record of an export that has lost slots before its grant. The keys are not copies,
-    /// because the target deletes what it has received.
+    /// Ends the record of an export that has lost slots other than by its takeover. The keys are not
+    /// copies, because the target deletes what it has received.
     pub(super) fn abandon_export(&mut self, id: MigrationId) {
         if self.apply(&Message::ExportEnd(id)).is_some() {
             self.ending.push((id, Message::ExportEnd(id)));

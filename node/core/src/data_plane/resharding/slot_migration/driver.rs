@@ -146,6 +146,10 @@ impl SlotMigrator<'_> {
         }
         let (id, slots) = (plan.id, Box::new(plan.slots.clone()));
         self.journal(&Message::ExportBegin { id, slots });
+        let migrations = &mut self.resharding.slot_migrations;
+        migrations.own_exports.push(id);
+        let records = migrations.copies.journal().records();
+        (migrations.own_exports).retain(|id| records.iter().any(|it| it.id == *id));
         let (slots, target) = (ranges(&plan.slots), plan.target);
         let text = format!("Slot migration {id} started: slots {slots} to node {target}");
         self.outbox.log(LogLevel::Notice, text);

@@ -95,6 +95,19 @@ impl ExportJob {
         !self.exporter.has_work()
     }
 
+    /// Returns whether the granted takeover explains every slot that the source has lost.
+    pub(super) fn may_have_handed_over(&self, view: &ClusterView) -> bool {
+        let plan = self.machine.plan();
+        let is_expected =
+            |id| [plan.source, plan.target].contains(&id) || self.target_replicas.contains(&id);
+        let owner = |slot| Some(view.node(view.table().owner(slot)?)?.id);
+        self.machine.is_granted()
+            && plan
+                .slots
+                .iter()
+                .all(|it| owner(it).is_some_and(is_expected))
+    }
+
     /// Returns `true`, once, if a replica has replaced the target after the grant without
     /// inheriting the slots.
     ///

@@ -66,6 +66,8 @@ pub(crate) struct SlotMigrations {
     exports: Vec<ExportJob>,
     imports: Vec<ImportJob>,
     copies: Copies,
+    /// The exports in the journal that this process has started.
+    own_exports: Vec<MigrationId>,
     pub(crate) departures: Departures,
     history: History,
     config: MigrationConfig,
@@ -159,6 +161,13 @@ impl SlotMigrations {
     /// Returns whether this process still has the job of export `id`.
     fn has_export(&self, id: MigrationId) -> bool {
         self.exports.iter().any(|job| job.machine.plan().id == id)
+    }
+
+    /// Returns whether this process has run every export in the journal. It ends the record of an
+    /// export as soon as the slots are lost in any other way than by the granted takeover.
+    pub(crate) fn has_only_own_exports(&self) -> bool {
+        let mut records = self.journal().records().iter();
+        records.all(|it| self.own_exports.contains(&it.id))
     }
 
     /// Returns the slots that this shard is importing, or whose copies remain to be deleted.
@@ -297,7 +306,7 @@ impl SlotMigrations {
     pub(crate) fn handle_view(&mut self, now: Now, view: &ClusterView) {
         for job in &mut self.exports {
             let owner = job.machine.plan().owner(view);
-            if owner != Owner::Source && job.is_running() && !job.machine.is_granted() {
+            if owner != Owner::Source && job.is_running() && !job.may_have_handed_over(view) {
                 self.copies.abandon_export(job.machine.plan().id);
             }
             job.machine.handle_owner(now, owner);
