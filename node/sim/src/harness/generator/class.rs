@@ -52,10 +52,8 @@ pub(crate) enum Scope {
 
 impl Class {
     pub(super) fn of(spec: &Command, args: &[Vec<u8>]) -> Self {
-        let has = |words: &[&str]| {
-            args.iter()
-                .any(|arg| words.iter().any(|it| it.as_bytes() == arg))
-        };
+        let has_word = |word: &&str| args.iter().any(|arg| arg == word.as_bytes());
+        let has = |words: &[&str]| words.iter().any(has_word);
         let scope = Scope::of(spec);
         let effect = Effect::of(spec, scope, has);
         let attributes = Attributes::of(TABLE.number_of(spec));

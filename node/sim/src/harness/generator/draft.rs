@@ -54,10 +54,8 @@ impl<'a> Draft<'a> {
     }
 
     pub(super) fn finish(mut self) -> Vec<Vec<u8>> {
-        match (
-            self.draw.pick(templates::of(self.spec.name)),
-            self.spec.arguments,
-        ) {
+        let template = self.draw.pick(templates::of(self.spec.name));
+        match (template, self.spec.arguments) {
             (_, [first, _, ..]) if matches!(first.name, "script" | "sha1" | "function") => {
                 self.push_argument(first);
                 self.push_template(self.script.arguments);
@@ -82,29 +80,24 @@ impl<'a> Draft<'a> {
     }
 
     fn push_argument(&mut self, argument: &ArgSpec) {
-        let is = |flag| argument.flags.contains(flag);
+        let (is, parts) = (|flag| argument.flags.contains(flag), argument.arguments);
         // Options often exclude each other, so most are left out.
-        let odds = if is(ArgFlags::MULTIPLE) { 2 } else { 3 };
+        let (odds, times) = match is(ArgFlags::MULTIPLE) {
+            true => (2, self.repeats),
+            false => (3, 1),
+        };
         if is(ArgFlags::OPTIONAL) && !self.draw.one_in(odds) {
             return;
         }
-        let times = if is(ArgFlags::MULTIPLE) {
-            self.repeats
-        } else {
-            1
-        };
         for time in 0..times {
             if time == 0 || is(ArgFlags::MULTIPLE_TOKEN) {
                 self.args.extend(argument.token.map(Vec::from));
             }
             match argument.kind {
                 ArgKind::PureToken => {}
-                ArgKind::Block => argument
-                    .arguments
-                    .iter()
-                    .for_each(|it| self.push_argument(it)),
+                ArgKind::Block => parts.iter().for_each(|it| self.push_argument(it)),
                 ArgKind::OneOf => {
-                    let chosen = self.draw.pick(argument.arguments);
+                    let chosen = self.draw.pick(parts);
                     self.push_argument(&chosen);
                 }
                 kind => self.push_value(argument.name, kind),
@@ -122,11 +115,7 @@ impl<'a> Draft<'a> {
             "script" => self.script.body.into(),
             "sha1" => sha1_hex(self.script.body.as_bytes()).into(),
             "function" => self.script.function.into(),
-            "dump" => learned
-                .dumps
-                .get(&self.kind)
-                .map_or(STRING_DUMP, Vec::as_slice)
-                .into(),
+            "dump" => (learned.dumps.get(&self.kind)).map_or(STRING_DUMP.into(), Vec::clone),
             "functions" => learned.functions.clone(),
             "node-id" => learned.node_id.clone(),
             _ => values::of(self.spec, name, kind, self.target, self.draw),

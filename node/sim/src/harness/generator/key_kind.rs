@@ -61,17 +61,15 @@ impl KeyKind {
         draw.pick(&Vec::from_iter(weighted))
     }
 
-    fn all(catalog: &Catalog) -> impl Iterator<Item = Self> {
+    pub(super) fn all(catalog: &Catalog) -> impl Iterator<Item = Self> {
         let added = catalog.sets().iter();
         let added = added.map(|set| Self::Extension(set.category()));
         KINDS.into_iter().map(Self::BuiltIn).chain(added)
     }
 
     pub(super) fn named(name: &str) -> Option<Self> {
-        KINDS
-            .into_iter()
-            .find(|kind| *kind == name)
-            .map(Self::BuiltIn)
+        let known = KINDS.into_iter().find(|kind| *kind == name);
+        known.map(Self::BuiltIn)
     }
 
     pub(super) fn of_key(key: &[u8], catalog: &Catalog) -> Option<Self> {
@@ -90,14 +88,7 @@ impl KeyKind {
         }
     }
 
-    fn keys(self, tag: &str) -> impl Iterator<Item = String> {
+    pub(super) fn keys(self, tag: &str) -> impl Iterator<Item = String> {
         (0..KEYS_PER_KIND).map(move |number| self.key(tag, number))
     }
-}
-
-/// Returns every key that requests for `tag` can name.
-pub(super) fn keys(tag: &str, catalog: &Catalog) -> Vec<String> {
-    KeyKind::all(catalog)
-        .flat_map(|kind| kind.keys(tag))
-        .collect()
 }

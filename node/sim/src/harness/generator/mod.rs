@@ -79,7 +79,8 @@ impl Generator {
 
     /// Returns every key that requests for `tag` can name.
     pub(crate) fn keys(&self, tag: &str) -> Vec<String> {
-        key_kind::keys(tag, &self.catalog)
+        let kinds = KeyKind::all(&self.catalog);
+        kinds.flat_map(|kind| kind.keys(tag)).collect()
     }
 
     /// Returns the requests that load the scripts for `EVALSHA` and the library for `FCALL`.
@@ -102,10 +103,7 @@ impl Generator {
         target: &Target<'_>,
         mut accepts: impl FnMut(&'static Command, &Class) -> bool,
     ) -> Option<Request> {
-        let allowed = self
-            .commands
-            .iter()
-            .filter(|(spec, class)| accepts(spec, class));
+        let allowed = self.commands.iter().filter(|it| accepts(it.0, &it.1));
         let allowed: Vec<_> = allowed.map(|(spec, _)| *spec).collect();
         if allowed.is_empty() {
             return None;
@@ -129,10 +127,9 @@ impl Generator {
         match request.spec.name {
             "dump" => {
                 let key = request.args.last();
-                let kind = key.and_then(|key| KeyKind::of_key(key, &self.catalog));
-                self.learned
-                    .dumps
-                    .extend(kind.map(|kind| (kind, bytes.to_vec())));
+                if let Some(kind) = key.and_then(|key| KeyKind::of_key(key, &self.catalog)) {
+                    self.learned.dumps.insert(kind, bytes.to_vec());
+                }
             }
             "function|dump" => self.learned.functions = bytes.to_vec(),
             "cluster|myid" => self.learned.node_id = bytes.to_vec(),

@@ -38,11 +38,8 @@ pub(super) const ALL: [Script; 4] = [
 
 pub(super) fn library() -> String {
     let functions = ALL.map(|Script { function, body, .. }| {
-        let flags = if function == READ_ONLY.function {
-            "'no-writes'"
-        } else {
-            ""
-        };
+        let is_read_only = function == READ_ONLY.function;
+        let flags = if is_read_only { "'no-writes'" } else { "" };
         format!(
             "redis.register_function{{function_name='{function}', flags={{{flags}}}, \
              callback=function(KEYS, ARGV) {body} end}}\n"
