@@ -126,6 +126,11 @@ impl Mix {
         }
     }
 
+    /// Adds `count` random incidents from `pool`.
+    pub(super) fn add_some(&mut self, pool: &[Incident], count: u32, draw: &mut Draw) {
+        self.incidents.extend((0..count).map(|_| draw.pick(pool)));
+    }
+
     /// Draws `len` entries, or fewer if the input of a fuzzer ends.
     pub(super) fn draw(&self, len: u32, draw: &mut Draw) -> Vec<Entry> {
         let mut entries: Vec<Entry> = Vec::new();
@@ -134,18 +139,15 @@ impl Mix {
             let follows = !self.follow_ups.is_empty()
                 && previous.is_some_and(|it| matches!(it.incident, Incident::Operation(_)))
                 && !draw.one_in(3);
-            let incident = draw.pick(if follows {
-                &self.follow_ups
-            } else {
-                &self.incidents
-            });
-            let mut entry = self.entry(incident, draw);
+            let pool = match follows {
+                true => &self.follow_ups,
+                false => &self.incidents,
+            };
+            let mut entry = self.entry(draw.pick(pool), draw);
             if let Some(previous) = previous {
-                entry.focus = if follows || !draw.one_in(3) {
-                    previous.focus
-                } else {
-                    entry.focus
-                };
+                if follows || !draw.one_in(3) {
+                    entry.focus = previous.focus;
+                }
                 if follows {
                     entry.trigger = Some(Trigger::Success);
                 } else if self.triggers.len() > 1 && !draw.one_in(4) {

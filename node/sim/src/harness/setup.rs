@@ -16,54 +16,45 @@ pub(super) const NODE_TIMEOUT: Duration = Duration::from_millis(500);
 /// The DNS name of all machines. Machine `n` also has the name `node-n`.
 pub(super) const SEED_NAME: &str = "nodes";
 
-/// The options that are drawn independently, with their values.
-const OPTIONS: &[(&str, &[&str])] = &[
-    ("sync-replica-timeout", &["100", "300", "1000"]),
-    ("repl-diskless-sync", &["yes", "yes", "no"]),
+/// The options that are drawn independently, with their values separated by spaces.
+const OPTIONS: &[(&str, &str)] = &[
+    ("sync-replica-timeout", "100 300 1000"),
+    ("repl-diskless-sync", "yes yes no"),
     (
         "repl-diskless-load",
-        &[
-            "disabled",
-            "swapdb",
-            "on-empty-db",
-            "flush-before-load",
-            "flush-before-load",
-        ],
+        "disabled swapdb on-empty-db flush-before-load flush-before-load",
     ),
-    ("repl-backlog-size", &["16kb", "1mb", "1mb"]),
-    ("rdb-key-save-delay", &["0", "2000"]),
-    ("key-load-delay", &["0", "1000", "8000"]),
-    ("aof-use-rdb-preamble", &["yes", "no"]),
-    ("aof-timestamp-enabled", &["yes", "no"]),
-    ("auto-aof-rewrite-min-size", &["8kb", "64mb"]),
-    ("busy-reply-threshold", &["0", "20", "5000", "5000"]),
-    ("cluster-allow-reads-when-down", &["yes", "no"]),
-    ("cluster-require-full-coverage", &["yes", "no", "no"]),
-    ("cluster-slot-stats-enabled", &["yes", "no"]),
-    ("replica-serve-stale-data", &["yes", "yes", "no"]),
-    ("replica-lazy-flush", &["yes", "no"]),
-    ("lazyfree-lazy-expire", &["yes", "no"]),
-    ("lazyfree-lazy-user-del", &["yes", "no"]),
-    ("notify-keyspace-events", &["\"\"", "KEA"]),
-    ("hash-max-listpack-entries", &["2", "128"]),
-    ("set-max-listpack-entries", &["2", "128"]),
-    ("zset-max-listpack-entries", &["2", "128"]),
-    ("list-max-listpack-size", &["2", "-2"]),
-    ("replica-announced", &["yes", "no"]),
-    ("cluster-config-save-behavior", &["sync", "best-effort"]),
-    ("hide-user-data-from-log", &["yes", "no"]),
-    ("lua-enable-insecure-api", &["yes", "no"]),
-    (
-        "maxmemory-policy",
-        &["noeviction", "allkeys-lrm", "volatile-lrm"],
-    ),
-    ("slowlog-entry-max-argc", &["2", "32"]),
-    ("slowlog-entry-max-string-len", &["1", "128"]),
-    ("stream-idmp-duration", &["100", "900"]),
-    ("stream-idmp-maxsize", &["2", "100"]),
+    ("repl-backlog-size", "16kb 1mb 1mb"),
+    ("rdb-key-save-delay", "0 2000"),
+    ("key-load-delay", "0 1000 8000"),
+    ("aof-use-rdb-preamble", "yes no"),
+    ("aof-timestamp-enabled", "yes no"),
+    ("auto-aof-rewrite-min-size", "8kb 64mb"),
+    ("busy-reply-threshold", "0 20 5000 5000"),
+    ("cluster-allow-reads-when-down", "yes no"),
+    ("cluster-require-full-coverage", "yes no no"),
+    ("cluster-slot-stats-enabled", "yes no"),
+    ("replica-serve-stale-data", "yes yes no"),
+    ("replica-lazy-flush", "yes no"),
+    ("lazyfree-lazy-expire", "yes no"),
+    ("lazyfree-lazy-user-del", "yes no"),
+    ("notify-keyspace-events", "\"\" KEA"),
+    ("hash-max-listpack-entries", "2 128"),
+    ("set-max-listpack-entries", "2 128"),
+    ("zset-max-listpack-entries", "2 128"),
+    ("list-max-listpack-size", "2 -2"),
+    ("replica-announced", "yes no"),
+    ("cluster-config-save-behavior", "sync best-effort"),
+    ("hide-user-data-from-log", "yes no"),
+    ("lua-enable-insecure-api", "yes no"),
+    ("maxmemory-policy", "noeviction allkeys-lrm volatile-lrm"),
+    ("slowlog-entry-max-argc", "2 32"),
+    ("slowlog-entry-max-string-len", "1 128"),
+    ("stream-idmp-duration", "100 900"),
+    ("stream-idmp-maxsize", "2 100"),
 ];
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Setup {
     pub(super) options: Options,
     /// Further lines for the redis.conf of single nodes.
@@ -100,8 +91,9 @@ pub(super) struct Setup {
     pub(super) tick: Duration,
 }
 
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(super) enum Persistence {
+    #[default]
     None,
     /// Snapshots, with this value of `save`.
     Snapshots(&'static str),
@@ -110,8 +102,9 @@ pub(super) enum Persistence {
 }
 
 /// The faults that a run leaves out, so that its checks can be stricter.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(super) enum Caution {
+    #[default]
     None,
     /// Most faults that would cost a sync set its last proven copy.
     Proof,
@@ -167,25 +160,12 @@ impl Setup {
         Self {
             network_delay: options.faults.delay_max,
             options,
-            own_conf: Vec::new(),
-            extensions: Extensions::default(),
             shards,
-            spares: 0,
-            arbiter: None,
-            meets: false,
-            management: None,
-            voters: 0,
-            mode: SyncMode::No,
-            min_sync_replicas: 0,
-            persistence: Persistence::None,
-            evicts: false,
             sets_aside: true,
             databases: 1,
-            has_ballast: false,
             lag: Duration::from_millis(6),
-            slowest_clock: None,
-            caution: Caution::None,
             tick: Duration::from_millis(2),
+            ..Self::default()
         }
     }
 
@@ -228,7 +208,7 @@ impl Setup {
         // A stream of their own saves the input of a fuzzer for other choices.
         let mut draw = Draw::new(draw.below(u32::MAX).into());
         for (name, values) in OPTIONS {
-            self.set(name, draw.pick(values));
+            self.set(name, draw.pick(&Vec::from_iter(values.split(' '))));
         }
     }
 
@@ -271,10 +251,9 @@ impl Setup {
     }
 
     pub(super) const fn snapshot_command(&self) -> &'static str {
-        if self.has_aof() {
-            "BGREWRITEAOF"
-        } else {
-            "BGSAVE"
+        match self.persistence {
+            Persistence::Aof(_) => "BGREWRITEAOF",
+            _ => "BGSAVE",
         }
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use shoal_core::shoal_coordinator::shoal_record::Record;
+use shoal_simnet::HostId;
 use shoal_slots::SLOT_COUNT;
 
 use super::cluster::Cluster;
@@ -19,14 +20,13 @@ pub(super) fn needs_node(cluster: &Cluster, operator: &Operator) -> bool {
     let shards = world.newest_record().map_or(0, |it| it.shards().len());
     let shards = shards.max(operator.policy.shards.unwrap_or(1));
     let machines = cluster.hosts().len();
-    let staying = cluster.hosts().into_iter().map(|it| cluster.machine(it).id);
-    let staying = staying.filter(|id| !id.is_some_and(|it| operator.wants_drained(it)));
+    let staying = cluster.hosts_where(|it, _| !is_draining(cluster, operator, it));
     // A survey also finds the dead members that failed before the current voters joined.
     let members = known_to(cluster, members(cluster));
     let dead = members.iter().filter(|it| cluster.host_of(**it).is_none());
     // The autopilot does nothing while more than a third of the members are down.
     machines < MACHINES_MAX
-        && (staying.count() < (shards * copies(cluster, operator)).max(3)
+        && (staying.len() < (shards * copies(cluster, operator)).max(3)
             || dead.count() * 2 > machines)
 }
 
@@ -38,11 +38,7 @@ pub(super) fn find_problem(cluster: &Cluster, operator: &Operator) -> Option<Str
         if !world.is_full_member(host, count) {
             return Some(format!("{host} is not a serving member among {count}"));
         }
-        if cluster
-            .machine(host)
-            .id
-            .is_some_and(|it| operator.wants_drained(it))
-        {
+        if is_draining(cluster, operator, host) {
             return Some(format!("{host} is not drained"));
         }
     }
@@ -52,6 +48,11 @@ pub(super) fn find_problem(cluster: &Cluster, operator: &Operator) -> Option<Str
     find_shard_problem(cluster, operator, record)
         .or_else(|| find_voter_problem(cluster, record))
         .or_else(|| (!world.is_settled()).then(|| "the autopilot is not idle".into()))
+}
+
+fn is_draining(cluster: &Cluster, operator: &Operator, host: HostId) -> bool {
+    let id = cluster.machine(host).id;
+    id.is_some_and(|it| operator.wants_drained(it))
 }
 
 /// Returns the number of nodes that each shard needs.
@@ -74,7 +75,6 @@ fn find_shard_problem(cluster: &Cluster, operator: &Operator, record: &Record) -
     if !is_right || shards == 0 {
         return Some(format!("the cluster has {shards} shards"));
     }
-    let mean = usize::from(SLOT_COUNT) / shards;
     for (primary, shard) in record.shards() {
         let nodes = world.running_hosts();
         let nodes = nodes.filter(|it| primary_id(world, *it) == Some(*primary));
@@ -82,18 +82,21 @@ fn find_shard_problem(cluster: &Cluster, operator: &Operator, record: &Record) -
         if nodes < copies {
             return Some(format!("the shard of {primary} has {nodes} nodes"));
         }
-        if policy.balance == "slots" && slots.abs_diff(mean) * 10 > mean + 10 {
+        if grows && !is_even_share(slots, shards) {
             return Some(format!("the shard of {primary} has {slots} slots"));
         }
-        if shard
-            .sync
-            .as_ref()
-            .is_some_and(|it| it.members.len() < nodes)
-        {
+        let sync_set = shard.sync.as_ref();
+        if sync_set.is_some_and(|it| it.members.len() < nodes) {
             return Some(format!("the sync set of {primary} is incomplete"));
         }
     }
     None
+}
+
+/// Returns whether `slots` is within 10% of an even share among `shards`.
+pub(super) fn is_even_share(slots: usize, shards: usize) -> bool {
+    let mean = usize::from(SLOT_COUNT) / shards;
+    slots.abs_diff(mean) * 10 <= mean + 10
 }
 
 fn find_voter_problem(cluster: &Cluster, record: &Record) -> Option<String> {
@@ -105,12 +108,9 @@ fn find_voter_problem(cluster: &Cluster, record: &Record) -> Option<String> {
     }
     let wanted = if domains.len() >= 5 { 5 } else { 3 };
     let voters = Vec::from_iter(record.voters().keys().filter_map(|it| cluster.host_of(*it)));
-    if (voters.len(), record.voters().len()) != (wanted, wanted) {
-        let all = record.voters().len();
-        return Some(format!(
-            "{} of {all} voters run, instead of {wanted}",
-            voters.len()
-        ));
+    let (running, all) = (voters.len(), record.voters().len());
+    if (running, all) != (wanted, wanted) {
+        return Some(format!("{running} of {all} voters run, not {wanted}"));
     }
     let zones = |hosts: &mut dyn Iterator<Item = _>| BTreeSet::from_iter(hosts.map(domain)).len();
     let possible = zones(&mut cluster.hosts().into_iter()).min(wanted);

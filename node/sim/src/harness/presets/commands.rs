@@ -6,13 +6,7 @@ use shoal_core::Extensions;
 use shoal_simnet::HostId;
 use shoal_slots::SyncMode;
 
-use crate::draw::Draw;
-use crate::harness::fault::Fault::*;
-use crate::harness::operation::Operation::*;
-use crate::harness::outcome::Outcome;
-use crate::harness::plan::Plan;
-use crate::harness::schedule::{Mix, Procedure::Forget, Trigger, incidents};
-use crate::harness::setup::{Caution, NODE_TIMEOUT, Persistence, Setup};
+use super::*;
 use crate::harness::{checks, workloads};
 
 /// The number of bytes at the start of a fuzzer's input that choose the setup and the faults.
@@ -55,7 +49,7 @@ const TOPOLOGIES: [(u16, u32); 11] = [
 #[derive(Clone, Debug)]
 pub struct CommandRun {
     seed: u64,
-    is_synchronous: bool,
+    mode: SyncMode,
     /// An `Option`, so that the constructor can be `const`.
     extensions: Option<Extensions>,
 }
@@ -81,7 +75,7 @@ impl CommandRun {
     pub const fn from_seed(seed: u64) -> Self {
         Self {
             seed,
-            is_synchronous: true,
+            mode: SyncMode::Yes,
             extensions: None,
         }
     }
@@ -89,7 +83,7 @@ impl CommandRun {
     /// Returns the run for the same seed with `sync-replication no`.
     #[must_use]
     pub const fn with_mode_off(mut self) -> Self {
-        self.is_synchronous = false;
+        self.mode = SyncMode::No;
         self
     }
 
@@ -122,20 +116,16 @@ impl CommandRun {
     pub fn run_bytes(input: &[u8]) -> Outcome {
         let (schedule, commands) = input.split_at(SCHEDULE_LEN.min(input.len()));
         let mut draw = Draw::from_bytes(schedule);
-        let run = Self {
-            is_synchronous: draw.one_in(2),
-            ..Self::from_seed(0)
-        };
+        let mut run = Self::from_seed(0);
+        run.mode = draw.pick(&[SyncMode::Yes, SyncMode::No]);
         let mut plan = run.draw_plan(&mut draw, &TOPOLOGIES[..9]);
         plan.draw = Draw::from_bytes(commands);
         plan.execute().outcome
     }
 
     pub(super) fn plan(&self) -> Plan {
-        self.draw_plan(
-            &mut Draw::new(self.seed ^ 0xC033_A2D5_0000_0000),
-            &TOPOLOGIES,
-        )
+        let draw = &mut Draw::new(self.seed ^ 0xC033_A2D5_0000_0000);
+        self.draw_plan(draw, &TOPOLOGIES)
     }
 
     fn draw_plan(&self, draw: &mut Draw, topologies: &[(u16, u32)]) -> Plan {
@@ -151,23 +141,16 @@ impl CommandRun {
             DelayControlPlane, Partition,
         };
         let mut mix = Mix::new(Vec::new(), NODE_TIMEOUT);
-        for (pool, counts) in [
-            (planned, &[1, 1, 2, 3][..]),
-            (faults, &[0, 1, 1, 2, 2, 3, 4, 8]),
-        ] {
-            mix.incidents
-                .extend((0..draw.pick(counts)).map(|_| draw.pick(&pool)));
+        mix.add_some(&planned, draw.pick(&[1, 1, 2, 3]), draw);
+        mix.add_some(&faults, draw.pick(&[0, 1, 1, 2, 2, 3, 4, 8]), draw);
+        if setup.has_ballast {
+            mix.incidents.push(FullResync.into());
         }
-        mix.incidents
-            .extend(setup.has_ballast.then_some(incidents![FullResync][0]));
-        mix.incidents
-            .extend((setup.shards > 1 && draw.one_in(2)).then_some(incidents![MigrateSlot][0]));
-        let trigger = draw.pick(&[
-            Trigger::Loading,
-            Trigger::Empty,
-            Trigger::Disconnected,
-            Trigger::Lagging,
-        ]);
+        if setup.shards > 1 && draw.one_in(2) {
+            mix.incidents.push(MigrateSlot.into());
+        }
+        use Trigger::*;
+        let trigger = draw.pick(&[Loading, Empty, Disconnected, Lagging]);
         mix.triggers = vec![None, None, Some(trigger)];
         let schedule = mix.draw(4 + draw.below(6), draw);
         let mut plan = Plan::new(self.seed, setup, schedule, |cluster, draw| {
@@ -186,42 +169,28 @@ impl CommandRun {
         setup.extensions = self.extensions.clone().unwrap_or_default();
         setup.caution = Caution::Proof;
         setup.draw_options(draw);
-        let mode = if self.is_synchronous {
-            SyncMode::Yes
-        } else {
-            SyncMode::No
-        };
-        setup.synchronize(mode, draw.pick(&[0, 1, 1, copies - 1]));
-        setup.set(
-            "sync-promote-newest-copy",
-            draw.pick(&["no", "no", "no", "yes"]),
-        );
+        setup.synchronize(self.mode, draw.pick(&[0, 1, 1, copies - 1]));
+        let promotes = draw.pick(&["no", "no", "no", "yes"]);
+        setup.set("sync-promote-newest-copy", promotes);
         setup.set("sync-read-lease", draw.pick(&[0, 0, 100, 400]));
         setup.set("cluster-allow-replica-migration", "no");
         if !draw.one_in(4) {
-            setup.persist(Persistence::Snapshots(
-                draw.pick(&["2 1", "3600 1", "3600 1"]),
-            ));
+            let points = draw.pick(&["2 1", "3600 1", "3600 1"]);
+            setup.persist(Persistence::Snapshots(points));
         }
         if !draw.one_in(3) {
-            setup.persist(Persistence::Aof(
-                draw.pick(&["always", "always", "always", "always", "everysec", "no"]),
-            ));
+            let fsync = draw.pick(&["always", "always", "always", "always", "everysec", "no"]);
+            setup.persist(Persistence::Aof(fsync));
         }
         setup.databases = draw.pick(&[1, 1, 2]);
         setup.set("cluster-databases", setup.databases);
         if shards == 1 && draw.one_in(3) {
             setup.set("sentinel-port 26379\ndatabases", setup.databases);
             // The priority 0 would leave some runs without a replica to promote.
-            let priority = |number| {
-                (
-                    HostId(number),
-                    format!("replica-priority {}\n", 100 - number),
-                )
-            };
-            setup
-                .own_conf
-                .extend((0..setup.options.nodes).map(priority));
+            for number in 0..setup.options.nodes {
+                let line = format!("replica-priority {}\n", 100 - number);
+                setup.own_conf.push((HostId(number), line));
+            }
         }
         setup.has_ballast = draw.one_in(4);
         if setup.has_ballast {

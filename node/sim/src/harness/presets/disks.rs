@@ -2,16 +2,9 @@
 
 use core::time::Duration;
 
+use super::*;
 use crate::bug::InjectedBug;
-use crate::draw::Draw;
-use crate::harness::fault::Fault::*;
-use crate::harness::operation::Operation::Snapshot;
-use crate::harness::outcome::Outcome;
-use crate::harness::plan::Plan;
-use crate::harness::schedule::{Incident, Mix, Procedure::ToggleAof, Role, incidents};
-use crate::harness::setup::{Persistence, Setup};
 use crate::harness::workloads::{Durability, Writers};
-use crate::world::Options;
 
 /// The `appendfsync` policy of a [`DiskFaultRun`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -121,18 +114,15 @@ impl DiskFaultRun {
         mix.durations = Vec::from([20, 200, 2500].map(Duration::from_millis));
         mix.roles.push(Role::Primary);
         let mut schedule = mix.draw(self.incidents, draw);
-        for entry in schedule
-            .iter_mut()
-            .filter(|it| it.incident == Incident::Fault(SlowDisks))
-        {
-            entry.lasts = Duration::from_millis(draw.below(8000).into());
+        for entry in &mut schedule {
+            if entry.incident == Incident::Fault(SlowDisks) {
+                entry.lasts = Duration::from_millis(draw.below(8000).into());
+            }
         }
         Plan::new(self.seed, setup, schedule, move |cluster, _| {
             let durability = Durability::start(cluster, is_always)?;
-            Ok(vec![
-                Box::new(Writers::start(cluster, 4, 8, 300)),
-                Box::new(durability),
-            ])
+            let writers = Writers::start(cluster, 4, 8, 300);
+            Ok(vec![Box::new(writers), Box::new(durability)])
         })
     }
 }

@@ -6,14 +6,13 @@ use shoal_core::shoal_coordinator::shoal_record::Record;
 use shoal_simnet::HostId;
 use shoal_slots::SLOT_COUNT;
 
+use super::*;
 use crate::harness::cluster::Cluster;
-use crate::harness::outcome::Outcome;
-use crate::harness::setup::{Management, Policy, Setup};
-use crate::harness::target::describe;
-use crate::world::{Options, SimError, World};
+use crate::harness::target::{describe, is_even_share};
+use crate::world::World;
 
 const FIRST_NODES: u32 = 6;
-const KEYS: usize = 4096;
+const KEYS: u64 = 4096;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The longest time without a change of the members or of the slot map.
 const PATIENCE: Duration = Duration::from_secs(300);
@@ -77,107 +76,76 @@ impl GrowthRun {
             fixed_shards: None,
             grace,
         });
-        let mut growth = Growth {
-            cluster: Cluster::new(self.seed, setup),
-            totals: GrowthOutcome::default(),
-        };
-        let result = growth.simulate(self.nodes);
-        let mut totals = growth.totals;
-        totals.outcome = Outcome {
-            moved: totals.outcome.moved,
-            ..Outcome::of(&growth.cluster.world, result)
-        };
+        let (mut cluster, mut totals) = (Cluster::new(self.seed, setup), GrowthOutcome::default());
+        let result = simulate(&mut cluster, self.nodes, &mut totals);
+        let moved = totals.outcome.moved;
+        totals.outcome = Outcome::of(&cluster.world, result);
+        totals.outcome.moved = moved;
         totals
     }
 }
 
-struct Growth {
-    cluster: Cluster,
-    totals: GrowthOutcome,
+fn simulate(cluster: &mut Cluster, nodes: u32, totals: &mut GrowthOutcome) -> Result<(), SimError> {
+    grow(cluster, FIRST_NODES, &mut GrowthOutcome::default())?;
+    for key in (0..KEYS).map(|number| format!("key:{number}")) {
+        let owner = cluster.world.owner_of(key.as_bytes());
+        (cluster.world).ask(owner.ok_or(SimError::TimedOut)?, &["SET", &key, "1"])?;
+    }
+    let kept = u64::from(SLOT_COUNT) * u64::from(FIRST_NODES / 2) / u64::from(nodes / 2);
+    totals.necessary = u64::from(SLOT_COUNT) - kept;
+    grow(cluster, nodes, totals)?;
+    let world = &cluster.world;
+    let primaries = world.running_hosts().filter(|it| world.owns_slots(*it));
+    totals.keys = primaries.map(|it| keys_of(world, it)).sum();
+    let keys = totals.keys;
+    ensure!(keys == KEYS, "{keys} of {KEYS} keys are left");
+    Ok(())
 }
 
-impl Growth {
-    fn simulate(&mut self, nodes: u32) -> Result<(), SimError> {
-        self.grow(0..FIRST_NODES)?;
-        for key in (0..KEYS).map(|number| format!("key:{number}")) {
-            let owner = self.cluster.world.owner_of(key.as_bytes());
-            (self.cluster.world).ask(owner.ok_or(SimError::TimedOut)?, &["SET", &key, "1"])?;
-        }
-        let kept = u64::from(SLOT_COUNT) * u64::from(FIRST_NODES / 2) / u64::from(nodes / 2);
-        self.totals = GrowthOutcome {
-            necessary: u64::from(SLOT_COUNT) - kept,
-            ..GrowthOutcome::default()
-        };
-        self.grow(FIRST_NODES..nodes)?;
-        let world = &self.cluster.world;
-        let primaries = world.running_hosts().filter(|it| world.owns_slots(*it));
-        self.totals.keys = primaries.map(|it| keys_of(world, it)).sum();
-        match self.totals.keys {
-            keys if keys == KEYS as u64 => Ok(()),
-            keys => Err(SimError::Wrong(format!("{keys} of {KEYS} keys are left"))),
-        }
+/// Starts machines until there are `nodes`, and runs until the cluster has settled.
+fn grow(cluster: &mut Cluster, nodes: u32, totals: &mut GrowthOutcome) -> Result<(), SimError> {
+    let added = (cluster.machines.len()..nodes as usize).map(|_| cluster.add_machine());
+    for host in Vec::from_iter(added) {
+        cluster.world.restart(host)?;
     }
-
-    /// Starts the machines with these numbers, and runs until the cluster has settled.
-    fn grow(&mut self, numbers: core::ops::Range<u32>) -> Result<(), SimError> {
-        let shards = numbers.end as usize / 2;
-        numbers.clone().for_each(|_| _ = self.cluster.add_machine());
-        (numbers.map(HostId)).try_for_each(|host| self.cluster.world.restart(host))?;
-        let mut resyncs = Vec::from_iter(self.cluster.world.hosts().into_iter().map(|it| (it, 0)));
-        resyncs
-            .iter_mut()
-            .for_each(|it| it.1 = self.cluster.world.full_resyncs(it.0));
-        let mut known = self.cluster.world.newest_record().cloned();
-        let (mut changed, mut unsettled) =
-            (self.cluster.world.elapsed(), self.cluster.world.elapsed());
-        while self.cluster.world.elapsed() < unsettled + STILLNESS {
-            self.cluster.run_for(POLL_INTERVAL)?;
-            let now = self.cluster.world.elapsed();
-            if self.count_resyncs(&mut resyncs) {
+    let world = &cluster.world;
+    let mut resyncs = Vec::from_iter((0..nodes).map(|it| world.full_resyncs(HostId(it))));
+    let mut known = world.newest_record().cloned();
+    let (mut changed, mut unsettled) = (world.elapsed(), world.elapsed());
+    while cluster.world.elapsed() < unsettled + STILLNESS {
+        cluster.run_for(POLL_INTERVAL)?;
+        let (now, world) = (cluster.world.elapsed(), &mut cluster.world);
+        for (host, counted) in (0..).map(HostId).zip(&mut resyncs) {
+            let new = world.full_resyncs(host) - *counted;
+            if new > 0 {
+                let primary = world.replicas().find(|it| it.0 == host);
+                totals.full_resyncs += new;
+                totals.resynced_keys += new * primary.map_or(0, |it| keys_of(world, it.1));
+                *counted += new;
                 changed = now;
             }
-            let newest = self.cluster.world.newest_record();
-            if let Some(new) =
-                newest.filter(|it| Some(it.stamp()) != known.as_ref().map(|it| it.stamp()))
-            {
-                let moved = known.as_ref().map_or(0, |old| moved_slots(old, new));
-                self.totals.outcome.moved += moved;
-                changed = if moved > 0 { now } else { changed };
-                known = Some(new.clone());
-            }
-            if !self.is_even(shards) || !self.cluster.world.is_settled() {
-                unsettled = now;
-            }
-            if now > changed + PATIENCE {
-                let status = describe(&mut self.cluster.world);
-                return Err(SimError::Wrong(format!("the growth has stopped{status}")));
-            }
         }
-        Ok(())
-    }
-
-    /// Counts the full resyncs that have begun since `known`. Returns whether there were any.
-    fn count_resyncs(&mut self, known: &mut [(HostId, u64)]) -> bool {
-        let (world, before) = (&self.cluster.world, self.totals.full_resyncs);
-        for (host, known) in known {
-            let new = world.full_resyncs(*host) - *known;
-            if new > 0 {
-                let primary = world.replicas().find(|it| it.0 == *host);
-                self.totals.full_resyncs += new;
-                self.totals.resynced_keys += new * primary.map_or(0, |it| keys_of(world, it.1));
-                *known += new;
-            }
+        let stamp = known.as_ref().map(|it| it.stamp());
+        if let Some(new) = world.newest_record().filter(|it| Some(it.stamp()) != stamp) {
+            let moved = known.as_ref().map_or(0, |old| moved_slots(old, new));
+            totals.outcome.moved += moved;
+            changed = if moved > 0 { now } else { changed };
+            known = Some(new.clone());
         }
-        self.totals.full_resyncs > before
+        if !is_even(world, nodes as usize / 2) || !world.is_settled() {
+            unsettled = now;
+        }
+        let is_growing = now <= changed + PATIENCE;
+        ensure!(is_growing, "the growth has stopped{}", describe(world));
     }
+    Ok(())
+}
 
-    fn is_even(&self, shards: usize) -> bool {
-        let mean = usize::from(SLOT_COUNT) / shards;
-        self.cluster.world.newest_record().is_some_and(|record| {
-            let mut sizes = record.shards().values().map(|it| it.slots.len());
-            sizes.len() == shards && sizes.all(|it| it.abs_diff(mean) * 10 <= mean + 10)
-        })
-    }
+fn is_even(world: &World, shards: usize) -> bool {
+    world.newest_record().is_some_and(|record| {
+        let mut sizes = record.shards().values().map(|it| it.slots.len());
+        sizes.len() == shards && sizes.all(|it| is_even_share(it, shards))
+    })
 }
 
 /// Returns the number of slots that belong to another shard in `new` than in `old`.

@@ -5,18 +5,11 @@ use std::collections::BTreeMap;
 
 use shoal_slots::SyncMode;
 
-use crate::draw::Draw;
+use super::*;
 use crate::harness::cluster::Cluster;
-use crate::harness::fault::Fault::*;
-use crate::harness::operation::Operation::*;
-use crate::harness::outcome::Outcome;
-use crate::harness::plan::Plan;
 use crate::harness::recovery::{find_problem, recover};
 use crate::harness::run::Run;
-use crate::harness::schedule::{Entry, Mix, Procedure::IsolateLeader, Role, incidents};
-use crate::harness::setup::{Caution, Management, Persistence, Policy, Setup};
 use crate::harness::workloads::{Edits, Lists, Witnesses};
-use crate::world::SimError;
 
 /// The time within which the last writes reach all disks, and the autopilot notices a change.
 const SETTLING: Duration = Duration::from_millis(1500);
@@ -81,18 +74,13 @@ impl ManagedRun {
         let draw = &mut Draw::new(self.seed ^ 0xA070_9170);
         let (setup, grace) = draw_setup(draw);
         let is_gentle = !setup.is_synchronous() && draw.one_in(5);
-        let mut mix = Mix::new(
-            incidents![Crash, Crash, StallProcess, Partition, Partition],
-            setup.node_timeout(),
-        );
+        let faults = incidents![Crash, Crash, StallProcess, Partition, Partition];
+        let mut mix = Mix::new(faults, setup.node_timeout());
         mix.durations[3] = grace * 2;
         mix.roles = vec![Role::Itself, Role::Itself, Role::Itself, Role::Leader];
         // A founder keeps its files, because the operator may otherwise have to reset the others.
-        let early = mix.draw(draw.pick(&[0, 0, 1, 3]), draw).into_iter();
-        let mut schedule = Vec::from_iter(early.map(|it| Entry {
-            is_early: true,
-            ..it
-        }));
+        let mut schedule = mix.draw(draw.pick(&[0, 0, 1, 3]), draw);
+        schedule.iter_mut().for_each(|it| it.is_early = true);
         mix.incidents
             .extend(incidents![Wipe, Wipe, Destroy, Destroy, Wipe, Destroy]);
         mix.incidents.retain(|_| !is_gentle);
@@ -121,15 +109,10 @@ impl ManagedRun {
 
 /// Returns a setup, and its grace period.
 fn draw_setup(draw: &mut Draw) -> (Setup, Duration) {
-    let (nodes, min_sync_replicas) = (
-        3 + draw.below(4),
-        draw.pick(&[None, None, None, Some(0), Some(1)]),
-    );
-    let shards = if nodes == 6 || nodes > 3 && min_sync_replicas != Some(1) {
-        2
-    } else {
-        1
-    };
+    let nodes = 3 + draw.below(4);
+    let min_sync_replicas = draw.pick(&[None, None, None, Some(0), Some(1)]);
+    let fits_two = nodes == 6 || nodes > 3 && min_sync_replicas != Some(1);
+    let shards = if fits_two { 2 } else { 1 };
     let fixed_shards = (!draw.one_in(5)).then_some(shards);
     let mut policy = Policy::draw(draw, fixed_shards);
     if fixed_shards == Some(2) && nodes < 6 {
@@ -139,22 +122,15 @@ fn draw_setup(draw: &mut Draw) -> (Setup, Duration) {
     setup.options.node_timeout *= draw.pick(&[1, 2]);
     setup.options.faults.delay_max = setup.network_delay;
     (setup.caution, setup.tick) = (Caution::Survival, Duration::from_millis(50));
-    setup.persist(draw.pick(&[
-        Persistence::None,
-        Persistence::Aof("everysec"),
-        Persistence::Aof("always"),
-    ]));
+    let (always, everysec) = (Persistence::Aof("always"), Persistence::Aof("everysec"));
+    setup.persist(draw.pick(&[Persistence::None, everysec, always]));
     if let Some(count) = min_sync_replicas {
         setup.synchronize(SyncMode::Yes, count);
-        setup.set(
-            "sync-replica-timeout 300\nsync-read-lease",
-            draw.pick(&[0, 250]),
-        );
+        setup.set("sync-replica-timeout", 300);
+        setup.set("sync-read-lease", draw.pick(&[0, 250]));
     }
-    setup.set(
-        "cluster-allow-reads-when-down no\ncluster-require-full-coverage",
-        draw.pick(&["yes", "no"]),
-    );
+    setup.set("cluster-allow-reads-when-down", "no");
+    setup.set("cluster-require-full-coverage", draw.pick(&["yes", "no"]));
     let (zones, has_hostnames) = (draw.pick(&[0, 3, 3]), draw.one_in(2));
     let grace = Duration::from_secs(draw.pick(&[2, 3]));
     setup.manage(Management {
@@ -175,25 +151,15 @@ fn check_stillness(run: &mut Run) -> Result<(), SimError> {
         run.advance(SETTLING)?;
     }
     let disks = |Cluster { world, .. }: &Cluster| {
-        let disk = |it| {
-            (
-                it,
-                world.disk_changes(it),
-                world.files(it),
-                world.nodes_conf(it),
-            )
-        };
+        let files = |it| (world.files(it), world.nodes_conf(it));
+        let disk = |it| (it, world.disk_changes(it), files(it));
         Vec::from_iter(world.running_hosts().map(disk))
     };
-    let (before, grace) = (
-        disks(&run.cluster),
-        run.cluster.setup.management.map(|it| it.grace),
-    );
+    let before = disks(&run.cluster);
+    let grace = run.cluster.setup.management.map(|it| it.grace);
     run.advance(grace.unwrap_or_default() * STILL_PERIODS)?;
-    let changed = before
-        .into_iter()
-        .zip(disks(&run.cluster))
-        .find(|(old, new)| old != new);
+    let mut pairs = before.into_iter().zip(disks(&run.cluster));
+    let changed = pairs.find(|(old, new)| old != new);
     ensure!(
         changed.is_none(),
         "a node wrote to disk in an idle cluster: {changed:?}"

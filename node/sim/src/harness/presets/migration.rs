@@ -2,16 +2,9 @@
 
 use core::time::Duration;
 
-use crate::draw::Draw;
-use crate::harness::fault::Fault::*;
+use super::*;
 use crate::harness::migration::Step;
-use crate::harness::operation::Operation::*;
-use crate::harness::outcome::Outcome;
-use crate::harness::plan::Plan;
-use crate::harness::schedule::{Mix, Procedure::*, Role, Trigger, incidents};
-use crate::harness::setup::{Persistence, Setup};
 use crate::harness::workloads::Migrated;
-use crate::world::Options;
 
 /// A randomized fault-injection run that interrupts one `CLUSTER MIGRATESLOTS` under writes.
 ///
@@ -71,10 +64,7 @@ impl MigrationRun {
         let totals = plan.execute();
         MigrationOutcome {
             outcome: totals.outcome,
-            step: totals
-                .step
-                .map(|step| format!("{step:?}"))
-                .unwrap_or_default(),
+            step: String::from_iter(totals.step.map(|step| format!("{step:?}"))),
             fault: String::from_iter(plan.schedule.last().map(|it| format!("{:?}", it.incident))),
         }
     }
@@ -93,13 +83,8 @@ impl MigrationRun {
         setup.set("cluster-databases", Migrated::DATABASES);
         setup.set("aof-use-rdb-preamble", draw.pick(&["yes", "no"]));
         // Without save points or an AOF, the nodes restart from the snapshots below, or empty.
-        let (has_aof, saves) = draw.pick(&[
-            (true, true),
-            (true, true),
-            (false, true),
-            (false, true),
-            (false, false),
-        ]);
+        let persistence = draw.below(5);
+        let (has_aof, saves) = (persistence < 2, persistence < 4);
         if has_aof {
             setup.persist(Persistence::Aof("always"));
         }
@@ -118,10 +103,8 @@ impl MigrationRun {
             Step::Connecting | Step::Streaming | Step::Paused => 100,
             _ => 1,
         };
-        (fault.trigger, fault.pause) = (
-            Some(Trigger::Migration(step)),
-            Duration::from_micros(draw.below(longest).into()),
-        );
+        fault.trigger = Some(Trigger::Migration(step));
+        fault.pause = Duration::from_micros(draw.below(longest).into());
         // These are replicas of the source and of the target.
         fault.focus = draw.pick(&[3, 4]);
         // On the way, all nodes save or rewrite their files, which then contain a partial migration.
@@ -129,20 +112,13 @@ impl MigrationRun {
         let saved_at = draw.pick(&Step::TARGETED[..6]);
         (save.trigger, save.pause, save.focus) =
             (Some(Trigger::Migration(saved_at)), Duration::ZERO, 0);
-        let schedule = if saves && saved_at <= step {
-            vec![save, fault]
-        } else {
-            vec![fault]
-        };
+        let mut schedule = Vec::from_iter((saves && saved_at <= step).then_some(save));
+        schedule.push(fault);
         let is_lossless = lossless.contains(&fault.incident);
         let has_fillers = step == Step::Deleting && draw.one_in(3);
         Plan::new(self.seed, setup, schedule, move |cluster, draw| {
-            Ok(vec![Box::new(Migrated::start(
-                cluster,
-                draw,
-                is_lossless,
-                has_fillers,
-            )?)])
+            let workload = Migrated::start(cluster, draw, is_lossless, has_fillers)?;
+            Ok(vec![Box::new(workload)])
         })
     }
 }

@@ -22,7 +22,15 @@ pub use proxy::{ProxyOutcome, ProxyRun};
 pub use sync::{SyncOutcome, SyncRun};
 pub use voters::VoterRun;
 
-use super::plan::{Minimize, Minimized};
+// The parts from which the presets build their plans.
+use super::fault::Fault::*;
+use super::operation::Operation::*;
+use super::outcome::Outcome;
+use super::plan::{Minimize, Minimized, Plan};
+use super::schedule::{Incident, Mix, Procedure::*, Role, Trigger, incidents};
+use super::setup::{Caution, Management, NODE_TIMEOUT, Persistence, Policy, Setup};
+use crate::draw::Draw;
+use crate::world::{Options, SimError};
 
 macro_rules! minimize {
     ($($preset:ty),*) => {$(
@@ -34,14 +42,7 @@ macro_rules! minimize {
     )*};
 }
 
-minimize!(
-    CombinedRun,
-    CommandRun,
-    DiskFaultRun,
-    ManagedRun,
-    MigrationRun,
-    OperatorRun,
-    ProxyRun,
-    SyncRun,
+minimize! {
+    CombinedRun, CommandRun, DiskFaultRun, ManagedRun, MigrationRun, OperatorRun, ProxyRun, SyncRun,
     VoterRun
-);
+}

@@ -2,16 +2,9 @@
 
 use core::time::Duration;
 
+use super::*;
 use crate::bug::InjectedBug;
-use crate::draw::Draw;
-use crate::harness::fault::Fault::*;
-use crate::harness::operation::Operation::*;
-use crate::harness::outcome::Outcome;
-use crate::harness::plan::Plan;
-use crate::harness::schedule::{Mix, Procedure::*, incidents};
-use crate::harness::setup::Setup;
 use crate::harness::workloads::{Resharded, Writers};
-use crate::world::Options;
 
 /// The number of writing clients. The operator migrates only the slots that these clients write to.
 const WRITERS: usize = 6;
@@ -89,10 +82,8 @@ impl OperatorRun {
             CancelMigration, PlannedFailover, ResetReplica, SwapAddresses,
         };
         let tasks = Mix::new(tasks, setup.node_timeout() / 4);
-        let mut faults = Mix::new(
-            incidents![Crash, Crash, Crash, Partition, CutLink, DegradeNetwork],
-            setup.node_timeout(),
-        );
+        let faults = incidents![Crash, Crash, Crash, Partition, CutLink, DegradeNetwork];
+        let mut faults = Mix::new(faults, setup.node_timeout());
         // A fault with a short pause interrupts the task before it.
         faults.durations.insert(0, setup.node_timeout() / 10);
         let mut schedule = Vec::new();

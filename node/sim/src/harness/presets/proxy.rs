@@ -3,14 +3,8 @@
 use shoal_core::Extensions;
 use shoal_slots::SyncMode;
 
-use crate::draw::Draw;
+use super::*;
 use crate::harness::checks;
-use crate::harness::fault::Fault::*;
-use crate::harness::operation::Operation::*;
-use crate::harness::outcome::Outcome;
-use crate::harness::plan::Plan;
-use crate::harness::schedule::{Mix, Procedure::Reshard, Trigger, incidents};
-use crate::harness::setup::{Caution, NODE_TIMEOUT, Persistence, Setup};
 use crate::harness::workloads::{PROXY_USER, Proxied};
 
 /// A randomized run in which clients without cluster support use two proxies, which run inside
@@ -41,7 +35,7 @@ use crate::harness::workloads::{PROXY_USER, Proxied};
 #[derive(Clone, Debug)]
 pub struct ProxyRun {
     seed: u64,
-    is_synchronous: bool,
+    mode: SyncMode,
     /// An `Option`, so that the constructor can be `const`.
     extensions: Option<Extensions>,
 }
@@ -69,7 +63,7 @@ impl ProxyRun {
     pub const fn from_seed(seed: u64) -> Self {
         Self {
             seed,
-            is_synchronous: true,
+            mode: SyncMode::Yes,
             extensions: None,
         }
     }
@@ -78,7 +72,7 @@ impl ProxyRun {
     /// key by key.
     #[must_use]
     pub const fn with_mode_off(mut self) -> Self {
-        self.is_synchronous = false;
+        self.mode = SyncMode::No;
         self
     }
 
@@ -115,14 +109,7 @@ impl ProxyRun {
         setup.caution = Caution::Proof;
         setup.options.disk_delay = setup.options.disk_delay.min(NODE_TIMEOUT / 100);
         setup.persist(Persistence::Aof("always"));
-        setup.synchronize(
-            if self.is_synchronous {
-                SyncMode::Yes
-            } else {
-                SyncMode::No
-            },
-            draw.below(2),
-        );
+        setup.synchronize(self.mode, draw.below(2));
         setup.set("sync-read-lease", if setup.shards == 2 { 0 } else { 200 });
         setup.set("cluster-require-full-coverage", draw.pick(&["yes", "no"]));
         setup.set("cluster-allow-reads-when-down", draw.pick(&["yes", "no"]));
@@ -141,20 +128,19 @@ impl ProxyRun {
                 StallProcess, DelayControlPlane, Partition, DisturbProxy, DisturbProxy,
                 DisturbProxy,
             };
-            mix.incidents
-                .extend((0..3 + draw.below(3)).map(|_| draw.pick(&outages)));
+            mix.add_some(&outages, 3 + draw.below(3), draw);
             mix.triggers = vec![None, None, Some(Trigger::Disconnected)];
-        } else if is_sharded && !self.is_synchronous {
+        } else if is_sharded && !self.mode.is_on() {
             // Synchronous replication refuses such a migration, and an outage can lose its keys.
             mix.incidents.extend(incidents![Reshard, Reshard]);
         }
         let mut schedule = mix.draw(2 + draw.below(5), draw);
-        if self.is_synchronous && !has_outages {
+        if self.mode.is_on() && !has_outages {
             // A demoted node cannot commit replies until it has its new primary's stream, and closes
             // the clients that wait for them if its role changes again before then.
-            schedule
-                .iter_mut()
-                .for_each(|it| it.pause += NODE_TIMEOUT / 2);
+            for entry in &mut schedule {
+                entry.pause += NODE_TIMEOUT / 2;
+            }
         }
         let mut plan = Plan::new(self.seed, setup, schedule, move |cluster, draw| {
             Ok(vec![Box::new(Proxied::start(cluster, draw, has_outages)?)])

@@ -4,17 +4,7 @@ use core::time::Duration;
 
 use shoal_slots::SyncMode;
 
-use crate::draw::Draw;
-use crate::harness::fault::Fault::*;
-use crate::harness::operation::Operation::*;
-use crate::harness::outcome::Outcome;
-use crate::harness::plan::Plan;
-use crate::harness::schedule::{
-    Mix,
-    Procedure::{Depose, Verify},
-    incidents,
-};
-use crate::harness::setup::{Caution, Persistence, Setup};
+use super::*;
 use crate::harness::workloads::Lists;
 use crate::node::EXACT;
 
@@ -126,16 +116,9 @@ impl SyncRun {
     }
 
     fn draw_setup(&self, draw: &mut Draw) -> Setup {
-        let (shards, copies) = draw.pick(&[
-            (1, 3),
-            (1, 3),
-            (1, 3),
-            (1, 2),
-            (1, 2),
-            (2, 2),
-            (2, 2),
-            (2, 3),
-        ]);
+        let single = [(1, 3), (1, 3), (1, 3), (1, 2), (1, 2)];
+        let sharded = [(2, 2), (2, 2), (2, 3)];
+        let (shards, copies) = draw.pick(&[&single[..], &sharded].concat());
         let mut setup = Setup::draw(draw, (shards, copies));
         if shards > 1 && draw.one_in(2) {
             (setup.spares, setup.options.nodes) = (1, 3 * copies);
@@ -144,34 +127,21 @@ impl SyncRun {
         (setup.caution, setup.slowest_clock) = (Caution::Proof, self.slowest_clock);
         setup.tick = Duration::from_millis(10);
         setup.draw_options(draw);
-        let always = Persistence::Aof("always");
-        setup.persist(draw.pick(&[
-            Persistence::None,
-            Persistence::Snapshots("3 1"),
-            Persistence::Aof("everysec"),
-            always,
-            always,
-        ]));
-        let mode = draw.pick(&[SyncMode::Yes, SyncMode::Yes, SyncMode::Yes, SyncMode::OptIn]);
-        setup.synchronize(
-            if self.is_synchronous {
-                mode
-            } else {
-                SyncMode::No
-            },
-            draw.pick(&[0, 0, 1, 1, 1, copies - 1]),
-        );
+        let (always, everysec) = (Persistence::Aof("always"), Persistence::Aof("everysec"));
+        let snapshots = Persistence::Snapshots("3 1");
+        setup.persist(draw.pick(&[Persistence::None, snapshots, everysec, always, always]));
+        let mut mode = draw.pick(&[SyncMode::Yes, SyncMode::Yes, SyncMode::Yes, SyncMode::OptIn]);
+        if !self.is_synchronous {
+            mode = SyncMode::No;
+        }
+        setup.synchronize(mode, draw.pick(&[0, 0, 1, 1, 1, copies - 1]));
         setup.set("repl-diskless-sync-delay", draw.pick(&[0, 0, 1]));
-        setup.set(
-            "cluster-allow-replica-migration",
-            draw.pick(&["yes", "no", "no"]),
-        );
+        let migrates = draw.pick(&["yes", "no", "no"]);
+        setup.set("cluster-allow-replica-migration", migrates);
         if self.slowest_clock.is_some() {
             // A lease above the node timeout outlasts a failover.
-            setup.set(
-                "sync-read-lease",
-                setup.node_timeout().as_millis() * draw.pick(&[1, 2, 2, 4, 6]) / 4,
-            );
+            let lease = setup.node_timeout().as_millis() * draw.pick(&[1, 2, 2, 4, 6]) / 4;
+            setup.set("sync-read-lease", lease);
         }
         setup
     }

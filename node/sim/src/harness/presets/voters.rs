@@ -2,13 +2,7 @@
 
 use core::time::Duration;
 
-use crate::draw::Draw;
-use crate::harness::fault::Fault::*;
-use crate::harness::operation::Operation::*;
-use crate::harness::outcome::Outcome;
-use crate::harness::plan::Plan;
-use crate::harness::schedule::{Mix, Procedure::FailMinority, incidents};
-use crate::harness::setup::{Persistence, Setup};
+use super::*;
 use crate::harness::workloads::Writers;
 
 /// A randomized run of a cluster with voters. The seed determines the cluster and all faults.
@@ -49,25 +43,20 @@ impl VoterRun {
         (setup.options.node_timeout, setup.tick) = (timeout, timeout / 100);
         setup.options.disk_delay = Duration::from_millis(3);
         setup.network_delay = setup.options.faults.delay_max;
-        setup.voters = if setup.options.nodes > 4 {
-            draw.pick(&[3, 5])
-        } else {
-            3
+        setup.voters = match setup.options.nodes {
+            ..=4 => 3,
+            _ => draw.pick(&[3, 5]),
         };
-        setup.persist(draw.pick(&[
-            Persistence::Snapshots("3600 1"),
-            Persistence::Aof("everysec"),
-        ]));
+        let snapshots = Persistence::Snapshots("3600 1");
+        setup.persist(draw.pick(&[snapshots, Persistence::Aof("everysec")]));
         let faults = incidents! {
             Crash, Crash, Partition, CutLink, PlannedFailover, ForcedFailover, AddVoter, AddVoter,
             DelVoter, DelAllVoters, LoseRecord,
         };
         let mut mix = Mix::new(faults, timeout);
         mix.durations = vec![timeout / 20, timeout * 2];
-        let mut schedule = vec![
-            mix.entry(FailMinority, draw),
-            mix.entry(DegradeNetwork, draw),
-        ];
+        let mut schedule = vec![mix.entry(FailMinority, draw)];
+        schedule.push(mix.entry(DegradeNetwork, draw));
         schedule.extend(mix.draw(5 + draw.below(8), draw));
         schedule.push(mix.entry(FailMinority, draw));
         Plan::new(self.seed, setup, schedule, |cluster, _| {
