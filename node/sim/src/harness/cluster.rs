@@ -1,5 +1,6 @@
 //! The simulated cluster, and the consequences of the faults that the checks must allow for.
 
+use core::fmt::Display;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -76,6 +77,8 @@ pub(super) struct Totals {
     pub(super) counts: BTreeMap<String, u64>,
     /// The step of a migration at which the last incident was aimed.
     pub(super) step: Option<Step>,
+    /// A line for each incident that has started.
+    pub(super) incidents: Vec<String>,
     /// The commands that no node has executed.
     pub(super) unexecuted: BTreeSet<&'static str>,
 }
@@ -122,11 +125,9 @@ impl Cluster {
             totals: Totals::default(),
             owners: Default::default(),
         };
-        cluster
-            .world
-            .hosts()
-            .into_iter()
-            .for_each(|host| cluster.register(host));
+        for host in cluster.world.hosts() {
+            cluster.register(host);
+        }
         cluster
     }
 
@@ -189,8 +190,8 @@ impl Cluster {
         let host = self.world.add_machine();
         self.register(host);
         if let Some([limit, _]) = self.memory_limits {
-            self.world
-                .append_conf(host, &format!("maxmemory {limit}\n"));
+            let line = format!("maxmemory {limit}\n");
+            self.world.append_conf(host, &line);
         }
         host
     }
@@ -250,15 +251,12 @@ impl Cluster {
         let members = self.hosts_where(|host, it| it.shard.is_some() && world.is_running(host));
         let slots = |host: &HostId| world.gossip(*host).map(|it| it.slots_digest());
         let is_ready = |host: &HostId| {
-            let is_importing = world
-                .data(*host)
-                .is_some_and(|it| !it.keyspace().hidden_slots().is_empty());
+            let data = world.data(*host);
+            let is_importing = data.is_some_and(|it| !it.keyspace().hidden_slots().is_empty());
             world.is_in_sync(*host) && !is_importing && slots(host) == slots(&members[0])
         };
-        members.iter().all(is_ready)
-            && self
-                .autopilot()
-                .is_none_or(|(_, state)| state == "idle" || state == "off")
+        let is_idle = |(_, state)| matches!(state, "idle" | "off");
+        members.iter().all(is_ready) && self.autopilot().is_none_or(is_idle)
     }
 
     /// Returns the machine that has the files of the node `id`.
@@ -275,10 +273,8 @@ impl Cluster {
 
     /// Returns the running node of `host`'s shard that claims slots with the greatest epoch.
     pub(super) fn primary_of(&self, host: HostId) -> Option<HostId> {
-        let owners = self
-            .shard_of(host)
-            .into_iter()
-            .filter(|it| self.world.owns_slots(*it));
+        let shard = self.shard_of(host).into_iter();
+        let owners = shard.filter(|it| self.world.owns_slots(*it));
         owners.max_by_key(|host| self.world.gossip(*host).map(|it| it.myself().config_epoch))
     }
 
@@ -344,7 +340,18 @@ impl Cluster {
     /// Counts and logs something that the run does to `host`.
     pub(super) fn record(&mut self, host: HostId, name: &str) {
         self.count(name);
-        self.world.note(host, format_args!("> {name}"));
+        self.note(host, format_args!("> {name}"));
+    }
+
+    /// Adds a line about `host` to the event log.
+    pub(super) fn note(&mut self, host: HostId, text: impl Display) {
+        self.world.note(host, format_args!("{text}"));
+    }
+
+    /// Lets the operator migrate each of `slots` on its own.
+    pub(super) fn add_busy_slots(&mut self, slots: impl IntoIterator<Item = Slot>) {
+        let groups = slots.into_iter().map(|slot| vec![slot]);
+        self.busy_slots.extend(groups);
     }
 
     /// Delays the next `round_trips` between the planes of `host`.
@@ -356,16 +363,10 @@ impl Cluster {
     pub(super) fn crash(&mut self, host: HostId, loss: Loss) {
         self.machine_mut(host).power_losses += u32::from(loss != Loss::Nothing);
         // A node that has handed its keys to this one cannot know that they are lost now.
-        let (served, shard) = (self.ledger.visible(host), self.shard_of(host));
-        for other in self.hosts().into_iter().filter(|it| !shard.contains(it)) {
-            self.ledger.waive(
-                other,
-                if self.world.owns_slots(host) {
-                    served
-                } else {
-                    0
-                },
-            );
+        let (is_owner, shard) = (self.world.owns_slots(host), self.shard_of(host));
+        let visible = self.ledger.visible(host);
+        for other in self.hosts_where(|it, _| !shard.contains(&it)) {
+            self.ledger.waive(other, if is_owner { visible } else { 0 });
         }
         self.world.crash(host, loss);
         self.last_loss = self.world.elapsed();
@@ -472,11 +473,15 @@ impl Cluster {
     pub(super) fn send(&mut self, host: HostId, command: &str) -> bool {
         let replies = self.world.send_as_operator(host, command);
         if let Some(error) = replies.first().and_then(Frame::as_error) {
-            self.world
-                .note(host, format_args!("reply: {}", error.escape_ascii()));
+            self.note(host, format_args!("reply: {}", error.escape_ascii()));
             return false;
         }
         self.world.is_running(host)
+    }
+
+    /// Calls [`Self::send`] for each of `hosts`.
+    pub(super) fn send_all(&mut self, hosts: &[HostId], command: &str) {
+        hosts.iter().for_each(|host| _ = self.send(*host, command));
     }
 
     /// Starts an atomic migration. Returns `false` if it was refused.
@@ -499,24 +504,31 @@ impl Cluster {
         is_started
     }
 
+    /// Returns the step of the last atomic migration, unless a node withholds its state.
+    pub(super) fn migration_step(&mut self) -> Option<Step> {
+        self.migration.as_ref()?.step(&mut self.world)
+    }
+
     /// Waits until the slots of [`TAGS`] accept writes, which failovers and atomic migrations pause.
     pub(super) fn await_writes(&mut self) -> Result<(), SimError> {
-        TAGS.into_iter().try_for_each(|key| {
-            self.ask_owner(Slot::of_key(key.as_bytes()), &["DEL", key])
-                .map(drop)
-        })
+        let delete = |key| self.ask_key(&format!("DEL {key}")).map(drop);
+        TAGS.into_iter().try_for_each(delete)
     }
 
     /// Calls [`Self::ask_owner`] for each shard that has slots.
     pub(super) fn ask_primaries(&mut self, words: &[&str]) -> Result<(), SimError> {
-        let views = self
-            .world
-            .running_hosts()
-            .filter_map(|it| self.world.gossip(it));
-        let slots = Vec::from_iter(views.filter_map(|it| it.slots_of(&it.my_id()).first()));
-        slots
-            .into_iter()
-            .try_for_each(|slot| self.ask_owner(slot, words).map(drop))
+        let world = &self.world;
+        let views = world.running_hosts().filter_map(|it| world.gossip(it));
+        for slot in Vec::from_iter(views.filter_map(|it| it.slots_of(&it.my_id()).first())) {
+            self.ask_owner(slot, words)?;
+        }
+        Ok(())
+    }
+
+    /// Calls [`Self::ask_owner`] for the key that is the second word of `command`.
+    pub(super) fn ask_key(&mut self, command: &str) -> Result<Frame, SimError> {
+        let words = Vec::from_iter(command.split(' '));
+        self.ask_owner(Slot::of_key(words[1].as_bytes()), &words)
     }
 
     /// Repeats an idempotent command at the owner of `slot` until it succeeds.

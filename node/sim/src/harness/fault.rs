@@ -121,10 +121,8 @@ impl Fault {
         let world = &mut cluster.world;
         match self {
             Self::Crash | Self::CrashShard => {
-                cluster.crash(
-                    host,
-                    draw.pick(&[Loss::Nothing, Loss::Unsynced, Loss::Torn]),
-                );
+                let loss = draw.pick(&[Loss::Nothing, Loss::Unsynced, Loss::Torn]);
+                cluster.crash(host, loss);
             }
             Self::PowerLoss => {
                 world.tear_nodes_conf(host);
@@ -150,9 +148,8 @@ impl Fault {
             Self::FailDisk if draw.one_in(4) => world.fail_nodes_conf_saves(host, true),
             Self::FailDisk => {
                 // With a random amount of free space, the disk fills up in the middle of a command.
-                let full = DiskFault::Full {
-                    room: draw.below(4000) as usize,
-                };
+                let room = draw.below(4000) as usize;
+                let full = DiskFault::Full { room };
                 world.set_disk_fault(host, Some(draw.pick(&[DiskFault::Broken, full, full])));
                 if draw.one_in(2) {
                     cluster.send(host, draw.pick(&["BGSAVE", "BGREWRITEAOF"]));
@@ -160,10 +157,8 @@ impl Fault {
             }
             Self::LimitDisk => {
                 let used: usize = world.files(host).iter().map(|it| it.1).sum();
-                world.limit_disk(
-                    host,
-                    Some(used + draw.below(2 * used as u32 + 2000) as usize),
-                );
+                let room = draw.below(2 * used as u32 + 2000) as usize;
+                world.limit_disk(host, Some(used + room));
             }
             Self::SlowDisks => {
                 world.set_disk_delay(Duration::from_millis((500 + draw.below(4500)).into()))
@@ -270,33 +265,24 @@ fn retry_snapshot(cluster: &mut Cluster, host: HostId) {
 }
 
 fn shut_down(cluster: &mut Cluster, host: HostId, draw: &mut Draw) {
-    let mut option = draw.pick(&[
-        "",
-        "",
-        " NOW",
-        " FAILOVER",
-        " SAVE",
-        " SAVE FAILOVER",
-        " NOSAVE",
-    ]);
-    if option == " NOSAVE" && !may_lose_data(cluster, &[host], draw) {
+    let options = ["", "", "NOW", "FAILOVER", "SAVE", "SAVE FAILOVER", "NOSAVE"];
+    let mut option = draw.pick(&options);
+    if option == "NOSAVE" && !may_lose_data(cluster, &[host], draw) {
         option = "";
     }
-    cluster.machine_mut(host).skips_save |= option == " NOSAVE";
-    cluster.send(host, &format!("SHUTDOWN{option}"));
+    cluster.machine_mut(host).skips_save |= option == "NOSAVE";
+    cluster.send(host, format!("SHUTDOWN {option}").trim_end());
 }
 
 fn lose_files(cluster: &mut Cluster, host: HostId, draw: &mut Draw) {
-    let loses_id = cluster.setup.management.is_none()
+    let is_managed = cluster.setup.management.is_some();
+    let loses_id = !is_managed
         && cluster.setup.arbiter != Some(host)
         && draw.one_in(2)
         && may_remove(cluster, &[host], draw);
     cluster.crash(host, Loss::Nothing);
     cluster.machine_mut(host).may_lack_proof = true;
-    let (odds, is_managed) = (
-        draw.pick(&[1, 1, 2, 4, 16]),
-        cluster.setup.management.is_some(),
-    );
+    let odds = draw.pick(&[1, 1, 2, 4, 16]);
     cluster.world.lose_files(host, |path| match path {
         "nodes.conf" => loses_id,
         // A manager's files have no replacement.

@@ -3,6 +3,7 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
+use shoal_gossip::Gossip;
 use shoal_simnet::HostId;
 use shoal_slots::{NodeId, Role, ShardId, Slot, SlotSet};
 
@@ -68,9 +69,8 @@ pub(super) fn is_active(world: &World, host: HostId) -> bool {
 
 /// Returns whether a node is running as a primary.
 pub(super) fn is_primary(world: &World, host: HostId) -> bool {
-    world
-        .gossip(host)
-        .is_some_and(|it| it.myself().is_primary())
+    let gossip = world.gossip(host);
+    gossip.is_some_and(|it| it.myself().is_primary())
 }
 
 /// Returns the ID of a running node's primary, or its own ID if it is a primary.
@@ -87,7 +87,10 @@ pub(super) fn claims(world: &World, host: HostId, slot: Slot) -> bool {
 
 /// Returns the slots that a node [`claims`].
 pub(super) fn claimed_slots(world: &World, host: HostId) -> SlotSet {
-    Slot::all()
-        .filter(|slot| claims(world, host, *slot))
-        .collect()
+    SlotSet::from_iter(Slot::all().filter(|slot| claims(world, host, *slot)))
+}
+
+/// Returns the slots that a node migrates or imports key by key.
+pub(super) fn moving_slots(gossip: &Gossip) -> impl Iterator<Item = Slot> {
+    gossip.migrating().chain(gossip.importing()).map(|it| it.0)
 }

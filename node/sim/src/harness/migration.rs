@@ -52,10 +52,8 @@ impl Step {
 impl Migration {
     /// Returns the current step, or `None` if a node withholds its state.
     pub(super) fn step(&self, world: &mut World) -> Option<Step> {
-        let (source, target) = (
-            newest_state(world, self.source),
-            newest_state(world, self.target),
-        );
+        let source = newest_state(world, self.source);
+        let target = newest_state(world, self.target);
         Some(match (source.as_str(), target.as_str()) {
             ("", _) | ("failover-granted", "") => return None,
             ("connecting" | "reading-establish-response" | "waiting-to-snapshot", _) => {
@@ -74,16 +72,11 @@ impl Migration {
     }
 
     fn source_shard_has_keys(&self, world: &World) -> bool {
-        let replicas = world
-            .replicas()
-            .filter(|(_, primary)| *primary == self.source);
+        let replicas = world.replicas().filter(|it| it.1 == self.source);
         let hosts = replicas.map(|(replica, _)| replica).chain([self.source]);
         let mut keyspaces = hosts.filter_map(|host| Some(world.data(host)?.keyspace()));
-        keyspaces.any(|keyspace| {
-            self.slots
-                .iter()
-                .any(|it| keyspace.count_keys_in_slot(*it) > 0)
-        })
+        let slots = &self.slots;
+        keyspaces.any(|keyspace| slots.iter().any(|it| keyspace.count_keys_in_slot(*it) > 0))
     }
 }
 

@@ -16,6 +16,9 @@ use super::schedule::{Entry, Incident, Procedure, Role, Trigger};
 use crate::draw::Draw;
 use crate::world::SimError;
 
+/// A procedure to perform, its node and its entry.
+pub(super) type DueProcedure = (Procedure, HostId, Entry);
+
 #[derive(Default)]
 pub(super) struct Nemesis {
     entries: VecDeque<Entry>,
@@ -28,8 +31,6 @@ pub(super) struct Nemesis {
     /// The focus of the previous entry.
     focus: Option<u32>,
     repairs: Vec<(Instant, Fault, HostId)>,
-    /// A line for each incident that has started.
-    pub(super) record: Vec<String>,
 }
 
 impl Nemesis {
@@ -66,9 +67,7 @@ impl Nemesis {
     pub(super) fn repair(&mut self, cluster: &mut Cluster) -> Result<(), SimError> {
         let now = cluster.world.now();
         for (_, fault, host) in Vec::from_iter(self.repairs.extract_if(.., |it| it.0 <= now)) {
-            cluster
-                .world
-                .note(host, format_args!("> repair: {fault:?}"));
+            cluster.note(host, format_args!("> repair: {fault:?}"));
             // A shutdown can depend on a fault that lasts until the end of the schedule.
             if !fault.repair(cluster, host)? && !self.entries.is_empty() {
                 self.repair_later(now + cluster.setup.node_timeout() / 5, fault, host);
@@ -84,7 +83,7 @@ impl Nemesis {
         cluster: &mut Cluster,
         operator: &mut Operator,
         is_busy: bool,
-    ) -> Result<Option<(Procedure, HostId, Entry)>, SimError> {
+    ) -> Result<Option<DueProcedure>, SimError> {
         let Some(entry) = self.entries.front().copied() else {
             return Ok(None);
         };
@@ -95,8 +94,7 @@ impl Nemesis {
         }
         self.entries.pop_front();
         if let Some(Trigger::Migration(_)) = entry.trigger
-            && let Some(step) =
-                (cluster.migration.as_ref()).and_then(|it| it.step(&mut cluster.world))
+            && let Some(step) = cluster.migration_step()
         {
             cluster.totals.step = Some(step);
             cluster.count(&format!("trigger: migration step {step:?}"));
@@ -111,9 +109,7 @@ impl Nemesis {
         let mut draw = Draw::new(entry.seed.into());
         let name = match entry.incident {
             Incident::Fault(fault) => {
-                cluster
-                    .world
-                    .note(host, format_args!("> injecting {fault:?}"));
+                cluster.note(host, format_args!("> injecting {fault:?}"));
                 let victims = fault.apply(cluster, host, &mut draw)?;
                 let is_lossy = fault.is_lossy() && !victims.is_empty();
                 cluster.is_lossless &= cluster.setup.is_synchronous() || !is_lossy;
@@ -121,11 +117,8 @@ impl Nemesis {
                 for (index, victim) in (0..).zip(&victims) {
                     // The nodes of one fault return at slightly different times.
                     let lasts = entry.lasts + entry.lasts * draw.below(50 * index.min(1) + 1) / 100;
-                    self.repair_later(
-                        cluster.world.now() + lasts + cluster.setup.tick,
-                        fault,
-                        *victim,
-                    );
+                    let due = cluster.world.now() + lasts + cluster.setup.tick;
+                    self.repair_later(due, fault, *victim);
                 }
                 (!victims.is_empty()).then(|| format!("fault: {fault:?}"))
             }
@@ -139,7 +132,7 @@ impl Nemesis {
             Some(name) => {
                 cluster.record(host, &name);
                 let (at, Entry { trigger, lasts, .. }) = (cluster.world.elapsed(), entry);
-                self.record.push(format!(
+                cluster.totals.incidents.push(format!(
                     "{at:.3?} at {host}: {name} (trigger {trigger:?}, for {lasts:?})"
                 ));
             }
@@ -160,16 +153,11 @@ impl Nemesis {
                 None => true,
                 Some(Trigger::Success) => {
                     // The autopilot starts many goals only after a grace period.
-                    let patience = cluster
-                        .setup
-                        .management
-                        .map_or(timeout * 6, |it| it.grace * 10);
+                    let management = cluster.setup.management;
+                    let patience = management.map_or(timeout * 6, |it| it.grace * 10);
                     let is_quiet = !operator.has_tool()
                         && cluster.is_settled()
-                        && (cluster.migration.as_ref()).is_none_or(|it| {
-                            it.step(&mut cluster.world)
-                                .is_none_or(|it| it == Step::Finished)
-                        });
+                        && matches!(cluster.migration_step(), None | Some(Step::Finished));
                     let has_succeeded = is_quiet && cluster.world.views() != views;
                     if has_succeeded && views != u64::MAX {
                         cluster.count("trigger: directly after a success");
@@ -183,15 +171,13 @@ impl Nemesis {
                     cluster.hosts().into_iter().all(is_stable) || now > since + timeout * 8
                 }
                 Some(Trigger::Migration(step)) => {
-                    let reached =
-                        (cluster.migration.as_ref()).map(|it| it.step(&mut cluster.world));
-                    reached.is_none_or(|it| it >= Some(step)) || now > since + timeout * 3 / 2
+                    let is_reached =
+                        cluster.migration.is_none() || cluster.migration_step() >= Some(step);
+                    is_reached || now > since + timeout * 3 / 2
                 }
                 Some(trigger) => {
-                    self.triggered = cluster
-                        .hosts()
-                        .into_iter()
-                        .find(|it| is_in_state(cluster, *it, trigger));
+                    let mut hosts = cluster.hosts().into_iter();
+                    self.triggered = hosts.find(|it| is_in_state(cluster, *it, trigger));
                     self.triggered.is_some() || now > since + timeout * 3 / 2
                 }
             };

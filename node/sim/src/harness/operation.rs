@@ -62,6 +62,7 @@ impl Operation {
         draw: &mut Draw,
     ) -> Option<()> {
         let primary = cluster.primary_of(host).unwrap_or(host);
+        let snapshot = cluster.setup.snapshot_command();
         let (replica, id) = (cluster.replica_near(host), cluster.machine(host).id);
         let member = cluster.pick(draw, |it| cluster.is_member(it))?;
         let is_cautious = cluster.setup.caution == Caution::Survival;
@@ -80,10 +81,10 @@ impl Operation {
             Self::MigrateSlot | Self::MergeShard => {
                 return migrate(cluster, primary, self == Self::MergeShard, draw);
             }
-            Self::CancelMigration => (
-                cluster.migration.as_ref()?.source,
-                "CLUSTER CANCELSLOTMIGRATIONS".into(),
-            ),
+            Self::CancelMigration => {
+                let source = cluster.migration.as_ref()?.source;
+                (source, "CLUSTER CANCELSLOTMIGRATIONS".into())
+            }
             Self::Replicate => {
                 let other =
                     cluster.pick(draw, |it| it != primary && cluster.world.owns_slots(it))?;
@@ -97,27 +98,22 @@ impl Operation {
                 cluster.ledger.waive(replica, !0);
                 (cluster.focus, cluster.has_changed_members) = (replica, true);
                 cluster.may_overflow |= cluster.has_small_nodes();
-                (
-                    replica,
-                    format!("CLUSTER REPLICATE {}", primary_id(&cluster.world, other)?),
-                )
+                let id = primary_id(&cluster.world, other)?;
+                (replica, format!("CLUSTER REPLICATE {id}"))
             }
-            Self::Snapshot => (host, cluster.setup.snapshot_command().into()),
+            Self::Snapshot => (host, snapshot.into()),
             Self::SnapshotAll => {
-                for host in cluster.hosts() {
-                    cluster.send(host, cluster.setup.snapshot_command());
-                }
+                cluster.send_all(&cluster.hosts(), snapshot);
                 return Some(());
             }
             Self::FullResync => {
                 cluster.send(primary, "DEBUG CHANGE-REPL-ID");
                 (primary, "CLIENT KILL TYPE replica".into())
             }
-            Self::KillClients => (
-                host,
-                draw.pick(&["CLIENT KILL TYPE normal", "SCRIPT KILL", "FUNCTION KILL"])
-                    .into(),
-            ),
+            Self::KillClients => {
+                let commands = ["CLIENT KILL TYPE normal", "SCRIPT KILL", "FUNCTION KILL"];
+                (host, draw.pick(&commands).into())
+            }
             Self::AddVoter if is_cautious && (is_locked || !may_lose_nodes(cluster, &[host])) => {
                 return None;
             }
@@ -149,18 +145,14 @@ impl Operation {
             Self::PauseAutopilot => {
                 operator.has_changed_options = true;
                 let value = draw.pick(&["no", "no", "yes"]);
-                (
-                    member,
-                    format!("CLUSTER CONFIG-SET cluster-autopilot {value}"),
-                )
+                let command = format!("CLUSTER CONFIG-SET cluster-autopilot {value}");
+                (member, command)
             }
             Self::Retarget => {
                 operator.policy = Policy::draw(draw, cluster.setup.management?.fixed_shards);
                 operator.has_changed_options = true;
-                (
-                    member,
-                    format!("CLUSTER CONFIG-SET {}", operator.policy.options(' ')),
-                )
+                let options = operator.policy.options(' ');
+                (member, format!("CLUSTER CONFIG-SET {options}"))
             }
             Self::Lock => {
                 let time = cluster.setup.management?.grace * draw.below(200) / 100;
@@ -170,9 +162,8 @@ impl Operation {
             _ if operator.has_tool() => return None,
             _ => {
                 let goal = self.goal(cluster, host, draw)?;
-                let member = cluster.pick(draw, |it| {
-                    cluster.is_member(it) && cluster.world.owns_slots(it)
-                })?;
+                let serves = |it| cluster.is_member(it) && cluster.world.owns_slots(it);
+                let member = cluster.pick(draw, serves)?;
                 cluster.has_changed_members = true;
                 // The operator confirms a plan that only warns, as it does if no node can evict.
                 cluster.may_overflow |= !cluster.setup.evicts;
@@ -252,14 +243,11 @@ fn force_failover(cluster: &mut Cluster, replica: HostId, draw: &mut Draw) -> Op
         cluster.accept_copy_of(replica);
     }
     cluster.may_overflow |= cluster.has_small_nodes();
-    let option = if is_safe && draw.one_in(3) {
-        "TAKEOVER"
-    } else {
-        "FORCE"
+    let command = match is_safe && draw.one_in(3) {
+        true => "CLUSTER FAILOVER TAKEOVER",
+        false => "CLUSTER FAILOVER FORCE",
     };
-    cluster
-        .send(replica, &format!("CLUSTER FAILOVER {option}"))
-        .then_some(())
+    cluster.send(replica, command).then_some(())
 }
 
 /// Migrates all slots of `primary`, or else busy slots of any primary.
@@ -291,12 +279,10 @@ fn reconfiguration(cluster: &Cluster, draw: &mut Draw) -> String {
             let lease = cluster.setup.node_timeout().as_millis() * draw.pick(&[0, 0, 1, 2, 6]) / 4;
             format!("CLUSTER CONFIG-SET sync-read-lease {lease}")
         }
-        2 if cluster.setup.persistence == Persistence::Aof("always") => draw
-            .pick(&[
-                "CONFIG SET appendfsync no",
-                "CONFIG SET no-appendfsync-on-rewrite yes",
-            ])
-            .into(),
+        2 if cluster.setup.persistence == Persistence::Aof("always") => {
+            let option = draw.pick(&["appendfsync no", "no-appendfsync-on-rewrite yes"]);
+            format!("CONFIG SET {option}")
+        }
         _ => "CONFIG SET sync-eligible no".into(),
     }
 }

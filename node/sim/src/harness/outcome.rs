@@ -47,8 +47,7 @@ impl Outcome {
             elapsed: world.elapsed(),
             acknowledged: world.clients.history.acknowledged,
             confirmed: world.clients.history.confirmed,
-            promoted: 0,
-            moved: 0,
+            ..Self::default()
         }
     }
 }

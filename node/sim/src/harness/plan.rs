@@ -38,9 +38,9 @@ pub struct Minimized {
 
 impl fmt::Display for Minimized {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.incidents
-            .iter()
-            .try_for_each(|it| writeln!(f, "{it}"))?;
+        for line in &self.incidents {
+            writeln!(f, "{line}")?;
+        }
         (self.outcome.result.as_ref().err()).map_or(Ok(()), |error| error.fmt(f))
     }
 }
@@ -77,55 +77,38 @@ impl Plan {
     }
 
     pub(super) fn execute(&self) -> Totals {
-        self.execute_schedule(&self.schedule).0
+        self.execute_schedule(&self.schedule)
     }
 
     pub(super) fn minimize(&self) -> Option<Minimized> {
-        let (mut smallest, mut record) = self.execute_schedule(&self.schedule);
-        let kind = kind_of(smallest.outcome.result.as_ref().err()?);
+        let mut smallest = self.execute();
+        let kind = kind_of(&smallest.outcome)?;
         let (mut schedule, mut trials) = (self.schedule.clone(), 0..TRIALS);
         let mut fails = |shorter: &[Entry]| {
             let trial = trials.next().map(|_| self.execute_schedule(shorter));
-            let is_same = |(totals, _): &(Totals, _)| {
-                totals
-                    .outcome
-                    .result
-                    .as_ref()
-                    .is_err_and(|it| kind_of(it) == kind)
-            };
-            trial
-                .filter(is_same)
-                .map(|it| (smallest, record) = it)
-                .is_some()
+            let same = trial.filter(|it| kind_of(&it.outcome).as_ref() == Some(&kind));
+            same.map(|it| smallest = it).is_some()
         };
         while drop_chunks(&mut schedule, &mut fails) {}
         Some(Minimized {
-            incidents: record,
+            incidents: smallest.incidents,
             outcome: smallest.outcome,
         })
     }
 
-    /// Returns the result, and the incidents that have started.
-    fn execute_schedule(&self, schedule: &[Entry]) -> (Totals, Vec<String>) {
-        let mut run = Run::new(
-            Cluster::new(self.seed, self.setup.clone()),
-            self.draw.clone(),
-        );
+    fn execute_schedule(&self, schedule: &[Entry]) -> Totals {
+        let cluster = Cluster::new(self.seed, self.setup.clone());
+        let mut run = Run::new(cluster, self.draw.clone());
         let result = self.simulate(&mut run, schedule);
-        let Cluster {
-            mut world,
-            mut totals,
-            is_lossless,
-            ..
-        } = run.cluster;
+        let (mut world, mut totals) = (run.cluster.world, run.cluster.totals);
         world.note(HostId(0), format_args!("end of {:?}", self.setup));
-        totals.add("run: lossless", is_lossless.into());
+        totals.add("run: lossless", run.cluster.is_lossless.into());
         let (outcome, history) = (&mut totals.outcome, &world.clients.history);
         outcome.acknowledged += history.acknowledged;
         outcome.confirmed += history.confirmed;
         (outcome.result, outcome.elapsed) = (result, world.elapsed());
         outcome.log = core::mem::take(world.log_mut());
-        (totals, run.nemesis.record)
+        totals
     }
 
     fn simulate(&self, run: &mut Run, schedule: &[Entry]) -> Result<(), SimError> {
@@ -156,11 +139,9 @@ fn perform(run: &mut Run, entries: Vec<Entry>) -> Result<(), SimError> {
     Ok(())
 }
 
-/// Returns the first words of an error, without the numbers of nodes and keys.
-fn kind_of(error: &SimError) -> String {
-    let text = error.to_string();
-    text.chars()
-        .filter(char::is_ascii_alphabetic)
-        .take(24)
-        .collect()
+/// Returns the first words of a run's error, without the numbers of nodes and keys.
+fn kind_of(outcome: &Outcome) -> Option<String> {
+    let text = outcome.result.as_ref().err()?.to_string();
+    let letters = text.chars().filter(char::is_ascii_alphabetic);
+    Some(letters.take(24).collect())
 }

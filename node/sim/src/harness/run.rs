@@ -2,13 +2,10 @@
 
 use core::time::Duration;
 
-use shoal_simnet::HostId;
-
 use super::cluster::Cluster;
-use super::nemesis::Nemesis;
+use super::nemesis::{DueProcedure, Nemesis};
 use super::operator::Operator;
 use super::safety::Safety;
-use super::schedule::{Entry, Procedure};
 use super::workloads::Workloads;
 use crate::draw::Draw;
 use crate::world::SimError;
@@ -31,11 +28,9 @@ pub(super) struct Run {
 impl Run {
     pub(super) fn new(cluster: Cluster, draw: Draw) -> Self {
         let mut operator = Operator::default();
-        operator.policy = cluster
-            .setup
-            .management
-            .map(|it| it.policy)
-            .unwrap_or_default();
+        if let Some(management) = cluster.setup.management {
+            operator.policy = management.policy;
+        }
         Self {
             cluster,
             operator,
@@ -49,16 +44,12 @@ impl Run {
     }
 
     /// Executes the schedule up to its next procedure. Returns `None` after the last repair.
-    pub(super) fn next_procedure(
-        &mut self,
-    ) -> Result<Option<(Procedure, HostId, Entry)>, SimError> {
+    pub(super) fn next_procedure(&mut self) -> Result<Option<DueProcedure>, SimError> {
         while !self.nemesis.is_done() {
             self.tick(self.cluster.setup.tick)?;
-            let procedure = self
-                .nemesis
-                .poll(&mut self.cluster, &mut self.operator, false)?;
-            if procedure.is_some() {
-                return Ok(procedure);
+            let (cluster, operator) = (&mut self.cluster, &mut self.operator);
+            if let Some(procedure) = self.nemesis.poll(cluster, operator, false)? {
+                return Ok(Some(procedure));
             }
         }
         Ok(None)
@@ -69,15 +60,11 @@ impl Run {
         let end = self.cluster.world.now() + time;
         while self.cluster.world.now() < end {
             // Without clients, only the checks and the operator need ticks.
-            let tick = self
-                .cluster
-                .setup
-                .tick
-                .max(Duration::from_millis(50) * self.is_stopped.into());
+            let shortest = Duration::from_millis(50) * self.is_stopped.into();
+            let tick = self.cluster.setup.tick.max(shortest);
             self.tick(tick.min(end - self.cluster.world.now()))?;
             if self.is_interruptible {
-                self.nemesis
-                    .poll(&mut self.cluster, &mut self.operator, true)?;
+                (self.nemesis).poll(&mut self.cluster, &mut self.operator, true)?;
             }
         }
         Ok(())

@@ -16,6 +16,13 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time after which a tool gives up on a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Sends commands whose arguments are separated by spaces. Returns `None` if the node is down.
+pub(super) fn open_session(world: &mut World, host: HostId, lines: &[String]) -> Option<Session> {
+    let words = Vec::from_iter(lines.iter().map(|it| Vec::from_iter(it.split(' '))));
+    let commands = Vec::from_iter(words.iter().map(Vec::as_slice));
+    Session::open(world, host, &commands)
+}
+
 /// A command that awaits its reply.
 pub(super) struct Command {
     host: HostId,

@@ -2,13 +2,14 @@
 
 use core::time::Duration;
 
+use shoal_gossip::Gossip;
 use shoal_simnet::HostId;
 use shoal_slots::{ClusterState, SLOT_COUNT, SlotSet};
 
 use super::task::Task;
 use crate::disk::Loss;
 use crate::harness::cluster::{Cluster, TIMEOUT};
-use crate::harness::fault::{Fault, partition, repair_all};
+use crate::harness::fault::{Fault, partition};
 use crate::harness::recovery::recover;
 use crate::node::EXACT;
 use crate::world::{SimError, World};
@@ -22,10 +23,7 @@ const ISOLATION: Duration = Duration::from_secs(20);
 /// Tests read leases: the primary keeps its readers, and has the slowest clock or a sleeping one.
 pub(super) fn depose(task: &mut Task<'_>, host: HostId, lasts: Duration) -> Result<(), SimError> {
     let cluster = &mut task.run.cluster;
-    let (primary, timeout) = (
-        cluster.primary_of(host).unwrap_or(host),
-        cluster.setup.node_timeout(),
-    );
+    let primary = cluster.primary_of(host).unwrap_or(host);
     let mut others = cluster.shuffled(&mut task.draw);
     others.retain(|it| *it != primary);
     let lists = cluster.world.clients.appenders.lists.iter_mut();
@@ -36,41 +34,32 @@ pub(super) fn depose(task: &mut Task<'_>, host: HostId, lasts: Duration) -> Resu
     if sleeps {
         cluster.world.suspend_machine(primary);
     } else {
-        cluster
-            .world
-            .set_clock_rate(primary, cluster.setup.slowest_clock.unwrap_or(EXACT));
+        let rate = cluster.setup.slowest_clock.unwrap_or(EXACT);
+        cluster.world.set_clock_rate(primary, rate);
         if task.draw.one_in(4) {
             cluster.send(others[0], "CLUSTER FAILOVER");
             task.pause(Duration::from_millis(40))?;
         }
     }
     let cluster = &mut task.run.cluster;
-    cluster
-        .world
-        .note(primary, format_args!("> cut off, asleep: {sleeps}"));
-    cluster
-        .world
-        .network_mut()
-        .partition(&[&[primary], &others]);
+    cluster.note(primary, format_args!("> cut off, asleep: {sleeps}"));
+    let network = cluster.world.network_mut();
+    network.partition(&[&[primary], &others]);
     if task.draw.one_in(4) {
         cluster.send(others[0], "CLUSTER CONFIG-SET sync-read-lease 0");
     }
     if !sleeps && !task.draw.one_in(3) {
-        others
-            .iter()
-            .for_each(|it| _ = cluster.send(*it, "CLUSTER FAILOVER FORCE"));
+        cluster.send_all(&others, "CLUSTER FAILOVER FORCE");
     }
-    task.run.advance(timeout * if sleeps { 3 } else { 1 })?;
-    task.run
-        .nemesis
-        .repair_later(task.world().now() + lasts, Fault::Partition, primary);
+    let timeouts = if sleeps { 3 } else { 1 };
+    task.run.advance(task.node_timeout() * timeouts)?;
+    task.repair_after(lasts, Fault::Partition, primary);
     task.run.cluster.world.resume_process(primary)
 }
 
 pub(super) fn isolate_leader(task: &mut Task<'_>) -> Result<(), SimError> {
-    task.run.nemesis.cancel_repairs();
-    repair_all(&mut task.run.cluster)?;
-    task.run.advance(task.run.cluster.setup.node_timeout())?;
+    task.repair_all()?;
+    task.run.advance(task.node_timeout())?;
     if let Some((leader, _)) = task.run.cluster.autopilot() {
         partition(&mut task.run.cluster, &[leader], &mut task.draw);
     }
@@ -78,8 +67,8 @@ pub(super) fn isolate_leader(task: &mut Task<'_>) -> Result<(), SimError> {
 }
 
 pub(super) fn fail_minority(task: &mut Task<'_>, lasts: Duration) -> Result<(), SimError> {
-    let timeout = task.run.cluster.setup.node_timeout();
-    if task.run.nemesis.record.len() > 1 {
+    let timeout = task.node_timeout();
+    if task.run.cluster.totals.incidents.len() > 1 {
         restore_voters(task)?;
     }
     task.pause(timeout)?;
@@ -87,13 +76,9 @@ pub(super) fn fail_minority(task: &mut Task<'_>, lasts: Duration) -> Result<(), 
     let (cluster, mut isolated) = (&mut task.run.cluster, Vec::new());
     cluster.is_lossless = false;
     for victim in victims.iter().copied() {
-        cluster.totals.add(
-            "check: failover time",
-            cluster.world.owns_slots(victim).into(),
-        );
-        cluster
-            .world
-            .note(victim, format_args!("> fails with a minority"));
+        let failovers = cluster.world.owns_slots(victim).into();
+        cluster.totals.add("check: failover time", failovers);
+        cluster.note(victim, "> fails with a minority");
         match task.draw.below(3) {
             0 => cluster.crash(victim, Loss::Unsynced),
             1 => cluster.world.suspend_process(victim),
@@ -118,9 +103,7 @@ pub(super) fn fail_minority(task: &mut Task<'_>, lasts: Duration) -> Result<(), 
     );
     for victim in victims {
         for fault in [Fault::Crash, Fault::StallProcess, Fault::Partition] {
-            task.run
-                .nemesis
-                .repair_later(task.world().now() + lasts, fault, victim);
+            task.repair_after(lasts, fault, victim);
         }
     }
     Ok(())
@@ -128,14 +111,13 @@ pub(super) fn fail_minority(task: &mut Task<'_>, lasts: Duration) -> Result<(), 
 
 /// Repairs all faults, and makes the cluster's voters complete again.
 fn restore_voters(task: &mut Task<'_>) -> Result<(), SimError> {
-    task.run.nemesis.cancel_repairs();
-    repair_all(&mut task.run.cluster)?;
+    task.repair_all()?;
     // Let earlier requests finish or time out.
-    task.run
-        .advance(Duration::from_secs(6) + task.run.cluster.setup.node_timeout())?;
+    let longest = Duration::from_secs(6) + task.node_timeout();
+    task.run.advance(longest)?;
     let cluster = &mut task.run.cluster;
     if has_lost_majority(cluster) {
-        (cluster.hosts().into_iter()).for_each(|it| _ = cluster.send(it, "CLUSTER RESETVOTERS"));
+        cluster.send_all(&cluster.hosts(), "CLUSTER RESETVOTERS");
     }
     recover(task.run)?;
     let cluster = &mut task.run.cluster;
@@ -146,12 +128,8 @@ fn restore_voters(task: &mut Task<'_>) -> Result<(), SimError> {
     })?;
     // Adding a voter again restores it if it has lost its state.
     let is_listed = |host| {
-        let gossip = cluster.world.gossip(host);
-        gossip.is_some_and(|it| {
-            it.authority()
-                .voters()
-                .is_some_and(|all| all.contains(&it.my_id()))
-        })
+        let is_voter = |it: &Gossip| Some(it.authority().voters()?.contains(&it.my_id()));
+        cluster.world.gossip(host).and_then(is_voter) == Some(true)
     };
     let mut voters = cluster.hosts();
     voters.sort_by_key(|it| (!is_listed(*it), Some(*it) != cluster.setup.arbiter));
@@ -162,22 +140,13 @@ fn restore_voters(task: &mut Task<'_>) -> Result<(), SimError> {
 /// Returns whether too many voters have lost their state for the others to remove them. That
 /// includes a voter whose addition is stored but not committed. After such a removal, one is enough.
 fn has_lost_majority(cluster: &Cluster) -> bool {
-    let has_removed = cluster
-        .totals
-        .counts
-        .keys()
-        .any(|it| it.starts_with("operation: Del"));
-    let mut views = cluster
-        .world
-        .running_hosts()
-        .filter_map(|it| cluster.world.control(it)?.voters());
-    views.any(|voters| {
+    let (world, mut names) = (&cluster.world, cluster.totals.counts.keys());
+    let has_removed = names.any(|it| it.starts_with("operation: Del"));
+    let controls = world.running_hosts().filter_map(|it| world.control(it));
+    controls.filter_map(|it| it.voters()).any(|voters| {
         voters.agreement().record().is_some_and(|record| {
-            let lost = record
-                .voters()
-                .keys()
-                .filter(|id| voters.has_lost_state(id));
-            let lost = lost.count();
+            let ids = record.voters().keys();
+            let lost = ids.filter(|id| voters.has_lost_state(id)).count();
             2 * lost >= record.voters().len()
                 || lost > 0 && has_removed
                 || voters.agreement().needs_retry()
@@ -195,16 +164,11 @@ fn choose_victims(task: &mut Task<'_>) -> (Vec<HostId>, Vec<HostId>) {
     let (wanted, mut victims) = (1 + draw.below(3) as usize, Vec::new());
     for host in others.clone() {
         let (mut votes, mut quorum, mut slots) = (0, 0, SlotSet::new());
-        for gossip in others
-            .iter()
-            .filter(|it| **it != host)
-            .filter_map(|it| world.gossip(*it))
-        {
+        let rest = others.iter().filter(|it| **it != host);
+        for gossip in rest.filter_map(|it| world.gossip(*it)) {
             let me = gossip.myself();
-            (votes, quorum) = (
-                votes + usize::from(gossip.is_voter(&me.id)),
-                gossip.quorum(),
-            );
+            votes += usize::from(gossip.is_voter(&me.id));
+            quorum = gossip.quorum();
             slots.union_with(&gossip.slots_of(&me.primary.unwrap_or(me.id)));
         }
         if victims.len() < wanted && votes >= quorum && slots.is_full() {

@@ -24,10 +24,8 @@ pub(super) fn flush(task: &mut Task<'_>, host: HostId) -> Result<(), SimError> {
     let primary = task.run.cluster.primary_of(host).unwrap_or(host);
     task.run.is_stopped = true;
     let reply = task.call(primary, "FLUSHALL")?;
-    ensure!(
-        reply.is_some_and(|it| it.as_error().is_none()),
-        "{primary} refuses FLUSHALL"
-    );
+    let is_flushed = reply.is_some_and(|it| it.as_error().is_none());
+    ensure!(is_flushed, "{primary} refuses FLUSHALL");
     let slots = claimed_slots(task.world(), primary);
     task.run.cluster.deletions.push((slots, true));
     Ok(())
@@ -38,12 +36,9 @@ pub(super) fn flush(task: &mut Task<'_>, host: HostId) -> Result<(), SimError> {
 pub(super) fn squeeze_memory(task: &mut Task<'_>, host: HostId) -> Result<(), SimError> {
     let policy = task.draw.pick(&["volatile-random", "noeviction"]);
     let before = claimed_slots(task.world(), host);
-    (task.run.cluster).send(
-        host,
-        &format!("CONFIG SET maxmemory-policy {policy} maxmemory 1"),
-    );
-    task.run
-        .advance(task.run.cluster.setup.node_timeout() / 20)?;
+    let command = format!("CONFIG SET maxmemory-policy {policy} maxmemory 1");
+    task.run.cluster.send(host, &command);
+    task.run.advance(task.node_timeout() / 20)?;
     task.run.cluster.send(host, "CONFIG SET maxmemory 0");
     let slots = match policy {
         "noeviction" => SlotSet::new(),
@@ -59,23 +54,19 @@ pub(super) fn set_slot(task: &mut Task<'_>, host: HostId) -> Result<(), SimError
     else {
         return Ok(());
     };
-    let other = if host == migration.source {
-        migration.target
-    } else {
-        migration.source
-    };
+    let (source, target) = (migration.source, migration.target);
+    let other = if host == source { target } else { source };
     let (slot, state) = (migration.slots[0], newest_state(&mut cluster.world, host));
     let (action, node) = match task.draw.below(3) {
         // Outside of a migration, this command discards the slot's keys, as it does in Redis.
-        0 if !state.is_empty() && !is_final(&state) => ("NODE", migration.target),
+        0 if !state.is_empty() && !is_final(&state) => ("NODE", target),
         1 => ("MIGRATING", other),
         _ => ("IMPORTING", other),
     };
     if let Some(id) = cluster.machine(node).id {
         cluster.send(host, &format!("CLUSTER SETSLOT {slot} {action} {id}"));
     }
-    task.run
-        .advance(task.run.cluster.setup.node_timeout() / 5)?;
+    task.run.advance(task.node_timeout() / 5)?;
     task.call(host, &format!("CLUSTER SETSLOT {slot} STABLE"))
         .map(drop)
 }
@@ -84,39 +75,29 @@ pub(super) fn set_slot(task: &mut Task<'_>, host: HostId) -> Result<(), SimError
 pub(super) fn toggle_aof(task: &mut Task<'_>) -> Result<(), SimError> {
     let (cluster, host) = (&mut task.run.cluster, HostId(0));
     let (enables, starts) = (!cluster.setup.has_aof(), cluster.world.starts_of(host));
-    let line = if enables {
-        "appendonly yes"
-    } else {
-        "appendonly no"
+    let (line, persistence) = match enables {
+        // Only the presence of an AOF matters to the checks of such a run.
+        true => ("appendonly yes", Persistence::Aof("")),
+        false => ("appendonly no", Persistence::None),
     };
     if !cluster.send(host, &format!("CONFIG SET {line}")) {
         return Ok(());
     }
     // The rewrite may have to wait for earlier operations on a slow disk.
     task.run.advance_until(TIMEOUT, |cluster| {
-        let replies = cluster
-            .world
-            .send_commands(host, &[&["INFO", "persistence"]]);
-        let info = String::from_utf8_lossy(
-            replies
-                .first()
-                .and_then(|it| it.as_bytes())
-                .unwrap_or_default(),
-        );
+        let world = &mut cluster.world;
+        let replies = world.send_commands(host, &[&["INFO", "persistence"]]);
+        let info = replies.first().and_then(|it| it.as_bytes());
+        let info = String::from_utf8_lossy(info.unwrap_or_default());
         let is_pending = enables
-            && cluster.world.starts_of(host) == starts
+            && world.starts_of(host) == starts
             && !AOF_IS_READY.iter().all(|it| info.contains(it));
         is_pending.then(|| "the AOF was not re-enabled in time".into())
     })?;
     let cluster = &mut task.run.cluster;
     if cluster.world.starts_of(host) == starts {
         cluster.world.append_conf(host, &format!("{line}\n"));
-        // Only the presence of an AOF matters to the checks of such a run.
-        cluster.setup.persistence = if enables {
-            Persistence::Aof("")
-        } else {
-            Persistence::None
-        };
+        cluster.setup.persistence = persistence;
     }
     Ok(())
 }

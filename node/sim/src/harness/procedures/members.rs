@@ -14,23 +14,15 @@ use crate::world::SimError;
 
 pub(super) fn reset_replica(task: &mut Task<'_>, host: HostId) -> Result<(), SimError> {
     let replica = task.run.cluster.replica_near(host);
-    let (id, mode) = (
-        task.world().id_of(replica),
-        task.draw.pick(&["SOFT", "HARD"]),
-    );
-    let Some(id) = id.filter(|_| !is_primary(task.world(), replica)) else {
+    let mode = task.draw.pick(&["SOFT", "HARD"]);
+    let world = task.world();
+    let Some(id) = world.id_of(replica).filter(|_| !is_primary(world, replica)) else {
         return Ok(());
     };
     task.run.cluster.has_changed_members = true;
     // The reset fails if the replica has just been promoted.
     if task.step(replica, &format!("CLUSTER RESET {mode}"))? {
-        for other in task
-            .run
-            .cluster
-            .hosts()
-            .into_iter()
-            .filter(|it| *it != replica)
-        {
+        for other in task.run.cluster.hosts_where(|it, _| it != replica) {
             task.step(other, &format!("CLUSTER FORGET {id}"))?;
         }
         task.pause(Duration::from_secs(3))?;
@@ -70,15 +62,11 @@ pub(super) fn forget(task: &mut Task<'_>, host: HostId) -> Result<(), SimError> 
     cluster.may_overflow |= cluster.has_small_nodes();
     cluster.crash(host, Loss::Nothing);
     task.run.advance(timeout * 3)?;
-    if let Some(primary) = task
-        .run
-        .cluster
-        .primary_of(host)
-        .filter(|_| !task.world().is_running(host))
+    let cluster = &mut task.run.cluster;
+    if let Some(primary) = cluster.primary_of(host)
+        && !cluster.world.is_running(host)
     {
-        task.run
-            .cluster
-            .send(primary, &format!("CLUSTER DELVOTER {id}"));
+        cluster.send(primary, &format!("CLUSTER DELVOTER {id}"));
         task.run.advance(timeout / 2)?;
         let is_forgotten = task.run.cluster.world.forget_node(id)?;
         task.run.cluster.removed = Some(Removed {

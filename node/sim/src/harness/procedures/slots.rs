@@ -13,7 +13,7 @@ use shoal_slots::Slot;
 
 use super::task::Task;
 use crate::harness::cluster::TIMEOUT;
-use crate::harness::machine::is_primary;
+use crate::harness::machine::{is_primary, moving_slots};
 use crate::harness::recovery;
 use crate::node::CLIENT_PORT;
 use crate::world::{SimError, World};
@@ -94,23 +94,17 @@ fn move_keys(
         let keys = match reply.as_ref().and_then(Frame::as_items) {
             None => break,
             Some([]) => return Ok(true),
-            Some(keys) => Vec::from_iter(
-                keys.iter()
-                    .filter_map(Frame::as_bytes)
-                    .map(String::from_utf8_lossy),
-            ),
+            Some(keys) => keys.iter().filter_map(Frame::as_bytes),
         };
+        let keys = Vec::from_iter(keys.map(String::from_utf8_lossy));
         task.pause(Duration::from_millis(10))?;
-        let option = if direction == Direction::Forward {
-            " REPLACE"
-        } else {
-            ""
+        let option = match direction {
+            Direction::Forward => " REPLACE",
+            Direction::Back => "",
         };
+        let names = keys.join(" ");
         // The two spaces enclose the empty key that `KEYS` requires.
-        let command = format!(
-            "MIGRATE {to} {CLIENT_PORT}  0 5000{option} KEYS {}",
-            keys.join(" ")
-        );
+        let command = format!("MIGRATE {to} {CLIENT_PORT}  0 5000{option} KEYS {names}");
         let Some(reply) = task.call(from, &command)? else {
             break;
         };
@@ -133,8 +127,7 @@ fn move_keys(
 pub(super) fn fix_all_slots(task: &mut Task<'_>) -> Result<(), SimError> {
     recovery::recover(task.run)?;
     // A primary that was unreachable until now may still be replaced by its replica.
-    task.run
-        .advance(task.run.cluster.setup.node_timeout() * 3)?;
+    task.run.advance(task.node_timeout() * 3)?;
     for _ in 0..20 {
         if fix_open_slots(task)? {
             return Ok(());
@@ -142,9 +135,8 @@ pub(super) fn fix_all_slots(task: &mut Task<'_>) -> Result<(), SimError> {
         task.run.advance(Duration::from_secs(1))?;
     }
     let open = open_slots(task.world());
-    Err(SimError::Wrong(format!(
-        "slots are still migrating or importing: {open:?}"
-    )))
+    let text = format!("slots are still migrating or importing: {open:?}");
+    Err(SimError::Wrong(text))
 }
 
 /// Tries to close all open slots, and returns whether that succeeded.
@@ -160,16 +152,14 @@ pub(super) fn fix_open_slots(task: &mut Task<'_>) -> Result<bool, SimError> {
 
 fn fix(task: &mut Task<'_>, slot: Slot) -> Result<bool, SimError> {
     let (world, close) = (task.world(), format!("CLUSTER SETSLOT {slot} STABLE"));
-    let (owners, mut importing): (Vec<_>, Vec<_>) = primaries(world)
-        .into_iter()
-        .partition(|it| owns(world, *it, slot));
+    let is_owner = |host: &HostId| owns(world, *host, slot);
+    let (owners, mut importing): (Vec<_>, _) = primaries(world).into_iter().partition(is_owner);
     let [owner] = owners[..] else {
         return Ok(false);
     };
     importing.retain(|host| open_slots_of(world, *host).contains(&slot));
-    let migration = world
-        .gossip(owner)
-        .and_then(|it| it.migrating().find(|it| it.0 == slot));
+    let view = world.gossip(owner);
+    let migration = view.and_then(|it| it.migrating().find(|it| it.0 == slot));
     let target = migration.and_then(|(_, id)| task.run.cluster.host_of(id));
     let target = target.filter(|it| importing.contains(it));
     for host in importing.into_iter().filter(|it| Some(*it) != target) {
@@ -194,11 +184,8 @@ fn primaries(world: &World) -> Vec<HostId> {
 }
 
 fn open_slots(world: &World) -> BTreeSet<Slot> {
-    BTreeSet::from_iter(
-        primaries(world)
-            .into_iter()
-            .flat_map(|it| open_slots_of(world, it)),
-    )
+    let hosts = primaries(world).into_iter();
+    hosts.flat_map(|it| open_slots_of(world, it)).collect()
 }
 
 /// Returns the slots that a node migrates or imports, or has keys in without owning them.
@@ -208,9 +195,6 @@ fn open_slots_of(world: &World, host: HostId) -> Vec<Slot> {
     };
     let is_foreign =
         |slot: &Slot| data.keyspace().count_keys_in_slot(*slot) > 0 && !owns(world, host, *slot);
-    let states = gossip
-        .migrating()
-        .chain(gossip.importing())
-        .map(|(slot, _)| slot);
-    states.chain(Slot::all().filter(is_foreign)).collect()
+    let foreign = Slot::all().filter(is_foreign);
+    moving_slots(gossip).chain(foreign).collect()
 }

@@ -6,8 +6,10 @@ use shoal_resp::Frame;
 use shoal_simnet::HostId;
 
 use crate::draw::Draw;
+use crate::harness::fault::{Fault, repair_all};
 use crate::harness::run::Run;
-use crate::world::{Session, SimError, World};
+use crate::harness::tool::open_session;
+use crate::world::{SimError, World};
 
 const REPLY_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -19,6 +21,22 @@ pub(super) struct Task<'a> {
 impl Task<'_> {
     pub(super) const fn world(&self) -> &World {
         &self.run.cluster.world
+    }
+
+    pub(super) const fn node_timeout(&self) -> Duration {
+        self.run.cluster.setup.node_timeout()
+    }
+
+    /// Ends all faults now.
+    pub(super) fn repair_all(&mut self) -> Result<(), SimError> {
+        self.run.nemesis.cancel_repairs();
+        repair_all(&mut self.run.cluster)
+    }
+
+    /// Ends a fault at `host` after `delay`.
+    pub(super) fn repair_after(&mut self, delay: Duration, fault: Fault, host: HostId) {
+        let due = self.world().now() + delay;
+        self.run.nemesis.repair_later(due, fault, host);
     }
 
     /// Advances time by a random part of `longest`.
@@ -42,12 +60,8 @@ impl Task<'_> {
     pub(super) fn call(&mut self, host: HostId, commands: &str) -> Result<Option<Frame>, SimError> {
         let world = &mut self.run.cluster.world;
         world.note(host, format_args!("operator sends {commands}"));
-        let commands = Vec::from_iter(commands.split("; ").map(|it| Vec::from_iter(it.split(' '))));
-        let Some(mut session) = Session::open(
-            world,
-            host,
-            &Vec::from_iter(commands.iter().map(Vec::as_slice)),
-        ) else {
+        let commands = Vec::from_iter(commands.split("; ").map(String::from));
+        let Some(mut session) = open_session(world, host, &commands) else {
             return Ok(None);
         };
         let (mut replies, deadline) = (Vec::new(), world.now() + REPLY_TIMEOUT);
@@ -73,9 +87,7 @@ impl Task<'_> {
     /// command succeeded.
     pub(super) fn step(&mut self, host: HostId, command: &str) -> Result<bool, SimError> {
         self.pause(Duration::from_millis(20))?;
-        Ok(!self.abandons()
-            && self
-                .call(host, command)?
-                .is_some_and(|it| it.as_error().is_none()))
+        let is_success = |reply: Frame| reply.as_error().is_none();
+        Ok(!self.abandons() && self.call(host, command)?.is_some_and(is_success))
     }
 }

@@ -7,7 +7,7 @@ use shoal_resp::{Decoder, Frame, Limits};
 use shoal_simnet::HostId;
 use shoal_slots::{Instant, Slot};
 
-use super::{Args, encode, split};
+use super::{Args, decode, encode, split};
 use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
 use crate::world::{Connection, SimError, World};
@@ -36,9 +36,7 @@ const REFUSALS: [&str; 14] = [
 
 pub(super) fn is_refusal(reply: &Frame) -> bool {
     let error = reply.as_error().unwrap_or_default();
-    REFUSALS
-        .iter()
-        .any(|start| error.starts_with(start.as_bytes()))
+    REFUSALS.iter().any(|it| error.starts_with(it.as_bytes()))
 }
 
 /// The result of [`Client::poll`].
@@ -108,29 +106,29 @@ impl Client {
             return Ok(Progress::Waiting);
         }
         let world = &mut cluster.world;
-        link.receive(world)?;
+        let received = world.receive(link.connection);
+        link.input.extend_from_slice(&received);
+        while let Some(frame) = decode(&mut link.decoder, &mut link.input)? {
+            link.replies.push(frame);
+        }
         if link.awaited > 0 && link.replies.len() >= link.awaited {
             let count = core::mem::take(&mut link.awaited);
             let replies: Vec<Frame> = link.replies.drain(..count).collect();
             if replies.iter().any(is_refusal) {
-                let is_handshake = link.calls == 1;
+                let progress = match link.calls {
+                    1 => Progress::Waiting,
+                    _ => Progress::Refused,
+                };
                 self.disconnect(world);
-                return Ok(if is_handshake {
-                    Progress::Waiting
-                } else {
-                    Progress::Refused
-                });
+                return Ok(progress);
             }
             if link.calls > 1 {
                 self.due = now + Duration::from_millis(draw.below(self.think_millis + 1).into());
                 return Ok(Progress::Replied(replies));
             }
             let is_accepted = replies.iter().all(|it| it.as_error().is_none());
-            ensure!(
-                is_accepted,
-                "{} fails the handshake: {replies:?}",
-                self.host
-            );
+            let host = self.host;
+            ensure!(is_accepted, "{host} fails the handshake: {replies:?}");
             self.due = now;
         }
         if !world.is_connected(link.connection) || link.awaited > 0 && now >= self.due {
@@ -148,13 +146,11 @@ impl Client {
         let mut hosts = world.hosts();
         hosts.retain(|host| {
             world.gossip(*host).is_some_and(|gossip| {
-                let me = gossip.myself();
-                let primary = if self.reads_replicas {
-                    me.primary
-                } else {
-                    Some(me.id)
-                };
-                primary.is_some() && gossip.slot_owner(self.slot) == primary
+                let (me, owner) = (gossip.myself(), gossip.slot_owner(self.slot));
+                match self.reads_replicas {
+                    true => owner.is_some() && owner == me.primary,
+                    false => owner == Some(me.id),
+                }
             })
         });
         // Without synchronous replication, reads on a former primary can be stale, which would look
@@ -177,10 +173,9 @@ impl Client {
             awaited: 0,
             calls: 0,
         });
-        let mode = if self.reads_replicas {
-            "READONLY"
-        } else {
-            "READWRITE"
+        let mode = match self.reads_replicas {
+            true => "READONLY",
+            false => "READWRITE",
         };
         self.call(world, &[split(mode), split(&format!("SELECT {}", self.db))]);
     }
@@ -224,17 +219,5 @@ impl Client {
             world.disconnect(link.connection);
         }
         self.due = world.now() + RECONNECT_DELAY;
-    }
-}
-
-impl Link {
-    fn receive(&mut self, world: &mut World) -> Result<(), SimError> {
-        self.input
-            .extend_from_slice(&world.receive(self.connection));
-        let invalid = |error| SimError::Wrong(format!("a reply is not valid RESP: {error}"));
-        while let Some(frame) = self.decoder.decode(&mut self.input).map_err(invalid)? {
-            self.replies.push(frame);
-        }
-        Ok(())
     }
 }

@@ -31,6 +31,7 @@ const WAKE_DELAY: Duration = Duration::from_millis(3);
 /// The longest time that a node needs, after its disk is repaired, to retry a failed AOF write.
 const RETRY_MAX: Duration = Duration::from_secs(1);
 
+#[derive(Default)]
 pub(crate) struct Durability {
     /// Whether `appendfsync` is `always`, and not `everysec`.
     is_always: bool,
@@ -51,17 +52,13 @@ impl Durability {
         world.inject_disk_bug();
         world.set_wake_delay(WAKE_DELAY);
         for key in (0..100).map(|n| format!("bulk:{n}")) {
-            world.ask(
-                PRIMARY,
-                &["SET", &key, "forty bytes or so, for snapshots to carry"],
-            )?;
+            let value = "forty bytes or so, for snapshots to carry";
+            world.ask(PRIMARY, &["SET", &key, value])?;
         }
         Ok(Self {
             is_always,
-            bounds: None,
             checked: (world.starts_of(PRIMARY), 0),
-            slow_until: Instant::ORIGIN,
-            retried_by: Instant::ORIGIN,
+            ..Self::default()
         })
     }
 
@@ -105,9 +102,8 @@ impl Workload for Durability {
             {
                 return Ok(());
             }
-            let until = self
-                .bounds
-                .map(|it| it[usize::from(power_losses != self.checked.1)]);
+            let has_lost_power = power_losses != self.checked.1;
+            let until = self.bounds.map(|it| it[usize::from(has_lost_power)]);
             let found = check(world, until)?;
             world.clients.history.reset_to(&found);
             world.clients.set_paused(false);
@@ -126,21 +122,18 @@ impl Workload for Durability {
 /// Checks that the primary has all writes acknowledged by `until`, and returns the value found for
 /// each key group. If `until` is `None`, writes may be lost but not partially applied.
 fn check(world: &mut World, until: Option<Instant>) -> Result<Vec<(Group, u64)>, SimError> {
-    let groups = world.clients.history.groups();
     let mut found = Vec::new();
-    for group in groups {
+    for group in world.clients.history.groups() {
         let (writer, kind) = group;
         let read = kind.read(writer);
         let read: Vec<&str> = read.iter().map(String::as_str).collect();
         let reply = world.ask(PRIMARY, &read)?;
         let number = number_in(PRIMARY, group, &reply)?;
         let allowed = world.clients.history.allowed(group, until);
-        if !allowed.contains(number) {
-            let text = format!(
-                "{PRIMARY} holds write {number} of key group {group:?}, expected {allowed:?}"
-            );
-            return Err(SimError::Wrong(text));
-        }
+        ensure!(
+            allowed.contains(number),
+            "{PRIMARY} holds write {number} of key group {group:?}, expected {allowed:?}"
+        );
         found.push((group, number));
     }
     Ok(found)

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use shoal_resp::Frame;
 use shoal_simnet::HostId;
 
-use super::Workload;
+use super::{Workload, number};
 use crate::draw::Draw;
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::harness::tool::Command;
@@ -63,54 +63,8 @@ impl Workload for Edits {
         Ok(())
     }
 
-    fn watch(&mut self, cluster: &mut Cluster) -> Result<(), SimError> {
-        self.poll(cluster)
-    }
-
-    fn verify(&mut self, cluster: &mut Cluster, _: &mut Draw) -> Result<(), SimError> {
-        let deadline = cluster.world.now() + TIMEOUT;
-        while let Some(problem) = self.find_problem(cluster) {
-            ensure!(
-                cluster.world.now() < deadline,
-                "the shared settings are wrong: {problem}"
-            );
-            cluster.run_for(Duration::from_millis(250))?;
-            self.poll(cluster)?;
-        }
-        Ok(())
-    }
-}
-
-impl Edits {
-    /// Sends up to three concurrent edits of different subjects, each to a random member.
-    fn begin(&mut self, cluster: &mut Cluster, draw: &mut Draw) {
-        for _ in 0..1 + draw.below(3) {
-            let subject = match draw.below(6) {
-                0..3 => Subject::User(draw.below(2)),
-                3..5 => Subject::Library(draw.below(2)),
-                _ => Subject::Option(draw.pick(&OPTIONS)),
-            };
-            let is_free = self.pending.iter().all(|it| it.1 != subject);
-            let Some(host) = cluster
-                .pick(draw, |it| cluster.is_member(it))
-                .filter(|_| is_free)
-            else {
-                continue;
-            };
-            self.last_value += 1;
-            let history = self.subjects.entry(subject).or_default();
-            let deletes = history.acknowledged.0.is_some() && draw.one_in(4);
-            let value = (!deletes).then_some(1000 + self.last_value);
-            history.uncertain.insert(value);
-            let words = subject.edit(value);
-            let words = Vec::from_iter(words.iter().map(String::as_str));
-            let command = Command::send(&mut cluster.world, host, &words);
-            self.pending.push((command, subject, value));
-        }
-    }
-
     /// Collects the replies, and checks the logins of the nodes that have begun to serve.
-    fn poll(&mut self, cluster: &mut Cluster) -> Result<(), SimError> {
+    fn watch(&mut self, cluster: &mut Cluster) -> Result<(), SimError> {
         for (mut command, subject, value) in core::mem::take(&mut self.pending) {
             let Some(result) = command.poll(&mut cluster.world) else {
                 self.pending.push((command, subject, value));
@@ -141,6 +95,46 @@ impl Edits {
         Ok(())
     }
 
+    fn verify(&mut self, cluster: &mut Cluster, _: &mut Draw) -> Result<(), SimError> {
+        let deadline = cluster.world.now() + TIMEOUT;
+        while let Some(problem) = self.find_problem(cluster) {
+            ensure!(
+                cluster.world.now() < deadline,
+                "the shared settings are wrong: {problem}"
+            );
+            cluster.run_for(Duration::from_millis(250))?;
+            self.watch(cluster)?;
+        }
+        Ok(())
+    }
+}
+
+impl Edits {
+    /// Sends up to three concurrent edits of different subjects, each to a random member.
+    fn begin(&mut self, cluster: &mut Cluster, draw: &mut Draw) {
+        for _ in 0..1 + draw.below(3) {
+            let subject = match draw.below(6) {
+                0..3 => Subject::User(draw.below(2)),
+                3..5 => Subject::Library(draw.below(2)),
+                _ => Subject::Option(draw.pick(&OPTIONS)),
+            };
+            let is_free = self.pending.iter().all(|it| it.1 != subject);
+            let member = cluster.pick(draw, |it| cluster.is_member(it));
+            let Some(host) = member.filter(|_| is_free) else {
+                continue;
+            };
+            self.last_value += 1;
+            let history = self.subjects.entry(subject).or_default();
+            let deletes = history.acknowledged.0.is_some() && draw.one_in(4);
+            let value = (!deletes).then_some(1000 + self.last_value);
+            history.uncertain.insert(value);
+            let words = subject.edit(value);
+            let words = Vec::from_iter(words.iter().map(String::as_str));
+            let command = Command::send(&mut cluster.world, host, &words);
+            self.pending.push((command, subject, value));
+        }
+    }
+
     /// Checks that a node has the passwords that were acknowledged before it was `started`.
     fn check_logins(
         &self,
@@ -158,13 +152,12 @@ impl Edits {
             let revoked = history.replaced.iter().map(|it| (*it, false));
             let current = current.filter(|_| history.uncertain.is_empty());
             for (password, is_valid) in revoked.chain(current.map(|it| (it, true))) {
-                if logs_in(&mut cluster.world, host, *user, password) != is_valid {
-                    return Err(SimError::Wrong(format!(
-                        "{host} serves with outdated users: the password {password} of user{user} \
-                         should be {}",
-                        if is_valid { "valid" } else { "revoked" }
-                    )));
-                }
+                ensure!(
+                    logs_in(&mut cluster.world, host, *user, password) == is_valid,
+                    "{host} serves with outdated users: the password {password} of user{user} \
+                     should be {}",
+                    if is_valid { "valid" } else { "revoked" }
+                );
                 cluster.count(match is_valid {
                     true => "check: new password after a start",
                     false => "check: revoked password after a start",
@@ -183,10 +176,8 @@ impl Edits {
         let hosts = Vec::from_iter(world.running_hosts());
         let users = Vec::from_iter(hosts.iter().map(|it| world.inspect(*it, &["ACL", "LIST"])));
         if let Some(index) = users.iter().position(|it| *it != users[0]) {
-            return Some(format!(
-                "{} and {} have different users",
-                hosts[0], hosts[index]
-            ));
+            let (one, other) = (hosts[0], hosts[index]);
+            return Some(format!("{one} and {other} have different users"));
         }
         for (subject, history) in &self.subjects {
             // An option that is not shared may have any value on each node.
@@ -195,10 +186,8 @@ impl Edits {
             }
             let values = hosts.iter().map(|it| subject.read(world, *it, history));
             let values = Vec::from_iter(values);
-            if !values
-                .iter()
-                .all(|it| *it == values[0] && history.allows(*it))
-            {
+            let is_right = |it: &Value| *it == values[0] && history.allows(*it);
+            if !values.iter().all(is_right) {
                 let expected = history.acknowledged.0;
                 return Some(format!("{subject:?} is {values:?} instead of {expected:?}"));
             }
@@ -210,29 +199,27 @@ impl Edits {
 impl Subject {
     /// Returns the command that gives the subject a value.
     fn edit(self, value: Value) -> Vec<String> {
-        let words = |text: String| Vec::from_iter(text.split(' ').map(String::from));
-        match (self, value) {
-            (Self::User(user), Some(password)) => words(format!(
-                "ACL SETUSER user{user} on resetpass >{password} +ping"
-            )),
-            (Self::User(user), None) => words(format!("ACL DELUSER user{user}")),
+        let mut code = None;
+        let text = match (self, value) {
+            (Self::User(user), Some(password)) => {
+                format!("ACL SETUSER user{user} on resetpass >{password} +ping")
+            }
+            (Self::User(user), None) => format!("ACL DELUSER user{user}"),
             (Self::Library(library), Some(suffix)) => {
-                let code = format!(
+                code = Some(format!(
                     "#!lua name=library{library}\n\
                      redis.register_function('f{suffix}', function() return 1 end)"
-                );
-                [words("FUNCTION LOAD REPLACE".into()), vec![code]].concat()
+                ));
+                "FUNCTION LOAD REPLACE".into()
             }
-            (Self::Library(library), None) => words(format!("FUNCTION DELETE library{library}")),
-            (Self::Option(name), Some(value)) => {
-                words(format!("CLUSTER CONFIG-SET {name} {value}"))
-            }
-            (Self::Option(name), None) => words(format!("CLUSTER CONFIG-UNSET {name}")),
-        }
+            (Self::Library(library), None) => format!("FUNCTION DELETE library{library}"),
+            (Self::Option(name), Some(value)) => format!("CLUSTER CONFIG-SET {name} {value}"),
+            (Self::Option(name), None) => format!("CLUSTER CONFIG-UNSET {name}"),
+        };
+        text.split(' ').map(String::from).chain(code).collect()
     }
 
     fn read(self, world: &mut World, host: HostId, history: &History) -> Value {
-        let number = |bytes: &[u8]| core::str::from_utf8(bytes).ok()?.parse().ok();
         match self {
             Self::User(user) => {
                 let values = history.uncertain.iter().chain([&history.acknowledged.0]);
@@ -244,11 +231,11 @@ impl Subject {
                 let reply = world.inspect(host, &["FUNCTION", "LIST", "LIBRARYNAME", &name])?;
                 let functions = reply.as_items()?.first()?.as_items()?.get(5)?.as_items()?;
                 let name = functions.first()?.as_items()?.get(1)?.as_bytes()?;
-                number(name.strip_prefix(b"f")?)
+                str::from_utf8(name.strip_prefix(b"f")?).ok()?.parse().ok()
             }
             Self::Option(name) => {
                 let reply = world.inspect(host, &["CONFIG", "GET", name])?;
-                number(reply.as_items()?.get(1)?.as_bytes()?)
+                number(reply.as_items()?.get(1)?)
             }
         }
     }

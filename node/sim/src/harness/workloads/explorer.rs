@@ -1,7 +1,7 @@
 //! A client that sends any command, including those whose result no model can predict.
 
 use super::client::{Client, Progress, is_refusal};
-use super::{Workload, split};
+use super::{Workload, split, transaction};
 use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
 use crate::harness::generator::{Effect, Generator, Scope, Target};
@@ -48,11 +48,10 @@ impl Workload for Explorer {
             self.is_altered = false;
             return Ok(());
         }
-        let mut commands = if draw.one_in(100) {
-            Generator::setup()
-        } else {
-            Vec::new()
-        };
+        let mut commands = Vec::new();
+        if draw.one_in(100) {
+            commands = Generator::setup();
+        }
         let target = Target {
             tag: self.tag,
             unix_millis: world.unix_millis(),
@@ -77,14 +76,10 @@ impl Workload for Explorer {
             commands.extend([set, split(&format!("DUMP {key}"))]);
         }
         if draw.one_in(5) {
-            commands.insert(0, split("MULTI"));
-            commands.push(split("EXEC"));
+            commands = transaction(commands);
         }
-        let texts: Vec<String> = commands.iter().map(super::describe).collect();
-        world.note(
-            self.client.host,
-            format_args!("explorer: {}", texts.join("; ")),
-        );
+        let text = Vec::from_iter(commands.iter().map(super::describe)).join("; ");
+        world.note(self.client.host, format_args!("explorer: {text}"));
         self.client.send(world, &commands);
         self.client.set_timer(world, draw.below(120));
         Ok(())

@@ -21,10 +21,8 @@ impl Lists {
     /// Starts one client for each of `lists`, which logs in and pauses for up to 400 ms.
     pub(crate) fn logged_in(cluster: &mut Cluster, lists: usize) -> Result<Self, SimError> {
         let (user, password) = (LOGIN[0], format!(">{}", LOGIN[1]));
-        cluster.ask_owner(
-            Slot::of_key(b""),
-            &["ACL", "SETUSER", user, "on", &password, "~*", "+@all"],
-        )?;
+        let create = ["ACL", "SETUSER", user, "on", &password, "~*", "+@all"];
+        cluster.ask_owner(Slot::of_key(b""), &create)?;
         for list in 0..lists {
             (cluster.world).add_appender(list, Kind::LoggedIn, Duration::from_millis(400));
         }
@@ -33,36 +31,23 @@ impl Lists {
 
     /// Starts writers, and readers of the primary and the replicas, for one list per shard.
     pub(crate) fn busy(cluster: &mut Cluster, draw: &mut Draw, is_strict: bool) -> Self {
+        use Kind::*;
         let kinds = match cluster.setup.mode {
-            SyncMode::No if is_strict => {
-                [Kind::Mixed, Kind::Mixed, Kind::Mixed, Kind::ReplicaReads]
-            }
+            SyncMode::No if is_strict => [Mixed, Mixed, Mixed, ReplicaReads],
             // A former primary can serve a stale read even after a planned failover.
-            SyncMode::No => [Kind::Appends; 4],
-            SyncMode::OptIn => [
-                Kind::OptedIn,
-                Kind::OptedIn,
-                Kind::OptedOut,
-                Kind::OptedInReplicaReads,
-            ],
-            _ => [
-                Kind::Mixed,
-                Kind::Mixed,
-                draw.pick(&[Kind::Mixed, Kind::OptedOut]),
-                Kind::ReplicaReads,
-            ],
+            SyncMode::No => [Appends; 4],
+            SyncMode::OptIn => [OptedIn, OptedIn, OptedOut, OptedInReplicaReads],
+            _ => [Mixed, Mixed, draw.pick(&[Mixed, OptedOut]), ReplicaReads],
         };
-        let (shards, think) = (
-            usize::from(cluster.setup.shards),
-            Duration::from_millis(120),
-        );
+        let shards = usize::from(cluster.setup.shards);
+        let think = Duration::from_millis(120);
         for (list, kind) in (0..shards).flat_map(|list| kinds.map(|kind| (list, kind))) {
             cluster.world.add_appender(list, kind, think);
         }
         // With leases, each shard has a second list, whose reader and writer a fault can separate.
         for list in (shards..2 * shards).filter(|_| cluster.setup.slowest_clock.is_some()) {
-            cluster.world.add_appender(list, Kind::Reads, think);
-            cluster.world.add_appender(list, Kind::OptedIn, think);
+            cluster.world.add_appender(list, Reads, think);
+            cluster.world.add_appender(list, OptedIn, think);
         }
         Self::register(cluster, is_strict)
     }
@@ -95,15 +80,13 @@ impl Workload for Lists {
                 cluster.count("check: a linearizable list");
             }
             let list = &mut cluster.world.clients.appenders.lists[index];
-            anomaly = anomaly.and(if is_checked {
-                list.check()
-            } else {
-                list.check_replies()
+            anomaly = anomaly.and(match is_checked {
+                true => list.check(),
+                false => list.check_replies(),
             });
-            cluster.totals.outcome.acknowledged += list.acknowledged();
-            cluster
-                .totals
-                .add("check: read of a replica", list.stale_reads);
+            let totals = &mut cluster.totals;
+            totals.outcome.acknowledged += list.acknowledged();
+            totals.add("check: read of a replica", list.stale_reads);
             // The hash tag keeps the key of the next round in the same slot.
             *list = List::new(format!("{}+", list.key));
         }

@@ -16,6 +16,10 @@ mod resharding;
 mod witnesses;
 mod writers;
 
+use core::str::FromStr;
+
+use bytes::BytesMut;
+use shoal_resp::{Decoder, Frame};
 use shoal_slots::Slot;
 
 use super::cluster::{Cluster, TAGS};
@@ -73,17 +77,12 @@ pub(super) fn random_commands(
     draw: &mut Draw,
     is_alone: bool,
 ) -> Result<Workloads, SimError> {
-    cluster
-        .busy_slots
-        .extend(TAGS.map(|tag| vec![Slot::of_key(tag.as_bytes())]));
+    cluster.add_busy_slots(TAGS.map(|tag| Slot::of_key(tag.as_bytes())));
     let [first, second, shared] = TAGS;
     if cluster.setup.has_ballast {
         for number in 0..8 {
-            let key = format!("ballast{number}{{{}}}", draw.pick(&TAGS));
-            cluster.ask_owner(
-                Slot::of_key(key.as_bytes()),
-                &["SETRANGE", &key, "20000", "x"],
-            )?;
+            let tag = draw.pick(&TAGS);
+            cluster.ask_key(&format!("SETRANGE ballast{number}{{{tag}}} 20000 x"))?;
         }
     }
     let mut workloads: Workloads = Vec::new();
@@ -122,6 +121,27 @@ fn split(command: &str) -> Args {
     command.split(' ').map(Vec::from).collect()
 }
 
+/// Converts words to the arguments of a command.
+fn words<T: Into<Vec<u8>>>(words: impl IntoIterator<Item = T>) -> Args {
+    words.into_iter().map(Into::into).collect()
+}
+
+/// Encloses commands in `MULTI` and `EXEC`.
+fn transaction(commands: impl IntoIterator<Item = Args>) -> Vec<Args> {
+    let queued = [split("MULTI")].into_iter().chain(commands);
+    queued.chain([split("EXEC")]).collect()
+}
+
+/// Parses a string that contains a number.
+fn number<T: FromStr>(frame: &Frame) -> Option<T> {
+    str::from_utf8(frame.as_bytes()?).ok()?.parse().ok()
+}
+
+fn decode(decoder: &mut Decoder, input: &mut BytesMut) -> Result<Option<Frame>, SimError> {
+    let invalid = |error| SimError::Wrong(format!("a reply is not valid RESP: {error}"));
+    decoder.decode(input).map_err(invalid)
+}
+
 fn encode(commands: &[Args]) -> Vec<u8> {
     let mut bytes = Vec::new();
     for args in commands {
@@ -133,8 +153,6 @@ fn encode(commands: &[Args]) -> Vec<u8> {
 
 /// Formats a command for the event log, with long arguments shortened.
 fn describe(args: &Args) -> String {
-    let words = args
-        .iter()
-        .map(|arg| arg[..arg.len().min(32)].escape_ascii().to_string());
-    words.collect::<Vec<_>>().join(" ")
+    let shorten = |arg: &Vec<u8>| arg[..arg.len().min(32)].escape_ascii().to_string();
+    Vec::from_iter(args.iter().map(shorten)).join(" ")
 }

@@ -53,9 +53,8 @@ impl Pipeline {
             (self.counter, self.is_counter_current) = (counter, true);
         } else if let Some(line) = reply.as_bytes().filter(|it| it.starts_with(b"id=")) {
             let line = String::from_utf8_lossy(line);
-            let memory = line
-                .split(' ')
-                .find_map(|it| it.strip_prefix("tot-mem=")?.parse().ok());
+            let mut fields = line.split(' ');
+            let memory = fields.find_map(|it| it.strip_prefix("tot-mem=")?.parse().ok());
             let is_bounded = memory.is_some_and(|it: usize| it <= MEMORY_MAX);
             ensure!(
                 is_bounded,
@@ -88,12 +87,9 @@ impl Workload for Pipeline {
             self.check(&reply, cluster.is_lossless)?;
         }
         if self.outstanding < WINDOW {
-            let batch = [
-                &format!("INCR counter{{{tag}}}"),
-                &format!("GET page{{{tag}}}"),
-                "CLIENT INFO",
-            ];
-            self.client.send(world, &batch.map(split));
+            let batch = format!("INCR counter{{{tag}}}; GET page{{{tag}}}; CLIENT INFO");
+            let batch = Vec::from_iter(batch.split("; ").map(split));
+            self.client.send(world, &batch);
             self.outstanding += batch.len();
             self.batches_left -= 1;
         }

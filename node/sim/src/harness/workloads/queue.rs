@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use shoal_resp::Frame;
 
 use super::client::{Client, Progress};
-use super::{Workload, split};
+use super::{Workload, number, split};
 use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
 use crate::world::SimError;
@@ -35,16 +35,6 @@ impl Queue {
             acknowledged: Vec::new(),
             delivered: BTreeSet::new(),
         }
-    }
-
-    fn read(&self, cluster: &mut Cluster, key: &str) -> Result<Vec<u64>, SimError> {
-        let reply = cluster.ask_owner(self.producer.slot, &["LRANGE", key, "0", "-1"])?;
-        reply
-            .as_items()
-            .unwrap_or_default()
-            .iter()
-            .map(job_in)
-            .collect()
     }
 }
 
@@ -88,8 +78,8 @@ impl Workload for Queue {
     }
 
     fn verify(&mut self, cluster: &mut Cluster, _: &mut Draw) -> Result<(), SimError> {
-        let taken = self.read(cluster, &self.taken)?;
-        let all = [taken.clone(), self.read(cluster, &self.ready)?].concat();
+        let taken = read(cluster, &self.taken)?;
+        let all = [taken.clone(), read(cluster, &self.ready)?].concat();
         ensure!(
             all.is_sorted_by(|a, b| a < b),
             "jobs are duplicated or reordered: {all:?}"
@@ -105,9 +95,12 @@ impl Workload for Queue {
     }
 }
 
+fn read(cluster: &mut Cluster, key: &str) -> Result<Vec<u64>, SimError> {
+    let reply = cluster.ask_key(&format!("LRANGE {key} 0 -1"))?;
+    reply.as_items().into_iter().flatten().map(job_in).collect()
+}
+
 fn job_in(reply: &Frame) -> Result<u64, SimError> {
-    let job = reply
-        .as_bytes()
-        .and_then(|it| str::from_utf8(it).ok()?.parse().ok());
+    let job = number(reply);
     job.ok_or_else(|| SimError::Wrong(format!("the queue has returned {reply:?} as a job")))
 }

@@ -7,12 +7,13 @@
 use std::collections::BTreeMap;
 
 use shoal_resp::Frame;
-use shoal_slots::{NodeId, Slot, SlotSet};
+use shoal_slots::{NodeId, SlotSet};
 
 use super::{Workload, number_in};
 use crate::clients::{Kind, slot_of};
 use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
+use crate::harness::machine::moving_slots;
 use crate::world::{SimError, World};
 
 /// The number of keys that are created once in each client's slot and never modified, so that every
@@ -33,7 +34,7 @@ pub(crate) struct Resharded {
 impl Resharded {
     pub(crate) fn start(cluster: &mut Cluster, writers: usize) -> Result<Self, SimError> {
         for key in (0..writers).flat_map(static_keys) {
-            cluster.ask_owner(Slot::of_key(key.as_bytes()), &["SET", &key, &key])?;
+            cluster.ask_key(&format!("SET {key} {key}"))?;
         }
         Ok(Self {
             writers,
@@ -52,22 +53,13 @@ impl Workload for Resharded {
         for gossip in world.running_hosts().filter_map(|it| world.gossip(it)) {
             let (me, mut slots) = (gossip.myself(), gossip.slots_of(&gossip.my_id()));
             let leads = !slots.is_empty();
-            slots.extend(
-                gossip
-                    .migrating()
-                    .chain(gossip.importing())
-                    .map(|(slot, _)| slot),
-            );
+            slots.extend(moving_slots(gossip));
             let before = self.seen.insert(me.id, (me.primary, slots.clone()));
-            if let Some(primary) = before
-                .and_then(|it| it.0)
-                .filter(|_| leads && !cluster.is_lossless)
-            {
+            if let Some((Some(primary), _)) = before.filter(|_| leads && !cluster.is_lossless) {
                 lost.union_with(&slots);
-                self.seen
-                    .get(&primary)
-                    .into_iter()
-                    .for_each(|it| lost.union_with(&it.1));
+                if let Some((_, former)) = self.seen.get(&primary) {
+                    lost.union_with(former);
+                }
             }
         }
         cluster.world.clients.history.allow_loss(&lost);
@@ -80,10 +72,8 @@ impl Workload for Resharded {
         for writer in (0..self.writers).filter(|it| !self.emptied.contains(slot_of(*it))) {
             for key in static_keys(writer) {
                 let found = cluster.ask_owner(slot_of(writer), &["GET", &key])?;
-                ensure!(
-                    found.as_bytes() == Some(key.as_bytes()),
-                    "{key} is lost: {found:?}"
-                );
+                let is_kept = found.as_bytes() == Some(key.as_bytes());
+                ensure!(is_kept, "{key} is lost: {found:?}");
             }
         }
         let world = &mut cluster.world;
@@ -99,9 +89,8 @@ fn check_group(world: &mut World, group: (usize, Kind)) -> Result<(), SimError> 
     let (writer, kind) = group;
     let read = kind.read(writer);
     let read: Vec<&str> = read.iter().map(String::as_str).collect();
-    let owner = world
-        .owner_of_slot(slot_of(writer))
-        .ok_or(SimError::TimedOut)?;
+    let owner = world.owner_of_slot(slot_of(writer));
+    let owner = owner.ok_or(SimError::TimedOut)?;
     let reply = world.ask(owner, &read)?;
     if !world.clients.history.is_certain(group) && matches!(reply, Frame::Array(_)) {
         return Ok(());

@@ -30,9 +30,7 @@ impl Writers {
             confirm: false,
             flush_every,
         });
-        cluster
-            .busy_slots
-            .extend((0..writers).map(|it| vec![slot_of(it)]));
+        cluster.add_busy_slots((0..writers).map(slot_of));
         Self
     }
 }

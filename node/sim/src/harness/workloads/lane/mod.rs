@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use shoal_resp::Frame;
 
 use super::client::{Client, Progress};
-use super::{Workload, split};
+use super::{Workload, number, split, words};
 use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
 use crate::harness::generator::Target;
@@ -47,8 +47,8 @@ pub(super) struct Lane {
     replica_reader: Option<Client>,
     /// The longest suspension of the replica reader's script, in round trips to the control plane.
     reader_waits: u32,
-    /// Whether that script is suspended before it reads, instead of halfway through.
-    reader_waits_first: bool,
+    /// Where that script is suspended: `first`, before it reads, or `halfway`.
+    reader_position: &'static str,
     /// The oldest operation whose state the replica reader may still see on its connection.
     reader_floor: usize,
     /// A client that blocks on a list which is empty between operations.
@@ -72,7 +72,7 @@ impl Lane {
         let operations = Operations::new(target, cluster.setup.extensions.catalog(), draw);
         if operations.has_functions {
             let load = ["FUNCTION", "LOAD", "REPLACE", &operation::library()];
-            model.execute(0, &[load.map(Vec::from).into()])?;
+            model.execute(0, &[words(load)])?;
             cluster.ask_primaries(&load)?;
         }
         let mut replica_reader = Client::new(tag, 300);
@@ -91,7 +91,7 @@ impl Lane {
             is_impatient: draw.one_in(3),
             replica_reader: draw.one_in(2).then_some(replica_reader),
             reader_waits: draw.pick(&[0, 0, 10, 50]),
-            reader_waits_first: draw.one_in(2),
+            reader_position: draw.pick(&["first", "halfway"]),
             reader_floor: 0,
             blocker: draw.one_in(4).then(|| Client::new(tag, 0)),
             subscriber: draw.one_in(4).then(|| Client::new(tag, 0)),
@@ -102,8 +102,8 @@ impl Lane {
         match self.writer.poll(cluster, draw)? {
             Progress::Ready if self.writer.is_new() => {
                 self.is_reading = true;
-                let dump = self.model.dump_command().map(Vec::from);
-                self.writer.call(&mut cluster.world, &[dump.into()]);
+                let dump = words(self.model.dump_command());
+                self.writer.call(&mut cluster.world, &[dump]);
             }
             Progress::Ready if draw.one_in(25) => {
                 self.writer.disconnect(&mut cluster.world);
@@ -128,15 +128,12 @@ impl Lane {
 
     fn send_operation(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Result<(), SimError> {
         if draw.one_in(4) {
-            self.operations.learn_payload(draw, &mut self.model)?;
+            self.operations.learn_dump(draw, &mut self.model)?;
         }
         let operation = self.operations.draw(draw, self.states.len() as u64);
+        let mut replies = self.model.execute(self.writer.db, &operation.commands)?;
         // A command that blocks would never be served, because the lane has no other writer.
-        let Some(expected) = self
-            .model
-            .execute(self.writer.db, &operation.commands)?
-            .pop()
-        else {
+        let Some(expected) = replies.pop() else {
             return Ok(());
         };
         self.states.push(self.model.state()?);
@@ -163,9 +160,8 @@ impl Lane {
         }
         if let Some(mismatch) = operation.mismatch(result, &expected) {
             let (tag, host) = (self.tag, self.writer.host);
-            return Err(SimError::Wrong(format!(
-                "lane {tag}: {host} has replied {mismatch}"
-            )));
+            let text = format!("lane {tag}: {host} has replied {mismatch}");
+            return Err(SimError::Wrong(text));
         }
         if operation.waits > 0 {
             self.note(cluster, "acknowledged");
@@ -193,10 +189,8 @@ impl Lane {
                 self.current = matching[0];
             }
         }
-        self.note(
-            cluster,
-            &format!("continues from operation {}", self.current),
-        );
+        let text = format!("continues from operation {}", self.current);
+        self.note(cluster, &text);
         self.model.restore(dump)
     }
 
@@ -204,10 +198,7 @@ impl Lane {
     fn find_operations(&mut self, dump: &Frame, source: &str) -> Result<Vec<usize>, SimError> {
         let state = self.model.state_of(dump)?;
         let numbers = 0..self.states.len();
-        let matching: Vec<usize> = numbers
-            .clone()
-            .filter(|it| self.states[*it] == state)
-            .collect();
+        let matching = Vec::from_iter(numbers.clone().filter(|it| self.states[*it] == state));
         if matching.is_empty() {
             let distance = |it: &usize| self.states[*it].symmetric_difference(&state).count();
             let closest = numbers.rev().min_by_key(distance).unwrap_or(0);
@@ -221,11 +212,7 @@ impl Lane {
         Ok(matching)
     }
 
-    fn step_replica_reader(
-        &mut self,
-        cluster: &mut Cluster,
-        draw: &mut Draw,
-    ) -> Result<(), SimError> {
+    fn step_reader(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Result<(), SimError> {
         let Some(reader) = &mut self.replica_reader else {
             return Ok(());
         };
@@ -238,18 +225,11 @@ impl Lane {
                 }
                 let waits = draw.below(self.reader_waits + 1);
                 if waits > 0 {
-                    cluster
-                        .world
-                        .note(host, format_args!("lane {tag}: read with {waits} waits"));
+                    cluster.note(host, format_args!("lane {tag}: read with {waits} waits"));
                     cluster.delay_control_plane(host, waits);
                 }
-                let mut dump = Vec::from(self.model.dump_command().map(Vec::from));
-                let position = if self.reader_waits_first {
-                    "first"
-                } else {
-                    "halfway"
-                };
-                dump.extend([waits.to_string().into(), position.into()]);
+                let mut dump = words(self.model.dump_command());
+                dump.extend(words([&waits.to_string(), self.reader_position]));
                 reader.call(&mut cluster.world, &[dump]);
             }
             Progress::Replied(replies) => {
@@ -288,28 +268,19 @@ impl Lane {
             && let Progress::Ready = subscriber.poll(cluster, draw)?
         {
             if subscriber.is_new() {
-                subscriber.call(
-                    &mut cluster.world,
-                    &[split(&format!("SUBSCRIBE lane-{tag}"))],
-                );
+                let subscribe = split(&format!("SUBSCRIBE lane-{tag}"));
+                subscriber.call(&mut cluster.world, &[subscribe]);
             }
-            let numbers = subscriber.take_frames().into_iter().filter_map(|message| {
-                str::from_utf8(message.as_items()?.last()?.as_bytes()?)
-                    .ok()?
-                    .parse()
-                    .ok()
-            });
+            let messages = subscriber.take_frames().into_iter();
+            let numbers = messages.filter_map(|it| number(it.as_items()?.last()?));
             self.observed.extend(numbers.map(|number| vec![number]));
         }
         Ok(())
     }
 
     fn note(&self, cluster: &mut Cluster, text: &str) {
-        let (tag, number) = (self.tag, self.states.len() - 1);
-        cluster.world.note(
-            self.writer.host,
-            format_args!("lane {tag} #{number}: {text}"),
-        );
+        let (host, tag, number) = (self.writer.host, self.tag, self.states.len() - 1);
+        cluster.note(host, format_args!("lane {tag} #{number}: {text}"));
     }
 }
 
@@ -317,21 +288,15 @@ impl Workload for Lane {
     fn step(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Result<(), SimError> {
         self.step_observers(cluster, draw)?;
         self.step_writer(cluster, draw)?;
-        self.step_replica_reader(cluster, draw)
+        self.step_reader(cluster, draw)
     }
 
     fn stop(&mut self, cluster: &mut Cluster) {
-        let world = &mut cluster.world;
-        self.writer.disconnect(world);
-        let others = [
-            &mut self.replica_reader,
-            &mut self.blocker,
-            &mut self.subscriber,
-        ];
-        others
-            .into_iter()
-            .flatten()
-            .for_each(|it| it.disconnect(world));
+        self.writer.disconnect(&mut cluster.world);
+        let readers = self.replica_reader.iter_mut().chain(&mut self.blocker);
+        for client in readers.chain(&mut self.subscriber) {
+            client.disconnect(&mut cluster.world);
+        }
     }
 
     fn verify(&mut self, cluster: &mut Cluster, _: &mut Draw) -> Result<(), SimError> {

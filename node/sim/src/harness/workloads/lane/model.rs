@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::BytesMut;
 use shoal_core::{ClientId, DataPlane, Extensions, PeerInfo};
+use shoal_resp::Frame::{Bulk, Integer};
 use shoal_resp::{Decoder, Frame, Limits};
 use shoal_slots::{Instant, Now};
 
 use crate::harness::setup::NODE_TIMEOUT;
-use crate::harness::workloads::{Args, encode, split};
+use crate::harness::workloads::{Args, encode, split, words};
 use crate::node::config::config;
 use crate::world::SimError;
 
@@ -83,19 +84,12 @@ impl Model {
 
     /// Returns the script that reads a *dump*: all keys of the lane.
     pub(super) fn dump_command(&self) -> [String; 5] {
-        let databases = self.databases.to_string();
-        [
-            "EVAL_RO",
-            include_str!("read.lua"),
-            "1",
-            &self.prefix,
-            &databases,
-        ]
-        .map(String::from)
+        let (script, databases) = (include_str!("read.lua"), self.databases.to_string());
+        ["EVAL_RO", script, "1", &self.prefix, &databases].map(String::from)
     }
 
     pub(super) fn state(&mut self) -> Result<State, SimError> {
-        let replies = self.execute(0, &[self.dump_command().map(Vec::from).into()])?;
+        let replies = self.execute(0, &[words(self.dump_command())])?;
         self.state_of(replies.first().unwrap_or(&Frame::Null))
     }
 
@@ -118,11 +112,8 @@ impl Model {
         for (db, key, expires, payload) in parse(dump)? {
             let expires = expires.max(0).to_string();
             commands.push(split(&format!("SELECT {db}")));
-            commands.push(
-                [b"RESTORE", key, expires.as_bytes(), payload, b"ABSTTL"]
-                    .map(Vec::from)
-                    .into(),
-            );
+            let restore = [b"RESTORE", key, expires.as_bytes(), payload, b"ABSTTL"];
+            commands.push(words(restore));
         }
         self.execute(0, &commands).map(drop)
     }
@@ -133,13 +124,9 @@ impl Model {
             return Ok(*value);
         }
         let commands = [
-            [b"RESTORE", &b"value"[..], b"0", payload, b"REPLACE"]
-                .map(Vec::from)
-                .into(),
+            words([b"RESTORE", &b"value"[..], b"0", payload, b"REPLACE"]),
             split("DEBUG DIGEST-VALUE value"),
-            ["EVAL_RO", include_str!("metadata.lua"), "1", "value"]
-                .map(Vec::from)
-                .into(),
+            words(["EVAL_RO", include_str!("metadata.lua"), "1", "value"]),
         ];
         let description = self.execute(0, &commands)?;
         let is_valid = description.iter().all(|it| it.as_error().is_none());
@@ -159,11 +146,8 @@ impl Model {
     /// Lists the entries that are in only one of two states.
     pub(super) fn difference(&self, found: &State, expected: &State) -> String {
         let entries = found.symmetric_difference(expected).map(|entry| {
-            let side = if found.contains(entry) {
-                "found"
-            } else {
-                "expected"
-            };
+            let is_found = found.contains(entry);
+            let side = if is_found { "found" } else { "expected" };
             format!("\n  {side} {entry:?}: {:?}", &self.values[entry.value][1..])
         });
         entries.collect()
@@ -183,14 +167,9 @@ fn parse(dump: &Frame) -> Result<Vec<DumpedKey<'_>>, SimError> {
         |frame| SimError::Wrong(format!("a script that lists and reads keys got {frame:?}"));
     let entries = dump.as_items().ok_or_else(|| wrong(dump))?.iter();
     let entries = entries.map(|entry| match entry.as_items() {
-        Some(
-            [
-                Frame::Integer(db),
-                Frame::Bulk(key),
-                Frame::Integer(expires),
-                Frame::Bulk(payload),
-            ],
-        ) => Ok((*db, &key[..], *expires, &payload[..])),
+        Some([Integer(db), Bulk(key), Integer(expires), Bulk(payload)]) => {
+            Ok((*db, &key[..], *expires, &payload[..]))
+        }
         _ => Err(wrong(entry)),
     });
     entries.collect()

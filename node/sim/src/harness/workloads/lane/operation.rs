@@ -1,13 +1,14 @@
 //! The commands, transactions and scripts of a lane's writer.
 
-use shoal_commands::Catalog;
-use shoal_core::shoal_keyspace::command::CommandFlags;
+use core::slice;
+
+use shoal_commands::{Catalog, Command, CommandFlags};
 use shoal_resp::Frame;
 
 use super::model::Model;
 use crate::draw::Draw;
 use crate::harness::generator::{Effect, Generator, Reply, Request, Scope, Target};
-use crate::harness::workloads::{Args, describe, split};
+use crate::harness::workloads::{Args, describe, split, transaction, words};
 use crate::world::SimError;
 
 const BATCH: &str = include_str!("batch.lua");
@@ -37,10 +38,7 @@ impl Operation {
     pub(super) fn mismatch(&self, found: &Frame, expected: &Frame) -> Option<String> {
         let (found, expected) = match (found.as_items(), expected.as_items()) {
             (Some(found), Some(expected)) if self.form != Form::Command => (found, expected),
-            _ => (
-                core::slice::from_ref(found),
-                core::slice::from_ref(expected),
-            ),
+            _ => (slice::from_ref(found), slice::from_ref(expected)),
         };
         if found.len() != expected.len() {
             return Some(format!("{found:?} instead of {expected:?}"));
@@ -69,10 +67,7 @@ fn is_permutation(one: &Frame, other: &Frame) -> bool {
         return false;
     };
     let count = |items: &[Frame], item| items.iter().filter(|it| *it == item).count();
-    one.len() == other.len()
-        && one
-            .iter()
-            .all(|item| count(one, item) == count(other, item))
+    one.len() == other.len() && one.iter().all(|it| count(one, it) == count(other, it))
 }
 
 /// Returns the library whose function executes a batch of commands.
@@ -130,10 +125,8 @@ impl Operations {
             steps.extend(creations.into_iter().map(|it| (it.args, it.class.reply)));
             steps.extend((0..draw.below(4)).filter_map(|_| self.command(draw, form)));
             if draw.one_in(3) {
-                steps.push((
-                    split(&format!("PUBLISH lane-{tag} {number}")),
-                    Reply::NodeLocal,
-                ));
+                let publish = split(&format!("PUBLISH lane-{tag} {number}"));
+                steps.push((publish, Reply::NodeLocal));
             }
             let middle = steps.len();
             steps.extend((0..draw.below(4)).filter_map(|_| self.command(draw, form)));
@@ -153,11 +146,7 @@ impl Operations {
         let plain = steps.iter().map(|(args, _)| args.clone());
         let commands = match form {
             Form::Command => plain.collect(),
-            Form::Transaction => [split("MULTI")]
-                .into_iter()
-                .chain(plain)
-                .chain([split("EXEC")])
-                .collect(),
+            Form::Transaction => transaction(plain),
             Form::Script => {
                 let script = [draw.pick(&["", "#!lua\n"]), BATCH].concat();
                 vec![self.batch(["EVAL", &script], plain)]
@@ -186,16 +175,14 @@ impl Operations {
     }
 
     /// Dumps a key of the model, as a payload for later `RESTORE` commands.
-    pub(super) fn learn_payload(
+    pub(super) fn learn_dump(
         &mut self,
         draw: &mut Draw,
         model: &mut Model,
     ) -> Result<(), SimError> {
-        let dump = self
-            .generator
-            .draw_where(draw, &self.target, |spec, _| spec.name == "dump");
-        if let Some(dump) = dump
-            && let Some(reply) = model.execute(0, core::slice::from_ref(&dump.args))?.pop()
+        let is_dump = |spec: &Command, _: &_| spec.name == "dump";
+        if let Some(dump) = self.generator.draw_where(draw, &self.target, is_dump)
+            && let Some(reply) = model.execute(0, slice::from_ref(&dump.args))?.pop()
         {
             self.generator.learn(&dump, &reply);
         }
@@ -205,10 +192,9 @@ impl Operations {
     /// Adds steps that suspend the operation. Returns their round trips to the control plane.
     fn add_pause(&self, draw: &mut Draw, form: Form, steps: &mut Vec<Step>) -> u32 {
         let waits = draw.pick(&[1, 3, 10, 30]);
-        let pause = if draw.one_in(60) {
-            split("spin")
-        } else {
-            split(&format!("pause {waits}"))
+        let pause = match draw.one_in(60) {
+            true => split("spin"),
+            false => split(&format!("pause {waits}")),
         };
         if form == Form::Transaction && self.has_waiting_transactions {
             steps.extend((0..waits).map(|_| (split("CLUSTER INFO"), Reply::NodeLocal)));
@@ -218,10 +204,8 @@ impl Operations {
             // `SCRIPT KILL` can end this script, and the transaction then continues.
             steps.push((self.batch(["EVAL", BATCH], [pause]), Reply::NodeLocal));
         } else {
-            steps.extend([
-                (pause, Reply::Deterministic),
-                (split("TIME"), Reply::TimeDependent),
-            ]);
+            steps.push((pause, Reply::Deterministic));
+            steps.push((split("TIME"), Reply::TimeDependent));
         }
         waits
     }
@@ -230,17 +214,11 @@ impl Operations {
     fn batch(&self, call: [&str; 2], commands: impl IntoIterator<Item = Args>) -> Args {
         let tag = self.target.tag;
         let mut keys = self.generator.keys(tag);
-        let own = [
-            "begun",
-            "transient",
-            "was-ended",
-            "large-list",
-            "large-string",
-        ];
+        let own = "begun transient was-ended large-list large-string".split(' ');
         keys.extend(own.map(|name| format!("{{{tag}}}{name}")));
-        let mut args: Args = call.map(Vec::from).into();
+        let mut args = words(call);
         args.push(keys.len().to_string().into());
-        args.extend(keys.into_iter().map(Vec::from));
+        args.extend(words(keys));
         for command in commands {
             args.push(command.len().to_string().into());
             args.extend(command);

@@ -13,21 +13,19 @@ use crate::world::{SimError, World};
 
 /// The time that a healthy cluster has to end its migrations. It is less than `repl-timeout`, so a
 /// migration must not depend on that timeout.
-const CLEANUP_SECS: u32 = 20;
+const CLEANUP_TIME: Duration = Duration::from_secs(20);
 
 /// Waits until no node has any remains of a migration.
 pub(super) fn await_cleanup(world: &mut World, keys: &[Key]) -> Result<(), SimError> {
     let mut slots: Vec<Slot> = keys.iter().map(|key| key.slot).collect();
     slots.dedup();
-    let deadline = world.now() + Duration::from_secs(CLEANUP_SECS.into());
+    let deadline = world.now() + CLEANUP_TIME;
     loop {
         let mut hosts = world.hosts().into_iter();
         let Some(text) = hosts.find_map(|host| remains(world, host, &slots)) else {
             return Ok(());
         };
-        if world.now() >= deadline {
-            return Err(SimError::Wrong(text));
-        }
+        ensure!(world.now() < deadline, "{text}");
         world.run_for(Duration::from_millis(100))?;
     }
 }
@@ -61,11 +59,8 @@ pub(super) fn check_data(world: &mut World, keys: &[Key], fillers: u32) -> Resul
     for key in keys {
         let (name, owner) = (&key.name, owner(world, key.slot)?);
         let wrong = |text| SimError::Wrong(format!("{name} on {owner} {text}"));
-        let mut commands = vec![
-            format!("SELECT {}", key.db),
-            key.read(),
-            format!("PEXPIRETIME {name}"),
-        ];
+        let mut commands = vec![format!("SELECT {}", key.db), key.read()];
+        commands.push(format!("PEXPIRETIME {name}"));
         if key.kind == Type::Hash {
             commands.push(format!("HPEXPIRETIME {name} FIELDS 1 {ANCHOR}"));
         }
@@ -81,9 +76,8 @@ pub(super) fn check_data(world: &mut World, keys: &[Key], fillers: u32) -> Resul
     }
     let slots = migrating_slots();
     let host = owner(world, slots[0])?;
-    if owner(world, slots[1])? != host {
-        return Err(SimError::Wrong("only one of the slots has moved".into()));
-    }
+    let is_together = owner(world, slots[1])? == host;
+    ensure!(is_together, "only one of the slots has moved");
     let mut found = 0;
     for db in 0..DATABASES {
         let commands = [format!("SELECT {db}"), "KEYS *".into()];
@@ -100,15 +94,12 @@ pub(super) fn check_data(world: &mut World, keys: &[Key], fillers: u32) -> Resul
             }
         }
     }
-    if found != fillers {
-        let text = format!("{host} has {found} of {fillers} filler keys");
-        return Err(SimError::Wrong(text));
-    }
+    ensure!(
+        found == fillers,
+        "{host} has {found} of {fillers} filler keys"
+    );
     // A node delays `FLUSHALL` while writes to any of its slots are paused.
-    for host in (1..=2)
-        .filter_map(|shard| world.primary_of(shard))
-        .collect::<Vec<_>>()
-    {
+    for host in Vec::from_iter((1..=2).filter_map(|shard| world.primary_of(shard))) {
         pipeline(world, host, &["FLUSHALL".into()])?;
     }
     Ok(())

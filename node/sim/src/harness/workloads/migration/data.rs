@@ -36,16 +36,10 @@ pub(super) enum Type {
     Stream,
 }
 
-impl Type {
-    const ALL: [Self; 6] = [
-        Self::String,
-        Self::List,
-        Self::Set,
-        Self::SortedSet,
-        Self::Hash,
-        Self::Stream,
-    ];
-}
+const TYPES: [Type; 6] = {
+    use Type::*;
+    [String, List, Set, SortedSet, Hash, Stream]
+};
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Write {
@@ -73,8 +67,8 @@ impl Key {
     /// `variant` selects the types of the large keys, the databases and the keys with a TTL.
     pub(super) fn all(variant: usize) -> Vec<Self> {
         let tags = MIGRATING.iter().chain(&MIGRATING).chain(&STAYING);
-        let small = tags.flat_map(|tag| Type::ALL.map(|kind| (*tag, kind, false)));
-        let kinds = Type::ALL.into_iter().cycle().skip(variant % 6).take(2);
+        let small = tags.flat_map(|tag| TYPES.map(|kind| (*tag, kind, false)));
+        let kinds = TYPES.into_iter().cycle().skip(variant % 6).take(2);
         let large = kinds.map(|kind| (MIGRATING[0], kind, true));
         let key = |(index, (tag, kind, is_large)): (usize, (&str, Type, bool))| Self {
             name: format!("{tag}:{kind:?}:{index}"),

@@ -15,9 +15,10 @@ use crate::draw::Draw;
 use crate::harness::checks::check_convergence;
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::harness::migration::{is_final, newest_state};
-use crate::world::{Session, SimError, World};
+use crate::harness::tool::open_session;
+use crate::world::{SimError, World};
 use check::{await_cleanup, check_data, owner};
-use data::migrating_slots;
+use data::{Key, migrating_slots};
 use writers::Writers;
 
 /// The prefix of the keys that only make the first migrating slot large.
@@ -50,10 +51,8 @@ impl Migrated {
     ) -> Result<Self, SimError> {
         let (source, fillers) = (HostId(0), FILLERS * u32::from(has_fillers));
         let replicas = cluster.shard_of(source).len() as u32 - 1;
-        let (mut writers, world) = (
-            Writers::new(draw, replicas, is_lossless),
-            &mut cluster.world,
-        );
+        let mut writers = Writers::new(draw, replicas, is_lossless);
+        let world = &mut cluster.world;
         writers.fill(world)?;
         if has_fillers {
             let pairs: String = (0..fillers).map(|n| format!(" {FILLER}{n} x")).collect();
@@ -89,9 +88,8 @@ impl Migrated {
     /// Migrates the slots to the other of the two shards, under writes and without a fault.
     fn migrate_again(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Result<(), SimError> {
         let from = owner(&cluster.world, migrating_slots()[0])?;
-        let to = (1..=2)
-            .filter_map(|shard| cluster.world.primary_of(shard))
-            .find(|it| *it != from);
+        let mut primaries = (1..=2).filter_map(|shard| cluster.world.primary_of(shard));
+        let to = primaries.find(|it| *it != from);
         migrate(cluster, from, to.ok_or(SimError::TimedOut)?)?;
         let (mut state, deadline) = (String::new(), cluster.world.now() + TIMEOUT);
         self.interval = INTERVALS[0];
@@ -111,16 +109,13 @@ impl Migrated {
 
 impl Workload for Migrated {
     fn step(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Result<(), SimError> {
-        let (world, incidents) = (&mut cluster.world, cluster.totals.counts.len());
+        let (now, incidents) = (cluster.world.now(), cluster.totals.counts.len());
         if core::mem::replace(&mut self.incidents, incidents) != incidents {
-            (self.interval, self.next_write) = (INTERVALS[0], world.now());
+            (self.interval, self.next_write) = (INTERVALS[0], now);
         }
         // With `appendfsync always`, a node reveals its step only between writes.
-        let is_withheld = |world| {
-            self.interval < INTERVALS[1]
-                && (cluster.migration.as_ref()).is_some_and(|it| it.step(world).is_none())
-        };
-        if world.now() >= self.next_write && (draw.one_in(8) || !is_withheld(world)) {
+        let mut is_withheld = || self.interval < INTERVALS[1] && cluster.migration_step().is_none();
+        if now >= self.next_write && (draw.one_in(8) || !is_withheld()) {
             self.writers.write(&mut cluster.world, draw);
             self.next_write = cluster.world.now() + self.interval;
             self.interval = (self.interval + self.interval / 16).min(INTERVALS[1]);
@@ -130,9 +125,8 @@ impl Workload for Migrated {
 
     fn watch(&mut self, cluster: &mut Cluster) -> Result<(), SimError> {
         for (slots, is_flush) in cluster.deletions.drain(..) {
-            (self.writers).note_deleted(is_flush, |key| {
-                slots.contains(key.slot) && (is_flush || key.has_ttl)
-            });
+            let is_affected = |key: &Key| slots.contains(key.slot) && (is_flush || key.has_ttl);
+            self.writers.note_deleted(is_flush, is_affected);
             self.fillers *= u32::from(!(is_flush && slots.contains(migrating_slots()[0])));
         }
         self.writers.poll(&mut cluster.world);
@@ -159,20 +153,12 @@ fn migrate(cluster: &mut Cluster, from: HostId, to: HostId) -> Result<(), SimErr
     Ok(())
 }
 
-/// Sends commands whose arguments are separated by spaces. Returns `None` if the node is down.
-fn open(world: &mut World, host: HostId, commands: &[String]) -> Option<Session> {
-    let commands = commands.iter().map(|text| text.split(' ').collect());
-    let commands: Vec<Vec<&str>> = commands.collect();
-    let commands: Vec<&[&str]> = commands.iter().map(Vec::as_slice).collect();
-    Session::open(world, host, &commands)
-}
-
 /// Sends commands and returns one reply for each. Fails if a reply is an error, or takes longer
 /// than [`REPLY_TIMEOUT`].
 fn pipeline(world: &mut World, host: HostId, commands: &[String]) -> Result<Vec<Frame>, SimError> {
     let refused =
         |command: &str, why: &str| SimError::Refused(format!("{command} at {host}: {why}"));
-    let session = open(world, host, commands);
+    let session = open_session(world, host, commands);
     let mut session = session.ok_or_else(|| refused("connecting", "the node is down"))?;
     let (mut replies, deadline) = (Vec::new(), world.now() + REPLY_TIMEOUT);
     while let Some(command) = commands.get(replies.len()) {

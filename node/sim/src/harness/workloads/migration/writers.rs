@@ -6,9 +6,10 @@ use shoal_resp::Frame;
 use shoal_slots::Instant;
 
 use super::data::{ANCHOR, EXPIRY, Key, LARGE_ELEMENTS, Type, Write};
-use super::{open, pipeline};
+use super::{owner, pipeline};
 use crate::draw::Draw;
 use crate::harness::machine::claims;
+use crate::harness::tool::open_session;
 use crate::world::{Session, SimError, World};
 
 /// The time after which a client closes its connection, without knowing the result of its write.
@@ -28,6 +29,7 @@ struct Pending {
     has_raced: bool,
 }
 
+#[derive(Default)]
 pub(super) struct Writers {
     pub(super) keys: Vec<Key>,
     pending: Vec<Pending>,
@@ -44,12 +46,10 @@ impl Writers {
     pub(super) fn new(draw: &mut Draw, replicas: u32, is_lossless: bool) -> Self {
         Self {
             keys: Key::all(draw.below(90) as usize),
-            pending: Vec::new(),
             replicas,
             is_lossless,
             last_element: LARGE_ELEMENTS,
-            acknowledged: 0,
-            confirmed: 0,
+            ..Self::default()
         }
     }
 
@@ -68,8 +68,7 @@ impl Writers {
             if key.has_ttl && key.kind == Type::Hash {
                 commands.push(format!("HPEXPIREAT {name} {EXPIRY} FIELDS 1 {ANCHOR}"));
             }
-            let owner = world.owner_of_slot(key.slot).ok_or(SimError::TimedOut)?;
-            pipeline(world, owner, &commands)?;
+            pipeline(world, owner(world, key.slot)?, &commands)?;
         }
         Ok(())
     }
@@ -100,7 +99,7 @@ impl Writers {
             (0, _) => {
                 // This key expires during the migration, and must not exist at the end.
                 let set = format!("SET {}:{} x PX 3", key.name, self.last_element);
-                if let Some(session) = open(world, host, &[select, set]) {
+                if let Some(session) = open_session(world, host, &[select, set]) {
                     session.disconnect(world);
                 }
                 return;
@@ -110,7 +109,7 @@ impl Writers {
             _ => Write::Add(self.last_element),
         };
         let wait = format!("WAIT {} {WAIT_MS}", self.replicas);
-        let session = open(world, host, &[select, key.command(write), wait]);
+        let session = open_session(world, host, &[select, key.command(write), wait]);
         self.pending.extend(session.map(|session| Pending {
             key: index,
             write,

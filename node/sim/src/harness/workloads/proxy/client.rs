@@ -13,14 +13,13 @@ use super::request::{
 use super::session::Session;
 use super::{Rules, SimError, TAGS};
 use crate::draw::Draw;
-use crate::harness::workloads::Args;
+use crate::harness::workloads::{Args, words};
 use crate::proxy::ProxyHost;
 use crate::world::World;
 
 /// The number of outstanding replies from which a worker sends nothing more.
 const OUTSTANDING_MAX: usize = 12;
 
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Role {
     /// Sends pipelines of all kinds of writes and reads.
     Worker,
@@ -28,16 +27,15 @@ pub(super) enum Role {
     Subscriber,
     /// Caches the lengths of the lists, and reads only those that are not cached.
     Tracker,
-    /// Sends the commands of extensions. See [`Mirror`].
-    Mirrored,
+    /// Sends the commands of extensions.
+    Mirrored(Box<Mirror>),
 }
 
 /// A client without cluster support. It connects again when its connection ends, but repeats no
 /// command.
 pub(super) struct Client {
     role: Role,
-    session: Option<Session>,
-    mirror: Option<Mirror>,
+    pub(super) session: Option<Session>,
     /// Whether the next pipeline must wait for all earlier replies.
     must_wait: bool,
     due: Instant,
@@ -48,21 +46,9 @@ impl Client {
         Self {
             role,
             session: None,
-            mirror: None,
             must_wait: false,
             due: Instant::ORIGIN,
         }
-    }
-
-    pub(super) fn mirrored(mirror: Mirror) -> Self {
-        Self {
-            mirror: Some(mirror),
-            ..Self::new(Role::Mirrored)
-        }
-    }
-
-    pub(super) const fn session(&self) -> Option<&Session> {
-        self.session.as_ref()
     }
 
     pub(super) fn receive(
@@ -93,7 +79,7 @@ impl Client {
         let is_new = self.session.is_none();
         if is_new {
             self.session = Session::open(proxy, history);
-        } else if self.role == Role::Worker && draw.one_in(100) {
+        } else if matches!(self.role, Role::Worker) && draw.one_in(100) {
             // The commands in flight may or may not execute.
             self.session = None;
         }
@@ -111,17 +97,15 @@ impl Client {
             commands: Vec::new(),
         };
         self.must_wait = true;
-        match self.role {
-            _ if is_new => pipeline.greet(self.role),
+        match &mut self.role {
+            role if is_new => pipeline.greet(role),
             Role::Worker => self.must_wait = pipeline.work(),
             Role::Scanner => pipeline.scan(),
             Role::Subscriber => {}
             Role::Tracker => pipeline.fill_cache(),
-            Role::Mirrored => {
-                if let Some(mirror) = &mut self.mirror {
-                    let connection = pipeline.session.number();
-                    pipeline.commands = mirror.draw(connection, history.rules, pipeline.draw)?;
-                }
+            Role::Mirrored(mirror) => {
+                let connection = pipeline.session.number();
+                pipeline.commands = mirror.draw(connection, history.rules, pipeline.draw)?;
             }
         }
         let commands = pipeline.commands;
@@ -146,17 +130,16 @@ impl Pipeline<'_> {
         self.add_words(request, command.split(' '));
     }
 
-    fn add_words<'w>(&mut self, request: Request, words: impl IntoIterator<Item = &'w str>) {
-        let words = words.into_iter().map(Vec::from);
-        self.commands.push((request, words.collect()));
+    fn add_words<'w>(&mut self, request: Request, args: impl IntoIterator<Item = &'w str>) {
+        self.commands.push((request, words(args)));
     }
 
     /// Adds the first commands of a connection. Few profiles are drawn, so that links are shared.
-    fn greet(&mut self, role: Role) {
+    fn greet(&mut self, role: &Role) {
         let is_resp3 = match role {
             Role::Tracker => true,
             // The model replies in RESP2.
-            Role::Mirrored => false,
+            Role::Mirrored(_) => false,
             _ => self.draw.one_in(4),
         };
         match (is_resp3, self.draw.one_in(4)) {
@@ -173,7 +156,7 @@ impl Pipeline<'_> {
                     self.add_words(Request::Prepare, ["SCRIPT", "LOAD", &script]);
                 }
             }
-            Role::Scanner | Role::Mirrored => {}
+            Role::Scanner | Role::Mirrored(_) => {}
             Role::Subscriber => {
                 let channel = self.draw.pick(&[0, 1]);
                 let name = ["SUBSCRIBE", "SSUBSCRIBE"][channel];
@@ -228,8 +211,8 @@ impl Pipeline<'_> {
             }
             2 => {
                 let error = self.draw.pick(&FORGERIES);
-                let words = ["EVAL", &forge, "1", &key, &value, error];
-                self.add_words(append(entries, Some(error)), words);
+                let args = ["EVAL", &forge, "1", &key, &value, error];
+                self.add_words(append(entries, Some(error)), args);
             }
             3 | 4 => {
                 if self.draw.one_in(2) {
@@ -264,11 +247,9 @@ impl Pipeline<'_> {
             20 => self.add(Request::AtLeast(0), "WAIT 1 20"),
             _ => {
                 let channel = self.draw.pick(&[0, 1]);
-                let (name, value) = (["PUBLISH", "SPUBLISH"][channel], stamp.0.to_string());
-                self.add_words(
-                    Request::Publish(channel, stamp),
-                    [name, CHANNELS[channel], &value],
-                );
+                let name = ["PUBLISH", "SPUBLISH"][channel];
+                let command = format!("{name} {} {}", CHANNELS[channel], stamp.0);
+                self.add(Request::Publish(channel, stamp), &command);
             }
         }
     }
@@ -289,10 +270,8 @@ impl Pipeline<'_> {
     fn fill_cache(&mut self) {
         for list in 0..LISTS {
             if !self.session.cache.contains_key(&list) && self.draw.one_in(2) {
-                self.add(
-                    Request::Cache(list),
-                    &self.rules.storage_of(list).length(list),
-                );
+                let command = self.rules.storage_of(list).length(list);
+                self.add(Request::Cache(list), &command);
             }
         }
     }

@@ -4,11 +4,11 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_resp::Frame;
-use shoal_slots::Slot;
 
-use super::request::{COUNTER, LISTS, QUEUE, Request, Stamp, Storage, list_key};
+use super::request::{LISTS, QUEUE, Request, Stamp, Storage, list_key};
 use super::{Cluster, Rules, SimError, TAGS};
 use crate::LogHistory;
+use crate::harness::workloads::number;
 
 /// Returns the keys that exist during the whole run. Some are in the slots that migrate.
 pub(super) fn static_keys() -> impl Iterator<Item = String> {
@@ -16,6 +16,7 @@ pub(super) fn static_keys() -> impl Iterator<Item = String> {
     tags.flat_map(|tag| (0..2).map(move |number| format!("static{number}{{{tag}}}")))
 }
 
+#[derive(Default)]
 pub(super) struct History {
     pub(super) rules: Rules,
     pub(super) connections: u64,
@@ -29,8 +30,8 @@ pub(super) struct History {
     pub(super) lengths: [usize; LISTS],
     /// The writes that were answered with an error, and those whose effect a client has seen.
     refused: BTreeSet<Stamp>,
-    seen: BTreeSet<Stamp>,
-    pushed: BTreeSet<Stamp>,
+    pub(super) seen: BTreeSet<Stamp>,
+    pub(super) pushed: BTreeSet<Stamp>,
     popped: BTreeSet<Stamp>,
     unanswered_pops: usize,
     /// The values to which the counter was set.
@@ -46,22 +47,7 @@ impl History {
     pub(super) fn new(rules: Rules) -> Self {
         Self {
             rules,
-            connections: 0,
-            acknowledged: 0,
-            errors: 0,
-            closed: 0,
-            resharded_until: Duration::ZERO,
-            lists: Default::default(),
-            lengths: [0; LISTS],
-            refused: BTreeSet::new(),
-            seen: BTreeSet::new(),
-            pushed: BTreeSet::new(),
-            popped: BTreeSet::new(),
-            unanswered_pops: 0,
-            commits: BTreeSet::new(),
-            unanswered_commits: 0,
-            published: Vec::new(),
-            loss: None,
+            ..Self::default()
         }
     }
 
@@ -89,10 +75,6 @@ impl History {
             Request::Commit(_) => self.note_commit(None),
             _ => {}
         }
-    }
-
-    pub(super) fn note_seen(&mut self, stamp: Stamp) {
-        self.seen.insert(stamp);
     }
 
     pub(super) fn note_appended(&mut self, list: usize, stamp: Stamp, [sent, now]: [Duration; 2]) {
@@ -132,10 +114,6 @@ impl History {
         }
         self.seen.extend(entries);
         Ok(())
-    }
-
-    pub(super) fn note_pushed(&mut self, job: Stamp) {
-        self.pushed.insert(job);
     }
 
     pub(super) fn note_popped(&mut self, job: Option<Stamp>) {
@@ -178,7 +156,7 @@ impl History {
         if let Some(job) = jobs.intersection(&self.popped).next() {
             self.note_loss(format!("the popped job {job:?} is still in the queue"));
         }
-        let reply = ask(cluster, COUNTER, &self.rules.storage.get_counter())?;
+        let reply = cluster.ask_key(&self.rules.storage.get_counter())?;
         let (counter, commits) = (number(&reply).unwrap_or(0), self.commits.len() as u64);
         if !(commits..=commits + self.unanswered_commits).contains(&counter) {
             self.note_loss(format!("{commits} increments have led to {counter}"));
@@ -198,23 +176,12 @@ impl History {
         key: &str,
         storage: Storage,
     ) -> Result<Vec<Stamp>, SimError> {
-        let reply = ask(cluster, key, &storage.read(key))?;
+        let reply = cluster.ask_key(&storage.read(key))?;
         let entries = stamps(&reply);
         let entries = entries.ok_or_else(|| SimError::Wrong(format!("{key} is {reply:?}")))?;
         self.check_entries(key, &entries)?;
         Ok(entries)
     }
-}
-
-/// Sends a command, whose words are separated by spaces, to the owner of `key`.
-fn ask(cluster: &mut Cluster, key: &str, command: &str) -> Result<Frame, SimError> {
-    let words = Vec::from_iter(command.split(' '));
-    cluster.ask_owner(Slot::of_key(key.as_bytes()), &words)
-}
-
-/// Parses a string that contains a number.
-pub(super) fn number(frame: &Frame) -> Option<u64> {
-    str::from_utf8(frame.as_bytes()?).ok()?.parse().ok()
 }
 
 pub(super) fn stamps(frame: &Frame) -> Option<Vec<Stamp>> {

@@ -9,7 +9,6 @@ mod session;
 use core::time::Duration;
 
 use shoal_proxy::{Address, Config, Order};
-use shoal_simnet::HostId;
 use shoal_slots::Slot;
 
 use super::Workload;
@@ -22,6 +21,7 @@ use client::{Client, Role};
 use history::History;
 use mirror::Mirror;
 use request::{LISTS, Storage, list_key};
+use session::Session;
 
 /// The line of redis.conf for the user as which some clients log in.
 pub(crate) const PROXY_USER: &str = "user app on >secret ~* &* +@all\n";
@@ -33,7 +33,7 @@ const IDLE_SECONDS: u32 = 14;
 const IDLE_MEMORY_MAX: u64 = 1024;
 
 /// The properties of a run that decide what clients may send and must receive.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Rules {
     is_synchronous: bool,
     has_outages: bool,
@@ -44,8 +44,9 @@ struct Rules {
     phase: Phase,
 }
 
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 enum Phase {
+    #[default]
     Faults,
     /// The clients only wait for their replies.
     Draining,
@@ -91,16 +92,12 @@ impl Proxied {
             },
             phase: Phase::Faults,
         };
-        cluster
-            .busy_slots
-            .extend(TAGS.map(|tag| vec![Slot::of_key(tag.as_bytes())]));
+        cluster.add_busy_slots(TAGS.map(|tag| Slot::of_key(tag.as_bytes())));
         for key in history::static_keys() {
-            cluster.ask_owner(Slot::of_key(key.as_bytes()), &["SET", &key, "1"])?;
+            cluster.ask_key(&format!("SET {key} 1"))?;
         }
         for list in (0..LISTS).filter(|it| rules.storage_of(*it) == Storage::Json) {
-            let key = list_key(list);
-            let create = ["JSON.SET", &key, "$", "[]"];
-            cluster.ask_owner(Slot::of_key(key.as_bytes()), &create)?;
+            cluster.ask_key(&format!("JSON.SET {} $ []", list_key(list)))?;
         }
         let mut workload = Self {
             clients: Vec::new(),
@@ -113,7 +110,8 @@ impl Proxied {
 
     fn add_proxy(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Result<(), SimError> {
         let (world, extensions) = (&mut cluster.world, &cluster.setup.extensions);
-        let mut config = Config::new(address(draw.pick(&world.hosts())));
+        let seed = draw.pick(&world.hosts()).to_string();
+        let mut config = Config::new(Address::new(seed, CLIENT_PORT));
         config.catalog = extensions.catalog();
         config.is_inside_node = draw.one_in(2);
         config.order = draw.pick(&[Order::Slot, Order::Slot, Order::Strict]);
@@ -124,14 +122,16 @@ impl Proxied {
         let (config, seed) = (proxy.config(), &proxy.config().seeds[0]);
         let place = if config.is_inside_node { "in" } else { "for" };
         world.note(proxy.host, format_args!("proxy {place} {seed}: {config:?}"));
-        let others = [Role::Scanner, Role::Subscriber, Role::Tracker];
-        let roles = [Role::Worker, Role::Worker, Role::Worker, draw.pick(&others)];
-        for role in roles {
-            self.clients
-                .push((cluster.proxies.len(), Client::new(role)));
-        }
+        let observer = match draw.below(3) {
+            0 => Role::Scanner,
+            1 => Role::Subscriber,
+            _ => Role::Tracker,
+        };
+        let mut roles = vec![Role::Worker, Role::Worker, Role::Worker, observer];
         if extensions.iter().len() > 0 {
-            let client = Client::mirrored(Mirror::new(extensions)?);
+            roles.push(Role::Mirrored(Box::new(Mirror::new(extensions)?)));
+        }
+        for client in roles.into_iter().map(Client::new) {
             self.clients.push((cluster.proxies.len(), client));
         }
         cluster.proxies.push(proxy);
@@ -162,38 +162,30 @@ impl Proxied {
         Ok(())
     }
 
-    /// Runs the clients for `time`, and then waits until `find_problem` finds none in any session.
+    /// Runs the clients for `millis`, and then waits until no session has a problem.
     fn settle(
         &mut self,
-        (cluster, draw): (&mut Cluster, &mut Draw),
-        time: Duration,
-        find_problem: impl Fn(&session::Session, &History) -> Option<String>,
+        cluster: &mut Cluster,
+        draw: &mut Draw,
+        millis: u64,
+        find_problem: impl Fn(&Session, &History) -> Option<String>,
     ) -> Result<(), SimError> {
-        let end = cluster.world.now() + time;
+        let end = cluster.world.now() + Duration::from_millis(millis);
         loop {
-            let (now, mut sessions) = (
-                cluster.world.now(),
-                self.clients.iter().filter_map(|it| it.1.session()),
-            );
+            let now = cluster.world.now();
+            let mut sessions = self.clients.iter().filter_map(|it| it.1.session.as_ref());
             match sessions.find_map(|it| find_problem(it, &self.history)) {
                 Some(problem) => ensure!(now < end + DRAIN_TIMEOUT, "{problem}"),
                 None if now >= end => return Ok(()),
                 None => {}
             }
-            self.turn(
-                cluster,
-                draw,
-                now < end && self.history.rules.phase == Phase::Faultless,
-            )?;
+            let may_send = now < end && self.history.rules.phase == Phase::Faultless;
+            self.turn(cluster, draw, may_send)?;
             cluster.run_for(Duration::from_millis(2))?;
         }
     }
 
-    fn check_idle_proxies(
-        &mut self,
-        cluster: &mut Cluster,
-        draw: &mut Draw,
-    ) -> Result<(), SimError> {
+    fn check_idle(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Result<(), SimError> {
         self.clients.clear();
         for _ in 0..IDLE_SECONDS {
             self.turn(cluster, draw, false)?;
@@ -231,31 +223,17 @@ impl Workload for Proxied {
         }
         cluster.await_writes()?;
         // A partition delays a packet beyond its end, and a proxy may be using an outdated map.
-        self.settle((cluster, draw), Duration::from_millis(400), |it, _| {
-            it.find_unanswered()
-        })?;
+        self.settle(cluster, draw, 400, |it, _| it.find_unanswered())?;
         self.history.rules.phase = Phase::Faultless;
-        self.settle((cluster, draw), Duration::from_millis(60), |it, _| {
-            it.find_unanswered()
-        })?;
+        self.settle(cluster, draw, 60, |it, _| it.find_unanswered())?;
         self.history.verify(cluster)?;
-        self.settle(
-            (cluster, draw),
-            Duration::ZERO,
-            session::Session::find_missing_push,
-        )?;
+        self.settle(cluster, draw, 0, Session::find_missing_push)?;
         let totals = &mut cluster.totals;
         totals.outcome.acknowledged += self.history.acknowledged;
         totals.add("proxy: errors", self.history.errors);
         totals.add("proxy: closed clients", self.history.closed);
-        totals.add(
-            "proxy: retries",
-            cluster.proxies.iter().map(|it| it.stats().retries).sum(),
-        );
-        self.check_idle_proxies(cluster, draw)
+        let retries = cluster.proxies.iter().map(|it| it.stats().retries);
+        totals.add("proxy: retries", retries.sum());
+        self.check_idle(cluster, draw)
     }
-}
-
-fn address(host: HostId) -> Address {
-    Address::new(host.to_string(), CLIENT_PORT)
 }

@@ -25,8 +25,9 @@ pub(super) const FORGERIES: [&str; 4] = [
 ];
 
 /// The type of the key that holds a list or the counter.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(super) enum Storage {
+    #[default]
     BuiltIn,
     /// A JSON document, which must exist before the first append. Its elements are strings.
     Json,

@@ -7,13 +7,13 @@ use std::rc::Rc;
 
 use bytes::BytesMut;
 use shoal_proxy::Order;
-use shoal_resp::{Decoder, Frame, Limits, write_command};
+use shoal_resp::{Decoder, Frame, Limits};
 use shoal_simnet::HostId;
 
-use super::history::{History, number, stamps, static_keys};
+use super::history::{History, stamps, static_keys};
 use super::request::{LISTS, Request, Stamp, list_key, tag_of};
 use super::{SimError, TAGS};
-use crate::harness::workloads::{Args, describe};
+use crate::harness::workloads::{Args, decode, describe, encode, number};
 use crate::proxy::{Pipe, ProxyHost};
 use crate::world::World;
 
@@ -113,8 +113,8 @@ impl Session {
     ) {
         let (now, mut text) = (world.elapsed(), String::new());
         for (request, words) in pipeline {
-            let args = Vec::from_iter(words.iter().map(Vec::as_slice));
-            write_command(&mut self.pipe.borrow_mut().requests, &args);
+            let bytes = encode(core::slice::from_ref(&words));
+            self.pipe.borrow_mut().requests.extend(bytes);
             text.extend([&describe(&words), "; "]);
             history.note_sent(&request, now);
             self.pending.push_back((request, now));
@@ -132,21 +132,17 @@ impl Session {
         let (bytes, is_closed) = (core::mem::take(&mut pipe.replies), pipe.is_closed);
         drop(pipe);
         self.input.extend_from_slice(&bytes);
-        let invalid = |error| SimError::Wrong(format!("a reply is not valid RESP: {error}"));
         while !bytes.is_empty()
             && !self.has_failed
-            && let Some(frame) = self.decoder.decode(&mut self.input).map_err(invalid)?
+            && let Some(frame) = decode(&mut self.decoder, &mut self.input)?
         {
             if !self.handle_push(&frame, history)? {
                 self.handle_reply(&frame, world, history)?;
             }
         }
         if is_closed {
-            let first = self.pending.front();
-            world.note(
-                self.proxy,
-                format_args!("client {number} closed at {first:?}"),
-            );
+            let text = format!("client {number} closed at {:?}", self.pending.front());
+            world.note(self.proxy, format_args!("{text}"));
             history.closed += 1;
             // The slot of a shard channel may have moved.
             let has_shard_channel = self.subscription.is_some_and(|it| it.0 == 1);
@@ -171,7 +167,7 @@ impl Session {
                     "client {} has received {frame:?} twice",
                     self.number()
                 );
-                stamp.into_iter().for_each(|it| history.note_seen(it));
+                history.seen.extend(stamp);
             }
             Some(b"invalidate") => self.cache.retain(|list, _| {
                 let key = list_key(*list);
@@ -203,14 +199,12 @@ impl Session {
         let is_valid = match reply.as_error() {
             Some(error) if Some(error) != own_error => {
                 let error = String::from_utf8_lossy(error);
-                world.note(
-                    self.proxy,
-                    format_args!("client {number}: {request:?}: {error}"),
-                );
+                let proxy = self.proxy;
+                world.note(proxy, format_args!("client {number}: {request:?}: {error}"));
                 self.handle_error(&request, &error, history)
             }
             error if error != own_error => false,
-            _ => (self.handle_result(&request, reply, [sent, world.elapsed()], history)?).is_some(),
+            _ => self.handle_result(&request, reply, [sent, world.elapsed()], history)?,
         };
         ensure!(is_valid, "client {number} gets {reply:?} for {request:?}");
         Ok(())
@@ -235,14 +229,14 @@ impl Session {
         history.rules.allows_failures() && is_expected
     }
 
-    /// Checks the reply of a request that has executed. Returns `None` if it has the wrong form.
+    /// Checks the reply of a request that has executed. Returns `false` if it has the wrong form.
     fn handle_result(
         &mut self,
         request: &Request,
         reply: &Frame,
         times: [Duration; 2],
         history: &mut History,
-    ) -> Result<Option<()>, SimError> {
+    ) -> Result<bool, SimError> {
         match request {
             Request::Append { entries, .. } => {
                 for &(list, stamp) in entries {
@@ -253,49 +247,35 @@ impl Session {
             }
             &Request::Read(list, stamp) => {
                 let Some(entries) = stamps(reply) else {
-                    return Ok(None);
+                    return Ok(false);
                 };
                 history.note_read(list, &entries, times)?;
-                self.check_read(list, stamp, &entries, history)?;
+                // The read must have the connection's earlier appends, and none of its later ones.
+                let last = entries.iter().rfind(|it| it.connection() == self.number());
+                ensure!(
+                    last.is_none_or(|it| *it < stamp),
+                    "the write of {last:?} has overtaken the read {stamp:?}"
+                );
+                if history.rules.is_synchronous && last.copied() != self.appended[list] {
+                    history.note_loss(format!("the read {stamp:?} has missed its client's write"));
+                }
             }
-            _ => return Ok(self.record(request, reply, times, history)),
+            _ => return Ok(self.record(request, reply, times, history).is_some()),
         }
-        Ok(Some(()))
+        Ok(true)
     }
 
     /// Checks the order of a command whose reply ends with that of `TIME`.
     fn check_time(&mut self, (list, stamp): (usize, Stamp), reply: &Frame) -> Result<(), SimError> {
         let time = reply.as_items().and_then(<[Frame]>::last).and_then(stamps);
         if let Some([seconds, micros]) = time.as_deref() {
-            let tag = if self.order == Order::Strict {
-                0
-            } else {
-                tag_of(list)
-            };
+            let is_strict = self.order == Order::Strict;
+            let tag = if is_strict { 0 } else { tag_of(list) };
             let at = seconds.0 * 1_000_000 + micros.0;
             ensure!(
                 core::mem::replace(&mut self.executed_at[tag], at) <= at,
                 "the write of {stamp:?} has overtaken an earlier command of its client"
             );
-        }
-        Ok(())
-    }
-
-    /// Checks that a read has the connection's earlier appends, and none of its later ones.
-    fn check_read(
-        &self,
-        list: usize,
-        read: Stamp,
-        entries: &[Stamp],
-        history: &mut History,
-    ) -> Result<(), SimError> {
-        let last = entries.iter().rfind(|it| it.connection() == self.number());
-        ensure!(
-            last.is_none_or(|it| *it < read),
-            "the write of {last:?} has overtaken the read {read:?}"
-        );
-        if history.rules.is_synchronous && last.copied() != self.appended[list] {
-            history.note_loss(format!("the read {read:?} has missed its client's write"));
         }
         Ok(())
     }
@@ -310,7 +290,7 @@ impl Session {
     ) -> Option<()> {
         match *request {
             Request::Prepare | Request::Append { .. } | Request::Read(..) => {}
-            Request::Push(job) => history.note_pushed(job),
+            Request::Push(job) => _ = history.pushed.insert(job),
             Request::Pop => history.note_popped(match reply.as_items() {
                 Some(items) => Some(Stamp(number(items.get(1)?)?)),
                 None => None,
