@@ -288,9 +288,12 @@ impl Cluster {
     pub(super) fn run_for(&mut self, time: Duration) -> Result<(), SimError> {
         self.world.run_for(time)?;
         for (_, event) in self.world.log_mut().take_recorded() {
-            if let NodeEvent::Noted(host, text) = event
-                && text.contains("Promoting the newest copy")
-            {
+            let NodeEvent::Noted(host, text) = event else {
+                continue;
+            };
+            if text.contains("keys are deleted, because set-aside-max-files is 0") {
+                self.ledger.waive(host, !0);
+            } else if text.contains("Promoting the newest copy") {
                 // The election may be over already, and have made `host` a member.
                 let mut proven = self.proven_members(host);
                 proven.retain(|it| *it != host);

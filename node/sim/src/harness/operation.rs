@@ -14,6 +14,8 @@ use crate::node::CLIENT_PORT;
 
 /// The number of machines beyond which no operation adds one.
 const MACHINES_MAX: usize = 9;
+/// The name under which operations on a disconnected replica are counted.
+pub(super) const UNSYNCHRONIZED: &str = "cluster: uses an unsynchronized replica";
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Operation {
@@ -68,13 +70,16 @@ impl Operation {
         let is_cautious = cluster.setup.caution == Caution::Survival;
         let record = cluster.world.newest_record();
         let is_locked = record.is_some_and(|it| it.register("lock").value.is_some());
+        // Such a replica may have data that its primary lacks, and cannot tell.
+        if matches!(self, Self::PlannedFailover | Self::Replicate)
+            && !cluster.world.is_in_sync(replica)
+        {
+            cluster.count(UNSYNCHRONIZED);
+        }
         let (receiver, command) = match self {
             Self::PlannedFailover => {
                 cluster.may_overflow |= cluster.has_small_nodes();
                 cluster.focus = replica;
-                if !cluster.world.is_in_sync(replica) {
-                    cluster.count("cluster: may promote a rival");
-                }
                 (replica, "CLUSTER FAILOVER".into())
             }
             Self::ForcedFailover => return force_failover(cluster, replica, draw),
@@ -183,7 +188,9 @@ impl Operation {
     fn goal(self, cluster: &mut Cluster, host: HostId, draw: &mut Draw) -> Option<Goal> {
         let node = |cluster: &Cluster, host| Some(NodeRef::Id(cluster.machine(host).id?));
         let address = |host: HostId| Address::new(host.to_string(), CLIENT_PORT);
-        let members = cluster.hosts_where(|_, it| it.shard.is_some()).len();
+        let members = cluster
+            .hosts_where(|host, it| it.shard.is_some() && !cluster.is_removed(host))
+            .len();
         let replica = cluster.replica_near(host);
         Some(match self {
             Self::Rebalance => {

@@ -143,7 +143,10 @@ impl Mix {
                 true => &self.follow_ups,
                 false => &self.incidents,
             };
-            let mut entry = self.entry(draw.pick(pool), draw);
+            let incident = draw.pick(pool);
+            let usual = previous.and_then(|it| sequel(it.incident));
+            let usual = usual.filter(|_| follows && draw.one_in(2));
+            let mut entry = self.entry(usual.unwrap_or(incident), draw);
             if let Some(previous) = previous {
                 if follows || !draw.one_in(3) {
                     entry.focus = previous.focus;
@@ -185,6 +188,16 @@ impl Mix {
             lasts: below(draw.pick(&self.durations), draw),
             seed: draw.below(1 << 24),
         }
+    }
+}
+
+/// Returns what operators often do next: they reuse a removed node, and promote an added one.
+fn sequel(incident: Incident) -> Option<Incident> {
+    use Operation::{AddNode, PlannedFailover, RemoveReplica, RemoveShard};
+    match incident {
+        Incident::Operation(RemoveShard | RemoveReplica) => Some(AddNode.into()),
+        Incident::Operation(AddNode) => Some(PlannedFailover.into()),
+        _ => None,
     }
 }
 

@@ -10,6 +10,7 @@ use super::Workload;
 use crate::draw::Draw;
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::harness::ledger::Set;
+use crate::harness::operation::UNSYNCHRONIZED;
 use crate::harness::setup::Caution;
 use crate::world::{Session, SimError};
 
@@ -215,7 +216,7 @@ impl Workload for Witnesses {
             && !cluster.totals.counts.keys().any(|it| {
                 it.starts_with("fault")
                     || it.ends_with("ForcedFailover")
-                    || it.ends_with("rival")
+                    || it == UNSYNCHRONIZED
                     || it.starts_with("procedure")
             });
         ensure!(
