@@ -58,8 +58,9 @@ impl<'a> Files<'a> {
     pub(crate) async fn confirm_move(&self, source: NodeId, target: NodeId) -> Result<(), Error> {
         let (source, target) = (member(self.cluster, source)?, member(self.cluster, target)?);
         let keepers = self.shard(target).filter(|_| source.status.persists());
-        match self.secure(keepers).await.into_values().next() {
-            Some(Error::Unreachable { .. }) | None => Ok(()),
+        let mut failures = self.secure(keepers).await.into_values();
+        match failures.find(|it| !matches!(it, Error::Unreachable { .. })) {
+            None => Ok(()),
             Some(error) => refuse!("The slots have moved, but their keys are not saved: {error}"),
         }
     }

@@ -9,7 +9,7 @@ use crate::weights::Weights;
 
 /// The share of `maxmemory` that a step leaves free, for new writes and for errors of measurement.
 const HEADROOM_PERCENT: u64 = 10;
-/// The share of `maxmemory` from which a node that has evicted keys counts as a full cache.
+/// The share of `maxmemory` from which a node that keeps evicting keys counts as a full cache.
 const FULL_PERCENT: u64 = 95;
 
 /// The memory usage and limit of a node. Sizes are in bytes. The default has no limit.
@@ -22,12 +22,16 @@ pub struct Memory {
     backlog: u64,
     /// The size to which `backlog` grows, for example by the commands of an import.
     backlog_max: u64,
+    /// `repl-backlog-size`, which becomes `backlog_max` once the node replicates or has a replica.
+    backlog_size: u64,
     /// The usage beyond the baseline, without replication buffers.
     pub(crate) data: u64,
     limit: u64,
     /// Whether the node evicts keys at the limit, instead of refusing writes.
     pub(crate) evicts: bool,
     pub(crate) evicted_keys: u64,
+    /// Whether the node has evicted keys within the last minute. Only Shoal reports that.
+    has_evicted_recently: bool,
 }
 
 /// A node that is expected to exceed its `maxmemory`, or to come too close to it.
@@ -50,15 +54,18 @@ impl Memory {
             number("used_memory_startup"),
             number("mem_total_replication_buffers"),
         );
-        let backlog_max = number("repl_backlog_size").saturating_mul(number("repl_backlog_active"));
+        let backlog_size = number("repl_backlog_size");
+        let backlog_max = backlog_size.saturating_mul(number("repl_backlog_active"));
         Self {
             baseline,
             backlog: buffers.min(backlog_max),
             backlog_max,
+            backlog_size,
             data: number("used_memory").saturating_sub(baseline.saturating_add(buffers)),
             limit: number("maxmemory"),
             evicts: info.get("maxmemory_policy") != Some("noeviction"),
             evicted_keys: number("evicted_keys"),
+            has_evicted_recently: number("evicted_recently") > 0,
         }
     }
 
@@ -75,20 +82,22 @@ impl Memory {
         self.room_up_to(100 - HEADROOM_PERCENT)
     }
 
-    /// Returns `true` if the node can serve the data of `primary`: its limit is no lower, or leaves
-    /// 10% free. A replica does not evict keys, but it begins to when it is promoted.
+    /// Returns `true` if the node can serve the data of `primary`: it has as much memory for keys, or
+    /// keeps 10% free. A replica does not evict keys, but it begins to when it is promoted.
     #[must_use]
     pub fn can_replace(&self, primary: &Self) -> bool {
-        self.covers(primary) || self.with_data_of(primary).room() > 0
+        self.covers(primary) || self.succeeding(primary).room() > 0
     }
 
     /// Returns `true` if the node's clients write more than fits, so that it keeps evicting keys.
     pub(crate) fn is_full_cache(&self) -> bool {
-        self.evicts && self.evicted_keys > 0 && self.percent() >= FULL_PERCENT
+        self.evicts && self.has_evicted_recently && self.percent() >= FULL_PERCENT
     }
 
+    /// Returns `true` if the limit leaves as much for keys as that of `other`.
     fn covers(&self, other: &Self) -> bool {
-        self.limit == 0 || (1..=self.limit).contains(&other.limit)
+        let extra_backlog = self.backlog_size.saturating_sub(other.backlog_size);
+        self.limit == 0 || (1..=self.limit.saturating_sub(extra_backlog)).contains(&other.limit)
     }
 
     const fn used(&self) -> u64 {
@@ -117,6 +126,15 @@ impl Memory {
         }
     }
 
+    /// Like [`Self::with_data_of`], after writes have filled a backlog that exceeds the primary's.
+    fn succeeding(self, primary: &Self) -> Self {
+        let mut memory = self.with_data_of(primary);
+        if self.backlog_size > primary.backlog_size {
+            memory.backlog = self.backlog_size;
+        }
+        memory
+    }
+
     fn add(&mut self, bytes: u64) {
         self.data = self.data.saturating_add(bytes);
         self.backlog = (self.backlog.saturating_add(bytes)).min(self.backlog_max);
@@ -126,7 +144,10 @@ impl Memory {
 impl<'a> Room<'a> {
     /// Returns the room that leaves the headroom free on `primary` and on its running replicas.
     pub(crate) fn of(cluster: &'a Cluster, primary: &'a Node) -> Self {
-        Self::up_to(cluster, primary, 100 - HEADROOM_PERCENT)
+        Self::least(
+            Self::up_to(cluster, primary, 100 - HEADROOM_PERCENT),
+            primary,
+        )
     }
 
     /// Returns the room of the shard of `target` for `count` slots of `source`.
@@ -136,6 +157,21 @@ impl<'a> Room<'a> {
         target: &'a Node,
         count: usize,
     ) -> Self {
+        Self::least(Self::all_for_move(cluster, source, target, count), target)
+    }
+
+    fn least(rooms: Vec<Self>, node: &'a Node) -> Self {
+        let least = rooms.into_iter().min_by_key(|it| it.bytes);
+        least.unwrap_or(Self { bytes: 0, node })
+    }
+
+    /// Like [`Self::for_move`], for each member that can limit the amount.
+    fn all_for_move(
+        cluster: &'a Cluster,
+        source: &Node,
+        target: &'a Node,
+        count: usize,
+    ) -> Vec<Self> {
         let (from, to) = (source.status.memory, target.status.memory);
         // Full caches evict wherever the slots are, and they evict less if the slots go where each
         // has more memory. The bound keeps one large slot from displacing the target's keys.
@@ -146,23 +182,25 @@ impl<'a> Room<'a> {
             && (cluster.replicas_of(target.id)).all(|it| it.status.memory.covers(&to))
         {
             let (bytes, node) = (to.limit / 100 * HEADROOM_PERCENT, target);
-            return Self { bytes, node };
+            return vec![Self { bytes, node }];
         }
         // The target needs no more headroom than the source has, or full shards could not grow.
         let percent = from.percent().clamp(100 - HEADROOM_PERCENT, 100);
         Self::up_to(cluster, target, percent)
     }
 
-    fn up_to(cluster: &'a Cluster, primary: &'a Node, percent: u64) -> Self {
+    fn up_to(cluster: &'a Cluster, primary: &'a Node, percent: u64) -> Vec<Self> {
         let original = &primary.status.memory;
         let of = |node: &'a Node| Self {
             bytes: (node.status.memory.with_data_of(original)).room_up_to(percent),
             node,
         };
         let replicas = cluster.replicas_of(primary.id);
-        let smaller = replicas.filter(|it| !it.status.memory.covers(original));
-        let rooms = smaller.map(of).chain([of(primary)]);
-        (rooms.min_by_key(|it| it.bytes)).unwrap_or_else(|| of(primary))
+        let others = replicas.filter(|it| {
+            let own = &it.status.memory;
+            !own.covers(original) || own.evicts && !original.evicts
+        });
+        others.chain([primary]).map(of).collect()
     }
 }
 
@@ -186,12 +224,16 @@ pub(crate) fn predict(step: &Step, sizes: &Weights, cluster: &mut Cluster) -> Op
         } => {
             let (from, to) = (cluster.node(source.id)?, cluster.node(target.id)?);
             let moved = share(from, slots, sizes);
-            let room = Room::for_move(cluster, from, to, slots.len());
-            let mut after = room.node.status.memory.with_data_of(&to.status.memory);
-            after.add(moved);
+            let rooms = Room::all_for_move(cluster, from, to, slots.len()).into_iter();
             // A migration that is under way continues anyway, and the target has a part of it.
-            let is_short = moved > room.bytes && !from.is_migrating();
-            let shortage = is_short.then(|| shortage(room.node, after));
+            let short = rooms.filter(|it| moved > it.bytes && !from.is_migrating());
+            // A member that would evict keys matters more than one that would refuse writes.
+            let worst = short.min_by_key(|it| (!it.node.status.memory.evicts, it.bytes));
+            let shortage = worst.map(|room| {
+                let mut after = room.node.status.memory.with_data_of(&to.status.memory);
+                after.add(moved);
+                shortage(room.node, after)
+            });
             for node in &mut cluster.nodes {
                 let (primary, memory) = (node.primary.unwrap_or(node.id), &mut node.status.memory);
                 if primary == source.id {
@@ -224,13 +266,15 @@ pub(crate) fn check(step: &Step, cluster: &Cluster) -> Option<Shortage> {
         _ => return None,
     };
     let (own, original) = (node.status.memory, &primary.status.memory);
-    (!own.can_replace(original)).then(|| shortage(node, own.with_data_of(original)))
+    (!own.can_replace(original)).then(|| shortage(node, own.succeeding(original)))
 }
 
 /// Returns the part of the data of `primary` that is in `slots`.
 fn share(primary: &Node, slots: &SlotSet, sizes: &Weights) -> u64 {
     let share = sizes.sum(slots) as f64 / sizes.sum(&primary.slots).max(1) as f64;
-    ((primary.data_size() as f64 * share) as u64).min(primary.data_size())
+    let scaled = (primary.data_size() as f64 * share) as u64;
+    // An overestimate of a slot that stays must not reduce the size of those that move.
+    scaled.max(sizes.sum(slots)).min(primary.data_size())
 }
 
 fn shortage(node: &Node, memory: Memory) -> Shortage {

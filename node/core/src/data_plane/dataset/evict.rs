@@ -50,9 +50,16 @@ pub(crate) struct Evictor {
     over_since: Option<Instant>,
     /// The total duration of the completed periods in which memory usage was over `maxmemory`.
     over_for: Duration,
+    /// The time at which a key was last evicted.
+    pub(crate) evicted_at: Option<Instant>,
 }
 
 impl Evictor {
+    /// Returns whether a key was evicted within the last minute.
+    pub(crate) fn has_evicted_recently(&self, now: Instant) -> bool {
+        (self.evicted_at).is_some_and(|at| now.since(at) < Duration::from_secs(60))
+    }
+
     /// Returns whether usage was over `maxmemory` at the last check.
     pub(crate) const fn is_over(&self) -> bool {
         self.is_over

@@ -48,7 +48,11 @@ pub(crate) fn import_spares_keys(plane: &DataPlane) -> bool {
     let used = plane.dataset.memory.limited(&memory_usage(plane));
     let is_full = used >= plane.env.settings.maxmemory / 100 * FULL_PERCENT;
     plane.env.config.read(options::CLUSTER_AUTOPILOT)
-        && !(is_full && plane.keyspace.stats().evicted > 0)
+        && !(is_full
+            && plane
+                .dataset
+                .evictor
+                .has_evicted_recently(plane.outbox.now.instant))
 }
 
 /// Compares the used memory with `maxmemory`.
@@ -116,6 +120,9 @@ pub(crate) fn evict_keys(plane: &mut DataPlane) -> EvictResult {
     let mut evicted = Vec::new();
     let evictor = &mut plane.dataset.evictor;
     let result = evictor.evict(tenacity, excess, now, keyspace, effects, &mut evicted);
+    if !evicted.is_empty() {
+        evictor.evicted_at = Some(now.instant);
+    }
     plane.persistence.dirty += evicted.len() as u64;
     let lazy = plane.env.settings.lazy_eviction;
     for (db, key) in &evicted {

@@ -139,8 +139,11 @@ fn migration_key_by_key_moves_the_keys_of_all_databases() {
     }
     let slots: SlotSet = [Slot::of_key(b"a")].into_iter().collect();
     let (slots, to) = (Box::new(slots), member(B));
-    let trace = reach_as_planned(&mut harness, &Goal::MoveSlots { slots, to });
+    let goal = Goal::MoveSlots { slots, to };
+    let warnings = harness.plan(&goal).warnings;
+    let trace = reach_as_planned(&mut harness, &goal);
     assert!(trace.steps[0].to_string().ends_with("key by key"));
+    assert!(warnings[0].contains("can lose saved keys"), "{warnings:?}");
     assert_eq!(
         trace.reports[0].counters,
         [("slots_done", 0), ("slots_total", 1)]

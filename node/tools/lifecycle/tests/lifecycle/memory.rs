@@ -1,5 +1,7 @@
 //! Plans check that their end state fits into the memory of each node.
 
+use std::time::Duration;
+
 use shoal_lifecycle::{Force, Frame, Goal, Shards, Slot};
 use shoal_observer::Info;
 use shoal_sim::HostId;
@@ -30,6 +32,56 @@ fn large_slot_is_refused_if_the_target_or_its_replica_would_evict_keys() {
         limit(&mut harness, host, "16mb");
     }
     harness.reach(&goal);
+}
+
+#[test]
+fn replica_that_would_refuse_writes_does_not_hide_the_evictions_of_its_primary() {
+    let (mut harness, goal) = with_large_slot(6);
+    harness.command(E, "CONFIG SET maxmemory-policy noeviction maxmemory 2mb");
+    limit(&mut harness, B, "3mb");
+    harness.assert_refused(&goal, "would evict keys");
+}
+
+#[test]
+fn overestimate_of_a_slot_that_stays_does_not_hide_a_large_slot() {
+    let (mut harness, goal) = with_large_slot(7);
+    limit(&mut harness, B, "2mb");
+    harness.command(C, "SET {d}small x");
+    let count = format!("COUNTKEYSINSLOT\r\n$5\r\n{}\r\n", Slot::of_key(b"d"));
+    harness.intercept = Some(Box::new(move |_, request| {
+        let counts = String::from_utf8_lossy(request.bytes()).contains(&count);
+        counts.then(|| Ok(vec![Frame::Integer(100_000_000); request.command_count()]))
+    }));
+    harness.assert_refused(&goal, "would evict keys");
+}
+
+#[test]
+fn replica_whose_larger_backlog_would_displace_keys_is_not_promoted() {
+    let (mut harness, _) = with_large_slot(8);
+    limit(&mut harness, C, "5mb");
+    harness.command(F, "CONFIG SET maxmemory 5mb repl-backlog-size 3mb");
+    harness.assert_refused(&Goal::Promote(member(F)), "would evict keys");
+}
+
+#[test]
+fn nodes_count_as_full_caches_only_while_they_evict_keys() {
+    let mut harness = Harness::with_conf(9, CONF);
+    harness.writer.is_paused = true;
+    for (host, tag, maximum) in [(C, "a", "4mb"), (B, "c", "4500kb")] {
+        limit(&mut harness, host, maximum);
+        for key in 0..120 {
+            harness.command(host, &format!("SETRANGE {{{tag}}}{key} 40000 x"));
+        }
+    }
+    for key in 0..8 {
+        harness.command(C, &format!("SETRANGE {{d}}{key} 40000 x"));
+    }
+    let slots = Box::new([Slot::of_key(b"d")].into_iter().collect());
+    let to = member(B);
+    let goal = Goal::MoveSlots { slots, to };
+    assert_eq!(harness.plan(&goal).steps.len(), 1);
+    harness.world.run_for(Duration::from_secs(61)).unwrap();
+    harness.assert_refused(&goal, "would evict keys");
 }
 
 #[test]

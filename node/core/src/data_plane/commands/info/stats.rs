@@ -11,7 +11,7 @@ pub(super) fn stats(plane: &DataPlane) -> Lines {
     let rates = &stats.rates;
     let keys = plane.keyspace.stats();
     let defrag = plane.keyspace.defrag_stats();
-    lines! {
+    let mut lines = lines! {
         "total_connections_received": stats.connections_received,
         "total_commands_processed": stats.commands,
         "instantaneous_ops_per_sec": rates.commands.per_second(),
@@ -81,7 +81,15 @@ pub(super) fn stats(plane: &DataPlane) -> Lines {
         "acl_access_denied_channel": plane.registry.access.denials().channels,
         "acl_access_denied_tls_cert": plane.registry.access.denials().certificates,
         "acl_access_denied_db": plane.registry.access.denials().databases,
+    };
+    if plane
+        .dataset
+        .evictor
+        .has_evicted_recently(plane.outbox.now.instant)
+    {
+        lines.extend(lines! { "evicted_recently": 1 });
     }
+    lines
 }
 
 pub(super) fn debug(timing: &Timing) -> Lines {
