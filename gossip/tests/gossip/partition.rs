@@ -124,6 +124,21 @@ fn node_that_can_receive_but_not_send_is_flagged_fail() {
 }
 
 #[test]
+fn node_that_resumes_sending_repeats_its_pending_ping() {
+    let mut cluster = Cluster::of_primaries(2, 3, Faults::default());
+    cluster.net.cut(HostId(0), HostId(1));
+    let peer = cluster.gossip(1).my_id();
+    cluster.run_until("a pending ping", |c| {
+        c.gossip(0).node(&peer).unwrap().ping_sent.is_some()
+    });
+    let gossip = &mut cluster.nodes[0].gossip;
+    gossip.set_silent(true);
+    let pings = gossip.stats().sent[0];
+    gossip.set_silent(false);
+    assert!(gossip.stats().sent[0] > pings);
+}
+
+#[test]
 fn node_that_stops_sending_is_flagged_fail_and_recovers() {
     let mut cluster = Cluster::of_primaries(2, 4, Faults::default());
     cluster.nodes[0].gossip.set_silent(true);

@@ -39,6 +39,34 @@ fn old_primary_sets_its_data_aside_if_its_successor_was_still_catching_up() {
 }
 
 #[test]
+fn restarted_replica_does_not_catch_up_with_a_primary_that_has_lost_its_data() {
+    let mut world = filled(2, "");
+    assert_eq!(world.run(D, &["SAVE"]), OK);
+    write(&mut world, A, 10..12);
+    world.wait_for(1000, World::replicas_caught_up);
+    assert_eq!(world.run(E, &["SAVE"]), OK);
+    world.kill(E);
+    world.kill(D);
+    world.advance_ms(200);
+    clear_log(&mut world, D);
+    world.restart(D).unwrap();
+    assert_eq!(world.run(D, &["CLIENT PAUSE 100000 WRITE"]), OK);
+    world.wait_for(5000, |it| it.logged(D, "Successful partial resync"));
+    world.advance_ms(1000);
+    block_resync(&mut world, D);
+    lose_data(&mut world, A);
+    world.advance_ms(1500);
+    world.kill(A);
+    world.run(D, &["CLUSTER FAILOVER TAKEOVER"]);
+    assert_eq!(world.run(D, &["CLIENT UNPAUSE"]), OK);
+    world.advance_ms(1000);
+    assert_eq!((world.is_primary(D), keys(&world, D)), (true, 10));
+    world.restart(E).unwrap();
+    await_copy(&mut world, E, D);
+    assert_set_aside(&mut world, E, 12);
+}
+
+#[test]
 fn old_primary_sets_nothing_aside_if_its_restarted_successor_had_caught_up() {
     let mut world = with_restarted_replica();
     await_copy(&mut world, D, A);
