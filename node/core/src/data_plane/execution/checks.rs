@@ -32,7 +32,9 @@ use crate::data_plane::dataset::evict::OUT_OF_MEMORY;
 use crate::data_plane::gate::Busy;
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::replication::sync::accesses_data;
-use crate::data_plane::services::{Router, StateChecks, is_out_of_memory, scheduler};
+use crate::data_plane::services::{
+    Router, StateChecks, delete_expired_before_ask, is_out_of_memory, scheduler,
+};
 
 /// The flags of commands that may read or write keys. A primary refuses such commands on a
 /// replica's connection. That connection is exempt from client pauses, so the commands could bypass
@@ -238,7 +240,12 @@ pub(super) fn check_and_run(
     }
     let slot = match Router::of(plane).route_request(client, spec, flags, attempt.asking, args) {
         Ok(slot) => slot,
-        Err(text) => return Admission::of(plane).redirect(client, spec, &text),
+        Err(text) => {
+            if text.starts_with("ASK ") && !delete_expired_before_ask(plane, client, spec, args) {
+                return Flow::Hold;
+            }
+            return Admission::of(plane).redirect(client, spec, &text);
+        }
     };
     // A command that passes the closed gate must not evict keys.
     if !is_gated && is_out_of_memory(plane, client, spec, flags) {

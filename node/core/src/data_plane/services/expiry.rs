@@ -1,4 +1,4 @@
-//! Active expiry, and the deletion of the expired hash fields that a command has read.
+//! Active expiry, and the deletion of expired data that a command has treated as missing.
 //!
 //! Expiry and eviction change the dataset without a client command. A replica leaves them to its
 //! primary, and both stop during a pause so that the replication offset stays fixed.
@@ -6,9 +6,11 @@
 use shoal_keyspace::Propagation;
 use shoal_keyspace::command::CommandSpec;
 use shoal_resp::Args;
+use shoal_slots::UnixMillis;
 
 use super::{Propagator, check_maxmemory, propagate_background_effects};
 use crate::data_plane::DataPlane;
+use crate::data_plane::base::ClientId;
 use crate::data_plane::dataset::expire::ExpireCycle;
 
 /// Runs one step of active expiry.
@@ -64,6 +66,46 @@ pub(crate) fn delete_expired_fields_read(
     if effects.dirty > 0 {
         propagate_field_deletions(plane, db);
     }
+}
+
+/// Deletes the expired keys of a request that is about to get `ASK`. Returns `false` if that has to
+/// wait for the end of a pause.
+///
+/// The client then writes such a key on the target. If the source's clock stepped back, or a replica
+/// with an earlier clock replaced it, the old value would otherwise migrate over that write.
+#[cold]
+pub(crate) fn delete_expired_before_ask(
+    plane: &mut DataPlane,
+    client: ClientId,
+    spec: &CommandSpec,
+    args: Args<'_>,
+) -> bool {
+    let (now, keyspace) = (plane.outbox.now.unix(), &plane.keyspace);
+    let keys = match plane.clients.transaction_to_execute(client, spec) {
+        Some(transaction) => (transaction.commands_with_db())
+            .flat_map(|(db, it)| it.keys().map(move |key| (db, key)))
+            .collect(),
+        None => {
+            let db = plane.clients.get(client).map_or(0, |it| it.db);
+            Vec::from_iter(spec.keys(args).map(|it| (db, it.key)))
+        }
+    };
+    let is_expired = |&(db, key): &(usize, &[u8])| {
+        keyspace.contains(db, key, UnixMillis(0)) && !keyspace.contains(db, key, now)
+    };
+    let expired = Vec::from_iter(keys.into_iter().filter(is_expired));
+    if expired.is_empty() || plane.is_replica() {
+        return true;
+    }
+    if plane.pause.is_active() {
+        return false;
+    }
+    plane.dataset.effects.clear();
+    for (db, key) in expired {
+        (plane.keyspace).expire_key(db, key, now, &mut plane.dataset.effects);
+    }
+    propagate_background_effects(plane);
+    true
 }
 
 fn propagate_field_deletions(plane: &mut DataPlane, db: usize) {

@@ -16,7 +16,9 @@ mod slow_path;
 mod state_checks;
 pub(crate) mod unblock;
 
-pub(crate) use expiry::{delete_expired_fields_read, expire_keys, run_slow_expiry};
+pub(crate) use expiry::{
+    delete_expired_before_ask, delete_expired_fields_read, expire_keys, run_slow_expiry,
+};
 pub(crate) use import_mode::{
     apply_import_mode, end_import_lease, expire_import_lease, update_import_mode,
 };

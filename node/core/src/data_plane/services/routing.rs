@@ -8,9 +8,7 @@ use shoal_config::{Config, options};
 use shoal_keyspace::Keyspace;
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 use shoal_resp::Args;
-use shoal_slots::{
-    ClusterView, CommandKind, Route, RouteRequest, Slot, UnixMillis, fast_path_slot, route,
-};
+use shoal_slots::{ClusterView, CommandKind, Route, RouteRequest, Slot, fast_path_slot, route};
 
 use crate::data_plane::base::{ClientId, Outbox, OwnedRequest, Settings};
 use crate::data_plane::clients::transactions::Transaction;
@@ -103,19 +101,9 @@ impl<'a> Router<'a> {
         request: &RouteRequest,
         keys: impl Iterator<Item = &'k [u8]> + Clone,
     ) -> Route<'a> {
-        let present = |key: &[u8]| self.has_key(db, key);
+        let now = self.outbox.now.unix();
+        let present = |key: &[u8]| self.keyspace.contains(db, key, now);
         self.route_with(request, spans_databases(spec), keys, present)
-    }
-
-    /// Returns whether `key` is on this node. In a migrating slot, an expired key counts until it is
-    /// deleted. Otherwise a client could write it on the target, and a source with an earlier time
-    /// could then migrate the old value over that write.
-    fn has_key(self, db: usize, key: &[u8]) -> bool {
-        let now = match self.view.migrating(Slot::of_key(key)) {
-            Some(_) => UnixMillis(0),
-            None => self.outbox.now.unix(),
-        };
-        self.keyspace.contains(db, key, now)
     }
 
     /// Decides whether a request runs on this node, is redirected or is refused. `present` returns
@@ -230,10 +218,14 @@ impl<'a> Router<'a> {
         if request.kind == CommandKind::Read && !transaction.commands().any(has_keys) {
             request.kind = CommandKind::ShardPubSub;
         }
+        let now = self.outbox.now.unix();
         let presence = || {
             let commands = transaction.commands_with_db();
             let commands = commands.filter(|(_, it)| !is_shard_pubsub(it.spec));
-            commands.flat_map(|(db, it)| it.keys().map(move |key| self.has_key(db, key)))
+            commands.flat_map(|(db, it)| {
+                it.keys()
+                    .map(move |key| self.keyspace.contains(db, key, now))
+            })
         };
         // Check here which keys exist, because a transaction can use several databases and
         // `route_with` looks up keys by name only. If any key is missing, `route_with` treats all
