@@ -22,7 +22,9 @@ pub(super) fn next(cluster: &Cluster, id: Option<NodeId>) -> Result<Next, Error>
         refuse!("{name} is the primary of a shard with replicas. Use shoal remove-shard");
     }
     if !primary.slots.is_empty() {
-        if is_stopped(&primary) {
+        // A restarted primary reports the cluster as down while it waits for a newer copy.
+        let is_waiting = !primary.status.is_cluster_ok && cluster.unserved_slots() == 0;
+        if is_stopped(&primary) || is_waiting && !node.is_synced() {
             refuse!(
                 "The primary {} does not serve, so {name} may have the newest copy of its data. \
                  Restore the shard first",

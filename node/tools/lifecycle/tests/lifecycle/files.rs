@@ -1,7 +1,9 @@
 //! A node's data files go only after the nodes that keep the data have written it.
 
+use std::time::Duration;
+
 use shoal_lifecycle::{Error, Goal, Slot};
-use shoal_sim::{DiskFault, HostId};
+use shoal_sim::{DiskFault, HostId, Loss};
 
 use crate::harness::*;
 
@@ -20,6 +22,17 @@ fn replica_is_reset_only_after_its_primary_has_saved() {
     harness.reach(&goal);
     assert!(has_saved(&mut harness, B));
     harness.assert_layout("A:5461+D B:5461 C:5462+F");
+}
+
+#[test]
+fn dead_replica_is_not_removed_while_its_restarted_primary_waits_for_it() {
+    let mut harness = Harness::new(11);
+    harness.writer.is_paused = true;
+    harness.kill(E);
+    harness.advance(Duration::from_secs(5));
+    harness.world.crash(B, Loss::Nothing);
+    harness.world.restart(B).unwrap();
+    harness.assert_refused(&Goal::RemoveReplica(member(E)), "does not serve");
 }
 
 #[test]
