@@ -51,8 +51,9 @@ pub(super) struct Cluster {
     pub(super) busy_slots: Vec<Vec<Slot>>,
     /// The last atomic migration that the operator has started.
     pub(super) migration: Option<Migration>,
-    /// The time since which no key-by-key migration has run, or `Duration::MAX` during one.
-    pub(super) resharded_until: Duration,
+    /// The time since which a listing of all keys must be complete, or `Duration::MAX`. A key-by-key
+    /// migration prevents that, and so does a blank node at the address of a primary.
+    pub(super) listable_since: Duration,
     /// The node that the next incident probably affects, unless it affects that node's primary.
     pub(super) focus: HostId,
     /// The memory in bytes of a node that has had no clients and no keys.
@@ -119,7 +120,7 @@ impl Cluster {
             has_changed_members: false,
             busy_slots: Vec::new(),
             migration: None,
-            resharded_until: Duration::ZERO,
+            listable_since: Duration::ZERO,
             focus: HostId(0),
             baseline: 0,
             totals: Totals::default(),

@@ -290,6 +290,7 @@ fn lose_files(cluster: &mut Cluster, host: HostId, draw: &mut Draw) {
         _ => draw.one_in(odds),
     });
     if let Some(id) = cluster.machine(host).id.filter(|_| loses_id) {
+        cluster.listable_since = Duration::MAX;
         cluster.removed = Some(Removed {
             host,
             id,

@@ -54,9 +54,10 @@ impl Machine {
             self.ids.insert(gossip.my_id());
         }
         let has_peers = gossip.nodes().filter(|it| !it.handshake).nth(1).is_some();
-        // A reset empties the node, but a sync set can still list its ID.
-        self.may_lack_proof |= self.shard.is_some() && !has_peers;
-        self.shard = has_peers.then(|| gossip.my_shard());
+        let shard = has_peers.then(|| gossip.my_shard());
+        // The sync set of a shard that the node has left can still list its ID.
+        self.may_lack_proof |= self.shard.is_some() && self.shard != shard;
+        self.shard = shard;
         let owns_slots = world.owns_slots(host);
         // A demotion can abort a script that has written.
         self.may_lack_proof |= core::mem::replace(&mut self.owns_slots, owns_slots) && !owns_slots;

@@ -167,7 +167,7 @@ impl Operation {
             _ if operator.has_tool() => return None,
             _ => {
                 let goal = self.goal(cluster, host, draw)?;
-                let serves = |it| cluster.is_member(it) && cluster.world.owns_slots(it);
+                let serves = |it| cluster.is_member(it) && cluster.primary_of(it) == Some(it);
                 let member = cluster.pick(draw, serves)?;
                 cluster.has_changed_members = true;
                 // The operator confirms a plan that only warns, as it does if no node can evict.

@@ -125,6 +125,10 @@ impl Plan {
         perform(run, late)?;
         run.advance(self.setup.node_timeout())?;
         recovery::verify(run)?;
+        // A drain that was waiting can have completed during those checks.
+        if !run.operator.drains.is_empty() {
+            recovery::recover(run)?;
+        }
         checks::check_convergence(&mut run.cluster.world)?;
         run.cluster.run_for(Duration::ZERO)?;
         (self.finish)(run)

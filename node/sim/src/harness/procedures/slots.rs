@@ -31,7 +31,7 @@ enum Direction {
 
 pub(super) fn reshard(task: &mut Task<'_>) -> Result<(), SimError> {
     await_quiet(task)?;
-    task.run.cluster.resharded_until = Duration::MAX;
+    task.run.cluster.listable_since = Duration::MAX;
     // Like `redis-cli`, do not reshard while any slot is still in an unfinished migration.
     let mut is_ready = fix_open_slots(task)?;
     for _ in 0..=task.draw.below(3) {
@@ -43,7 +43,7 @@ pub(super) fn reshard(task: &mut Task<'_>) -> Result<(), SimError> {
         }
     }
     await_quiet(task)?;
-    task.run.cluster.resharded_until = task.world().elapsed();
+    task.run.cluster.listable_since = task.world().elapsed();
     Ok(())
 }
 

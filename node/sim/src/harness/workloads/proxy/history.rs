@@ -24,7 +24,7 @@ pub(super) struct History {
     pub(super) errors: u64,
     pub(super) closed: u64,
     /// The end of the last key-by-key migration, or `Duration::MAX` during one.
-    pub(super) resharded_until: Duration,
+    pub(super) listable_since: Duration,
     lists: [LogHistory; LISTS],
     /// The final length of each list.
     pub(super) lengths: [usize; LISTS],

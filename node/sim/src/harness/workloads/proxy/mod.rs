@@ -146,7 +146,7 @@ impl Proxied {
         may_send: bool,
     ) -> Result<(), SimError> {
         let (world, rules) = (&mut cluster.world, self.history.rules);
-        self.history.resharded_until = cluster.resharded_until;
+        self.history.listable_since = cluster.listable_since;
         for (index, client) in &mut self.clients {
             client.receive(world, &mut self.history)?;
             if may_send {

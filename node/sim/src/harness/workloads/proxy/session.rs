@@ -378,7 +378,7 @@ fn key_set(keys: &Frame) -> Option<BTreeSet<Vec<u8>>> {
 
 /// Checks the result of a listing that began at `start`.
 fn check_keys(command: &str, keys: &BTreeSet<Vec<u8>>, start: Duration, history: &mut History) {
-    if start >= history.resharded_until
+    if start >= history.listable_since
         && let Some(key) = static_keys().find(|it| !keys.contains(it.as_bytes()))
     {
         history.note_loss(format!("{command} has missed {key}"));
