@@ -517,7 +517,7 @@ impl ControlPlane {
         if let Some(agent) = &mut self.sentinel {
             agent.replication = Some(status);
         }
-        (self.primary_probe).handle_status(&status, self.coordinator.gossip());
+        (self.primary_probe).handle_status(self.now, &status, self.coordinator.gossip());
         if (self.catch_up).handle_status(&status, self.coordinator.gossip()) {
             self.send_to_data(ToData::CaughtUp);
         }

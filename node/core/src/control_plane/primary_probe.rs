@@ -11,7 +11,9 @@
 //! The same check shows that the bus is ready for a failover that the primary has requested.
 //!
 //! It also shows that the primary of a shard that this replica has left has not restarted. For that,
-//! the PONG must arrive on the bus connection that was open when the replica last received data.
+//! the PONG must arrive on a bus connection that was open while the replica received the stream.
+
+use core::time::Duration;
 
 use shoal_coordinator::Coordinator;
 use shoal_gossip::{Gossip, LinkId};
@@ -19,14 +21,19 @@ use shoal_slots::{Instant, NodeId, Now};
 
 use crate::messages::{PrimaryLinkStatus, ReplicationStatus};
 
+/// The time for which the stream must outlast the start of a new bus connection. Bytes of a dead
+/// process can wait in a buffer, but the replica's next acknowledgment ends that stream.
+const RESET_TIME: Duration = Duration::from_secs(2);
+
 /// The pending request, if any, to confirm that the primary is still at its known address
 /// ([`ToControl::ConfirmPrimary`](crate::ToControl::ConfirmPrimary)).
 #[derive(Debug)]
 pub(super) struct PrimaryProbe<T> {
     request: Option<Request<T>>,
-    /// The time at which the replication stream last delivered data, and the bus connection to its
-    /// sender at that time.
-    stream: Option<(Instant, Option<LinkId>)>,
+    /// The bus connection that is known to lead to the process that has sent the replication stream.
+    stream_peer: Option<LinkId>,
+    /// The bus connection to the primary while the stream is up, and since when it has been that.
+    observed: Option<(Option<LinkId>, Instant)>,
 }
 
 #[derive(Debug)]
@@ -54,18 +61,29 @@ impl<T: Copy> PrimaryProbe<T> {
     pub(super) const fn new() -> Self {
         Self {
             request: None,
-            stream: None,
+            stream_peer: None,
+            observed: None,
         }
     }
 
-    /// Remembers the bus connection to the primary, if the stream has delivered new data.
-    pub(super) fn handle_status(&mut self, status: &ReplicationStatus, gossip: &Gossip) {
-        if let PrimaryLinkStatus::Up { last_io } = status.link
-            && self.stream.is_none_or(|(known, _)| known != last_io)
-        {
-            let primary = status.primary.and_then(|id| gossip.node(&id));
-            let connected = primary.filter(|it| gossip.is_connected_to(it));
-            self.stream = Some((last_io, connected.and_then(|it| it.outbound)));
+    /// Remembers the bus connection to the primary while the stream is up.
+    pub(super) fn handle_status(&mut self, now: Now, status: &ReplicationStatus, gossip: &Gossip) {
+        let PrimaryLinkStatus::Up { last_io } = status.link else {
+            self.observed = None;
+            return;
+        };
+        let primary = status.primary.and_then(|id| gossip.node(&id));
+        let link = (primary.filter(|it| gossip.is_connected_to(it))).and_then(|it| it.outbound);
+        let is_proven = match self.observed {
+            Some((known, since)) if known == link => last_io >= since + RESET_TIME,
+            earlier => {
+                self.observed = Some((link, now.instant));
+                // Without an earlier report, the primary has just completed the handshake.
+                earlier.is_none()
+            }
+        };
+        if is_proven {
+            self.stream_peer = link;
         }
     }
 
@@ -93,10 +111,9 @@ impl<T: Copy> PrimaryProbe<T> {
             return Progress::Idle;
         };
         let gossip = coordinator.gossip();
-        let known_link = self.stream.and_then(|(_, link)| link);
         let primary = gossip.node(&request.primary);
         let Some(primary) = primary.filter(|it| match request.is_former {
-            true => known_link.is_some() && it.outbound == known_link,
+            true => self.stream_peer.is_some() && it.outbound == self.stream_peer,
             false => gossip.myself().primary == Some(it.id),
         }) else {
             self.request = None;

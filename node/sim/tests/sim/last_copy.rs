@@ -110,6 +110,7 @@ fn replica_sets_its_data_aside_if_its_former_primary_restarts_empty_before_the_r
     world.advance_ms(500);
     lose_data(&mut world, A);
     await_copy(&mut world, D, B);
+    assert!(files(&world, D)[0].contains("lost-slots-"));
     assert_set_aside(&mut world, D, 10);
 }
 
@@ -163,18 +164,37 @@ fn interrupted_flush_before_load_keeps_the_writes_of_the_aof() {
 }
 
 #[test]
-fn key_that_has_expired_in_a_migrating_slot_is_not_written_on_both_nodes() {
-    let mut world = filled(0, "");
-    let setup = ["DEBUG SET-ACTIVE-EXPIRE 0", "SET {b}x old PX 10"];
+fn expired_key_is_deleted_before_a_client_is_sent_to_the_target() {
+    let mut world = filled(1, "");
+    let setup = [
+        "DEBUG SET-ACTIVE-EXPIRE 0",
+        "SET {b}x old PX 10",
+        "SET {b}y old PX 10",
+    ];
     assert_eq!(world.run(A, &setup), OK);
     let open = |how, peer| format!("CLUSTER SETSLOT 3300 {how} {}", id(peer));
     assert_eq!(world.run(B, &[&open("IMPORTING", A)]), OK);
     assert_eq!(world.run(A, &[&open("MIGRATING", B)]), OK);
     world.advance_ms(100);
-    // After `ASK`, a step back of the source's clock would revive the old value, and migrate it.
-    assert_eq!(world.run(A, &["SET {b}x new"]), OK);
-    let migrate = format!("MIGRATE {B} 7000 {{b}}x 0 1000 REPLACE");
-    assert_eq!(world.run(A, &[&migrate]), OK);
-    assert_eq!(world.run(B, &["ASKING", "GET {b}x"]), "$3\r\nnew\r\n");
-    assert_eq!(keys(&world, A), 10);
+    assert!(world.run(A, &["SET {b}x new"]).starts_with("-ASK"));
+    // A node with an earlier clock would otherwise migrate the old value over the new one.
+    world.wait_for(100, |it| (keys(it, A), keys(it, D)) == (11, 11));
+
+    assert_eq!(world.run(A, &["CLIENT PAUSE 1000 WRITE"]), OK);
+    let client = world.client(A);
+    assert_eq!(world.ask_and_advance(client, "SET {b}y new", 100), "");
+    world.advance_ms(1000);
+    assert!(world.read(client).starts_with("-ASK"));
+    assert_eq!((keys(&world, A), keys(&world, D)), (10, 10));
+}
+
+#[test]
+fn replica_that_has_reconnected_to_the_bus_of_its_primary_leaves_without_a_file() {
+    let mut world = filled(1, "repl-ping-replica-period 1\n");
+    let kill = format!("DEBUG CLUSTERLINK KILL TO {}", id(A));
+    assert_eq!(world.run(D, &[&kill]), OK);
+    world.advance_ms(5000);
+    clear_log(&mut world, D);
+    assert_eq!(world.run(D, &[&format!("CLUSTER REPLICATE {}", id(B))]), OK);
+    assert_ordinary_resync(&mut world, D, B);
 }

@@ -26,8 +26,8 @@ const AT_LIMIT: &str = "set-aside-max-files is reached. Move a file away, or rai
 /// The reason for a file.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) enum Cause {
-    /// A full resync is about to replace the dataset.
-    Resync,
+    /// A full resync is about to replace the dataset, which may be that of another shard.
+    Resync { is_foreign: bool },
     /// The node is about to delete the keys of these slots.
     LostSlots(Box<SlotSet>),
     /// The manager is about to reset this forgotten node, and waits for the reply with this ticket.
@@ -96,8 +96,9 @@ impl SetAside {
         }
         let time = outbox.now.unix().secs();
         let usual = match cause {
-            Cause::Resync => format!("{}{time}.rdb", PREFIXES[0]),
-            Cause::LostSlots(_) => format!("{}{time}.rdb", PREFIXES[1]),
+            Cause::Resync { is_foreign: false } => format!("{}{time}.rdb", PREFIXES[0]),
+            // The owners of these keys may have newer values.
+            Cause::Resync { .. } | Cause::LostSlots(_) => format!("{}{time}.rdb", PREFIXES[1]),
             Cause::Forgotten(_) => set_aside_file(env.view.me().id),
         };
         let name = self.unused_name(&usual);

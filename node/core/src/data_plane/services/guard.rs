@@ -46,7 +46,10 @@ pub(super) fn check_resync(plane: &mut DataPlane, offer: &Offer) -> Verdict {
     if !SetAside::is_enabled(&plane.env.config) {
         return Verdict::Proceed;
     }
-    if let Err(reason) = set_aside(plane, Cause::Resync) {
+    let (replication, own) = (&plane.replication, plane.persistence.provenance.latest());
+    let is_foreign = replication.lineage.is_foreign
+        || own.is_some_and(|it| replication.primary.is_of_other_shard(it.replid));
+    if let Err(reason) = set_aside(plane, Cause::Resync { is_foreign }) {
         return Verdict::Refuse(reason);
     }
     plane.persistence.set_aside.for_resync = Some(Progress::Writing);

@@ -55,10 +55,8 @@ pub(crate) fn yield_rdb_file(plane: &mut DataPlane) {
 fn begin_snapshot(plane: &mut DataPlane, purpose: Purpose) {
     // An interrupted full resync may have emptied the dataset since this save was requested.
     let is_emptied = plane.persistence.provenance.unloaded_keys > 0;
-    if (is_emptied || plane.persistence.set_aside.needs_rdb_file())
-        && purpose.is_saved()
-        && purpose != Purpose::Flush
-    {
+    let is_needed = plane.persistence.set_aside.needs_rdb_file();
+    if purpose.is_saved() && (is_needed || is_emptied && purpose != Purpose::Flush) {
         if purpose == Purpose::Background && !is_emptied {
             plane.persistence.snapshots.note_refused(plane.outbox.now);
         }
@@ -341,7 +339,8 @@ pub(crate) fn save_reset(plane: &mut DataPlane) {
     if plane.keyspace.total_keys() == 0 {
         save_flushed(plane);
     }
-    if plane.env.settings.saving.points.is_empty() {
+    if plane.env.settings.saving.points.is_empty() && !plane.persistence.set_aside.needs_rdb_file()
+    {
         let path = rdb_path(&plane.env.config);
         let remove = DiskOperation::Remove { path };
         (plane.outbox).submit_disk_op(Lane::Snapshot, remove, DiskPurpose::Cleanup);

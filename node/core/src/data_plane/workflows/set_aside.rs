@@ -12,7 +12,7 @@ use crate::data_plane::services::{guard, resync};
 pub(super) fn set_aside_ended(plane: &mut DataPlane, is_durable: bool) {
     let set_aside = &mut plane.persistence.set_aside;
     match set_aside.end(is_durable, &mut plane.outbox) {
-        Some((Cause::Resync, result)) if set_aside.for_resync.is_some() => {
+        Some((Cause::Resync { .. }, result)) if set_aside.for_resync.is_some() => {
             set_aside.for_resync = is_durable.then_some(Progress::Durable);
             match result {
                 Ok(_) => resync::advance(plane),

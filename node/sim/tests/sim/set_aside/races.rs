@@ -263,6 +263,26 @@ fn promoted_replica_does_not_save_until_it_has_set_its_unloaded_snapshot_aside()
 }
 
 #[test]
+fn reset_replica_keeps_the_unloaded_snapshot_that_it_cannot_rename() {
+    for conf in ["", "save \"\"\n"] {
+        let message = ToData::BecomeReplicaOf {
+            primary: NodeId::parse(id(A).as_bytes()).unwrap(),
+            host: A.to_string(),
+            port: 1,
+        };
+        let mut world = with_interrupted_load(conf, message);
+        world.suspend_control_inbox(D);
+        world.set_disk_fault(D, Some(DiskFault::Broken));
+        world.with_planes(D, |_, data, now| data.handle_control(now, ToData::FlushAll));
+        await_error(&mut world, D, "cannot be renamed");
+        world.set_disk_fault(D, None);
+        world.with_planes(D, |_, data, now| data.handle_control(now, ToData::FlushAll));
+        world.advance_ms(1500);
+        assert_set_aside(&mut world, D, 10);
+    }
+}
+
+#[test]
 fn unloaded_snapshot_with_only_libraries_survives_a_save_command() {
     let conf =
         "repl-diskless-sync-delay 0\nrepl-diskless-load flush-before-load\nkey-load-delay 100\n";
