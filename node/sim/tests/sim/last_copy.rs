@@ -1,5 +1,7 @@
 //! A second fault during a catch-up, a change of shard, a failover or a resync destroys no last copy.
 
+use core::time::Duration;
+
 use shoal_sim::World;
 
 use crate::newest::{allow_resync, block_resync};
@@ -186,6 +188,23 @@ fn expired_key_is_deleted_before_a_client_is_sent_to_the_target() {
     world.advance_ms(1000);
     assert!(world.read(client).starts_with("-ASK"));
     assert_eq!((keys(&world, A), keys(&world, D)), (10, 10));
+}
+
+#[test]
+fn watch_during_a_load_deletes_no_key_whose_deadline_the_aof_removes_later() {
+    let mut world = filled(0, &format!("{AOF}cluster-allow-reads-when-down yes\n"));
+    assert_eq!(world.run(A, &["SET {b}x kept PX 1000"]), OK);
+    write(&mut world, A, 0..10);
+    assert_eq!(world.run(A, &["PERSIST {b}x"]), ":1\r\n");
+    let open = format!("CLUSTER SETSLOT 3300 MIGRATING {}", id(B));
+    assert_eq!(world.run(A, &[&open]), OK);
+    world.advance_ms(2000);
+    world.kill(A);
+    world.restart_slowly(A, Duration::from_millis(50)).unwrap();
+    world.wait_for(5000, |it| keys(it, A) == 11);
+    assert!(world.cmd(A, "WATCH {b}x").starts_with("-ASK"));
+    world.wait_for(5000, |it| it.logged(A, "DB loaded from append only file"));
+    assert_eq!(keys(&world, A), 11);
 }
 
 #[test]

@@ -8,6 +8,7 @@ use shoal_keyspace::command::CommandSpec;
 use shoal_resp::Args;
 use shoal_slots::UnixMillis;
 
+use super::import_mode::is_in_import_mode;
 use super::{Propagator, check_maxmemory, propagate_background_effects};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::ClientId;
@@ -94,7 +95,9 @@ pub(crate) fn delete_expired_before_ask(
         keyspace.contains(db, key, UnixMillis(0)) && !keyspace.contains(db, key, now)
     };
     let expired = Vec::from_iter(keys.into_iter().filter(is_expired));
-    if expired.is_empty() || plane.is_replica() {
+    // `WATCH` also gets here during a load or a script, which may yet extend a deadline.
+    let is_unsettled = plane.gate.is_closed() || plane.is_loading();
+    if expired.is_empty() || plane.is_replica() || is_unsettled || is_in_import_mode(plane) {
         return true;
     }
     if plane.pause.is_active() {
