@@ -196,8 +196,9 @@ impl Workload for Witnesses {
                 cluster.baseline + data.keyspace().memory_used() as u64,
                 data.config().maxmemory(),
             );
+            // A plan leaves 10% free, of which its errors of measurement may take half.
             ensure!(
-                limit == 0 || cluster.may_overflow || used < limit - OVERHEAD / 2,
+                limit == 0 || cluster.may_overflow || used < limit / 100 * 95,
                 "a plan has filled a primary with {used} of {limit} bytes"
             );
         }
