@@ -8,7 +8,7 @@ use super::*;
 fn save_during_a_full_resync_leaves_the_newer_file() {
     let mut resynced = 0;
     for (command, delay) in [("SAVE", 2000), ("SHUTDOWN SAVE", 2000), ("BGSAVE", 0)] {
-        for micros in (0..12_000).step_by(750) {
+        for micros in (0..36_000).step_by(1500) {
             let mut world = preconfigured(1, 4, 3, "save \"\"\nrepl-diskless-load disabled\n");
             for key in 0..10 {
                 write(&mut world, A, &format!("{{b}}{key}"), "old", 1);
@@ -18,16 +18,19 @@ fn save_during_a_full_resync_leaves_the_newer_file() {
                 D,
                 &format!("CONFIG SET rdb-key-save-delay {delay}"),
             );
-            ok(&mut world, A, "DEBUG CHANGE-REPL-ID");
-            world.reset_replication_link(D).unwrap();
-            ok(&mut world, A, "SET b new");
-            let has_begun = |it: &World| it.files(D).iter().any(|it| it.0.contains("temp-"));
-            while !has_begun(&world) {
-                world.run_for(Duration::from_micros(100)).unwrap();
-            }
-            world.run_for(Duration::from_micros(micros)).unwrap();
+            // The command arrives from before the resync until after it.
             let client = world.client(D);
-            world.send(client, format!("{command}\r\n").as_bytes());
+            for time in (0..36_000).step_by(1500) {
+                if time == micros {
+                    world.send(client, format!("{command}\r\n").as_bytes());
+                }
+                if time == 21_000 && world.is_running(D) {
+                    world.cmd(A, "DEBUG CHANGE-REPL-ID");
+                    world.reset_replication_link(D).unwrap();
+                    world.cmd(A, "SET b new");
+                }
+                world.run_for(Duration::from_micros(1500)).unwrap();
+            }
             world.advance_ms(500);
             match command {
                 "SHUTDOWN SAVE" => assert!(!world.is_running(D)),

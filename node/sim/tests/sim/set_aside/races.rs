@@ -275,6 +275,8 @@ fn reset_replica_keeps_the_unloaded_snapshot_that_it_cannot_rename() {
         world.set_disk_fault(D, Some(DiskFault::Broken));
         world.with_planes(D, |_, data, now| data.handle_control(now, ToData::FlushAll));
         await_error(&mut world, D, "cannot be renamed");
+        // The first retry fails too, and the next one follows only after the second reset.
+        world.advance_ms(150);
         world.set_disk_fault(D, None);
         world.with_planes(D, |_, data, now| data.handle_control(now, ToData::FlushAll));
         world.advance_ms(1500);

@@ -186,7 +186,8 @@ fn replica_migration_moves_no_member() {
 /// Writes below a stale commit offset would not wait for the replicas of the node's next shard.
 #[test]
 fn detached_replica_commits_no_offset_of_its_former_shard() {
-    let mut world = plain_cluster(4, 1, ALWAYS);
+    // The detached node commits alone, before its next fsync replaces the durable offset.
+    let mut world = plain_cluster(4, 1, &format!("{ALWAYS}min-sync-replicas 0\n"));
     enable(&mut world, SyncMode::Yes);
     ok(&mut world, A, &format!("SET key {}", "x".repeat(5000)));
     world.advance_ms(100);

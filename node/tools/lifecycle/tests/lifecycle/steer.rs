@@ -79,7 +79,8 @@ fn batch_moves_replicas_and_slots_and_reports_the_unfit_node_separately() {
 
 #[test]
 fn replica_keeps_its_data_if_its_primary_fails_after_the_survey() {
-    let mut harness = Harness::new(2);
+    // With persistence, the check of the data files would notice the failure first.
+    let mut harness = Harness::with_conf(2, "save \"\"\n");
     let changes = vec![Change::Detach(id(&harness, E))];
     let results = steer_after(&mut harness, changes, |it| it.kill(B));
     assert!(results[0].is_err());
