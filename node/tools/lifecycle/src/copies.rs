@@ -123,7 +123,8 @@ pub(crate) fn check_primary_has_keys_of(cluster: &Cluster, node: &Node) -> Resul
     if node.keys() > 0 && !node.is_synced() && primary.is_up() && !is_covered {
         refuse!(
             "{} has {} keys that its primary {} may lack. Wait until it has synchronized, or run \
-             shoal doctor. To remove it anyway, run SHUTDOWN SAVE on it, which leaves its keys in a file",
+             shoal doctor. To remove it anyway, run SHUTDOWN SAVE on it, which leaves its keys \
+             in a file",
             node.name(),
             node.keys(),
             primary.name()

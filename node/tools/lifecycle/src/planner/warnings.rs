@@ -26,11 +26,7 @@ pub(super) fn of(cluster: &Cluster, step: &Step) -> Vec<String> {
             target,
             is_atomic: false,
             ..
-        } => cluster.node(source.id).filter(|it| it.status.persists()).map(|_| {
-            vec![format!(
-                "{source} deletes each key before {target} has saved it, so a crash during the move can lose saved keys"
-            )]
-        }),
+        } => unsaved_move(cluster, source, target).map(|warning| vec![warning]),
         _ => None,
     };
     warnings.unwrap_or_default()
@@ -68,6 +64,15 @@ fn forced_failover(cluster: &Cluster, step: &Step, name: &Name) -> Option<Vec<St
         ));
     }
     Some(warnings)
+}
+
+fn unsaved_move(cluster: &Cluster, source: &Name, target: &Name) -> Option<String> {
+    cluster.node(source.id)?.status.persists().then(|| {
+        format!(
+            "{source} deletes each key before {target} has saved it, so a crash during the move can \
+             lose saved keys"
+        )
+    })
 }
 
 fn shared_domain(cluster: &Cluster, replica: &Name, primary: &Name) -> Option<String> {

@@ -82,11 +82,8 @@ pub(super) fn stats(plane: &DataPlane) -> Lines {
         "acl_access_denied_tls_cert": plane.registry.access.denials().certificates,
         "acl_access_denied_db": plane.registry.access.denials().databases,
     };
-    if plane
-        .dataset
-        .evictor
-        .has_evicted_recently(plane.outbox.now.instant)
-    {
+    let now = plane.outbox.now.instant;
+    if plane.dataset.evictor.has_evicted_recently(now) {
         lines.extend(lines! { "evicted_recently": 1 });
     }
     lines
