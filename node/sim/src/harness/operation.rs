@@ -5,8 +5,8 @@ use shoal_simnet::HostId;
 use shoal_slots::{SLOT_COUNT, Slot, SlotSet};
 
 use super::cluster::Cluster;
-use super::machine::{is_primary, primary_id};
-use super::operator::Operator;
+use super::machine::{Machine, is_primary, primary_id};
+use super::operator::{Operator, known_to};
 use super::setup::{Caution, Persistence, Policy};
 use super::survival::{may_lose_nodes, shard_survives};
 use crate::draw::Draw;
@@ -188,9 +188,18 @@ impl Operation {
     fn goal(self, cluster: &mut Cluster, host: HostId, draw: &mut Draw) -> Option<Goal> {
         let node = |cluster: &Cluster, host| Some(NodeRef::Id(cluster.machine(host).id?));
         let address = |host: HostId| Address::new(host.to_string(), CLIENT_PORT);
-        let members = cluster
-            .hosts_where(|host, it| it.shard.is_some() && !cluster.is_removed(host))
-            .len();
+        // A node that was removed while it was down still has its shard.
+        let known = known_to(
+            cluster,
+            cluster
+                .primary_of(host)
+                .and_then(|it| cluster.machine(it).id),
+        );
+        let is_counted = |host, it: &Machine| {
+            let is_known = known.is_empty() || it.id.is_some_and(|id| known.contains(&id));
+            it.shard.is_some() && is_known && !cluster.is_removed(host)
+        };
+        let members = cluster.hosts_where(is_counted).len();
         let replica = cluster.replica_near(host);
         Some(match self {
             Self::Rebalance => {
