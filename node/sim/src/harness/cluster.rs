@@ -24,6 +24,8 @@ pub(super) const TAGS: [&str; 3] = ["a", "b", "c"];
 /// The limit for each wait. It exceeds the minute for which failed AOF rewrites back off.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(150);
 pub(super) const INCARNATION_FILE: &str = "nodes.conf.incarnation";
+/// The name under which operations on a disconnected replica are counted.
+pub(super) const UNSYNCHRONIZED: &str = "cluster: uses an unsynchronized replica";
 
 pub(super) struct Cluster {
     pub(super) world: World,

@@ -4,7 +4,7 @@ use shoal_lifecycle::{Address, Goal, Measure, NodeRef};
 use shoal_simnet::HostId;
 use shoal_slots::{SLOT_COUNT, Slot, SlotSet};
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, UNSYNCHRONIZED};
 use super::machine::{Machine, is_primary, primary_id};
 use super::operator::{Operator, known_to};
 use super::setup::{Caution, Persistence, Policy};
@@ -14,8 +14,6 @@ use crate::node::CLIENT_PORT;
 
 /// The number of machines beyond which no operation adds one.
 const MACHINES_MAX: usize = 9;
-/// The name under which operations on a disconnected replica are counted.
-pub(super) const UNSYNCHRONIZED: &str = "cluster: uses an unsynchronized replica";
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Operation {

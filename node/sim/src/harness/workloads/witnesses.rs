@@ -8,9 +8,8 @@ use shoal_slots::{Instant, Slot};
 
 use super::Workload;
 use crate::draw::Draw;
-use crate::harness::cluster::{Cluster, TIMEOUT};
+use crate::harness::cluster::{Cluster, TIMEOUT, UNSYNCHRONIZED};
 use crate::harness::ledger::Set;
-use crate::harness::operation::UNSYNCHRONIZED;
 use crate::harness::setup::Caution;
 use crate::world::{Session, SimError};
 
