@@ -202,7 +202,7 @@ fn watch_during_a_load_deletes_no_key_whose_deadline_the_aof_removes_later() {
     world.kill(A);
     world.restart_slowly(A, Duration::from_millis(50)).unwrap();
     world.wait_for(5000, |it| keys(it, A) == 11);
-    assert!(world.cmd(A, "WATCH {b}x").starts_with("-ASK"));
+    assert!(world.cmd(A, "WATCH {b}x").starts_with("-TRYAGAIN"));
     world.wait_for(5000, |it| it.logged(A, "DB loaded from append only file"));
     assert_eq!(keys(&world, A), 11);
 }

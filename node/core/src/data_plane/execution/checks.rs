@@ -36,6 +36,8 @@ use crate::data_plane::services::{
     Router, StateChecks, delete_expired_before_ask, is_out_of_memory, scheduler,
 };
 
+const KEY_UNDECIDED: &str = "TRYAGAIN The slot is migrating, and a load or a script is running";
+
 /// The flags of commands that may read or write keys. A primary refuses such commands on a
 /// replica's connection. That connection is exempt from client pauses, so the commands could bypass
 /// a pause.
@@ -240,6 +242,10 @@ pub(super) fn check_and_run(
     }
     let slot = match Router::of(plane).route_request(client, spec, flags, attempt.asking, args) {
         Ok(slot) => slot,
+        // `WATCH` gets here during a load or a script, which may yet create or keep the key.
+        Err(text) if text.starts_with("ASK ") && (plane.gate.is_closed() || plane.is_loading()) => {
+            return Admission::of(plane).redirect(client, spec, KEY_UNDECIDED);
+        }
         Err(text) => {
             if text.starts_with("ASK ") && !delete_expired_before_ask(plane, client, spec, args) {
                 return Flow::Hold;

@@ -95,9 +95,7 @@ pub(crate) fn delete_expired_before_ask(
         keyspace.contains(db, key, UnixMillis(0)) && !keyspace.contains(db, key, now)
     };
     let expired = Vec::from_iter(keys.into_iter().filter(is_expired));
-    // `WATCH` also gets here during a load or a script, which may yet extend a deadline.
-    let is_unsettled = plane.gate.is_closed() || plane.is_loading();
-    if expired.is_empty() || plane.is_replica() || is_unsettled || is_in_import_mode(plane) {
+    if expired.is_empty() || plane.is_replica() || is_in_import_mode(plane) {
         return true;
     }
     if plane.pause.is_active() {
