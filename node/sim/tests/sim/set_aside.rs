@@ -341,6 +341,15 @@ fn keys_of_a_slot_lost_without_a_migration_stay_until_they_are_set_aside() {
     assert_eq!(files(&world, A).len(), 2);
 }
 
+/// Returns the message that makes a node replicate `A` at a port where nothing listens.
+fn unreachable_primary() -> ToData {
+    ToData::BecomeReplicaOf {
+        primary: NodeId::parse(id(A).as_bytes()).unwrap(),
+        host: A.to_string(),
+        port: 1,
+    }
+}
+
 /// Returns a cluster in which `A` has died while `D` loads its snapshot, and `D` has got `message`.
 fn with_interrupted_load(conf: &str, message: ToData) -> World {
     let mut world = filled(1, &format!("repl-diskless-load disabled\n{conf}"));
@@ -356,12 +365,7 @@ fn with_interrupted_load(conf: &str, message: ToData) -> World {
 
 #[test]
 fn snapshot_that_a_replica_has_not_loaded_survives_a_save_point() {
-    let message = ToData::BecomeReplicaOf {
-        primary: NodeId::parse(id(A).as_bytes()).unwrap(),
-        host: A.to_string(),
-        port: 1,
-    };
-    let mut world = with_interrupted_load("save 1 0\n", message);
+    let mut world = with_interrupted_load("save 1 0\n", unreachable_primary());
     world.advance_ms(1000);
     assert_eq!(keys(&world, D), 0);
     world.reboot(D);

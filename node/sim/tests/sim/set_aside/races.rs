@@ -168,12 +168,7 @@ fn primary_does_not_keep_filling_its_disk_with_the_keys_of_a_lost_slot() {
 #[test]
 fn snapshot_that_a_replica_has_not_loaded_survives_a_save_command() {
     for command in ["SAVE", "BGSAVE"] {
-        let message = ToData::BecomeReplicaOf {
-            primary: NodeId::parse(id(A).as_bytes()).unwrap(),
-            host: A.to_string(),
-            port: 1,
-        };
-        let mut world = with_interrupted_load("", message);
+        let mut world = with_interrupted_load("", unreachable_primary());
         let reply = world.run(D, &[command]);
         world.advance_ms(100);
         world.reboot(D);
@@ -184,12 +179,7 @@ fn snapshot_that_a_replica_has_not_loaded_survives_a_save_command() {
 
 #[test]
 fn snapshot_that_a_replica_has_not_loaded_survives_a_forced_final_save() {
-    let message = ToData::BecomeReplicaOf {
-        primary: NodeId::parse(id(A).as_bytes()).unwrap(),
-        host: A.to_string(),
-        port: 1,
-    };
-    let mut world = with_interrupted_load("", message);
+    let mut world = with_interrupted_load("", unreachable_primary());
     world.cmd(D, "SHUTDOWN SAVE");
     world.wait_for(1000, |it| !it.is_running(D));
     world.restart(D).unwrap();
@@ -242,12 +232,7 @@ fn promoted_replica_at_the_file_limit_keeps_its_unloaded_snapshot() {
 
 #[test]
 fn promoted_replica_does_not_save_until_it_has_set_its_unloaded_snapshot_aside() {
-    let message = ToData::BecomeReplicaOf {
-        primary: NodeId::parse(id(A).as_bytes()).unwrap(),
-        host: A.to_string(),
-        port: 1,
-    };
-    let mut world = with_interrupted_load("", message);
+    let mut world = with_interrupted_load("", unreachable_primary());
     world.suspend_control_inbox(D);
     world.set_disk_fault(D, Some(DiskFault::Broken));
     world.with_planes(D, |_, data, now| {
@@ -265,12 +250,7 @@ fn promoted_replica_does_not_save_until_it_has_set_its_unloaded_snapshot_aside()
 #[test]
 fn reset_replica_keeps_the_unloaded_snapshot_that_it_cannot_rename() {
     for conf in ["", "save \"\"\n"] {
-        let message = ToData::BecomeReplicaOf {
-            primary: NodeId::parse(id(A).as_bytes()).unwrap(),
-            host: A.to_string(),
-            port: 1,
-        };
-        let mut world = with_interrupted_load(conf, message);
+        let mut world = with_interrupted_load(conf, unreachable_primary());
         world.suspend_control_inbox(D);
         world.set_disk_fault(D, Some(DiskFault::Broken));
         world.with_planes(D, |_, data, now| data.handle_control(now, ToData::FlushAll));
