@@ -36,8 +36,6 @@ use crate::data_plane::services::{
     Router, StateChecks, delete_expired_before_ask, is_out_of_memory, scheduler,
 };
 
-const KEY_UNDECIDED: &str = "TRYAGAIN The slot is migrating, and a load or a script is running";
-
 /// The flags of commands that may read or write keys. A primary refuses such commands on a
 /// replica's connection. That connection is exempt from client pauses, so the commands could bypass
 /// a pause.
@@ -242,16 +240,8 @@ pub(super) fn check_and_run(
     }
     let slot = match Router::of(plane).route_request(client, spec, flags, attempt.asking, args) {
         Ok(slot) => slot,
-        // `WATCH` gets here during a load or a script, which may yet create or keep the key.
-        Err(text) if text.starts_with("ASK ") && (plane.gate.is_closed() || plane.is_loading()) => {
-            return Admission::of(plane).redirect(client, spec, KEY_UNDECIDED);
-        }
-        Err(text) => {
-            if text.starts_with("ASK ") && !delete_expired_before_ask(plane, client, spec, args) {
-                return Flow::Hold;
-            }
-            return Admission::of(plane).redirect(client, spec, &text);
-        }
+        Err(text) if text.starts_with("ASK ") => return ask(plane, client, spec, args, &text),
+        Err(text) => return Admission::of(plane).redirect(client, spec, &text),
     };
     // A command that passes the closed gate must not evict keys.
     if !is_gated && is_out_of_memory(plane, client, spec, flags) {
@@ -426,4 +416,24 @@ fn execute_sentinel(plane: &mut DataPlane, client: ClientId, args: Args<'_>) -> 
     let flow = plane.clients.respond(client, outcome);
     let closed = finish_command(plane, client, start);
     if closed { Flow::Stop } else { flow }
+}
+
+/// Replies with the `ASK` redirection in `text`, once the keys are certain to stay absent here.
+#[cold]
+fn ask(
+    plane: &mut DataPlane,
+    client: ClientId,
+    spec: &'static CommandSpec,
+    args: Args<'_>,
+    text: &str,
+) -> Flow {
+    // `WATCH` gets here during a load or a script, which may yet create or keep the key.
+    if plane.gate.is_closed() || plane.is_loading() {
+        let text = "TRYAGAIN The slot is migrating, and a load or a script is running";
+        return Admission::of(plane).redirect(client, spec, text);
+    }
+    if !delete_expired_before_ask(plane, client, spec, args) {
+        return Flow::Hold;
+    }
+    Admission::of(plane).redirect(client, spec, text)
 }

@@ -47,12 +47,9 @@ pub(crate) fn memory_usage(plane: &DataPlane) -> MemoryUsage {
 pub(crate) fn import_spares_keys(plane: &DataPlane) -> bool {
     let used = plane.dataset.memory.limited(&memory_usage(plane));
     let is_full = used >= plane.env.settings.maxmemory / 100 * FULL_PERCENT;
-    plane.env.config.read(options::CLUSTER_AUTOPILOT)
-        && !(is_full
-            && plane
-                .dataset
-                .evictor
-                .has_evicted_recently(plane.outbox.now.instant))
+    let now = plane.outbox.now.instant;
+    let is_full_cache = is_full && plane.dataset.evictor.has_evicted_recently(now);
+    plane.env.config.read(options::CLUSTER_AUTOPILOT) && !is_full_cache
 }
 
 /// Compares the used memory with `maxmemory`.
