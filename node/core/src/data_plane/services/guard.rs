@@ -71,8 +71,8 @@ fn has_other_copy(plane: &DataPlane, offer: &Offer) -> bool {
     }
     let is_comparable = offer.keys.saturating_mul(2) >= keys;
     if plane.replication.lineage.is_foreign {
-        let is_granted = plane.resharding.slot_migrations.has_only_own_exports();
-        return is_granted && is_comparable && is_exported(plane);
+        let has_succeeded = plane.resharding.slot_migrations.have_all_succeeded();
+        return has_succeeded && is_comparable && is_exported(plane);
     }
     offer.ancestry.is_none() && is_comparable && seems_newer(plane, offer.history)
 }

@@ -99,6 +99,29 @@ fn export_of_all_slots_is_no_evidence_for_a_node_that_has_not_seen_its_outcome()
 }
 
 #[test]
+fn export_that_a_failover_has_interrupted_is_no_evidence_for_its_source() {
+    let mut world = filled(1, "");
+    assert_eq!(world.run(C, &["DEBUG POPULATE 10 {a}"]), OK);
+    let command = format!("CLUSTER MIGRATESLOTS SLOTSRANGE 0 5460 NODE {}", id(B));
+    hold_export(&mut world, &command);
+    // `A` never receives the end of its journal record from `D`.
+    block_resync(&mut world, A);
+    world.suspend_data_inbox(A);
+    assert_eq!(world.run(D, &["CLUSTER FAILOVER TAKEOVER"]), OK);
+    world.wait_for(5000, |it| it.follows(A, D));
+    world.kill(D);
+    world.resume_data_inbox(A).unwrap();
+    world.advance_ms(100);
+    for name in ["DELSLOTSRANGE", "ADDSLOTSRANGE"] {
+        assert_eq!(world.run(C, &[&format!("CLUSTER {name} 0 5460")]), OK);
+    }
+    world.run(C, &["CLUSTER BUMPEPOCH"]);
+    allow_resync(&mut world, A);
+    await_copy(&mut world, A, C);
+    assert_set_aside(&mut world, A, 10);
+}
+
+#[test]
 fn file_for_a_lost_slot_does_not_delete_the_keys_that_the_emptied_slot_gets_later() {
     let mut world = filled(0, "save \"\"\nrdb-key-save-delay 1000000\n");
     claim(&mut world, B);

@@ -127,6 +127,11 @@ impl SlotMigrator<'_> {
         if let Some(outcome) = job.machine.outcome()
             && let Some(entry) = job.entry.take()
         {
+            if *outcome == Outcome::Success {
+                self.resharding
+                    .slot_migrations
+                    .note_success(job.machine.plan().id);
+            }
             self.end(job.machine.plan(), Direction::Export, outcome);
             let progress = job.progress(self.keyspace);
             let history = &mut self.resharding.slot_migrations.history;
@@ -146,10 +151,6 @@ impl SlotMigrator<'_> {
         }
         let (id, slots) = (plan.id, Box::new(plan.slots.clone()));
         self.journal(&Message::ExportBegin { id, slots });
-        let migrations = &mut self.resharding.slot_migrations;
-        migrations.own_exports.push(id);
-        let records = migrations.copies.journal().records();
-        (migrations.own_exports).retain(|id| records.iter().any(|it| it.id == *id));
         let (slots, target) = (ranges(&plan.slots), plan.target);
         let text = format!("Slot migration {id} started: slots {slots} to node {target}");
         self.outbox.log(LogLevel::Notice, text);

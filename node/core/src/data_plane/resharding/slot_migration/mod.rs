@@ -66,8 +66,8 @@ pub(crate) struct SlotMigrations {
     exports: Vec<ExportJob>,
     imports: Vec<ImportJob>,
     copies: Copies,
-    /// The exports in the journal that this process has started.
-    own_exports: Vec<MigrationId>,
+    /// The exports in the journal whose success this process has seen.
+    successful_exports: Vec<MigrationId>,
     pub(crate) departures: Departures,
     history: History,
     config: MigrationConfig,
@@ -163,11 +163,16 @@ impl SlotMigrations {
         self.exports.iter().any(|job| job.machine.plan().id == id)
     }
 
-    /// Returns whether this process has run every export in the journal. It ends the record of an
-    /// export as soon as the slots are lost in any other way than by the granted takeover.
-    pub(crate) fn has_only_own_exports(&self) -> bool {
+    fn note_success(&mut self, export: MigrationId) {
+        let records = self.copies.journal().records();
+        (self.successful_exports).retain(|id| records.iter().any(|it| it.id == *id));
+        self.successful_exports.push(export);
+    }
+
+    /// Returns whether every record of the journal is an export whose success this process has seen.
+    pub(crate) fn have_all_succeeded(&self) -> bool {
         let mut records = self.journal().records().iter();
-        records.all(|it| self.own_exports.contains(&it.id))
+        records.all(|it| self.successful_exports.contains(&it.id))
     }
 
     /// Returns the slots that this shard is importing, or whose copies remain to be deleted.
