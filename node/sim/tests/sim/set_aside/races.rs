@@ -39,6 +39,20 @@ fn keys_of_a_slot_lost_before_the_grant_of_its_export_are_set_aside() {
 }
 
 #[test]
+fn claim_of_the_target_is_no_takeover_without_a_grant() {
+    let mut world = filled(0, "");
+    hold_export(&mut world, &migrate_slot(3300, id(B)));
+    // The import does not learn of the claim, so no `ABORT` precedes that claim.
+    world.suspend_data_inbox(B);
+    for command in ["DELSLOTS 3300", "ADDSLOTS 3300", "BUMPEPOCH"] {
+        let client = world.client(B);
+        world.ask_and_advance(client, &format!("CLUSTER {command}"), 10);
+    }
+    world.wait_for(5000, |it| keys(it, A) == 0);
+    assert_set_aside(&mut world, A, 10);
+}
+
+#[test]
 fn primary_that_loses_all_slots_before_the_grant_of_their_export_sets_its_data_aside() {
     let mut world = filled(0, "");
     assert_eq!(world.run(C, &["DEBUG POPULATE 10 {a}"]), OK);
@@ -264,6 +278,9 @@ fn promoted_replica_does_not_save_until_it_has_set_its_unloaded_snapshot_aside()
     await_error(&mut world, D, "cannot be renamed");
     world.set_disk_fault(D, None);
     let reply = world.run(D, &["SAVE"]);
+    world.run(D, &["BGSAVE"]);
+    assert!(world.run(D, &["PING"]).starts_with("-MISCONF"));
+    assert!(world.run(D, &["SHUTDOWN"]).starts_with("-ERR"));
     world.advance_ms(1500);
     assert_eq!(world.run(D, &["SAVE"]), OK);
     assert_set_aside(&mut world, D, 10);

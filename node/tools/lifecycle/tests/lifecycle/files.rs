@@ -47,6 +47,29 @@ fn last_node_with_persistence_is_removed_only_with_consent() {
 }
 
 #[test]
+fn unreachable_member_does_not_hide_that_another_cannot_save_moved_keys() {
+    for (unreachable, full) in [(B, E), (E, B)] {
+        let mut harness = Harness::new(12);
+        harness.disable_atomic_migration();
+        let mut others = harness.intercept.take();
+        harness.intercept = Some(Box::new(move |harness, request| {
+            if !request.bytes().ends_with(b"\r\nSAVE\r\n") {
+                return others.as_mut()?(harness, request);
+            }
+            if *request.address() == address(unreachable) {
+                return Some(Err("no route".into()));
+            }
+            (harness.world).set_disk_fault(full, Some(DiskFault::Full { room: 0 }));
+            None
+        }));
+        let slots = Box::new([Slot::of_key(b"a")].into_iter().collect());
+        let to = member(B);
+        let (error, _) = harness.fail(&Goal::MoveSlots { slots, to });
+        assert!(error.contains("their keys are not saved"), "{error}");
+    }
+}
+
+#[test]
 fn target_of_a_key_by_key_migration_saves_afterward() {
     let mut harness = Harness::new(3);
     harness.disable_atomic_migration();
