@@ -46,6 +46,7 @@ pub(super) fn recover(run: &mut Run) -> Result<(), SimError> {
         checks::check_serves_nothing(&mut run.cluster, removed)?;
         run.cluster.wipe(removed.host);
         run.cluster.removed = None;
+        run.cluster.listable_since = run.cluster.world.elapsed();
     }
     let start = run.cluster.world.now();
     let mut next_intervention = start + PATIENCE;
