@@ -118,8 +118,16 @@ fn export_that_a_failover_has_interrupted_is_no_evidence_for_its_source() {
     assert_eq!(world.run(C, &["DEBUG POPULATE 10 {a}"]), OK);
     let command = format!("CLUSTER MIGRATESLOTS SLOTSRANGE 0 5460 NODE {}", id(B));
     hold_export(&mut world, &command);
-    // `A` never receives the end of its journal record from `D`.
+    // The export fails while a manual failover keeps `A` from ending its journal record, and `A`
+    // never receives that end from `D`.
     block_resync(&mut world, A);
+    world.suspend_replication(D);
+    assert_eq!(world.run(A, &["SET {b}0 other"]), OK);
+    assert_eq!(world.run(D, &["CLUSTER FAILOVER"]), OK);
+    world.advance_ms(100);
+    world.kill(B);
+    world.advance_ms(100);
+    assert!(world.cmd(A, "CLUSTER GETSLOTMIGRATIONS").contains("failed"));
     world.suspend_data_inbox(A);
     assert_eq!(world.run(D, &["CLUSTER FAILOVER TAKEOVER"]), OK);
     world.wait_for(5000, |it| it.follows(A, D));
