@@ -1,9 +1,9 @@
-//! A latency probe that sends 1000 small requests per second.
+//! A latency probe that sends about 1000 small requests per second.
 //!
-//! To avoid coordinated omission, a request that was delayed by the previous reply is timed from
-//! its scheduled start.
+//! To avoid coordinated omission, a request does not wait for the previous reply.
 
 use std::io;
+use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -20,19 +20,26 @@ impl Prober {
     }
 
     /// Starts probing with `request`. An error reply counts as a response.
-    pub(crate) fn sending(port: u16, request: &'static [&'static str]) -> io::Result<Self> {
+    pub(crate) fn sending(port: u16, request: &[&str]) -> io::Result<Self> {
         let mut connection = Connection::open(port)?;
+        let mut replies = Connection::over(connection.stream().try_clone()?);
+        let request = shoal_testkit::request(request);
         let worker = Worker::start(move |is_running| {
-            let mut latencies = Vec::new();
-            let mut due = Instant::now();
-            // Probe at least once, so that even a very short run has a sample.
-            loop {
-                latencies.push(probe(&mut connection, request, due)?);
-                due += INTERVAL;
-                if !is_running() {
-                    return Ok(latencies);
-                }
+            let (sent, send_times) = mpsc::channel();
+            let reader = Worker::start(move |_| {
+                let latency = |sent_at: Instant| replies.receive().map(|_| sent_at.elapsed());
+                send_times.into_iter().map(latency).collect()
+            });
+            // Probe at least once, so that even a very short run has a sample. The reader reports
+            // a broken connection.
+            while sent.send(Instant::now()).is_ok()
+                && connection.send(&request).is_ok()
+                && is_running()
+            {
+                thread::sleep(INTERVAL);
             }
+            drop(sent);
+            reader.stop()
         });
         Ok(Self(worker))
     }
@@ -40,21 +47,6 @@ impl Prober {
     pub(crate) fn stop(self) -> io::Result<Latencies> {
         self.0.stop().map(Latencies::new)
     }
-}
-
-/// Sends one request at the time `due`, and returns its latency.
-fn probe(connection: &mut Connection, request: &[&str], due: Instant) -> io::Result<Duration> {
-    let now = Instant::now();
-    let began = match due.checked_duration_since(now) {
-        Some(early) => {
-            thread::sleep(early);
-            // Do not count oversleeping as server latency.
-            Instant::now()
-        }
-        None => due,
-    };
-    connection.ask(request)?;
-    Ok(began.elapsed())
 }
 
 /// Latency samples in ascending order.
