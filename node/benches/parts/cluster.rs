@@ -18,10 +18,23 @@ pub(crate) fn create(
     primaries: usize,
     replicas: usize,
 ) -> Result<Vec<Server>, Box<dyn Error>> {
+    let nodes = (0..primaries + replicas).map(|_| start_node(program, options));
+    form(nodes, primaries)
+}
+
+/// Starts a cluster node without persistence.
+pub(crate) fn start_node(program: Program, options: &[&str]) -> Server {
     let options = [&["--cluster-enabled", "yes", "--save", ""], options].concat();
+    Server::start_alone(program, &options)
+}
+
+/// Like [`create`], for nodes from [`start_node`].
+pub(crate) fn form(
+    nodes: impl Iterator<Item = Server>,
+    primaries: usize,
+) -> Result<Vec<Server>, Box<dyn Error>> {
     let mut servers: Vec<Server> = Vec::new();
-    for number in 0..primaries + replicas {
-        let server = Server::start_alone(program, &options);
+    for (number, server) in nodes.enumerate() {
         // Wait until the server listens.
         server.wait_for_keys(0)?;
         let mut admin = server.connect()?;
@@ -49,7 +62,7 @@ pub(crate) fn create(
         })?;
     }
     let all: Vec<&Server> = servers.iter().collect();
-    wait_until_healthy(&all, replicas)?;
+    wait_until_healthy(&all, all.len() - primaries)?;
     Ok(servers)
 }
 

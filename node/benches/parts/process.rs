@@ -29,6 +29,13 @@ pub(crate) fn cpu_nanos_by_thread(pid: u32) -> io::Result<BTreeMap<u32, u64>> {
     Ok(threads)
 }
 
+/// Returns the ID of the calling thread.
+pub(crate) fn thread_id() -> io::Result<u32> {
+    let path = fs::read_link("/proc/thread-self")?;
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    name.parse().map_err(io::Error::other)
+}
+
 /// Returns the CPU time of a process and its reaped children, in seconds with tick resolution.
 pub(crate) fn cpu_seconds_of_family(pid: u32) -> io::Result<f64> {
     let text = fs::read_to_string(format!("/proc/{pid}/stat"))?;

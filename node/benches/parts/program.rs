@@ -45,7 +45,9 @@ impl Program {
             Self::Valkey => VALKEY_9.find().map(Into::into),
             Self::Shoal => {
                 let path = env::var("SIDE_BY_SIDE_SHOAL");
-                find_program(path.as_deref().unwrap_or(env!("CARGO_BIN_EXE_shoal")))
+                // Cargo builds no node for the `training` executable of shoal-testkit.
+                let built = option_env!("CARGO_BIN_EXE_shoal");
+                path.as_deref().ok().or(built).and_then(find_program)
             }
             Self::Other(path) => find_program(path),
         };

@@ -39,6 +39,16 @@ impl Server {
         Ok(server)
     }
 
+    /// Starts a standalone server without persistence, and waits until it answers.
+    pub(crate) fn start_standalone(
+        program: Program,
+        options: &[&str],
+    ) -> Result<Self, Box<dyn Error>> {
+        let server = Self::start_alone(program, &[&["--save", ""], options].concat());
+        server.wait_for_keys(0)?;
+        Ok(server)
+    }
+
     /// Starts the program with `options`, without waiting for it to be ready.
     pub(crate) fn start_alone(program: Program, options: &[&str]) -> Self {
         Self::start_with(program, options, &[])

@@ -1,5 +1,6 @@
 //! Independent closed-loop clients: each sends its next pipeline once its previous one completes.
 
+use std::error::Error;
 use std::io;
 use std::time::{Duration, Instant};
 
@@ -49,6 +50,23 @@ impl Clients {
             workload,
             random: Random::default(),
         })
+    }
+
+    /// Runs for `time`, and returns the microseconds per command of each CPU clock. `clocks` reads
+    /// the clocks in nanoseconds.
+    pub(crate) fn cpu_per_command<const N: usize>(
+        &mut self,
+        time: Duration,
+        mut clocks: impl FnMut() -> io::Result<[u64; N]>,
+    ) -> Result<Vec<f64>, Box<dyn Error>> {
+        // Warm up the caches and the branch predictor, which another server has just used.
+        self.run(time / 20)?;
+        let before = clocks()?;
+        let replies = self.run(time)?.replies as f64;
+        // A clock decreases if a thread exits.
+        let micros =
+            |(after, before): (u64, u64)| after.saturating_sub(before) as f64 / 1000.0 / replies;
+        Ok(clocks()?.into_iter().zip(before).map(micros).collect())
     }
 
     /// Sends pipelines for `time`, and waits for the remaining replies.

@@ -93,6 +93,17 @@ fn compare_memory(nodes: &[Server], scale: Scale) -> Result<(), Box<dyn Error>> 
     Ok(())
 }
 
+/// Waits until the proxy on `port` reaches all `shards` shards.
+pub(crate) fn wait_until_serving(port: u16, shards: usize) -> Result<(), String> {
+    let writes = write_to_every_shard(shards);
+    poll_until(START_TIMEOUT, Duration::from_millis(5), || {
+        let mut client = Connection::open(port).ok()?;
+        client.send(&writes).ok()?;
+        client.read_replies(shards).ok()
+    })
+    .ok_or_else(|| format!("the proxy on port {port} does not serve the cluster"))
+}
+
 /// Returns one `SET` for each of `shards` shards that share the slots evenly.
 fn write_to_every_shard(shards: usize) -> Vec<u8> {
     let mut writes = Vec::new();
@@ -121,14 +132,9 @@ impl Proxy {
         if let Some(path) = find_program("predixy") {
             proxies.push(Self::start_predixy(Command::new(path), &seed)?);
         }
-        let writes = write_to_every_shard(nodes.len());
         for proxy in &proxies {
-            poll_until(START_TIMEOUT, Duration::from_millis(5), || {
-                let mut client = Connection::open(proxy.server.port).ok()?;
-                client.send(&writes).ok()?;
-                client.read_replies(nodes.len()).ok()
-            })
-            .ok_or_else(|| format!("{} does not serve the cluster", proxy.name))?;
+            wait_until_serving(proxy.server.port, nodes.len())
+                .map_err(|error| format!("{}: {error}", proxy.name))?;
         }
         Ok(proxies)
     }

@@ -1,8 +1,6 @@
 //! Compares Shoal with Redis and Valkey on loopback.
 //!
-//! The scenarios in `scenarios/` and the I/O thread benchmark in `threads.rs` run first, on all
-//! cores, followed by `sync_replication.rs`, `self_management.rs`, `cluster_proxy.rs` and the
-//! memory benchmark.
+//! This file has the sections `commands` and `memory`. The other sections have their own modules.
 //!
 //! For the command benchmarks, the servers and the load generator share one core. The generator
 //! writes one pipeline to every connection and then reads all replies, so the server always finds
@@ -15,7 +13,8 @@
 //!
 //! - `SIDE_BY_SIDE=GET,zset` selects rows by a part of their name. The filters `commands`,
 //!   `families`, `reporting`, `memory`, `threads`, `scenarios`, `sync-replication`, `read-leases`,
-//!   `self-management`, `proxy` and `json` each select a whole section.
+//!   `self-management`, `proxy`, `proxy-port`, `replicas`, `values` and `json` each select a whole
+//!   section.
 //! - `SIDE_BY_SIDE_SHOAL=path` measures another build.
 //! - `SIDE_BY_SIDE_PEER=redis8,valkey` lists the servers to compare with. Each is `redis` (the
 //!   default), `redis8`, `valkey` or a path. An empty list measures only Shoal.
@@ -25,6 +24,7 @@
 #![allow(clippy::print_stdout)]
 
 mod affinity;
+mod bare_server;
 mod chart;
 mod clients;
 mod cluster_proxy;
@@ -36,12 +36,16 @@ mod operations;
 #[path = "../parts/mod.rs"]
 mod parts;
 mod proxy;
+mod proxy_port;
 mod read_leases;
+mod replicas;
 mod scenarios;
 mod self_management;
 mod sessions;
+mod strings;
 mod sync_replication;
 mod threads;
+mod values;
 
 use std::error::Error;
 use std::process::ExitCode;
@@ -78,7 +82,7 @@ struct Scale {
     failovers: usize,
     /// The factor applied to the duration of timed runs.
     time: f64,
-    /// The number of scenarios, sections or datasets that run concurrently.
+    /// The number of scenarios or sections that run concurrently.
     concurrency: usize,
     /// The idle time before memory is measured. Servers need some seconds to finish background
     /// cleanup and return freed memory to the system.
@@ -119,6 +123,8 @@ const TRAINING: Scale = Scale {
     ..SMOKE
 };
 const PIPELINES: [usize; 3] = [1, 16, 64];
+/// The number of datasets that are measured at once, because each mostly waits for `settle_time`.
+const CONCURRENT_DATASETS: usize = 8;
 
 fn main() -> ExitCode {
     let unmeasured = if parts::is_training() {
@@ -138,6 +144,9 @@ fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
         read_leases::compare,
         self_management::compare,
         cluster_proxy::compare,
+        proxy_port::compare,
+        replicas::compare,
+        values::compare,
     ];
     parts::for_each(&sections, scale.concurrency, |compare| compare(scale))?;
     compare_memory(scale)?;
@@ -155,7 +164,7 @@ fn compare_memory(scale: Scale) -> Result<(), Box<dyn Error>> {
     );
     let mut datasets = DATASETS.to_vec();
     datasets.retain(|dataset| chosen("memory", dataset.name));
-    parts::for_each(&datasets, scale.concurrency, |dataset| {
+    parts::for_each(&datasets, CONCURRENT_DATASETS, |dataset| {
         let mut programs: Vec<Program> = Program::all().collect();
         let bytes = Comparison::measure(&mut programs, 1, |program| {
             Ok(vec![measure_memory(*program, dataset, scale)?])
@@ -186,14 +195,17 @@ fn measure_memory(
 
 /// Compares the CPU time per command, using the same servers for all operations.
 fn compare_speed(scale: Scale) -> Result<(), Box<dyn Error>> {
+    let is_chosen = |operation: &Operation| chosen("commands", operation.name);
+    let operations = Vec::from_iter(OPERATIONS.iter().filter(|it| is_chosen(it)));
+    let sessions = Vec::from_iter(SESSIONS.iter().filter(|it| is_chosen(&it.operation)));
+    if operations.is_empty() && sessions.is_empty() {
+        return Ok(());
+    }
     let sides = Program::all().map(|program| Side::start(program, scale));
     let mut sides = sides.collect::<Result<Vec<_>, _>>()?;
     println!("\n{}", Comparison::header("CPU µs per command"));
     let mut rows = Vec::new();
-    for operation in OPERATIONS
-        .iter()
-        .filter(|operation| chosen("commands", operation.name))
-    {
+    for operation in operations {
         for side in &mut sides {
             side.load.prepare(operation)?;
         }
@@ -202,10 +214,7 @@ fn compare_speed(scale: Scale) -> Result<(), Box<dyn Error>> {
             compare_pipelines(&mut sides, operation, scale)?,
         ));
     }
-    for session in SESSIONS
-        .iter()
-        .filter(|session| chosen("commands", session.operation.name))
-    {
+    for session in sessions {
         for side in &mut sides {
             side.begin(session, scale)?;
         }

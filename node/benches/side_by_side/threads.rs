@@ -12,6 +12,7 @@ use std::time::Instant;
 
 use crate::load::Load;
 use crate::operations::set_string;
+use crate::parts::is_training;
 use crate::parts::{median, process};
 use crate::prober::Prober;
 use crate::program::Program;
@@ -62,7 +63,7 @@ pub(crate) fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
     }
     let mut servers = Vec::new();
     for (program, options) in SERVERS {
-        if program.version().is_some() {
+        if program == Program::Shoal || (!is_training() && program.version().is_some()) {
             let server = Server::start(program, options)?;
             Load::connect(server.port(), 1, scale.keys)?.write_all(scale.keys, set_string)?;
             let options = options

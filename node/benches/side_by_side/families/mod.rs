@@ -64,7 +64,7 @@ fn compare_set(section: &str, file: &str, scale: Scale) -> Result<(), Box<dyn Er
     println!("\n{}", Comparison::header(&label));
     let mut ratios = Vec::new();
     for (name, commands) in workloads {
-        let pipeline = Pipeline::new(commands, &mut sides[0].connection)?;
+        let pipeline = Pipeline::new(commands, &mut sides)?;
         let cpu = Comparison::measure(&mut sides, scale.runs.div_ceil(3), |side| {
             let cpu = side.cpu_per_repetition(&pipeline, RUN_TIME.mul_f64(scale.time));
             Ok(vec![cpu.map_err(|error| format!("{name}: {error}"))?])
@@ -91,11 +91,11 @@ struct Pipeline {
 }
 
 impl Pipeline {
-    /// Encodes a line of the workload file. `source` provides the payloads for `dump:KEY`.
-    fn new(commands: &str, source: &mut Connection) -> Result<Self, Box<dyn Error>> {
+    /// Encodes a line of the workload file, and loads its scripts into `sides`.
+    fn new(commands: &str, sides: &mut [Side]) -> Result<Self, Box<dyn Error>> {
         let (mut bytes, mut replies) = (Vec::new(), 0);
         for line in commands.split("; ") {
-            let args = line.split(' ').map(|arg| expand(arg, source));
+            let args = line.split(' ').map(|arg| expand(arg, sides));
             replies += command(&mut bytes, &args.collect::<Result<Vec<_>, _>>()?);
         }
         let repetitions = (PIPELINE_BYTES / bytes.len()).clamp(1, PIPELINE_DEPTH);
@@ -108,18 +108,36 @@ impl Pipeline {
 }
 
 /// Expands the placeholders that the workload file describes.
-fn expand(arg: &str, source: &mut Connection) -> Result<Vec<u8>, Box<dyn Error>> {
+fn expand(arg: &str, sides: &mut [Side]) -> Result<Vec<u8>, Box<dyn Error>> {
+    let arg = arg.replace('~', " ");
     Ok(match arg.split_once(':') {
         Some(("bytes", len)) => vec![b'v'; len.parse()?],
-        Some(("dump", key)) => match source.ask(&["DUMP", &fixtures::key(key)])? {
-            Frame::Bulk(payload) => payload.to_vec(),
-            other => return Err(format!("DUMP {key}: {other:?}").into()),
-        },
+        Some(("dump", key)) => ask_all(&mut sides[..1], &["DUMP", &fixtures::key(key)])?,
+        Some(("script", body)) => ask_all(sides, &["SCRIPT", "LOAD", body])?,
+        Some(("function", body)) => {
+            // The reply is the library's name, which is also that of the function.
+            let library = format!(
+                "#!lua name=f\nredis.register_function('f', function(KEYS, ARGV) {body} end)"
+            );
+            ask_all(sides, &["FUNCTION", "LOAD", "REPLACE", &library])?
+        }
         _ => match arg.strip_prefix('@') {
             Some(name) => fixtures::key(name).into(),
-            None => arg.replace('~', " ").into(),
+            None => arg.into(),
         },
     })
+}
+
+/// Sends a command to each of `sides`, and returns the last reply, which must be a string.
+fn ask_all(sides: &mut [Side], args: &[&str]) -> Result<Vec<u8>, Box<dyn Error>> {
+    let mut last = Vec::new();
+    for side in sides {
+        match side.connection.ask(args)? {
+            Frame::Bulk(reply) => last = reply.to_vec(),
+            other => return Err(format!("{args:?}: {other:?}").into()),
+        }
+    }
+    Ok(last)
 }
 
 /// One program under test with its connection.

@@ -13,7 +13,6 @@ mod fairness;
 mod idle;
 mod import;
 mod large_slot;
-mod replica;
 mod reshard;
 mod sentinel;
 mod snapshot;
@@ -40,7 +39,7 @@ struct Scenario {
     run: fn(Program, Scale) -> Measured,
 }
 
-const SCENARIOS: [Scenario; 34] = [
+const SCENARIOS: [Scenario; 33] = [
     applications::CACHE,
     applications::SESSIONS,
     applications::JOBS,
@@ -48,7 +47,6 @@ const SCENARIOS: [Scenario; 34] = [
     start::FROM_AOF,
     sync::FULL,
     sync::PARTIAL,
-    replica::WRITES,
     import::SMALL,
     import::LARGE,
     snapshot::SAVE,

@@ -37,7 +37,7 @@ pub(super) const PARTIAL: Scenario = Scenario {
 };
 
 /// Starts a primary that has all keys, and an empty server.
-pub(super) fn pair(program: Program, scale: Scale) -> Result<(Server, Server), Box<dyn Error>> {
+fn pair(program: Program, scale: Scale) -> Result<(Server, Server), Box<dyn Error>> {
     let primary = filled(program, OPTIONS, short_strings(), scale)?;
     let replica = Server::start_alone(program, OPTIONS);
     replica.wait_for_keys(0)?;
@@ -45,7 +45,7 @@ pub(super) fn pair(program: Program, scale: Scale) -> Result<(Server, Server), B
 }
 
 /// Makes a server a replica, and waits until it has caught up.
-pub(super) fn attach(replica: &Server, port: u16, keys: u32) -> Result<(), Box<dyn Error>> {
+fn attach(replica: &Server, port: u16, keys: u32) -> Result<(), Box<dyn Error>> {
     let mut admin = replica.connect()?;
     admin.ask(&["REPLICAOF", "127.0.0.1", &port.to_string()])?;
     replica.wait_until("the replication link to come up", |admin| {
