@@ -285,7 +285,7 @@ pub(crate) fn apply_extensions(cluster: &mut Cluster, header: &Header, extension
         rosters,
         ..
     } = cluster;
-    apply_names(nodes, cx, sender, extensions);
+    apply_names(nodes, cx, header, extensions);
     apply_client_info(nodes, cx, header, extensions);
     for extension in extensions {
         if let Extension::Roster(roster) = extension {
@@ -296,7 +296,8 @@ pub(crate) fn apply_extensions(cluster: &mut Cluster, header: &Header, extension
 
 /// Stores the sender's hostname, node name and shard ID from the extensions of a heartbeat. If the
 /// heartbeat includes a shard ID, a name that it omits is cleared.
-fn apply_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensions: &[Extension]) {
+fn apply_names(nodes: &mut NodeTable, cx: &mut Context, header: &Header, extensions: &[Extension]) {
+    let sender = &header.sender;
     let mut names: [&str; 2] = [""; 2];
     let mut announced = None;
     for extension in extensions {
@@ -316,6 +317,10 @@ fn apply_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensi
         &names[..1]
     };
     let shard = announced.or_else(|| Some(nodes.get(&nodes.get(sender)?.primary?)?.shard));
+    // This node's primary can announce that it has joined another shard before this node is able to
+    // follow. With that shard's ID, this node would then mistake the move for a failover.
+    let is_demoted_primary = nodes.me().primary == Some(*sender) && header.primary.is_some();
+    let shard = shard.filter(|_| !is_demoted_primary);
     let Some(peer) = nodes.get_mut_transient(sender) else {
         return;
     };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use shoal_gossip::{Event, SetSlot};
+use shoal_gossip::{Authority, Event, SetSlot, SlotOwner};
 use shoal_simnet::Faults;
 use shoal_slots::{Epoch, NodeId, Role, SlotSet};
 
@@ -423,4 +423,27 @@ fn claim_to_a_slot_that_moves_straight_back_wins_if_it_is_expected() {
         cluster.run_for(2 * T);
         cluster.assert_owner(slot, winner);
     }
+}
+
+#[test]
+fn replica_has_foreign_data_although_its_primary_has_announced_the_new_shard_first() {
+    let mut cluster = Cluster::with_replicas(1, 2, Faults::default());
+    cluster.run_for(T);
+    cluster.call(2, |g, _| g.clear_foreign_data());
+    for n in 0..4 {
+        let voters = Authority::Record(vec![cluster.id(1)]);
+        cluster.call(n, |g, now| g.set_authority(now, voters));
+    }
+    let (shard, slots) = (cluster.gossip(1).my_shard(), SlotSet::full());
+    let merged = [SlotOwner::new(cluster.id(1), shard, Epoch(9), &slots)];
+    // The record reaches the replica of node 0 last.
+    for nodes in [&[0, 1, 3][..], &[2]] {
+        for n in nodes {
+            cluster.call(*n, |g, now| g.apply_owners(now, &merged));
+        }
+        cluster.run_for(2 * T);
+    }
+    assert_eq!(cluster.gossip(2).myself().primary, Some(cluster.id(1)));
+    assert!(cluster.gossip(2).has_foreign_data());
+    assert_eq!(cluster.peer(2, 0).shard, shard);
 }
