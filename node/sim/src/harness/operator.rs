@@ -133,7 +133,7 @@ impl Operator {
     ) -> Result<(), SimError> {
         let (world, now) = (&cluster.world, cluster.world.elapsed());
         let is_out = world.manager_field(host, "cluster_membership") == Some("out");
-        if !is_out && !has_crashed_during_reset(world, host) {
+        if !is_out && !has_crashed_during_reset(cluster, host) {
             self.out_since.remove(&host);
             return Ok(());
         }
@@ -180,12 +180,14 @@ impl Operator {
     }
 }
 
-/// Returns whether a node has saved its keys and taken a new ID, but has then loaded the keys again.
-fn has_crashed_during_reset(world: &World, host: HostId) -> bool {
+/// Returns whether a node has taken a new ID, but has then loaded its keys again. It must have set
+/// them aside first, unless that is turned off.
+fn has_crashed_during_reset(cluster: &Cluster, host: HostId) -> bool {
+    let world = &cluster.world;
     let is_set_aside = |(name, _): &(String, usize)| name.contains("forgotten-");
     let refusal = world.manager_field(host, "cluster_refusing_clients");
     refusal.is_some_and(|it| it.contains("keys or slots of its own"))
-        && world.files(host).iter().any(is_set_aside)
+        && (!cluster.setup.sets_aside || world.files(host).iter().any(is_set_aside))
 }
 
 /// Returns the members that the running voters know.
