@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use shoal_config::info_fields::{AOF_APPENDED_BYTES, AOF_SYNCED_BYTES};
 use shoal_observer::Info;
+use shoal_resp::Frame;
 use shoal_slots::NodeId;
 
 use crate::cluster::{Cluster, Node};
@@ -40,18 +41,42 @@ struct Progress {
     aof_end: Option<u64>,
 }
 
+/// The replication offset at which each replica has paused its saves.
+type Pauses = BTreeMap<NodeId, u64>;
+
 impl<'a> Files<'a> {
     /// Returns the result of [`Self::secure`] for each of `steps`. A node that cannot write its files
     /// fails only the steps that depend on it.
     pub(crate) async fn confirm(&self, steps: &[&Step]) -> Vec<Result<(), Error>> {
-        let keepers = Vec::from_iter(steps.iter().map(|step| self.keepers(step)));
+        let leavers = Vec::from_iter(steps.iter().map(|step| self.leaver(step)));
+        let leaving = Vec::from_iter(leavers.iter().flatten().map(|it| it.id));
+        let mut keepers = Vec::from_iter(steps.iter().map(|step| self.keepers(step, &leaving)));
+        let mut pauses = Pauses::new();
+        for (leaver, keepers) in leavers.iter().zip(&mut keepers) {
+            if let Some(node) = leaver
+                && keepers.as_ref().is_ok_and(|it| !it.is_empty())
+            {
+                match self.pause_saves(node).await {
+                    Ok(offset) => pauses.extend(offset.map(|it| (node.id, it))),
+                    Err(error) => *keepers = Err(error),
+                }
+            }
+        }
         let all = keepers.iter().flatten().flatten().copied();
-        let failures = self.secure(all).await;
+        let failures = self.secure(all, &pauses).await;
         let check = |nodes: Vec<&Node>| {
             let failure = nodes.iter().find_map(|it| failures.get(&it.id));
             failure.cloned().map_or(Ok(()), Err)
         };
-        keepers.into_iter().map(|it| it.and_then(check)).collect()
+        let results = Vec::from_iter(keepers.into_iter().map(|it| it.and_then(check)));
+        for (leaver, result) in leavers.iter().zip(&results) {
+            // The replica stays, and may be the only node of its shard that can save.
+            if let Some(node) = leaver.filter(|it| result.is_err() && pauses.contains_key(&it.id)) {
+                let request = Request::to(&node.address).with("BGSAVE RESUME");
+                self.io.exchange(vec![request]).await;
+            }
+        }
+        results
     }
 
     /// Ensures that the shard of `target` has written the slots that it has received from `source`,
@@ -59,15 +84,43 @@ impl<'a> Files<'a> {
     pub(crate) async fn confirm_move(&self, source: NodeId, target: NodeId) -> Result<(), Error> {
         let (source, target) = (member(self.cluster, source)?, member(self.cluster, target)?);
         let keepers = self.shard(target).filter(|_| source.status.persists());
-        let mut failures = self.secure(keepers).await.into_values();
+        let mut failures = self.secure(keepers, &Pauses::new()).await.into_values();
         match failures.find(|it| !matches!(it, Error::Unreachable { .. })) {
             None => Ok(()),
             Some(error) => refuse!("The slots have moved, but their keys are not saved: {error}"),
         }
     }
 
-    /// Returns the nodes that must have their data in files before `step`.
-    fn keepers(&self, step: &Step) -> Result<Vec<&'a Node>, Error> {
+    /// Returns the replica that `step` takes out of a shard with slots.
+    fn leaver(&self, step: &Step) -> Option<&'a Node> {
+        let (name, destination) = match step {
+            Step::Replicate { replica, primary } => (replica, Some(primary.id)),
+            Step::Detach(name) | Step::Reset(name) => (name, None),
+            _ => return None,
+        };
+        let node = self.cluster.node(name.id)?;
+        let primary = self.cluster.current_primary_of(node);
+        (!primary.slots.is_empty() && destination != Some(primary.id)).then_some(node)
+    }
+
+    /// Keeps the RDB file of `node` from overtaking those that the other nodes are about to write.
+    /// Returns the node's replication offset, or `None` if it cannot pause, like an older build.
+    async fn pause_saves(&self, node: &Node) -> Result<Option<u64>, Error> {
+        if !node.status.is_shoal || node.status.has_aof {
+            return Ok(None);
+        }
+        let request = Request::to(&node.address).with("BGSAVE PAUSE");
+        match self.io.query(request).await.as_deref() {
+            Ok([Frame::Integer(offset)]) => Ok(Some(offset.unsigned_abs())),
+            Err(error @ Error::Reply { .. }) if !error.is_reply_with("BUSY") => Ok(None),
+            Err(error) => Err(error.clone()),
+            Ok(_) => Ok(None),
+        }
+    }
+
+    /// Returns the nodes that must have their data in files before `step`. The nodes in `leaving`
+    /// lose their files at the same time.
+    fn keepers(&self, step: &Step, leaving: &[NodeId]) -> Result<Vec<&'a Node>, Error> {
         let cluster = self.cluster;
         let name = match step {
             Step::Replicate { replica: name, .. } | Step::Detach(name) | Step::Reset(name) => name,
@@ -100,6 +153,7 @@ impl<'a> Files<'a> {
             return owners.map(|it| check_up(node, it)).collect();
         }
         let keepers = self.shard(check_up(node, primary)?);
+        let keepers = keepers.filter(|it| !leaving.contains(&it.id));
         let keepers = Vec::from_iter(keepers.filter(|it| it.id != node.id));
         if keepers.is_empty() && !self.config.allow_differences {
             return Err(Error::Unfit(format!(
@@ -120,7 +174,11 @@ impl<'a> Files<'a> {
 
     /// Waits until each of `nodes` has its current data in the files that a restart loads, and
     /// requests a snapshot where that takes one. Returns the nodes that fail, with the reasons.
-    async fn secure(&self, nodes: impl Iterator<Item = &'a Node>) -> BTreeMap<NodeId, Error> {
+    async fn secure(
+        &self,
+        nodes: impl Iterator<Item = &'a Node>,
+        pauses: &Pauses,
+    ) -> BTreeMap<NodeId, Error> {
         let mut pending = BTreeMap::from_iter(nodes.map(|it| (it.id, (it, Progress::default()))));
         let mut failures = BTreeMap::new();
         let mut wait = Wait::new(self.io, self.config.timeout);
@@ -131,7 +189,8 @@ impl<'a> Files<'a> {
             let (mut unsaved, mut text) = (Vec::new(), None);
             for ((node, mut progress), response) in nodes.into_iter().zip(responses) {
                 let reply = response.and_then(|mut it| it.remove(0));
-                match reply.and_then(|it| self.evidence(node, &Info::from(&it), &mut progress)) {
+                let info = reply.map(|it| Info::from(&it));
+                match info.and_then(|it| self.evidence(node, &it, pauses, &mut progress)) {
                     Ok(Evidence::Written) => {}
                     Ok(Evidence::Unsaved) => unsaved.push(node),
                     Ok(Evidence::Pending(reason)) => {
@@ -186,6 +245,7 @@ impl<'a> Files<'a> {
         &self,
         node: &Node,
         info: &Info,
+        pauses: &Pauses,
         progress: &mut Progress,
     ) -> Result<Evidence, Error> {
         let (name, is) = (node.name(), |field, value| info.get(field) == Some(value));
@@ -197,7 +257,10 @@ impl<'a> Files<'a> {
         }
         // A primary has the newest data. Without its files, those of a replica must be as new.
         let primary = self.cluster.primary_of(node);
-        if !primary.status.may_persist() && number("master_repl_offset") < primary.offset() {
+        let replicas = self.cluster.replicas_of(primary.id);
+        let paused = replicas.filter_map(|it| pauses.get(&it.id).filter(|_| it.is_synced()));
+        let newest = paused.copied().fold(primary.offset(), u64::max);
+        if !primary.status.may_persist() && number("master_repl_offset") < newest {
             let text = format!("Waiting for {name} to catch up with its primary");
             return Ok(Evidence::Pending(text));
         }

@@ -92,6 +92,7 @@ pub(crate) fn replicate(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         3 => forward(plane, call, cluster_request::replicate),
         4 if call.arg_is(2, "NO") && call.arg_is(3, "ONE") => {
             let ticket = plane.outbox.new_ticket();
+            plane.persistence.save_pause.leave(ticket)?;
             plane
                 .outbox
                 .send_to_control(ToControl::DetachFromPrimary(ticket));
@@ -254,6 +255,11 @@ pub(crate) fn ask_control_for(
     let (version, peer) = (session.version, &session.info.peer);
     let (tls, outside, ipv6) = (peer.tls, peer.outside, peer.is_ipv6());
     let ticket = plane.outbox.new_ticket();
+    if let ClusterRequest::Reset { .. } | ClusterRequest::Replicate(_) = request
+        && let Err(text) = plane.persistence.save_pause.leave(ticket)
+    {
+        return plane.clients.error(client, text);
+    }
     if let Some(slot) = slot_to_set(&request) {
         plane.resharding.slot_changes.note_asked(ticket, slot);
     }

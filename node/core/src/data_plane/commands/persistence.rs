@@ -3,8 +3,10 @@
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, Flow, LogLevel};
 use crate::data_plane::clients::{Blocked, Flags};
+use crate::data_plane::persistence::save_pause::SavePause;
 use crate::data_plane::persistence::set_aside::{Cause, SetAside};
 use crate::data_plane::persistence::snapshots::Purpose;
+use crate::data_plane::replication::offset;
 use crate::data_plane::services::{guard, scheduler};
 
 const IN_PROGRESS: &str = "ERR Background save already in progress";
@@ -12,6 +14,8 @@ const OTHER_JOB: &str = "ERR Another child process is active (AOF?): can't BGSAV
      order to schedule a BGSAVE whenever possible.";
 const UNLOADED: &str = "ERR An interrupted full resync has emptied the dataset, so the RDB file may \
      be the last copy. Try again after the next full resync";
+const PAUSED: &str = "ERR Saving is paused, because this replica is being taken out of its shard. \
+     Save on another node, or run BGSAVE RESUME";
 
 /// `SAVE`: blocks only the calling client until the RDB file is written.
 pub(crate) fn save(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
@@ -20,6 +24,9 @@ pub(crate) fn save(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     }
     if plane.persistence.snapshots.is_saving_in_background() {
         return plane.clients.error(call.client, IN_PROGRESS);
+    }
+    if plane.persistence.save_pause.is_leaving() {
+        return plane.clients.error(call.client, PAUSED);
     }
     plane.persistence.snapshots.count_save();
     let ticket = plane.outbox.new_ticket();
@@ -43,12 +50,18 @@ pub(super) fn set_aside(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     Flow::Stop
 }
 
-/// `BGSAVE [SCHEDULE | CANCEL]`. `CANCEL` comes from Valkey 8.1.
+/// `BGSAVE [SCHEDULE | CANCEL | PAUSE | RESUME]`. `CANCEL` comes from Valkey 8.1.
 pub(crate) fn bgsave(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let schedule = match call.args.len() {
         1 => false,
         2 if call.arg_is(1, "SCHEDULE") => true,
         2 if call.arg_is(1, "CANCEL") => return cancel_bgsave(plane, call),
+        2 if call.arg_is(1, "PAUSE") => return pause_saves(plane, call),
+        2 if call.arg_is(1, "RESUME") => {
+            plane.persistence.save_pause = SavePause::Off;
+            plane.clients.reply(call.client).ok();
+            return Flow::Next;
+        }
         _ => return plane.clients.error(call.client, "ERR syntax error"),
     };
     if plane.persistence.provenance.unloaded_keys > 0 {
@@ -57,6 +70,9 @@ pub(crate) fn bgsave(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let executing = plane.clients.flags_of(call.client).contains(Flags::MULTI);
     if plane.persistence.snapshots.is_saving_in_background() {
         return plane.clients.error(call.client, IN_PROGRESS);
+    }
+    if (plane.persistence.save_pause).stops_background_saves(plane.outbox.now.instant) {
+        return plane.clients.error(call.client, PAUSED);
     }
     if plane.persistence.snapshots.is_rewriting()
         || plane.persistence.aof.is_rewriting()
@@ -77,6 +93,20 @@ pub(crate) fn bgsave(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         .clients
         .reply(call.client)
         .simple("Background saving started");
+    Flow::Next
+}
+
+/// Begins a [`SavePause`], and replies with a replication offset that the RDB file does not exceed.
+fn pause_saves(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    if !plane.is_replica() {
+        let text = "ERR Only a replica can pause its saves";
+        return plane.clients.error(call.client, text);
+    }
+    plane.persistence.save_pause = SavePause::begin(plane.outbox.now.instant);
+    let replication = &plane.replication;
+    let offset = offset(&replication.primary, replication.upstream.as_deref());
+    let offset = i64::try_from(offset.0).unwrap_or(i64::MAX);
+    plane.clients.reply(call.client).integer(offset);
     Flow::Next
 }
 

@@ -6,6 +6,7 @@ pub(crate) mod loading;
 pub(crate) mod lost_data;
 pub(crate) mod position;
 pub(crate) mod provenance;
+pub(crate) mod save_pause;
 pub(crate) mod set_aside;
 pub(crate) mod shutdown;
 pub(crate) mod snapshots;
@@ -20,6 +21,7 @@ use aof::Aof;
 use loading::Loading;
 use lost_data::LostData;
 use provenance::Provenance;
+use save_pause::SavePause;
 use set_aside::SetAside;
 use shutdown::Shutdown;
 use snapshots::Snapshots;
@@ -33,6 +35,7 @@ pub(crate) struct Persistence {
     pub(crate) lost_data: LostData,
     pub(crate) provenance: Provenance,
     pub(crate) set_aside: SetAside,
+    pub(crate) save_pause: SavePause,
     /// Whether this process has loaded the RDB file, or has begun to replace it.
     pub(crate) has_used_rdb_file: bool,
     /// The ticket of a pending `CLUSTER RESET` on this primary.
@@ -51,6 +54,7 @@ impl Persistence {
             lost_data: LostData::default(),
             provenance: Provenance::default(),
             set_aside: SetAside::default(),
+            save_pause: SavePause::Off,
             has_used_rdb_file: false,
             pending_reset: None,
             shutdown: Shutdown::default(),

@@ -291,6 +291,7 @@ pub(crate) fn finish(plane: &mut DataPlane, loader: &mut RdbLoader) {
         }
     }
     plane.persistence.dirty += 1;
+    plane.persistence.save_pause.end_leaving();
     let text = "MASTER <-> REPLICA sync: Finished with success";
     plane.outbox.log(LogLevel::Notice, text);
 }

@@ -44,6 +44,7 @@ fn is_data_in_flux(plane: &DataPlane) -> bool {
 /// Keeps a running save of the old data from overwriting the file of a full resync. A save that a
 /// client or a shutdown waits for starts again after the resync.
 pub(crate) fn yield_rdb_file(plane: &mut DataPlane) {
+    plane.persistence.save_pause.note_save();
     stop_background_save(plane);
     if plane.persistence.snapshots.is_writing_rdb_file()
         && let Some(purpose) = cancel_job(plane)
@@ -69,6 +70,17 @@ fn begin_snapshot(plane: &mut DataPlane, purpose: Purpose) {
                 saved,
             },
         );
+    }
+    if purpose.is_saved() {
+        if plane.persistence.save_pause.is_leaving() && purpose != Purpose::Shutdown {
+            let refused = SnapshotResult {
+                purpose,
+                done: false,
+                saved: 0,
+            };
+            return snapshot_ended(plane, refused);
+        }
+        plane.persistence.save_pause.note_save();
     }
     let pid = plane.env.process.pid;
     let paths = match purpose {
@@ -255,6 +267,7 @@ pub(crate) fn begin_due_snapshots(plane: &mut DataPlane) {
     begin_next_job(plane);
     if !plane.persistence.aof.is_rewriting()
         && plane.persistence.provenance.unloaded_keys == 0
+        && !(plane.persistence.save_pause).stops_background_saves(plane.outbox.now.instant)
         && plane.persistence.snapshots.is_save_due(
             plane.persistence.dirty,
             &plane.env.settings.saving,

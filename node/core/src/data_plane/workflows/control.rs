@@ -12,6 +12,7 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::base::DataEvent;
 use crate::data_plane::clients::Notifier;
 use crate::data_plane::clients::pubsub::Topic;
+use crate::data_plane::persistence::save_pause::SavePause;
 use crate::data_plane::replication::{StatusReporter, has_lost_primary, offset};
 use crate::data_plane::resharding::slot_changes::SlotReplicator;
 use crate::data_plane::sentinel::{SentinelContext, standalone};
@@ -218,6 +219,11 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
             if reset.is_some() && reply.starts_with(b"+") {
                 scheduler::save_reset(plane);
             }
+            // The request has failed, or has named a primary of the same shard.
+            let pause = &mut plane.persistence.save_pause;
+            if *pause == SavePause::Leaving(ticket) && !plane.replication.lineage.is_foreign {
+                pause.end_leaving();
+            }
             plane.outbox.answer(ticket, reply);
         }
         ToData::TellSlotChange { ticket, args } => {
@@ -235,7 +241,12 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
             SentinelContext::of(plane).update();
         }
         ToData::Sentinel(report) => SentinelContext::of(plane).handle_report(*report),
-        ToData::ForeignData(is_foreign) => plane.replication.lineage.is_foreign = is_foreign,
+        ToData::ForeignData(is_foreign) => {
+            plane.replication.lineage.is_foreign = is_foreign;
+            if !is_foreign {
+                plane.persistence.save_pause.end_leaving();
+            }
+        }
         ToData::CaughtUp => plane.persistence.provenance.is_catching_up = false,
         ToData::Shard(shard) => {
             plane.replication.primary.set_shard(shard.id, shard.epoch);

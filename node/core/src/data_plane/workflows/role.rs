@@ -6,6 +6,7 @@ use super::pause_changed;
 use super::sync::update_sync_role;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{DataEvent, LogLevel};
+use crate::data_plane::persistence::save_pause::SavePause;
 use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::replication::{StatusReporter, link_config};
 use crate::data_plane::resharding::slot_migration::SlotMigrator;
@@ -125,6 +126,7 @@ pub(crate) fn become_primary(plane: &mut DataPlane) {
         .outbox
         .push(DataEvent::RoleChanged { is_replica: false });
     plane.env.config.set_primary(None);
+    plane.persistence.save_pause = SavePause::Off;
     plane.outbox.log(
         LogLevel::Notice,
         "Discarding previously cached master state.",

@@ -18,6 +18,7 @@ fn replica_is_reset_only_after_its_primary_has_saved() {
     let goal = Goal::RemoveReplica(member(E));
     (harness.world).set_disk_fault(B, Some(DiskFault::Full { room: 0 }));
     harness.assert_refused(&goal, "cannot write a snapshot");
+    assert!(harness.command(E, "BGSAVE").starts_with('+'));
     harness.world.set_disk_fault(B, None);
     harness.reach(&goal);
     assert!(has_saved(&mut harness, B));
@@ -116,4 +117,81 @@ fn replica_is_reset_only_after_its_primary_has_synced_its_aof() {
     harness.intercept = None;
     harness.world.resume_disk(B).unwrap();
     harness.reach(&goal);
+}
+
+/// Returns whether the RDB file of `host` is large enough for the value of `{c}late`.
+fn has_saved_late_key(harness: &Harness, host: HostId) -> bool {
+    let mut files = harness.world.files(host).into_iter();
+    files.any(|(path, len)| path.ends_with("dump.rdb") && len > 500_000)
+}
+
+#[test]
+fn reset_deletes_no_file_that_is_newer_than_that_of_the_primary() {
+    for (command, saves) in [("BGSAVE", false), ("PING", false), ("SAVE", true)] {
+        let mut harness = Harness::with_conf(6, "rdbcompression no\n");
+        let save_point = ["CONFIG", "SET", "save", "1 1"];
+        harness.world.command(E, &save_point).unwrap();
+        let mut command = Some(command);
+        harness.intercept = Some(Box::new(move |harness, request| {
+            let is_reset = request.bytes().ends_with(b"\r\nSOFT\r\n");
+            let command = command.take_if(|_| is_reset)?;
+            harness.command(B, "SETRANGE {c}late 500000 x");
+            harness.advance(Duration::from_millis(100));
+            harness.command(E, command);
+            harness.advance(Duration::from_secs(3));
+            assert_eq!(has_saved_late_key(harness, E), saves, "{command}");
+            None
+        }));
+        harness.reach(&Goal::RemoveReplica(member(E)));
+        assert_eq!(harness.command(B, "EXISTS {c}late"), ":1\r\n");
+        assert_eq!(has_saved_late_key(&harness, B), saves);
+        assert_eq!(harness.command(E, "SAVE"), "+OK\r\n");
+    }
+}
+
+#[test]
+fn paused_replica_that_has_saved_refuses_once_to_leave() {
+    let mut harness = Harness::new(7);
+    let other = harness.world.id_of(A).unwrap();
+    for target in [other.as_str(), "NO ONE"] {
+        assert!(harness.command(E, "BGSAVE PAUSE").starts_with(':'));
+        assert_eq!(harness.command(E, "SAVE"), "+OK\r\n");
+        let reply = harness.command(E, &format!("CLUSTER REPLICATE {target}"));
+        assert!(reply.contains("has saved since"), "{reply}");
+    }
+    assert_eq!(harness.command(E, "CLUSTER REPLICATE NO ONE"), "+OK\r\n");
+    assert!(harness.command(E, "BGSAVE PAUSE").starts_with("-ERR Only"));
+}
+
+#[test]
+fn paused_replica_that_changes_shards_saves_only_once_it_has_the_new_data() {
+    let mut harness = Harness::new(8);
+    harness.command(E, "BGSAVE PAUSE");
+    assert!(harness.command(E, "CLUSTER REPLICATE x").starts_with('-'));
+    assert_eq!(harness.command(E, "SAVE"), "+OK\r\n");
+    harness.command(E, "BGSAVE PAUSE");
+    harness.command(A, "ACL SETUSER default -psync -sync");
+    let command = format!("CLUSTER REPLICATE {}", harness.world.id_of(A).unwrap());
+    assert_eq!(harness.command(E, &command), "+OK\r\n");
+    assert!(harness.command(E, "SAVE").contains("paused"));
+    harness.command(A, "ACL SETUSER default +@all");
+    harness.wait_until(|it| it.world.is_in_sync(E));
+    assert_eq!(harness.command(E, "SAVE"), "+OK\r\n");
+}
+
+#[test]
+#[ignore = "slow"]
+fn pause_of_saves_ends_after_ten_minutes() {
+    let mut harness = Harness::new(9);
+    harness.command(E, "BGSAVE PAUSE");
+    assert!(harness.command(E, "BGSAVE").contains("paused"));
+    harness.world.run_for(Duration::from_secs(600)).unwrap();
+    assert!(harness.command(E, "BGSAVE").starts_with('+'));
+}
+
+#[test]
+fn replica_that_cannot_pause_its_saves_is_removed() {
+    let mut harness = Harness::with_conf(10, "rename-command BGSAVE \"\"\n");
+    harness.reach(&Goal::RemoveReplica(member(E)));
+    assert!(has_saved(&mut harness, B));
 }

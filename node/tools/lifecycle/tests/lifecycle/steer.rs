@@ -120,3 +120,19 @@ fn primary_that_has_restarted_empty_does_not_report_a_working_cluster() {
             .contains("cluster_state:fail")
     );
 }
+
+#[test]
+fn replicas_that_leave_together_do_not_count_on_the_files_of_each_other() {
+    let mut harness = Harness::new(20);
+    let changes = vec![attach(&harness, F, B)];
+    assert_eq!(steer(&mut harness, changes), [Ok(())]);
+    harness.advance(Duration::from_secs(10));
+    let changes = [E, F].map(|it| Change::Detach(id(&harness, it)));
+    for (points, succeeds) in [("", false), ("3600 1", true)] {
+        let command = ["CONFIG", "SET", "save", points];
+        harness.world.command(B, &command).unwrap();
+        let results = steer(&mut harness, changes.to_vec());
+        let outcomes = Vec::from_iter(results.iter().map(Result::is_ok));
+        assert_eq!(outcomes, [succeeds; 2], "{results:?}");
+    }
+}
