@@ -1,6 +1,7 @@
 //! The inputs and outputs of a command that [`Ctx`](crate::Ctx) has no fields for.
 
 use bytes::Bytes;
+use shoal_resp::ReplyWriter;
 
 use crate::encodings::string::{SHARED_LEN_MIN, Text};
 use crate::rdb::{IncrementalDump, IncrementalRestore};
@@ -40,13 +41,38 @@ impl CallState {
     }
 }
 
-/// Large values that the caller provides in advance. They can outlast a command: an input buffer
+/// The long strings that a command omits from an array reply, for the caller to send without a copy.
+#[derive(Debug, Default)]
+pub(crate) struct SharedElements {
+    /// The number of bytes that may still be omitted.
+    pub(crate) room: usize,
+    /// Each omitted string, with the offset in the reply buffer at which it belongs.
+    pub(crate) strings: Vec<(usize, Bytes)>,
+}
+
+impl SharedElements {
+    /// Writes `string` as a bulk string, or only its framing if the caller can send the string.
+    pub(crate) fn write(&mut self, reply: &mut ReplyWriter<'_>, string: Bytes) {
+        if !(SHARED_LEN_MIN..=self.room).contains(&string.len()) {
+            return reply.bulk(&string);
+        }
+        self.room -= string.len();
+        reply.raw(b"$");
+        reply.raw(itoa::Buffer::new().format(string.len()).as_bytes());
+        reply.raw(b"\r\n");
+        self.strings.push((reply.len(), string));
+        reply.raw(b"\r\n");
+    }
+}
+
+/// Large values that are exchanged with the caller. They can outlast a command: an input buffer
 /// holds a whole pipeline, and a prepared payload waits until its command is retried.
 #[derive(Debug, Default)]
 pub(crate) struct Payloads {
     /// The network input buffers of the current command. A large string value can keep a reference
     /// to one of them instead of copying its bytes.
     input: Vec<Bytes>,
+    pub(crate) elements: SharedElements,
     /// The value for the next `RESTORE`, if it was deserialized incrementally before the command
     /// runs.
     pub(crate) restore: Option<IncrementalRestore>,

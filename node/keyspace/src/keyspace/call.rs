@@ -55,6 +55,20 @@ impl Keyspace {
         core::mem::take(&mut self.call).take_shared_reply()
     }
 
+    /// Lets the next command omit long strings of `len_max` bytes in total from an array reply.
+    /// Call [`Self::take_shared_elements`] after the command.
+    #[inline]
+    pub const fn allow_shared_elements(&mut self, len_max: usize) {
+        self.payloads.elements.room = len_max;
+    }
+
+    /// Returns the strings that the last command omitted, each with the offset in the reply buffer
+    /// at which it must be sent. Ends the effect of [`Self::allow_shared_elements`].
+    #[inline]
+    pub fn take_shared_elements(&mut self) -> Vec<(usize, Bytes)> {
+        core::mem::take(&mut self.payloads.elements).strings
+    }
+
     /// Returns the length of the string at `key`, if it is too long to be stored inside its entry.
     /// Has no side effects, even on statistics.
     #[must_use]

@@ -343,7 +343,19 @@ fn execute_fast(
     }
     plane.telemetry.stats.commands += 1;
     let unconfirmed = plane.replication.unconfirmed_commands();
-    if let Some(start) = run_on_keyspace(plane, client, spec, run, request, keys) {
+    let reads_many = reads && key.is_none();
+    if reads_many {
+        let room = plane.clients.room_for_shared_elements(client);
+        plane.keyspace.allow_shared_elements(room);
+    }
+    let failed = run_on_keyspace(plane, client, spec, run, request, keys);
+    if reads_many {
+        let strings = plane.keyspace.take_shared_elements();
+        if !strings.is_empty() && failed.is_none() {
+            plane.clients.insert_shared(client, strings);
+        }
+    }
+    if let Some(start) = failed {
         if plane.clients.flags_of(client).contains(Flags::CLOSING) {
             serve_ready(plane);
             return Some(Flow::Stop);

@@ -25,7 +25,7 @@ fn pipeline(commands: &[&str]) -> Vec<u8> {
 
 #[test]
 fn long_value_is_sent_to_two_clients_from_the_same_memory() {
-    for command in ["GET k", "HGET h f"] {
+    for command in ["GET k", "HGET h f", "MGET none k"] {
         let (mut rig, clients, reply) = rig_with_long_values("");
         let addresses = clients.map(|client| {
             rig.write(client, &encode(command));
@@ -34,7 +34,7 @@ fn long_value_is_sent_to_two_clients_from_the_same_memory() {
             body.as_ptr()
         });
         assert_eq!(addresses[0], addresses[1]);
-        rig.expect_output(clients[0], &reply);
+        assert!(rig.read_bytes(clients[0]).ends_with(reply.as_bytes()));
     }
 }
 
@@ -92,4 +92,26 @@ fn unread_long_replies_count_toward_the_output_limit() {
         rig_with_long_values("client-output-buffer-limit normal 100000 0 0");
     assert_eq!(rig.send(client, &pipeline(&["GET k"; 3])), "");
     assert!(rig.logged("closed for overcoming of output buffer limits"));
+}
+
+#[test]
+fn mget_after_a_partial_write_sends_every_byte_once() {
+    // With the longer value, the output buffer is too large to be copied.
+    for len in [5, 10_000] {
+        let (mut rig, [client, _], long) = rig_with_long_values("");
+        let value = "s".repeat(len);
+        rig.call(client, &[b"SET", b"s", value.as_bytes()]);
+        let short = format!("${len}\r\n{value}\r\n");
+        let reply = format!("*6\r\n{long}{long}{short}$-1\r\n{long}{short}+PONG\r\n");
+        let (input, expected) = (pipeline(&["MGET k k s h k s", "PING"]), reply.repeat(2));
+        let framing = reply
+            .bytes()
+            .enumerate()
+            .filter(|it| !it.1.is_ascii_lowercase());
+        for written in framing.map(|it| it.0 + 1).chain([LEN / 2]) {
+            rig.write(client, &input);
+            rig.plane.output_written(client, written);
+            assert!(rig.send(client, &input) == expected[written..], "{written}");
+        }
+    }
 }

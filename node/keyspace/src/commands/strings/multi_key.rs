@@ -4,6 +4,7 @@ use super::get::reply_with;
 use super::store::store;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
+use crate::entry::Entry;
 use crate::error_reply::ErrorReply;
 use crate::times::{SetOptions, Target};
 
@@ -12,6 +13,9 @@ pub(crate) fn mget(ctx: &mut Ctx<'_>) {
     ctx.reply.array(ctx.args.len().saturating_sub(1));
     ctx.for_keys(1, 1, |ctx, access, at| {
         let found = ctx.keyspace.read(access, ctx.arg(at), ctx.effects);
+        if let Some(string) = found.and_then(Entry::shared_string) {
+            return ctx.keyspace.payloads.elements.write(&mut ctx.reply, string);
+        }
         // For a key that is not a string, MGET replies null instead of a WRONGTYPE error.
         if found.is_none_or(|entry| reply_with(&mut ctx.reply, entry).is_err()) {
             ctx.reply.null();

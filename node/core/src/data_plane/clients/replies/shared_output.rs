@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 
 use bytes::{Buf, Bytes};
+use shoal_resp::ReplyWriter;
 
 use crate::data_plane::base::ClientId;
 use crate::data_plane::clients::{Clients, Flags};
@@ -94,26 +95,57 @@ impl Clients {
     /// client's output buffer.
     #[cold]
     pub(crate) fn reply_shared(&mut self, client: ClientId, string: Bytes) {
-        let header = format!("${}\r\n", string.len());
-        self.reply(client).raw(header.as_bytes());
-        if self
-            .get(client)
-            .is_some_and(|it| it.output.len() > LARGE_CHUNK)
-        {
-            self.freeze_output(client);
-        }
-        let Some(session) = self.get_mut(client) else {
+        let Some(session) = self.get_with_buffer(client) else {
+            return;
+        };
+        // The header of a bulk string differs from that of an array only in its first byte.
+        let start = session.output.len();
+        ReplyWriter::new(&mut session.output, session.version).array(string.len());
+        session.output[start] = b'$';
+        let offset = session.output.len();
+        self.insert_shared(client, [(offset, string)]);
+        self.reply(client).raw(b"\r\n");
+    }
+
+    /// Returns the bytes of an array reply that may be left to [`Self::insert_shared`].
+    ///
+    /// The reply writer does not count these bytes. They are therefore a small part of the room in
+    /// `maxmemory-rss`, and zero under a configured limit, which must be exact.
+    #[inline]
+    pub(crate) fn room_for_shared_elements(&self, client: ClientId) -> usize {
+        let limits = &self.reply_limits;
+        self.get(client)
+            .filter(|it| self.may_share_replies() && limits.without_budget(it) == usize::MAX)
+            .map_or(0, |it| limits.of_buffer(it) / 16)
+    }
+
+    /// Inserts `strings` at ascending offsets into the client's output buffer, without copying
+    /// them. Invalidates all offsets into that buffer.
+    pub(crate) fn insert_shared(
+        &mut self,
+        client: ClientId,
+        strings: impl IntoIterator<Item = (usize, Bytes)>,
+    ) {
+        let session = self.get_mut(client);
+        let Some(session) = session.filter(|it| !it.flags.contains(Flags::DISCARD_OUTPUT)) else {
             return;
         };
         // Copy short output, so that its buffer can be reused.
-        let unsent = session.output.get(session.sent..).unwrap_or_default();
-        if !unsent.is_empty() {
-            session.shared.push(Bytes::copy_from_slice(unsent));
-        }
+        let mut own = match session.output.len() {
+            ..=LARGE_CHUNK => Bytes::copy_from_slice(&session.output),
+            _ => Bytes::from(core::mem::take(&mut session.output)),
+        };
         session.output.clear();
-        session.sent = 0;
-        session.shared.push(string);
-        self.reply(client).raw(b"\r\n");
+        let mut start = core::mem::take(&mut session.sent);
+        own.advance(start);
+        for (offset, string) in strings {
+            session.shared.push_copied(own.split_to(offset - start));
+            session.shared.push(string);
+            start = offset;
+        }
+        if !own.is_empty() {
+            session.shared.push_copied(own);
+        }
     }
 
     /// Returns the pieces of output that follow the one that [`Self::output`] returns.
