@@ -3,7 +3,10 @@
 //! Large arguments are received directly into the allocation that will store them, because copying
 //! them would stall other clients. The first large argument of a request stays in the query buffer.
 //! Each further one is *detached*: it gets its own allocation, and an empty bulk string takes its
-//! place in the buffer.
+//! place in the buffer. A first argument of medium size is detached too if the driver reads it
+//! directly, because the rest of the request could push it into a larger size class.
+
+use core::ops::Range;
 
 use bytes::buf::Limit;
 use bytes::{BufMut, Bytes};
@@ -13,6 +16,11 @@ use shoal_resp::RequestParser;
 pub(crate) const LARGE_ARGUMENT: usize = 1024 * 1024;
 /// The rest of an argument of at least this many bytes is read directly into the query buffer.
 const DIRECT_MIN: usize = 100 * 1024;
+/// The lengths in bytes, with the CRLF, of a medium argument. The keyspace stores a shorter string
+/// more compactly in a copy.
+const MEDIUM_ARGUMENT: Range<usize> = 128 * 1024 + 3..LARGE_ARGUMENT;
+/// The number of bytes after a partial argument that usually include the end of its request.
+pub(crate) const LOOKAHEAD: usize = 256;
 /// Extra capacity in bytes after a large argument, for the short arguments that follow it.
 const TAIL: usize = 64 * 1024;
 /// Only large arguments up to this index in their request are moved to their own allocation. The
@@ -54,7 +62,7 @@ impl Pending {
         let missing = parser
             .bytes_wanted(rest.len())
             .filter(|it| *it <= 4 * rest.len());
-        let mut buffer = Vec::with_capacity(rest.len() + missing.unwrap_or(0));
+        let mut buffer = Vec::with_capacity(rest.len() + missing.map_or(0, |it| it + LOOKAHEAD));
         buffer.extend_from_slice(rest);
         Self {
             parser,
@@ -90,6 +98,11 @@ impl Pending {
         } else if self.missing() > 0 {
             self.upload = len;
         }
+    }
+
+    /// Returns whether an argument of the next request is stored outside the buffer.
+    pub(crate) const fn has_detached(&self) -> bool {
+        self.arriving.is_some() || !self.detached.is_empty()
     }
 
     fn detached_len(&self) -> usize {
@@ -135,7 +148,11 @@ impl Pending {
             return true;
         }
         let room = if missing >= len / 4 { missing } else { len };
-        let tail = if missing >= LARGE_ARGUMENT { TAIL } else { 0 };
+        let tail = if missing >= LARGE_ARGUMENT {
+            TAIL
+        } else {
+            LOOKAHEAD
+        };
         let room = room.max(additional).saturating_add(tail);
         self.buffer.try_reserve_exact(room).is_ok()
     }
@@ -148,15 +165,20 @@ impl Pending {
             read(&mut room);
             missing - Limit::limit(&room)
         };
+        let (begun, missing) = (self.unparsed(), self.missing());
+        let len = begun.saturating_add(missing);
+        // Detaching copies the received part of the argument, so that part must be the smaller one.
+        if MEDIUM_ARGUMENT.contains(&len) && begun < missing && !self.has_detached() {
+            self.detach();
+        }
         if let Some(arriving) = &mut self.arriving {
             let len =
                 (arriving.missing > 0).then(|| append(&mut arriving.bytes, arriving.missing))?;
             arriving.missing -= len;
             return Some(len);
         }
-        let missing = self.missing();
         // For a shorter argument, the additional reads would cost as much as the copy.
-        let is_large = missing > 0 && self.unparsed().saturating_add(missing) >= DIRECT_MIN;
+        let is_large = missing > 0 && len >= DIRECT_MIN;
         (is_large && self.try_reserve(missing)).then(|| append(&mut self.buffer, missing))
     }
 
@@ -166,9 +188,13 @@ impl Pending {
     /// argument, and at least as many bytes of the argument are still to arrive.
     pub(crate) fn detach_if_large(&mut self) {
         let (parsed, missing) = (self.parser.bytes_parsed(), self.missing());
-        if self.arriving.is_some() || parsed.min(missing) < LARGE_ARGUMENT {
-            return;
+        if self.arriving.is_none() && parsed.min(missing) >= LARGE_ARGUMENT {
+            self.detach();
         }
+    }
+
+    fn detach(&mut self) {
+        let (parsed, missing) = (self.parser.bytes_parsed(), self.missing());
         let before = self.parser.ranges().unwrap_or_default();
         let Some(last) = before.last().filter(|_| before.len() <= DETACHED_INDEX_MAX) else {
             return;

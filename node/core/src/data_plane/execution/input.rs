@@ -13,7 +13,7 @@ use super::prefetch::Batch;
 use super::{Inline, Recorder, Resolved, execute_request};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, ClientInput, Flow, Request};
-use crate::data_plane::clients::pending::{LARGE_ARGUMENT, Pending};
+use crate::data_plane::clients::pending::{LARGE_ARGUMENT, LOOKAHEAD, Pending};
 use crate::data_plane::clients::{Flags, Session, key_of};
 use crate::data_plane::services::budget;
 use crate::data_plane::services::flow_control::{WAITING_INPUT_MAX, should_hold_input};
@@ -87,27 +87,13 @@ pub(crate) fn process_input(plane: &mut DataPlane, client: ClientId, bytes: &[u8
             plane.replication.primary.touch(now, key_of(client));
         }
         if session.blocked.is_some() || session.pending.is_some() || session.has_stored_command() {
-            plane
-                .clients
-                .buffer_input(client, bytes, &plane.env.settings, &mut plane.outbox);
-            run_pending(plane, client);
+            continue_pending(plane, client, bytes);
         } else {
             let limits = session.limits(&plane.env.settings.limits);
             let mut parser = core::mem::replace(&mut plane.executor.parser, fresh_parser());
             *parser.limits_mut() = limits;
             plane.telemetry.timing.begin_turn();
-            let done = run_requests(plane, client, bytes, &mut parser);
-            let rest = bytes.get(done..).unwrap_or_default();
-            let session = plane.clients.get_mut(client);
-            // Drop the parser if the client is closing. After a protocol error, the parser is
-            // stuck in the middle of a request and must not be reused.
-            if let Some(session) = session.filter(|session| !session.is_closing()) {
-                if rest.is_empty() {
-                    plane.executor.parser = parser;
-                } else {
-                    session.pending = Some(Box::new(Pending::new(parser, rest)));
-                }
-            }
+            run_in_place(plane, client, bytes, parser);
         }
     }
     let mut kept = 0;
@@ -137,6 +123,66 @@ pub(crate) fn process_input(plane: &mut DataPlane, client: ClientId, bytes: &[u8
     // without I/O threads.
     if plane.executor.inline != Inline::Stopped {
         plane.clients.evict(&mut plane.outbox);
+    }
+}
+
+/// Executes the requests in `bytes` for a client without pending input, and buffers the rest.
+#[inline(always)]
+fn run_in_place(plane: &mut DataPlane, client: ClientId, bytes: &[u8], mut parser: RequestParser) {
+    let done = run_requests(plane, client, bytes, &mut parser);
+    let rest = bytes.get(done..).unwrap_or_default();
+    let session = plane.clients.get_mut(client);
+    // Drop the parser if the client is closing. After a protocol error, the parser is stuck in the
+    // middle of a request and must not be reused.
+    if let Some(session) = session.filter(|session| !session.is_closing()) {
+        if rest.is_empty() {
+            plane.executor.parser = parser;
+        } else {
+            session.pending = Some(Box::new(Pending::new(parser, rest)));
+        }
+    }
+}
+
+/// Handles new `bytes` from a client that is waiting or has pending input.
+///
+/// To complete a partial request, the bytes are appended to the query buffer in pieces. Once that
+/// request has run, the remaining bytes are parsed in place.
+fn continue_pending(plane: &mut DataPlane, client: ClientId, bytes: &[u8]) {
+    let (mut appended, mut lookahead) = (0, LOOKAHEAD);
+    while let Some(session) = plane.clients.get_mut(client).filter(|it| !it.is_closing()) {
+        let waits = session.blocked.is_some()
+            || session.has_stored_command()
+            || session.flags.intersects(Flags::YIELDED | Flags::RESUMING);
+        let mut piece = &bytes[appended..];
+        match session.pending.as_deref() {
+            _ if waits => {}
+            Some(pending)
+                if pending.len() > appended || pending.has_detached() || appended == 0 =>
+            {
+                let len = pending.missing().saturating_add(lookahead);
+                piece = piece.get(..len).unwrap_or(piece);
+                lookahead = lookahead.saturating_mul(2);
+            }
+            // All unconsumed input is also in `bytes`.
+            _ => {
+                let rest = &bytes[appended - session.unread()..];
+                let mut parser = session
+                    .pending
+                    .take()
+                    .map_or_else(fresh_parser, |it| it.parser);
+                *parser.limits_mut() = session.limits(&plane.env.settings.limits);
+                return run_in_place(plane, client, rest, parser);
+            }
+        }
+        (plane.clients).buffer_input(client, piece, &plane.env.settings, &mut plane.outbox);
+        // A client that has begun to wait during this call is resumed in the usual order.
+        if !waits || appended == 0 {
+            run_pending(plane, client);
+        }
+        appended += piece.len();
+        if appended == bytes.len() {
+            return;
+        }
     }
 }
 
@@ -173,9 +219,9 @@ pub(crate) fn run_pending(plane: &mut DataPlane, client: ClientId) {
     };
     *pending.parser.limits_mut() = session.limits(&plane.env.settings.limits);
     let unread = pending.len();
-    let is_large = pending.buffer.len() >= LARGE_ARGUMENT && pending.missing() == 0;
+    let is_large = pending.buffer.len() >= LARGE_ARGUMENT || pending.has_detached();
     let mut parser = core::mem::replace(&mut pending.parser, fresh_parser());
-    let done = if is_large {
+    let done = if is_large && pending.missing() == 0 {
         // The value is about to count as data.
         plane.clients.end_upload(client);
         run_large(plane, client, &mut pending, &mut parser)
@@ -203,7 +249,8 @@ fn run_large(
     parser: &mut RequestParser,
 ) -> usize {
     let input = Bytes::from(core::mem::take(&mut pending.buffer));
-    plane.keyspace.share_input(Some(input.clone()));
+    let is_large = input.len() >= LARGE_ARGUMENT;
+    plane.keyspace.share_input(is_large.then(|| input.clone()));
     let rest = input.get(pending.start..).unwrap_or_default();
     let mut first = Step::Continue(0);
     if !pending.detached.is_empty() {
