@@ -69,7 +69,12 @@ macro_rules! timers {
         /// Returns the earliest deadline of all timers.
         pub(crate) fn next_timer($plane: &DataPlane) -> Option<Instant> {
             let $now = $plane.outbox.now.instant;
-            [$($due.filter(|_| Runs::$runs.at(&$plane.gate))),*].into_iter().flatten().min()
+            // The cron tick always has a deadline.
+            let mut next = $plane.schedule.next_cron;
+            $(if let Some(due) = $due.filter(|_| Runs::$runs.at(&$plane.gate)) {
+                next = next.min(due);
+            })*
+            Some(next)
         }
 
         /// Runs the actions of all timers in order. Each action checks its own deadline, and

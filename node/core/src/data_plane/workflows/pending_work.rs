@@ -84,7 +84,7 @@ impl Step {
     const CLEAN_UP: [Self; 2] = [Self::LazyFree, Self::Buffers];
 
     /// Returns `true` if executed commands have left work for this step.
-    #[inline]
+    #[inline(always)]
     fn is_pending(self, plane: &DataPlane) -> bool {
         match self {
             Self::Followups => plane.outbox.has_followups(),
@@ -114,7 +114,7 @@ impl Step {
 
     /// Performs this step if it has work to do. Then cleans up after the clients that the step has
     /// changed, for example by removing the subscriptions of a closed client.
-    #[inline]
+    #[inline(always)]
     fn run(self, plane: &mut DataPlane) {
         match self {
             Self::Followups => {
@@ -133,8 +133,10 @@ impl Step {
             Self::Replicas => serve_replicas(plane),
             Self::FlowControl => control_flow(plane),
             Self::Broadcasts => {
-                let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
-                plane.registry.tracking.send_broadcasts(clients, outbox);
+                if self.is_pending(plane) {
+                    let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
+                    plane.registry.tracking.send_broadcasts(clients, outbox);
+                }
             }
             Self::ClientEviction => {
                 plane.clients.evict(&mut plane.outbox);
@@ -161,6 +163,20 @@ impl Step {
         }
         reconcile_clients(plane);
     }
+}
+
+/// Runs a constant array of steps without a loop. A loop would select each step with an indirect
+/// jump, which the CPU mispredicts after every context switch.
+macro_rules! run_steps {
+    ($plane:ident, $steps:expr) => {
+        const { assert!($steps.len() <= 8) };
+        run_steps!($plane, $steps, 0 1 2 3 4 5 6 7);
+    };
+    ($plane:ident, $steps:expr, $($index:literal)*) => {
+        $(if let Some(step) = $steps.get($index) {
+            step.run($plane);
+        })*
+    };
 }
 
 /// The most urgent kind of work that an I/O thread has left for the data thread after executing
@@ -232,24 +248,18 @@ fn finish_call(plane: &mut DataPlane) {
         plane.outbox.has_followups() || plane.clients.has_resumed() || plane.gate.is_opening()
     };
     loop {
-        for step in Step::EXECUTE {
-            step.run(plane);
-        }
+        run_steps!(plane, Step::EXECUTE);
         if has_commands_to_resume(plane) {
             continue;
         }
-        for step in Step::PROPAGATE {
-            step.run(plane);
-        }
+        run_steps!(plane, Step::PROPAGATE);
         // The propagation steps may have unblocked clients that were waiting for a replica or
         // an AOF fsync. If so, loop again to run their commands.
         if !has_commands_to_resume(plane) {
             break;
         }
     }
-    for step in Step::CLEAN_UP {
-        step.run(plane);
-    }
+    run_steps!(plane, Step::CLEAN_UP);
     let now = plane.outbox.now.instant;
     plane.telemetry.end_iteration(now);
     check_invariants(plane);
@@ -259,9 +269,7 @@ fn finish_call(plane: &mut DataPlane) {
 pub(super) fn propagate(plane: &mut DataPlane) {
     follow_up(plane);
     reconcile_clients(plane);
-    for step in Step::PROPAGATE {
-        step.run(plane);
-    }
+    run_steps!(plane, Step::PROPAGATE);
     update_slow_path(plane);
 }
 
