@@ -47,6 +47,31 @@ fn simultaneous_requests_and_half_closes_all_get_replies() {
 }
 
 #[test]
+fn values_of_changing_sizes_return_intact() {
+    const SIZES: [usize; 9] = [10, 3000, 3300, 17_000, 19_000, 30_000, 600_000, 140_000, 9];
+    for server in servers() {
+        let mut clients: Vec<Client> = (0..8).map(|_| server.client()).collect();
+        for size in SIZES {
+            let text = |number: usize| format!("{number}abcdef").repeat(size / 7 + 20 * number);
+            // Make all connections ready at once, if the requests fit into the socket buffers.
+            if size < 20_000 {
+                server.signal("STOP");
+            }
+            for (number, client) in clients.iter_mut().enumerate() {
+                let key = number.to_string();
+                let set = request(&["SET", &key, &text(number), "EX", "1000"]);
+                client.send(&[set, request(&["GET", &key])].concat());
+            }
+            server.signal("CONT");
+            for (number, client) in clients.iter_mut().enumerate() {
+                assert_eq!(client.receive().as_bytes(), Some(&b"OK"[..]));
+                assert!(client.receive().as_bytes() == Some(text(number).as_bytes()));
+            }
+        }
+    }
+}
+
+#[test]
 fn quit_closes_connection_after_pending_replies() {
     for server in servers() {
         let value = "x".repeat(9 << 20);

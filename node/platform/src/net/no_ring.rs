@@ -18,6 +18,11 @@ impl Ring {
     }
 
     /// Cannot be called.
+    pub fn write_vectored(&mut self, _: impl Iterator, _: &mut [usize]) -> io::Result<()> {
+        match *self {}
+    }
+
+    /// Cannot be called.
     pub fn write(&mut self, _: impl Iterator, _: &mut [usize]) -> io::Result<()> {
         match *self {}
     }

@@ -9,10 +9,12 @@
 
 #![allow(unsafe_code, reason = "the kernel accesses the buffers of a batch")]
 
+use std::io::IoSlice;
 use std::os::fd::{AsRawFd, BorrowedFd};
-use std::{fmt, io};
+use std::{fmt, io, ptr};
 
 use io_uring::{IoUring, opcode, squeue, types};
+use socket2::MsgHdr;
 
 use super::RING_SOCKETS_MAX;
 
@@ -68,6 +70,28 @@ impl Ring {
         });
         // SAFETY: each entry refers to a socket and bytes borrowed for `'a`, which outlives this
         // call.
+        unsafe { self.run(entries, lens) }
+    }
+
+    /// Like [`Self::write`], for output in several pieces.
+    ///
+    /// # Errors
+    /// Fails if the ring has become unusable. Any of the writes may then have happened.
+    pub fn write_vectored<'a>(
+        &mut self,
+        writes: impl Iterator<Item = (BorrowedFd<'a>, &'a [IoSlice<'a>])>,
+        lens: &mut Vec<usize>,
+    ) -> io::Result<()> {
+        let messages = writes.map(|(socket, pieces)| (socket, MsgHdr::new().with_buffers(pieces)));
+        let messages = Vec::from_iter(messages);
+        let entries = messages.iter().map(|(socket, header)| {
+            let socket = types::Fd(socket.as_raw_fd());
+            let write = opcode::SendMsg::new(socket, ptr::from_ref(header).cast());
+            let flags = libc::MSG_DONTWAIT | libc::MSG_NOSIGNAL;
+            write.flags(flags.cast_unsigned()).build()
+        });
+        // SAFETY: `MsgHdr` is a transparent wrapper of `msghdr`. The headers outlive this call, as
+        // do the sockets and the pieces, which are borrowed for `'a`.
         unsafe { self.run(entries, lens) }
     }
 

@@ -4,6 +4,8 @@ use std::ops::Range;
 
 use shoal_core::{ClientId, ClientInput, PreparedInputs};
 
+use super::read_size::RING_READ_MIN;
+
 /// A batch is full once it holds this many bytes of input. The limit is large enough for deep
 /// pipelines, and small enough that a batch fits in the CPU cache.
 const BYTES_MAX: usize = 48 * 1024;
@@ -15,7 +17,7 @@ pub(super) const INPUTS_MAX: usize = shoal_platform::net::RING_SOCKETS_MAX;
 #[derive(Debug, Default)]
 pub(crate) struct Batch {
     buffer: Vec<u8>,
-    /// The number of bytes of `buffer` in use. Each io_uring read reserves a fixed-size chunk, and
+    /// The number of bytes of `buffer` in use. Each io_uring read reserves a whole chunk, and
     /// the unfilled part of that chunk counts as used too.
     used: usize,
     received: usize,
@@ -73,10 +75,16 @@ impl Batch {
         }
     }
 
+    /// Returns the number of bytes that further io_uring reads may reserve.
+    pub(super) const fn ring_room(&self) -> usize {
+        (INPUTS_MAX * RING_READ_MIN).saturating_sub(self.used)
+    }
+
     /// Returns the next `len` unused bytes of the buffer, growing it if necessary.
     pub(super) fn spare_mut(&mut self, len: usize) -> &mut [u8] {
         let end = self.used + len;
         if self.buffer.len() < end {
+            self.buffer.reserve_exact(end - self.buffer.len());
             self.buffer.resize(end, 0);
         }
         &mut self.buffer[self.used..end]

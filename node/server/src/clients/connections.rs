@@ -18,24 +18,17 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::runtime::Handle;
 
 use super::batch::INPUTS_MAX;
+use super::read_size::{RING_READ_MAX, ReadSize};
 use super::{Batch, ClientStream, ClientTable};
 use crate::driver::Shared;
 use crate::fairness::continue_after_others;
 use crate::{context, log};
 
-/// Maximum bytes read from one connection before the next connection is served. The limit is small
-/// because executing the commands in those bytes may be slow, which delays the other clients.
-const READ_PER_POLL: usize = 16 * 1024;
-/// Maximum bytes read into a batch from one connection whose client is sending large arguments.
-const READ_PER_POLL_MAX: usize = 64 * 1024;
 /// Maximum bytes of one argument that are read directly into its query buffer at a time.
 ///
 /// Larger reads would delay other clients, because storing the bytes causes page faults. Each fault
 /// can take 15 µs in a virtual machine. Smaller reads cost more turns of the event loop.
 const DIRECT_READ_PER_POLL: usize = 256 * 1024;
-/// Buffer size in bytes of each io_uring read. It is deliberately not a power of two: the buffers
-/// are adjacent in memory, and would then all compete for the same CPU cache sets.
-const SHORT_READ: usize = 1024 + 64;
 /// Maximum number of pieces of output in one vectored write.
 const WRITE_PIECES_MAX: usize = 64;
 
@@ -76,6 +69,8 @@ pub(crate) struct Connections {
     /// io_uring operation.
     ring_clients: Vec<ClientId>,
     lens: Vec<usize>,
+    /// The buffer size of each io_uring read.
+    sizes: Vec<usize>,
 }
 
 impl Connections {
@@ -105,7 +100,8 @@ impl Connections {
             close: None,
             read_closed: false,
             is_paused: false,
-            last_read_was_small: false,
+            read_size: ReadSize::default(),
+            is_replica: false,
             is_blocked: false,
             in_read_queue: false,
             in_write_queue: false,
@@ -150,6 +146,9 @@ impl Connections {
     /// replication stream is written before the replies that acknowledge the commands in it.
     pub(crate) fn schedule_write_first(&mut self, client: ClientId) {
         self.schedule_write(client);
+        if let Some(connection) = self.table.get_mut(client) {
+            connection.is_replica = true;
+        }
         if let Some(index) = self.to_write.iter().rposition(|queued| *queued == client) {
             self.to_write[..=index].rotate_right(1);
         }
@@ -208,15 +207,14 @@ impl Connections {
 
     /// Reads from the queued connections in order until the batch is full.
     ///
-    /// If `plane` is given, a client that is sending a large argument gets larger reads. From
-    /// 100 KiB up, the argument is read directly into the client's query buffer. Such a read ends the
-    /// batch, and the method returns that client.
+    /// If `plane` is given, a very large argument is read directly into the client's query buffer.
+    /// Such a read ends the batch, and the method returns that client.
     pub(crate) fn read(
         &mut self,
         batch: &mut Batch,
         plane: Option<&Shared<DataPlane>>,
     ) -> Option<ClientId> {
-        while batch.reads_left() > 0 {
+        while batch.reads_left() > 0 && batch.ring_room() >= RING_READ_MAX {
             if self.read_with_ring(batch) {
                 continue;
             }
@@ -226,15 +224,18 @@ impl Connections {
             };
             connection.in_read_queue = false;
             let mut missing = 0;
-            if let Some(plane) = plane.filter(|_| !connection.last_read_was_small) {
+            if let Some(plane) = plane.filter(|_| !connection.read_size.is_short()) {
                 let mut plane = plane.lock();
-                match plane.receive_argument(client, |room| connection.read_into(room, batch)) {
-                    Some(0) => continue,
-                    Some(_) => return Some(client),
-                    None => missing = plane.missing_input_len(client),
+                missing = plane.missing_input_len(client);
+                if connection.read_size.choose_direct(missing) {
+                    match plane.receive_argument(client, |room| connection.read_into(room, batch)) {
+                        Some(0) => continue,
+                        Some(_) => return Some(client),
+                        None => {}
+                    }
                 }
             }
-            connection.read(batch, 0, missing.clamp(READ_PER_POLL, READ_PER_POLL_MAX));
+            connection.read(batch, 0, missing);
         }
         None
     }
@@ -242,49 +243,58 @@ impl Connections {
     /// Reads from several connections with one io_uring call.
     ///
     /// Takes connections from the front of the read queue. Stops at the first one that is not plain
-    /// TCP or whose previous read was large.
+    /// TCP or whose input is unlikely to fit.
     ///
     /// Returns `false` without reading if io_uring is disabled or fewer than `RING_SOCKETS_MIN`
     /// connections qualify.
     fn read_with_ring(&mut self, batch: &mut Batch) -> bool {
-        let Some(ring) = &mut self.ring else {
+        let is_worthwhile = self.to_read.len() >= RING_SOCKETS_MIN;
+        let Some(ring) = self.ring.as_mut().filter(|_| is_worthwhile) else {
             return false;
         };
         let queued = self.to_read.iter().take(batch.reads_left());
-        let sockets = queued.map_while(|client| {
-            let connection = self.table.get(*client)?;
-            let fits = connection.last_read_was_small && connection.accepts_input();
-            connection.socket().filter(|_| fits)
+        let queued = queued.map_while(|client| {
+            let connection = self.table.get(*client).filter(|it| it.accepts_input())?;
+            Some((connection.socket()?, connection.read_size.for_ring()?))
         });
-        let count = sockets.clone().count();
+        let mut room = batch.ring_room();
+        self.sizes.clear();
+        self.sizes.extend(queued.clone().map_while(|(_, size)| {
+            room = room.checked_sub(size)?;
+            Some(size)
+        }));
+        let (count, total) = (self.sizes.len(), batch.ring_room() - room);
         if count < RING_SOCKETS_MIN {
             return false;
         }
-        let buffers = batch
-            .spare_mut(count * SHORT_READ)
-            .chunks_exact_mut(SHORT_READ);
-        let read = ring.read(sockets.zip(buffers), &mut self.lens);
+        let mut spare = batch.spare_mut(total);
+        let reads = queued.map_while(|(socket, size)| Some((socket, spare.split_off_mut(..size)?)));
+        let read = ring.read(reads, &mut self.lens);
         read.unwrap_or_else(|error| context::crash(error.to_string()));
-        let starts = batch.advance(count * SHORT_READ).step_by(SHORT_READ);
-        for ((client, &len), start) in self.to_read.drain(..count).zip(&self.lens).zip(starts) {
+        let mut start = batch.advance(total).start;
+        for ((client, &len), &size) in self.to_read.drain(..count).zip(&self.lens).zip(&self.sizes)
+        {
+            let range = start..start + len;
+            start += size;
             let Some(connection) = self.table.get_mut(client) else {
                 continue;
             };
             connection.in_read_queue = false;
             if len > 0 {
-                batch.push(client, start..start + len);
+                let input = &batch.buffer()[range.clone()];
+                connection.read_size.record(len, input, len == size);
+                batch.push(client, range);
             }
-            match len {
-                1..SHORT_READ => {
-                    if let Some(tcp) = connection.stream.plain_tcp() {
-                        wait_for_input(tcp, &connection.waker);
-                    }
+            if (1..size).contains(&len) {
+                if let Some(tcp) = connection.stream.plain_tcp() {
+                    wait_for_input(tcp, &connection.waker);
                 }
-                _ if batch.reads_left() > 0 => connection.read(batch, len, READ_PER_POLL),
-                _ => {
-                    connection.last_read_was_small = false;
-                    connection.waker.wake_by_ref();
-                }
+            } else if batch.reads_left() > 0 {
+                connection.read(batch, len, 0);
+            } else {
+                // Only an ordinary read reports the end of input or an error.
+                connection.read_size.record(len, &[], true);
+                connection.waker.wake_by_ref();
             }
         }
         true
@@ -293,7 +303,12 @@ impl Connections {
     /// Writes queued output until each socket is full, and closes finished connections.
     pub(crate) fn write(&mut self, outputs: &mut impl Outputs) {
         let mut to_write = std::mem::take(&mut self.to_write);
-        for clients in to_write.chunks(INPUTS_MAX) {
+        // The replicas form a group of their own, because one io_uring call may send only a part
+        // of the stream, and the rest must precede the replies too.
+        let is_replica = |it: &ClientId| self.table.get(*it).is_some_and(|it| it.is_replica);
+        let count = to_write.iter().copied().take_while(is_replica).count();
+        let (replicas, others) = to_write.split_at(count);
+        for clients in replicas.chunks(INPUTS_MAX).chain(others.chunks(INPUTS_MAX)) {
             self.write_with_ring(clients, outputs);
             for &client in clients {
                 let Some(connection) = self.table.get_mut(client) else {
@@ -322,8 +337,8 @@ impl Connections {
         self.to_write = to_write;
     }
 
-    /// Writes the pending output of several clients with one io_uring call. The caller writes any
-    /// remainder with ordinary system calls, which is rarely necessary.
+    /// Writes the pending output of several clients with one io_uring call, and a second one for
+    /// output in several pieces. The caller writes any remainder with ordinary system calls.
     fn write_with_ring(&mut self, clients: &[ClientId], outputs: &mut impl Outputs) {
         let Some(ring) = self
             .ring
@@ -333,12 +348,15 @@ impl Connections {
             return;
         };
         self.ring_clients.clear();
+        let (mut pieces, mut vectored) = (Vec::new(), Vec::new());
         let writes = clients.iter().filter_map(|&client| {
             let connection = self.table.get(client).filter(|it| !it.is_blocked)?;
             let socket = connection.socket()?;
             let output = Some(outputs.output(client)).filter(|output| !output.is_empty())?;
-            // Output in several pieces needs a vectored write.
             if outputs.later_output(client).next().is_some() {
+                let start = pieces.len();
+                pieces.extend(pieces_of(outputs, client));
+                vectored.push((client, socket, start..pieces.len()));
                 return None;
             }
             self.ring_clients.push(client);
@@ -346,6 +364,16 @@ impl Connections {
         });
         let written = ring.write(writes, &mut self.lens);
         written.unwrap_or_else(|error| context::crash(error.to_string()));
+        if vectored.len() >= RING_SOCKETS_MIN {
+            let writes = vectored.into_iter().map(|(client, socket, range)| {
+                self.ring_clients.push(client);
+                (socket, &pieces[range])
+            });
+            let mut lens = Vec::with_capacity(writes.len());
+            let written = ring.write_vectored(writes, &mut lens);
+            written.unwrap_or_else(|error| context::crash(error.to_string()));
+            self.lens.extend(lens);
+        }
         for (&client, &len) in self.ring_clients.iter().zip(&self.lens) {
             if len > 0 {
                 outputs.written(client, len);
@@ -359,16 +387,10 @@ impl Connections {
     }
 }
 
-/// Returns whether the end of `input` has so few lines that it must consist of large arguments.
-/// More of such input can be read without delaying other clients, because it holds few commands.
-fn has_large_arguments(input: &[u8]) -> bool {
-    const SAMPLE_LEN: usize = 2048;
-    /// The number of lines in four `SET` commands.
-    const LINES_MAX: u16 = 28;
-    input.last_chunk::<SAMPLE_LEN>().is_some_and(|sample| {
-        let lines = sample.iter().map(|&byte| u16::from(byte == b'\n'));
-        lines.sum::<u16>() <= LINES_MAX
-    })
+/// Returns the pieces of a client's output for one vectored write.
+fn pieces_of(outputs: &impl Outputs, client: ClientId) -> impl Iterator<Item = IoSlice<'_>> {
+    let pieces = std::iter::once(outputs.output(client)).chain(outputs.later_output(client));
+    pieces.take(WRITE_PIECES_MAX).map(IoSlice::new)
 }
 
 struct Connection {
@@ -380,9 +402,9 @@ struct Connection {
     read_closed: bool,
     /// The data plane wants no input for now.
     is_paused: bool,
-    /// The last read was shorter than [`SHORT_READ`], so the next one will probably fit in an
-    /// io_uring read buffer.
-    last_read_was_small: bool,
+    read_size: ReadSize,
+    /// The output is the replication stream.
+    is_replica: bool,
     /// The last write left output pending.
     is_blocked: bool,
     /// Whether the connection is in `Connections::to_read`.
@@ -407,22 +429,22 @@ impl Connection {
         }
     }
 
-    /// Reads from the socket into `batch`, until the socket has no more data or `limit` bytes have
-    /// been read. The limit rises to [`READ_PER_POLL_MAX`] if the bytes are large arguments.
+    /// Reads from the socket into `batch`, until the socket has no more data or the connection has
+    /// reached its limit. At least `missing` bytes of the input belong to one argument.
     ///
     /// `already_read` is the number of bytes that a preceding io_uring read took from this socket.
-    /// Those bytes count toward `limit`.
-    fn read(&mut self, batch: &mut Batch, already_read: usize, mut limit: usize) {
+    /// Those bytes count toward the limit.
+    fn read(&mut self, batch: &mut Batch, already_read: usize, missing: usize) {
         if !self.accepts_input() {
             return;
         }
         let cx = &mut Context::from_waker(&self.waker);
-        let mut len = 0;
+        let (mut len, mut limit) = (0, self.read_size.limit(missing).max(already_read));
         while !self.read_closed {
             let buffer = batch.spare_mut(limit - already_read);
             if len == buffer.len() {
-                if limit < READ_PER_POLL_MAX && has_large_arguments(buffer) {
-                    limit = READ_PER_POLL_MAX;
+                if let Some(raised) = self.read_size.raised_limit(limit, buffer) {
+                    limit = raised;
                     continue;
                 }
                 // The read limit is reached. More input may be pending, so schedule another read
@@ -438,7 +460,9 @@ impl Connection {
             len += room.filled().len();
         }
         if len > 0 {
-            self.last_read_was_small = already_read + len < SHORT_READ;
+            let total = already_read + len;
+            self.read_size
+                .record(total, batch.spare_mut(len), total == limit);
             let range = batch.advance(len);
             batch.push(self.client, range);
         }
@@ -481,8 +505,7 @@ impl Connection {
             let written = if outputs.later_output(self.client).next().is_none() {
                 stream.poll_write(cx, output)
             } else {
-                let pieces = std::iter::once(output).chain(outputs.later_output(self.client));
-                let slices = Vec::from_iter(pieces.take(WRITE_PIECES_MAX).map(IoSlice::new));
+                let slices = Vec::from_iter(pieces_of(outputs, self.client));
                 stream.poll_write_vectored(cx, &slices)
             };
             match ready!(written)? {

@@ -14,6 +14,7 @@ mod accept_pace;
 mod batch;
 mod connections;
 mod data_thread;
+mod read_size;
 mod stream;
 mod table;
 
