@@ -13,7 +13,7 @@ use std::task::Poll;
 use std::thread::{self, JoinHandle};
 
 use shoal_platform::audit::AuditLog;
-use tokio::runtime::{self, Runtime};
+use tokio::runtime::{self, LocalOptions, LocalRuntime};
 use tokio::sync::Notify;
 
 use crate::log::{self, Log};
@@ -184,21 +184,28 @@ pub(crate) fn spawn_thread(
     Ok(())
 }
 
-/// Creates a single-threaded tokio runtime. The threads of its blocking pool inherit the calling
-/// thread's node [`Context`].
-pub(crate) fn runtime() -> io::Result<Runtime> {
+/// Returns the builder of a single-threaded tokio runtime. The threads of its blocking pool inherit
+/// the calling thread's node [`Context`].
+pub(crate) fn runtime_builder() -> runtime::Builder {
     let context = current();
-    runtime::Builder::new_current_thread()
+    let mut builder = runtime::Builder::new_current_thread();
+    builder
         .enable_all()
-        .on_thread_start(move || drop(enter(context.clone())))
-        .build()
+        .on_thread_start(move || drop(enter(context.clone())));
+    builder
+}
+
+/// Creates a runtime for the calling thread that supports [`spawn_local`]. Unlike a `LocalSet`, it
+/// does not pass each wake-up through a second scheduler.
+pub(crate) fn runtime() -> io::Result<LocalRuntime> {
+    runtime_builder().build_local(LocalOptions::default())
 }
 
 /// Shuts down a tokio runtime, and waits for the tasks on its blocking pool.
 ///
 /// Does not wait if the process will exit together with the node ([`ProcessControl::EXIT`]). A DNS
 /// lookup on the pool could delay that exit by 30 seconds.
-pub(crate) fn shut_down(runtime: Runtime) {
+pub(crate) fn shut_down(runtime: LocalRuntime) {
     if controls(ProcessControl::EXIT) {
         runtime.shutdown_background();
     }
@@ -211,8 +218,6 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 #[cfg(test)]
 mod tests {
-    use tokio::task::LocalSet;
-
     use super::*;
 
     #[test]
@@ -225,7 +230,7 @@ mod tests {
 
     #[test]
     fn panic_in_task_stops_node() {
-        let exit = LocalSet::new().block_on(&runtime().unwrap(), async {
+        let exit = runtime().unwrap().block_on(async {
             spawn_local(async { panic!("in task {}", std::hint::black_box(1)) });
             current().lifetime.stopping().await
         });

@@ -163,11 +163,21 @@ impl Data {
         let _ = tokio::time::timeout(FINAL_FLUSH_TIMEOUT, both).await;
     }
 
+    /// Executes the clients' input and writes their replies, without unlocking in between.
     pub(crate) fn execute(self: &Rc<Self>, buffer: &[u8], inputs: &[ClientInput]) {
-        if !inputs.is_empty() {
-            let now = self.clock.now();
-            self.call(|plane| plane.handle_inputs(now, buffer, inputs));
+        if inputs.is_empty() {
+            return;
         }
+        self.take_output(|plane| {
+            plane.before_call(&self.io);
+            plane.handle_inputs(self.clock.now(), buffer, inputs);
+            self.drain(plane);
+            let mut connections = self.io.connections.borrow_mut();
+            for input in inputs {
+                connections.schedule_write(input.client);
+            }
+            connections.write(plane);
+        });
     }
 
     /// Locks the data plane and calls `take`, which reads client output from it.

@@ -11,7 +11,6 @@ use shoal_keyspace::Extensions;
 use shoal_platform::clock::Clock;
 use shoal_platform::error_text;
 use tokio::sync::mpsc;
-use tokio::task::LocalSet;
 
 use crate::allocator::Probe;
 use crate::context::{self, Context, controls, spawn_local};
@@ -101,11 +100,9 @@ impl Node {
         logo::show(config);
         let runtime =
             context::runtime().map_err(|error| StartError::cannot_start("the runtime", error))?;
-        let tasks = LocalSet::new();
-        let served = tasks.block_on(&runtime, self.serve(ports, handle));
+        let served = runtime.block_on(self.serve(ports, handle));
         // Dropping the tasks closes the listeners. It also closes the channels to the other
         // threads, which makes those threads exit.
-        drop(tasks);
         context::shut_down(runtime);
         served
     }

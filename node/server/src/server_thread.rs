@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
-use tokio::task::LocalSet;
 
 use crate::context;
 
@@ -40,7 +39,7 @@ impl ServerThread {
             let runtime = context::runtime().unwrap_or_else(|error| {
                 context::fail(format!("Cannot create the runtime of a thread: {error}"))
             });
-            LocalSet::new().block_on(&runtime, async move {
+            runtime.block_on(async move {
                 let listeners = listeners
                     .into_iter()
                     .filter_map(|listener| TcpListener::from_std(listener).ok());

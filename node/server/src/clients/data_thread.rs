@@ -33,9 +33,6 @@ pub(crate) fn serve_ready(data: &Rc<Data>) {
         let read_directly = connections.borrow_mut().read(&mut batch, Some(&data.plane));
         for (inputs, ended) in split_at_disconnects(batch.inputs()) {
             data.execute(batch.buffer(), inputs);
-            for input in inputs {
-                connections.borrow_mut().schedule_write(input.client);
-            }
             if let Some(client) = ended {
                 data.end_input(client);
                 connections.borrow_mut().close(client, Close::Now);
@@ -55,12 +52,15 @@ pub(crate) fn serve_ready(data: &Rc<Data>) {
 /// Writes all queued output. Loops, because closing a client may produce output for others.
 pub(crate) fn write(data: &Rc<Data>) {
     let connections = &data.io.connections;
-    while connections.borrow().has_writes() {
-        data.take_output(|plane| connections.borrow_mut().write(plane));
+    loop {
         let next_closed = || connections.borrow_mut().next_closed();
         while let Some(client) = next_closed() {
             data.closed(client);
         }
+        if !connections.borrow().has_writes() {
+            return;
+        }
+        data.take_output(|plane| connections.borrow_mut().write(plane));
     }
 }
 

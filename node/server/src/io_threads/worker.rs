@@ -47,7 +47,7 @@ pub(super) fn start(
     stopped: oneshot::Receiver<()>,
 ) -> io::Result<Handle> {
     let name = format!("shoal-io-{}", queues.number + 1);
-    let runtime = context::runtime()?;
+    let runtime = context::runtime_builder().build()?;
     let handle = runtime.handle().clone();
     let run = move || {
         let mut worker = Worker {
