@@ -18,9 +18,10 @@ use crate::step::Step;
 
 /// The data files of the nodes that a survey has found.
 pub(crate) struct Files<'a> {
-    pub(crate) io: &'a Io,
-    pub(crate) config: &'a Config,
-    pub(crate) cluster: &'a Cluster,
+    io: &'a Io,
+    config: &'a Config,
+    cluster: &'a Cluster,
+    pauses: Pauses,
 }
 
 /// The state of a node's data files.
@@ -45,38 +46,54 @@ struct Progress {
 type Pauses = BTreeMap<NodeId, u64>;
 
 impl<'a> Files<'a> {
+    pub(crate) const fn new(io: &'a Io, config: &'a Config, cluster: &'a Cluster) -> Self {
+        Self {
+            io,
+            config,
+            cluster,
+            pauses: Pauses::new(),
+        }
+    }
+
     /// Returns the result of [`Self::secure`] for each of `steps`. A node that cannot write its files
     /// fails only the steps that depend on it.
-    pub(crate) async fn confirm(&self, steps: &[&Step]) -> Vec<Result<(), Error>> {
+    pub(crate) async fn confirm(&mut self, steps: &[&Step]) -> Vec<Result<(), Error>> {
         let leavers = Vec::from_iter(steps.iter().map(|step| self.leaver(step)));
         let leaving = Vec::from_iter(leavers.iter().flatten().map(|it| it.id));
         let mut keepers = Vec::from_iter(steps.iter().map(|step| self.keepers(step, &leaving)));
-        let mut pauses = Pauses::new();
         for (leaver, keepers) in leavers.iter().zip(&mut keepers) {
             if let Some(node) = leaver
                 && keepers.as_ref().is_ok_and(|it| !it.is_empty())
             {
                 match self.pause_saves(node).await {
-                    Ok(offset) => pauses.extend(offset.map(|it| (node.id, it))),
+                    Ok(offset) => self.pauses.extend(offset.map(|it| (node.id, it))),
                     Err(error) => *keepers = Err(error),
                 }
             }
         }
         let all = keepers.iter().flatten().flatten().copied();
-        let failures = self.secure(all, &pauses).await;
+        let failures = self.secure(all).await;
         let check = |nodes: Vec<&Node>| {
             let failure = nodes.iter().find_map(|it| failures.get(&it.id));
             failure.cloned().map_or(Ok(()), Err)
         };
-        let results = Vec::from_iter(keepers.into_iter().map(|it| it.and_then(check)));
-        for (leaver, result) in leavers.iter().zip(&results) {
-            // The replica stays, and may be the only node of its shard that can save.
-            if let Some(node) = leaver.filter(|it| result.is_err() && pauses.contains_key(&it.id)) {
-                let request = Request::to(&node.address).with("BGSAVE RESUME");
-                self.io.exchange(vec![request]).await;
-            }
+        keepers.into_iter().map(|it| it.and_then(check)).collect()
+    }
+
+    /// Exempts the replica of `step` from [`Self::resume_saves`] if it has left its shard, or may yet
+    /// do so because a command without a reply can still arrive.
+    pub(crate) fn note_result(&mut self, step: &Step, result: &Result<(), Error>) {
+        if let (Some(node), Ok(()) | Err(Error::Unreachable { .. })) = (self.leaver(step), result) {
+            self.pauses.remove(&node.id);
         }
-        results
+    }
+
+    /// Ends the pauses of the replicas that stay. Each may be the only node of its shard that can save.
+    pub(crate) async fn resume_saves(&self) {
+        for node in self.pauses.keys().filter_map(|id| self.cluster.node(*id)) {
+            let request = Request::to(&node.address).with("BGSAVE RESUME");
+            self.io.exchange(vec![request]).await;
+        }
     }
 
     /// Ensures that the shard of `target` has written the slots that it has received from `source`,
@@ -84,7 +101,7 @@ impl<'a> Files<'a> {
     pub(crate) async fn confirm_move(&self, source: NodeId, target: NodeId) -> Result<(), Error> {
         let (source, target) = (member(self.cluster, source)?, member(self.cluster, target)?);
         let keepers = self.shard(target).filter(|_| source.status.persists());
-        let mut failures = self.secure(keepers, &Pauses::new()).await.into_values();
+        let mut failures = self.secure(keepers).await.into_values();
         match failures.find(|it| !matches!(it, Error::Unreachable { .. })) {
             None => Ok(()),
             Some(error) => refuse!("The slots have moved, but their keys are not saved: {error}"),
@@ -174,11 +191,7 @@ impl<'a> Files<'a> {
 
     /// Waits until each of `nodes` has its current data in the files that a restart loads, and
     /// requests a snapshot where that takes one. Returns the nodes that fail, with the reasons.
-    async fn secure(
-        &self,
-        nodes: impl Iterator<Item = &'a Node>,
-        pauses: &Pauses,
-    ) -> BTreeMap<NodeId, Error> {
+    async fn secure(&self, nodes: impl Iterator<Item = &'a Node>) -> BTreeMap<NodeId, Error> {
         let mut pending = BTreeMap::from_iter(nodes.map(|it| (it.id, (it, Progress::default()))));
         let mut failures = BTreeMap::new();
         let mut wait = Wait::new(self.io, self.config.timeout);
@@ -190,7 +203,7 @@ impl<'a> Files<'a> {
             for ((node, mut progress), response) in nodes.into_iter().zip(responses) {
                 let reply = response.and_then(|mut it| it.remove(0));
                 let info = reply.map(|it| Info::from(&it));
-                match info.and_then(|it| self.evidence(node, &it, pauses, &mut progress)) {
+                match info.and_then(|it| self.evidence(node, &it, &mut progress)) {
                     Ok(Evidence::Written) => {}
                     Ok(Evidence::Unsaved) => unsaved.push(node),
                     Ok(Evidence::Pending(reason)) => {
@@ -245,7 +258,6 @@ impl<'a> Files<'a> {
         &self,
         node: &Node,
         info: &Info,
-        pauses: &Pauses,
         progress: &mut Progress,
     ) -> Result<Evidence, Error> {
         let (name, is) = (node.name(), |field, value| info.get(field) == Some(value));
@@ -258,7 +270,7 @@ impl<'a> Files<'a> {
         // A primary has the newest data. Without its files, those of a replica must be as new.
         let primary = self.cluster.primary_of(node);
         let replicas = self.cluster.replicas_of(primary.id);
-        let paused = replicas.filter_map(|it| pauses.get(&it.id).filter(|_| it.is_synced()));
+        let paused = replicas.filter_map(|it| self.pauses.get(&it.id).filter(|_| it.is_synced()));
         let newest = paused.copied().fold(primary.offset(), u64::max);
         if !primary.status.may_persist() && number("master_repl_offset") < newest {
             let text = format!("Waiting for {name} to catch up with its primary");

@@ -251,12 +251,21 @@ impl Run<'_> {
         if steps.iter().any(gives_data) && !self.expects_eviction && memory::is_scarce(cluster) {
             self.predict(planner, cluster, false).await?;
         }
-        let (io, config) = (self.io, self.config);
-        let files = Files {
-            io,
-            config,
-            cluster,
-        };
+        let mut files = Files::new(self.io, self.config, cluster);
+        let result = self.run_steps(&mut files, cluster, listed, steps).await;
+        files.resume_saves().await;
+        result
+    }
+
+    /// Executes `steps` once the data that they discard is safe on other nodes.
+    async fn run_steps(
+        &self,
+        files: &mut Files<'_>,
+        cluster: &Cluster,
+        listed: &[&Node],
+        steps: &[Step],
+    ) -> Result<(), Error> {
+        let io = self.io;
         // An operator who asks for a failover may have no time for a snapshot.
         if !self.goal.is_failover() {
             let results = files.confirm(&Vec::from_iter(steps)).await;
@@ -271,7 +280,11 @@ impl Run<'_> {
             expects_eviction: self.expects_eviction,
             allows_key_by_key: true,
         };
-        executor.execute_all(steps).await?;
+        let result = executor.execute_all(steps).await;
+        for step in steps {
+            files.note_result(step, &result);
+        }
+        result?;
         match steps {
             [Step::Migrate { source, target, .. }] => {
                 files.confirm_move(source.id, target.id).await

@@ -47,7 +47,9 @@ pub(crate) async fn steer(io: Io, member: Address, mut config: Config) -> Result
             config: &config,
             cluster: &cluster,
         };
-        let results = batch.apply(&changes).await;
+        let mut files = Files::new(&io, &config, &cluster);
+        let results = batch.apply(&mut files, &changes).await;
+        files.resume_saves().await;
         // A command without a reply can still arrive. Only a new token of the lock stops it.
         let mut failures = results.iter().filter_map(|it| it.as_ref().err());
         let is_in_doubt = failures.any(|it| matches!(it.error, Error::Unreachable { .. }));
@@ -85,14 +87,14 @@ struct Batch<'a> {
 }
 
 impl Batch<'_> {
-    async fn apply(&self, changes: &[Change]) -> Vec<Result<(), Failure>> {
+    async fn apply(&self, files: &mut Files<'_>, changes: &[Change]) -> Vec<Result<(), Failure>> {
         let mut plans = Vec::new();
         for change in changes {
             plans.push(self.steps(change).await.map_err(Failure::from));
         }
         let checked = self.check_fitness(&mut plans).await;
         if checked.is_ok() {
-            self.check_files(&mut plans).await;
+            Self::check_files(files, &mut plans).await;
         }
         let steps = Vec::from_iter(plans.iter().flatten().flatten());
         let (io, cluster) = (self.io, self.cluster);
@@ -112,7 +114,13 @@ impl Batch<'_> {
         let mut results = Vec::new();
         for plan in plans {
             results.push(match plan {
-                Ok(_) => done.next().unwrap_or(Ok(())).map_err(Failure::from),
+                Ok(steps) => {
+                    let result = done.next().unwrap_or(Ok(()));
+                    for step in &steps {
+                        files.note_result(step, &result);
+                    }
+                    result.map_err(Failure::from)
+                }
                 Err(failure) => Err(failure),
             });
         }
@@ -204,14 +212,8 @@ impl Batch<'_> {
     }
 
     /// Fails the plans that would delete files whose data the other nodes cannot write to theirs.
-    async fn check_files(&self, plans: &mut [Result<Vec<Step>, Failure>]) {
-        let (io, config, cluster) = (self.io, self.config, self.cluster);
+    async fn check_files(files: &mut Files<'_>, plans: &mut [Result<Vec<Step>, Failure>]) {
         let steps = Vec::from_iter(plans.iter().flatten().flatten());
-        let files = Files {
-            io,
-            config,
-            cluster,
-        };
         let mut results = files.confirm(&steps).await.into_iter();
         for plan in plans {
             let count = plan.as_ref().map_or(0, Vec::len);

@@ -195,3 +195,17 @@ fn replica_that_cannot_pause_its_saves_is_removed() {
     harness.reach(&Goal::RemoveReplica(member(E)));
     assert!(has_saved(&mut harness, B));
 }
+
+#[test]
+fn replica_resumes_its_saves_after_a_failed_reset_unless_that_can_still_arrive() {
+    for has_reply in [true, false] {
+        let mut harness = Harness::new(13);
+        harness.command(E, "ACL SETUSER default -cluster|reset");
+        harness.intercept = Some(Box::new(move |_, request| {
+            let is_reset = request.bytes().ends_with(b"\r\nSOFT\r\n");
+            (is_reset && !has_reply).then(|| Err("timed out".into()))
+        }));
+        harness.fail(&Goal::RemoveReplica(member(E)));
+        assert_eq!(harness.command(E, "BGSAVE").starts_with('+'), has_reply);
+    }
+}

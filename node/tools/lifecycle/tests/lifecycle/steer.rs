@@ -136,3 +136,17 @@ fn replicas_that_leave_together_do_not_count_on_the_files_of_each_other() {
         assert_eq!(outcomes, [succeeds; 2], "{results:?}");
     }
 }
+
+#[test]
+fn replica_resumes_its_saves_if_its_batch_fails_after_the_pause() {
+    let mut harness = Harness::new(21);
+    let changes = [E, F].map(|it| Change::Detach(id(&harness, it)));
+    // Without persistence on `F`, only the last check notices that its primary has failed.
+    harness
+        .world
+        .command(F, &["CONFIG", "SET", "save", ""])
+        .unwrap();
+    let results = steer_after(&mut harness, changes.to_vec(), |it| it.kill(C));
+    assert!(results[0].is_err());
+    assert!(harness.command(E, "BGSAVE").starts_with('+'));
+}
