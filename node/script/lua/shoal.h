@@ -21,7 +21,21 @@ typedef void (*lua_Hook)(lua_State *, lua_Debug *);
 #endif
 
 #ifdef lvm_c
+#define INLINE __attribute__((always_inline)) inline
+#define LIKELY(condition) __builtin_expect(!!(condition), 1)
+#include "shoal_calls.h"
 #include "shoal_tables.h"
+/* Turns `L->hookmask` into a constant, which saves two tests per instruction. The sandbox always
+ * has a count hook, and never a line hook.
+ */
+#define hookmask hookmask * 0 + LUA_MASKCOUNT
+#endif
+
+/* Keeps the empty array of a table from reaching the allocator. */
+#ifdef ltable_c
+#include "lmem.h"
+#define luaM_realloc_(state, block, old, new)                                                      \
+    ((old) == 0 && (new) == 0 ? NULL : luaM_realloc_(state, block, old, new))
 #endif
 
 #if defined(lobject_c) || defined(lstrlib_c) || defined(lvm_c)

@@ -1,7 +1,8 @@
-/* Converts integers to and from text without `sprintf` and `strtod`, which take several times
+/* Converts common numbers to and from text without `sprintf` and `strtod`, which take several times
  * longer. Scripts do this for most arguments, and whenever they build a key name from a counter.
  */
 
+#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,32 +24,82 @@ static inline void integer_to_text(char *text, long long integer) {
 }
 
 #ifdef lvm_c
+/* Writes a number with 14 significant digits and without trailing zeros. Returns 0 if the number
+ * needs an exponent, or if its last digit is uncertain.
+ */
+static int fraction_to_text(char *text, double number) {
+    double magnitude = number < 0 ? -number : number;
+    if (!(magnitude >= 1e-4 && magnitude < 1e13)) {
+        return 0;
+    }
+    long long scale = 1;
+    while (magnitude * scale < 1e13) {
+        scale *= 10;
+    }
+    /* The product is below 2^47, so its rounding error is at most 2^-7. */
+    double scaled = magnitude * scale;
+    long long digits = (long long)scaled;
+    double rest = scaled - digits;
+    if (rest > 0.49 && rest < 0.51) {
+        return 0;
+    }
+    digits += rest > 0.5;
+    for (; scale > 1 && digits % 10 == 0; scale /= 10) {
+        digits /= 10;
+    }
+    if (number < 0) {
+        *text++ = '-';
+    }
+    integer_to_text(text, digits / scale);
+    if (scale > 1) {
+        /* A leading 1 preserves the fraction's leading zeros, and the point then replaces it. */
+        text += strlen(text);
+        integer_to_text(text, scale + digits % scale);
+        *text = '.';
+    }
+    return 1;
+}
+
 static void number_to_text(char *text, double number) {
     /* The format has an exponent from 1e14 up, and shows the sign of zero. */
     if (number > -1e14 && number < 1e14 && number != 0 && number == (long long)number) {
         integer_to_text(text, (long long)number);
-    } else {
+    } else if (!fraction_to_text(text, number)) {
         sprintf(text, LUA_NUMBER_FMT, number);
     }
 }
 
 #undef lua_number2str
 #define lua_number2str number_to_text
+
+/* The operator `%` rounds down, for which the baseline of x86-64 has no instruction. */
+static inline double round_down(double number) {
+    return LIKELY(number > 0 && number < 1e18) ? (double)(long long)number : floor(number);
+}
+
+#define floor round_down
 #endif
 
 #ifdef lobject_c
 static double text_to_number(const char *text, char **end) {
-    /* A double holds every integer of up to 15 digits exactly. */
-    long long integer = 0;
-    int len = 0;
-    for (; len < 15 && text[len] >= '0' && text[len] <= '9'; len++) {
-        integer = integer * 10 + (text[len] - '0');
+    long long digits = 0, scale = 1;
+    int len = 0, has_point = 0;
+    for (; len < 18; len++) {
+        if (text[len] >= '0' && text[len] <= '9') {
+            digits = digits * 10 + (text[len] - '0');
+            scale *= has_point ? 10 : 1;
+        } else if (text[len] == '.' && len > 0 && !has_point) {
+            has_point = 1;
+        } else {
+            break;
+        }
     }
-    if (text[len] != '\0') {
+    if (text[len] != '\0' || digits > 1LL << 53) {
         return strtod(text, end);
     }
     *end = (char *)text + len;
-    return (double)integer;
+    /* A double holds both operands exactly, so the quotient is correctly rounded. */
+    return has_point ? (double)digits / (double)scale : (double)digits;
 }
 
 #undef lua_str2number

@@ -1,4 +1,4 @@
-//! Conversions between numbers and text. `lua/shoal_numbers.h` handles plain integers, so each test
+//! Conversions between numbers and text. `lua/shoal_numbers.h` handles common numbers, so each test
 //! compares one with an equivalent form that the C library converts.
 
 use proptest::prelude::*;
@@ -55,5 +55,26 @@ fn zero_and_format_flags_are_printed_as_in_c() {
     replies(
         "return string.format('%d|%03d|%3s|%.1s|%s', 0, 7, 'a', 'bc', 'd\\0e')",
         "$13|0|007|  a|b|d|",
+    );
+}
+
+#[test]
+fn fraction_conversions_match_the_c_library() {
+    replies(
+        "for i = 1, 5000 do
+             local power = 10 ^ math.random(-6, 15)
+             -- The last two are near a tie in the last digit, and near a power of ten.
+             for _, n in ipairs({math.random() - 0.5, i / 64, 1 + i * 5e-14, 1 - i % 90 * 1e-16}) do
+                 n = n * power
+                 local text = string.format('%#.' .. i % 18 .. 'f', n)
+                 if tostring(n) ~= string.format('%.14g', n)
+                     or cjson.encode(n) ~= tostring(n)
+                     or tonumber(text) ~= tonumber(text .. 'e0') then
+                     return string.format('%.17g', n)
+                 end
+             end
+         end
+         return not (tonumber('.') or tonumber('1.2.3'))",
+        ":1|",
     );
 }
