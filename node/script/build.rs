@@ -12,6 +12,7 @@ fn main() {
 
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-changed=lua");
+    println!("cargo::rustc-check-cfg=cfg(lua_sanitized)");
     let target = env::var("TARGET").unwrap_or_default();
     let headers = Path::new(&env::var_os("CARGO_MANIFEST_DIR").unwrap_or_default()).join("lua");
     // `lua_src` accepts extra compiler flags only through the environment.
@@ -20,6 +21,7 @@ fn main() {
     if env::var("CARGO_CFG_SANITIZE").is_ok_and(|sanitizers| sanitizers.contains("address")) {
         // Rust code that misuses the Lua stack causes invalid accesses only within Lua's C code.
         prepend_env(&cflags, " ", "-fsanitize=address -DLUA_USE_APICHECK");
+        println!("cargo::rustc-cfg=lua_sanitized");
     }
     prepend_env("CPATH", ":", &headers.to_string_lossy());
     let mut build = lua_src::Build::new();

@@ -4,6 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
+use smallvec::SmallVec;
+
 use crate::engine::{self, Compiled, Execution, LazyVm};
 use crate::host::ScriptHost;
 use crate::run::{Run, StartError};
@@ -21,8 +25,16 @@ const FUNCTION_OVERHEAD: usize = 40;
 pub struct Libraries {
     vm: LazyVm,
     libraries: BTreeMap<Vec<u8>, Arc<Library>>,
-    /// The library of each function, keyed by the function's lowercase name.
-    functions: BTreeMap<Vec<u8>, Arc<Library>>,
+    /// The functions of all libraries, keyed by lowercase name.
+    functions: HashMap<Vec<u8>, Arc<Linked>, FixedState>,
+}
+
+/// A function with its registered name and its library.
+#[derive(Debug)]
+struct Linked {
+    name: Vec<u8>,
+    function: Function,
+    library: Arc<Library>,
 }
 
 /// A loaded function library.
@@ -98,7 +110,7 @@ impl Libraries {
         let name = library.name.clone();
         let old = self.libraries.get(&name).cloned();
         let taken = library.functions.keys().find(|function| {
-            let owner = self.functions.get(&function.to_ascii_lowercase());
+            let owner = self.find(function).map(|linked| &linked.library);
             owner.is_some_and(|owner| !old.as_ref().is_some_and(|old| Arc::ptr_eq(old, owner)))
         });
         if let Some(taken) = taken {
@@ -136,9 +148,18 @@ impl Libraries {
     }
 
     fn link(&mut self, library: Arc<Library>) {
-        for function in library.functions.keys() {
-            let key = function.to_ascii_lowercase();
-            self.functions.insert(key, Arc::clone(&library));
+        for (name, function) in &library.functions {
+            let linked = Linked {
+                name: name.clone(),
+                function: Function {
+                    description: function.description.clone(),
+                    flags: function.flags,
+                    callee: function.callee.clone(),
+                },
+                library: Arc::clone(&library),
+            };
+            let entry = self.functions.entry(name.to_ascii_lowercase());
+            entry.or_insert(Arc::new(linked));
         }
         self.libraries.insert(library.name.clone(), library);
     }
@@ -162,7 +183,7 @@ impl Libraries {
     pub fn flush(&mut self) {
         self.vm.discard();
         self.libraries.clear();
-        self.functions.clear();
+        self.functions = HashMap::default();
     }
 
     /// Adds all libraries of `other`. If `replace` is set, they replace those of the same name.
@@ -233,8 +254,16 @@ impl Libraries {
     /// Looks up a function, ignoring ASCII case. Returns its registered name and the function.
     #[must_use]
     pub fn function(&self, name: &[u8]) -> Option<(&[u8], &Function)> {
-        let library = self.functions.get(&name.to_ascii_lowercase())?;
-        library.function(name)
+        self.find(name).map(|it| (&it.name[..], &it.function))
+    }
+
+    fn find(&self, name: &[u8]) -> Option<&Arc<Linked>> {
+        if !name.iter().any(u8::is_ascii_uppercase) {
+            return self.functions.get(name);
+        }
+        let mut name = SmallVec::<[u8; 64]>::from_slice(name);
+        name.make_ascii_lowercase();
+        self.functions.get(&name[..])
     }
 
     /// Creates an execution of a function, which runs when resumed. Returns `None` if the function
@@ -243,8 +272,11 @@ impl Libraries {
     /// # Errors
     /// Returns [`StartError`] if memory runs out, or if the library fails to reload on this thread.
     pub fn start(&self, name: &[u8], run: &Run<'_>) -> Option<Result<Execution, StartError>> {
-        let library = self.functions.get(&name.to_ascii_lowercase())?;
-        let (name, function) = library.function(name)?;
+        let Linked {
+            name,
+            function,
+            library,
+        } = &**self.find(name)?;
         Some(engine::start_function(
             &self.vm,
             library,
@@ -274,12 +306,6 @@ impl Libraries {
 }
 
 impl Library {
-    fn function(&self, name: &[u8]) -> Option<(&[u8], &Function)> {
-        let mut functions = self.functions.iter();
-        let (own, function) = functions.find(|(own, _)| own.eq_ignore_ascii_case(name))?;
-        Some((own, function))
-    }
-
     fn memory(&self) -> usize {
         let function = |(name, function): (&Vec<u8>, &Function)| {
             let description = function.description.as_ref().map_or(0, Vec::len);

@@ -4,6 +4,7 @@
 //! server can keep its source.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::marker::PhantomData;
 use std::rc::Rc;
 
@@ -18,11 +19,11 @@ type NotSend = PhantomData<Rc<()>>;
 
 /// A started script or function. Without the `lua` feature, no value of this type exists.
 #[derive(Debug)]
-pub struct Execution(Compiled, NotSend);
+pub struct Execution(Infallible, NotSend);
 
 /// A paused [`Execution`]. Without the `lua` feature, no value of this type exists.
 #[derive(Debug)]
-pub struct ParkedExecution(Compiled);
+pub struct ParkedExecution(Infallible);
 
 impl Execution {
     /// Limits the size of the script's reply.
@@ -60,12 +61,12 @@ impl ParkedExecution {
 }
 
 /// A compiled script or function.
-#[derive(Debug)]
-pub(crate) enum Compiled {}
+#[derive(Clone, Debug)]
+pub(crate) struct Compiled(Infallible);
 
 impl Compiled {
     pub(crate) fn is_running(&self) -> bool {
-        match *self {}
+        match self.0 {}
     }
 }
 
@@ -97,7 +98,7 @@ pub(crate) fn start_script(
     _: &LazyVm,
     _: &Compiled,
     _text: &[u8],
-    _sha: [u8; 40],
+    _sha: &[u8; 40],
     _: &Run<'_>,
 ) -> Result<Execution, StartError> {
     Err(StartError::of(NO_LUA))

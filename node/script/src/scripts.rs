@@ -4,6 +4,9 @@ use core::cell::Cell;
 use std::collections::BTreeMap;
 use std::fmt;
 
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
+
 use crate::engine::{self, Compiled, Execution, LazyVm};
 use crate::run::{Run, StartError};
 use crate::shebang::{ScriptFlags, of_script};
@@ -32,7 +35,7 @@ const EVICTABLE_MAX: usize = 500;
 #[derive(Debug, Default)]
 pub struct Scripts {
     vm: LazyVm,
-    cache: BTreeMap<[u8; 40], Script>,
+    cache: HashMap<[u8; 40], Script, FixedState>,
     /// The SHA1s of the evictable scripts in approximate LRU order, keyed by [`Script::queued_at`].
     ///
     /// Running a script does not reorder this queue. Instead, `evict` checks whether the oldest
@@ -209,7 +212,7 @@ impl Scripts {
             &self.vm,
             &script.function,
             &script.text,
-            *sha,
+            sha,
             run,
         ))
     }
@@ -222,7 +225,7 @@ impl Scripts {
     /// Removes all scripts and drops the Lua state.
     pub fn flush(&mut self) {
         self.vm.discard();
-        self.cache.clear();
+        self.cache = HashMap::default();
         self.eviction_queue.clear();
         self.bytes = 0;
     }

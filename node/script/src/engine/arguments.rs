@@ -35,7 +35,7 @@ impl Request {
                     self.push(itoa::Buffer::new().format(number as i64).as_bytes());
                 }
                 Item::Number(number) => {
-                    let mut text = Vec::with_capacity(32);
+                    let mut text = Vec::with_capacity(64);
                     push_number(&mut text, number);
                     self.push(&text);
                 }
@@ -46,6 +46,7 @@ impl Request {
     }
 
     /// Empties the buffer, and frees it if it is large.
+    #[inline]
     pub(crate) fn clear(&mut self) {
         self.encoded.clear();
         self.encoded.shrink_to(RETAINED_CAPACITY);

@@ -8,67 +8,13 @@ use mlua::{RegistryKey, Result, Table};
 use crate::engine::memory::is_over_limit;
 use crate::engine::script_args::ScriptArgs;
 use crate::engine::stack::{Item, Stack};
+use crate::engine::vm::Purpose;
 
-/// A calling convention for entering Lua.
-#[derive(Debug)]
-pub(crate) enum Entry {
-    /// An indirect call through a wrapper function in `prelude.lua`.
-    ///
-    /// The wrapper's arguments are the implementation of `redis.call`, the function to run, the
-    /// keys and the other arguments. The wrapper returns a success flag and the result.
-    Prelude(RegistryKey),
-    /// A direct call of a script, with its keys and arguments in the globals `KEYS` and `ARGV`.
-    Script(ScriptEntry),
-}
-
-impl Entry {
-    /// Pushes the callee and its arguments onto an empty stack.
-    pub(crate) fn prepare(
-        &self,
-        stack: &mut Stack,
-        host_fn: &Rc<RegistryKey>,
-        callee: &RegistryKey,
-        args: &mut ScriptArgs,
-    ) -> Result<()> {
-        match self {
-            Self::Script(entry) => return entry.prepare(stack, host_fn, callee, args),
-            Self::Prelude(entry) => {
-                for key in [entry, host_fn, callee] {
-                    stack.push_registry(key);
-                }
-                args.move_to(stack, |_, _| ());
-            }
-        }
-        Ok(())
-    }
-
-    /// Clears `KEYS` and `ARGV`, which otherwise stay alive until the next call.
-    pub(crate) fn clear_args(&self, stack: &mut Stack) {
-        if let Self::Script(entry) = self {
-            stack.push_registry(&entry.globals);
-            ScriptArgs::default().move_to(stack, Stack::set_field);
-        }
-    }
-
-    /// Calls the script or function that `prepare` pushed, and leaves its result or error on top of
-    /// the Lua stack.
-    ///
-    /// Returns `Some(true)` on success, and `Some(false)` if the called code raised an error.
-    /// Returns `None` if the wrapper function in `prelude.lua` itself failed.
-    pub(crate) fn call(&self, stack: &mut Stack) -> Option<bool> {
-        match self {
-            Self::Script(_) => Some(stack.call_with_handler()),
-            Self::Prelude(_) => stack
-                .call(2)
-                .then(|| stack.items().next() == Some(Item::Boolean(true))),
-        }
-    }
-}
-
-/// The Lua tables and helper functions that Rust needs to call an `EVAL` script without a Lua
+/// The Lua tables and helper functions that Rust needs to call a script or function without a Lua
 /// wrapper. They are defined in `prelude.lua`.
 #[derive(Debug)]
-pub(crate) struct ScriptEntry {
+pub(crate) struct Entry {
+    purpose: Purpose,
     globals: RegistryKey,
     environment: RegistryKey,
     /// The error handler.
@@ -76,46 +22,108 @@ pub(crate) struct ScriptEntry {
     /// A Lua helper that takes a function and makes it the sandbox's `redis.call`.
     attach: RegistryKey,
     attached: RefCell<Weak<RegistryKey>>,
+    /// A Lua helper that runs a library, and returns a success flag and the result.
+    load: RegistryKey,
 }
 
-impl ScriptEntry {
-    pub(crate) fn of(entries: &Table) -> Result<Self> {
+impl Entry {
+    pub(crate) fn of(entries: &Table, purpose: Purpose) -> Result<Self> {
         Ok(Self {
+            purpose,
             globals: entries.get("globals")?,
             environment: entries.get("environment")?,
             report: entries.get("report")?,
             attach: entries.get("attach")?,
             attached: RefCell::default(),
+            load: entries.get("load")?,
         })
     }
 
-    /// Sets `KEYS` and `ARGV`, and pushes the error handler and the script.
-    fn prepare(
+    /// Calls a script or function on an empty stack. A script receives `args` in the globals `KEYS`
+    /// and `ARGV`, and a function receives them as two arguments.
+    #[inline]
+    pub(crate) fn call(
         &self,
         stack: &mut Stack,
         host_fn: &Rc<RegistryKey>,
-        script: &RegistryKey,
+        callee: &RegistryKey,
         args: &mut ScriptArgs,
-    ) -> Result<()> {
-        stack.push_registry(&self.globals);
-        args.move_to(stack, Stack::set_field);
-        stack.clear();
+    ) -> Ended {
         if self.attached.borrow().as_ptr() != Rc::as_ptr(host_fn) {
             stack.push_registry(&self.attach);
             stack.push_registry(host_fn);
             if is_over_limit() || !stack.call(0) {
-                return Err(no_memory());
+                args.clear();
+                return Ended::NoMemory;
             }
             self.attached.replace(Rc::downgrade(host_fn));
         }
-        // Reset the script's global environment. An earlier run of the same script, perhaps by
-        // another user, may have replaced it with `setfenv`.
-        for key in [&self.report, script, &self.environment] {
+        stack.push_registry(&self.report);
+        stack.push_registry(callee);
+        match self.purpose {
+            Purpose::Functions => args.push(stack),
+            Purpose::Scripts => {
+                // Reset the script's global environment. An earlier run of the same script, perhaps
+                // by another user, may have replaced it with `setfenv`.
+                stack.push_registry(&self.environment);
+                stack.set_environment();
+                self.set_globals(stack, args);
+            }
+        }
+        args.clear();
+        if is_over_limit() {
+            Ended::NoMemory
+        } else if stack.call_with_handler() {
+            Ended::Returned
+        } else {
+            Ended::Raised
+        }
+    }
+
+    /// Runs the top-level code of a library on an empty stack.
+    pub(crate) fn load(
+        &self,
+        stack: &mut Stack,
+        host_fn: &RegistryKey,
+        library: &RegistryKey,
+    ) -> Ended {
+        for key in [&self.load, host_fn, library] {
             stack.push_registry(key);
         }
-        stack.set_environment();
-        Ok(())
+        if is_over_limit() {
+            Ended::NoMemory
+        } else if !stack.call(2) {
+            Ended::HelperFailed
+        } else if stack.get(0) == Some(Item::Boolean(true)) {
+            Ended::Returned
+        } else {
+            Ended::Raised
+        }
     }
+
+    /// Clears `KEYS` and `ARGV`, which otherwise stay alive until the next call.
+    pub(crate) fn clear_args(&self, stack: &mut Stack) {
+        if self.purpose == Purpose::Scripts {
+            self.set_globals(stack, &ScriptArgs::default());
+        }
+    }
+
+    fn set_globals(&self, stack: &mut Stack, args: &ScriptArgs) {
+        stack.push_registry(&self.globals);
+        args.set_fields(stack);
+        stack.pop();
+    }
+}
+
+/// The way in which a call ended. Its result or error is on top of the Lua stack.
+#[derive(Clone, Copy, Eq, PartialEq)]
+pub(crate) enum Ended {
+    Returned,
+    Raised,
+    /// The helper function in `prelude.lua` itself raised the error.
+    HelperFailed,
+    /// Memory ran out before the call, which therefore left no value.
+    NoMemory,
 }
 
 pub(crate) fn no_memory() -> mlua::Error {

@@ -4,25 +4,17 @@ use mlua::{Table, Value};
 use shoal_resp::{ReplyWriter, Version};
 
 use crate::engine::api::text_of;
+use crate::engine::execution::Job;
 use crate::engine::raise::with_code;
 use crate::engine::return_value::{ReplyEncoder, until_nul};
 use crate::engine::vm::{Completion, Vm};
-use crate::run::{Finished, Outcome};
 
-/// Builds the reply for a finished run. `name` identifies the script in error messages.
-pub(crate) fn finish(
-    vm: &Vm,
-    name: &[u8],
-    version: Version,
-    ended: mlua::Result<Completion>,
-) -> Finished {
-    let mut reply = Vec::new();
-    let out = &mut reply;
+/// Writes the reply and the outcome of a finished run to `job`.
+#[cold]
+pub(crate) fn finish(vm: &Vm, job: &mut Job, ended: mlua::Result<Completion>) {
+    let (name, version, out) = (&job.name, job.version, &mut job.reply);
     let written = ended.and_then(|completion| match completion {
-        Completion::Replied(bytes) => {
-            *out = bytes;
-            Ok(false)
-        }
+        Completion::Replied => Ok(false),
         Completion::Returned(value) => {
             let limit = vm.shared().reply_limit.get().unwrap_or(usize::MAX);
             ReplyEncoder::new(version, vm.run_state().version, vm.next()).write(value, limit, out)
@@ -33,14 +25,10 @@ pub(crate) fn finish(
             Ok(write_internal_error(name, &text, version, out))
         }
     });
-    let error_counted = written.unwrap_or_else(|error| {
+    job.outcome.error_counted = written.unwrap_or_else(|error| {
         out.clear();
         write_internal_error(name, error.to_string().as_bytes(), version, out)
     });
-    Finished {
-        reply,
-        outcome: Outcome { error_counted },
-    }
 }
 
 /// Writes the error reply for an error that a script raised, including the source location.

@@ -8,7 +8,6 @@ use mlua::{RegistryKey, Value};
 
 use crate::engine::api::text_of;
 use crate::engine::execution::{Execution, NoHost};
-use crate::engine::finish::finish;
 use crate::engine::register::{Registered, Registering};
 use crate::engine::vm::{Compiled, Completion, LazyVm, Purpose, Vm};
 use crate::host::{ScriptHost, Tick};
@@ -53,10 +52,7 @@ pub(crate) fn start_function(
     run: &Run<'_>,
 ) -> Result<Execution, StartError> {
     let (vm, callee) = resolve(vm, library, callee).map_err(|message| StartError::of(&message))?;
-    let (name, version) = (name.to_vec(), run.version);
-    vm.start(callee, run, move |vm, ended| {
-        finish(vm, &name, version, ended)
-    })
+    Execution::start(vm, callee, name, run)
 }
 
 /// Returns this thread's Lua state and the registry key of `callee`. If the function was compiled
@@ -85,7 +81,7 @@ fn resolve(
 
 fn register(
     vm: &LazyVm,
-    mut host: &mut dyn ScriptHost,
+    host: &mut dyn ScriptHost,
     code: &[u8],
 ) -> Result<BTreeMap<Vec<u8>, Registered>, Vec<u8>> {
     let vm = vm
@@ -95,7 +91,7 @@ fn register(
         .compile("@user_function", code)
         .map_err(|message| load_error("compiling function", &message))?;
     *vm.shared().registering.borrow_mut() = Some(Registering::default());
-    let ended = vm.load(&mut host, chunk);
+    let ended = vm.load(host, chunk);
     let registered = vm
         .shared()
         .registering
@@ -104,7 +100,7 @@ fn register(
         .unwrap_or_default();
     let failed = |message: &[u8]| Err(load_error("registering functions", message));
     match ended {
-        Ok(Completion::Replied(_) | Completion::Returned(_)) => {}
+        Ok(Completion::Replied | Completion::Returned(_)) => {}
         Ok(Completion::Failed(Value::Table(error))) => {
             let text: Value = error.get("err").unwrap_or(Value::Nil);
             return failed(&text_of(&text).unwrap_or_default());

@@ -5,8 +5,7 @@ use std::rc::Rc;
 use mlua::{Lua, RegistryKey};
 
 use crate::engine::api::Operation;
-use crate::engine::arguments::Request;
-use crate::engine::host_link::{CallOptions, HostLink};
+use crate::engine::host_link::{HostLink, Service};
 use crate::engine::memory::is_oversized;
 use crate::engine::raise::with_code;
 use crate::engine::reply::{NoMemory, ReplyDecoder, push_error};
@@ -14,29 +13,19 @@ use crate::engine::stack::{Item, Raise, Stack, scoped_function};
 use crate::engine::vm::Shared;
 use crate::host::{LogLevel, Tick};
 
-/// Maximum capacity of the reply buffer that is retained between commands, in bytes.
-const RETAINED_CAPACITY: usize = 64 * 1024;
-
 /// Creates the Lua function through which a script sends commands to `host`, and passes its
 /// registry key to `run`. The Lua function is valid only until `run` returns.
-pub(crate) fn with_host<R>(
+pub(crate) fn with_host<'a, R>(
     lua: &Lua,
-    shared: &Shared,
-    host: &mut dyn HostLink,
+    shared: &'a Shared,
+    host: HostLink<'a>,
     run: impl FnOnce(&Rc<RegistryKey>) -> R,
 ) -> mlua::Result<R> {
-    let mut invocation = Invocation {
-        host,
-        shared,
-        request: Request::default(),
-        reply: Vec::new(),
-    };
+    let mut invocation = Invocation { host, shared };
     let mut perform = |stack: &mut Stack| {
         let result = invocation.perform(stack);
         // The buffers outlive the script, and the next command may never come.
-        invocation.request.clear();
-        invocation.reply.clear();
-        invocation.reply.shrink_to(RETAINED_CAPACITY);
+        invocation.host.exchange.borrow_mut().clear();
         result
     };
     scoped_function(lua, &mut perform, |host_fn| {
@@ -44,32 +33,30 @@ pub(crate) fn with_host<R>(
     })?
 }
 
-/// The state of the Lua function through which a script calls the server: the link to the server,
-/// and buffers that are reused between commands.
+/// The state of the Lua function through which a script calls the server.
 struct Invocation<'a> {
-    host: &'a mut dyn HostLink,
+    host: HostLink<'a>,
     shared: &'a Shared,
-    request: Request,
-    reply: Vec<u8>,
 }
 
 impl Invocation<'_> {
     /// Handles a call from Lua. If the first argument is an [`Operation`], performs that operation.
     /// Otherwise the call is `redis.call`, and all arguments form the command.
+    #[inline(always)]
     fn perform(&mut self, stack: &mut Stack) -> Result<(), Raise> {
-        let operation = stack.items().next().and_then(Operation::of);
+        let operation = stack.get(0).and_then(Operation::of);
         match operation {
             None => return self.call(stack, 0, true),
             Some(Operation::Pcall) => return self.call(stack, 1, false),
             Some(Operation::Allowed) => return self.is_allowed(stack),
             Some(Operation::Clock) => {
                 stack.clear();
-                stack.push_number(self.host.clock().as_secs_f64());
+                stack.push_number(self.host.request(Service::Clock).clock.as_secs_f64());
                 return Ok(());
             }
             Some(Operation::Log) => self.log(stack),
             Some(Operation::Tick) => {
-                if let Tick::Kill(text) = self.host.tick() {
+                if let Some(Tick::Kill(text)) = self.host.request(Service::Tick).tick {
                     self.shared.kill(text);
                 }
             }
@@ -89,17 +76,13 @@ impl Invocation<'_> {
         if self.take_arguments(stack, skip).is_err() {
             return failed;
         }
-        let run = self.shared.run.get();
-        let options = CallOptions {
-            version: run.version,
-            to_replicas: run.to_replicas,
-            to_log: run.to_log,
-        };
-        let Self { request, reply, .. } = self;
-        let text = match self.host.call(request, reply, options) {
-            Err(refused) => with_code(&refused.0),
-            Ok(()) if raises && reply.first() == Some(&b'-') => with_code(reply),
-            Ok(()) => {
+        self.host.exchange.borrow_mut().run = self.shared.run.get();
+        let exchange = &mut *self.host.request(Service::Call);
+        let reply = &exchange.text;
+        let text = match exchange.refused.take() {
+            Some(refused) => with_code(&refused.0),
+            None if raises && reply.first() == Some(&b'-') => with_code(reply),
+            None => {
                 return ReplyDecoder::new(stack, reply).push().map_err(|NoMemory| {
                     stack.clear();
                     stack.push_text(b"not enough memory");
@@ -111,15 +94,16 @@ impl Invocation<'_> {
         failed
     }
 
-    /// Moves the command's arguments from the Lua stack into `self.request`. If they are missing or
+    /// Moves the command's arguments from the Lua stack into the exchange. If they are missing or
     /// invalid, pushes an error table and fails.
     fn take_arguments(&mut self, stack: &mut Stack, skip: usize) -> Result<(), Raise> {
+        let request = &mut self.host.exchange.borrow_mut().request;
         let has_any = stack.len() > skip;
-        let are_fine = has_any && self.request.fill(stack.items().skip(skip));
+        let are_fine = has_any && request.fill(stack.items_from(skip));
         stack.clear();
         let text: &[u8] = match (are_fine, has_any) {
             (true, _) => return Ok(()),
-            _ if is_oversized(self.request.encoded().len()) => b"not enough memory",
+            _ if is_oversized(request.encoded().len()) => b"not enough memory",
             (false, true) => b"Lua redis lib command arguments must be strings or integers",
             (false, false) => b"Please specify at least one argument for this redis lib call",
         };
@@ -138,13 +122,14 @@ impl Invocation<'_> {
             _ => LogLevel::Warning,
         };
         if let Some(Item::Text(text)) = items.next() {
-            self.host.log(level, text);
+            self.host.exchange.borrow_mut().text.extend_from_slice(text);
+            self.host.request(Service::Log(level));
         }
     }
 
     fn is_allowed(&mut self, stack: &mut Stack) -> Result<(), Raise> {
         self.take_arguments(stack, 1)?;
-        let Some(allowed) = self.host.is_allowed(&mut self.request) else {
+        let Some(allowed) = self.host.request(Service::IsAllowed).is_allowed else {
             let text = with_code(b"Invalid command passed to redis.acl_check_cmd()");
             push_error(stack, &text, false);
             return Err(Raise);

@@ -10,17 +10,17 @@
 //! callback has used it, the next allocation by Lua code fails and stops the script.
 #![allow(unsafe_code)]
 
-use core::alloc::Layout;
 use core::cell::Cell;
 use core::ffi::c_void;
 use core::hint::black_box;
-use core::ptr;
-use std::alloc::{alloc, dealloc, handle_alloc_error, realloc};
+use core::ptr::{self, NonNull};
+use std::alloc::{alloc, handle_alloc_error, realloc};
 use std::rc::Rc;
 
 use mlua::ffi::{self, lua_Alloc, lua_State};
 use mlua::{FromLuaMulti, Function, IntoLuaMulti, Lua, Result};
 
+use crate::engine::spare_blocks::{SpareBlocks, layout};
 use crate::engine::stack::main_state;
 
 /// Bytes of system memory that must remain available after a Lua allocation.
@@ -133,6 +133,7 @@ struct Accounting {
     /// Whether Rust code has allocated from the last `RESERVE` bytes of system memory. While this
     /// is set, allocations by Lua code fail, which stops the script.
     reserve_used: Cell<bool>,
+    spare: SpareBlocks,
 }
 
 impl Memory {
@@ -143,6 +144,7 @@ impl Memory {
             limit: Cell::new(0),
             exhausted: Cell::new(false),
             reserve_used: Cell::new(false),
+            spare: SpareBlocks::new(),
         });
         let (state, mut data) = (main_state(lua)?, ptr::null_mut());
         // SAFETY: `lua` keeps the state alive.
@@ -166,6 +168,15 @@ impl Memory {
 
     pub(crate) fn used(&self) -> usize {
         self.accounting.used.get()
+    }
+
+    /// Returns [`Self::used`] plus the size of the spare blocks.
+    pub(crate) fn held(&self) -> usize {
+        self.used() + self.accounting.spare.bytes()
+    }
+
+    pub(crate) fn release_spare(&self) {
+        self.accounting.spare.release();
     }
 
     /// Limits the memory of the Lua state, in bytes. Zero means no limit.
@@ -223,6 +234,15 @@ impl Accounting {
         self.reserve_used.get() && RUNNER.get() == Runner::Lua
     }
 
+    /// Returns `true` if [`Self::allow`] would accept a new block of `size` bytes without any effect.
+    #[inline]
+    fn needs_no_check(&self, size: usize) -> bool {
+        let (used, limit) = (self.used.get(), self.limit.get());
+        size < RESERVE_CHECK_STEP - used % RESERVE_CHECK_STEP
+            && (limit == 0 || used + size <= limit)
+            && !self.reserve_used.get()
+    }
+
     /// Returns whether a block may grow from `old` to `new` bytes, given that all other blocks of
     /// the Lua state total `others` bytes.
     fn allow(&self, others: usize, old: usize, new: usize) -> bool {
@@ -249,6 +269,7 @@ impl Accounting {
 }
 
 /// Returns whether a block of `bytes` bytes can be allocated, by trying it.
+#[cold]
 pub(crate) fn has_room(bytes: usize) -> bool {
     let mut room = Vec::<u8>::new();
     let available = room.try_reserve_exact(bytes).is_ok();
@@ -272,31 +293,53 @@ unsafe extern "C" fn allocate(
     // SAFETY: the caller passes the `Accounting` of a live `Memory`.
     let accounting = unsafe { &*accounting.cast_const().cast::<Accounting>() };
     let block = block.cast::<u8>();
-    let old = if block.is_null() { 0 } else { old };
-    let others = accounting.used.get().saturating_sub(old);
-    // SAFETY: the alignment is a power of two. `old` is the size of a live block, and `new` is
-    // checked against `isize::MAX` before it is used.
-    let layout = |size| unsafe { Layout::from_size_align_unchecked(size, ffi::SYS_MIN_ALIGN) };
+    let used = accounting.used.get();
     if new == 0 {
-        if !block.is_null() {
-            // SAFETY: the block was allocated with this layout, either here or by mlua.
-            unsafe { dealloc(block, layout(old)) };
-            accounting.used.set(others);
+        if let Some(block) = NonNull::new(block) {
+            accounting.used.set(used.saturating_sub(old));
+            // SAFETY: the block was allocated with this size, either here or by mlua.
+            unsafe { accounting.spare.put(block, old) };
         }
         return ptr::null_mut();
     }
+    if block.is_null()
+        && accounting.needs_no_check(new)
+        && let Some(spare) = accounting.spare.take(new)
+    {
+        accounting.used.set(used + new);
+        return spare.as_ptr().cast();
+    }
+    // SAFETY: the requirements are those of this function.
+    unsafe { resize(accounting, block, old, new) }
+}
+
+/// The general case of [`allocate`].
+///
+/// # Safety
+/// `block` must be null or a block of `old` bytes, and `new` must not be zero.
+#[inline(never)]
+unsafe fn resize(accounting: &Accounting, block: *mut u8, old: usize, new: usize) -> *mut c_void {
+    let old = if block.is_null() { 0 } else { old };
+    let others = accounting.used.get().saturating_sub(old);
     if new > isize::MAX as usize - ffi::SYS_MIN_ALIGN {
         return ptr::null_mut();
     }
     if new > old && !accounting.allow(others, old, new) {
         return ptr::null_mut();
     }
-    // SAFETY: the sizes are not zero, and the block has this layout.
+    // SAFETY: the size was checked above.
+    let new_layout = unsafe { layout(new) };
+    // SAFETY: the sizes are not zero, the block has `old` bytes, and a spare block has `new` bytes.
     let allocated = unsafe {
-        if block.is_null() {
-            alloc(layout(new))
-        } else {
-            realloc(block, layout(old), new)
+        match (NonNull::new(block), accounting.spare.take(new)) {
+            (None, Some(spare)) => spare.as_ptr(),
+            (None, None) => alloc(new_layout),
+            (Some(block), Some(spare)) => {
+                spare.copy_from_nonoverlapping(block, old.min(new));
+                accounting.spare.put(block, old);
+                spare.as_ptr()
+            }
+            (Some(_), None) => realloc(block, layout(old), new),
         }
     };
     if allocated.is_null() {
@@ -306,7 +349,7 @@ unsafe extern "C" fn allocate(
         }
         // Abort, because the caller cannot handle a failure. Either the caller is Rust code, or the
         // block is shrinking, which Lua assumes to always succeed.
-        handle_alloc_error(layout(new));
+        handle_alloc_error(new_layout);
     }
     accounting.used.set(others + new);
     allocated.cast()

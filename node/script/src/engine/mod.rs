@@ -20,6 +20,7 @@ mod reply;
 mod return_value;
 mod script_args;
 mod scripts;
+mod spare_blocks;
 mod stack;
 mod thread_bound;
 mod vm;

@@ -11,6 +11,12 @@ pub(crate) fn push_general(out: &mut Vec<u8>, number: f64, precision: usize) {
         return out.extend_from_slice(text.as_bytes());
     }
     let precision = precision.clamp(1, 17);
+    let integer = number as i64;
+    if integer as f64 == number
+        && (1..10_u64.pow(precision as u32)).contains(&integer.unsigned_abs())
+    {
+        return out.extend_from_slice(itoa::Buffer::new().format(integer).as_bytes());
+    }
     if push_if_short(out, number, precision) {
         return;
     }

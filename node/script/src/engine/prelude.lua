@@ -523,40 +523,24 @@ end
 
 ----------------------------------------------------------------------------------------------- entry points
 
-local entry, first, second
-
-local function begin()
-    return entry(first, second)
-end
-
-share(begin)
-
 local entries = {
     environment = environment,
     next = next,
-    -- entry.rs uses the next three to call scripts directly, which is faster than a Lua wrapper.
+    -- entry.rs uses the next three to call scripts and functions without a Lua wrapper.
     globals = globals,
     report = report,
     attach = function(host)
         invoke = host
         redis.call = host
     end,
-    -- Calls a function that a library registered (FCALL).
-    fcall = function(host, called, keys, argv)
-        invoke = host
-        redis.call = host
-        entry, first, second = called, keys, argv
-        local ok, value = xpcall(begin, report)
-        invoke, entry, first, second = nil, nil, nil, nil
-        return ok, value
-    end,
     -- Runs a library's top-level code, which registers its functions.
     load = function(host, library)
+        local attached = invoke
         invoke = host
         environment_meta.__index = loading
         local ok, value = pcall(library)
         environment_meta.__index = globals
-        invoke = nil
+        invoke = attached
         return ok, unwrap_error(value)
     end,
 }

@@ -37,7 +37,20 @@ impl<'a> ReplyDecoder<'a> {
         };
         match (kind, length(line)) {
             (b'$', Some(len)) => self.string(len)?,
-            (b'*' | b'>', Some(len)) => self.array(len, depth)?,
+            (b':', Some(number)) => self
+                .stack
+                .push_number(i64::try_from(number).unwrap_or(0) as f64),
+            (b'*', Some(len)) => self.array(len, depth)?,
+            _ => self.other(kind, line, depth)?,
+        }
+        (!is_over_limit()).then_some(()).ok_or(NoMemory)
+    }
+
+    /// Converts the less common types.
+    #[inline(never)]
+    fn other(&mut self, kind: u8, line: &[u8], depth: usize) -> Result<(), NoMemory> {
+        match (kind, length(line)) {
+            (b'>', Some(len)) => self.array(len, depth)?,
             (b'$' | b'*' | b'>', None) => self.stack.push_boolean(false),
             (b'+', _) => self.tagged("ok", line),
             (b'-', _) => self.error(line),
@@ -57,7 +70,7 @@ impl<'a> ReplyDecoder<'a> {
             }
             _ => self.stack.push_nil(),
         }
-        (!is_over_limit()).then_some(()).ok_or(NoMemory)
+        Ok(())
     }
 
     fn string(&mut self, len: usize) -> Result<(), NoMemory> {

@@ -207,8 +207,8 @@ impl<'a> ReplyEncoder<'a> {
     }
 }
 
-/// An encoder for the tables that most scripts return: status replies, and arrays of only strings,
-/// numbers, booleans and such tables. It is several times faster than [`ReplyEncoder`].
+/// An encoder for the values that most scripts return: strings, numbers, booleans, status replies,
+/// and arrays of these. It is several times faster than [`ReplyEncoder`].
 pub(crate) struct PlainEncoder {
     /// The RESP version of the client.
     pub(crate) client: Version,
@@ -219,11 +219,19 @@ pub(crate) struct PlainEncoder {
 }
 
 impl PlainEncoder {
-    /// Encodes the table on top of the Lua stack. Returns `None` for any other kind of table, and
-    /// if the reply exceeds the limit.
-    pub(crate) fn encode(&self, stack: &mut Stack) -> Option<Vec<u8>> {
-        let mut out = Vec::with_capacity(256);
-        self.push(stack, PLAIN_DEPTH_MAX, &mut out).then_some(out)
+    /// Replaces `out` with the encoding of the value on top of the Lua stack. Returns `false` for
+    /// any other kind of table, and for a table that exceeds the limit.
+    pub(crate) fn encode(&self, stack: &mut Stack, out: &mut Vec<u8>) -> bool {
+        *out = Vec::with_capacity(256);
+        let mut reply = ReplyWriter::new(out, self.client);
+        match stack.last() {
+            Item::Text(text) => reply.bulk(text),
+            Item::Number(number) => reply.integer(truncate_to_i64(number)),
+            Item::Boolean(value) => boolean(&mut reply, self.script, value),
+            Item::Table => return self.push(stack, PLAIN_DEPTH_MAX, out),
+            _ => reply.null(),
+        }
+        true
     }
 
     fn push(&self, stack: &mut Stack, depth_max: usize, out: &mut Vec<u8>) -> bool {

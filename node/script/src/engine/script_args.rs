@@ -24,24 +24,41 @@ impl ScriptArgs {
         }
     }
 
-    /// Builds the Lua tables `KEYS` and `ARGV`, in that order, and empties this buffer.
-    ///
-    /// Each table is pushed onto the Lua stack. `store` is then called with the name of that table.
-    pub(crate) fn move_to(&mut self, stack: &mut Stack, mut store: impl FnMut(&mut Stack, &str)) {
-        let mut rest = self.bytes.as_slice();
-        let (keys, argv) = self.lens.split_at(self.keys);
-        for (name, lens) in [("KEYS", keys), ("ARGV", argv)] {
+    /// Pushes the keys and the other arguments as two new tables.
+    pub(crate) fn push(&self, stack: &mut Stack) {
+        let (mut bytes, (keys, argv)) = (&self.bytes[..], self.lens.split_at(self.keys));
+        for lens in [keys, argv] {
             stack.push_table(lens.len(), 0);
-            for (len, position) in lens.iter().zip(1..) {
-                stack.push_text(rest.split_off(..*len).unwrap_or_default());
-                stack.set_element(position);
-            }
-            store(stack, name);
+            set_elements(stack, lens, &mut bytes);
         }
+    }
+
+    /// Sets the fields `KEYS` and `ARGV` of the table on top of the stack. Overwrites the previous
+    /// arrays if they fit: unlike a function, a script cannot keep a reference beyond its run.
+    pub(crate) fn set_fields(&self, stack: &mut Stack) {
+        let (mut bytes, (keys, argv)) = (&self.bytes[..], self.lens.split_at(self.keys));
+        for (name, lens) in &[("KEYS", keys), ("ARGV", argv)] {
+            stack.push_array_field(name, lens.len());
+            set_elements(stack, lens, &mut bytes);
+            stack.pop();
+        }
+    }
+
+    /// Empties the buffer, and frees it if it is large.
+    pub(crate) fn clear(&mut self) {
         self.keys = 0;
         self.bytes.clear();
         self.bytes.shrink_to(RETAINED_CAPACITY);
         self.lens.clear();
         self.lens.shrink_to(RETAINED_CAPACITY / size_of::<usize>());
+    }
+}
+
+/// Moves strings of the lengths `lens` from `bytes` to the table on top of the stack.
+#[inline]
+fn set_elements(stack: &mut Stack, lens: &[usize], bytes: &mut &[u8]) {
+    for (len, position) in lens.iter().zip(1..) {
+        stack.push_text(bytes.split_off(..*len).unwrap_or_default());
+        stack.set_element(position);
     }
 }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use mlua::RegistryKey;
 
 use crate::engine::execution::Execution;
-use crate::engine::finish::finish;
 use crate::engine::vm::{Compiled, LazyVm, Purpose, Vm};
 use crate::run::{Run, StartError};
 use crate::shebang::of_script;
@@ -22,14 +21,11 @@ pub(crate) fn start_script(
     vm: &LazyVm,
     script: &Compiled,
     text: &[u8],
-    sha: [u8; 40],
+    sha: &[u8; 40],
     run: &Run<'_>,
 ) -> Result<Execution, StartError> {
     let (vm, function) = resolve(vm, script, text).map_err(|message| StartError::of(&message))?;
-    let version = run.version;
-    vm.start(function, run, move |vm, ended| {
-        finish(vm, &sha, version, ended)
-    })
+    Execution::start(vm, function, sha, run)
 }
 
 /// Frees the Lua functions of the scripts that have been dropped.

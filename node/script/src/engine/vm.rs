@@ -8,22 +8,22 @@ use mlua::state::{GcIncParams, GcMode};
 use mlua::{
     Function, HookTriggers, Lua, LuaOptions, RegistryKey, Result, StdLib, Table, Value, VmState,
 };
-use shoal_resp::{ReplyWriter, Version};
+use shoal_resp::Version;
 
 use crate::engine::api;
-use crate::engine::entry::{Entry, ScriptEntry, no_memory};
-use crate::engine::execution::{Execution, Workers};
-use crate::engine::host_link::HostLink;
+use crate::engine::entry::{Ended, Entry, no_memory};
+use crate::engine::execution::{Job, Workers};
+use crate::engine::finish::finish;
+use crate::engine::host_link::{Exchange, HostLink};
 use crate::engine::invoke::with_host;
 use crate::engine::libs;
-use crate::engine::memory::{Memory, Running, is_over_limit};
+use crate::engine::memory::{Memory, Running};
 use crate::engine::raise::fail_reply;
 use crate::engine::register::Registering;
 use crate::engine::return_value::PlainEncoder;
-use crate::engine::script_args::ScriptArgs;
-use crate::engine::stack::{Item, MainStack, Stack};
+use crate::engine::stack::{MainStack, Stack};
 use crate::engine::thread_bound::ThreadBound;
-use crate::run::{Finished, Run, StartError};
+use crate::host::ScriptHost;
 
 /// Number of Lua instructions between calls to the host's `tick`.
 const INSTRUCTIONS_PER_TICK: u32 = 100_000;
@@ -34,9 +34,6 @@ const GC_PAUSE_PERCENT: i32 = 200;
 /// Garbage is collected after a run if the heap has doubled and grown by this many bytes. The
 /// incremental collector works only while scripts allocate, so it could keep the garbage forever.
 const GARBAGE_MAX: usize = 4 << 20;
-
-/// Upper bound on the RESP framing of a bulk string, in bytes.
-const BULK_FRAME_MAX: usize = 32;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Purpose {
@@ -77,7 +74,7 @@ pub(crate) struct Shared {
     /// The functions registered so far, while a library is loading.
     pub(crate) registering: RefCell<Option<Registering>>,
     /// The size in bytes beyond which the script's return value is no longer encoded; see
-    /// [`Execution::limit_reply`].
+    /// [`crate::Execution::limit_reply`].
     pub(crate) reply_limit: Cell<Option<usize>>,
     /// The number of unfinished calls into this Lua state, including paused scripts. All calls
     /// share one Lua stack, so only the innermost call may continue.
@@ -164,7 +161,7 @@ impl LazyVm {
 
     /// Returns the bytes that the Lua state uses, or zero if it does not exist on this thread.
     pub(crate) fn memory(&self) -> usize {
-        self.get().map_or(0, |vm| vm.memory.used())
+        self.get().map_or(0, |vm| vm.memory.held())
     }
 
     pub(crate) fn discard(&mut self) {
@@ -173,13 +170,13 @@ impl LazyVm {
 }
 
 /// A compiled Lua function, stored as a Lua registry key. The key is valid in one Lua state only,
-/// and is replaced when another state compiles the function again.
-#[derive(Debug)]
-pub(crate) struct Compiled(Mutex<Arc<RegistryKey>>);
+/// and is replaced when another state compiles the function again. Clones share the key.
+#[derive(Clone, Debug)]
+pub(crate) struct Compiled(Arc<Mutex<Arc<RegistryKey>>>);
 
 impl Compiled {
     pub(crate) fn new(key: RegistryKey) -> Self {
-        Self(Mutex::new(Arc::new(key)))
+        Self(Arc::new(Mutex::new(Arc::new(key))))
     }
 
     fn lock(&self) -> MutexGuard<'_, Arc<RegistryKey>> {
@@ -198,7 +195,7 @@ impl Compiled {
         key
     }
 
-    /// Returns whether an unfinished [`Execution`] is using this function. An execution holds a
+    /// Returns whether an unfinished `Execution` is using this function. An execution holds a
     /// clone of the function's `Arc` until the script ends.
     pub(crate) fn is_running(&self) -> bool {
         Arc::strong_count(&self.lock()) > 1
@@ -207,7 +204,7 @@ impl Compiled {
 
 #[derive(Debug)]
 pub(crate) struct Vm {
-    lua: Lua,
+    pub(super) lua: Lua,
     memory: Memory,
     shared: Rc<Shared>,
     environment: Table,
@@ -217,21 +214,17 @@ pub(crate) struct Vm {
     collect_garbage: Function,
     /// The size of the heap after the last full collection, in bytes.
     collected: Cell<usize>,
-    /// The calling convention with which this Lua state runs scripts or functions.
-    call: Entry,
-    load: Entry,
+    entry: Entry,
     /// A registry slot that temporarily holds the script's return value, so that mlua can read a
     /// value that was left on the Lua stack.
     result: RegistryKey,
     stack: MainStack,
-    /// The buffers for keys and arguments, reused between runs.
-    args: RefCell<ScriptArgs>,
-    workers: Rc<Workers>,
+    pub(super) workers: Rc<Workers>,
 }
 
 pub(crate) enum Completion {
-    /// The script returned a string or a plain table, which is already encoded as this reply.
-    Replied(Vec<u8>),
+    /// The script returned a plain value, which is already encoded as the reply.
+    Replied,
     /// The script returned any other value.
     Returned(Value),
     /// The script raised this error.
@@ -272,14 +265,9 @@ impl Vm {
             memory,
             next: entries.get("next")?,
             collect_garbage,
-            call: match purpose {
-                Purpose::Scripts => Entry::Script(ScriptEntry::of(&entries)?),
-                Purpose::Functions => Entry::Prelude(entries.get("fcall")?),
-            },
+            entry: Entry::of(&entries, purpose)?,
             result: lua.create_registry_value(false)?,
             stack: MainStack::of(&lua)?,
-            args: RefCell::default(),
-            load: Entry::Prelude(entries.get("load")?),
             environment,
             shared,
             lua,
@@ -343,134 +331,102 @@ impl Vm {
     }
 
     /// Runs the top-level code of a library.
-    pub(crate) fn load(&self, host: &mut dyn HostLink, library: Function) -> Result<Completion> {
+    pub(crate) fn load(&self, host: &mut dyn ScriptHost, library: Function) -> Result<Completion> {
         let library = self.keep(library)?;
-        with_host(&self.lua, &self.shared, host, |host_fn| {
-            let load = || {
-                self.run(
-                    &self.load,
-                    host_fn,
-                    &library,
-                    ScriptArgs::default(),
-                    Version::Resp2,
-                )
-            };
-            self.shared.nested(load)
-        })?
+        let exchange = &RefCell::<Exchange>::default();
+        let serve = &mut |service| exchange.borrow_mut().serve(service, host);
+        with_host(
+            &self.lua,
+            &self.shared,
+            HostLink { exchange, serve },
+            |host_fn| {
+                let load = |stack: &mut Stack| {
+                    let ended = self.entry.load(stack, host_fn, &library);
+                    self.completion(stack, ended)
+                };
+                self.shared.nested(|| self.run(host_fn, load))
+            },
+        )?
     }
 
-    /// Creates an execution that runs `callee` when resumed. `finish` builds the reply.
-    pub(crate) fn start(
-        self: &Rc<Self>,
-        callee: Arc<RegistryKey>,
-        run: &Run<'_>,
-        finish: impl FnOnce(&Self, Result<Completion>) -> Finished + 'static,
-    ) -> core::result::Result<Execution, StartError> {
-        let (vm, mut args) = (Rc::clone(self), self.args.take());
-        args.fill(run);
-        let version = run.version;
-        let job = Box::new(move |host_fn: &Rc<RegistryKey>| {
-            let call = || {
-                let finished = finish(&vm, vm.run(&vm.call, host_fn, &callee, args, version));
-                if vm.memory.used() > 2 * vm.collected.get() + GARBAGE_MAX {
-                    // After a failure, the garbage merely stays.
-                    let _ = vm.collect(&vm.call);
+    /// Runs a script or function to its end. `host_fn` implements `redis.call`.
+    pub(crate) fn run_job(&self, host_fn: &Rc<RegistryKey>, callee: &RegistryKey, job: &mut Job) {
+        self.shared.nested(|| {
+            let completion = self.run(host_fn, |stack| {
+                let ended = self.entry.call(stack, host_fn, callee, &mut job.args);
+                let encoder = PlainEncoder {
+                    client: job.version,
+                    script: self.run_state().version,
+                    limit: self.shared.reply_limit.get().unwrap_or(usize::MAX),
+                };
+                if ended == Ended::Returned && encoder.encode(stack, &mut job.reply) {
+                    return Ok(Completion::Replied);
                 }
-                finished
-            };
-            vm.shared.nested(call)
+                job.reply = Vec::new();
+                self.completion(stack, ended)
+            });
+            match completion {
+                Ok(Completion::Replied) => job.outcome.error_counted = false,
+                other => finish(self, job, other),
+            }
+            if self.memory.used() > 2 * self.collected.get() + GARBAGE_MAX {
+                // After a failure, the garbage merely stays.
+                let _ = self.collect();
+            }
         });
-        Execution::start(&self.workers, &self.lua, &self.shared, job)
-            .map_err(|error| StartError(error.to_string()))
     }
 
-    pub(crate) fn shared(&self) -> &Shared {
+    pub(crate) const fn shared(&self) -> &Rc<Shared> {
         &self.shared
     }
 
+    /// Resets the state of a run, and passes the Lua stack to `call`.
+    #[inline]
     fn run(
         &self,
-        entry: &Entry,
         host_fn: &Rc<RegistryKey>,
-        callee: &RegistryKey,
-        mut args: ScriptArgs,
-        version: Version,
+        call: impl FnOnce(&mut Stack) -> Result<Completion>,
     ) -> Result<Completion> {
         self.shared.run.set(RunState::default());
         self.shared.killed.set(None);
         self.shared.host.replace(Some(Rc::clone(host_fn)));
         self.memory.begin_run();
-        let completion = self.stack.with(|stack| {
-            entry.prepare(stack, host_fn, callee, &mut args)?;
-            self.args.replace(args);
-            if is_over_limit() {
-                return Err(no_memory());
-            }
-            let succeeded = entry.call(stack);
-            self.completion(stack, succeeded, version)
-        });
+        let completion = self.stack.with(call);
         self.shared.host.replace(None);
         if self.memory.take_exhausted() {
-            self.collect(entry)?;
+            self.collect()?;
         }
         completion
     }
 
-    /// Collects all garbage after a run of `entry`.
-    fn collect(&self, entry: &Entry) -> Result<()> {
-        self.stack.with(|stack| entry.clear_args(stack));
+    /// Collects all garbage after a run.
+    #[cold]
+    fn collect(&self) -> Result<()> {
+        self.stack.with(|stack| self.entry.clear_args(stack));
         // The collector itself allocates, so it may exceed the memory limit.
         let _running = Running::unguarded();
         self.lua.gc_collect()?;
+        self.memory.release_spare();
         self.collected.set(self.memory.used());
         Ok(())
     }
 
     /// Converts the script's result or error, which is on top of the Lua stack, to a
-    /// [`Completion`]. `succeeded` is the result of [`Entry::call`], and `version` is the client's.
-    fn completion(
-        &self,
-        stack: &mut Stack,
-        succeeded: Option<bool>,
-        version: Version,
-    ) -> Result<Completion> {
-        if succeeded == Some(true) && stack.items().next_back() == Some(Item::Table) {
-            let encoder = PlainEncoder {
-                client: version,
-                script: self.run_state().version,
-                limit: self.shared.reply_limit.get().unwrap_or(usize::MAX),
-            };
-            if let Some(reply) = encoder.encode(stack) {
-                return Ok(Completion::Replied(reply));
-            }
-        }
-        let plain = match stack
-            .items()
-            .next_back()
-            .filter(|_| succeeded == Some(true))
-        {
-            Some(Item::Text(text)) => {
-                let mut reply = Vec::with_capacity(text.len() + BULK_FRAME_MAX);
-                ReplyWriter::new(&mut reply, Version::Resp2).bulk(text);
-                return Ok(Completion::Replied(reply));
-            }
-            Some(Item::Number(number)) => Some(Value::Number(number)),
-            Some(Item::Boolean(value)) => Some(Value::Boolean(value)),
-            Some(Item::Nil) => Some(Value::Nil),
-            _ => None,
-        };
-        if let Some(value) = plain {
-            return Ok(Completion::Returned(value));
+    /// [`Completion`].
+    #[cold]
+    fn completion(&self, stack: &mut Stack, ended: Ended) -> Result<Completion> {
+        if ended == Ended::NoMemory {
+            return Err(no_memory());
         }
         stack.keep(&self.result);
         let value = self.lua.registry_value(&self.result);
         stack.push_boolean(false);
         stack.keep(&self.result);
-        match (succeeded, value?) {
-            (Some(true), value) => Ok(Completion::Returned(value)),
-            (Some(false), error) => Ok(Completion::Failed(error)),
-            (None, Value::Error(error)) => Err(*error),
-            (None, error) => match error.to_string()? {
+        match (ended, value?) {
+            (Ended::Returned, value) => Ok(Completion::Returned(value)),
+            (Ended::Raised, error) => Ok(Completion::Failed(error)),
+            (_, Value::Error(error)) => Err(*error),
+            (_, error) => match error.to_string()? {
                 text if text == "not enough memory" => Err(mlua::Error::MemoryError(text)),
                 text => Err(mlua::Error::RuntimeError(text)),
             },

@@ -325,6 +325,66 @@ fn function_cannot_use_a_reference_to_redis_call_that_it_saved_in_an_earlier_run
 }
 
 #[test]
+fn function_reaches_the_host_after_another_library_was_loaded() {
+    let (mut libraries, mut host) = (Libraries::new("7.2.4"), Host::default());
+    for name in ["First", "second"] {
+        let library = format!(
+            "#!lua name={name}\n\
+             redis.register_function('{name}', function() return redis.pcall('ping') end)"
+        );
+        libraries
+            .load(&mut host, library.as_bytes(), false)
+            .unwrap();
+        let mut execution = libraries.start(b"fIRST", &NO_ARGUMENTS).unwrap().unwrap();
+        assert_eq!(execution.resume(&mut host).unwrap().reply, b"+OK\r\n");
+        libraries.recycle(execution);
+    }
+}
+
+#[test]
+fn recycled_execution_that_never_ran_leaves_no_arguments() {
+    let (mut scripts, text) = (Scripts::new("7.2.4"), "return #ARGV");
+    let sha = shoal_script::sha1_hex(text.as_bytes());
+    scripts.load(sha, text.as_bytes()).unwrap();
+    let mut run = NO_ARGUMENTS;
+    run.argv = &[b"secret"];
+    scripts.recycle(scripts.start(&sha, &run).unwrap().unwrap());
+    assert_eq!(run_with(&mut scripts, &mut Host::default(), text), ":0|");
+}
+
+#[test]
+fn changes_to_argv_do_not_reach_the_next_script() {
+    let (mut scripts, mut host) = (Scripts::new("7.2.4"), Host::default());
+    let show = "local all = '' for k, v in pairs(ARGV) do all = all .. k .. v end
+                return not getmetatable(ARGV) and not next(KEYS) and all";
+    for change in [
+        "ARGV[1], ARGV[2] = nil, {}",
+        "ARGV[3] = 1",
+        "ARGV.x = 1",
+        "ARGV.x, ARGV.y, ARGV.z = 1, 2, 3",
+        "KEYS[1] = 1",
+        "setmetatable(ARGV, {})",
+    ] {
+        for (argv, shown) in [(&[&b"c"[..], b"d"][..], "$4|1c2d|"), (&[b"e"], "$2|1e|")] {
+            let mut run =
+                |text, argv| run_in(&mut scripts, &mut host, (Version::Resp2, text), argv);
+            assert_eq!(run(change, &[b"a", b"b"]), "$-1|");
+            assert_eq!(run(show, argv), shown, "{change}");
+        }
+    }
+}
+
+#[test]
+fn spare_memory_of_lua_is_bounded() {
+    let mut scripts = Scripts::new("7.2.4");
+    let text = "local t = {} for i = 1, 2e4 do t[i] = {} end t = nil collectgarbage()
+                return collectgarbage('count') * 1024";
+    let reply = run_with(&mut scripts, &mut Host::default(), text);
+    let used: usize = reply.trim_matches([':', '|']).parse().unwrap();
+    assert!(scripts.lua_memory() <= used + 257 * 1024);
+}
+
+#[test]
 fn lua_os_library_is_read_only_and_contains_only_the_clock_function() {
     let names = "local t = {} for name in pairs(os) do t[#t + 1] = name end return t";
     assert_eq!(run(names), "*1|$5|clock|");

@@ -51,19 +51,22 @@ pub(super) fn to_number(item: Item<'_>) -> Option<f64> {
 }
 
 /// Returns the argument at the zero-based `index` as a string, coercing numbers.
+#[inline(always)]
 pub(super) fn string(args: &Stack, index: usize) -> Outcome<Cow<'_, [u8]>> {
-    let given = args.get(index);
-    given
-        .and_then(to_string)
-        .ok_or_else(|| wrong_type(index, "string", given))
+    match args.get(index) {
+        Some(Item::Text(text)) => Ok(text.into()),
+        given => given
+            .and_then(to_string)
+            .ok_or_else(|| wrong_type(index, "string", given)),
+    }
 }
 
 /// Returns the argument at `index` as a number, coercing numeric strings.
 #[inline(always)]
 pub(super) fn number(args: &Stack, index: usize) -> Outcome<f64> {
-    match args.get_number(index) {
-        Some(number) => Ok(number),
-        None => coerced_number(args, index),
+    match args.get(index) {
+        Some(Item::Number(number)) => Ok(number),
+        _ => coerced_number(args, index),
     }
 }
 
@@ -76,6 +79,7 @@ fn coerced_number(args: &Stack, index: usize) -> Outcome<f64> {
 }
 
 /// Returns the argument at `index` as an integer, or `default` if it is missing or nil.
+#[inline(always)]
 pub(super) fn integer_or(args: &Stack, index: usize, default: i64) -> Outcome<i64> {
     match args.get(index) {
         None | Some(Item::Nil) => Ok(default),

@@ -1,6 +1,7 @@
 //! The Lua `struct` library, which packs and unpacks C binary layouts.
 
 use mlua::{Lua, Result, Table};
+use smallvec::SmallVec;
 
 use super::arguments::{
     bad_argument, check_growth, fail, integer_or, return_number, return_text, string, to_number,
@@ -31,8 +32,6 @@ struct Format<'a> {
 
 impl<'a> Format<'a> {
     fn new(text: &'a [u8]) -> Self {
-        // As in C, a NUL byte ends the format.
-        let text = text.split(|&byte| byte == 0).next().unwrap_or_default();
         Self {
             text,
             big_endian: false,
@@ -43,7 +42,8 @@ impl<'a> Format<'a> {
     /// Returns the next format option and the size of its value in bytes.
     #[inline(always)]
     fn next(&mut self) -> Outcome<Option<(u8, usize)>> {
-        let Some((&option, rest)) = self.text.split_first() else {
+        // As in C, a NUL byte ends the format.
+        let &[option @ 1..=255, ref rest @ ..] = self.text else {
             return Ok(None);
         };
         self.text = rest;
@@ -67,30 +67,22 @@ impl<'a> Format<'a> {
         Ok(Some((option, size)))
     }
 
+    #[inline(always)]
     fn number(&mut self, default: usize) -> Outcome<usize> {
-        let digits = self
-            .text
-            .iter()
-            .take_while(|byte| byte.is_ascii_digit())
-            .count();
-        let (number, rest) = self
-            .text
-            .split_at_checked(digits)
-            .unwrap_or((&[], self.text));
-        self.text = rest;
-        if digits == 0 {
-            return Ok(default);
+        let mut number = None;
+        while let [digit @ b'0'..=b'9', rest @ ..] = self.text {
+            let longer = number.unwrap_or(0) * 10 + u64::from(digit - b'0');
+            if i32::try_from(longer).is_err() {
+                return Err(fail("integral size overflow"));
+            }
+            (number, self.text) = (Some(longer), rest);
         }
-        let number = number.iter().try_fold(0_i32, |number, digit| {
-            number.checked_mul(10)?.checked_add((digit - b'0').into())
-        });
-        let number = number.and_then(|number| usize::try_from(number).ok());
-        number.ok_or_else(|| fail("integral size overflow"))
+        Ok(number.map_or(default, |number| number as usize))
     }
 
     /// Returns the number of padding bytes needed to align a value at offset `at`.
     fn padding(&self, at: usize, option: u8, size: usize) -> usize {
-        if size == 0 || option == b'c' {
+        if self.align == 1 || size == 0 || option == b'c' {
             return 0;
         }
         let unit = size.min(self.align);
@@ -120,6 +112,7 @@ impl<'a> Format<'a> {
         Ok(())
     }
 
+    #[inline(always)]
     fn ordered<const N: usize>(&self, mut big_endian: [u8; N]) -> [u8; N] {
         if !self.big_endian {
             big_endian.reverse();
@@ -134,7 +127,10 @@ fn pack(args: &mut Stack) -> Outcome {
     // value".
     let value = |index| args.get(index).unwrap_or(Item::Nil);
     let wrong = |index, wanted| wrong_type(index, wanted, Some(value(index)));
-    let number = |index| to_number(value(index)).ok_or_else(|| wrong(index, "number"));
+    let number = |index| match value(index) {
+        Item::Number(number) => Ok(number),
+        other => to_number(other).ok_or_else(|| wrong(index, "number")),
+    };
     let mut format = Format::new(&text);
     let mut out = Vec::with_capacity(64);
     let mut arg = 1;
@@ -209,10 +205,9 @@ fn read_integer(bytes: &[u8], big_endian: bool, signed: bool) -> f64 {
 
 fn unpack(args: &mut Stack) -> Outcome {
     // Both strings are copied, because the results replace them on the stack.
-    let (text_len, both) = {
-        let (text, data) = (string(args, 0)?, string(args, 1)?);
-        (text.len(), [&*text, &*data].concat())
-    };
+    let mut both = SmallVec::<[u8; 128]>::from_slice(&string(args, 0)?);
+    let text_len = both.len();
+    both.extend_from_slice(&string(args, 1)?);
     let (text, data) = both.split_at(text_len);
     let mut format = Format::new(text);
     let first = integer_or(args, 2, 1)?;

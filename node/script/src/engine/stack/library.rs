@@ -28,23 +28,12 @@ impl Failure {
 pub(crate) type Outcome<T = ()> = Result<T, Failure>;
 
 impl Stack {
-    /// Like [`Self::get`], but faster, and returns `None` unless the value is a number.
-    #[inline(always)]
-    pub(crate) fn get_number(&self, position: usize) -> Option<f64> {
-        let index = (position < self.len()).then(|| self.base + 1 + position as c_int)?;
-        // SAFETY: the index is on the stack.
-        unsafe {
-            let is_number = ffi::lua_type(self.state, index) == ffi::LUA_TNUMBER;
-            is_number.then(|| ffi::lua_tonumber(self.state, index))
-        }
-    }
-
     /// Returns the top value.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn last(&self) -> Item<'_> {
         assert!(self.top() > self.base);
         // SAFETY: the value is on the stack, and removing it requires `&mut self`.
-        unsafe { read(self.state, -1) }
+        unsafe { read(self.state, self.top) }
     }
 
     /// Pushes a light userdata with a null pointer, which is `cjson.null`.
@@ -213,9 +202,14 @@ where
 unsafe extern "C-unwind" fn enter<F: Fn(&mut Stack) -> Outcome>(state: *mut lua_State) -> c_int {
     /// Returns the number of results, or -1 if the top value is an error.
     unsafe extern "C" fn run<F: Fn(&mut Stack) -> Outcome>(state: *mut lua_State) -> c_int {
-        // SAFETY: the second upvalue points to a live `F`.
-        let callback =
-            unsafe { &*ffi::lua_touserdata(state, ffi::lua_upvalueindex(2)).cast::<F>() };
+        // SAFETY: the second upvalue points to a live `F`. If that has no size, any aligned address
+        // does too.
+        let callback = unsafe {
+            &*match size_of::<F>() {
+                0 => ptr::dangling_mut(),
+                _ => ffi::lua_touserdata(state, ffi::lua_upvalueindex(2)).cast::<F>(),
+            }
+        };
         // SAFETY: Lua has just called `enter` with this state.
         let stack = &mut unsafe { Stack::of_arguments(state) };
         match callback(stack) {

@@ -12,16 +12,18 @@
 #![allow(unsafe_code)]
 
 mod library;
+mod slots;
 
 use core::cell::RefCell;
 use core::ffi::c_int;
-use core::{ptr, slice};
+use core::ptr;
 
 use mlua::ffi::{self, lua_State};
 use mlua::{Function, Lua, RegistryKey, Result};
 
 use crate::engine::memory::Running;
 pub(crate) use library::{Failure, Outcome, library_function};
+use slots::read;
 
 /// Lua raises an error when a table has more entries than this.
 pub(crate) const TABLE_LEN_MAX: usize = 1 << 26;
@@ -59,35 +61,6 @@ impl Item<'_> {
     }
 }
 
-/// Reads the value at `index`.
-///
-/// # Safety
-/// The value must be on the stack of `state`, and stay there for `'a`.
-#[inline]
-unsafe fn read<'a>(state: *mut lua_State, index: c_int) -> Item<'a> {
-    // SAFETY: each accessor matches the type of the value. A string stays alive while it is on the
-    // stack.
-    unsafe {
-        match ffi::lua_type(state, index) {
-            ffi::LUA_TNIL => Item::Nil,
-            ffi::LUA_TBOOLEAN => Item::Boolean(ffi::lua_toboolean(state, index) != 0),
-            ffi::LUA_TNUMBER => Item::Number(ffi::lua_tonumber(state, index)),
-            ffi::LUA_TSTRING => {
-                let mut len = 0;
-                let text = ffi::lua_tolstring(state, index, &raw mut len);
-                Item::Text(slice::from_raw_parts(text.cast(), len))
-            }
-            ffi::LUA_TLIGHTUSERDATA => {
-                Item::LightUserData(ffi::lua_touserdata(state, index).addr())
-            }
-            ffi::LUA_TTABLE => Item::Table,
-            ffi::LUA_TFUNCTION => Item::Function,
-            ffi::LUA_TTHREAD => Item::Thread,
-            _ => Item::UserData,
-        }
-    }
-}
-
 /// A view of the top part of a Lua stack. The view covers either the values pushed after its
 /// creation, or the arguments of a Rust callback.
 ///
@@ -114,7 +87,7 @@ impl Stack {
     #[inline]
     unsafe fn of_arguments(state: *mut lua_State) -> Self {
         // SAFETY: the Lua state is valid.
-        let top = unsafe { ffi::lua_gettop(state) };
+        let top = unsafe { slots::top(state) };
         Self {
             state,
             base: 0,
@@ -132,38 +105,51 @@ impl Stack {
 
     fn read_top(&self) -> c_int {
         // SAFETY: the Lua state is valid.
-        unsafe { ffi::lua_gettop(self.state) }
+        unsafe { slots::top(self.state) }
     }
 
+    #[inline]
     pub(crate) fn len(&self) -> usize {
         usize::try_from(self.top() - self.base).unwrap_or(0)
     }
 
     /// Iterates over the values in this `Stack`, from bottom to top.
     pub(crate) fn items(&self) -> impl ExactSizeIterator<Item = Item<'_>> + DoubleEndedIterator {
+        self.items_from(0)
+    }
+
+    /// Like [`Self::items`], without the first `skip` values.
+    pub(crate) fn items_from(
+        &self,
+        skip: usize,
+    ) -> impl ExactSizeIterator<Item = Item<'_>> + DoubleEndedIterator {
+        let first = self.base + 1 + skip.min(self.len()) as c_int;
         // SAFETY: every index is on the stack, and removing a value requires `&mut self`.
-        (self.base + 1..self.top() + 1).map(|index| unsafe { read(self.state, index) })
+        (first..self.top() + 1).map(|index| unsafe { read(self.state, index) })
     }
 
     /// Returns the value at the zero-based `position` from the bottom of this `Stack`.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn get(&self, position: usize) -> Option<Item<'_>> {
         let index = || self.base + 1 + position as c_int;
         // SAFETY: the index is on the stack, and removing a value requires `&mut self`.
         (position < self.len()).then(|| unsafe { read(self.state, index()) })
     }
 
+    #[inline]
     fn truncate(&mut self, top: c_int) {
         assert!((self.base..=self.top()).contains(&top));
         self.top = top;
         // SAFETY: the new top is not negative and not above the current one.
-        unsafe { ffi::lua_settop(self.state, top) }
+        unsafe { slots::truncate(self.state, top) }
     }
 
+    #[inline]
     pub(crate) fn clear(&mut self) {
         self.truncate(self.base);
     }
 
+    #[inline]
     pub(crate) fn pop(&mut self) {
         self.truncate(self.top() - 1);
     }
@@ -195,11 +181,13 @@ impl Stack {
 
     /// Asserts that there is a table directly below the top `values` values of the Lua stack, and
     /// returns the Lua state.
+    #[inline]
     fn with_table_below(&mut self, values: u8) -> *mut lua_State {
         let index = self.top() - c_int::from(values);
         assert!(index > self.base);
         // SAFETY: the index is on the stack.
-        assert!(unsafe { ffi::lua_type(self.state, index) } == ffi::LUA_TTABLE);
+        let item = unsafe { read(self.state, index) };
+        assert!(matches!(item, Item::Table));
         self.state
     }
 
@@ -213,17 +201,20 @@ impl Stack {
         unsafe { ffi::lua_pushboolean(self.with_room(), value.into()) }
     }
 
+    #[inline]
     pub(crate) fn push_number(&mut self, number: f64) {
         // SAFETY: there is room for the value.
-        unsafe { ffi::lua_pushnumber(self.with_room(), number) }
+        unsafe { slots::push_number(self.with_room(), number) }
     }
 
+    #[inline]
     pub(crate) fn push_text(&mut self, text: &[u8]) {
         // SAFETY: there is room for the value. Lua copies the bytes, and cannot fail to allocate.
         unsafe { ffi::lua_pushlstring_(self.with_room(), text.as_ptr().cast(), text.len()) }
     }
 
     /// Pushes an empty table with capacity for `elements` array elements and `fields` other keys.
+    #[inline]
     pub(crate) fn push_table(&mut self, elements: usize, fields: u8) {
         let elements = c_int::try_from(elements).unwrap_or(0);
         // SAFETY: `with_room` reserves a stack slot for the table. Lua raises no out-of-memory
@@ -231,6 +222,7 @@ impl Stack {
         unsafe { ffi::lua_createtable(self.with_room(), elements, fields.into()) }
     }
 
+    #[inline]
     pub(crate) fn push_registry(&mut self, key: &RegistryKey) {
         // SAFETY: there is room for the value, and any index of the registry table may be read.
         unsafe { ffi::lua_rawgeti_(self.with_room(), ffi::LUA_REGISTRYINDEX, key.id()) }
@@ -238,6 +230,7 @@ impl Stack {
 
     /// Pops the top value and stores it at the 1-based index `position` of the table below it. The
     /// index must be below [`TABLE_LEN_MAX`].
+    #[inline]
     pub(crate) fn set_element(&mut self, position: usize) {
         let position = c_int::try_from(position).unwrap_or(c_int::MAX);
         // SAFETY: a table is below the value, and every integer is a valid key.
@@ -258,6 +251,26 @@ impl Stack {
         self.top -= 2;
     }
 
+    /// Pushes the field `name` of the table on top of the stack. Unless that field is an array with
+    /// room for exactly `len` elements and nothing else, first replaces it with a new such array.
+    pub(crate) fn push_array_field(&mut self, name: &str, len: usize) {
+        self.push_text(name.as_bytes());
+        // SAFETY: a table is below the key, which the value replaces.
+        let fits = unsafe {
+            ffi::lua_rawget_(self.with_table_below(1), -2);
+            slots::is_plain_array(self.state, self.top, len)
+        };
+        if !fits {
+            self.pop();
+            self.push_table(len, 0);
+            let array = self.len() - 1;
+            self.push_copy(array - 1);
+            self.push_copy(array);
+            self.set_field(name);
+            self.pop();
+        }
+    }
+
     /// Performs `table[key] = value`, where the stack ends with the table, the key and the value.
     /// Pops the key and the value.
     ///
@@ -265,7 +278,7 @@ impl Stack {
     /// entries.
     pub(crate) fn set_pair(&mut self) {
         let state = self.with_table_below(2);
-        let key = self.items().nth_back(1);
+        let key = self.get(self.len() - 2);
         if key == Some(Item::Nil) || matches!(key, Some(Item::Number(key)) if key.is_nan()) {
             return self.truncate(self.top() - 2);
         }
@@ -291,14 +304,16 @@ impl Stack {
         self.top -= 1;
     }
 
-    /// Calls the function on top of the stack, using the value below it as the error handler. On
+    /// Calls a function. This `Stack` holds the error handler, the function and its arguments. On
     /// success, returns `true` and leaves the result on the stack. On error, returns `false` and
     /// leaves the handler's result.
     pub(crate) fn call_with_handler(&mut self) -> bool {
-        assert!(self.len() > 1);
+        let (handler, arguments) = (self.base + 1, self.top() - self.base - 2);
+        assert!(arguments >= 0);
+        self.top -= arguments;
         let _running = Running::lua();
-        // SAFETY: both values exist, the result replaces the callee, and errors are caught.
-        unsafe { ffi::lua_pcall(self.state, 0, 1, -2) == ffi::LUA_OK }
+        // SAFETY: all values exist, the result replaces the callee, and errors are caught.
+        unsafe { ffi::lua_pcall(self.state, arguments, 1, handler) == ffi::LUA_OK }
     }
 
     /// Calls the function at the bottom of this `Stack`, with all values above it as arguments.
@@ -344,7 +359,7 @@ impl MainStack {
     /// Calls `work` with the stack, then pops all values that it left there.
     pub(crate) fn with<R>(&self, work: impl FnOnce(&mut Stack) -> R) -> R {
         // SAFETY: `self._lua` keeps the state alive.
-        let top = unsafe { ffi::lua_gettop(self.state) };
+        let top = unsafe { slots::top(self.state) };
         let mut stack = Stack {
             state: self.state,
             base: top,
@@ -352,6 +367,8 @@ impl MainStack {
             capacity: top,
             _running: Running::unguarded(),
         };
+        // One check is faster than one for each of the values that start a script.
+        stack.has_room(8);
         let result = work(&mut stack);
         stack.clear();
         result

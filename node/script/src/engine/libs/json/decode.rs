@@ -54,9 +54,10 @@ impl Reader<'_> {
 
     fn object(&mut self) -> Outcome {
         self.descend()?;
-        self.stack.push_table(0, 0);
         let mut len = 0;
         let mut token = self.tokens.next();
+        // Room for more than the first field would change the order in which `pairs` visits them.
+        self.stack.push_table(0, (token != Token::ObjectEnd).into());
         while token != Token::ObjectEnd {
             let Token::String(key) = token else {
                 return Err(self.unexpected("object key string", &token));
@@ -87,7 +88,8 @@ impl Reader<'_> {
 
     fn array(&mut self) -> Outcome {
         self.descend()?;
-        self.stack.push_table(0, 0);
+        let mut token = self.tokens.next();
+        self.stack.push_table((token != Token::ArrayEnd).into(), 0);
         if self.marks_arrays {
             // Each array has its own metatable, so a script that changes one affects no other.
             self.stack.push_table(0, 1);
@@ -95,7 +97,6 @@ impl Reader<'_> {
             self.stack.set_field(ARRAY_MARK);
             self.stack.set_metatable();
         }
-        let mut token = self.tokens.next();
         if token == Token::ArrayEnd {
             self.depth -= 1;
             return Ok(());

@@ -40,6 +40,7 @@ fn push_last(out: &mut Vec<u8>, stack: &mut Stack, depth: usize) -> Outcome {
     }
 }
 
+#[inline(always)]
 fn push_scalar(out: &mut Vec<u8>, item: Item<'_>) {
     match item {
         Item::Text(text) => push_string(out, text),

@@ -90,7 +90,7 @@ impl<'a> Cursor<'a> {
     }
 
     fn array(&mut self, len: usize) -> Outcome {
-        self.begin_table()?;
+        self.begin_table(array_capacity(self.rest, len), 0)?;
         for index in 1..=len {
             check_growth(index)?;
             self.value()?;
@@ -101,7 +101,8 @@ impl<'a> Cursor<'a> {
     }
 
     fn map(&mut self, len: usize) -> Outcome {
-        self.begin_table()?;
+        let has_field = len > 0 && matches!(self.rest, [0xa0..=0xbf, ..]);
+        self.begin_table(0, has_field.into())?;
         for count in 1..=len {
             check_growth(count)?;
             self.value()?;
@@ -120,14 +121,27 @@ impl<'a> Cursor<'a> {
         Ok(())
     }
 
-    fn begin_table(&mut self) -> Outcome {
+    /// Pushes an empty table. Its capacity must be one that it would also reach by growing, because
+    /// scripts can observe the layout of a table through `pairs` and `#`.
+    fn begin_table(&mut self, elements: usize, fields: u8) -> Outcome {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
             return Err(stack_overflow());
         }
-        self.stack.push_table(0, 0);
+        self.stack.push_table(elements, fields);
         Ok(())
     }
+}
+
+/// Returns the capacity for the short strings and small integers with which an array starts.
+fn array_capacity(mut input: &[u8], len: usize) -> usize {
+    let mut skip = || match *input.first()? {
+        0x00..=0x7f => input.split_off(..1),
+        kind @ 0xa0..=0xbf => input.split_off(..=usize::from(kind & 31)),
+        _ => None,
+    };
+    let counts = (1..=len.min(64)).take_while(|_| skip().is_some());
+    counts.last().map_or(0, usize::next_power_of_two)
 }
 
 fn stack_overflow() -> Failure {
