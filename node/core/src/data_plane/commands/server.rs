@@ -23,8 +23,8 @@ pub(crate) fn time(cx: ServerContext<'_>, call: &Call<'_>) -> Flow {
     let micros = micros.saturating_add(cx.scripts.waited_micros());
     let mut reply = cx.clients.reply(call.client);
     reply.array(2);
-    reply.bulk((micros / 1_000_000).to_string().as_bytes());
-    reply.bulk((micros % 1_000_000).to_string().as_bytes());
+    reply.bulk_integer((micros / 1_000_000).cast_signed());
+    reply.bulk_integer((micros % 1_000_000).cast_signed());
     Flow::Next
 }
 

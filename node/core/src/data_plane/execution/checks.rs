@@ -18,6 +18,7 @@ use super::import::execute_import;
 use super::internal_queries::execute_internal_query;
 use super::monitor::{CommandSource, feed_monitors};
 use super::run::{run_blocking, run_on_keyspace, run_server_command};
+use super::scripts::eval::admit_directly;
 use super::shared_settings::checked_as;
 use super::sync_checks::Verdict;
 use super::{Admission, Holds, KnownKeys, SyncChecks, serve_ready};
@@ -225,6 +226,9 @@ pub(super) fn check_and_run(
             Some(Busy::Refuse(text)) => return Admission::of(plane).reject(client, spec, text),
             None => {}
         }
+    }
+    if admit_directly(plane, caller, spec, args, attempt.asking) {
+        return run_server_command(plane, client, spec, spec.flags, args);
     }
     // EXEC inherits the flags of its queued commands, and a script may declare its own.
     let flags = match plane.clients.transaction_to_execute(client, spec) {

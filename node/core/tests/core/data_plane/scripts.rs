@@ -423,3 +423,36 @@ fn touch_in_script_or_transaction_resets_idle_time_despite_client_no_touch() {
         rig.expect(client, &format!("OBJECT IDLETIME {key}"), &expected);
     }
 }
+
+/// Scripts cache the slot of the last key, which must not apply to a key that only resembles it.
+#[test]
+fn similar_keys_of_a_script_are_each_routed_to_their_own_slot() {
+    let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
+    let long = format!("{}{{a}}", "x".repeat(300));
+    let short = " a ab {a} {a}b {ab} {a {} {}a {}{a} b{a} {{a}} }{a}".split(' ');
+    let keys = Vec::from_iter(short.chain([&*long]));
+    let slot = |key: &str| shoal_slots::Slot::of_key(key.as_bytes());
+    let set = "#!lua\nreturn redis.call('SET', ARGV[1], 'v')";
+    for first in &keys {
+        for second in &keys {
+            let declared = call(&mut rig, client, &["EVAL", "return 1", "2", first, second]);
+            let called = call(&mut rig, client, &["EVAL", set, "1", first, second]);
+            if slot(first) == slot(second) {
+                assert_eq!([declared, called], [":1\r\n", "+OK\r\n"]);
+                assert_eq!(call(&mut rig, client, &["DEL", second]), ":1\r\n");
+            } else {
+                assert!(declared.starts_with("-CROSSSLOT"), "{first} {second}");
+                assert!(called.contains("the same slot"), "{first} {second}");
+            }
+        }
+    }
+}
+
+#[test]
+fn eval_after_a_rejected_eval_runs_its_own_script() {
+    let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
+    assert_eq!(call(&mut rig, client, &["EVAL", "return 1", "0"]), ":1\r\n");
+    let rejected = call(&mut rig, client, &["EVAL", "return 1", "2", "a", "b"]);
+    assert!(rejected.starts_with("-CROSSSLOT"), "{rejected}");
+    assert_eq!(call(&mut rig, client, &["EVAL", "return 2", "0"]), ":2\r\n");
+}

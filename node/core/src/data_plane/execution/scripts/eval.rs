@@ -1,7 +1,7 @@
 //! `EVAL`, `EVALSHA`, `FCALL` and their read-only forms.
 
-use shoal_keyspace::command::CommandFlags;
-use shoal_resp::Version;
+use shoal_keyspace::command::{CommandFlags, CommandSpec, attributes};
+use shoal_resp::{Args, Version};
 use shoal_script::{Run, ScriptFlags, sha1_hex};
 use smallvec::SmallVec;
 
@@ -12,9 +12,41 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, Flow, parse_i64};
 use crate::data_plane::clients::Flags;
 use crate::data_plane::dataset::evict::EvictResult;
+use crate::data_plane::replication::sync::RUNS_SCRIPT;
 use crate::data_plane::services::{StateChecks, evict_keys};
 
 const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
+
+/// Returns whether a request starts a script that no state of the client, the node or the slot can
+/// refuse or delay, whichever flags it declares. If so, the caller must run the request at once.
+///
+/// Permissions are not checked here. The script's commands get all their checks in any case.
+#[inline]
+pub(crate) fn admit_directly(
+    plane: &mut DataPlane,
+    caller: Flags,
+    spec: &CommandSpec,
+    args: Args<'_>,
+    asking: bool,
+) -> bool {
+    let (scripts, view) = (&mut plane.executor.scripts, &*plane.env.view);
+    if !attributes(spec).intersects(RUNS_SCRIPT)
+        || caller.intersects(Flags::SLOW_PATH)
+        || !plane.slow_path.is_empty()
+        || plane.replication.sync.is_some()
+        || view.uses_databases()
+    {
+        return false;
+    }
+    scripts.clear_current_sha();
+    scripts.set_asking(asking);
+    parse_numkeys(args, "").is_ok_and(|count| {
+        let keys = (3..3 + count).filter_map(|index| args.get(index));
+        count == 0
+            || !plane.env.settings.cluster_enabled
+            || scripts.last_slot.fast_path_slot(view, keys).is_some()
+    })
+}
 
 /// Handles `EVAL script numkeys [key ...] [arg ...]` and `EVAL_RO`.
 pub(crate) fn eval(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
@@ -23,7 +55,7 @@ pub(crate) fn eval(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     }
     let text = call.arg(1).unwrap_or_default();
     let known = plane.executor.scripts.current_sha.take();
-    let keys = match parse_numkeys(call, "ERR value is not an integer or out of range") {
+    let keys = match parse_numkeys(call.args, "ERR value is not an integer or out of range") {
         Ok(keys) => keys,
         Err(text) => return plane.clients.error(call.client, text),
     };
@@ -54,7 +86,7 @@ pub(crate) fn evalsha(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let Some(sha) = call.arg(1).and_then(sha_of) else {
         return plane.clients.error(call.client, NO_SCRIPT);
     };
-    let keys = match parse_numkeys(call, "ERR value is not an integer or out of range") {
+    let keys = match parse_numkeys(call.args, "ERR value is not an integer or out of range") {
         Ok(keys) => keys,
         Err(text) => return plane.clients.error(call.client, text),
     };
@@ -68,21 +100,21 @@ pub(crate) fn fcall(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     }
     let name = call.arg(1).unwrap_or_default();
     let function = plane.dataset.functions.libraries.function(name);
-    let Some((name, flags)) = function.map(|(name, function)| (name.to_vec(), function.flags))
-    else {
+    let Some(flags) = function.map(|(_, function)| function.flags) else {
         return plane.clients.error(call.client, "ERR Function not found");
     };
-    let keys = match parse_numkeys(call, "ERR Bad number of keys provided") {
+    let keys = match parse_numkeys(call.args, "ERR Bad number of keys provided") {
         Ok(keys) => keys,
         Err(text) => return plane.clients.error(call.client, text),
     };
-    execute(plane, call, Code::Function(&name, flags), keys)
+    execute(plane, call, Code::Function(name, flags), keys)
 }
 
 /// Parses and validates the `numkeys` argument.
-fn parse_numkeys(call: &Call<'_>, not_a_number: &'static str) -> Result<usize, &'static str> {
-    let count = call.arg(2).and_then(parse_i64).ok_or(not_a_number)?;
-    let given = call.args.len().saturating_sub(3);
+#[inline]
+fn parse_numkeys(args: Args<'_>, not_a_number: &'static str) -> Result<usize, &'static str> {
+    let count = args.get(2).and_then(parse_i64).ok_or(not_a_number)?;
+    let given = args.len().saturating_sub(3);
     match usize::try_from(count) {
         Ok(count) if count <= given => Ok(count),
         Ok(_) => Err("ERR Number of keys can't be greater than number of args"),
@@ -100,9 +132,9 @@ enum Code<'a> {
 /// Checks whether a script may start, and runs its first time slice. `keys` is the `numkeys`
 /// argument.
 fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) -> Flow {
-    let (name, flags) = match code {
-        Code::Script(sha) => (&sha[..], plane.executor.scripts.scripts.flags(sha)),
-        Code::Function(name, flags) => (name, Some(flags)),
+    let flags = match code {
+        Code::Script(sha) => plane.executor.scripts.scripts.flags(sha),
+        Code::Function(_, flags) => Some(flags),
     };
     let Some(flags) = flags else {
         return plane.clients.error(call.client, NO_SCRIPT);
@@ -130,7 +162,8 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
             plane.executor.scripts.replay_db,
         ),
     };
-    let args: SmallVec<[&[u8]; 8]> = call.args.iter().skip(3).collect();
+    let mut args = SmallVec::<[&[u8]; 16]>::new();
+    args.extend((3..call.args.len()).filter_map(|index| call.arg(index)));
     let (keys, argv) = args.split_at_checked(keys).unwrap_or((&args, &[]));
     let mut restrictions = Restrictions {
         read_only,
@@ -144,8 +177,10 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
         slot: None,
     };
     if !restrictions.may_cross_slots() {
-        let unsharded = plane.keyspace.unsharded_databases();
-        restrictions.slot = keys.first().map(|key| unsharded.slot_of_key(saved_db, key));
+        let unsharded = plane.keyspace.unsharded_databases().slot_of(saved_db);
+        let last_slot = &mut plane.executor.scripts.last_slot;
+        restrictions.slot =
+            (keys.first()).map(|key| unsharded.unwrap_or_else(|| last_slot.of_key(key)));
     }
     let run = Run {
         keys,
@@ -176,6 +211,11 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
         },
     );
     if let Some(running) = &mut plane.executor.scripts.running {
+        let libraries = &plane.dataset.functions.libraries;
+        let name = match code {
+            Code::Script(sha) => sha,
+            Code::Function(name, _) => libraries.function(name).map_or(name, |it| it.0),
+        };
         running.describe(call, name);
     }
     flow

@@ -14,7 +14,7 @@ use shoal_keyspace::command::{
 use shoal_keyspace::{Blocking, Ctx, Propagation};
 use shoal_resp::{Args, ReplyWriter, Version};
 use shoal_script::{HostCall, LogLevel, Refused, ScriptFlags, ScriptHost, Tick};
-use shoal_slots::{RouteRequest, Slot, fast_path_slot};
+use shoal_slots::{RouteRequest, Slot};
 
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, MAY_WRITE, Request, SlowPath};
@@ -232,42 +232,20 @@ impl<'a> Host<'a> {
         spec: &'static CommandSpec,
         args: Args<'_>,
     ) -> Result<Option<Slot>, &'static str> {
-        let (plane, db) = (&*self.plane, self.state.db);
-        if !plane.env.settings.cluster_enabled {
+        if !self.plane.env.settings.cluster_enabled {
             return Ok(None);
         }
-        let view = &*plane.env.view;
+        let (view, last) = (
+            &*self.plane.env.view,
+            &mut self.plane.executor.scripts.last_slot,
+        );
         let mut slot = match only_key(spec) {
             _ if view.uses_databases() => None,
-            Some(index) => fast_path_slot(view, args.get(index).into_iter()),
-            None => fast_path_slot(view, spec.keys(args).map(|position| position.key)),
+            Some(index) => last.fast_path_slot(view, args.get(index).into_iter()),
+            None => last.fast_path_slot(view, spec.keys(args).map(|position| position.key)),
         };
         if slot.is_none() {
-            let (command, flags) = (
-                Placed { db, spec, args },
-                plane.clients.flags_of(self.state.client),
-            );
-            if command.sees_one_shard(view, flags) {
-                return Err(ONE_SHARD);
-            }
-            if command.check_database(view, flags).is_err() {
-                return Err("Script attempted to access a database that is closed or migrating");
-            }
-            let request = RouteRequest {
-                kind: kind_of(spec, spec.flags),
-                readonly_client: flags.reads_from_replicas(),
-                asking: self.state.restrictions.asking,
-                is_migrate: false,
-            };
-            let (router, keys) = (Router::of(plane), command.keys(view, flags));
-            if keys.clone().next().is_none() {
-                return Ok(None);
-            }
-            let route = router.route_in(db, spec, &request, keys.clone());
-            if let Some(text) = route.script_error_text() {
-                return Err(text);
-            }
-            slot = router.slot_of_all(keys);
+            slot = self.route_fully(spec, args)?;
         }
         if let (Some(slot), false) = (slot, self.state.restrictions.may_cross_slots()) {
             let first = *self.state.restrictions.slot.get_or_insert(slot);
@@ -276,6 +254,44 @@ impl<'a> Host<'a> {
             }
         }
         Ok(slot)
+    }
+
+    /// Routes a command that has no keys, or whose slot or database may be in a special state.
+    #[inline(never)]
+    fn route_fully(
+        &self,
+        spec: &'static CommandSpec,
+        args: Args<'_>,
+    ) -> Result<Option<Slot>, &'static str> {
+        let (plane, db) = (&*self.plane, self.state.db);
+        let (view, flags) = (&*plane.env.view, plane.clients.flags_of(self.state.client));
+        let command = Placed { db, spec, args };
+        if command.sees_one_shard(view, flags) {
+            return Err(ONE_SHARD);
+        }
+        if spec.key_specs.is_empty() && !view.uses_databases() {
+            return Ok(None);
+        }
+        if command.check_database(view, flags).is_err() {
+            return Err("Script attempted to access a database that is closed or migrating");
+        }
+        let request = RouteRequest {
+            kind: kind_of(spec, spec.flags),
+            readonly_client: flags.reads_from_replicas(),
+            asking: self.state.restrictions.asking,
+            is_migrate: false,
+        };
+        let (router, keys) = (Router::of(plane), command.keys(view, flags));
+        if keys.clone().next().is_none() {
+            return Ok(None);
+        }
+        match router
+            .route_in(db, spec, &request, keys.clone())
+            .script_error_text()
+        {
+            Some(text) => Err(text),
+            None => Ok(router.slot_of_all(keys)),
+        }
     }
 
     fn run_on_keyspace(
@@ -314,14 +330,13 @@ impl<'a> Host<'a> {
         });
         let permissions = Permissions::of(plane);
         let caller = permissions.clients.get(self.state.client);
-        let user = permissions.user_of(self.state.client);
+        let flags = caller.map_or(Flags::CLOSING, |session| session.flags);
         let databases = permissions.databases_from(self.state.db);
-        let all_keys = user.is_none_or(|user| reads_all_keys(user, databases, spec, call.args));
-        let untouched = caller.is_some_and(|session| session.flags.contains(Flags::NO_TOUCH))
+        let all_keys = caller.is_none_or(|it| reads_all_keys(&it.user, databases, spec, call.args));
+        let untouched = flags.contains(Flags::NO_TOUCH)
             && !attributes(spec).contains(Attributes::ALWAYS_TOUCHES);
         plane.keyspace.set_no_touch(untouched);
         apply_import_mode(plane, self.state.client, spec);
-        let flags = plane.clients.flags_of(self.state.client);
         let is_write = spec.flags.contains(CommandFlags::WRITE);
         let limit = (plane.clients.reply_limits).of_script_call(flags, &plane.keyspace);
         // A longer reply would not fit into Lua's memory.
@@ -370,7 +385,14 @@ impl<'a> Host<'a> {
             raw: Some(call.encoded),
         };
         after_handler(plane, self.state.client, spec, request, self.state.db, slot);
-        Notifier::of(plane).track_reads(self.state.client, Some(self.state.db), spec, call.args);
+        if flags.contains(Flags::TRACKING) {
+            Notifier::of(plane).track_reads(
+                self.state.client,
+                Some(self.state.db),
+                spec,
+                call.args,
+            );
+        }
         let stream = &mut plane.replication.stream;
         stream.set_destinations(Destinations::default());
         if audit::may_select(plane, spec)
@@ -386,6 +408,7 @@ impl<'a> Host<'a> {
         }
     }
 
+    #[inline(never)]
     fn run_server_command(
         &mut self,
         spec: &'static CommandSpec,
@@ -447,6 +470,7 @@ impl<'a> Host<'a> {
         }
     }
 
+    #[cold]
     fn refuse(&mut self, spec: Option<&'static CommandSpec>, text: &str) -> Refused {
         let counted = text.strip_prefix('-').unwrap_or("ERR");
         self.plane.clients.errors.count(counted.as_bytes());

@@ -8,6 +8,7 @@ pub(crate) mod busy;
 pub(crate) mod eval;
 pub(crate) mod functions;
 pub(crate) mod host;
+mod last_slot;
 pub(crate) mod manage;
 pub(crate) mod replay;
 
@@ -21,6 +22,7 @@ use crate::data_plane::base::Call;
 use crate::data_plane::clients::{Clients, Flags};
 use crate::data_plane::dataset::functions::Functions;
 use crate::messages::Ticket;
+use last_slot::LastSlot;
 
 pub(crate) use replay::replay_script;
 
@@ -51,6 +53,7 @@ pub(crate) struct Scripting {
     scripts: Scripts,
     /// The SHA1 of the current request's script, cached to avoid hashing it twice.
     current_sha: Option<Sha>,
+    last_slot: LastSlot,
     running: Option<Running>,
     suspended: Option<(ParkedExecution, busy::Suspended)>,
     /// Set while the script waits for the control plane or the driver to complete a command that it
@@ -82,6 +85,7 @@ impl Default for Scripting {
         Self {
             scripts: Scripts::new(REDIS_VERSION),
             current_sha: None,
+            last_slot: LastSlot::default(),
             running: None,
             suspended: None,
             awaited: None,
