@@ -631,7 +631,21 @@ impl Primary {
         if !peer.is_online() {
             return &[];
         }
-        self.released_stream(peer)
+        self.released_stream(peer, peer.cursor)
+    }
+
+    /// Returns the pieces of the replication stream that follow [`Primary::output`], for a vectored
+    /// write. Their bytes may be included in the count for [`Primary::output_written`].
+    pub fn later_output(&self, key: ReplicaKey) -> impl Iterator<Item = &[u8]> {
+        let peer = self.peers.get(&key);
+        let peer = peer.filter(|peer| peer.is_online() && peer.queue.is_empty());
+        let mut len = 0;
+        let pieces = core::iter::from_fn(move || {
+            let piece = self.released_stream(peer?, peer?.cursor.advance(len));
+            len += piece.len() as u64;
+            (!piece.is_empty()).then_some(piece)
+        });
+        pieces.skip(1)
     }
 
     /// Records that `written` bytes of [`Primary::output`] were written to the socket.

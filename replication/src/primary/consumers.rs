@@ -29,13 +29,13 @@ impl Primary {
         self.events.len() > before
     }
 
-    /// Returns the part of the unsent stream that `peer` may receive next.
-    pub(super) fn released_stream(&self, peer: &Peer) -> &[u8] {
-        let bytes = self.stream.read(peer.cursor);
+    /// Returns the contiguous part of the stream from `offset` that `peer` may receive.
+    pub(super) fn released_stream(&self, peer: &Peer, offset: ReplOffset) -> &[u8] {
+        let bytes = self.stream.read(offset);
         let Some(limit) = self.limit_for(peer) else {
             return bytes;
         };
-        let len = usize::try_from(limit.0.saturating_sub(peer.cursor.0)).unwrap_or(usize::MAX);
+        let len = usize::try_from(limit.0.saturating_sub(offset.0)).unwrap_or(usize::MAX);
         bytes.get(..len).unwrap_or(bytes)
     }
 

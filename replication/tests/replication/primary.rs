@@ -422,3 +422,20 @@ fn rdb_only_client_that_clears_the_option_during_its_snapshot_is_still_disconnec
     output(&mut primary, at(0), A);
     assert!(!primary.is_replica(A));
 }
+
+#[test]
+fn later_output_continues_the_stream_up_to_the_consumer_limit() {
+    let gather = |primary: &Primary| {
+        let pieces = std::iter::once(primary.output(A)).chain(primary.later_output(A));
+        pieces.collect::<Vec<_>>().concat()
+    };
+    let mut primary = with_online_replica();
+    output(&mut primary, at(5000), A);
+    let (start, stream) = (primary.offset(), SET.repeat(4000));
+    primary.feed_without_select(&stream);
+    primary.set_consumer_limit(Some(start.advance(50_000)));
+    assert!(gather(&primary) == stream[..50_000]);
+    primary.output_written(at(5000), A, 40_000);
+    primary.set_consumer_limit(None);
+    assert!(gather(&primary) == stream[40_000..]);
+}

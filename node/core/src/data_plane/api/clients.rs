@@ -234,7 +234,10 @@ impl DataPlane {
     /// Their bytes may be included in the count for [`Self::output_written`].
     #[inline]
     pub fn later_output(&self, client: ClientId) -> impl Iterator<Item = &[u8]> {
-        self.clients.later_output(client).into_iter().flatten()
+        let is_stream = self.is_replica_client(client) && self.clients.output(client).is_none();
+        let stream = is_stream.then(|| self.replication.primary.later_output(key_of(client)));
+        let replies = self.clients.later_output(client).into_iter().flatten();
+        replies.chain(stream.into_iter().flatten())
     }
 
     /// Removes and returns up to `max` bytes of a client's output, for a driver that writes on
