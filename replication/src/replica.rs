@@ -91,8 +91,21 @@ impl Received {
     /// Returns the next replicated command to apply, like [`Replica::next_command`]. `link` must be
     /// the [`Replica`] that this buffer was taken from.
     pub fn next_command(&mut self, link: &mut Replica, now: Now) -> Option<StreamCommand<'_>> {
-        let found = link.find_command(now, &mut self.0, Scope::Input);
-        found.then(|| self.0.current())?
+        Some(self.next_with_input(link, now)?.0)
+    }
+
+    /// Like [`Self::next_command`], and also returns all input from the start of the command, in
+    /// which the caller can look for keys to prefetch.
+    #[inline]
+    pub fn next_with_input(
+        &mut self,
+        link: &mut Replica,
+        now: Now,
+    ) -> Option<(StreamCommand<'_>, &[u8])> {
+        if !link.find_command(now, &mut self.0, Scope::Input) {
+            return None;
+        }
+        Some((self.0.current()?, self.0.unapplied()))
     }
 
     /// Calls `f` with the database and the arguments of the command from [`Self::next_command`],
@@ -152,6 +165,7 @@ pub struct Replica {
     fsynced: Option<ReplOffset>,
     sync: SyncLink,
     last_io: Instant,
+    last_ack_request: Option<Instant>,
     down_since: Option<Instant>,
     backoff: Backoff,
     /// The backoff for the snapshots that the primary has aborted since the link was last up.
@@ -205,6 +219,7 @@ impl Replica {
             fsynced: None,
             sync: SyncLink::default(),
             last_io: now.instant,
+            last_ack_request: None,
             down_since: None,
             backoff: Backoff::default(),
             abort_backoff: Backoff::default(),
@@ -276,6 +291,13 @@ impl Replica {
     #[must_use]
     pub const fn last_io(&self) -> Instant {
         self.last_io
+    }
+
+    /// Returns the time at which `REPLCONF GETACK` was last answered.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn last_ack_request(&self) -> Option<Instant> {
+        self.last_ack_request
     }
 
     /// Returns the time at which the link to the primary went down.
@@ -381,6 +403,17 @@ impl Replica {
         } else {
             bytes
         };
+    }
+
+    /// Like [`Replica::handle_bytes`], for a caller that keeps its read buffer. Commands are copied
+    /// to a buffer that is reused from call to call, and freed when the link is idle.
+    pub fn handle_slice(&mut self, now: Now, input: &[u8]) {
+        if matches!(self.phase, Phase::Streaming) && self.partial.is_empty() && !input.is_empty() {
+            self.last_io = now.instant;
+            self.stream.extend(input);
+        } else {
+            self.handle_bytes(now, &mut BytesMut::from(input));
+        }
     }
 
     /// Returns `true` if the driver should read from the socket. Returns `false` while
@@ -640,6 +673,7 @@ impl Replica {
                     // acknowledged offset then excludes the bytes of the GETACK itself.
                     self.update_offset(stream.offset());
                     self.acknowledge();
+                    self.last_ack_request = Some(now.instant);
                     stream.applied();
                 }
                 Err(error) => self.handle_stream_error(now, error),
@@ -727,6 +761,7 @@ impl Replica {
             self.disconnect(now, Some(reason));
         } else if self.next_heartbeat <= now.instant {
             self.send_heartbeat(now);
+            self.stream.shrink();
         }
     }
 

@@ -77,10 +77,14 @@ fn serve(input: &[u8], read: usize, history: Option<History>) -> Output {
     let mut output = Output::default();
     replica.handle_connected(NOW);
     drain(&mut replica, &mut output);
-    for chunk in input.chunks(read) {
-        let mut bytes = BytesMut::from(chunk);
-        replica.handle_bytes(NOW, &mut bytes);
-        assert!(bytes.is_empty());
+    for (index, chunk) in input.chunks(read).enumerate() {
+        if index % 3 == 0 {
+            let mut bytes = BytesMut::from(chunk);
+            replica.handle_bytes(NOW, &mut bytes);
+            assert!(bytes.is_empty());
+        } else {
+            replica.handle_slice(NOW, chunk);
+        }
         drain(&mut replica, &mut output);
         if replica.link() == LinkState::Down {
             // Stop once the link is down, because a real driver would close the connection and

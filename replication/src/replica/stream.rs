@@ -11,6 +11,9 @@ use shoal_slots::{Epoch, ReplOffset, ShardId};
 
 use crate::error::StreamError;
 
+/// The input buffer is reused for the next read only if it has never held more than this many bytes.
+const REUSED_LEN_MAX: usize = 256 * 1024;
+
 /// A command from the primary, to be applied unchanged.
 #[derive(Clone, Copy, Debug)]
 pub struct StreamCommand<'a> {
@@ -83,6 +86,8 @@ enum CommandKind {
 pub(super) struct Stream {
     parser: RequestParser,
     input: BytesMut,
+    /// Whether the allocation of `input` is known to be small.
+    is_reusable: bool,
     /// Number of processed bytes at the front of `input`.
     processed: usize,
     /// Position of the next command in `input`.
@@ -108,6 +113,7 @@ impl Default for Stream {
         Self {
             parser: RequestParser::new(Limits::primary_link()),
             input: BytesMut::new(),
+            is_reusable: true,
             processed: 0,
             next: 0,
             current: None,
@@ -154,12 +160,25 @@ impl Stream {
 
     /// Moves all of `bytes` into the input buffer. No data is copied if that buffer is empty.
     pub(super) fn push(&mut self, bytes: &mut BytesMut) {
-        self.starved = false;
         if self.input.is_empty() {
-            self.input = bytes.split();
+            (self.input, self.is_reusable, self.starved) = (bytes.split(), false, false);
         } else {
-            self.input.extend_from_slice(bytes);
+            self.extend(bytes);
             bytes.clear();
+        }
+    }
+
+    /// Copies `bytes` to the end of the input buffer.
+    pub(super) fn extend(&mut self, bytes: &[u8]) {
+        self.starved = false;
+        self.input.extend_from_slice(bytes);
+        self.is_reusable &= self.input.len() <= REUSED_LEN_MAX;
+    }
+
+    /// Frees the input buffer if it is empty.
+    pub(super) fn shrink(&mut self) {
+        if self.input.is_empty() {
+            (self.input, self.is_reusable) = (BytesMut::new(), true);
         }
     }
 
@@ -173,6 +192,7 @@ impl Stream {
     /// they still have to be forwarded to sub-replicas through `take_processed`.
     pub(super) fn interrupt(&mut self) {
         self.input.truncate(self.processed);
+        self.shrink();
         self.next = self.processed;
         self.current = None;
         self.transaction = Transaction::None;
@@ -231,6 +251,7 @@ impl Stream {
     }
 
     /// Returns the command for which [`Stream::advance`] returned [`Advance::Command`].
+    #[inline]
     pub(super) fn current(&self) -> Option<StreamCommand<'_>> {
         let len = self.current?;
         let rest = self.input.get(self.next..)?;
@@ -241,6 +262,12 @@ impl Stream {
             db: self.db,
             in_transaction,
         })
+    }
+
+    /// Returns the input from the start of the current command.
+    #[inline]
+    pub(super) fn unapplied(&self) -> &[u8] {
+        self.input.get(self.next..).unwrap_or_default()
     }
 
     /// Calls `f` with the database and the arguments of the current command and of the rest of its
@@ -300,10 +327,11 @@ impl Stream {
             Transaction::Complete { end } => *end -= taken,
         }
         let processed = self.input.split_to(taken).freeze();
-        if self.input.len() < taken / 2 {
+        if !self.is_reusable && self.input.len() < taken / 2 {
             // The few bytes left in `input` share one large allocation with `processed`. Copy them
             // to a new buffer, so that the large allocation is freed when `processed` is dropped.
             self.input = BytesMut::from(&self.input[..]);
+            self.is_reusable = self.input.len() <= REUSED_LEN_MAX;
         }
         Some(processed)
     }
