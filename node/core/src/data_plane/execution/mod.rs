@@ -20,6 +20,7 @@ mod holds;
 mod import;
 mod input;
 mod internal_queries;
+mod lookahead;
 mod monitor;
 mod operation;
 mod prefetch;
@@ -50,6 +51,7 @@ use super::dataset::large_payloads::LARGE;
 use super::services::{StateChecks, debug_assert_slow_path, reconcile_clients};
 use checks::execute_slow;
 use command_cache::CommandCache;
+use lookahead::Lookahead;
 use prefetch::Batch;
 use prepared::PreparedRequests;
 use run::run_on_keyspace;
@@ -64,10 +66,11 @@ pub(crate) use checks::{NO_AUTH, subscriber_mode_error};
 pub(crate) use exec::end_unit_of;
 pub(crate) use holds::Holds;
 pub(crate) use input::{process_input, process_inputs, run_pending};
+pub(crate) use lookahead::resolve_ahead;
 pub(crate) use operation::continue_operation;
 pub use prepared::PreparedInputs;
 pub(crate) use recorder::Recorder;
-pub(crate) use replicated::apply_replicated;
+pub(crate) use replicated::{apply_replicated, apply_resolved};
 pub(crate) use run::run_without_reply;
 pub(crate) use slots_cache::Variant;
 pub(crate) use sync_checks::SyncChecks;
@@ -81,6 +84,7 @@ pub(crate) struct Executor {
     /// Scratch space for parsing a pipeline before executing it. It is taken out of this field
     /// while in use.
     batch: Batch,
+    pub(crate) lookahead: Lookahead,
     /// The requests that an I/O thread has parsed. Empty outside of `with_prepared`.
     prepared: PreparedRequests,
     pub(crate) inline: Inline,
@@ -96,6 +100,7 @@ impl Executor {
             scripts: Scripting::default(),
             parser: RequestParser::new(Limits::default()),
             batch: Batch::default(),
+            lookahead: Lookahead::default(),
             prepared: PreparedRequests::default(),
             inline: Inline::Off,
             turns: Turns::unlimited(),

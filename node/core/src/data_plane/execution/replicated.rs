@@ -1,17 +1,20 @@
 //! Applies commands from the primary or the AOF, without client checks or replies.
 
 use bytes::Bytes;
-use shoal_keyspace::command::{Attributes, CommandFlags, Handler, KeyspaceHandler, attributes};
-use shoal_keyspace::{Blocking, Ctx, Effects};
+use shoal_keyspace::command::{
+    Attributes, CommandFlags, CommandSpec, Handler, KeyspaceHandler, attributes,
+};
+use shoal_keyspace::{Blocking, Ctx, Effects, HashedKey};
 use shoal_migration::Message;
 use shoal_rdb::{DamagedValue, RdbErrorKind};
 use shoal_resp::{Args, ReplyWriter};
 
+use super::Resolved;
 use super::monitor::{CommandSource, feed_monitors};
 use super::scripts::{NO_SCRIPTING, replay_script};
 use super::slot_deletion::replay_slot_deletion;
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::printable;
+use crate::data_plane::base::{SlowPath, printable};
 use crate::data_plane::clients::Notifier;
 use crate::data_plane::clients::pubsub::Topic;
 use crate::data_plane::persistence::shutdown::requested_failover;
@@ -22,6 +25,30 @@ use crate::data_plane::services::{
     Publisher, check_maxmemory, is_shard_pubsub, reconcile_clients, scheduler,
 };
 use crate::messages::ToControl;
+
+/// Like [`apply_replicated`], with a fast path for a command on keys that is already `resolved`.
+#[inline]
+pub(crate) fn apply_resolved(
+    plane: &mut DataPlane,
+    db: usize,
+    args: Args<'_>,
+    resolved: Option<Resolved>,
+) -> Result<(), ApplyError> {
+    match resolved {
+        Some(Resolved { spec, run, key })
+            if !spec.key_specs.is_empty()
+                && spec.accepts_arg_count(args.len())
+                && db < plane.env.settings.databases
+                && !plane.slow_path.contains(SlowPath::MONITORED) =>
+        {
+            reconcile_clients(plane);
+            plane.replication.last_applied = Some(spec);
+            let damaged = apply_into_sink(plane, db, args, run, key);
+            check_reply(plane, spec, damaged)
+        }
+        _ => apply_replicated(plane, db, args),
+    }
+}
 
 /// Executes a command from the primary or the AOF, without client checks or a reply.
 ///
@@ -115,16 +142,37 @@ pub(crate) fn apply_replicated(
     }
     let mut damaged = None;
     match spec.handler {
-        Handler::Keyspace(run) => {
-            let mut reply = core::mem::take(&mut plane.clients.sink);
-            reply.clear();
-            let writer = ReplyWriter::new(&mut reply, shoal_resp::Version::Resp2);
-            damaged = apply_on_keyspace(plane, db, args, run, Blocking::Forbidden, writer);
-            plane.clients.sink = reply;
-        }
+        Handler::Keyspace(run) => damaged = apply_into_sink(plane, db, args, run, None),
         _ if attributes.contains(Attributes::REPLAYED) => replay_script(plane, db, spec, args),
         _ => return Err(ApplyError::for_clients(spec)),
     }
+    check_reply(plane, spec, damaged)
+}
+
+/// Executes a data command, and leaves its reply in the sink.
+#[inline]
+fn apply_into_sink(
+    plane: &mut DataPlane,
+    db: usize,
+    args: Args<'_>,
+    run: KeyspaceHandler,
+    key: Option<HashedKey>,
+) -> Option<DamagedValue> {
+    let mut reply = core::mem::take(&mut plane.clients.sink);
+    reply.clear();
+    let writer = ReplyWriter::new(&mut reply, shoal_resp::Version::Resp2);
+    let damaged = apply_with_key(plane, db, args, run, key, Blocking::Forbidden, writer);
+    plane.clients.sink = reply;
+    damaged
+}
+
+/// Counts an executed command, and returns the error that it has left in the sink, if any.
+#[inline]
+fn check_reply(
+    plane: &mut DataPlane,
+    spec: &'static CommandSpec,
+    damaged: Option<DamagedValue>,
+) -> Result<(), ApplyError> {
     let error = plane.clients.sink.strip_prefix(b"-");
     plane.telemetry.timing.count_untimed(spec, error.is_some());
     match error {
@@ -154,6 +202,20 @@ pub(super) fn apply_on_keyspace(
     blocking: Blocking,
     reply: ReplyWriter<'_>,
 ) -> Option<DamagedValue> {
+    apply_with_key(plane, db, args, run, None, blocking, reply)
+}
+
+/// Like [`apply_on_keyspace`]. `key` is the command's only key, if that is already hashed.
+#[inline]
+fn apply_with_key(
+    plane: &mut DataPlane,
+    db: usize,
+    args: Args<'_>,
+    run: KeyspaceHandler,
+    key: Option<HashedKey>,
+    blocking: Blocking,
+    reply: ReplyWriter<'_>,
+) -> Option<DamagedValue> {
     let mut effects = Effects::new(false);
     effects.wanted_events = plane.dataset.effects.wanted_events;
     run(&mut Ctx {
@@ -161,8 +223,8 @@ pub(super) fn apply_on_keyspace(
         args,
         reply,
         db,
-        slot: None,
-        hash: None,
+        slot: key.and_then(|key| key.slot()),
+        hash: key.map(|key| key.hash()),
         now: plane.outbox.now.unix(),
         from_primary: true,
         all_keys: true,

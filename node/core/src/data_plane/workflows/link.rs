@@ -11,7 +11,7 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::base::{DataEvent, LogLevel, MemberLogin, PrimaryLinkInput};
 use crate::data_plane::clients::pending::LARGE_ARGUMENT;
 use crate::data_plane::dataset::dialect::{Dialect, is_ambiguous};
-use crate::data_plane::execution::{apply_replicated, serve_ready};
+use crate::data_plane::execution::{apply_resolved, resolve_ahead, serve_ready};
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::replication::StatusReporter;
 use crate::data_plane::replication::unapplied::ErrorAction;
@@ -279,10 +279,12 @@ fn distrust_data(plane: &mut DataPlane, args: Args<'_>) {
 fn apply_received(plane: &mut DataPlane, received: &mut Received, is_ending: bool) -> bool {
     let (mut any, mut in_unit, mut last_offset) = (false, false, None);
     let follows_valkey = plane.replication.follows_valkey();
+    plane.executor.lookahead.clear();
     while !plane.pause.for_client()
         && !stream_waits_for_snapshot(plane, received, last_offset)
         && let Some(upstream) = &mut plane.replication.upstream
-        && let Some(command) = received.next_command(&mut upstream.link, plane.outbox.now)
+        && let Some((command, input)) =
+            received.next_with_input(&mut upstream.link, plane.outbox.now)
     {
         // Stop applying the replication stream if memory is short, or a running snapshot has
         // buffered too much data. Never stop in the middle of a transaction: there, enforce only the
@@ -323,7 +325,8 @@ fn apply_received(plane: &mut DataPlane, received: &mut Received, is_ending: boo
         let dirty = plane.persistence.dirty;
         let counts = plane.telemetry.slot_stats.is_on();
         let began = counts.then(|| plane.telemetry.timing.read()).flatten();
-        if let Err(error) = apply_replicated(plane, db, command.args) {
+        let resolved = resolve_ahead(plane, db, input);
+        if let Err(error) = apply_resolved(plane, db, command.args, resolved) {
             let name = command.args.first().unwrap_or_default().escape_ascii();
             let shown = plane.outbox.redaction.error(&error);
             let text = format!(
