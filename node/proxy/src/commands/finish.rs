@@ -70,7 +70,7 @@ pub(crate) enum Finish {
     Probe {
         needs_memory: bool,
     },
-    /// Answers the `EXEC` of a transaction that has got `BUSY`, and names the script if it still runs.
+    /// Answers the `EXEC` of a failed transaction, with `BUSY` as the cause during a long script.
     FailedExec,
     Watch,
     WatchedExec,

@@ -43,8 +43,6 @@ struct Transaction {
     /// Whether a command has several slots, and cannot be split.
     is_indivisible: bool,
     has_failed: bool,
-    /// Whether a long script has made the transaction fail.
-    was_busy: bool,
 }
 
 /// The keys that a session watches. The router has their link.
@@ -99,7 +97,6 @@ impl Transactions {
             covers_keys: false,
             is_indivisible: false,
             has_failed: false,
-            was_busy: false,
         }));
         answer(exchange, wire::OK)
     }
@@ -116,7 +113,7 @@ impl Transactions {
             return refuse(exchange, &text);
         }
         // A standalone server replies BUSY or OOM now. In a pipeline, EXEC reports that soon enough.
-        let must_probe = self.is_interactive && exchange.job.is_empty() && !self.has_failed();
+        let must_probe = self.is_interactive && exchange.job.is_empty();
         let Some(slot) = of_database.filter(|_| must_probe) else {
             return answer(exchange, QUEUED);
         };
@@ -127,11 +124,7 @@ impl Transactions {
 
     pub(crate) fn finish_probe(&mut self, exchange: &mut Exchange, needs_memory: bool) -> Next {
         let error = probed_error(exchange);
-        let is_busy = wire::has_code(&error, "BUSY");
-        if let Some(transaction) = &mut self.open {
-            transaction.was_busy = is_busy;
-        }
-        if is_busy || (needs_memory && wire::has_code(&error, "OOM")) {
+        if wire::has_code(&error, "BUSY") || (needs_memory && wire::has_code(&error, "OOM")) {
             self.fail();
             return Next::conclude(exchange, &error);
         }
@@ -227,7 +220,8 @@ impl Transactions {
         };
         if transaction.has_failed {
             self.unwatch(cx, exchange);
-            let must_probe = transaction.was_busy && exchange.job.is_empty();
+            // A standalone server reports a long script before it looks at earlier errors.
+            let must_probe = exchange.job.is_empty();
             let Some(slot) = exchange.router.database_slot(cx).filter(|_| must_probe) else {
                 return refuse(exchange, HAS_FAILED);
             };

@@ -37,7 +37,7 @@ impl Session {
         let parts = &self.exchange.job.parts;
         let is_sent = parts.len() > before && parts.last().is_some_and(|it| !it.request.is_empty());
         let index = match next {
-            Next::Done if self.transactions.has_failed() => return,
+            Next::Done | Next::Finish(_) if self.transactions.has_failed() => return,
             // The node records whether the transaction has run it.
             Next::Done | Next::Finish(_) if is_queued => {
                 return cx.outbox.push_back(Output::Audit(event.into()));

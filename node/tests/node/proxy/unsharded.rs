@@ -236,16 +236,21 @@ fn long_script_makes_its_database_busy_until_it_is_killed() {
     let nodes = three_shards(&[SEEDED, "busy-reply-threshold 10"]);
     let proxy = proxy_for(&nodes, "1-3");
     let [mut runner, mut other] = [(); 2].map(|()| select(proxy.port, "1"));
-    check(&mut other, &[("GET a", "(nil)")]);
+    check(
+        &mut other,
+        &[("GET a", "(nil)"), ("MULTI", "OK"), ("GET", "-ERR")],
+    );
     runner.send(&request(&["EVAL", "while true do end", "0"]));
     let is_busy = |node: &Node| node.text(&["PING"]).starts_with("-BUSY");
     wait_long("the script to run", || nodes.iter().any(is_busy));
     check(
         &mut other,
         &[
+            ("EXEC", "-EXECABORT Transaction discarded because of: BUSY"),
             ("GET a", "-BUSY"),
             ("MULTI", "OK"),
             ("INCR a", "-BUSY"),
+            ("INCR b", "-BUSY"),
             ("EXEC", "-EXECABORT Transaction discarded because of: BUSY"),
             ("FUNCTION KILL", "-BUSY"),
             ("SCRIPT KILL", "OK"),
@@ -270,6 +275,7 @@ fn command_that_needs_memory_is_refused_when_it_is_queued() {
         other.text(&words("SET c 1")).starts_with("-OOM")
     });
     check(&mut client, &[("DEL b", "QUEUED"), ("SET b 1", "-OOM")]);
+    check(&mut client, &[("SET b 2", "-OOM")]);
     other.ok(&words("CONFIG SET maxmemory 0"));
     check(&mut client, &[("EXEC", "-EXECABORT"), ("GET a", "(nil)")]);
 }
