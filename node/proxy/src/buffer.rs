@@ -46,12 +46,18 @@ impl Buffer {
     /// Removes up to `count` bytes from the start.
     #[inline]
     pub(crate) fn consume(&mut self, count: usize) {
+        self.consume_keeping(count, KEPT_MAX);
+    }
+
+    /// Like [`Self::consume`], but keeps a capacity of up to `kept`.
+    #[inline]
+    pub(crate) fn consume_keeping(&mut self, count: usize, kept: usize) {
         self.start += count.min(self.len());
         // Moving the rest costs no more than the bytes consumed since the last move.
         if self.start >= self.len() {
             self.data.drain(..self.start);
             self.start = 0;
-            if self.capacity() > KEPT_MAX.max(self.len() * 4) {
+            if self.capacity() > kept.max(self.len() * 4) {
                 self.data.shrink_to_fit();
             }
         }

@@ -20,7 +20,7 @@ pub(crate) struct Request<'a> {
 }
 
 impl<'a> Request<'a> {
-    #[inline]
+    #[inline(always)]
     pub(crate) fn new(
         cx: &Context,
         args: Args<'a>,

@@ -40,6 +40,15 @@ impl Scanner {
     /// belongs to a reply that is still incomplete.
     #[inline]
     pub(crate) fn scan(&mut self, input: &[u8]) -> Result<Option<usize>, BadReply> {
+        if self.is_between_replies()
+            && let Some(len) = scalar_len(input)
+        {
+            return Ok(Some(len));
+        }
+        self.resume(input)
+    }
+
+    fn resume(&mut self, input: &[u8]) -> Result<Option<usize>, BadReply> {
         let mut at = 0;
         while let Some(&byte) = input.get(at) {
             let is_complete = match self.stage {
@@ -108,6 +117,24 @@ impl Scanner {
             _ => return Err(BadReply),
         }
         Ok(false)
+    }
+}
+
+/// Returns the length of the status, integer or bulk string at the start of `input`, if it is
+/// complete. Most replies are of these types.
+#[inline]
+fn scalar_len(input: &[u8]) -> Option<usize> {
+    match input {
+        [b'+' | b':', ..] => Some(input.iter().position(|byte| *byte == b'\n')? + 1),
+        [b'$', ..] => {
+            let (mut at, mut length) = (1, 0);
+            while at < 8 && input.get(at)?.is_ascii_digit() {
+                (at, length) = (at + 1, length * 10 + usize::from(input[at] - b'0'));
+            }
+            let end = at + length + 4;
+            input.get(at..end)?.starts_with(b"\r\n").then_some(end)
+        }
+        _ => None,
     }
 }
 

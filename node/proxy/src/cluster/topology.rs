@@ -11,6 +11,8 @@ use super::report::Report;
 
 /// The pause between two attempts to connect to a node.
 const RECONNECT_DELAY: Duration = Duration::from_millis(100);
+/// The number of consecutive slots in a *block*.
+const BLOCK_LEN: usize = 128;
 
 /// Identifies a node's address for as long as the node is listed or has links.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
@@ -49,8 +51,10 @@ pub(crate) struct Topology {
     map: SlotMap,
     nodes: BTreeMap<NodeIndex, Node>,
     indexes: BTreeMap<Address, NodeIndex>,
-    /// The owner of each slot. This field and the next three are derived from `map`.
+    /// The owner of each slot. This field and the next four are derived from `map`.
     owners: Vec<NodeIndex>,
+    /// The owner of each block that has only one. Unlike `owners`, this fits in a few cache lines.
+    block_owners: [NodeIndex; SLOT_COUNT as usize / BLOCK_LEN],
     shards: Vec<Shard>,
     partition: u64,
     identity: u64,
@@ -70,6 +74,7 @@ impl Topology {
             nodes: BTreeMap::new(),
             indexes: BTreeMap::new(),
             owners: vec![NodeIndex::NONE; SLOT_COUNT.into()],
+            block_owners: [NodeIndex::NONE; SLOT_COUNT as usize / BLOCK_LEN],
             shards: Vec::new(),
             partition: 0,
             identity: 0,
@@ -146,12 +151,16 @@ impl Topology {
         let ranges = Vec::from_iter(self.map.ranges().map(|(slots, it)| (slots, it.clone())));
         let mut numbers = BTreeMap::new();
         self.owners.fill(NodeIndex::NONE);
+        self.block_owners.fill(NodeIndex::NONE);
         self.shards.clear();
         let layout = self.unsharded.iter().map(|db| db as u64).fold(1, mix);
         (self.partition, self.identity, self.has_changed) = (layout, 1, true);
         for (slots, address) in ranges {
             let (primary, (slot, last)) = (self.index_of(&address), slots.into_inner());
             self.owners[slot.index()..=last.index()].fill(primary);
+            for block in slot.index().div_ceil(BLOCK_LEN)..(last.index() + 1) / BLOCK_LEN {
+                self.block_owners[block] = primary;
+            }
             let number = *numbers.entry(primary).or_insert_with(|| {
                 self.shards.push(Shard { primary, slot });
                 self.shards.len() as u64
@@ -203,7 +212,10 @@ impl Topology {
 
     #[inline]
     pub(crate) fn owner(&self, slot: Slot) -> Option<NodeIndex> {
-        Some(self.owners[slot.index()]).filter(|it| *it != NodeIndex::NONE)
+        match self.block_owners[slot.index() / BLOCK_LEN] {
+            NodeIndex::NONE => Some(self.owners[slot.index()]).filter(|it| *it != NodeIndex::NONE),
+            owner => Some(owner),
+        }
     }
 
     /// Returns the node on which the clients with the home slot `slot` publish and subscribe.

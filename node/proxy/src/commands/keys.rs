@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use shoal_commands::{CommandError, KeyFlags};
+use shoal_commands::{BeginSearch, CommandError, FindKeys, KeyFlags};
 use shoal_slots::Slot;
 
 use super::{Finish, Next, answer, refuse, replan};
@@ -35,13 +35,21 @@ pub(super) enum Slots {
 impl Slots {
     /// `of_database` is the slot of the client's database, if that is unsharded. It applies to every
     /// command, with or without keys, except to those for shard channels.
-    #[inline]
+    #[inline(always)]
     pub(super) fn of(request: Request<'_>, of_database: Option<Slot>) -> Self {
         let mut rules = request.command.key_specs.iter();
         if let Some(slot) = of_database
             && !rules.any(|it| it.flags.contains(KeyFlags::NOT_KEY))
         {
             return Self::One(slot);
+        }
+        // Most commands have one key at a fixed position.
+        if let ([rule], None) = (request.command.key_specs, request.command.key_finder)
+            && let (BeginSearch::Index(at), FindKeys::Range { last: 0, .. }) =
+                (rule.begin, rule.find)
+            && let Some(key) = request.args.get(at.into())
+        {
+            return Self::One(Slot::of_key(key));
         }
         let keys = request.command.keys(request.args);
         keys.fold(Self::None, |all, it| {
@@ -85,7 +93,7 @@ impl Slots {
     }
 }
 
-#[inline]
+#[inline(always)]
 pub(crate) fn plan(cx: &mut Context, exchange: &mut Exchange, request: Request<'_>) -> Next {
     let slots = Slots::of(request, exchange.router.database_slot(cx));
     let (target, order) = slots.route(cx);

@@ -20,6 +20,8 @@ const REQUESTS_MAX: usize = 256 << 10;
 /// The largest request that a shared link carries. A node closes a connection that exceeds its
 /// limits, and the lowest possible limit is 1 MiB.
 const SHARED_MAX: usize = 512 << 10;
+/// The maximum size of [`Job::early_replies`].
+pub(super) const EARLY_REPLIES_MAX: usize = 32 << 10;
 
 /// The node to which a part goes.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -111,6 +113,8 @@ pub(crate) struct Part {
     pub(crate) ask: Option<NodeIndex>,
     /// The bytes of the reply that have not been forwarded.
     pub(crate) reply: Vec<u8>,
+    /// The reply's place in [`Job::early_replies`], if it is there instead of in `reply`.
+    pub(super) early_reply: Range<u16>,
     pub(crate) extra: Option<Box<Extra>>,
 }
 
@@ -173,6 +177,9 @@ pub(crate) enum Mode {
 pub(crate) struct Job {
     pub(crate) parts: Vec<Part>,
     pub(crate) requests: Vec<u8>,
+    /// Complete replies in a pipeline that have arrived before that of an earlier part. With several
+    /// shards most do, and this buffer saves an allocation for each.
+    pub(super) early_replies: Vec<u8>,
     /// The index of the first part that is not done.
     pub(crate) head: usize,
     /// The number of parts and brackets for which a reply is outstanding.
@@ -188,7 +195,7 @@ pub(crate) struct Job {
     pub(crate) cut: Option<usize>,
     /// The pushes that follow the reply of a job that is not a pipeline.
     pub(crate) pushes: Vec<u8>,
-    /// The bytes of all replies and pushes that the job holds.
+    /// The bytes of all replies and pushes that the job holds outside of `early_replies`.
     pub(crate) buffered: usize,
     /// Whether a reply has been dropped because of its size.
     pub(crate) is_oversized: bool,
@@ -242,7 +249,7 @@ impl Job {
             && self.requests.len() + self.buffered < REQUESTS_MAX
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn push(&mut self, request: &[u8], target: Target, traits: Traits) -> &mut Part {
         let (start, index) = (self.requests.len(), self.parts.len());
         self.requests.extend_from_slice(request);
@@ -260,6 +267,7 @@ impl Job {
             link: LinkId::NONE,
             ask: None,
             reply: Vec::new(),
+            early_reply: 0..0,
             extra: None,
         });
         &mut self.parts[index]
@@ -274,6 +282,7 @@ impl Job {
     pub(crate) fn clear_parts(&mut self) {
         self.parts.clear();
         self.requests.clear();
+        self.early_replies.clear();
         (self.head, self.buffered) = (0, self.pushes.len());
     }
 
@@ -284,6 +293,7 @@ impl Job {
         *self = Self {
             parts: core::mem::take(&mut self.parts),
             requests: core::mem::take(&mut self.requests),
+            early_replies: core::mem::take(&mut self.early_replies),
             ..Self::default()
         };
         if self.requests.capacity() > KEPT_MAX {
@@ -294,6 +304,7 @@ impl Job {
     #[inline]
     pub(crate) const fn memory(&self) -> usize {
         let parts = self.parts.capacity() * size_of::<Part>();
-        parts + self.requests.capacity() + self.original.capacity() + self.buffered
+        let replies = self.early_replies.capacity() + self.buffered;
+        parts + self.requests.capacity() + self.original.capacity() + replies
     }
 }

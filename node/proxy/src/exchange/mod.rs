@@ -191,6 +191,10 @@ impl Exchange {
         while let Some(part) = job.parts.get_mut(job.head)
             && matches!(part.state, State::Done | State::Receiving)
         {
+            if !part.early_reply.is_empty() && self.replies == Replies::On {
+                let range = usize::from(part.early_reply.start)..part.early_reply.end.into();
+                self.output.extend(&job.early_replies[range]);
+            }
             if is_forwarded && !part.reply.is_empty() {
                 if let Some(trail) = &mut self.trail {
                     trail.note_reply(job.head, &part.reply);

@@ -1,6 +1,6 @@
 //! Decides what a reply, or the loss of its link, says about the execution of a part.
 
-use super::job::{Ordering, Part, State, Target, Traits};
+use super::job::{EARLY_REPLIES_MAX, Ordering, Part, State, Target, Traits};
 use super::{Exchange, Replies};
 use crate::cluster::NodeIndex;
 use crate::context::Context;
@@ -11,7 +11,7 @@ use crate::wire;
 
 impl Exchange {
     /// Handles a piece of a reply that is not an error of the node.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn handle_piece(&mut self, cx: &Context, index: usize, bytes: &[u8], is_last: bool) {
         let job = &mut self.job;
         let is_pipeline = job.is_pipeline();
@@ -35,6 +35,16 @@ impl Exchange {
             if self.replies == Replies::On {
                 self.output.extend(bytes);
             }
+        } else if is_pipeline
+            && is_last
+            && part.reply.is_empty()
+            && job.early_replies.len() + bytes.len() <= EARLY_REPLIES_MAX
+            // The audit log looks for errors in the part.
+            && !wire::is_error(bytes)
+        {
+            let start = job.early_replies.len();
+            job.early_replies.extend_from_slice(bytes);
+            part.early_reply = start as u16..job.early_replies.len() as u16;
         } else if !is_pipeline
             && part.is(Traits::REPEATABLE)
             && !part.is(Traits::CONTROL)
@@ -230,7 +240,7 @@ impl Exchange {
     }
 
     /// Accepts the reply that a part has received.
-    #[inline]
+    #[inline(always)]
     fn accept(&mut self, cx: &Context, index: usize) {
         let part = &self.job.parts[index];
         if !part.is(Traits::REPEATABLE) {
@@ -241,7 +251,9 @@ impl Exchange {
             self.invalidate_cache();
         }
         self.job.parts[index].state = State::Done;
-        self.forward();
+        if index == self.job.head {
+            self.forward();
+        }
     }
 }
 

@@ -254,7 +254,7 @@ impl Router {
     }
 
     /// Returns a link to `node` that can carry a part with `traits` now.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn route_to(
         &mut self,
         cx: &mut Context,
@@ -313,7 +313,7 @@ impl Router {
     }
 
     /// Checks that the node has accepted what a part needs, and asks it otherwise.
-    #[inline]
+    #[inline(always)]
     fn prepare(&self, cx: &mut Context, id: LinkId, traits: Traits) -> Result<LinkId, Obstacle> {
         if let Some(screening) = &self.screening {
             screening.check(cx, id)?;

@@ -5,9 +5,14 @@ use shoal_slots::{Address, Instant};
 use super::pools::Pools;
 use super::{Lane, Link, Owner, Permission};
 use crate::Output;
+use crate::buffer::KEPT_MAX;
 use crate::cluster::NodeIndex;
 use crate::id::{Kind, LinkId, PoolId, Table};
 use crate::output::Outbox;
+
+/// The capacity that a link's output keeps while memory is plentiful. It takes the requests of many
+/// clients, and would otherwise grow anew for each write.
+const OUTPUT_KEPT_MAX: usize = 1 << 20;
 
 pub(crate) struct Links {
     table: Table<Link>,
@@ -118,7 +123,7 @@ impl Links {
     }
 
     /// Has the driver write what was queued on a link, and updates the link's memory.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn flush(&mut self, id: LinkId, outbox: &mut Outbox) {
         let Some(link) = self.table.get_mut(id) else {
             return;
@@ -132,10 +137,20 @@ impl Links {
         self.memory += link.accounted;
     }
 
-    pub(crate) fn consume_output(&mut self, id: LinkId, count: usize, outbox: &mut Outbox) {
+    pub(crate) fn consume_output(
+        &mut self,
+        id: LinkId,
+        count: usize,
+        max_memory: usize,
+        outbox: &mut Outbox,
+    ) {
+        let kept = match self.memory <= max_memory / 16 {
+            true => OUTPUT_KEPT_MAX,
+            false => KEPT_MAX,
+        };
         if let Some(link) = self.table.get_mut(id) {
             link.written += count.min(link.output.len()) as u64;
-            link.output.consume(count);
+            link.output.consume_keeping(count, kept);
             link.is_announced &= !link.output.is_empty();
             self.flush(id, outbox);
         }

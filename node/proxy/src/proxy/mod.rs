@@ -190,7 +190,9 @@ impl Proxy {
                     self.run_clients();
                 }
             }
-            Kind::Link => cx.links.consume_output(id, count, &mut cx.outbox),
+            Kind::Link => cx
+                .links
+                .consume_output(id, count, cx.config.max_memory, &mut cx.outbox),
             _ => cx.discovery.consume_output(id, count),
         }
         self.check_invariants();

@@ -88,7 +88,7 @@ impl Session {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn plan_request(&mut self, cx: &mut Context, request: Request<'_>) -> Next {
         if self.is_in_subscriber_mode()
             && !request.attributes.contains(Attributes::ALLOW_SUBSCRIBED)
@@ -104,7 +104,11 @@ impl Session {
             return self.transactions.queue(cx, &mut self.exchange, request);
         }
         self.exchange.job.caching = self.tracking.caching;
-        let next = self.plan_class(cx, request);
+        let next = match request.class {
+            // The most common class avoids the large stack frame of `plan_class`.
+            Class::Keyed => keys::plan(cx, &mut self.exchange, request),
+            _ => self.plan_class(cx, request),
+        };
         if !self.tracking.caching.is_empty()
             && !matches!(next, Next::Later)
             && !self.transactions.is_open()

@@ -18,6 +18,22 @@ fn commands_for_different_slots_run_in_parallel_and_reply_in_order() {
 }
 
 #[test]
+fn many_replies_that_arrive_before_the_first_keep_their_order() {
+    let mut net = shoal();
+    let client = net.client();
+    // Together, these replies exceed the buffer for early ones.
+    let keys = (0..100).map(|it| format!("{{b}}{}", "x".repeat(it * 731 % 2000)));
+    let keys = Vec::from_iter(keys);
+    for _ in 0..2 {
+        net.cluster.nodes[0].state = State::Frozen;
+        let pipeline = format!("GET a; GET {}", keys.join("; GET "));
+        assert_eq!(net.call(client, &pipeline), "");
+        net.cluster.nodes[0].state = State::Up;
+        assert_eq!(net.wait(client, 0), format!("a; {}", keys.join("; ")));
+    }
+}
+
+#[test]
 fn command_in_strict_order_waits_for_the_replies_from_other_nodes() {
     on_both_with(
         |config| config.order = Order::Strict,
