@@ -83,13 +83,21 @@ impl Connection {
         }
     }
 
-    /// Passes at most one `buffer` of input to the proxy.
-    pub(crate) fn read(&mut self, proxy: &mut Proxy, now: Instant, buffer: &mut [u8]) {
+    /// Passes at most one `buffer` of input to the proxy, beginning with `start`, which has already
+    /// been read. A pipeline that the proxy gets in two pieces would take two round trips.
+    pub(crate) fn read(
+        &mut self,
+        proxy: &mut Proxy,
+        now: Instant,
+        start: &[u8],
+        buffer: &mut [u8],
+    ) {
         let wants_input = self.wants_input();
         let Some(mut stream) = self.stream.transport().filter(|_| wants_input) else {
             return;
         };
         let (cx, mut input) = (&mut Context::from_waker(&self.waker), ReadBuf::new(buffer));
+        input.put_slice(start);
         // After a short read, tokio returns `Pending` without a system call, unless the peer has
         // closed the connection.
         let end = loop {

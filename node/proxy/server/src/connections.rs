@@ -20,6 +20,8 @@ use crate::task::poll_finished;
 
 /// The maximum number of bytes read from a connection before the others are served.
 const READ_MAX: usize = 64 << 10;
+/// The same limit for a node while memory is plentiful. One link has the replies for many clients.
+const LINK_READ_MAX: usize = 256 << 10;
 /// The size of each io_uring read. With a power of two, the adjacent buffers would all compete for
 /// the same CPU cache sets.
 const SHORT_READ: usize = 4096 + 64;
@@ -48,7 +50,7 @@ impl Connections {
             to_read: VecDeque::new(),
             to_write: Vec::new(),
             closing: JoinSet::new(),
-            buffer: vec![0; READ_MAX + RING_SOCKETS_MAX * SHORT_READ],
+            buffer: vec![0; LINK_READ_MAX + RING_SOCKETS_MAX * SHORT_READ],
             ring: None,
             batch: Vec::new(),
             lens: Vec::new(),
@@ -144,10 +146,11 @@ impl Connections {
         !self.to_write.is_empty()
     }
 
-    /// Passes the input of the next queued connections to the proxy.
-    pub(crate) fn read(&mut self, proxy: &mut Proxy, now: Instant) -> io::Result<()> {
+    /// Passes the input of the next queued connections to the proxy. Returns how many of them are
+    /// clients.
+    pub(crate) fn read(&mut self, proxy: &mut Proxy, now: Instant) -> io::Result<usize> {
         let count = self.to_read.len().min(RING_SOCKETS_MAX);
-        let (buffer, short_buffers) = self.buffer.split_at_mut(READ_MAX);
+        let (buffer, short_buffers) = self.buffer.split_at_mut(LINK_READ_MAX);
         self.batch.clear();
         if let Some(ring) = self.ring.as_mut().filter(|_| count >= RING_SOCKETS_MIN) {
             let sockets = self.to_read.iter().take(count).filter_map(|&id| {
@@ -161,21 +164,26 @@ impl Connections {
         let inputs =
             (short_buffers.chunks_exact(SHORT_READ).zip(&self.lens)).map(|(it, len)| &it[..*len]);
         let mut inputs = self.batch.iter().zip(inputs).peekable();
+        let mut clients = 0;
         for id in self.to_read.drain(..count) {
             let Some(connection) = self.table.get_mut(id) else {
                 continue;
             };
             connection.in_read_queue = false;
             let input = inputs.next_if(|it| *it.0 == id).map_or(&[][..], |it| it.1);
-            if !input.is_empty() {
-                proxy.handle_input(now, id, input);
-            }
+            clients += usize::from(id.is_client());
             match (input.len(), connection.socket()) {
-                (1..SHORT_READ, Some(socket)) => wait_for_input(socket, &connection.waker),
-                (len, _) => connection.read(proxy, now, &mut buffer[len..]),
+                (1..SHORT_READ, Some(socket)) => {
+                    proxy.handle_input(now, id, input);
+                    wait_for_input(socket, &connection.waker);
+                }
+                _ => {
+                    let buffer = &mut buffer[..read_max(proxy, id)];
+                    connection.read(proxy, now, input, buffer);
+                }
             }
         }
-        Ok(())
+        Ok(clients)
     }
 
     /// Writes the output of all queued connections.
@@ -210,6 +218,16 @@ impl Connections {
         }
         self.to_write.clear();
         Ok(())
+    }
+}
+
+/// Returns the number of bytes to read from a connection at once. The proxy buffers that much more
+/// for each slow client.
+fn read_max(proxy: &Proxy, id: ConnectionId) -> usize {
+    let plentiful = (proxy.config().max_memory / 16).saturating_sub(LINK_READ_MAX);
+    match !id.is_client() && proxy.stats().memory < plentiful as u64 {
+        true => LINK_READ_MAX,
+        false => READ_MAX,
     }
 }
 

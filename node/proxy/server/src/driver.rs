@@ -10,10 +10,11 @@ use std::time::Duration;
 use shoal_config::LogLevel;
 use shoal_platform::clock::Clock;
 use shoal_platform::error_text;
-use shoal_proxy::{Instant, Output, Proxy};
+use shoal_proxy::{ConnectionId, Instant, Output, Proxy};
 use tokio::time::{Sleep, sleep};
 
 use crate::Options;
+use crate::batcher::Batcher;
 use crate::connection::Stream;
 use crate::connections::Connections;
 use crate::dialer::Dialer;
@@ -33,6 +34,7 @@ pub(crate) struct Driver {
     listeners: Listeners,
     dialer: Dialer,
     connections: Connections,
+    batcher: Batcher<ConnectionId>,
     log: Log,
     clock: Clock,
     yielder: Yielder,
@@ -64,6 +66,7 @@ impl Driver {
             listeners: Listeners::default(),
             dialer,
             connections: Connections::new(),
+            batcher: Batcher::new(),
             log,
             clock,
             yielder: Yielder::new(),
@@ -87,7 +90,8 @@ impl Driver {
         self.finish_dialing(cx, now);
         self.connections.queue_ready();
         loop {
-            self.connections.read(&mut self.proxy, now)?;
+            let clients = self.connections.read(&mut self.proxy, now)?;
+            self.batcher.note_input(clients);
             self.carry_out(now)?;
             if !self.connections.has_reads() {
                 break;
@@ -111,6 +115,9 @@ impl Driver {
                 self.log.write(LogLevel::Notice, &text);
             }
             return Poll::Ready(Ok(()));
+        }
+        if self.batcher.end_turn() {
+            wake_after_others(cx);
         }
         self.yielder.end_turn(self.clock.instant(), || {
             std::thread::yield_now();
@@ -182,11 +189,17 @@ impl Driver {
         }
     }
 
-    /// Carries out all outputs of the proxy, including those that result from the writes.
+    /// Carries out all outputs of the proxy, including those that result from the writes. Only a
+    /// write to a node can be left for a later turn.
     fn carry_out(&mut self, now: Instant) -> io::Result<()> {
         loop {
             while let Some(output) = self.proxy.poll_output() {
                 self.handle_output(output);
+            }
+            // With a CPU of its own, the proxy should keep the nodes working in parallel.
+            let may_wait = self.yielder.shares_cpu(now) && !self.connections.has_reads();
+            for id in self.batcher.take_due(may_wait) {
+                self.connections.schedule_write(id);
             }
             if !self.connections.has_writes() {
                 return Ok(());
@@ -206,7 +219,12 @@ impl Driver {
                 let attempt = self.dialer.dial_local(id);
                 self.connections.add(id, Stream::Connecting(attempt));
             }
-            Output::Write(id) => self.connections.schedule_write(id),
+            Output::Write(id) if id.is_client() => {
+                self.batcher.note_reply();
+                self.yielder.note_reply();
+                self.connections.schedule_write(id);
+            }
+            Output::Write(id) => self.batcher.add_link(id),
             Output::Pause(id) => self.connections.set_paused(id, true),
             Output::Resume(id) => self.connections.set_paused(id, false),
             Output::Close(id) => self.connections.close(id),
