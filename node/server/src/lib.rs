@@ -34,6 +34,7 @@ mod fairness;
 mod features;
 mod io_threads;
 mod lazyfree;
+mod link_batching;
 mod links;
 mod listeners;
 mod local;

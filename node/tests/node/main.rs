@@ -53,6 +53,7 @@ mod io_threads_kill;
 mod kill;
 mod large_values;
 mod lifecycle;
+mod link_batching;
 mod local;
 mod local_sync;
 mod managed;

@@ -3,5 +3,6 @@
 mod clients;
 mod events;
 mod inline;
+mod link_batching;
 mod management;
 mod state;

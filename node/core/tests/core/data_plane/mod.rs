@@ -35,6 +35,7 @@ mod large_arguments;
 mod large_replies;
 mod large_values;
 mod limits;
+mod link_batching;
 mod loading;
 mod log_redaction;
 mod memory;
