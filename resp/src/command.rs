@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::Args;
-use crate::reply::{push_bulk, push_header};
+use crate::push::{push_bulk, push_header};
 
 /// Writes `args` as an array of bulk strings.
 pub fn write_command(out: &mut Vec<u8>, args: &[&[u8]]) {

@@ -9,7 +9,7 @@ use alloc::format;
 use alloc::vec::Vec;
 
 /// Integral values up to this magnitude (2^62) are written without an exponent.
-const WHOLE_MAX: f64 = 4_611_686_018_427_387_904.0;
+pub(crate) const WHOLE_MAX: f64 = 4_611_686_018_427_387_904.0;
 
 /// Appends `value` as `inf`, `-inf`, `nan`, an integer, or the shortest decimal that round-trips.
 pub fn push_double(out: &mut Vec<u8>, value: f64) {
@@ -41,7 +41,16 @@ pub fn push_shortest_double(out: &mut Vec<u8>, value: f64) {
         out.push(b'0');
     } else {
         let mut text = ryu::Buffer::new();
-        let (digits, count, exponent) = significant(text.format_finite(magnitude).as_bytes());
+        let text = text.format_finite(magnitude).as_bytes();
+        // Redis and `ryu` write most fractions identically.
+        let has_few_places = || text.iter().rev().take(7).any(|&byte| byte == b'.');
+        if (1e-3..1e15).contains(&magnitude)
+            && !text.ends_with(b".0")
+            && (magnitude < 1e4 || has_few_places())
+        {
+            return out.extend_from_slice(text);
+        }
+        let (digits, count, exponent) = significant(text);
         push_shortest(out, digits.get(..count).unwrap_or_default(), exponent);
     }
 }
@@ -133,9 +142,9 @@ fn push_scientific(out: &mut Vec<u8>, digits: &[u8], exponent: i32) {
 #[must_use]
 pub fn seventeen_digits(value: f64) -> Vec<u8> {
     const DIGITS: i32 = 17;
-    if !value.is_finite() {
+    if !value.is_finite() || (value.abs() < 1e17 && (value as i64) as f64 == value) {
         let mut text = Vec::new();
-        push_shortest_double(&mut text, value);
+        push_double(&mut text, value);
         return text;
     }
     let text = format!("{value:.16e}");

@@ -20,6 +20,7 @@ mod limits;
 #[cfg(test)]
 mod linear_time;
 mod number;
+mod push;
 mod reply;
 mod request;
 mod simple;

@@ -5,7 +5,8 @@
 
 use alloc::vec::Vec;
 
-use crate::double::{push_double, seventeen_digits};
+use crate::double::{WHOLE_MAX, push_double, seventeen_digits};
+use crate::push::{push_bulk, push_bulk_integer, push_header, push_number};
 use crate::simple::push_one_line;
 use crate::{SimpleStr, Version};
 
@@ -130,6 +131,7 @@ impl<'a> ReplyWriter<'a> {
     }
 
     /// Returns the bytes written since `mark`.
+    #[inline]
     #[must_use]
     pub fn since(&self, mark: ReplyMark) -> &[u8] {
         self.out.get(mark.0..).unwrap_or_default()
@@ -177,7 +179,7 @@ impl<'a> ReplyWriter<'a> {
     }
 
     /// Writes a bulk string.
-    #[inline]
+    #[inline(always)]
     pub fn bulk(&mut self, payload: &[u8]) {
         if self.out.len() + payload.len() <= self.limit {
             push_bulk(self.out, payload);
@@ -217,7 +219,7 @@ impl<'a> ReplyWriter<'a> {
     /// Writes an integer as a bulk string.
     #[inline]
     pub fn bulk_integer(&mut self, value: i64) {
-        self.bulk(itoa::Buffer::new().format(value).as_bytes());
+        self.append(|out| push_bulk_integer(out, value));
     }
 
     /// Writes a null, which is the null bulk string in RESP2.
@@ -297,7 +299,9 @@ impl<'a> ReplyWriter<'a> {
             return self.double_text(&seventeen_digits(value));
         }
         match self.version {
-            Version::Resp2 if (value as i32) != 0 && f64::from(value as i32) == value => {
+            Version::Resp2
+                if value != 0.0 && value.abs() <= WHOLE_MAX && (value as i64) as f64 == value =>
+            {
                 self.bulk_integer(value as i64);
             }
             Version::Resp2 => self.append(|out| {
@@ -400,7 +404,7 @@ impl<'a> ReplyWriter<'a> {
         });
     }
 
-    #[inline]
+    #[inline(always)]
     fn header(&mut self, kind: u8, len: usize) {
         self.append(|out| push_header(out, kind, len));
     }
@@ -413,33 +417,4 @@ impl<'a> ReplyWriter<'a> {
             write(self.out);
         }
     }
-}
-
-#[inline]
-pub(crate) fn push_header(out: &mut Vec<u8>, kind: u8, len: usize) {
-    // Most lengths have one or two digits and need only one fixed-size append.
-    let (tens, ones) = ((len / 10) as u8, (len % 10) as u8);
-    match len {
-        0..10 => out.extend_from_slice(&[kind, b'0' + ones, b'\r', b'\n']),
-        10..100 => out.extend_from_slice(&[kind, b'0' + tens, b'0' + ones, b'\r', b'\n']),
-        _ => push_number(out, kind, len),
-    }
-}
-
-#[inline]
-pub(crate) fn push_bulk(out: &mut Vec<u8>, payload: &[u8]) {
-    out.reserve(payload.len() + 32);
-    push_header(out, b'$', payload.len());
-    out.extend_from_slice(payload);
-    out.extend_from_slice(b"\r\n");
-}
-
-#[inline]
-pub(crate) fn push_number(out: &mut Vec<u8>, kind: u8, value: impl itoa::Integer) {
-    let mut digits = itoa::Buffer::new();
-    let digits = digits.format(value).as_bytes();
-    out.reserve(digits.len() + 3);
-    out.push(kind);
-    out.extend_from_slice(digits);
-    out.extend_from_slice(b"\r\n");
 }

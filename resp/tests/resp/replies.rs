@@ -517,3 +517,25 @@ fn long_bulk_string_that_crosses_the_limit_is_not_copied() {
         assert_eq!(out.len(), written);
     }
 }
+
+proptest! {
+    /// Short values take another path if the buffer has spare capacity.
+    #[test]
+    fn short_values_are_encoded_alike_with_any_spare_capacity(
+        bits in any::<i64>(),
+        text in "[a-z]{0,40}",
+        capacity in 0..200_usize,
+    ) {
+        let powers = (0..19).flat_map(|it| [10_i64.pow(it) - 1, 10_i64.pow(it)]);
+        for number in (0..64).map(|shift| bits >> shift).chain(powers) {
+            let mut output = Vec::with_capacity(capacity);
+            let mut reply = ReplyWriter::new(&mut output, Version::Resp2);
+            reply.bulk(text.as_bytes());
+            reply.integer(number);
+            reply.bulk_integer(number);
+            let (len, digits) = (text.len(), number.to_string().len());
+            let expected = format!("${len}\r\n{text}\r\n:{number}\r\n${digits}\r\n{number}\r\n");
+            prop_assert_eq!(output, expected.as_bytes());
+        }
+    }
+}
