@@ -82,8 +82,8 @@ pub(crate) fn zset_listpack(bytes: Bytes) -> Checked {
     if !list.len().is_multiple_of(2) {
         return Err(RdbErrorKind::OddZset);
     }
-    let mut previous = None;
-    for (member, score) in list.pairs() {
+    let (mut elements, mut previous) = (list.iter(), None);
+    while let (Some(member), Some(score)) = (elements.next(), elements.next()) {
         let score = score::of_element(score).ok_or(RdbErrorKind::BadScore)?;
         if previous.is_some_and(|(before, lesser)| !in_order(before, lesser, score, member)) {
             return Err(RdbErrorKind::UnsortedZset);
@@ -99,6 +99,7 @@ pub(crate) fn zset_listpack(bytes: Bytes) -> Checked {
 /// Returns whether two adjacent members of a sorted set are in order: by score, and then by name.
 /// `before` and `lesser` describe the first member. Equal members pass, because duplicates are
 /// detected separately.
+#[inline(always)]
 fn in_order(before: f64, lesser: Element<'_>, score: f64, member: Element<'_>) -> bool {
     let (mut a, mut b) = (itoa::Buffer::new(), itoa::Buffer::new());
     before < score || (before == score && lesser.text(&mut a) <= member.text(&mut b))

@@ -12,10 +12,11 @@ const SAVING_MIN: usize = 4;
 const INTEGER_TEXT_MAX: usize = 11;
 
 /// Appends a length or integer in its shortest encoding.
+#[inline(always)]
 pub(crate) fn number(value: u64, out: &mut Vec<u8>) {
     let bytes = value.to_be_bytes();
     match value {
-        0..=0x3f => out.extend(bytes.iter().skip(7)),
+        0..=0x3f => out.push(value as u8),
         0x40..=0x3fff => {
             let [.., high, low] = bytes;
             out.extend_from_slice(&[0x40 | high, low]);

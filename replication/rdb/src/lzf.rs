@@ -31,9 +31,8 @@ const LITERAL_MAX: usize = 32;
 /// extra length byte adds up to 255, and the stored length is 2 less than the real one.
 const MATCH_MAX: usize = 264;
 pub(crate) const DISTANCE_MAX: usize = 8192;
-/// Number of positions at the end of each match that the compressor adds to its hash table, as
-/// candidates for later matches.
-const INDEXED_TAIL: usize = 2;
+/// Selects the first three bytes of a little-endian word.
+const TRIPLE: u64 = 0xff_ffff;
 /// Minimum length in bytes of a back-reference. Encoding a shorter match would save no space.
 const MATCH_MIN: usize = 3;
 /// Maximum expansion ratio: three input bytes produce at most [`MATCH_MAX`] output bytes.
@@ -52,7 +51,7 @@ const SKIP_MAX: usize = 12;
 
 /// The decompressor copies this many bytes for any shorter literal or match, because a copy of
 /// fixed length needs no `memcpy` call. Later output overwrites the excess.
-const SHORT_COPY: usize = 16;
+const SHORT_COPY: usize = LITERAL_MAX;
 
 /// Decompresses `input` to exactly `len` bytes.
 ///
@@ -118,11 +117,11 @@ pub(crate) fn decompress_part(
 }
 
 /// Moves `len` bytes from `input` to the start of `output`, and returns `len`.
-#[inline]
+#[inline(always)]
 fn copy_literal(output: &mut [u8], len: usize, input: &mut &[u8]) -> Result<usize, LzfError> {
     let (literal, rest) = input.split_at_checked(len).ok_or(LzfError::Truncated)?;
     match (output.first_chunk_mut::<SHORT_COPY>(), input.first_chunk()) {
-        (Some(target), Some(source)) if len <= SHORT_COPY => *target = *source,
+        (Some(target), Some(source)) => *target = *source,
         _ => {
             let target = output.get_mut(..len).ok_or(LzfError::WrongLength)?;
             target.copy_from_slice(literal);
@@ -134,7 +133,7 @@ fn copy_literal(output: &mut [u8], len: usize, input: &mut &[u8]) -> Result<usiz
 
 /// Consumes a back-reference from `input`, and writes its bytes to `output` at the offset `at`.
 /// Returns their number.
-#[inline]
+#[inline(always)]
 fn copy_reference(
     output: &mut [u8],
     at: usize,
@@ -151,6 +150,16 @@ fn copy_reference(
     }
     let distance = (usize::from(control & 31) << 8) + next()? + 1;
     let start = at.checked_sub(distance).ok_or(LzfError::BadReference)?;
+    // A wide load stalls on bytes that several recent stores have written, so copy those singly.
+    if len <= 8
+        && distance < SHORT_COPY
+        && let Some(window) = output.get_mut(start..at + 8)
+    {
+        for index in 0..8 {
+            window[distance + index] = window[index];
+        }
+        return Ok(len);
+    }
     if len <= distance.min(SHORT_COPY) && at + SHORT_COPY <= output.len() {
         output.copy_within(start..start + SHORT_COPY, at);
         return Ok(len);
@@ -189,65 +198,104 @@ pub(crate) fn compress_onto(input: &[u8], len_max: usize, output: &mut Vec<u8>) 
 
 /// Compresses one [`BLOCK`] onto `output`. Returns `false` once `output` reaches `len_max` bytes.
 pub(crate) fn compress_block(input: &[u8], len_max: usize, output: &mut Vec<u8>) -> bool {
-    let bits = (usize::BITS - input.len().leading_zeros()).clamp(6, 14);
-    // A hash table from three input bytes to their most recent position plus one, or zero if there
-    // is none. The table is sized to the input, so that zeroing it never dominates the cost.
-    let mut table = vec![0_u32; 1 << bits];
+    let mut recent = Recent::new(input.len());
     let (mut position, mut literals) = (0, 0);
-    while position < input.len() {
-        match find(input, position, &mut table, bits) {
-            Some((distance, len)) => {
-                push_literals(output, input, literals, position);
-                push_match(output, distance, len);
-                // Add only the last `INDEXED_TAIL` positions of the matched bytes to the hash
-                // table. Indexing the earlier positions would rarely find more matches.
-                for back in (1..=INDEXED_TAIL).rev() {
-                    insert_position(input, position + len - back, &mut table, bits);
-                }
-                position += len;
-                literals = position;
-            }
-            None => position += 1 + ((position - literals) / SKIP_AFTER).min(SKIP_MAX),
+    while position + MATCH_MIN <= input.len() {
+        let word = word_at(input, position);
+        let distance = recent.replace(word, position);
+        let differing = match distance {
+            ..=DISTANCE_MAX => word ^ word_at(input, position - distance),
+            _ => u64::MAX,
+        };
+        if differing & TRIPLE != 0 {
+            position += match position - literals {
+                ..SKIP_AFTER => 1,
+                unmatched => wide_step(unmatched),
+            };
+            continue;
         }
+        let len = match differing {
+            0 => {
+                let end = input.len().min(position + MATCH_MAX);
+                common_len(
+                    &input[position - distance..end - distance],
+                    &input[position..end],
+                )
+            }
+            _ => {
+                let mut end = position + MATCH_MIN;
+                while end < input.len() && input[end] == input[end - distance] {
+                    end += 1;
+                }
+                end - position
+            }
+        };
+        push_literals(output, input, literals, position);
+        push_match(output, distance, len);
         if output.len() >= len_max {
             return false;
         }
+        position += len;
+        literals = position;
+        // Index only the last two positions of the match. The others would rarely find more.
+        let tail = word_at(input, position - 2);
+        recent.replace(tail, position - 2);
+        recent.replace(tail >> 8, position - 1);
     }
     push_literals(output, input, literals, input.len());
     output.len() < len_max
 }
 
-/// Returns the hash table index for the three bytes at `position`.
-#[inline(always)]
-fn bucket(input: &[u8], position: usize, bits: u32) -> Option<usize> {
-    let [a, b, c] = *input.get(position..)?.first_chunk()?;
-    let value = u32::from_le_bytes([a, b, c, 0]);
-    // Multiplying by a large odd number spreads the three bytes over the upper bits.
-    Some((value.wrapping_mul(0x9e37_79b1) >> (32 - bits)) as usize)
+/// Returns the search step after `unmatched` bytes. The call keeps the usual step of one byte from
+/// waiting for this computation.
+#[inline(never)]
+#[cold]
+fn wide_step(unmatched: usize) -> usize {
+    1 + (unmatched / SKIP_AFTER).min(SKIP_MAX)
 }
 
-#[inline(always)]
-fn insert_position(input: &[u8], position: usize, table: &mut [u32], bits: u32) -> Option<usize> {
-    let entry = table.get_mut(bucket(input, position, bits)?)?;
-    let now = u32::try_from(position).ok()?.checked_add(1)?;
-    (core::mem::replace(entry, now) as usize).checked_sub(1)
+/// A hash table from three input bytes to their most recent position in a block.
+struct Recent {
+    /// Each position is increased by more than [`DISTANCE_MAX`], so that zero is out of reach.
+    positions: Vec<u32>,
+    shift: u32,
 }
 
-/// Searches for an earlier occurrence of the bytes at `position`. Returns the distance back to that
-/// occurrence and the number of matching bytes. Also adds `position` to the hash table.
-#[inline(always)]
-fn find(input: &[u8], position: usize, table: &mut [u32], bits: u32) -> Option<(usize, usize)> {
-    let earlier = insert_position(input, position, table, bits)?;
-    let distance = position - earlier;
-    if distance > DISTANCE_MAX {
-        return None;
+impl Recent {
+    /// Sizes the table for `len` bytes of input, so that zeroing it never dominates the cost.
+    #[inline(always)]
+    fn new(len: usize) -> Self {
+        let bits = (usize::BITS - len.leading_zeros()).clamp(6, 14);
+        Self {
+            positions: vec![0; 1 << bits],
+            shift: u32::BITS - bits,
+        }
     }
-    let (old, new) = (input.get(earlier..)?, input.get(position..)?);
-    let len = common_len(old, new.get(..MATCH_MAX).unwrap_or(new));
-    if len >= MATCH_MIN {
-        Some((distance, len))
-    } else {
-        None
+
+    /// Records the first three bytes of `word` at `position`. Returns the distance to the last three
+    /// bytes with the same hash.
+    #[inline(always)]
+    fn replace(&mut self, word: u64, position: usize) -> usize {
+        // Multiplying by a large odd number spreads the three bytes over the upper bits.
+        let bucket = ((word & TRIPLE) as u32).wrapping_mul(0x9e37_79b1) >> self.shift;
+        let stored = (position + DISTANCE_MAX + 1) as u32;
+        (stored - core::mem::replace(&mut self.positions[bucket as usize], stored)) as usize
+    }
+}
+
+/// Returns the eight bytes at `position` as a little-endian number, with zeros beyond the input.
+#[inline(always)]
+fn word_at(input: &[u8], position: usize) -> u64 {
+    #[cold]
+    fn padded(rest: &[u8]) -> u64 {
+        rest.iter().rfold(0, |word, &it| word << 8 | u64::from(it))
+    }
+    match input
+        .get(position..position + 8)
+        .and_then(<[u8]>::first_chunk)
+    {
+        Some(bytes) => u64::from_le_bytes(*bytes),
+        None => padded(&input[position..]),
     }
 }
 

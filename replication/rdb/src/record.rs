@@ -23,6 +23,7 @@ pub(crate) trait Record: Sized {
 
 /// Decodes a string. A string that is neither compressed nor integer-encoded shares the memory of
 /// `bytes`.
+#[inline(always)]
 pub(crate) fn text(raw: &RawString, bytes: &Bytes) -> Result<Bytes, Stop> {
     match raw {
         RawString::Plain(range) => Ok(bytes.slice(range.clone())),
@@ -33,10 +34,12 @@ pub(crate) fn text(raw: &RawString, bytes: &Bytes) -> Result<Bytes, Stop> {
 impl Record for Bytes {
     type Raw = RawString;
 
+    #[inline(always)]
     fn scan(cursor: &mut Cursor<'_>) -> Result<RawString, Stop> {
         cursor.string()
     }
 
+    #[inline(always)]
     fn take(raw: &RawString, bytes: &Bytes) -> Result<Self, Stop> {
         text(raw, bytes)
     }

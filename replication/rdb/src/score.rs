@@ -3,6 +3,7 @@
 use crate::listpack::Element;
 
 /// Returns the score in a listpack or ziplist element, or `None` if it is not a valid score.
+#[inline(always)]
 #[must_use]
 pub fn of_element(element: Element<'_>) -> Option<f64> {
     match element {

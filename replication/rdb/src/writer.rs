@@ -348,6 +348,7 @@ impl Writer {
     }
 
     /// Passes the buffer to the sink if it holds a full chunk. Called between elements.
+    #[inline(always)]
     pub(crate) fn flush_if_full(&mut self) {
         let enough = |sink: &Sink| self.out.len() >= sink.chunk;
         if self.sink.as_ref().is_some_and(enough) {

@@ -282,6 +282,8 @@ impl Sequence {
         input: &mut Input,
         decoded: &mut Vec<R>,
     ) -> Result<Progress, Stop> {
+        let expected = self.missing.min(PART_RECORDS - self.records) as usize;
+        decoded.reserve(expected.min(input.len()));
         self.step(input, |record| {
             decoded.push(record);
             Ok(())

@@ -55,7 +55,7 @@ impl<'a> ListpackIter<'a> {
     }
 
     /// Returns the start offset of the element that ends at `end`.
-    #[inline]
+    #[inline(always)]
     fn before(&self, end: usize) -> Option<usize> {
         let (mut size, mut at) = (0_usize, end);
         for index in 0..BACK_LENGTH_MAX {

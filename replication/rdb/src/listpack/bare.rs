@@ -19,6 +19,7 @@
 //! # Ok::<(), shoal_rdb::listpack::ListpackError>(())
 //! ```
 
+use alloc::vec;
 use alloc::vec::Vec;
 
 use super::{END, Element, EncodedElement, HEADER, ListpackRef, UNCOUNTED, entry};
@@ -33,17 +34,26 @@ pub fn decode(encoded: &[u8]) -> Option<(Element<'_>, usize)> {
 
 /// Returns the size in bytes of the first listpack element in `encoded`, or `None` if `encoded` is
 /// empty.
-#[inline]
+#[inline(always)]
 #[must_use]
 pub fn size(encoded: &[u8]) -> Option<usize> {
     let &first = encoded.first()?;
+    if (0x80..=0xbf).contains(&first) {
+        return Some(usize::from(first) - 0x7f);
+    }
     match first {
         0..=0x7f => Some(1),
-        0x80..=0xbf => Some(1 + usize::from(first & 0x3f)),
         0xc0..=0xdf => Some(2),
-        0xf1..=0xf3 => Some(usize::from(first - 0xf1) + 3),
-        _ => decode(encoded).map(|(_, size)| size),
+        0xf1..=0xf3 => Some(usize::from(first) - 0xf1 + 3),
+        0xf4 if encoded.len() >= 9 => Some(9),
+        _ => long_size(encoded),
     }
+}
+
+/// The rare cases of [`size`], which would enlarge every loop that calls it.
+#[cold]
+fn long_size(encoded: &[u8]) -> Option<usize> {
+    decode(encoded).map(|(_, size)| size)
 }
 
 /// Counts the elements in `encoded`, a sequence of listpack elements without back lengths. Does not
@@ -79,34 +89,49 @@ pub fn encode_element(element: Element<'_>, encoded: &mut Vec<u8>) {
 /// back lengths.
 #[must_use]
 pub fn from_listpack(list: ListpackRef<'_>) -> Vec<u8> {
-    let mut encoded = Vec::with_capacity(list.as_bytes().len());
     let mut rest = list.body();
-    while let Some((element, size)) = decode(rest) {
+    // The shortest encoding of an element is never longer than another one.
+    let (mut encoded, mut len) = (vec![0; rest.len()], 0);
+    while let Some(size) = size(rest) {
         // Another server may have chosen a longer encoding than necessary, but lookups compare
         // encoded bytes. Copy only the elements that certainly have their shortest encoding.
-        match rest {
-            [0..=0x7f, ..] | [0x81..=0xbf, b':'..=0xff, ..] => {
-                append_prefix(rest, size, &mut encoded)
+        len += match rest {
+            [0..=0x7f, ..]
+            | [0x81..=0xbf, b':'..=0xff, ..]
+            | [0xf2, _, _, 1..=0xfe, ..]
+            | [0xf3, _, _, _, 1..=0xfe, ..] => {
+                copy_prefix(rest, size, &mut encoded[len..]);
+                size
             }
-            _ => encode_element(element, &mut encoded),
-        }
-        let next = size + entry::back_length_size(size);
-        rest = rest.get(next..).unwrap_or_default();
+            _ => encode_again(rest, &mut encoded[len..]),
+        };
+        rest = match size {
+            0..=127 => &rest[size + 1..],
+            _ => &rest[size + entry::back_length_size(size)..],
+        };
     }
+    encoded.truncate(len);
     encoded
 }
 
-/// Appends the first `len` bytes of `bytes` to `out`. A short prefix needs no `memcpy` call.
+/// Writes the first element of `encoded` to `target` in its shortest encoding, and returns its size.
+fn encode_again(encoded: &[u8], target: &mut [u8]) -> usize {
+    let element = match decode(encoded) {
+        Some((Element::Str(text), _)) => EncodedElement::new(text),
+        Some((Element::Int(number), _)) => EncodedElement::number(number),
+        None => return 0,
+    };
+    element.write_to(target);
+    element.bare_len()
+}
+
+/// Copies at least `len` bytes from `source` to `target`. A short prefix needs no `memcpy` call.
 #[inline(always)]
-fn append_prefix(bytes: &[u8], len: usize, out: &mut Vec<u8>) {
+fn copy_prefix(source: &[u8], len: usize, target: &mut [u8]) {
     const SHORT: usize = 32;
-    match bytes.first_chunk::<SHORT>() {
-        Some(chunk) if len <= SHORT && out.capacity() - out.len() >= SHORT => {
-            let end = out.len() + len;
-            out.extend_from_slice(chunk);
-            out.truncate(end);
-        }
-        _ => out.extend_from_slice(bytes.get(..len).unwrap_or_default()),
+    match (source.first_chunk::<SHORT>(), target.first_chunk_mut()) {
+        (Some(source), Some(target)) if len <= SHORT => *target = *source,
+        _ => target[..len].copy_from_slice(&source[..len]),
     }
 }
 
@@ -114,15 +139,16 @@ fn append_prefix(bytes: &[u8], len: usize, out: &mut Vec<u8>) {
 /// lengths and the terminator. The result is byte-identical to the one that Redis would write.
 #[must_use]
 pub fn to_listpack(encoded: &[u8]) -> Vec<u8> {
-    let mut out = Vec::with_capacity(HEADER + encoded.len() + encoded.len() / 4 + 1);
-    out.resize(HEADER, 0);
-    let (mut rest, mut count) = (encoded, 0_u32);
-    while let Some((_, size)) = decode(rest) {
-        append_prefix(rest, size, &mut out);
-        entry::push_back_length(size, &mut out);
-        rest = rest.get(size..).unwrap_or_default();
-        count = count.saturating_add(1);
+    // A back length is never longer than its element.
+    let (mut out, mut len) = (vec![0; HEADER + 2 * encoded.len() + 1], HEADER);
+    let (mut rest, mut count) = (encoded, 0_usize);
+    while let Some(size) = size(rest).filter(|&size| size <= rest.len()) {
+        copy_prefix(rest, size, &mut out[len..]);
+        len += size + entry::write_back_length(size, &mut out[len + size..]);
+        rest = &rest[size..];
+        count += 1;
     }
+    out.truncate(len);
     out.push(END);
     let size = u32::try_from(out.len()).unwrap_or(u32::MAX);
     let count = u16::try_from(count).unwrap_or(UNCOUNTED);

@@ -11,14 +11,10 @@ const PROBES_MAX: usize = 32;
 
 /// Returns whether every `step`-th element of `list` differs from the other such elements.
 pub(crate) fn distinct_elements(list: ListpackRef<'_>, step: usize) -> bool {
-    // The same member can be encoded as an integer or as a string of digits.
-    let elements = list.iter().step_by(step).map(|element| match element {
-        Element::Str(text) => canonical_integer(text).map_or(element, Element::Int),
-        Element::Int(_) => element,
-    });
-    if has_distinct_fingerprints(elements.clone(), list.len().div_ceil(step)) {
+    if has_distinct_fingerprints(list, step) {
         return true;
     }
+    let elements = list.iter().step_by(step).map(normalized);
     let sort_key = |element| match element {
         Element::Str(text) => (Some(text), 0),
         Element::Int(number) => (None, number),
@@ -28,26 +24,42 @@ pub(crate) fn distinct_elements(list: ListpackRef<'_>, step: usize) -> bool {
     keys.is_sorted_by(|a, b| a != b)
 }
 
-/// Returns `true` only if the `count` elements are distinct. Rarely returns `false` although they
-/// are.
-fn has_distinct_fingerprints<'a>(
-    mut elements: impl Iterator<Item = Element<'a>>,
-    count: usize,
-) -> bool {
-    let mut buckets = vec![0_u32; (count * 3).next_power_of_two()];
-    let mask = buckets.len() - 1;
-    elements.all(|element| {
-        let hash = hash(element);
-        // Zero marks an empty bucket.
-        let fingerprint = hash as u32 | 1;
-        for probe in 0..PROBES_MAX {
-            let bucket = &mut buckets[((hash >> 32) as usize).wrapping_add(probe) & mask];
-            if *bucket == 0 || *bucket == fingerprint {
-                return core::mem::replace(bucket, fingerprint) == 0;
-            }
+/// Converts a string of digits to an integer, because a member can be encoded as either.
+#[inline(always)]
+fn normalized(element: Element<'_>) -> Element<'_> {
+    match element {
+        Element::Str(text @ [..=b'9', ..]) => canonical_integer(text).map_or(element, Element::Int),
+        _ => element,
+    }
+}
+
+/// Like [`distinct_elements`], but rarely returns `false` although the elements are distinct.
+fn has_distinct_fingerprints(list: ListpackRef<'_>, step: usize) -> bool {
+    let mut buckets = vec![0_u32; (list.len().div_ceil(step) * 3).next_power_of_two()];
+    let mut elements = list.iter();
+    while let Some(element) = elements.next() {
+        if !insert(&mut buckets, hash(normalized(element))) {
+            return false;
         }
-        false
-    })
+        for _ in 1..step {
+            elements.next();
+        }
+    }
+    true
+}
+
+/// Adds the fingerprint of `hash`. Returns `false` if it is present, or finds no free bucket.
+#[inline(always)]
+fn insert(buckets: &mut [u32], hash: u64) -> bool {
+    // Zero marks an empty bucket.
+    let (fingerprint, mask) = (hash as u32 | 1, buckets.len() - 1);
+    for probe in 0..PROBES_MAX {
+        let bucket = &mut buckets[((hash >> 32) as usize).wrapping_add(probe) & mask];
+        if *bucket == 0 || *bucket == fingerprint {
+            return core::mem::replace(bucket, fingerprint) == 0;
+        }
+    }
+    false
 }
 
 fn hash(element: Element<'_>) -> u64 {

@@ -25,7 +25,7 @@ pub struct EncodedElement<'a> {
 
 impl<'a> EncodedElement<'a> {
     /// Encodes `text`, using an integer encoding if it is a canonical integer.
-    #[inline]
+    #[inline(always)]
     #[must_use]
     pub fn new(text: &'a [u8]) -> Self {
         match canonical_integer(text) {
@@ -41,11 +41,12 @@ impl<'a> EncodedElement<'a> {
         Self::with_back(integer_bytes(number), &[])
     }
 
+    #[inline(always)]
     fn with_back(head: ShortBytes<9>, text: &'a [u8]) -> Self {
         let size = usize::from(head.len) + text.len();
         let back = match size {
             0..=127 => ShortBytes::new([low_byte(size as u64), 0, 0, 0, 0], 1),
-            _ => back_length(size).collect(),
+            _ => long_back_length(size),
         };
         Self { head, text, back }
     }
@@ -66,8 +67,10 @@ impl<'a> EncodedElement<'a> {
     pub fn write_to(&self, target: &mut [u8]) {
         let mut at = 0;
         for part in [self.head.as_slice(), self.text, self.back.as_slice()] {
-            if let Some(target) = target.get_mut(at..at + part.len()) {
-                target.copy_from_slice(part);
+            match (target.get_mut(at..at + part.len()), part) {
+                (None, _) | (_, []) => {}
+                (Some([target]), [byte]) => *target = *byte,
+                (Some(target), _) => target.copy_from_slice(part),
             }
             at += part.len();
         }
@@ -108,18 +111,27 @@ impl<'a> EncodedElement<'a> {
     }
 
     /// Appends the element without its back length.
-    #[inline]
+    #[inline(always)]
     pub(super) fn append_bare_to(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(self.head.as_slice());
-        out.extend_from_slice(self.text);
+        append(self.head.as_slice(), out);
+        append(self.text, out);
     }
 
     /// Appends the element, including its back length.
     #[inline]
     pub fn append_to(&self, out: &mut Vec<u8>) {
-        for part in [self.head.as_slice(), self.text, self.back.as_slice()] {
-            out.extend_from_slice(part);
-        }
+        self.append_bare_to(out);
+        append(self.back.as_slice(), out);
+    }
+}
+
+/// Appends a part of an element. Most parts are too short to be worth a `memcpy` call.
+#[inline(always)]
+fn append(part: &[u8], out: &mut Vec<u8>) {
+    match part {
+        [] => {}
+        [byte] => out.push(*byte),
+        _ => out.extend_from_slice(part),
     }
 }
 
@@ -151,10 +163,15 @@ impl<const MAX: usize> FromIterator<u8> for ShortBytes<MAX> {
     }
 }
 
+fn long_back_length(size: usize) -> ShortBytes<5> {
+    back_length(size).collect()
+}
+
 pub(super) fn encode(text: &[u8], out: &mut Vec<u8>) {
     EncodedElement::new(text).append_to(out);
 }
 
+#[inline]
 fn integer_bytes(number: i64) -> ShortBytes<9> {
     let [a, b, c, d, e, f, g, h] = number.to_le_bytes();
     match number {
@@ -167,7 +184,7 @@ fn integer_bytes(number: i64) -> ShortBytes<9> {
     }
 }
 
-#[inline]
+#[inline(always)]
 fn string_head(len: u64) -> ShortBytes<9> {
     let [a, b, c, d, ..] = len.to_le_bytes();
     match len {

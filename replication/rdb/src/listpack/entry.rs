@@ -40,6 +40,7 @@ impl<'a> Element<'a> {
     }
 
     /// Returns whether the element's text equals `text`.
+    #[inline]
     #[must_use]
     pub fn is(&self, text: &[u8]) -> bool {
         match *self {
@@ -89,7 +90,7 @@ pub(super) fn decode(bytes: &[u8]) -> Option<(Element<'_>, usize)> {
     };
     match first {
         0..=0x7f => Some((Element::Int(i64::from(first)), 1)),
-        0x80..=0xbf => string(1, usize::from(first & 0x3f)),
+        0x80..=0xbf => string(1, usize::from(first) - 0x80),
         0xc0..=0xdf => {
             let number = (i64::from(first & 0x1f) << 8) | i64::from(*rest.first()?);
             Some((
@@ -163,6 +164,7 @@ pub fn last_element(encoded: &[u8]) -> Option<(Element<'_>, usize)> {
 }
 
 /// Returns the value and the encoded size of the back length at the end of `encoded`.
+#[inline]
 fn size_before(encoded: &[u8]) -> Option<(usize, usize)> {
     let mut size = 0;
     for (index, &byte) in encoded.iter().rev().take(5).enumerate() {
@@ -198,12 +200,17 @@ pub(super) fn back_length(size: usize) -> impl Iterator<Item = u8> {
     })
 }
 
-#[inline]
-pub(super) fn push_back_length(size: usize, out: &mut Vec<u8>) {
-    match u8::try_from(size) {
-        Ok(byte @ 0..=127) => out.push(byte),
-        _ => out.extend(back_length(size)),
+/// Writes the back length of an element of `size` bytes to `target`, and returns its length.
+#[inline(always)]
+pub(super) fn write_back_length(size: usize, target: &mut [u8]) -> usize {
+    if size <= 127 {
+        target[0] = size as u8;
+        return 1;
     }
+    for (target, byte) in target.iter_mut().zip(back_length(size)) {
+        *target = byte;
+    }
+    back_length_size(size)
 }
 
 pub(super) const fn low_byte(value: u64) -> u8 {

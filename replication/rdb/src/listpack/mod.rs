@@ -72,29 +72,27 @@ impl<'a> ListpackRef<'a> {
         if bytes.last() != Some(&END) {
             return Err(ListpackError::NoEnd);
         }
-        let (mut position, mut len) = (HEADER, 0);
-        while position < end {
-            let (count, size) = match bytes[position] {
-                0xf1 => integer_run::<4>(0xf1, &bytes[position..end]),
-                0xf2 => integer_run::<5>(0xf2, &bytes[position..end]),
-                0xf3 => integer_run::<6>(0xf3, &bytes[position..end]),
-                0xf4 => integer_run::<10>(0xf4, &bytes[position..end]),
-                _ => (0, 0),
-            };
-            if count > 0 {
-                (position, len) = (position + size, len + count);
-                continue;
-            }
+        let (mut rest, mut len) = (&bytes[HEADER..end], 0);
+        while !rest.is_empty() {
             // Most elements are short enough for a back length of one byte.
-            position = match bytes.get(position..end).and_then(bare::size) {
-                Some(size @ ..=127)
-                    if position + size < end && usize::from(bytes[position + size]) == size =>
+            let (count, size) = match *rest {
+                [0..=0x7f, 1, ..] => (1, 2),
+                [first @ 0x80..=0xbf, ..]
+                    if rest.get(usize::from(first) - 0x7f) == Some(&(first - 0x7f)) =>
                 {
-                    position + size + 1
+                    (1, usize::from(first) - 0x7e)
                 }
-                _ => check_element(bytes, position, end)?,
+                [0xc0..=0xdf, _, 2, ..] => (1, 3),
+                [0xf1, _, _, 3, ..] => integer_run::<4>(0xf1, rest),
+                [0xf2, _, _, _, 4, ..] => integer_run::<5>(0xf2, rest),
+                [0xf3, _, _, _, _, 5, ..] => integer_run::<6>(0xf3, rest),
+                [0xf4, _, _, _, _, _, _, _, _, 9, ..] => integer_run::<10>(0xf4, rest),
+                _ => {
+                    let position = end - rest.len();
+                    (1, check_element(bytes, position, end)? - position)
+                }
             };
-            len += 1;
+            (rest, len) = (&rest[size..], len + count);
         }
         if count != UNCOUNTED && usize::from(count) != len {
             return Err(ListpackError::WrongCount);
@@ -149,13 +147,16 @@ impl<'a> ListpackRef<'a> {
 pub fn framed(encoded: &[u8], count: usize) -> Vec<u8> {
     let size = u32::try_from(HEADER + encoded.len() + 1).unwrap_or(u32::MAX);
     let count = u16::try_from(count).unwrap_or(UNCOUNTED);
-    [
-        &size.to_le_bytes(),
-        &count.to_le_bytes()[..],
-        encoded,
-        &[END],
-    ]
-    .concat()
+    let mut out = Vec::with_capacity(HEADER + encoded.len() + 1);
+    out.extend_from_slice(&size.to_le_bytes());
+    out.extend_from_slice(&count.to_le_bytes());
+    // On AMD Zen 3, one longer `memcpy` is 20 times slower if the target's offset in its page is
+    // just above the source's. The header causes exactly that when both buffers start at a page.
+    for chunk in encoded.chunks(2048) {
+        out.extend_from_slice(chunk);
+    }
+    out.push(END);
+    out
 }
 
 impl<'a> IntoIterator for ListpackRef<'a> {
@@ -186,6 +187,7 @@ fn integer_run<const SIZE: usize>(kind: u8, encoded: &[u8]) -> (usize, usize) {
 }
 
 /// Validates the element at `position`, which must not extend past `end`. Returns the next offset.
+#[inline(never)]
 fn check_element(bytes: &[u8], position: usize, end: usize) -> Result<usize, ListpackError> {
     let body = bytes.get(position..end).unwrap_or_default();
     let (_, size) = entry::decode(body).ok_or(ListpackError::BadElement(position))?;
@@ -225,19 +227,26 @@ impl ListpackIter<'_> {
 impl<'a> Iterator for ListpackIter<'a> {
     type Item = Element<'a>;
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Element<'a>> {
-        // The terminator does not decode as an element, which ends the iteration.
-        let (element, size) = entry::decode(self.bytes.get(self.position..)?)?;
-        self.position += size + entry::back_length_size(size);
+        let at = self.position;
+        let (element, size) = match usize::from(*self.bytes.get(at)?) {
+            number @ 0..=0x7f => (Element::Int(number as i64), 2),
+            first @ 0x80..=0xbf => {
+                let len = first - 0x80;
+                (Element::Str(self.bytes.get(at + 1..at + 1 + len)?), len + 2)
+            }
+            // The terminator does not decode as an element, which ends the iteration.
+            _ => first_element(self.bytes.get(at..)?)?,
+        };
+        self.position = at + size;
         Some(element)
     }
 
-    #[inline]
+    #[inline(always)]
     fn nth(&mut self, n: usize) -> Option<Element<'a>> {
         for _ in 0..n {
-            let size = bare::size(self.bytes.get(self.position..)?)?;
-            self.position += size + entry::back_length_size(size);
+            self.next()?;
         }
         self.next()
     }
