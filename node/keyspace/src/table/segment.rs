@@ -125,30 +125,30 @@ impl Segment {
     /// Returns the index of the cell that holds `key`.
     #[inline]
     pub(super) fn find(&self, tag: u16, key: &[u8]) -> Option<usize> {
-        let groups = self.groups();
-        let home = self.home(tag);
-        for step in 0..groups {
-            let group = if home + step < groups {
-                home + step
-            } else {
-                home + step - groups
-            };
-            let cells = self.group(group);
-            let (mut matches, empty) = compare(cells, tag);
-            while matches != 0 {
-                let i = matches.trailing_zeros() as usize;
-                matches &= matches - 1;
-                if cells
-                    .get(i)
-                    .and_then(Option::as_ref)
-                    .is_some_and(|entry| entry.key() == key)
-                {
-                    return Some(group * GROUP + i);
-                }
+        self.probe(tag, |entry| entry.key() == key)
+    }
+
+    /// Returns the cell of the first entry with the hash bits `tag` for which `is_wanted` holds.
+    #[inline(always)]
+    fn probe(&self, tag: u16, is_wanted: impl Fn(&Entry) -> bool) -> Option<usize> {
+        let (groups, few) = self.cells.as_chunks::<GROUP>();
+        if groups.is_empty() {
+            return find_in_group(few, tag, &is_wanted);
+        }
+        let mut group = self.home(tag);
+        for _ in groups {
+            let cells = groups.get(group)?;
+            if let Some(cell) = find_in_group(cells, tag, &is_wanted) {
+                return Some(group * GROUP + cell);
             }
-            if empty {
+            if mask_of(cells, |pointer| pointer == 0) != 0 {
                 return None;
             }
+            group = if group + 1 < groups.len() {
+                group + 1
+            } else {
+                0
+            };
         }
         None
     }
@@ -163,23 +163,7 @@ impl Segment {
     /// compared, so it may be the entry of another key.
     #[inline]
     pub(super) fn likely_entry(&self, tag: u16) -> Option<&Entry> {
-        let groups = self.groups();
-        let mut group = self.home(tag);
-        for _ in 0..groups {
-            let cells = self.group(group);
-            let (matches, empty) = compare(cells, tag);
-            if let Some(entry) = cells
-                .get(matches.trailing_zeros() as usize)
-                .and_then(Option::as_ref)
-            {
-                return Some(entry);
-            }
-            if empty {
-                return None;
-            }
-            group = if group + 1 < groups { group + 1 } else { 0 };
-        }
-        None
+        self.get(self.probe(tag, |_| true)?)
     }
 
     pub(super) fn prefetch_all(&self) {
@@ -226,6 +210,13 @@ impl Segment {
     fn place(&mut self, entry: Entry) {
         let groups = self.groups();
         let start = self.home(entry.tag()) * GROUP;
+        if let Some(home) = self.cells[start..].first_chunk_mut::<GROUP>() {
+            let first_free = mask_of(home, |pointer| pointer == 0).trailing_zeros();
+            if let Some(free) = home.get_mut(first_free as usize) {
+                *free = Some(entry);
+                return;
+            }
+        }
         let (before, after) = self.cells.split_at_mut(start.min(groups * GROUP));
         if let Some(free) = after.iter_mut().chain(before).find(|cell| cell.is_none()) {
             *free = Some(entry);
@@ -395,35 +386,40 @@ impl Segment {
     }
 }
 
-/// Compares the hash bits stored in a group of cells with `tag`. Returns `(matches, empty)`:
-///
-/// - Bit `i` of `matches` is set if cell `i` matches.
-/// - `empty` is `true` if any cell is empty.
+/// Like [`Segment::probe`], for one group of cells.
+#[inline(always)]
+fn find_in_group(
+    cells: &[Option<Entry>],
+    tag: u16,
+    is_wanted: &impl Fn(&Entry) -> bool,
+) -> Option<usize> {
+    // If `tag` is zero, empty cells match too.
+    let mut matches = mask_of(cells, |pointer| (pointer >> 48) as u16 == tag);
+    while matches != 0 {
+        let cell = matches.trailing_zeros() as usize;
+        if let Some(Some(entry)) = cells.get(cell)
+            && is_wanted(entry)
+        {
+            return Some(cell);
+        }
+        matches &= matches - 1;
+    }
+    None
+}
+
+/// Returns a mask in which bit `i` is set if `test` holds for the pointer in cell `i`. The pointer
+/// of an empty cell is zero.
 ///
 /// The comparison is branchless, because the CPU cannot predict which cell matches. Loading the
 /// cells is often a cache miss. Without a mispredicted branch, the CPU can already start on the
 /// next command while it waits.
-#[inline]
-fn compare(cells: &[Option<Entry>], tag: u16) -> (u32, bool) {
-    // Convert a full group of eight cells, the common case, to an array. The compiler then knows
-    // the length of the inlined loop.
-    match cells.first_chunk::<GROUP>() {
-        Some(group) => compare_all(group, tag),
-        None => compare_all(cells, tag),
-    }
-}
-
 #[inline(always)]
-fn compare_all(cells: &[Option<Entry>], tag: u16) -> (u32, bool) {
-    let (mut matches, mut empty) = (0, false);
+fn mask_of(cells: &[Option<Entry>], test: impl Fn(usize) -> bool) -> u32 {
+    let mut mask = 0;
     for (i, cell) in cells.iter().enumerate() {
-        let pointer = cell.as_ref().map_or(0, Entry::pointer_bits);
-        matches |= u32::from((pointer >> 48) as u16 == tag) << i;
-        empty |= pointer == 0;
+        mask |= u32::from(test(cell.as_ref().map_or(0, Entry::pointer_bits))) << i;
     }
-    // If `tag` is zero, empty cells match too. That is harmless, because callers check that a
-    // matching cell holds an entry.
-    (matches, empty)
+    mask
 }
 
 fn empty_cells(count: usize) -> Cells {
