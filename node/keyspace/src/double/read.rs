@@ -11,17 +11,28 @@ pub(crate) fn parse(text: &[u8]) -> Option<f64> {
     (read.len == text.len() && !read.out_of_range && !read.value.is_nan()).then_some(read.value)
 }
 
-/// Fast path for the common case: integers of up to 15 digits, which are exact in a double.
+/// Fast path for the common case: up to 15 digits, with an optional minus sign and decimal point.
+/// The digits and the power of ten are exact in a double, so their quotient is correctly rounded.
 #[inline]
 fn parse_digits(text: &[u8]) -> Option<f64> {
     const EXACT: usize = 15;
-    if text.is_empty() || text.len() > EXACT {
+    let (sign, text) = match text {
+        [b'-', rest @ ..] => (-1.0, rest),
+        _ => (1.0, text),
+    };
+    if text.len() > EXACT || !text.first()?.is_ascii_digit() {
         return None;
     }
-    let digit = |&byte: &u8| byte.is_ascii_digit().then(|| u64::from(byte - b'0'));
-    let mut digits = text.iter().map(digit);
-    let number = digits.try_fold(0, |number, digit| Some(number * 10 + digit?))?;
-    Some(number as f64)
+    // `scale` is zero before the decimal point.
+    let (mut digits, mut scale) = (0_i64, 0_i64);
+    for &byte in text {
+        match byte {
+            b'0'..=b'9' => (digits, scale) = (digits * 10 + i64::from(byte - b'0'), scale * 10),
+            b'.' if scale == 0 => scale = 1,
+            _ => return None,
+        }
+    }
+    Some(sign * digits as f64 / scale.max(1) as f64)
 }
 
 /// Parses a bound of a score range, as in `ZRANGEBYSCORE`. Unlike [`parse`], stops at the first NUL
