@@ -6,6 +6,7 @@ pub(crate) mod context;
 pub(crate) mod data_type;
 pub(crate) mod hash;
 pub(crate) mod list;
+pub(crate) mod lookups;
 mod needle;
 pub(crate) mod pack;
 pub(crate) mod parts;

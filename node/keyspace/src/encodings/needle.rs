@@ -20,31 +20,42 @@ pub(super) struct EncodedNeedle<'a> {
 }
 
 impl<'a> EncodedNeedle<'a> {
-    #[inline]
+    #[inline(always)]
     pub(super) fn new(text: &'a [u8]) -> Self {
         let element = EncodedElement::new(text);
-        let mut first = [0; PREFIX_LEN];
-        let mut rest = &mut first[..];
-        for part in element.bare_parts() {
-            let (target, tail) = rest.split_at_mut(part.len().min(rest.len()));
-            target.copy_from_slice(part.get(..target.len()).unwrap_or_default());
-            rest = tail;
-        }
+        let [head, text] = element.bare_parts();
         let len = element.bare_len().min(PREFIX_LEN);
         Self {
             element,
-            first: u128::from_le_bytes(first),
+            first: prefix(head) | prefix(text) << (8 * head.len()),
             mask: u128::MAX >> (8 * (PREFIX_LEN - len)),
         }
     }
 
     /// Returns `true` if the first element encoded in `bytes` equals the search string.
-    #[inline]
+    #[inline(always)]
     pub(super) fn is_at(&self, bytes: &[u8]) -> bool {
-        let Some(first) = bytes.first_chunk::<PREFIX_LEN>() else {
-            return self.element.is_at(bytes);
+        let first = match bytes.first_chunk() {
+            Some(first) => u128::from_le_bytes(*first),
+            None => prefix(bytes),
         };
-        let differing = (u128::from_le_bytes(*first) ^ self.first) & self.mask;
-        differing == 0 && (self.element.bare_len() <= PREFIX_LEN || self.element.is_at(bytes))
+        first & self.mask == self.first
+            && (self.element.bare_len() <= PREFIX_LEN || self.element.is_at(bytes))
+    }
+}
+
+/// Returns the first [`PREFIX_LEN`] bytes as a little-endian number, padded with zeros.
+#[inline]
+fn prefix(bytes: &[u8]) -> u128 {
+    let bytes = &bytes[..bytes.len().min(PREFIX_LEN)];
+    match (bytes.first_chunk(), bytes.last_chunk()) {
+        (Some(first), Some(last)) => {
+            let (first, last) = (u64::from_le_bytes(*first), u64::from_le_bytes(*last));
+            u128::from(first) | u128::from(last) << (8 * (bytes.len() - 8))
+        }
+        _ => bytes
+            .iter()
+            .rfold(0, |word, &it| word << 8 | u64::from(it))
+            .into(),
     }
 }

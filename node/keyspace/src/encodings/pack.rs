@@ -37,6 +37,8 @@ pub(crate) struct PackRef<'a> {
 /// A key-value pair that [`PackRef::find_pair`] found, with its byte offsets in the buffer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pair<'a> {
+    /// The number of pairs before this one.
+    pub(crate) index: usize,
     /// The byte offset of the pair's key in the buffer.
     pub(crate) key_at: usize,
     /// The byte offset of the value.
@@ -91,18 +93,19 @@ impl<'a> PackRef<'a> {
     }
 
     pub(crate) fn nth(self, index: usize) -> Option<Element<'a>> {
-        self.iter().nth(index)
+        self.iter_from(self.position_of(index)).next()
     }
 
     /// Returns the byte offset of the element at `index`, or the end offset if there is none.
     pub(crate) fn position_of(self, index: usize) -> usize {
-        let mut elements = self.iter();
+        let mut at = 0;
         for _ in 0..index {
-            if elements.next().is_none() {
-                break;
+            match self.bytes.get(at..).and_then(bare::size) {
+                Some(size) => at += size,
+                None => break,
             }
         }
-        elements.position()
+        at
     }
 
     /// Returns the byte offset of the first element equal to `text`.
@@ -124,7 +127,7 @@ impl<'a> PackRef<'a> {
     #[inline]
     pub(crate) fn find_pair(self, key: &[u8]) -> Option<Pair<'a>> {
         let wanted = EncodedNeedle::new(key);
-        let mut key_at = 0;
+        let (mut index, mut key_at) = (0, 0);
         loop {
             let encoded = self.bytes.get(key_at..)?;
             let value_at = key_at + bare::size(encoded)?;
@@ -132,12 +135,14 @@ impl<'a> PackRef<'a> {
             if wanted.is_at(encoded) {
                 let (value, _) = bare::decode(rest)?;
                 return Some(Pair {
+                    index,
                     key_at,
                     value_at,
                     value,
                 });
             }
             key_at = value_at + bare::size(rest)?;
+            index += 1;
         }
     }
 
@@ -322,9 +327,16 @@ impl PackIter<'_> {
 impl<'a> Iterator for PackIter<'a> {
     type Item = Element<'a>;
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Element<'a>> {
-        let (element, size) = bare::decode(self.bytes.get(self.position..)?)?;
+        let (element, size) = match self.bytes.get(self.position..)? {
+            // A short string is by far the most common element, so it is decoded without a call.
+            [first @ 0x80..=0xbf, rest @ ..] => {
+                let len = usize::from(*first) - 0x80;
+                (Element::Str(rest.get(..len)?), len + 1)
+            }
+            encoded => bare::decode(encoded)?,
+        };
         self.position += size;
         Some(element)
     }

@@ -21,6 +21,7 @@ mod random_choice;
 mod rdb;
 mod signals;
 mod slot_deletion;
+mod small_collections;
 mod sort_store;
 mod sparse_ttls;
 mod store;

@@ -173,18 +173,10 @@ fn to_store(
     target: Target<'_>,
     ctx: &Ctx<'_>,
 ) -> Result<Zset, ErrorReply> {
-    let (mut result, mut digits) = (Zset::default(), itoa::Buffer::new());
-    for found in found {
-        let score = if target.distances {
-            found.distance / options.region.unit
-        } else {
-            found.score
-        };
-        result.set(
-            found.member.text(&mut digits),
-            score,
-            ctx.keyspace.edit_context(),
-        )?;
-    }
-    Ok(result)
+    let members = found.iter().map(|found| match target.distances {
+        true => (found.member, found.distance / options.region.unit),
+        false => (found.member, found.score),
+    });
+    let context = ctx.keyspace.edit_context();
+    Ok(Zset::from_members(members.collect(), context)?)
 }

@@ -5,6 +5,7 @@ use shoal_rdb::listpack::Element;
 
 use super::inputs::{Input, InputIter};
 use crate::commands::is_word;
+use crate::encodings::lookups::Lookups;
 use crate::encodings::zset::Scored;
 use crate::hashing::KeyHasher;
 
@@ -70,8 +71,14 @@ impl<'a> Source<'a> {
         self.input.map_or(InputIter::Empty, Input::iter)
     }
 
-    pub(super) fn score(&self, member: Element<'_>, hasher: &KeyHasher) -> Option<f64> {
-        self.input?.score(member, hasher)
+    /// Returns the score of `member`. `input` identifies this source in `lookups`.
+    pub(super) fn score(
+        &self,
+        input: usize,
+        member: Element<'_>,
+        lookups: &mut Lookups<'_>,
+    ) -> Option<f64> {
+        self.input?.score(input, member, lookups)
     }
 }
 
@@ -117,12 +124,16 @@ pub(super) fn intersection<'a>(
     let Some((first, others)) = sources.split_first() else {
         return result;
     };
+    let mut lookups = Lookups::new(hasher);
     first.iter().for_each(|(member, score)| {
         let start = nan_to_zero(aggregate.weigh(score, first.weight));
-        let combined = others.iter().try_fold(start, |sum, other| {
-            let score = other.score(member, hasher)?;
-            Some(aggregate.apply(sum, aggregate.weigh(score, other.weight)))
-        });
+        let combined = others
+            .iter()
+            .enumerate()
+            .try_fold(start, |sum, (input, other)| {
+                let score = other.score(input, member, &mut lookups)?;
+                Some(aggregate.apply(sum, aggregate.weigh(score, other.weight)))
+            });
         result.extend(combined.map(|score| (member, score)));
     });
     result
@@ -133,10 +144,12 @@ pub(super) fn difference<'a>(sources: &[Source<'a>], hasher: &KeyHasher) -> Vec<
     let Some((first, others)) = sources.split_first() else {
         return Vec::new();
     };
+    let mut lookups = Lookups::new(hasher);
     let is_kept = |it: &Scored<'_>| {
         others
             .iter()
-            .all(|other| other.score(it.0, hasher).is_none())
+            .enumerate()
+            .all(|(input, other)| other.score(input, it.0, &mut lookups).is_none())
     };
     first.iter().filter(is_kept).collect()
 }

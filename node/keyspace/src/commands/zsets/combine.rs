@@ -6,6 +6,7 @@ use crate::access::Location;
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::double;
+use crate::encodings::lookups::Lookups;
 use crate::encodings::zset::{Scored, sort};
 use crate::error_reply::ErrorReply;
 use crate::keyspace::Keyspace;
@@ -179,10 +180,12 @@ impl Request {
         let Some((first, others)) = sources.split_first() else {
             return 0;
         };
-        let in_all = |member| {
+        let mut lookups = Lookups::new(hasher);
+        let mut in_all = |member| {
             others
                 .iter()
-                .all(|other| other.score(member, hasher).is_some())
+                .enumerate()
+                .all(|(input, other)| other.score(input, member, &mut lookups).is_some())
         };
         let most = if self.limit == 0 {
             usize::MAX

@@ -6,11 +6,11 @@ use shoal_resp::Args;
 use crate::access::Location;
 use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
+use crate::encodings::lookups::Lookups;
 use crate::encodings::set::{Set, SetIter, SetRef};
 use crate::encodings::zset::{Scored, Zset, ZsetRef, ZsetWalk};
 use crate::entry::Entry;
 use crate::error_reply::ErrorReply;
-use crate::hashing::KeyHasher;
 use crate::keyspace::Keyspace;
 
 #[derive(Clone, Copy, Debug)]
@@ -32,10 +32,17 @@ impl<'a> Input<'a> {
         }
     }
 
-    pub(super) fn score(self, member: Element<'_>, hasher: &KeyHasher) -> Option<f64> {
+    pub(super) fn score(
+        self,
+        input: usize,
+        member: Element<'_>,
+        lookups: &mut Lookups<'_>,
+    ) -> Option<f64> {
         match self {
-            Self::Zset(zset) => zset.score(member.text(&mut itoa::Buffer::new()), hasher),
-            Self::Set(set) => set.contains(member, hasher).then_some(1.0),
+            Self::Zset(zset) => {
+                zset.score_as_input(input, member.text(&mut itoa::Buffer::new()), lookups)
+            }
+            Self::Set(set) => set.contains_as_input(input, member, lookups).then_some(1.0),
         }
     }
 

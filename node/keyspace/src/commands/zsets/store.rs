@@ -6,7 +6,7 @@ use super::query::{Form, Query};
 use super::zset_at;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
-use crate::encodings::zset::{Scored, Zset, sort};
+use crate::encodings::zset::{Zset, sort};
 use crate::events::EventClass;
 
 /// Maximum number of members in each `ZADD` of [`propagate_result`].
@@ -24,19 +24,15 @@ pub(crate) fn zrangestore(ctx: &mut Ctx<'_>) -> Outcome {
     let location = ctx.locate_for_read::<Zset>(ctx.arg(2))?;
     let mut result = Zset::default();
     if let Some(zset) = zset_at(ctx.keyspace, location) {
-        let (context, mut digits) = (ctx.keyspace.edit_context(), itoa::Buffer::new());
+        let context = ctx.keyspace.edit_context();
         let mut members = Vec::from_iter(query.select(zset));
         let is_large = members.len() > context.options.zset_max_listpack_entries;
-        let is_negative_zero = |it: &Scored<'_>| it.1 == 0.0 && it.1.is_sign_negative();
-        if (is_large && query.is_by_rank()) || !members.iter().any(is_negative_zero) {
+        result = if is_large && query.is_by_rank() {
             sort(&mut members);
-            result = Zset::from_sorted(&members, context)?;
+            Zset::from_sorted(&members, context)?
         } else {
-            // Redis starts with a listpack, which changes a score of -0 to 0 until it is converted.
-            for (member, score) in members {
-                result.set(member.text(&mut digits), score, context)?;
-            }
-        }
+            Zset::from_members(members, context)?
+        };
     }
     store_result(ctx, ctx.arg(1), result, "zrangestore");
     Ok(())

@@ -11,6 +11,7 @@ use shoal_rdb::listpack::Element;
 
 use super::{Set, SetRef, SetTable, number_of};
 use crate::encodings::context::EditContext;
+use crate::encodings::lookups::Lookups;
 use crate::encodings::pack::Pack;
 use crate::hashing::KeyHasher;
 
@@ -34,8 +35,12 @@ pub(crate) fn intersect<'k>(
     let Some((first, others)) = sets.split_first() else {
         return;
     };
+    let mut lookups = Lookups::new(hasher);
     for member in first.iter() {
-        if others.iter().all(|set| set.contains(member, hasher)) && f(member).is_break() {
+        let mut others = others.iter().enumerate();
+        if others.all(|(input, set)| set.contains_as_input(input, member, &mut lookups))
+            && f(member).is_break()
+        {
             return;
         }
     }
@@ -131,8 +136,11 @@ pub(crate) fn difference<'k>(
     // The lookups for a member stop at the first set that contains it. Put the largest sets first,
     // because they are the most likely to contain it.
     others.sort_by_key(|set| Reverse(set.len()));
-    let is_kept =
-        |&member: &Element<'_>| !others.iter().any(|it| it.contains(member, context.hasher));
+    let mut lookups = Lookups::new(context.hasher);
+    let is_kept = |&member: &Element<'_>| {
+        let mut others = others.iter().enumerate();
+        !others.any(|(input, set)| set.contains_as_input(input, member, &mut lookups))
+    };
     Combined::new(
         first.iter().filter(is_kept).collect(),
         Set::default(),

@@ -29,7 +29,7 @@ impl<'a> SetIter<'a> {
 impl<'a> Iterator for SetIter<'a> {
     type Item = Element<'a>;
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Element<'a>> {
         match self {
             Self::Ints(ints, ranks) => ints.get(ranks.next()?).map(Element::Int),

@@ -27,6 +27,7 @@ use shoal_rdb::listpack::{Element, canonical_integer};
 
 use super::collection::Collection;
 use super::context::EditContext;
+use super::lookups::Lookups;
 use super::pack::{Pack, PackRef};
 use crate::entry::{Entry, PackKind, View};
 use crate::hashing::KeyHasher;
@@ -59,13 +60,30 @@ impl<'a> SetRef<'a> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn contains(self, member: Element<'_>, hasher: &KeyHasher) -> bool {
         let mut digits = itoa::Buffer::new();
         match self {
             Self::Ints(ints) => number_of(member).is_some_and(|number| ints.contains(number)),
             Self::Pack(pack) => pack.find(member.text(&mut digits)).is_some(),
             Self::Table(table) => table.contains(member.text(&mut digits), hasher),
+        }
+    }
+
+    /// Like [`Self::contains`], for one of many lookups in input number `input` of a command.
+    #[inline(always)]
+    pub(crate) fn contains_as_input(
+        self,
+        input: usize,
+        member: Element<'_>,
+        lookups: &mut Lookups<'_>,
+    ) -> bool {
+        let mut digits = itoa::Buffer::new();
+        match self {
+            Self::Pack(pack) => lookups
+                .find(input, pack, false, member.text(&mut digits))
+                .is_some(),
+            Self::Ints(_) | Self::Table(_) => self.contains(member, lookups.hasher),
         }
     }
 

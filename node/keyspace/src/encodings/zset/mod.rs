@@ -126,6 +126,27 @@ impl Zset {
         Ok(Self::Pack(pack))
     }
 
+    /// Creates the sorted set that results from adding `members` one by one. A member may be
+    /// repeated only with the same score.
+    pub(crate) fn from_members(
+        mut members: Vec<Scored<'_>>,
+        context: EditContext<'_>,
+    ) -> Result<Self, Full> {
+        // Redis starts with a listpack, which changes a score of -0 to 0 until it is converted.
+        let depends_on_order =
+            |it: &Scored<'_>| (it.1 == 0.0 && it.1.is_sign_negative()) || it.1.is_nan();
+        if !members.iter().any(depends_on_order) {
+            sort(&mut members);
+            members.dedup_by(|a, b| small::compare(*a, *b).is_eq());
+            return Self::from_sorted(&members, context);
+        }
+        let (mut zset, mut digits) = (Self::default(), itoa::Buffer::new());
+        for (member, score) in members {
+            zset.set(member.text(&mut digits), score, context)?;
+        }
+        Ok(zset)
+    }
+
     /// Sets the score of a member, and returns its old score. `score` must not be NaN.
     pub(crate) fn set(
         &mut self,

@@ -75,15 +75,18 @@ fn insertion_offset(pack: PackRef<'_>, member: &[u8], score: f64) -> usize {
 }
 
 /// Compares by score, and then lexicographically by member.
-#[inline]
+#[inline(always)]
 pub(super) fn compare(a: Scored<'_>, b: Scored<'_>) -> Ordering {
-    let texts = || {
-        let (mut left, mut right) = (itoa::Buffer::new(), itoa::Buffer::new());
-        a.0.text(&mut left).cmp(b.0.text(&mut right))
-    };
-    a.1.partial_cmp(&b.1)
-        .unwrap_or(Ordering::Equal)
-        .then_with(texts)
+    match a.1.partial_cmp(&b.1) {
+        Some(Ordering::Equal) | None => compare_members(a.0, b.0),
+        Some(order) => order,
+    }
+}
+
+#[inline(never)]
+fn compare_members(a: Element<'_>, b: Element<'_>) -> Ordering {
+    let (mut left, mut right) = (itoa::Buffer::new(), itoa::Buffer::new());
+    a.text(&mut left).cmp(b.text(&mut right))
 }
 
 /// Returns `true` if the (member, score) pairs are strictly ascending by score, then by member.

@@ -8,6 +8,7 @@ use shoal_rdb::listpack::Element;
 use super::range::{self, Range};
 use super::tree::{MemberWalk, ZsetTree};
 use super::{score, small};
+use crate::encodings::lookups::Lookups;
 use crate::encodings::pack::{PackIter, PackRef};
 use crate::hashing::KeyHasher;
 
@@ -35,13 +36,29 @@ impl<'a> ZsetRef<'a> {
         }
     }
 
+    /// Like [`Self::score`], for one of many lookups in input number `input` of a command.
+    #[inline]
+    pub(crate) fn score_as_input(
+        self,
+        input: usize,
+        member: &[u8],
+        lookups: &mut Lookups<'_>,
+    ) -> Option<f64> {
+        match self {
+            Self::Pack(pack) => {
+                let at = lookups.find(input, pack, true, member)?;
+                next_pair(&mut pack.iter_from(at)).map(|(_, score)| score)
+            }
+            Self::Tree(tree) => tree.score(member, lookups.hasher),
+        }
+    }
+
     /// Returns the rank of a member, counted from the lowest score, and its score.
     pub(crate) fn rank(self, member: &[u8], hasher: &KeyHasher) -> Option<(usize, f64)> {
         match self {
-            Self::Pack(pack) => small::pairs(pack)
-                .enumerate()
-                .find(|(_, (other, _))| other.is(member))
-                .map(|(rank, (_, score))| (rank, score)),
+            Self::Pack(pack) => pack
+                .find_pair(member)
+                .map(|pair| (pair.index, score::of(pair.value))),
             Self::Tree(tree) => tree.rank(member, hasher),
         }
     }
@@ -119,7 +136,9 @@ impl<'a> ZsetRef<'a> {
                         let mut up = up;
                         move || next_pair(&mut up)
                     });
-                    Steps::Listed(up.by_ref().take(left).collect())
+                    let mut listed = Vec::with_capacity(left);
+                    listed.extend(up.by_ref().take(left));
+                    Steps::Listed(listed)
                 } else {
                     Steps::Pack(up)
                 }
@@ -156,6 +175,7 @@ fn range_side(range: &range::ScoreRange, score: f64, below: bool) -> bool {
     }
 }
 
+#[inline(always)]
 fn next_pair<'a>(elements: &mut PackIter<'a>) -> Option<(Element<'a>, f64)> {
     Some((elements.next()?, score::of(elements.next()?)))
 }
