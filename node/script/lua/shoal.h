@@ -25,10 +25,8 @@ typedef void (*lua_Hook)(lua_State *, lua_Debug *);
 #define LIKELY(condition) __builtin_expect(!!(condition), 1)
 #include "shoal_calls.h"
 #include "shoal_tables.h"
-/* Turns `L->hookmask` into a constant, which saves two tests per instruction. The sandbox always
- * has a count hook, and never a line hook.
- */
-#define hookmask hookmask * 0 + LUA_MASKCOUNT
+/* Keeps the code that calls hooks out of the path of each instruction. */
+__attribute__((cold, noinline)) static void traceexec(lua_State *, const Instruction *);
 #endif
 
 /* Keeps the empty array of a table from reaching the allocator. */

@@ -1,14 +1,16 @@
-/* Inlines the calls of C functions into the interpreter.
- *
- * Hooks for calls and returns, which the sandbox does not use, would miss these calls.
- */
+/* Inlines the calls of C functions into the interpreter. */
 
 #include "ldo.h"
 
-/* Like `luaD_precall`, which still handles Lua functions and stacks that must grow. */
+/* `LUA_MASKCALL` and `LUA_MASKRET`, which lua.h defines only later. The sandbox sets neither, but
+ * the program may have Lua states of its own.
+ */
+enum { CALL_HOOK = 1, RETURN_HOOK = 2 };
+
+/* Like `luaD_precall`, which still handles Lua functions, hooks and stacks that must grow. */
 static INLINE int begin_call(lua_State *state, StkId callee, int wanted) {
     int has_room = state->ci != state->end_ci && state->stack_last - state->top > LUA_MINSTACK;
-    if (!LIKELY(iscfunction(callee) && has_room)) {
+    if (!LIKELY(iscfunction(callee) && has_room && !(state->hookmask & CALL_HOOK))) {
         return luaD_precall(state, callee, wanted);
     }
     CallInfo *frame = ++state->ci;
@@ -18,7 +20,7 @@ static INLINE int begin_call(lua_State *state, StkId callee, int wanted) {
     frame->top = state->top + LUA_MINSTACK;
     frame->nresults = wanted;
     int results = clvalue(callee)->c.f(state);
-    if (LIKELY(results == 1 && wanted <= 1)) {
+    if (LIKELY(results == 1 && wanted <= 1 && !(state->hookmask & RETURN_HOOK))) {
         /* The function may have moved both stacks. */
         frame = state->ci--;
         setobjs2s(state, frame->func, state->top - 1);

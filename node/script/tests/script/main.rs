@@ -5,6 +5,7 @@ mod common;
 
 mod cache;
 mod cves;
+mod hooks;
 mod libraries;
 mod long_strings;
 mod numbers;
