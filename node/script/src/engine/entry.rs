@@ -87,6 +87,8 @@ impl Entry {
         host_fn: &RegistryKey,
         library: &RegistryKey,
     ) -> Ended {
+        // A kill can stop the helper before it has restored the sandbox, which `attach` repairs.
+        self.attached.take();
         for key in [&self.load, host_fn, library] {
             stack.push_registry(key);
         }

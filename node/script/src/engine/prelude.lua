@@ -207,12 +207,12 @@ function globals.setfenv(level, wanted)
         end
         level = level + 1
     end
-    local changed = setfenv(level, wanted)
-    if shared[changed] then
-        setfenv(changed, environment)
+    -- Find the function without changing a shared one, because a kill could prevent undoing that.
+    local found = setfenv(level, type(wanted) == 'table' and environment or wanted)
+    if shared[found] then
         error("'setfenv' cannot change environment of given object", 2)
     end
-    return changed
+    return setfenv(found, wanted)
 end
 
 if native.hides_insecure_api then
@@ -532,6 +532,7 @@ local entries = {
     attach = function(host)
         invoke = host
         redis.call = host
+        environment_meta.__index = globals
     end,
     -- Runs a library's top-level code, which registers its functions.
     load = function(host, library)

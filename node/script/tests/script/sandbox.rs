@@ -587,3 +587,39 @@ fn returned_status_and_booleans_do_not_depend_on_other_keys_of_the_table() {
         }
     }
 }
+
+/// A table that outlived its script could hold on to `ARGV`, which later scripts reuse.
+#[test]
+fn script_killed_inside_setfenv_leaves_shared_functions_unchanged() {
+    // The padding moves the kill through each instruction of the call.
+    for padding in 99_950..100_000 {
+        let (mut scripts, mut host) = (Scripts::new("7.2.4"), Host::killing_after(0));
+        let text = format!("for i = 1, {padding} do end setfenv(pcall, {{ARGV}})");
+        assert!(run_with(&mut scripts, &mut host, &text).starts_with('-'));
+        let reply = run_with(&mut scripts, &mut host, "return getfenv(pcall) == _G");
+        assert_eq!(reply, ":1|", "{padding}");
+    }
+}
+
+#[test]
+fn function_reaches_the_host_after_a_load_was_killed_at_its_end() {
+    let library = b"#!lua name=a
+        redis.register_function('f', function() return redis.pcall('ping') end)";
+    let call = |libraries: &Libraries| {
+        let mut execution = libraries.start(b"f", &NO_ARGUMENTS).unwrap().unwrap();
+        let reply = execution.resume(&mut Host::default()).unwrap().reply;
+        assert_eq!(String::from_utf8_lossy(&reply), "+OK\r\n");
+        libraries.recycle(execution);
+    };
+    let mut kills = 0;
+    for padding in 99_900..100_000 {
+        let (mut libraries, mut host) = (Libraries::new("7.2.4"), Host::killing_after(0));
+        libraries.load(&mut host, library, false).unwrap();
+        call(&libraries);
+        let slow = format!("#!lua name=b\nfor i = 1, {padding} do end");
+        let loaded = libraries.load(&mut host, slow.as_bytes(), false);
+        kills += u32::from(loaded.unwrap_err().to_string().contains("killed"));
+        call(&libraries);
+    }
+    assert!((1..100).contains(&kills), "{kills}");
+}
