@@ -90,10 +90,8 @@ pub(crate) fn process_input(plane: &mut DataPlane, client: ClientId, bytes: &[u8
             continue_pending(plane, client, bytes);
         } else {
             let limits = session.limits(&plane.env.settings.limits);
-            let mut parser = core::mem::replace(&mut plane.executor.parser, fresh_parser());
-            *parser.limits_mut() = limits;
             plane.telemetry.timing.begin_turn();
-            run_in_place(plane, client, bytes, parser);
+            run_in_place(plane, client, bytes, limits);
         }
     }
     let mut kept = 0;
@@ -128,7 +126,9 @@ pub(crate) fn process_input(plane: &mut DataPlane, client: ClientId, bytes: &[u8
 
 /// Executes the requests in `bytes` for a client without pending input, and buffers the rest.
 #[inline(always)]
-fn run_in_place(plane: &mut DataPlane, client: ClientId, bytes: &[u8], mut parser: RequestParser) {
+fn run_in_place(plane: &mut DataPlane, client: ClientId, bytes: &[u8], limits: Limits) {
+    let mut parser = core::mem::replace(&mut plane.executor.parser, fresh_parser());
+    *parser.limits_mut() = limits;
     let done = run_requests(plane, client, bytes, &mut parser);
     let rest = bytes.get(done..).unwrap_or_default();
     let session = plane.clients.get_mut(client);
@@ -166,12 +166,11 @@ fn continue_pending(plane: &mut DataPlane, client: ClientId, bytes: &[u8]) {
             // All unconsumed input is also in `bytes`.
             _ => {
                 let rest = &bytes[appended - session.unread()..];
-                let mut parser = session
-                    .pending
-                    .take()
-                    .map_or_else(fresh_parser, |it| it.parser);
-                *parser.limits_mut() = session.limits(&plane.env.settings.limits);
-                return run_in_place(plane, client, rest, parser);
+                // Drop the parser too. If an I/O thread has already parsed the request that it has
+                // begun, it would never finish that request.
+                session.pending = None;
+                let limits = session.limits(&plane.env.settings.limits);
+                return run_in_place(plane, client, rest, limits);
             }
         }
         (plane.clients).buffer_input(client, piece, &plane.env.settings, &mut plane.outbox);
@@ -220,8 +219,9 @@ pub(crate) fn run_pending(plane: &mut DataPlane, client: ClientId) {
     *pending.parser.limits_mut() = session.limits(&plane.env.settings.limits);
     let unread = pending.len();
     let is_large = pending.buffer.len() >= LARGE_ARGUMENT || pending.has_detached();
+    let may_be_complete = pending.missing() == 0;
     let mut parser = core::mem::replace(&mut pending.parser, fresh_parser());
-    let done = if is_large && pending.missing() == 0 {
+    let done = if is_large && may_be_complete {
         // The value is about to count as data.
         plane.clients.end_upload(client);
         run_large(plane, client, &mut pending, &mut parser)

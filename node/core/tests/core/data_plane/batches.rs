@@ -6,8 +6,9 @@ use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 use shoal_core::{ClientId, ClientInput, DataPlane, PreparedInputs};
+use shoal_resp::RequestBatch;
 
-use crate::support::{Rig, encode, whole_cluster};
+use crate::support::{Rig, encode, encode_args, whole_cluster};
 
 /// Ordinary commands first, then commands that change the state of the connection or server.
 const PIECES: [&str; 44] = [
@@ -373,4 +374,15 @@ fn input_that_was_prepared_for_other_settings_is_parsed_again() {
         );
         rig.expect(other, "GET a", "$1\r\n1\r\n");
     }
+}
+
+/// The I/O thread mistakes the value for a full batch, and so also prepares the request after it.
+#[test]
+fn read_that_starts_inside_a_value_of_requests_does_not_affect_later_input() {
+    let tail = encode("GET a").repeat(RequestBatch::CAPACITY);
+    let set = encode_args([&b"SET"[..], b"a", &tail[..tail.len() - 2]]);
+    let head = &set[..set.len() - tail.len()];
+    let next = [tail, encode(&format!("SET b {}", "x".repeat(400)))].concat();
+    let (replies, _) = run_inline(rig(false, false), [head, &next, &encode("STRLEN b")]);
+    assert_eq!(replies, "+OK\r\n+OK\r\n:400\r\n");
 }
