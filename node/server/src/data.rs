@@ -144,11 +144,11 @@ impl Plane for DataPlane {
     }
 
     fn handle_deadline(data: &Rc<Data>) {
-        Self::before_lock(data);
-        let now = data.clock.now();
-        data.call_without_activity(|plane| {
+        let now = data.call_without_activity(|plane| {
+            let now = data.clock.now();
             plane.end_link_batching();
             plane.handle_timeout(now);
+            now
         });
         let took = data.clock.now().instant.since(now.instant);
         data.plane.lock().record_timeout_duration(took);
@@ -179,7 +179,6 @@ impl Data {
         if inputs.is_empty() {
             return;
         }
-        DataPlane::before_lock(self);
         self.take_output(|plane| {
             plane.before_call(&self.io);
             plane.handle_inputs(self.clock.now(), buffer, inputs);

@@ -33,7 +33,8 @@ pub(crate) trait Plane: Sized + 'static {
     /// Returns the time at which the state machine next needs [`Self::handle_deadline`].
     fn deadline(&self) -> Option<Instant>;
 
-    /// A hook for input that must precede that of a [`Driver::call`]. It runs without the mutex.
+    /// A hook for input that must precede any other. [`Driver::locked`], and therefore every call,
+    /// runs it before taking the mutex.
     fn before_lock(_driver: &Rc<Driver<Self>>) {}
 
     /// A hook that runs at the start of each [`Driver::call`].
@@ -120,15 +121,14 @@ impl<P: Plane> Driver<P> {
     /// Runs [`Plane::before_call`], applies `call` to the locked state machine, and then executes
     /// the events and sends the messages that it has queued.
     pub(crate) fn call<R>(self: &Rc<Self>, call: impl FnOnce(&mut P) -> R) -> R {
-        P::before_lock(self);
         self.call_without_activity(|plane| {
             plane.before_call(&self.io);
             call(plane)
         })
     }
 
-    /// Like [`Self::call`], but skips [`Plane::before_lock`] and [`Plane::before_call`], so that
-    /// periodic work does not make an idle node count as active.
+    /// Like [`Self::call`], but skips [`Plane::before_call`], so that periodic work does not make
+    /// an idle node count as active.
     pub(crate) fn call_without_activity<R>(self: &Rc<Self>, call: impl FnOnce(&mut P) -> R) -> R {
         self.locked(|plane| {
             let result = call(plane);
@@ -138,7 +138,8 @@ impl<P: Plane> Driver<P> {
     }
 
     /// Calls `work` with the locked state machine, and measures the time under the lock.
-    pub(crate) fn locked<R>(&self, work: impl FnOnce(&mut P) -> R) -> R {
+    pub(crate) fn locked<R>(self: &Rc<Self>, work: impl FnOnce(&mut P) -> R) -> R {
+        P::before_lock(self);
         hold(self.plane.lock(), self.clock, work)
     }
 

@@ -1,7 +1,7 @@
-//! Reads the primary's stream on a timer while the data plane allows it, which saves a wake-up for
+//! Reads the primary's stream in batches while the data plane allows it, which saves a wake-up for
 //! each packet.
 //!
-//! `SO_RCVLOWAT` keeps the socket from waking the link's task, unless much input has collected or
+//! `SO_RCVLOWAT` keeps the socket from waking the link's task, unless a batch has collected or
 //! the connection has ended. The reads in this module bypass tokio, which does not know of the
 //! collected input. They would also bypass TLS, so an encrypted link is never batched.
 
@@ -12,31 +12,36 @@ use std::os::fd::AsRawFd;
 use std::rc::Rc;
 
 use libc::c_int;
-use shoal_core::PrimaryLinkInput;
+use shoal_core::{DataPlane, PrimaryLinkInput};
 use shoal_slots::Instant;
 use tokio::sync::Notify;
 
 use crate::data::Data;
 use crate::timer::Timer;
 
-/// The number of collected bytes at which the socket wakes the link's task before the timer does.
-const LOW_WATER_MARK: c_int = 256 * 1024;
+/// The number of packets in a batch. Linux delays the acknowledgment of small packets until they are
+/// read, so a batch must fit the primary's congestion window, which BBR reduces to as few as four
+/// packets. Further writes would wait in the primary's kernel, and could be lost if it is killed.
+const BATCH_PACKETS: usize = 4;
 /// Maximum number of bytes per read.
 const READ_LEN: usize = 64 * 1024;
 /// Maximum number of reads in a row, so that a fast primary cannot hold the thread. They cover
 /// twice as much as batching can have left in the socket.
-const READS_MAX: usize = 2 * LOW_WATER_MARK as usize / READ_LEN;
+const READS_MAX: usize = 2 * BATCH_PACKETS;
 
 /// The batched reads from the primary.
 #[derive(Default)]
 pub(crate) struct LinkBatching {
     /// The connection to the primary, if it can be batched.
     socket: RefCell<Option<Rc<TcpStream>>>,
-    /// The time of the next read. It is set exactly while the socket has the low-water mark.
+    /// The time at which an incomplete batch is read. It is set exactly while the socket has the
+    /// low-water mark.
     due: Cell<Option<Instant>>,
     /// Whether the socket has had the mark since the last [`Self::finish`]. Input that arrived
     /// under the mark is reported only when it is lowered, possibly after a client's later request.
     has_delayed: Cell<bool>,
+    /// The shortest read since the last [`Self::finish`], which estimates the size of a packet.
+    packet_len: Cell<Option<usize>>,
     begun: Notify,
     buffer: RefCell<Vec<u8>>,
 }
@@ -53,20 +58,32 @@ impl LinkBatching {
 
     /// Passes the result of a read to the data plane, and begins or ends batching as it decides.
     pub(crate) fn handle_read(&self, data: &Rc<Data>, bytes: &[u8]) {
-        let may_batch = self.socket.borrow().is_some();
-        self.report(data, bytes, may_batch);
+        let packet_len = bytes.len().min(self.packet_len.get().unwrap_or(READ_LEN));
+        // The call runs `finish`, which must not pass in later bytes ahead of these.
+        let has_delayed = self.has_delayed.take();
+        let (now, may_batch) = (data.clock.now(), self.socket.borrow().is_some());
+        data.io.notifier.mark_active();
+        let delay = data.call_without_activity(|plane| {
+            plane.handle_primary_link(now, PrimaryLinkInput::Bytes(bytes));
+            may_batch.then(|| plane.update_link_batching(now))?
+        });
+        self.has_delayed.set(has_delayed);
+        self.packet_len.set(Some(packet_len));
+        self.set_due(delay.map(|delay| now.instant + delay));
     }
 
     /// Passes the collected input to the data plane, and ends batching.
     #[inline]
     pub(crate) fn finish(&self, data: &Rc<Data>) {
+        self.packet_len.set(None);
         if self.has_delayed.take() {
             self.set_due(None);
-            self.read(data, false);
+            self.read(data);
+            data.call_without_activity(DataPlane::end_link_batching);
         }
     }
 
-    fn read(&self, data: &Rc<Data>, may_batch: bool) {
+    fn read(&self, data: &Rc<Data>) {
         let mut buffer = self.buffer.borrow_mut();
         buffer.resize(READ_LEN, 0);
         for _ in 0..READS_MAX {
@@ -75,24 +92,12 @@ impl LinkBatching {
                 return;
             };
             // An error also wakes the link's task, which reports the end of the connection.
-            let len = (&*socket).read(&mut buffer).unwrap_or(0);
-            self.report(data, &buffer[..len], may_batch);
-            if len < READ_LEN {
+            let Ok(len @ 1..) = (&*socket).read(&mut buffer) else {
                 return;
-            }
+            };
+            let input = PrimaryLinkInput::Bytes(&buffer[..len]);
+            data.call_without_activity(|plane| plane.handle_primary_link(data.clock.now(), input));
         }
-    }
-
-    fn report(&self, data: &Rc<Data>, bytes: &[u8], may_batch: bool) {
-        let now = data.clock.now();
-        data.io.notifier.mark_active();
-        let delay = data.call_without_activity(|plane| {
-            if !bytes.is_empty() {
-                plane.handle_primary_link(now, PrimaryLinkInput::Bytes(bytes));
-            }
-            may_batch.then(|| plane.update_link_batching(now))?
-        });
-        self.set_due(delay.map(|delay| now.instant + delay));
     }
 
     fn set_due(&self, due: Option<Instant>) {
@@ -101,7 +106,8 @@ impl LinkBatching {
         };
         match (self.due.replace(due), due) {
             (None, Some(_)) => {
-                set_low_water_mark(socket, LOW_WATER_MARK);
+                let len = self.packet_len.get().map_or(1, |len| len * BATCH_PACKETS);
+                set_low_water_mark(socket, c_int::try_from(len).unwrap_or(1));
                 self.has_delayed.set(true);
                 self.begun.notify_one();
             }
@@ -111,16 +117,18 @@ impl LinkBatching {
     }
 }
 
-/// Reads each batch when it is due. Runs until the node stops.
+/// Ends batching when a batch is not complete in time, because the packets have become rarer or
+/// smaller. Runs until the node stops.
 pub(crate) async fn run(data: Rc<Data>) {
     let (batching, mut timer) = (&data.io.links.batching, None);
     loop {
         batching.begun.notified().await;
         let timer = timer.get_or_insert_with(|| Timer::new(data.clock));
         while let Some(due) = batching.due.get() {
-            timer.wait(Some(due)).await;
-            if batching.due.get().is_some() {
-                batching.read(&data, true);
+            if due <= data.clock.now().instant {
+                batching.finish(&data);
+            } else {
+                timer.wait(Some(due)).await;
             }
         }
     }
