@@ -97,6 +97,7 @@ impl Received {
     /// Like [`Self::next_command`], and also returns all input from the start of the command, in
     /// which the caller can look for keys to prefetch.
     #[inline]
+    #[doc(hidden)]
     pub fn next_with_input(
         &mut self,
         link: &mut Replica,

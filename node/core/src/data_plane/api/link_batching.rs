@@ -15,6 +15,7 @@ impl DataPlane {
     ///
     /// Before any other input or timeout, such a driver must pass in what the socket holds, and
     /// call [`Self::end_link_batching`]. Otherwise a promotion could discard received writes.
+    #[doc(hidden)]
     pub fn update_link_batching(&mut self, now: Now) -> Option<Duration> {
         let is_observed = self.is_stream_observed();
         let upstream = self.replication.upstream.as_mut()?;
@@ -26,6 +27,7 @@ impl DataPlane {
     /// Reports that the driver reads from the primary without delay, because it has other work. See
     /// [`Self::update_link_batching`].
     #[inline]
+    #[doc(hidden)]
     pub fn end_link_batching(&mut self) {
         if let Some(upstream) = &mut self.replication.upstream {
             upstream.batching.end();
