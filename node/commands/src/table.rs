@@ -1934,7 +1934,7 @@ macro_rules! full_table {
         group: Server, since: "1.0.0", cost: "O(1)", flags: "admin noscript no_async_loading",
     }
     /// Starts saving an RDB snapshot in the background.
-    node Bgsave "BGSAVE operation=[SCHEDULE | CANCEL]" => persistence::bgsave {
+    node Bgsave "BGSAVE operation=[SCHEDULE | CANCEL | PAUSE | RESUME]" => persistence::bgsave {
         group: Server, since: "1.0.0", cost: "O(1)", flags: "admin noscript no_async_loading",
         added: "3.2.2 SCHEDULE; 8.1.0 CANCEL",
         history: &[("3.2.2", "Added `SCHEDULE`."), ("8.1.0", "Added `CANCEL`.")],

@@ -15,7 +15,7 @@ const OTHER_JOB: &str = "ERR Another child process is active (AOF?): can't BGSAV
 const UNLOADED: &str = "ERR An interrupted full resync has emptied the dataset, so the RDB file may \
      be the last copy. Try again after the next full resync";
 const PAUSED: &str = "ERR Saving is paused, because this replica is being taken out of its shard. \
-     Save on another node, or run BGSAVE RESUME";
+     Save on another node. If the removal was abandoned, run BGSAVE RESUME";
 
 /// `SAVE`: blocks only the calling client until the RDB file is written.
 pub(crate) fn save(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
