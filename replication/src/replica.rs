@@ -166,7 +166,6 @@ pub struct Replica {
     fsynced: Option<ReplOffset>,
     sync: SyncLink,
     last_io: Instant,
-    last_ack_request: Option<Instant>,
     down_since: Option<Instant>,
     backoff: Backoff,
     /// The backoff for the snapshots that the primary has aborted since the link was last up.
@@ -220,7 +219,6 @@ impl Replica {
             fsynced: None,
             sync: SyncLink::default(),
             last_io: now.instant,
-            last_ack_request: None,
             down_since: None,
             backoff: Backoff::default(),
             abort_backoff: Backoff::default(),
@@ -292,13 +290,6 @@ impl Replica {
     #[must_use]
     pub const fn last_io(&self) -> Instant {
         self.last_io
-    }
-
-    /// Returns the time at which `REPLCONF GETACK` was last answered.
-    #[doc(hidden)]
-    #[must_use]
-    pub const fn last_ack_request(&self) -> Option<Instant> {
-        self.last_ack_request
     }
 
     /// Returns the time at which the link to the primary went down.
@@ -674,7 +665,6 @@ impl Replica {
                     // acknowledged offset then excludes the bytes of the GETACK itself.
                     self.update_offset(stream.offset());
                     self.acknowledge();
-                    self.last_ack_request = Some(now.instant);
                     stream.applied();
                 }
                 Err(error) => self.handle_stream_error(now, error),

@@ -35,7 +35,7 @@ use crate::options::Changed;
 use crate::proxy::ProxyPort;
 use crate::timer::Timer;
 use crate::tls::{self, Tls};
-use crate::{Exit, allocator, container, link_batching, log, process, stats};
+use crate::{Exit, allocator, container, log, process, stats};
 
 /// Maximum time that an exiting node waits for pending replies to be written.
 const FINAL_FLUSH_TIMEOUT: Duration = Duration::from_millis(100);
@@ -52,7 +52,7 @@ pub(crate) struct DataIo {
     pub(crate) io_threads: RefCell<IoThreads>,
     pub(crate) metrics: Metrics,
     pub(crate) proxy: ProxyPort,
-    pub(crate) notifier: Arc<Notifier>,
+    notifier: Arc<Notifier>,
     pub(crate) links: Links,
     /// Notified when the data plane is ready to accept clients.
     pub(crate) serve: Notify,
@@ -111,14 +111,7 @@ impl Plane for DataPlane {
         self.poll_timeout()
     }
 
-    /// Applies the writes that batching has left in the socket. Any input may read the data, promote
-    /// this replica or shut it down.
-    fn before_lock(data: &Rc<Data>) {
-        data.io.links.batching.finish(data);
-    }
-
     fn before_call(&mut self, io: &DataIo) {
-        self.end_link_batching();
         io.notifier.mark_active();
     }
 
@@ -144,12 +137,8 @@ impl Plane for DataPlane {
     }
 
     fn handle_deadline(data: &Rc<Data>) {
-        let now = data.call_without_activity(|plane| {
-            let now = data.clock.now();
-            plane.end_link_batching();
-            plane.handle_timeout(now);
-            now
-        });
+        let now = data.clock.now();
+        data.call_without_activity(|plane| plane.handle_timeout(now));
         let took = data.clock.now().instant.since(now.instant);
         data.plane.lock().record_timeout_duration(took);
     }
@@ -286,7 +275,6 @@ impl Data {
         spawn_local(io_threads::serve(self.clone()));
         spawn_local(self.clone().run_deferred_work());
         spawn_local(self.clone().run_timer());
-        spawn_local(link_batching::run(self.clone()));
         spawn_local(receive_disk_results(self.clone(), from_disk));
         // Make an empty call to process the events that the data plane queued when it was created,
         // such as requests to load files and to connect to the primary.

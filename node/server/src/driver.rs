@@ -33,10 +33,6 @@ pub(crate) trait Plane: Sized + 'static {
     /// Returns the time at which the state machine next needs [`Self::handle_deadline`].
     fn deadline(&self) -> Option<Instant>;
 
-    /// A hook for input that must precede any other. [`Driver::locked`], and therefore every call,
-    /// runs it before taking the mutex.
-    fn before_lock(_driver: &Rc<Driver<Self>>) {}
-
     /// A hook that runs at the start of each [`Driver::call`].
     ///
     /// - The data plane uses it to mark the node as active.
@@ -138,8 +134,7 @@ impl<P: Plane> Driver<P> {
     }
 
     /// Calls `work` with the locked state machine, and measures the time under the lock.
-    pub(crate) fn locked<R>(self: &Rc<Self>, work: impl FnOnce(&mut P) -> R) -> R {
-        P::before_lock(self);
+    pub(crate) fn locked<R>(&self, work: impl FnOnce(&mut P) -> R) -> R {
         hold(self.plane.lock(), self.clock, work)
     }
 

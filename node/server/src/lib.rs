@@ -34,7 +34,6 @@ mod fairness;
 mod features;
 mod io_threads;
 mod lazyfree;
-mod link_batching;
 mod links;
 mod listeners;
 mod local;

@@ -17,7 +17,6 @@ use tokio::task::AbortHandle;
 use crate::connection::{Protocol, transfer};
 use crate::context::spawn_local;
 use crate::data::Data;
-use crate::link_batching::LinkBatching;
 use crate::outbox::Outbox;
 use crate::socket::Purpose;
 use crate::tls;
@@ -37,7 +36,6 @@ pub(crate) struct Links {
     links: RefCell<BTreeMap<Remote, (Rc<Link>, AbortHandle)>>,
     /// The read buffer shared by all links.
     buffer: RefCell<Vec<u8>>,
-    pub(crate) batching: LinkBatching,
 }
 
 struct Link {
@@ -47,7 +45,7 @@ struct Link {
     paused: Cell<bool>,
     /// A duplicate of the socket's file descriptor. `Links::close` uses it to shut the connection
     /// down immediately, because aborting the task that owns the socket takes effect only later.
-    socket: OnceCell<Rc<std::net::TcpStream>>,
+    socket: OnceCell<std::net::TcpStream>,
 }
 
 impl Links {
@@ -82,20 +80,13 @@ impl Links {
 
     /// Closes a link without reporting that to the data plane.
     pub(crate) fn close(&self, remote: Remote) {
-        if let Some((link, task)) = self.remove(remote) {
+        if let Some((link, task)) = self.links.borrow_mut().remove(&remote) {
             task.abort();
             if let Some(socket) = link.socket.get() {
                 // The peer may have closed the connection already.
                 let _ = socket.shutdown(Shutdown::Both);
             }
         }
-    }
-
-    fn remove(&self, remote: Remote) -> Option<(Rc<Link>, AbortHandle)> {
-        if remote == Remote::Primary {
-            self.batching.set_socket(None);
-        }
-        self.links.borrow_mut().remove(&remote)
     }
 
     fn has(&self, link: &Rc<Link>) -> bool {
@@ -111,10 +102,8 @@ async fn run(data: Rc<Data>, link: Rc<Link>, host: String, port: u16) {
     // way.
     let _ = session.run(&host, port).await;
     let links = &session.data.io.links;
-    // After a failed write, the socket may still hold a batch.
-    links.batching.finish(&session.data);
     if links.has(&session.link) {
-        links.remove(session.link.remote);
+        links.links.borrow_mut().remove(&session.link.remote);
         session.report(LinkInput::Closed);
     }
 }
@@ -147,10 +136,7 @@ impl Session {
             }
         };
         if let Ok(socket) = tls::tcp(&stream).as_fd().try_clone_to_owned() {
-            let socket = link.socket.get_or_init(|| Rc::new(socket.into()));
-            if link.remote == Remote::Primary && tls::is_plain(&stream) && self.is_open() {
-                data.io.links.batching.set_socket(Some(socket.clone()));
-            }
+            let _ = link.socket.set(socket.into());
         }
         self.report(LinkInput::Connected);
         let buffer = &data.io.links.buffer;
@@ -167,22 +153,22 @@ impl Session {
     }
 
     fn report(&self, input: LinkInput<'_>) {
-        let data = &self.data;
-        let of_primary =
-            |input| data.call(|plane| plane.handle_primary_link(data.clock.now(), input));
-        match (self.link.remote, input) {
-            (Remote::Server(link), input) => {
-                data.call(|plane| plane.handle_link(data.clock.now(), link, input))
+        let now = self.data.clock.now();
+        self.data.call(|plane| match (self.link.remote, input) {
+            (Remote::Server(link), input) => plane.handle_link(now, link, input),
+            (Remote::Primary, LinkInput::Connected) => {
+                plane.handle_primary_link(now, PrimaryLinkInput::Connected);
             }
-            (Remote::Primary, LinkInput::Connected) => of_primary(PrimaryLinkInput::Connected),
             (Remote::Primary, LinkInput::Bytes(bytes)) => {
-                data.io.links.batching.handle_read(data, bytes)
+                plane.handle_primary_link(now, PrimaryLinkInput::Bytes(bytes));
             }
-            (Remote::Primary, LinkInput::Closed) => of_primary(PrimaryLinkInput::Closed),
+            (Remote::Primary, LinkInput::Closed) => {
+                plane.handle_primary_link(now, PrimaryLinkInput::Closed);
+            }
             // The data plane applies no flow control to what it sends to the primary, so it does
             // not need the number of bytes written.
             (Remote::Primary, LinkInput::Written(_)) => {}
-        }
+        });
     }
 }
 

@@ -55,10 +55,6 @@ pub(crate) fn tcp(stream: &Stream) -> &TcpStream {
     stream
 }
 
-pub(crate) fn is_plain(_: &Stream) -> bool {
-    true
-}
-
 pub(crate) fn is_handshake_error(_: &io::Error) -> bool {
     false
 }

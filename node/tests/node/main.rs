@@ -53,7 +53,6 @@ mod io_threads_kill;
 mod kill;
 mod large_values;
 mod lifecycle;
-mod link_batching;
 mod local;
 mod local_sync;
 mod managed;

@@ -130,11 +130,6 @@ pub(crate) fn tcp(stream: &Stream) -> &TcpStream {
     stream.tcp()
 }
 
-/// Returns whether a connection is unencrypted.
-pub(crate) fn is_plain(stream: &Stream) -> bool {
-    matches!(stream, Stream::Plain(_))
-}
-
 /// Returns whether an error of [`Tls::dial`] suggests that the two nodes' TLS options disagree.
 pub(crate) fn is_handshake_error(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::InvalidData || tls::is_hang_up(error)

@@ -7,7 +7,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <netdb.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -51,23 +50,5 @@ int getaddrinfo(const char *name, const char *service, const struct addrinfo *hi
         return EAI_AGAIN;
     }
     return next(name, service, hints, found);
-}
-#endif
-
-#ifdef HOLD_BATCH
-/* Writes a raised SO_RCVLOWAT to the file "batch", and hangs until a test removes that file. */
-int setsockopt(int fd, int level, int name, const void *value, socklen_t len) {
-    int (*next)(int, int, int, const void *, socklen_t) = dlsym(RTLD_NEXT, "setsockopt");
-    int result = next(fd, level, name, value, len);
-    static int has_held;
-    if (level == SOL_SOCKET && name == SO_RCVLOWAT && *(const int *)value > 1 && !has_held++) {
-        int file = open("batch", O_CREAT | O_WRONLY, 0600);
-        dprintf(file, "%d", *(const int *)value);
-        close(file);
-        while (access("batch", F_OK) == 0) {
-            usleep(1000);
-        }
-    }
-    return result;
 }
 #endif

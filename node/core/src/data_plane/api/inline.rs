@@ -19,8 +19,6 @@ impl DataPlane {
         find_pending_work(self) < PendingWork::Propagate
             && !self.slow_path.intersects(SlowPath::READS)
             && !self.persistence.aof.holds_output()
-            // The data thread must first read the writes that wait in the primary's socket.
-            && !(self.replication.upstream.as_ref()).is_some_and(|it| it.batching.is_on())
     }
 
     /// Executes client input directly on an I/O thread, which is faster than waking the data
@@ -45,7 +43,6 @@ impl DataPlane {
         // Do not use `run_call` here. It would perform deferred work, which only the data thread
         // may do.
         self.outbox.now = now;
-        self.end_link_batching();
         update_slow_path(self);
         self.telemetry.begin_iteration();
         self.executor.inline = Inline::Running;

@@ -3,6 +3,5 @@
 mod clients;
 mod events;
 mod inline;
-mod link_batching;
 mod management;
 mod state;

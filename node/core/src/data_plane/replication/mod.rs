@@ -3,7 +3,6 @@
 //! [`shoal_replication`] implements the protocol. `link.rs` and `replicas.rs` in `workflows` handle
 //! the events of its two state machines, and `role.rs` there changes the role.
 
-pub(crate) mod batching;
 pub(crate) mod handover;
 pub(crate) mod lineage;
 pub(crate) mod primary_link;

@@ -13,7 +13,6 @@ use shoal_replication::{
 };
 use shoal_slots::{Instant, NodeId, Now, ReplOffset};
 
-use super::batching::Batching;
 use crate::data_plane::base::{
     ClientId, DataEvent, LogLevel, MemberLogin, Outbox, PeerInfo, PrimaryLinkInput, Redaction,
 };
@@ -46,7 +45,6 @@ pub(crate) struct PrimaryLink {
     /// Whether the I/O driver was asked to stop reading from the primary, because too much input is
     /// buffered.
     paused: bool,
-    pub(crate) batching: Batching,
     /// Two times from the latest sync: when the connection was established, and when the snapshot
     /// began to arrive. They are compared with the snapshot's creation time to detect clock skew
     /// between this node and the primary.
@@ -103,7 +101,6 @@ impl PrimaryLink {
             confirmation: None,
             former_primary: None,
             paused: false,
-            batching: Batching::default(),
             sync_times: None,
             addresses: PeerInfo::default(),
             client_id: None,
@@ -289,19 +286,6 @@ impl PrimaryLink {
         if !core::mem::replace(&mut self.paused, true) {
             outbox.push(DataEvent::PausePrimaryLink(true));
         }
-    }
-
-    /// Records a read, and returns whether the next one may be delayed. `is_observed` is whether
-    /// anything outside of this link would notice the delay.
-    pub(crate) fn update_batching(&mut self, now: Instant, is_observed: bool) -> bool {
-        if let Some(at) = self.link.last_ack_request() {
-            self.batching.note_ack_request(at);
-        }
-        self.batching.handle_read(now, self.offset());
-        if is_observed || !self.is_up() || self.paused || self.awaited.is_some() {
-            self.batching.end();
-        }
-        self.batching.is_on()
     }
 
     /// Returns whether the primary must now be assigned a client ID for `CLIENT LIST`. The ID is

@@ -139,21 +139,3 @@ fn replies_withheld_for_a_stalled_replica_evict_no_keys() {
     }
     assert_eq!(call(&mut world, A, "DBSIZE"), ":1\r\n");
 }
-
-#[test]
-fn replica_reads_in_batches_only_without_synchronous_replication() {
-    let batches = |mut world: World| {
-        await_field(&mut world, C, "master_link_status", "up");
-        // Outlast the suspension that follows a request for an acknowledgment.
-        world.advance_ms(3000);
-        world.with_planes(C, |_, data, now| {
-            (0..20).any(|_| {
-                let ping = shoal_core::PrimaryLinkInput::Bytes(b"*1\r\n$4\r\nPING\r\n");
-                data.handle_primary_link(now, ping);
-                data.update_link_batching(now).is_some()
-            })
-        })
-    };
-    assert_eq!(batches(plain_cluster(3, 1, "")), Some(true));
-    assert_eq!(batches(shard("")), Some(false));
-}
