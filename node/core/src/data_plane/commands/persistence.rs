@@ -103,6 +103,8 @@ fn pause_saves(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         return plane.clients.error(call.client, text);
     }
     plane.persistence.save_pause = SavePause::begin(plane.outbox.now.instant);
+    let text = "Background saves are paused for ten minutes, or until BGSAVE RESUME";
+    plane.outbox.log(LogLevel::Notice, text);
     let replication = &plane.replication;
     let offset = offset(&replication.primary, replication.upstream.as_deref());
     let offset = i64::try_from(offset.0).unwrap_or(i64::MAX);

@@ -304,7 +304,7 @@ impl LostData {
                         replica is promoted, run CLUSTER FAILOVER TAKEOVER on one.";
                     return outbox.log(LogLevel::Warning, text);
                 }
-                None if have_all_reported => "the replicas have no data either",
+                None if have_all_reported => "no known replica has data either",
                 None if recovery.has_waited_for_absent(view, since, now) => {
                     "not all replicas connected within cluster-node-timeout"
                 }
