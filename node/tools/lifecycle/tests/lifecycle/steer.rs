@@ -134,6 +134,8 @@ fn replicas_that_leave_together_do_not_count_on_the_files_of_each_other() {
         let results = steer(&mut harness, changes.to_vec());
         let outcomes = Vec::from_iter(results.iter().map(Result::is_ok));
         assert_eq!(outcomes, [succeeds; 2], "{results:?}");
+        let text = format!("{results:?}");
+        assert!(succeeds || text.contains("is the last node"), "{text}");
     }
 }
 
