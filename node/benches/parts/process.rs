@@ -3,10 +3,18 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
+use std::sync::{Mutex, PoisonError};
 
-/// Returns the total CPU time of all live threads, in nanoseconds.
+/// Returns the total CPU time of a process's threads, in nanoseconds.
+///
+/// A thread that has exited counts with the time that the last call saw, so that the total never
+/// decreases.
 pub(crate) fn cpu_nanos(pid: u32) -> io::Result<u64> {
-    Ok(cpu_nanos_by_thread(pid)?.values().sum())
+    static SEEN: Mutex<BTreeMap<u32, BTreeMap<u32, u64>>> = Mutex::new(BTreeMap::new());
+    let mut seen = SEEN.lock().unwrap_or_else(PoisonError::into_inner);
+    let threads = seen.entry(pid).or_default();
+    threads.extend(cpu_nanos_by_thread(pid)?);
+    Ok(threads.values().sum())
 }
 
 /// Returns the CPU time in nanoseconds by thread ID. The main thread's ID equals `pid`.

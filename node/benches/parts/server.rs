@@ -104,7 +104,7 @@ impl Server {
         Connection::open(self.port())
     }
 
-    /// Returns the total CPU time of all live threads, in nanoseconds.
+    /// Returns the total CPU time of all threads, in nanoseconds.
     pub(crate) fn cpu_nanos(&self) -> io::Result<u64> {
         process::cpu_nanos(self.pid())
     }
