@@ -129,6 +129,8 @@ fn follow(program: Program, scale: Scale) -> Measured {
     input.ok_or("the import has no input")?.write_all(b"\n")?;
     let switched = import.wait_for("switch")?;
     import.wait_for("done")?;
+    // An instrumented binary writes its profile when it exits.
+    import.child.wait()?;
     Ok(vec![
         (ready - began).as_secs_f64(),
         writes / (stopped - ready).as_secs_f64(),
