@@ -103,7 +103,7 @@ fn pause_saves(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         return plane.clients.error(call.client, text);
     }
     plane.persistence.save_pause = SavePause::begin(plane.outbox.now.instant);
-    let text = "Background saves are paused for ten minutes, or until BGSAVE RESUME";
+    let text = "Background saves are paused for at most ten minutes; BGSAVE RESUME ends the pause";
     plane.outbox.log(LogLevel::Notice, text);
     let replication = &plane.replication;
     let offset = offset(&replication.primary, replication.upstream.as_deref());
