@@ -5,6 +5,8 @@ use std::fs;
 use std::io;
 use std::sync::{Mutex, PoisonError};
 
+use rustix::io::Errno;
+
 /// Returns the total CPU time of a process's threads, in nanoseconds.
 ///
 /// A thread that has exited counts with the time that the last call saw, so that the total never
@@ -25,6 +27,7 @@ pub(crate) fn cpu_nanos_by_thread(pid: u32) -> io::Result<BTreeMap<u32, u64>> {
         let text = match fs::read_to_string(task.path().join("schedstat")) {
             // The thread has just exited.
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+            Err(error) if Errno::from_io_error(&error) == Some(Errno::SRCH) => continue,
             text => text?,
         };
         let id = task.file_name().to_string_lossy().parse::<u32>().ok();
