@@ -81,7 +81,7 @@ impl<S: Read + Write> Connection<S> {
     /// Reads from the socket once, blocking until data is available.
     pub fn read_some(&mut self) -> io::Result<()> {
         let mut chunk = [0; READ_LEN];
-        let n = self.stream.read(&mut chunk)?;
+        let n = uninterrupted(|| self.stream.read(&mut chunk))?;
         if n == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
@@ -172,6 +172,19 @@ impl<S: Read + Write> Connection<S> {
         self.decoder
             .decode(&mut self.input)
             .map_err(io::Error::other)
+    }
+}
+
+/// Repeats a system call for as long as a signal interrupts it.
+///
+/// Linux does not restart a read from a socket that has a timeout. Even an unhandled `SIGCHLD` can
+/// interrupt it, if it arrives while another test is spawning a process.
+pub fn uninterrupted<T>(mut call: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    loop {
+        match call() {
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            result => return result,
+        }
     }
 }
 

@@ -14,7 +14,7 @@ mod wait;
 mod worker;
 
 pub use client::{Client, text_of};
-pub use connection::{Connection, command, request};
+pub use connection::{Connection, command, request, uninterrupted};
 pub use ports::{free_port, free_ports};
 pub use process::{Process, output_text, run, run_with_input, succeeded};
 pub use programs::*;

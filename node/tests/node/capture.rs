@@ -15,7 +15,9 @@ use shoal_capture::{
 };
 
 use crate::harness::dataset::{change, change_field_ttls, contents, fill, fill_field_ttls};
-use crate::harness::{Client, Server, WAIT_TIMEOUT, shoal, wait_for_long, with_each_peer};
+use crate::harness::{
+    Client, Server, WAIT_TIMEOUT, shoal, uninterrupted, wait_for_long, with_each_peer,
+};
 
 fn start(program: &Path) -> Server {
     start_with(program, &[])
@@ -57,7 +59,7 @@ impl Follower {
             self.socket.write_all(&bytes).unwrap();
         }
         let mut buffer = [0; 16 * 1024];
-        match self.socket.read(&mut buffer) {
+        match uninterrupted(|| self.socket.read(&mut buffer)) {
             Ok(0) => panic!("the server closed the connection"),
             Ok(len) => self.capture.handle_bytes(now, &buffer[..len]),
             Err(error) => assert_eq!(error.kind(), ErrorKind::WouldBlock),

@@ -4,7 +4,7 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 
 use crate::harness::cluster::{Cluster, Node, wait_long};
-use crate::harness::{Server, WAIT_TIMEOUT, shoal, wait_for};
+use crate::harness::{Server, WAIT_TIMEOUT, shoal, uninterrupted, wait_for};
 
 const TIMEOUT: &str = "cluster-node-timeout 2000";
 
@@ -57,7 +57,7 @@ fn unauthenticated_links_over_buffer_limit_are_closed() {
     oversized.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     oversized.write_all(b"RCmb\x3f\xff\xff\xff").unwrap();
     assert_eq!(
-        oversized.read(&mut [0]).unwrap(),
+        uninterrupted(|| oversized.read(&mut [0])).unwrap(),
         0,
         "a link that announces a 1 GiB packet should be closed"
     );

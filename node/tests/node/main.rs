@@ -85,6 +85,7 @@ mod slot_migration;
 mod standalone;
 mod subcommands;
 mod sync_replication;
+mod testkit;
 mod tls;
 mod use_cases;
 mod voters;

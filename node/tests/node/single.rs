@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::harness::{
     Client, Server, free_port, mode_of, path_of, redis_cli, request, run, serve_all_slots, shoal,
-    text_of, wait_for, words,
+    text_of, uninterrupted, wait_for, words,
 };
 use crate::nodes_conf::failed_node_start;
 
@@ -295,7 +295,7 @@ fn systemd_receives_ready_and_stopping_notifications() {
         .unwrap();
     let receive = || {
         let mut text = [0; 200];
-        let len = systemd.recv(&mut text).unwrap();
+        let len = uninterrupted(|| systemd.recv(&mut text)).unwrap();
         String::from_utf8_lossy(&text[..len]).into_owned()
     };
     let port = free_port();

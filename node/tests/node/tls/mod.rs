@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use crate::harness::{
     Connection, Server, WAIT_TIMEOUT, free_port, redis_cli, run_shoal, shoal, text_of, tool,
-    wait_for, words,
+    uninterrupted, wait_for, words,
 };
 #[cfg(target_os = "linux")]
 use crate::io_threads::max_epoll_registrations;
@@ -160,7 +160,9 @@ impl TlsClient {
         let mut stream = self.connect(port);
         let mut answer = vec![0; 16];
         stream.write_all(args).ok()?;
-        let len = stream.read(&mut answer).ok().filter(|len| *len > 0)?;
+        let len = uninterrupted(|| stream.read(&mut answer))
+            .ok()
+            .filter(|len| *len > 0)?;
         answer.truncate(len);
         Some(answer)
     }
