@@ -126,6 +126,21 @@ fn change_capture_prints_the_snapshot_and_then_a_write() {
     assert!(text.ends_with(&write), "{text}");
 }
 
+/// Stopping a process, as Ctrl-Z does, interrupts its read from a socket that has a timeout.
+#[test]
+fn change_capture_continues_after_it_is_stopped_and_resumed() {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = listener.local_addr().expect("bound").to_string();
+    let mut capture =
+        Process::spawn(Command::new(env!("CARGO_BIN_EXE_change_capture")).arg(address));
+    let (stream, _) = listener.accept().expect("a client");
+    for signal in ["STOP", "CONT"].repeat(10) {
+        capture.signal(signal);
+    }
+    stream.shutdown(std::net::Shutdown::Write).expect("closed");
+    assert!(capture.wait_for_exit().success());
+}
+
 #[test]
 fn network_examples_without_arguments_print_usage() {
     for program in [

@@ -1,7 +1,7 @@
 //! Prints a server's keys and then every write. To resume, pass the last position that it printed.
 #![allow(clippy::print_stdout, reason = "a program that prints")]
 
-use std::io::{ErrorKind, Read, Write};
+use std::io::{ErrorKind::*, Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
@@ -32,7 +32,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         match socket.read(&mut buffer) {
             Ok(0) => return Ok(()),
             Ok(len) => capture.handle_bytes(now(), &buffer[..len]),
-            Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {}
+            Err(error) if matches!(error.kind(), WouldBlock | TimedOut | Interrupted) => {}
             Err(error) => return Err(error.into()),
         }
         capture.handle_timeout(now());

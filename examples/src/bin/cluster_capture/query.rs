@@ -1,6 +1,6 @@
 //! Blocking queries of a node.
 
-use std::io::{Read, Write};
+use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
@@ -29,9 +29,11 @@ pub(crate) fn ask(node: &Address, command: &[&[u8]]) -> Result<Frame> {
     let (mut decoder, mut input) = (Decoder::new(Limits::default()), BytesMut::new());
     let mut buffer = [0; 4096];
     loop {
-        match socket.read(&mut buffer)? {
-            0 => return Err("the server closed the connection".into()),
-            len => input.extend_from_slice(&buffer[..len]),
+        match socket.read(&mut buffer) {
+            Ok(0) => return Err("the server closed the connection".into()),
+            Ok(len) => input.extend_from_slice(&buffer[..len]),
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Err(error) => return Err(error.into()),
         }
         if let Some(reply) = decoder.decode(&mut input)? {
             return Ok(reply);
