@@ -1,12 +1,11 @@
 //! Slot migration, replication and failover in a cluster with several databases.
 
 use std::process::Command;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::harness::cli::try_cluster_command;
 use crate::harness::cluster::{Cluster, Node, run_to_end, wait_long};
 use crate::harness::load::keys_in;
-use crate::harness::{Client, free_port, shoal, tool};
+use crate::harness::{Client, Worker, free_port, shoal, tool};
 
 const CONF: [&str; 4] = [
     "cluster-databases 3",
@@ -24,11 +23,11 @@ fn client(port: u16, db: usize) -> Client {
     client
 }
 
-/// Increments a counter in database `db` until `stop` is set, following MOVED redirections. Returns
+/// Increments a counter in database `db` while `is_running`, following MOVED redirections. Returns
 /// the number of increments.
-fn count(mut port: u16, db: usize, key: &str, stop: &AtomicBool) -> u64 {
+fn count(mut port: u16, db: usize, key: &str, is_running: &dyn Fn() -> bool) -> u64 {
     let (mut connection, mut counted) = (client(port, db), 0);
-    while !stop.load(Ordering::Relaxed) {
+    while is_running() {
         let answer = connection.text(&["INCR", key]);
         match answer.strip_prefix("-MOVED ") {
             None => {
@@ -77,28 +76,22 @@ fn all_databases_survive_slot_migration_and_failover() {
         [3000, 2500, 2000]
     );
 
-    let (stop, port) = (AtomicBool::new(false), cluster.nodes[0].port);
-    let counters = keys_in("count", 0..=LAST, DATABASES);
-    let counted: Vec<u64> = std::thread::scope(|scope| {
-        let writers = counters.iter().enumerate().map(|(db, key)| {
-            let stop = &stop;
-            scope.spawn(move || count(port, db, key, stop))
-        });
-        let writers: Vec<_> = writers.collect();
-        let (source, target) = (&cluster.nodes[0], &cluster.nodes[1]);
-        assert_eq!(source.migrate_slots("0", &LAST.to_string(), target), "OK");
-        wait_long("the slots to be migrated", || {
-            let text = source.text(&["CLUSTER", "GETSLOTMIGRATIONS"]);
-            assert!(!text.contains("failed"), "{text}");
-            text.contains("success")
-        });
-        cluster.wait_until_healthy();
-        stop.store(true, Ordering::Relaxed);
-        writers
-            .into_iter()
-            .map(|writer| writer.join().unwrap())
-            .collect()
+    let (source, target) = (&cluster.nodes[0], &cluster.nodes[1]);
+    let (port, counters) = (source.port, keys_in("count", 0..=LAST, DATABASES));
+    let writers: [_; DATABASES] = std::array::from_fn(|db| {
+        let key = counters[db].clone();
+        let writer = Worker::start(move |is_running| count(port, db, &key, is_running));
+        client(port, db).wait_for_reply(&["EXISTS", &counters[db]], "1");
+        writer
     });
+    assert_eq!(source.migrate_slots("0", &LAST.to_string(), target), "OK");
+    wait_long("the slots to be migrated", || {
+        let text = source.text(&["CLUSTER", "GETSLOTMIGRATIONS"]);
+        assert!(!text.contains("failed"), "{text}");
+        text.contains("success")
+    });
+    cluster.wait_until_healthy();
+    let counted = writers.map(Worker::stop);
 
     // The migrated keys must be deleted from both the source and its replica.
     for index in [0, 3] {
@@ -114,6 +107,11 @@ fn all_databases_survive_slot_migration_and_failover() {
     wait_long("the replica to catch up", || {
         contents(&cluster.nodes[4]) == there
     });
+    for (db, key) in counters.iter().enumerate() {
+        let mut replica = client(cluster.nodes[4].port, db);
+        replica.ok(&["READONLY"]);
+        replica.wait_for_reply(&["GET", key], &counted[db].to_string());
+    }
     cluster.nodes[1].kill();
     cluster.nodes[4].wait_until_promoted();
     cluster.nodes[4].wait_for_state("ok");
@@ -123,6 +121,7 @@ fn all_databases_survive_slot_migration_and_failover() {
         assert_eq!(client.text(&["GET", &keys[2999]]), value, "database {db}");
     }
     cluster.nodes[1].restart();
+    cluster.nodes[1].wait_until_synced();
     cluster.wait_until_healthy();
     assert_eq!(contents(&cluster.nodes[1]), there);
 }
