@@ -79,6 +79,27 @@ fn private_link_changes_its_user_with_the_client() {
     });
 }
 
+/// A node takes turns between links, so one user's heavy pipeline does not delay another user.
+#[test]
+fn busy_link_delays_only_the_clients_of_the_same_user() {
+    on_both(|mut net| {
+        net.cluster.passwords.insert("batch", "same");
+        net.cluster.passwords.insert("web", "same");
+        let [job, other_job, web] = ["batch", "batch", "web"].map(|user| {
+            let client = net.connect();
+            assert_eq!(
+                net.call(client, &format!("AUTH {user} same; GET a")),
+                "OK; a"
+            );
+            client
+        });
+        assert_eq!(net.call(job, "HGET a slow"), "slow");
+        net.link(|it| it.last == "HGET a slow").is_blocked = true;
+        assert_eq!(net.call(other_job, "GET a"), "");
+        assert_eq!(net.call(web, "GET a"), "a");
+    });
+}
+
 #[test]
 fn former_password_is_refused_although_a_shared_link_has_used_it() {
     on_both(|mut net| {
