@@ -66,10 +66,12 @@ pub(crate) fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
 fn catch_up(replica: &mut Connection, primary: &mut Connection) -> io::Result<()> {
     let written = primary.info_number("replication", "master_repl_offset")?;
     poll_until(TIMEOUT, Duration::from_millis(2), || {
-        let applied = replica.info_number("replication", "slave_repl_offset");
-        (applied.ok()? >= written).then_some(())
+        match replica.info_number("replication", "slave_repl_offset") {
+            Ok(applied) => (applied >= written).then_some(Ok(())),
+            Err(error) => Some(Err(error)),
+        }
     })
-    .ok_or_else(|| io::Error::other("the replica does not catch up with its primary"))
+    .ok_or_else(|| io::Error::other("the replica does not catch up with its primary"))?
 }
 
 /// Returns a replica and its primary.
