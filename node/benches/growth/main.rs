@@ -131,7 +131,7 @@ impl Workload {
         action()?;
         let max_latency = prober.stop()?.per_mille(1000);
         std::thread::sleep(settle_time);
-        let spent = server.cpu_nanos()?.saturating_sub(before);
+        let spent = server.cpu_nanos()? - before;
         let peak_mib = server.peak_bytes()? as f64 / f64::from(1 << 20);
         Ok([spent as f64 / 1e6, peak_mib, max_latency])
     }

@@ -3,6 +3,7 @@
 
 pub(crate) mod cluster;
 pub(crate) mod comparison;
+pub(crate) mod cpu_time;
 pub(crate) mod prober;
 pub(crate) mod process;
 pub(crate) mod program;

@@ -1,44 +1,7 @@
 //! Process statistics from `/proc`.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::io;
-use std::sync::{Mutex, PoisonError};
-
-use rustix::io::Errno;
-
-/// Returns the total CPU time of a process's threads, in nanoseconds.
-///
-/// A thread that has exited counts with the time that the last call saw, so that the total never
-/// decreases.
-pub(crate) fn cpu_nanos(pid: u32) -> io::Result<u64> {
-    static SEEN: Mutex<BTreeMap<u32, BTreeMap<u32, u64>>> = Mutex::new(BTreeMap::new());
-    let mut seen = SEEN.lock().unwrap_or_else(PoisonError::into_inner);
-    let threads = seen.entry(pid).or_default();
-    threads.extend(cpu_nanos_by_thread(pid)?);
-    Ok(threads.values().sum())
-}
-
-/// Returns the CPU time in nanoseconds by thread ID. The main thread's ID equals `pid`.
-pub(crate) fn cpu_nanos_by_thread(pid: u32) -> io::Result<BTreeMap<u32, u64>> {
-    let mut threads = BTreeMap::new();
-    for task in fs::read_dir(format!("/proc/{pid}/task"))? {
-        let task = task?;
-        let text = match fs::read_to_string(task.path().join("schedstat")) {
-            // The thread has just exited.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-            Err(error) if Errno::from_io_error(&error) == Some(Errno::SRCH) => continue,
-            text => text?,
-        };
-        let id = task.file_name().to_string_lossy().parse::<u32>().ok();
-        let nanos = text
-            .split(' ')
-            .next()
-            .and_then(|word| word.parse::<u64>().ok());
-        threads.extend(id.zip(nanos));
-    }
-    Ok(threads)
-}
 
 /// Returns the ID of the calling thread.
 pub(crate) fn thread_id() -> io::Result<u32> {

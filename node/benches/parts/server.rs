@@ -7,8 +7,8 @@ use std::time::Duration;
 use shoal_resp::Frame;
 use shoal_testkit::{Connection, poll_until};
 
-use super::process;
 use super::program::Program;
+use super::{cpu_time, process};
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -106,7 +106,7 @@ impl Server {
 
     /// Returns the total CPU time of all threads, in nanoseconds.
     pub(crate) fn cpu_nanos(&self) -> io::Result<u64> {
-        process::cpu_nanos(self.pid())
+        cpu_time::nanos(self.pid())
     }
 
     /// Returns the CPU time of the process and its reaped children, in seconds.

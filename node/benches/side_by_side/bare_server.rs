@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use mio::net::{TcpListener, TcpStream};
 use mio::{Events, Interest, Poll, Token};
-use shoal_testkit::Worker;
+use shoal_testkit::{Worker, uninterrupted};
 
-use crate::parts::process;
+use crate::parts::{cpu_time, process};
 
 const LISTENER: Token = Token(usize::MAX);
 const READ_LEN: usize = 256 << 10;
@@ -38,7 +38,7 @@ impl BareServer {
             let (mut events, mut buffer) = (Events::with_capacity(256), vec![0; READ_LEN]);
             let mut clients = Vec::new();
             while is_running() {
-                poll.poll(&mut events, Some(STOP_INTERVAL))?;
+                uninterrupted(|| poll.poll(&mut events, Some(STOP_INTERVAL)))?;
                 for event in &events {
                     if event.token() == LISTENER {
                         accept(&listener, &poll, &mut clients)?;
@@ -60,8 +60,8 @@ impl BareServer {
     }
 
     pub(crate) fn cpu_nanos(&self) -> io::Result<u64> {
-        let nanos = process::cpu_nanos_by_thread(std::process::id())?.remove(&self.thread_id);
-        nanos.ok_or_else(|| io::Error::other("the bare server has stopped"))
+        let nanos = cpu_time::nanos_by_thread(std::process::id())?.remove(&self.thread_id);
+        nanos.ok_or_else(|| io::Error::other("the bare server has failed to start"))
     }
 
     pub(crate) fn stop(self) -> io::Result<()> {

@@ -63,9 +63,7 @@ impl Clients {
         self.run(time / 20)?;
         let before = clocks()?;
         let replies = self.run(time)?.replies as f64;
-        // A clock decreases if a thread exits.
-        let micros =
-            |(after, before): (u64, u64)| after.saturating_sub(before) as f64 / 1000.0 / replies;
+        let micros = |(after, before): (u64, u64)| (after - before) as f64 / 1000.0 / replies;
         Ok(clocks()?.into_iter().zip(before).map(micros).collect())
     }
 

@@ -15,7 +15,7 @@ use crate::clients::{Clients, Workload};
 use crate::load::Load;
 use crate::operations::{GET, SET};
 use crate::parts::comparison::Comparison;
-use crate::parts::{cluster, process};
+use crate::parts::{cluster, cpu_time, process};
 use crate::program::Program;
 use crate::server::Server;
 use crate::{Scale, chosen};
@@ -56,9 +56,9 @@ fn compare_speed(nodes: &[Server], scale: Scale) -> Result<(), Box<dyn Error>> {
         let metrics = Comparison::measure(&mut sides, scale.runs, |(proxy, clients)| {
             // Warm up the caches and the branch predictor, which another proxy has just used.
             clients.run(time / 20)?;
-            let before = process::cpu_nanos(proxy.server.pid())?;
+            let before = cpu_time::nanos(proxy.server.pid())?;
             let outcome = clients.run(time)?;
-            let spent = process::cpu_nanos(proxy.server.pid())? - before;
+            let spent = cpu_time::nanos(proxy.server.pid())? - before;
             let cpu = spent as f64 / 1000.0 / outcome.replies as f64;
             Ok(vec![cpu, outcome.latencies.per_mille(990)])
         })?;

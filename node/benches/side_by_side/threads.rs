@@ -13,7 +13,7 @@ use std::time::Instant;
 use crate::load::Load;
 use crate::operations::set_string;
 use crate::parts::is_training;
-use crate::parts::{median, process};
+use crate::parts::{cpu_time, median};
 use crate::prober::Prober;
 use crate::program::Program;
 use crate::server::Server;
@@ -127,13 +127,13 @@ impl Case {
         };
         let locked_before = lock_micros()?;
         let prober = Prober::start(server.port())?;
-        let (before, began) = (process::cpu_nanos_by_thread(server.pid())?, Instant::now());
+        let (before, began) = (cpu_time::nanos_by_thread(server.pid())?, Instant::now());
         let mut benchmark = Command::new("redis-benchmark");
         let ended = benchmark
             .args(args.split(' '))
             .stdout(Stdio::null())
             .status()?;
-        let (after, took) = (process::cpu_nanos_by_thread(server.pid())?, began.elapsed());
+        let (after, took) = (cpu_time::nanos_by_thread(server.pid())?, began.elapsed());
         let latencies = prober.stop()?;
         let locked = (lock_micros()? - locked_before) as f64 / commands as f64;
         if !ended.success() {
@@ -141,7 +141,7 @@ impl Case {
         }
         let micros = |thread: &u32| {
             let [before, after] = [&before, &after].map(|all| all.get(thread).unwrap_or(&0));
-            after.saturating_sub(*before) as f64 / 1000.0 / commands as f64
+            (after - before) as f64 / 1000.0 / commands as f64
         };
         Ok([
             if has_lock {

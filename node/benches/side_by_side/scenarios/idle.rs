@@ -27,7 +27,7 @@ pub(super) const IN_A_CLUSTER: Scenario = Scenario {
         thread::sleep(TIME.mul_f64(scale.time));
         let (after, took) = (spent()?, began.elapsed().as_secs_f64());
         let costs = before.iter().zip(&after);
-        let costs = costs.map(|(before, after)| after.saturating_sub(*before) as f64 / 1e6 / took);
+        let costs = costs.map(|(before, after)| (after - before) as f64 / 1e6 / took);
         let (primaries, replicas) = (costs.clone().take(shards), costs.skip(shards));
         Ok(vec![median(primaries), median(replicas)])
     },

@@ -18,7 +18,7 @@ use super::{Measured, Scenario, filled, short_strings};
 use crate::Scale;
 use crate::load::Load;
 use crate::operations::OPERATIONS;
-use crate::parts::{cluster, process};
+use crate::parts::{cluster, cpu_time, process};
 use crate::program::Program;
 
 /// The write rate of a full run, per second.
@@ -116,7 +116,7 @@ fn follow(program: Program, scale: Scale) -> Measured {
     })?;
 
     let (ready, pid) = (Instant::now(), import.child.id());
-    let (cpu_before, mut lag) = (process::cpu_nanos(pid)?, 0);
+    let (cpu_before, mut lag) = (cpu_time::nanos(pid)?, 0);
     let writes = write_until(&mut load, rate, || {
         for (_, event) in import.events.try_iter() {
             lag = lag.max(event["lag_bytes"].as_u64().unwrap_or(0));
@@ -124,7 +124,7 @@ fn follow(program: Program, scale: Scale) -> Measured {
         Ok(ready.elapsed().as_secs_f64() >= SECONDS * scale.time)
     })?;
     let stopped = Instant::now();
-    let (cpu, peak) = (process::cpu_nanos(pid)?, process::peak_bytes(pid)?);
+    let (cpu, peak) = (cpu_time::nanos(pid)?, process::peak_bytes(pid)?);
     let input = import.child.stdin.as_mut();
     input.ok_or("the import has no input")?.write_all(b"\n")?;
     let switched = import.wait_for("switch")?;
