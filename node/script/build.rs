@@ -18,6 +18,9 @@ fn main() {
     // `lua_src` accepts extra compiler flags only through the environment.
     let cflags = format!("CFLAGS_{target}");
     prepend_env(&cflags, " ", "-DLUA_USER_H=\"shoal.h\"");
+    // Lua computes with any `int` that a script supplies, and checks for overflow afterwards, as in
+    // `unpack`. The optimizer removes such checks unless signed overflow is defined to wrap.
+    prepend_env(&cflags, " ", "-fwrapv");
     if env::var("CARGO_CFG_SANITIZE").is_ok_and(|sanitizers| sanitizers.contains("address")) {
         // Rust code that misuses the Lua stack causes invalid accesses only within Lua's C code.
         prepend_env(&cflags, " ", "-fsanitize=address -DLUA_USE_APICHECK");

@@ -9,7 +9,7 @@ local native, lua = ...
 local error, type, tostring, select = lua.error, lua.type, lua.tostring, lua.select
 local rawget, rawset, next, pairs = lua.rawget, lua.rawset, lua.next, lua.pairs
 local setmetatable, getmetatable = lua.setmetatable, lua.getmetatable
-local setfenv, xpcall, pcall, unpack = lua.setfenv, lua.xpcall, lua.pcall, lua.unpack
+local setfenv, xpcall, pcall = lua.setfenv, lua.xpcall, lua.pcall
 local loadstring, collectgarbage, tonumber = lua.loadstring, lua.collectgarbage, lua.tonumber
 local resume = lua.coroutine.resume
 local find, match, gmatch, gsub = lua.string.find, lua.string.match, lua.string.gmatch, lua.string.gsub
@@ -114,7 +114,8 @@ end
 ----------------------------------------------------------------------------------- guards of base functions
 
 for _, name in next, {
-    'assert', 'error', 'gcinfo', 'getfenv', 'ipairs', 'rawequal', 'select', 'tonumber', 'tostring', 'type', '_VERSION',
+    'assert', 'error', 'gcinfo', 'getfenv', 'ipairs', 'rawequal', 'select', 'tonumber', 'tostring', 'type',
+    'unpack', '_VERSION',
 } do
     globals[name] = lua[name]
 end
@@ -182,20 +183,6 @@ function globals.pairs(...)
         t = copy(real_table[t])
     end
     return next, t, nil
-end
-
-function globals.unpack(...)
-    local t, first, last = ...
-    if type(t) ~= 'table' then
-        wrong_type(1, 'unpack', 'table', ...)
-    end
-    local from, to = not first and 1 or tonumber(first), not last and #t or tonumber(last)
-    -- Limit the range here, because the element count could overflow inside Lua's own `unpack`.
-    if from and to and not (to - from < 8000) then
-        error('too many results to unpack', 2)
-    end
-    -- Pass the original arguments only, because each extra one reduces the stack space for results.
-    return unpack(...)
 end
 
 -- Scripts may not change the environment of the thread (level 0) or of a shared function.

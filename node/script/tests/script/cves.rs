@@ -198,9 +198,13 @@ fn unpack_with_huge_range_returns_error_cve_2025_46817() {
     for range in [
         "0, 2147483647",
         "-2147483648, 2147483647",
-        "1, 1e308",
         "0/0, 2147483647",
-        "-1e308, 1",
+        // These ranges are huge only after their conversion to `int`.
+        "2^32, 2^31 - 1",
+        "2^31, 2^31 - 1",
+        "2^53, '2147483647'",
+        "0, -2^31 - 1",
+        "2^31",
     ] {
         fails(
             &format!("return {{unpack({{1, 2, 3}}, {range})}}"),

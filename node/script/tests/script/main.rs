@@ -9,4 +9,5 @@ mod hooks;
 mod libraries;
 mod long_strings;
 mod numbers;
+mod overflows;
 mod sandbox;
