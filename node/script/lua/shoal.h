@@ -9,7 +9,7 @@
  */
 #define MINSTRTABSIZE 1024
 
-#if defined(lstring_c) || defined(lvm_c)
+#if defined(lstring_c) || defined(ltablib_c) || defined(lvm_c)
 /* Lua's internal headers need these types, which lua.h defines only after this point. */
 typedef LUA_NUMBER lua_Number;
 typedef struct lua_Debug lua_Debug;
@@ -38,6 +38,10 @@ __attribute__((cold, noinline)) static void traceexec(lua_State *, const Instruc
 
 #if defined(lobject_c) || defined(lstrlib_c) || defined(lvm_c)
 #include "shoal_numbers.h"
+#endif
+
+#ifdef ltablib_c
+#include "shoal_steps.h"
 #endif
 
 /* Keeps `pcall` and `xpcall` from failing Lua's API checks, which debug builds enable.

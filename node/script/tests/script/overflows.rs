@@ -1,6 +1,7 @@
 //! The results of calls whose numbers overflow an `int`, or ask for billions of steps.
 
-use crate::common::replies;
+use crate::common::{Host, replies, run_with};
+use shoal_script::Scripts;
 
 #[test]
 fn unpack_truncates_its_range_to_32_bits() {
@@ -10,4 +11,42 @@ fn unpack_truncates_its_range_to_32_bits() {
         "local last = 2^31 - 1 return {unpack({[last] = 7}, last, last)}",
         "*1|:7|",
     );
+}
+
+/// Returns the constructor of a table with `exponent + 1` entries and the length `2^exponent`.
+fn sparse_table(exponent: u32) -> String {
+    let entries: String = (0..=exponent).map(|it| format!("[2^{it}] = 1,")).collect();
+    format!("{{{entries}}}")
+}
+
+#[test]
+fn long_loop_in_table_library_can_be_killed() {
+    let mut scripts = Scripts::new("7.2.4");
+    for call in [
+        "table.insert({}, -2^20, 1)",
+        "table.insert(t, 1, 1)",
+        "table.remove(t, 1)",
+        "table.sort(t, rawequal)",
+        "table.foreachi(t, math.randomseed)",
+        "pcall(table.remove, t, 1)",
+        "coroutine.wrap(function() table.remove(t, 1) end)()",
+    ] {
+        let script = format!("local t = {} {call}", sparse_table(20));
+        let reply = run_with(&mut scripts, &mut Host::killing_after(1), &script);
+        assert!(reply.contains("Script killed"), "{call}: {reply}");
+    }
+}
+
+#[test]
+fn table_function_continues_after_a_pause() {
+    let script = "local t = {} for i = 1, 5000 do t[i] = i * 7 % 5000 end
+        table.sort(t)
+        local text = table.concat(t, ' ')
+        for _ = 1, 100 do assert(table.concat(t, ' ') == text) end
+        table.insert(t, -1e6, 7)
+        return {t[-1e6], t[2], t[5001]}";
+    let mut host = Host::killing_after(100);
+    let reply = run_with(&mut Scripts::new("7.2.4"), &mut host, script);
+    assert_eq!(reply, "*3|:7|:0|:4999|");
+    assert!(host.pauses >= 15, "{}", host.pauses);
 }
