@@ -40,6 +40,10 @@ __attribute__((cold, noinline)) static void traceexec(lua_State *, const Instruc
 #include "shoal_numbers.h"
 #endif
 
+#ifdef lstrlib_c
+#include "shoal_repeat.h"
+#endif
+
 #ifdef ltablib_c
 #include "shoal_steps.h"
 #endif

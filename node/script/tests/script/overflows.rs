@@ -1,6 +1,6 @@
 //! The results of calls whose numbers overflow an `int`, or ask for billions of steps.
 
-use crate::common::{Host, replies, run_with};
+use crate::common::{Host, fails, replies, run_with};
 use shoal_script::Scripts;
 
 #[test]
@@ -49,4 +49,27 @@ fn table_function_continues_after_a_pause() {
     let reply = run_with(&mut Scripts::new("7.2.4"), &mut host, script);
     assert_eq!(reply, "*3|:7|:0|:4999|");
     assert!(host.pauses >= 15, "{}", host.pauses);
+}
+
+#[test]
+fn string_rep_equals_repeated_concatenation() {
+    replies(
+        r"for _, part in ipairs({'', 'a\0c', 1.5, ('x'):rep(127) .. 'y'}) do
+              local expected = ''
+              for count = 0, 130 do
+                  assert(string.rep(part, count) == expected, count)
+                  expected = expected .. part
+              end
+          end return 1",
+        ":1|",
+    );
+    fails("('x'):rep()", "bad argument #1 to 'rep' (number expected");
+}
+
+#[test]
+fn string_rep_truncates_its_count_to_32_bits() {
+    for arguments in ["'', 2^31 - 1", "'x', -2^31", "'x', 2^31", "'x', 1/0"] {
+        replies(&format!("return #string.rep({arguments})"), ":0|");
+    }
+    replies("return string.rep('ab', 2^32 + 2)", "$4|abab|");
 }
