@@ -73,3 +73,18 @@ fn string_rep_truncates_its_count_to_32_bits() {
     }
     replies("return string.rep('ab', 2^32 + 2)", "$4|abab|");
 }
+
+#[test]
+fn cjson_refuses_a_huge_sparse_array_with_any_settings() {
+    let sparse = sparse_table(29);
+    for script in [
+        "cjson.encode_sparse_array(false, 0) cjson.encode({[2^31 - 1] = 1})",
+        "cjson.encode_sparse_array(true, 2, 2^31 - 1) cjson.encode({[2^31 - 1] = 1})",
+        &format!("cjson.encode(setmetatable({sparse}, {{__is_cjson_array = true}}))"),
+    ] {
+        let mut scripts = Scripts::new("7.2.4");
+        scripts.limit_memory(1 << 20);
+        let reply = run_with(&mut scripts, &mut Host::default(), script);
+        assert!(reply.contains("excessively sparse"), "{script}: {reply}");
+    }
+}

@@ -5,11 +5,15 @@ use super::settings::{Invalid, Settings};
 use crate::engine::libs::arguments::fail;
 use crate::engine::memory::is_oversized;
 use crate::engine::numbers::push_general;
-use crate::engine::stack::{Failure, Item, Outcome, Stack};
+use crate::engine::stack::{Failure, Item, Outcome, Stack, TABLE_LEN_MAX};
 
 /// Hard limit on nesting, regardless of `encode_max_depth`, because the encoder is recursive. Each
 /// level also takes two of the 8000 values that fit on the Lua stack.
 const DEPTH_MAX: i64 = 1_000;
+
+/// Hard limit on the length of an array, regardless of `encode_sparse_array`, because each gap is
+/// written as `null`. The array part and the hash part of a table cannot hold more entries.
+const ARRAY_LEN_MAX: i32 = 2 * TABLE_LEN_MAX as i32;
 
 /// Whether each byte needs an escape sequence in a string.
 static IS_ESCAPED: [bool; 256] = {
@@ -103,6 +107,9 @@ impl Writer {
     }
 
     fn array(&mut self, stack: &mut Stack, len: i32, depth: i64) -> Outcome {
+        if len > ARRAY_LEN_MAX {
+            return Err(refuse("table", "excessively sparse array"));
+        }
         self.out.push(b'[');
         for index in 1..=len {
             if index > 1 {
