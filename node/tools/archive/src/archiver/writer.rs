@@ -189,7 +189,7 @@ impl TrackWriter {
         self.state.clone()
     }
 
-    /// Starts the writes of the next index.
+    /// Starts a new series of segments at the current offset, for the next index.
     pub(super) fn begin(&mut self, uploads: &Uploads) {
         (self.state.writes, self.state.start) = (uploads.new_series(), self.state.end.offset.0);
     }
