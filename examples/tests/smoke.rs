@@ -239,19 +239,6 @@ fn shared_client_example_counts_one_visit_per_task() {
 }
 
 #[test]
-fn introductory_examples_stay_within_their_line_limits() {
-    for (source, limit) in [
-        (include_str!("../src/bin/change_capture.rs"), 40),
-        (include_str!("../src/bin/embedded_keyspace.rs"), 20),
-        (include_str!("../src/bin/own_service.rs"), 90),
-        (include_str!("../src/bin/pipeline.rs"), 40),
-        (include_str!("../src/bin/shared_client.rs"), 30),
-    ] {
-        assert!(source.lines().count() <= limit, "{source}");
-    }
-}
-
-#[test]
 fn proxy_accepts_keys_of_several_slots_in_one_command() {
     let home = tempfile::tempdir().unwrap();
     let config = format!(

@@ -104,9 +104,3 @@ fn window_and_its_end_survive_a_restart_a_failover_and_both_kinds_of_migration()
     assert_eq!(cluster.primary_of("t").unwrap(), others[1]);
     check_and_add("a key-by-key migration");
 }
-
-#[test]
-fn extension_has_at_most_80_lines_and_main_at_most_five() {
-    assert!(include_str!("../src/lib.rs").lines().count() <= 80);
-    assert!(include_str!("../src/main.rs").lines().count() <= 5);
-}

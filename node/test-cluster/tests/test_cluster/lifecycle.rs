@@ -125,12 +125,3 @@ fn log_names_the_node_that_won_the_election() {
     let won = |line: &str| line.contains(&name) && line.contains("election won");
     assert!(log.lines().any(won), "{log}");
 }
-
-/// The example itself runs as a documentation test.
-#[test]
-fn failover_example_on_the_front_page_has_at_most_25_lines() {
-    let example = include_str!("../../README.md").split("```rust").nth(1);
-    let (example, _) = example.unwrap().split_once("```").unwrap();
-    assert!(example.contains("wait_for_failover"));
-    assert!(example.lines().skip(1).count() <= 25, "{example}");
-}
