@@ -1,5 +1,6 @@
 //! The parts of `shoal-testkit`, and the helpers that need the `shoal` binary or a cluster.
 
+pub(crate) mod application_user;
 pub(crate) mod cli;
 pub(crate) mod cluster;
 pub(crate) mod dataset;

@@ -1,5 +1,6 @@
 //! The proxy, on the `proxy-port` of a node and as `shoal proxy`.
 
+mod application_user;
 mod commands;
 mod differential;
 mod driver;

@@ -1,4 +1,5 @@
-//! Runs the job queues and Django's cache in `examples` through the proxy.
+//! Runs the job queues and Django's cache in `examples` through the proxy, with the permissions
+//! that the manual recommends for applications.
 
 use std::io::Write;
 use std::os::unix::process::CommandExt;
@@ -10,6 +11,7 @@ use tempfile::NamedTempFile;
 
 use super::driver::lone_node;
 use super::{Place, Proxied, check, connect};
+use crate::harness::application_user::{self, ALL_NAMES, own_database};
 use crate::harness::cluster::{AGREEMENT_TIMEOUT, Cluster, Node, run_to_end, wait_long};
 use crate::harness::javascript::javascript;
 use crate::harness::{Process, expect_success, free_port, python, require, run, run_shoal, tool};
@@ -47,7 +49,10 @@ fn sidekiq_example() -> Command {
     command
 }
 
-fn run_recipe(mut command: Command, port: u16) {
+fn run_recipe(mut command: Command, nodes: &[Node], port: u16) {
+    for node in nodes {
+        application_user::restrict_default(node.client());
+    }
     command.arg(port.to_string());
     let output = expect_success(run_to_end(command));
     assert_contains!(output, "The squares add up to 2470.");
@@ -65,7 +70,8 @@ struct Application {
 impl Application {
     fn start(mut command: Command, port: u16, database: u8) -> Self {
         let log = NamedTempFile::new().unwrap();
-        command.args([&format!("redis://127.0.0.1:{port}/{database}"), "-"]);
+        let url = format!("redis://app:app-secret@127.0.0.1:{port}/{database}");
+        command.args([&url, "-"]);
         command.stderr(log.reopen().unwrap()).process_group(0);
         let mut process = Process::piped(&mut command);
         Self {
@@ -122,8 +128,8 @@ fn shard_of_slot(cluster: &Cluster, slot: u16) -> (usize, usize) {
 }
 
 /// Starts three managed shards with one replica each, and returns them with the `proxy-port` of the
-/// last shard's replica.
-fn managed_cluster(lines: &[&str]) -> (Cluster, u16) {
+/// last shard's replica. The user `app` gets `rules` in addition to those of the manual.
+fn managed_cluster(lines: &[&str], rules: &str) -> (Cluster, u16) {
     let nodes = founded(6, &[lines, &["cluster-unsharded-databases 1-15"]].concat());
     let (mut cluster, port) = (Cluster { nodes }, free_port());
     // The founding decides the roles, and `proxy-port` is immutable.
@@ -138,13 +144,17 @@ fn managed_cluster(lines: &[&str]) -> (Cluster, u16) {
     wait_long("the proxy to serve", || {
         connect(port).try_text(&["DBSIZE"]).as_deref() == Some("0")
     });
+    application_user::create(&mut connect(port).long_timeout(), "app", rules);
+    for node in &cluster.nodes {
+        node.client().wait_for_text(&["ACL", "USERS"], "app");
+    }
     (cluster, port)
 }
 
 /// Runs an example in database 1 through a rebalance, a manual failover and a crash of the primary.
 /// While idle, the example has `blocked_clients` connections in a blocking command.
 fn check_on_unsharded_database(command: Command, blocked_clients: u64) {
-    let (mut cluster, port) = managed_cluster(&[]);
+    let (mut cluster, port) = managed_cluster(&[], &own_database());
     // A rebalance takes the highest slots of the largest shard, so it will return these.
     let (first, last) = ((SLOT - 32).to_string(), (SLOT + 32).to_string());
     let (primary, replica) = shard_of_slot(&cluster, SLOT);
@@ -170,6 +180,11 @@ fn check_on_unsharded_database(command: Command, blocked_clients: u64) {
     });
     let (primary, replica) = (replica, primary);
     assert_eq!(shard_of_slot(&cluster, SLOT), (primary, replica));
+
+    // A library may ignore a denial, and silently lose a feature.
+    for node in nodes {
+        assert_eq!(node.text(&["ACL", "LOG"]), "");
+    }
 
     // A crash may lose unreplicated writes, and closes a client whose write is in flight. Neither
     // is under test, so the primary crashes while the workers wait and the replica is up to date.
@@ -225,7 +240,7 @@ fn django_cache_on_unsharded_database_survives_rebalance_and_failovers() {
 #[ignore = "needs Python with redis and django"]
 fn django_cache_with_split_transactions_spreads_over_all_shards() {
     let command = python_example("redis, django", "python/django_cache.py");
-    let (cluster, port) = managed_cluster(&["proxy-transactions split"]);
+    let (cluster, port) = managed_cluster(&["proxy-transactions split"], ALL_NAMES);
     let mut application = Application::start(command, port, 0);
     // The second round deletes the entries of the first.
     application.check_round();
@@ -247,7 +262,7 @@ fn django_cache_with_split_transactions_spreads_over_all_shards() {
 fn celery_runs_jobs_on_three_shards() {
     let command = python_example("redis, celery", "python/celery_jobs.py");
     let proxied = Proxied::start(Place::Node, &[]);
-    run_recipe(command, proxied.port);
+    run_recipe(command, &proxied.cluster.nodes, proxied.port);
 }
 
 #[test]
@@ -255,13 +270,13 @@ fn celery_runs_jobs_on_three_shards() {
 fn bullmq_runs_jobs_on_three_shards() {
     let command = bullmq_example();
     let proxied = Proxied::start(Place::Node, &[]);
-    run_recipe(command, proxied.port);
+    run_recipe(command, &proxied.cluster.nodes, proxied.port);
 }
 
 #[test]
 #[ignore = "needs Python with rq"]
 fn rq_runs_jobs_on_one_shard_with_cross_slot_keys() {
     let command = python_example("rq", "python/rq_jobs.py");
-    let (_node, port) = lone_node(&["cluster-allow-cross-slot-keys yes"]);
-    run_recipe(command, port);
+    let (node, port) = lone_node(&["cluster-allow-cross-slot-keys yes"]);
+    run_recipe(command, &[node], port);
 }
