@@ -1,27 +1,43 @@
 //! Files written by earlier releases load completely.
 //!
-//! Each directory in `tests/data/releases` was written by the commit in its name. It has keys of
+//! Each commit in `tests/data/releases/list.txt` wrote the directory of its name. That has keys of
 //! every type in both the base and the incremental AOF, the same keys in an RDB file, a function
 //! library, an ACL file, `nodes.conf` and a rewritten `redis.conf`.
 //!
 //! `55b13e9a` also has a node with synchronous replication after a clean shutdown (`sync`), a backup of
 //! that node (`backup`), and a snapshot from the middle of a slot import (`importing.rdb`).
 //!
+//! From `293feb2c` on, the script `write` beside the list creates the samples. They include a managed
+//! shard of three nodes with read leases and the values of extensions (`managed`), and its `backup`.
+//! From `40ea5f79` on, that shard has an unsharded database and an `archive`, and `set-aside` has the
+//! keys of the RDB file.
+//!
 //! `backup-with-settings` is a backup of a standalone server with ACL users and options.
 //!
 //! `unsharded` has the `nodes.conf` of a cluster with unsharded databases. The tests of `shoal-gossip`
 //! load it.
 
+#[cfg(all(feature = "bloom", feature = "json"))]
+mod managed;
+
 use std::path::{Path, PathBuf};
 
-use crate::harness::{Server, output_text, run, shoal};
+use crate::harness::{Server, expect_success, output_text, run, run_shoal, shoal};
 
-/// Each release, and its reply to `DEBUG DIGEST`.
-const RELEASES: [(&str, &str); 3] = [
-    ("76a73b5", "66c0ec44e94465789704607b1dbdca98f9b3d99a"),
-    ("a8c3af3b", "03f6868d071f19382df90f97f879c86496bb9fc2"),
-    ("55b13e9a", "03f6868d071f19382df90f97f879c86496bb9fc2"),
-];
+/// The reply to `DEBUG DIGEST` of the first release, which lacks field expiry and databases.
+const FIRST_DIGEST: &str = "66c0ec44e94465789704607b1dbdca98f9b3d99a";
+/// The reply to `DEBUG DIGEST` of all later releases.
+const DIGEST: &str = "03f6868d071f19382df90f97f879c86496bb9fc2";
+
+/// Returns the release `first` and all later ones.
+fn releases_from(first: &str) -> Vec<&'static str> {
+    let lines = include_str!("../data/releases/list.txt").lines();
+    let rows = lines.filter(|line| !line.starts_with('#'));
+    let commits = rows.filter_map(|row| row.split_whitespace().next());
+    let releases = Vec::from_iter(commits.skip_while(|commit| *commit != first));
+    assert!(!releases.is_empty(), "{first} is not in list.txt");
+    releases
+}
 
 fn files_of(release: &str) -> PathBuf {
     let releases = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/releases");
@@ -30,7 +46,8 @@ fn files_of(release: &str) -> PathBuf {
 
 #[test]
 fn data_and_config_files_written_by_earlier_releases_load_completely() {
-    for (release, digest) in RELEASES {
+    for release in releases_from("76a73b5") {
+        let is_first = release == "76a73b5";
         let files = files_of(release);
         let nodes_conf = std::fs::read_to_string(files.join("nodes.conf")).unwrap();
         for appendonly in ["yes", "no"] {
@@ -46,12 +63,12 @@ fn data_and_config_files_written_by_earlier_releases_load_completely() {
             };
             expect("CLUSTER MYID", &nodes_conf[..40]);
             expect("CONFIG GET maxmemory", "maxmemory 104857600");
-            expect("DEBUG DIGEST", digest);
+            expect("DEBUG DIGEST", if is_first { FIRST_DIGEST } else { DIGEST });
             expect("FCALL answer 0", "42");
             for tag in ["base", "incr"] {
                 expect(&format!("PEXPIRETIME {{{tag}}}ttl"), "4102444800000");
                 expect(&format!("XPENDING {{{tag}}}stream g"), "2 1-1 2-1 c 2");
-                if release != "76a73b5" {
+                if !is_first {
                     let command = format!("HPEXPIRETIME {{{tag}}}hash:large FIELDS 1 m0");
                     expect(&command, "4102444800000");
                 }
@@ -107,4 +124,18 @@ fn unfinished_import_of_an_earlier_release_loses_only_its_copies() {
     let mut client = server.client();
     client.wait_for_reply(&["GET", "b"], "own");
     client.wait_for_reply(&["KEYS", "*"], "b");
+}
+
+#[test]
+fn set_aside_files_of_earlier_releases_are_listed_and_import_completely() {
+    for release in releases_from("40ea5f79") {
+        let files = files_of(release).join("set-aside");
+        let server = Server::start_on(&shoal(), &["--enable-debug-command", "yes"], &files);
+        let mut client = server.client();
+        client.wait_for_text(&["INFO", "persistence"], "set_aside_files:1");
+        let file = client.info("set_aside_file0");
+        expect_success(run_shoal(&["import", &file, &server.address(), "--yes"]));
+        assert_eq!(client.text(&["DEBUG", "DIGEST"]), DIGEST, "{release}");
+        assert_eq!(client.text(&["FCALL", "answer", "0"]), "42", "{release}");
+    }
 }
