@@ -238,6 +238,9 @@ local function load(text, name)
         return nil, 'chunk has too many bytes'
     elseif find(text, '^\27') then
         return nil, chunk_name(name) .. ":1: unexpected symbol near 'char(27)'"
+    elseif type(name) ~= 'string' and type(name) ~= 'number' then
+        -- Raise the argument error before the GC is stopped.
+        loadstring(text, name)
     end
     collectgarbage('stop')
     local loaded, message = loadstring(text, name)

@@ -288,3 +288,13 @@ fn complex_patterns_do_not_overflow_stack() {
         ":2|",
     );
 }
+
+#[test]
+fn loadstring_with_invalid_name_leaves_the_garbage_collector_running() {
+    replies(
+        "assert(not pcall(loadstring, '', {})) local before = collectgarbage('count') \
+         for i = 1, 200000 do local garbage = {i} end \
+         return collectgarbage('count') - before < 8000",
+        ":1|",
+    );
+}
