@@ -97,6 +97,13 @@ impl MemoryDisk {
             .map(|content| content.bytes.as_slice())
     }
 
+    /// Returns what [`Self::crash`] would leave of a file, or `None` if it would not exist.
+    #[must_use]
+    pub fn durable_file(&self, path: &str) -> Option<&[u8]> {
+        let content = self.contents.get(self.synced_names.get(path)?)?;
+        content.bytes.get(..content.synced)
+    }
+
     /// Creates or replaces a file, as if it had been written and synced.
     pub fn put(&mut self, path: &str, bytes: &[u8]) {
         let inode = self.create(path);
