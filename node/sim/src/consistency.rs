@@ -1,13 +1,12 @@
 //! The checks of the nodes' data that scenarios and randomized runs share.
 
 use core::time::Duration;
-use std::collections::BTreeSet;
 
 use shoal_resp::Frame;
 use shoal_simnet::HostId;
-use shoal_slots::Slot;
 
 use crate::clients::Group;
+use crate::contents::Contents;
 use crate::world::{SimError, World};
 
 /// The maximum wait for the replicas to catch up.
@@ -20,34 +19,20 @@ pub(crate) fn check_convergence(world: &mut World) -> Result<(), SimError> {
             && it.running_hosts().all(|host| it.is_in_sync(host))
             && it.replicas_caught_up()
     })?;
-    for (replica, primary) in world.replicas() {
-        if world.digest_of(replica) != world.digest_of(primary) {
+    for (replica, primary) in Vec::from_iter(world.replicas()) {
+        if let Some(difference) = compare(world, [replica, primary]) {
             return Err(SimError::Wrong(format!(
-                "replica {replica} has different data from its primary {primary}: {:?}",
-                different_keys(world, [replica, primary])
+                "replica {replica} has different data from its primary {primary}: {difference}"
             )));
         }
     }
     Ok(())
 }
 
-pub(crate) fn different_keys(world: &World, hosts: [HostId; 2]) -> BTreeSet<String> {
-    let [one, other] = hosts.map(|host| {
-        let mut digests = BTreeSet::new();
-        let Some(keyspace) = world.data(host).map(|it| it.keyspace()) else {
-            return digests;
-        };
-        for db in 0..keyspace.database_count() {
-            for key in Slot::all().flat_map(|slot| keyspace.keys_of(db, slot, usize::MAX)) {
-                let name = format!("{} in database {db}", key.escape_ascii());
-                digests.insert((name, keyspace.digest_value(db, &key)));
-            }
-        }
-        digests
-    });
-    one.symmetric_difference(&other)
-        .map(|(name, _)| name.clone())
-        .collect()
+/// Describes the first difference between the data of two nodes.
+pub(crate) fn compare(world: &mut World, hosts: [HostId; 2]) -> Option<String> {
+    let [one, other] = hosts.map(|host| Contents::read(world, host));
+    one.difference(&other)
 }
 
 /// Parses the reply to a read of a key group, and returns the sequence number of the last write.

@@ -11,7 +11,7 @@
 
 // `tests/sim` has the workspace's multi-node tests in virtual time: elections, slot migration,
 // shutdown, and `CLUSTER` replies compared with captures from Redis 7.2. To run the tests of one
-// file, name its module: `cargo test -p shoal-sim --test sim slot_migration::`.
+// file, name its module: `cargo test --workspace --test sim slot_migration::`.
 //
 // Each module imports only from the rows below it:
 //
@@ -22,6 +22,7 @@
 // harness                            randomized runs
 // archive proxy                      the drivers of archive tasks and of proxies
 // consistency outcome                checks of the data, and the result of a run
+// contents                           the description of stored data
 // world                              the event loop
 // clients                            clients on the simulated network
 // node check                         a machine with its driver, and the invariants
@@ -36,6 +37,7 @@ mod check;
 mod clients;
 mod compat;
 mod consistency;
+mod contents;
 mod disk;
 mod draw;
 #[cfg(feature = "harness")]

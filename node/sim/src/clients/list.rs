@@ -16,8 +16,9 @@ pub(crate) struct List {
     pub(crate) deposed: Option<HostId>,
     history: LogHistory,
     last_entry: u64,
-    /// Each acknowledged entry, with the length of the list that its reply reported.
-    acknowledged: Vec<(u64, usize)>,
+    /// Each acknowledged entry, with the length of the list that its reply reported, and the times
+    /// of its request and its reply.
+    acknowledged: Vec<(u64, usize, [Duration; 2])>,
     /// The number of reads that were allowed to be stale.
     pub(crate) stale_reads: u64,
     /// The first reply of an unexpected type.
@@ -59,7 +60,7 @@ impl List {
         answered: Duration,
     ) {
         match length.as_integer().and_then(|it| it.try_into().ok()) {
-            Some(length @ 1..) => self.acknowledged.push((entry, length)),
+            Some(length @ 1..) => self.acknowledged.push((entry, length, [sent, answered])),
             _ => self.reject(length),
         }
         self.history.append(entry, sent, Some(answered));
@@ -92,13 +93,14 @@ impl List {
     }
 
     /// Returns the acknowledged entries that `reply`, the complete list, does not have at the index
-    /// that their append reported.
-    pub(crate) fn lost(&self, reply: &Frame) -> impl Iterator<Item = u64> {
+    /// that their append reported. Each comes with the times of its request and its reply.
+    pub(crate) fn lost(&self, reply: &Frame) -> impl Iterator<Item = (u64, [Duration; 2])> {
         let items = reply.as_items().unwrap_or_default();
-        let is_lost =
-            |(entry, length): &&(u64, usize)| items.get(length - 1).map(number) != Some(*entry);
-        let lost = self.acknowledged.iter().filter(is_lost);
-        lost.map(|(entry, _)| *entry)
+        self.acknowledged
+            .iter()
+            .filter_map(|&(entry, length, times)| {
+                (items.get(length - 1).map(number) != Some(entry)).then_some((entry, times))
+            })
     }
 
     /// Checks that no client has received an unexpected reply.

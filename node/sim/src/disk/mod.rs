@@ -61,6 +61,8 @@ pub(crate) struct Disk {
     pub(crate) changes: u64,
     /// The number of operations that have removed, replaced or shortened a file, including crashes.
     pub(crate) replacements: u64,
+    /// The number of syncs of files other than nodes.conf.
+    pub(crate) syncs: u64,
     /// The limit for the total size of the files. nodes.conf and the files of the manager always
     /// fit, because a node reserves space for them.
     pub(crate) capacity: Option<usize>,
@@ -213,6 +215,7 @@ impl Disk {
                 | DiskOperation::Truncate { .. }
                 | DiskOperation::SetLen { .. }
         ));
+        self.syncs += u64::from(matches!(operation, DiskOperation::Sync { .. }));
         let used = || self.files().iter().map(|(_, len)| len).sum();
         let capacity = self.capacity.filter(|_| request.ticket != MANAGER_TICKET);
         let mut full = capacity.map(|it| DiskFault::Full {
@@ -322,6 +325,16 @@ impl Disk {
 
     pub(crate) fn file(&self, path: &str) -> Option<&[u8]> {
         self.files.file(path)
+    }
+
+    /// Returns the part of a file that survives every kind of crash.
+    pub(crate) fn durable_file(&self, path: &str) -> Option<&[u8]> {
+        self.files.file(path).and(self.files.durable_file(path))
+    }
+
+    pub(crate) fn put_file(&mut self, path: &str, bytes: &[u8]) {
+        self.replacements += 1;
+        self.files.put(path, bytes);
     }
 
     /// Deletes a file, and syncs the disk so that a power failure cannot bring the file back.

@@ -8,8 +8,8 @@ use shoal_slots::{ClusterState, Slot};
 
 use super::cluster::{Cluster, Removed, TAGS, TIMEOUT};
 use super::generator;
-use crate::consistency::different_keys;
-use crate::world::SimError;
+use crate::consistency::compare;
+use crate::world::{SimError, World};
 
 /// The memory in bytes that an idle node may keep beyond its baseline, in pools and statistics.
 const MEMORY_SLACK: u64 = 16 * 1024;
@@ -29,7 +29,7 @@ const IDLE_FIELDS: [&str; 8] = [
 
 /// Checks that nodes with the same replication ID and offset have the same data, and records which
 /// nodes are members. Skips nodes that are loading, or too busy to reply.
-pub(super) fn check_digests(cluster: &mut Cluster) -> Result<(), SimError> {
+pub(super) fn check_copies(cluster: &mut Cluster) -> Result<(), SimError> {
     let mut positions = BTreeMap::new();
     for host in cluster.hosts() {
         let world = &mut cluster.world;
@@ -55,10 +55,10 @@ pub(super) fn check_digests(cluster: &mut Cluster) -> Result<(), SimError> {
             continue;
         }
         if let Some(other) = positions.insert((id, offset.clone()), host) {
+            let difference = compare(world, [host, other]);
             ensure!(
-                world.digest_of(host) == world.digest_of(other),
-                "{host} and {other} have different data at offset {offset} of one history: {:?}",
-                different_keys(world, [host, other])
+                difference.is_none(),
+                "{host} and {other} have different data at offset {offset} of one history: {difference:?}"
             );
         }
         if state.is_some_and(|it| it == "member" || it == "ok" && world.owns_slots(host)) {
@@ -66,6 +66,20 @@ pub(super) fn check_digests(cluster: &mut Cluster) -> Result<(), SimError> {
         }
     }
     Ok(())
+}
+
+/// Returns whether a node has an AOF, and needs no rewrite to complete it.
+pub(super) fn has_complete_aof(world: &mut World, host: HostId) -> bool {
+    let replies = world.send_commands(host, &[&["INFO", "persistence"]]);
+    let info = replies.first().and_then(|it| it.as_bytes());
+    let info = String::from_utf8_lossy(info.unwrap_or_default());
+    let fields = [
+        "aof_enabled:1",
+        "aof_rewrite_in_progress:0",
+        "aof_rewrite_scheduled:0",
+        "aof_last_bgrewrite_status:ok",
+    ];
+    fields.iter().all(|it| info.contains(it))
 }
 
 /// Checks that no failover has left a settled shard with two primaries that own different slots.
@@ -139,15 +153,20 @@ pub(super) fn find_unexecuted_commands(cluster: &mut Cluster) -> Result<(), SimE
     Ok(())
 }
 
-/// Returns the memory of a node that has had no clients and no keys yet.
-pub(super) fn memory_baseline(cluster: &mut Cluster) -> Result<u64, SimError> {
+/// Records the memory of a node that has had no clients and no keys yet.
+pub(super) fn measure_baseline(cluster: &mut Cluster) -> Result<(), SimError> {
     let host = cluster.hosts()[0];
-    Ok(Info::read(cluster, host, &["INFO", "memory"])?.memory())
+    cluster.memory.baseline = Info::read(cluster, host, &["INFO", "memory"])?.memory();
+    cluster.memory.tables = cluster
+        .world
+        .data(host)
+        .map_or(0, |it| it.keyspace().memory_used() as u64);
+    Ok(())
 }
 
 /// Deletes all keys, and checks that every node releases its memory and its state about clients.
 pub(super) fn check_memory(cluster: &mut Cluster) -> Result<(), SimError> {
-    let baseline = cluster.baseline;
+    let baseline = cluster.memory.baseline;
     cluster.ask_primaries(&["FLUSHALL"])?;
     let limit = baseline + MEMORY_SLACK + u64::from(cluster.setup.has_aof()) * AOF_BUFFERS_MAX;
     let deadline = cluster.world.now() + TIMEOUT;

@@ -6,12 +6,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_resp::Frame;
 use shoal_simnet::HostId;
-use shoal_slots::{NodeId, ShardId, Slot, SlotSet};
+use shoal_slots::{NodeId, ShardId, Slot, SlotSet, UnixMillis};
 
+use super::known::KnownFailure;
 use super::ledger::Ledger;
-use super::machine::Machine;
+use super::losses::Losses;
+use super::machine::{Machine, moving_slots};
+use super::memory::Memory;
 use super::migration::{Migration, Step};
 use super::setup::{Persistence, SEED_NAME, Setup};
+use super::succession::{Rollback, Succession};
 use crate::disk::Loss;
 use crate::draw::Draw;
 use crate::log::NodeEvent;
@@ -23,6 +27,8 @@ use crate::world::{SimError, World};
 pub(super) const TAGS: [&str; 3] = ["a", "b", "c"];
 /// The limit for each wait. It exceeds the minute for which failed AOF rewrites back off.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(150);
+/// The time that a failover may take beyond the node timeout.
+pub(super) const FAILOVER_MARGIN: Duration = Duration::from_secs(2);
 pub(super) const INCARNATION_FILE: &str = "nodes.conf.incarnation";
 /// The name under which operations on a disconnected replica are counted.
 pub(super) const UNSYNCHRONIZED: &str = "cluster: uses an unsynchronized replica";
@@ -38,18 +44,13 @@ pub(super) struct Cluster {
     pub(super) machines: Vec<Machine>,
     pub(super) proxies: Vec<ProxyHost>,
     pub(super) ledger: Ledger,
-    /// Whether every acknowledged write must still exist.
-    pub(super) is_lossless: bool,
+    pub(super) losses: Losses,
+    succession: Succession,
+    pub(super) memory: Memory,
     /// The slots of the shards that have had an unclean failover.
     pub(super) abandoned: SlotSet,
     /// Slots whose keys were flushed (`true`), or may have been evicted. A workload takes them.
     pub(super) deletions: Vec<(SlotSet, bool)>,
-    /// The `maxmemory` of a large and of a small node, if memory is finite.
-    pub(super) memory_limits: Option<[u64; 2]>,
-    /// Whether those limits are set with `maxmemory-rss`.
-    pub(super) uses_budget: bool,
-    /// Whether something other than a plan may have given a primary more data than it can hold.
-    pub(super) may_overflow: bool,
     /// The node that the operator has to replace. A run has at most one.
     pub(super) removed: Option<Removed>,
     /// The time of the last fault that may have destroyed data.
@@ -65,8 +66,6 @@ pub(super) struct Cluster {
     pub(super) listable_since: Duration,
     /// The node that the next incident probably affects, unless it affects that node's primary.
     pub(super) focus: HostId,
-    /// The memory in bytes of a node that has had no clients and no keys.
-    pub(super) baseline: u64,
     pub(super) totals: Totals,
     /// The shard of each busy slot, and the [`World::views`] from which it was read.
     owners: (BTreeMap<Slot, ShardId>, u64),
@@ -115,17 +114,17 @@ impl Cluster {
             world.append_conf(*host, lines);
         }
         let mut cluster = Self {
+            losses: Losses::new(setup.evicts),
             world,
             setup,
             machines: Vec::new(),
             proxies: Vec::new(),
             ledger: Ledger::default(),
-            is_lossless: true,
+
+            succession: Succession::default(),
             abandoned: SlotSet::new(),
             deletions: Vec::new(),
-            memory_limits: None,
-            uses_budget: false,
-            may_overflow: false,
+            memory: Memory::default(),
             removed: None,
             last_loss: Duration::ZERO,
             has_changed_members: false,
@@ -133,7 +132,6 @@ impl Cluster {
             migration: None,
             listable_since: Duration::ZERO,
             focus: HostId(0),
-            baseline: 0,
             totals: Totals::default(),
             owners: Default::default(),
         };
@@ -201,9 +199,8 @@ impl Cluster {
     pub(super) fn add_machine(&mut self) -> HostId {
         let host = self.world.add_machine();
         self.register(host);
-        if let Some([limit, _]) = self.memory_limits {
-            let line = self.memory_option(limit).join(" ") + "\n";
-            self.world.append_conf(host, &line);
+        if let Some([limit, _]) = self.memory.limits {
+            self.memory.limit(&mut self.world, host, limit);
         }
         host
     }
@@ -271,6 +268,15 @@ impl Cluster {
         members.iter().all(is_ready) && self.autopilot().is_none_or(is_idle)
     }
 
+    pub(super) fn node_with_open_slot(&self) -> Option<HostId> {
+        let is_open = |host: &HostId| {
+            self.world
+                .gossip(*host)
+                .is_some_and(|it| moving_slots(it).next().is_some())
+        };
+        self.world.running_hosts().find(is_open)
+    }
+
     /// Returns the machine that has the files of the node `id`.
     pub(super) fn host_of(&self, id: NodeId) -> Option<HostId> {
         let index = self.machines.iter().position(|it| it.id == Some(id));
@@ -303,6 +309,7 @@ impl Cluster {
             let NodeEvent::Noted(host, text) = event else {
                 continue;
             };
+            self.succession.read_log(host, &text);
             if text.contains("keys are deleted, because set-aside-max-files is 0") {
                 self.ledger.waive(host, !0);
             } else if text.contains("Promoting the newest copy") {
@@ -314,7 +321,7 @@ impl Cluster {
                     "{host} starts an unclean failover despite {proven:?}"
                 );
                 self.count("cluster: promotes the newest copy");
-                self.is_lossless = false;
+                self.machine_mut(host).is_unclean = true;
             }
         }
         for (host, machine) in (0..).map(HostId).zip(&mut self.machines) {
@@ -322,16 +329,115 @@ impl Cluster {
             self.totals.outcome.promoted += u64::from(machine.observe(&self.world, host));
         }
         self.count_moves();
-        let evicts =
-            |host| (self.world.data(host)).is_some_and(|it| it.keyspace().stats().evicted > 0);
-        let is_unprotected = !self.setup.sets_aside && !self.is_lossless;
-        if is_unprotected || self.may_overflow && self.world.running_hosts().any(evicts) {
-            self.ledger.release();
-        }
-        if !self.is_lossless {
-            self.ledger.acknowledged = 0;
-        }
+        self.memory.sample(&mut self.world, &self.machines)?;
+        self.follow_evictions();
+        self.follow_succession();
         (self.ledger).check(&self.world, self.setup.persistence != Persistence::None)
+    }
+
+    /// Excuses the writes that a failover or a restart may have lost since the last call.
+    fn follow_succession(&mut self) {
+        let rollbacks = self
+            .succession
+            .observe(&self.world, &self.machines, &self.setup);
+        // Without a fault, a cluster must not fail over by itself.
+        if !self.setup.is_synchronous() && self.machines.iter().any(|it| it.faulted.is_some()) {
+            rollbacks.iter().for_each(|it| self.excuse(it));
+        }
+        for successor in
+            self.hosts_where(|it, machine| machine.is_unclean && self.world.owns_slots(it))
+        {
+            let [state] = self.world.peek_replication_info(successor, ["sync_state"]);
+            self.machine_mut(successor).is_unclean =
+                state.is_none_or(|it| it == "awaiting-promotion");
+            let (slots, cause) = (self.slots_of(successor), "an unclean failover");
+            self.excuse(&Rollback {
+                slots,
+                since: Duration::ZERO,
+                successor,
+                cause,
+            });
+        }
+    }
+
+    fn excuse(&mut self, rollback: &Rollback) {
+        let Rollback {
+            slots,
+            since,
+            successor,
+            cause,
+        } = rollback;
+        if self.losses.excuse(slots, [*since, self.world.elapsed()]) {
+            self.count(&format!("loss: {cause}"));
+            self.note(
+                *successor,
+                format_args!(
+                    "> {cause} may undo writes to {} slots since {since:?}",
+                    slots.len()
+                ),
+            );
+        }
+        let missing = self.ledger.missing_from(&self.world, *successor, slots);
+        let undone = missing & self.ledger.acknowledged_since(*since);
+        match self.setup.sets_aside {
+            true => self.ledger.undo(undone),
+            false => self.ledger.release(undone),
+        }
+    }
+
+    /// Excuses the keys that a node has evicted, if its policy and the run allow that.
+    fn follow_evictions(&mut self) {
+        for host in self.hosts_where(|_, _| self.memory.may_overflow) {
+            let keyspace = self.world.data(host).map(|it| it.keyspace());
+            let evicted = keyspace.map_or(0, |it| it.stats().evicted);
+            if core::mem::replace(&mut self.machine_mut(host).evicted, evicted) >= evicted {
+                continue;
+            }
+            self.count("memory: keys evicted");
+            let slots = self.slots_of(host);
+            if self.setup.evicts {
+                self.ledger
+                    .release(self.ledger.missing_from(&self.world, host, &slots));
+            }
+            if self.setup.evicts || self.setup.evicts_volatile {
+                self.losses.note_eviction(slots, self.world.elapsed());
+            }
+        }
+    }
+
+    /// Returns the slots of a running node's shard.
+    fn slots_of(&self, host: HostId) -> SlotSet {
+        let gossip = self.world.gossip(host);
+        let slots = gossip.map(|it| it.slots_of(&it.myself().primary.unwrap_or(it.my_id())));
+        slots.unwrap_or_default()
+    }
+
+    /// Records a fault of these machines that ends at once.
+    pub(super) fn note_fault(&mut self, hosts: &[HostId]) {
+        self.note_fault_until(hosts, self.world.elapsed());
+    }
+
+    pub(super) fn note_fault_until(&mut self, hosts: &[HostId], end: Duration) {
+        for host in hosts {
+            let faulted = &mut self.machine_mut(*host).faulted;
+            *faulted = Some(end).max(*faulted);
+        }
+    }
+
+    /// Returns whether no machine has a fault, and no change is under way.
+    pub(super) fn is_calm(&self) -> bool {
+        self.machines
+            .iter()
+            .all(|it| it.is_calm_since(self.world.elapsed()))
+            && self.is_settled()
+    }
+
+    pub(super) const fn unix_time(&self) -> UnixMillis {
+        UnixMillis(self.world.unix_millis() as i64)
+    }
+
+    pub(super) fn tolerate(&mut self, host: HostId, failure: KnownFailure) {
+        self.record(host, &format!("known failure: {failure:?}"));
     }
 
     fn count_moves(&mut self) {
@@ -384,6 +490,7 @@ impl Cluster {
             self.ledger.waive(other, if is_owner { visible } else { 0 });
         }
         self.world.crash(host, loss);
+        self.note_fault(&[host]);
         self.last_loss = self.world.elapsed();
         self.ledger.excuse(&self.world);
     }
@@ -439,22 +546,6 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns the option and the value that limit `used_memory` to about `limit`.
-    pub(super) fn memory_option(&self, limit: u64) -> [String; 2] {
-        // The data limit of a small budget is 60% of it, and counts only the keys and the backlog.
-        match limit.saturating_sub(self.baseline) * 100 / 60 {
-            size if self.uses_budget && size >= 1 << 20 => {
-                ["maxmemory-rss".into(), size.to_string()]
-            }
-            _ => ["maxmemory".into(), limit.to_string()],
-        }
-    }
-
-    pub(super) fn has_small_nodes(&self) -> bool {
-        self.memory_limits
-            .is_some_and(|[large, small]| small < large)
-    }
-
     pub(super) fn is_removed(&self, host: HostId) -> bool {
         self.removed.is_some_and(|it| it.host == host)
     }
@@ -463,8 +554,8 @@ impl Cluster {
     pub(super) fn has_claim(&self, host: HostId) -> bool {
         let saves = match self.setup.persistence {
             Persistence::None => false,
-            // Unrestricted explorers also send `SHUTDOWN NOSAVE`. Their runs are not lossless.
-            Persistence::Snapshots(_) => self.is_lossless && !self.machine(host).skips_save,
+            // Unrestricted explorers also send `SHUTDOWN NOSAVE`. Their runs excuse all losses.
+            Persistence::Snapshots(_) => self.losses.is_empty() && !self.machine(host).skips_save,
             Persistence::Aof(_) => true,
         };
         saves && (self.world.file(host, INCARNATION_FILE)).is_some_and(|it| it.ends_with(b"\n"))
@@ -488,7 +579,8 @@ impl Cluster {
 
     /// Records the operator's consent to lose what the rest of the shard has, and `host` lacks.
     pub(super) fn accept_copy_of(&mut self, host: HostId) {
-        self.is_lossless = false;
+        self.note_fault(&[host]);
+        self.machine_mut(host).is_unclean |= self.setup.is_synchronous();
         for other in self.shard_of(host).into_iter().filter(|it| *it != host) {
             self.ledger.waive(other, !self.ledger.in_memory(host));
         }
@@ -525,7 +617,7 @@ impl Cluster {
                 target,
                 slots,
             });
-            self.may_overflow = true;
+            self.memory.may_overflow = true;
         }
         is_started
     }

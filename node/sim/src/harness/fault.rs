@@ -55,9 +55,27 @@ pub(super) enum Fault {
 }
 
 impl Fault {
-    /// Returns whether the fault can lose acknowledged writes without synchronous replication.
-    pub(super) const fn is_lossy(self) -> bool {
-        !matches!(self, Self::ResetReplication | Self::DisturbProxy)
+    /// Records which machines the fault disturbs until `end`, if it was injected at `victim`.
+    pub(super) fn note(self, cluster: &mut Cluster, victim: HostId, end: Duration) {
+        use Fault::*;
+        let hosts = match self {
+            ResetReplication | DisturbProxy => return,
+            Partition | CutLink | DegradeNetwork | SlowDisks => cluster.hosts(),
+            _ => vec![victim],
+        };
+        // Only the recovery is sure to end these.
+        let is_lasting = matches!(self, LimitDisk | DegradeNetwork | DelayControlPlane);
+        cluster.note_fault_until(&hosts, if is_lasting { Duration::MAX } else { end });
+        cluster.memory.ignore_sizes();
+        let start = match self {
+            LoseFiles | TruncateFile => Duration::ZERO,
+            FailDisk | LimitDisk | SlowDisks | StallDisk => cluster.world.elapsed(),
+            _ => return,
+        };
+        for host in hosts {
+            let first = cluster.machine_mut(host).disk_faulted.get_or_insert(start);
+            *first = start.min(*first);
+        }
     }
 
     /// Injects the fault at `host` or around it. Returns the machines to repair later, which are
@@ -245,7 +263,10 @@ pub(super) fn repair_all(cluster: &mut Cluster) -> Result<(), SimError> {
     world.set_disk_delay(cluster.setup.options.disk_delay);
     cluster.proxies.iter_mut().for_each(|it| it.repair());
     for host in cluster.hosts() {
-        cluster.machine_mut(host).lag.end();
+        let now = cluster.world.elapsed();
+        let machine = cluster.machine_mut(host);
+        machine.lag.end();
+        machine.faulted = machine.faulted.min(Some(now));
         let world = &mut cluster.world;
         world.resume_process(host)?;
         world.resume_disk(host)?;
@@ -304,7 +325,8 @@ fn lose_files(cluster: &mut Cluster, host: HostId, draw: &mut Draw) {
 fn truncate_file(cluster: &mut Cluster, host: HostId, draw: &mut Draw) {
     cluster.crash(host, Loss::Nothing);
     cluster.machine_mut(host).may_lack_proof = true;
-    // With this claim, losing synced bytes would amount to a broken fsync.
+    // Truncate nothing if the incarnation file records `appendfsync always`. Only a broken disk
+    // loses synced bytes.
     let claim = cluster.world.file(host, INCARNATION_FILE);
     let mut files = cluster.world.files(host);
     files.retain(|(_, len)| *len > 0 && !claim.is_some_and(|it| it.ends_with(b" always\n")));
@@ -312,6 +334,7 @@ fn truncate_file(cluster: &mut Cluster, host: HostId, draw: &mut Draw) {
         let longest = draw.pick(&[*len, (*len).min(200)]);
         let kept = len - 1 - draw.below(longest as u32) as usize;
         cluster.world.truncate_file(host, path, kept);
+        cluster.machine_mut(host).truncated.push(path.clone());
     }
 }
 

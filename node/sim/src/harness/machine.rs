@@ -28,22 +28,46 @@ pub(super) struct Machine {
     pub(super) power_losses: u32,
     pub(super) lag: Lag,
     pub(super) started: Duration,
+    /// The last time at which the node has stopped, or has dropped all its keys.
+    pub(super) emptied: Duration,
+    has_keys: bool,
     /// The last time at which the node was suspended or could reach a majority of its voters.
     pub(super) had_majority: Duration,
     /// The last time at which the node was suspended or could not reach such a majority.
     pub(super) lacked_majority: Option<Duration>,
     /// The last time at which the node was down or suspended, or the network was partitioned.
     pub(super) disturbed: Duration,
+    /// The end of the last fault, which is in the future while that fault lasts.
+    pub(super) faulted: Option<Duration>,
+    /// The start of the first delay or failure of the disk. It is zero if the machine has lost files.
+    pub(super) disk_faulted: Option<Duration>,
+    /// The files that a fault has cut short.
+    pub(super) truncated: Vec<String>,
+    /// Whether the node may be about to lead a synchronous shard without a proven copy.
+    pub(super) is_unclean: bool,
+    /// The node's count of evicted keys.
+    pub(super) evicted: u64,
     owns_slots: bool,
     is_replica: bool,
     full_resyncs: u64,
 }
 
 impl Machine {
+    /// Returns whether the node has been running without a fault since `time`, or was gone by then.
+    pub(super) fn is_calm_since(&self, time: Duration) -> bool {
+        self.faulted < Some(time) && (self.is_gone || self.disturbed < time)
+    }
+
     /// Updates the record from the node's state. Returns whether the node has just been promoted.
     pub(super) fn observe(&mut self, world: &World, host: HostId) -> bool {
         if !is_active(world, host) || world.network().is_partitioned() {
             self.disturbed = world.elapsed();
+        }
+        let has_keys = world
+            .data(host)
+            .is_some_and(|it| it.keyspace().total_keys() > 0);
+        if core::mem::replace(&mut self.has_keys, has_keys) && !has_keys {
+            self.emptied = world.elapsed();
         }
         let resyncs = world.full_resyncs(host);
         self.may_lack_proof |= core::mem::replace(&mut self.full_resyncs, resyncs) != resyncs;

@@ -10,7 +10,7 @@
 //! ```text
 //! presets                       the public types
 //! plan                          executes and minimizes a run
-//! procedures                    incidents that take several steps
+//! procedures drills             incidents that take several steps, and those after the recovery
 //! recovery full_disks           the operator's work after the last fault, and a last check
 //! run                           the loop that advances a run by one tick
 //! nemesis                       starts the incidents that are due, and repairs faults
@@ -18,8 +18,11 @@
 //! operation fault target        commands, faults, and the autopilot's target
 //! workloads operator            the clients with their checks, and the operator's wishes
 //! checks safety survival tool   checks of the nodes, and the limits of faults
+//! set_aside                     the recovery of data from set-aside files
 //! cluster                       the world, and what the harness knows about it
-//! machine ledger migration      parts of that knowledge
+//! succession memory             the events that may lose writes, and the memory limits
+//! machine ledger migration      other parts of that knowledge
+//! losses known                  the lost writes and the failures that a run tolerates
 //! setup generator lag           the inputs
 //! ```
 
@@ -35,12 +38,16 @@ macro_rules! ensure {
 
 mod checks;
 mod cluster;
+mod drills;
 mod fault;
 mod full_disks;
 mod generator;
+mod known;
 mod lag;
 mod ledger;
+mod losses;
 mod machine;
+mod memory;
 mod migration;
 mod nemesis;
 mod operation;
@@ -52,7 +59,9 @@ mod recovery;
 mod run;
 mod safety;
 mod schedule;
+mod set_aside;
 mod setup;
+mod succession;
 mod survival;
 mod target;
 mod tool;

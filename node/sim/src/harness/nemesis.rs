@@ -7,7 +7,7 @@ use shoal_core::PrimaryLinkStatus;
 use shoal_simnet::HostId;
 use shoal_slots::Instant;
 
-use super::checks::{check_digests, check_shards};
+use super::checks::{check_copies, check_shards};
 use super::cluster::Cluster;
 use super::fault::Fault;
 use super::migration::Step;
@@ -99,7 +99,7 @@ impl Nemesis {
             cluster.totals.step = Some(step);
             cluster.count(&format!("trigger: migration step {step:?}"));
         } else {
-            check_digests(cluster)?;
+            check_copies(cluster)?;
             check_shards(cluster)?;
         }
         // The ledger must see what the nodes have done so far, before a fault excuses it.
@@ -111,14 +111,12 @@ impl Nemesis {
             Incident::Fault(fault) => {
                 cluster.note(host, format_args!("> injecting {fault:?}"));
                 let victims = fault.apply(cluster, host, &mut draw)?;
-                let is_lossy = fault.is_lossy() && !victims.is_empty();
-                cluster.is_lossless &= cluster.setup.is_synchronous() || !is_lossy;
-                cluster.may_overflow |= is_lossy && cluster.has_small_nodes();
                 for (index, victim) in (0..).zip(&victims) {
                     // The nodes of one fault return at slightly different times.
                     let lasts = entry.lasts + entry.lasts * draw.below(50 * index.min(1) + 1) / 100;
                     let due = cluster.world.now() + lasts + cluster.setup.tick;
                     self.repair_later(due, fault, *victim);
+                    fault.note(cluster, *victim, due - Instant::ORIGIN);
                 }
                 (!victims.is_empty()).then(|| format!("fault: {fault:?}"))
             }
@@ -152,9 +150,11 @@ impl Nemesis {
             || match entry.trigger {
                 None => true,
                 Some(Trigger::Success) => {
-                    // The autopilot starts many goals only after a grace period.
-                    let management = cluster.setup.management;
-                    let patience = management.map_or(timeout * 6, |it| it.grace * 10);
+                    // The autopilot starts many goals only after a quiet period.
+                    let quiet = cluster.setup.management.map(|it| it.grace);
+                    let is_worth_waiting = quiet.is_some_and(|it| it < timeout * 20)
+                        || cluster.autopilot().is_some_and(|it| it.1 == "working");
+                    let patience = timeout * if is_worth_waiting { 20 } else { 6 };
                     let is_quiet = !operator.has_tool()
                         && cluster.is_settled()
                         && matches!(cluster.migration_step(), None | Some(Step::Finished));

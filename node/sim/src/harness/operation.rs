@@ -76,7 +76,7 @@ impl Operation {
         }
         let (receiver, command) = match self {
             Self::PlannedFailover => {
-                cluster.may_overflow |= cluster.has_small_nodes();
+                cluster.memory.ignore_sizes();
                 cluster.focus = replica;
                 (replica, "CLUSTER FAILOVER".into())
             }
@@ -100,7 +100,7 @@ impl Operation {
                 (is_safe && is_led).then_some(())?;
                 cluster.ledger.waive(replica, !0);
                 (cluster.focus, cluster.has_changed_members) = (replica, true);
-                cluster.may_overflow |= cluster.has_small_nodes();
+                cluster.memory.ignore_sizes();
                 let id = primary_id(&cluster.world, other)?;
                 (replica, format!("CLUSTER REPLICATE {id}"))
             }
@@ -169,7 +169,7 @@ impl Operation {
                 let member = cluster.pick(draw, serves)?;
                 cluster.has_changed_members = true;
                 // The operator confirms a plan that only warns, as it does if no node can evict.
-                cluster.may_overflow |= !cluster.setup.evicts;
+                cluster.memory.may_overflow |= !cluster.setup.evicts;
                 operator.start_tool(member, goal);
                 return Some(());
             }
@@ -256,7 +256,7 @@ fn force_failover(cluster: &mut Cluster, replica: HostId, draw: &mut Draw) -> Op
     if !is_safe {
         cluster.accept_copy_of(replica);
     }
-    cluster.may_overflow |= cluster.has_small_nodes();
+    cluster.memory.ignore_sizes();
     let command = match is_safe && draw.one_in(3) {
         true => "CLUSTER FAILOVER TAKEOVER",
         false => "CLUSTER FAILOVER FORCE",

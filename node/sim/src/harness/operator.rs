@@ -9,6 +9,7 @@ use shoal_simnet::HostId;
 use shoal_slots::NodeId;
 
 use super::cluster::Cluster;
+use super::known::KnownFailure;
 use super::setup::Policy;
 use super::tool::{Command, Tool};
 use crate::disk::Loss;
@@ -148,8 +149,10 @@ impl Operator {
             cluster.crash(host, Loss::Nothing);
             return cluster.start(host);
         }
-        let kind = if is_reset { "removed" } else { "forgotten" };
-        cluster.record(host, &format!("operator: switch off a {kind} node"));
+        match is_reset {
+            true => cluster.record(host, "operator: switch off a removed node"),
+            false => cluster.tolerate(host, KnownFailure::ForgottenNodeDoesNotRejoin),
+        }
         cluster.switch_off(host);
         Ok(())
     }

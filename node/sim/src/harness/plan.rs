@@ -103,7 +103,7 @@ impl Plan {
         let result = self.simulate(&mut run, schedule);
         let (mut world, mut totals) = (run.cluster.world, run.cluster.totals);
         world.note(HostId(0), format_args!("end of {:?}", self.setup));
-        totals.add("run: lossless", run.cluster.is_lossless.into());
+        totals.add("run: lossless", run.cluster.losses.is_empty().into());
         let (outcome, history) = (&mut totals.outcome, &world.clients.history);
         outcome.acknowledged += history.acknowledged;
         outcome.confirmed += history.confirmed;
@@ -121,15 +121,12 @@ impl Plan {
             recovery::recover(run)?;
             run.is_stopped = false;
         }
-        run.cluster.baseline = checks::memory_baseline(&mut run.cluster)?;
+        checks::measure_baseline(&mut run.cluster)?;
         run.workloads = (self.workloads)(&mut run.cluster, &mut run.draw)?;
         perform(run, late)?;
         run.advance(self.setup.node_timeout())?;
         recovery::verify(run)?;
-        // A drain that was waiting can have completed during those checks.
-        if !run.operator.drains.is_empty() {
-            recovery::recover(run)?;
-        }
+        recovery::reach_target(run)?;
         check_convergence(&mut run.cluster.world)?;
         run.cluster.run_for(Duration::ZERO)?;
         (self.finish)(run)

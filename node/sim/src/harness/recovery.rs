@@ -7,6 +7,7 @@ use shoal_simnet::HostId;
 
 use super::cluster::{Cluster, TIMEOUT};
 use super::fault::repair_all;
+use super::known::KnownFailure;
 use super::machine::{is_primary, primary_id};
 use super::run::Run;
 use super::setup::Caution;
@@ -26,7 +27,60 @@ pub(super) fn verify(run: &mut Run) -> Result<(), SimError> {
     (run.workloads.iter_mut()).for_each(|it| it.stop(&mut run.cluster));
     recover(run)?;
     checks::check_shards(&run.cluster)?;
+    if run.cluster.memory.may_overflow {
+        // The last checks write keys.
+        run.cluster.memory.enlarge(&mut run.cluster.world);
+    }
     (run.workloads.iter_mut()).try_for_each(|it| it.verify(&mut run.cluster, &mut run.draw))
+}
+
+/// Checks that the autopilot of a recovered cluster reaches its target, given the nodes and the
+/// memory for that.
+pub(super) fn reach_target(run: &mut Run) -> Result<(), SimError> {
+    let Some(management) = run.cluster.setup.management else {
+        return Ok(());
+    };
+    let start = run.cluster.world.now();
+    while let Some(problem) = target::find_problem(&run.cluster, &run.operator) {
+        let (now, cluster) = (run.cluster.world.now(), &mut run.cluster);
+        ensure!(
+            now < start + time_limit(cluster),
+            "the autopilot has not reached its target: {problem}{}",
+            target::describe(&mut cluster.world)
+        );
+        add_missing_node(run);
+        let cluster = &mut run.cluster;
+        if let Some(host) = cluster
+            .node_with_open_slot()
+            .filter(|_| now > start + PATIENCE && cluster.last_loss > Duration::ZERO)
+        {
+            cluster.tolerate(host, KnownFailure::OpenSlotStopsAutopilot);
+            return recover(run);
+        }
+        if now > start + management.grace + PATIENCE && cluster.memory.enlarge(&mut cluster.world) {
+            cluster.record(HostId(0), "operator: add memory");
+        }
+        repair_all(cluster)?;
+        run.advance(POLL_INTERVAL)?;
+    }
+    run.cluster.count("check: the autopilot's target");
+    Ok(())
+}
+
+/// The autopilot may wait one grace period each for a manual change, a failed node and quiet.
+fn time_limit(cluster: &Cluster) -> Duration {
+    TIMEOUT
+        + cluster
+            .setup
+            .management
+            .map_or(Duration::ZERO, |it| it.grace * 3)
+}
+
+fn add_missing_node(run: &mut Run) {
+    if target::needs_node(&run.cluster, &run.operator) {
+        let host = run.cluster.add_machine();
+        run.cluster.record(host, "operator: add a missing node");
+    }
 }
 
 /// Runs until all nodes are up, all replicas are connected and all shards serve.
@@ -58,35 +112,43 @@ pub(super) fn recover(run: &mut Run) -> Result<(), SimError> {
         };
         let (now, cluster) = (run.cluster.world.now(), &mut run.cluster);
         ensure!(
-            now < start + TIMEOUT,
+            now < start + time_limit(cluster),
             "the cluster has not recovered: {problem}{}",
             target::describe(&mut cluster.world)
         );
         if cluster.setup.caution == Caution::Survival {
-            if target::needs_node(cluster, &run.operator) {
-                let host = cluster.add_machine();
-                cluster.record(host, "operator: add a missing node");
+            add_missing_node(run);
+        } else {
+            if !run.operator.has_tool() {
+                adopt_outsiders(cluster)?;
             }
-            continue;
+            restore_sync_options(cluster);
         }
-        if !run.operator.has_tool() {
-            adopt_outsiders(cluster)?;
-        }
-        restore_sync_options(cluster);
         if now >= next_intervention {
             next_intervention = now + PATIENCE;
-            let mut promoted = Vec::new();
-            for host in cluster.hosts() {
-                if cluster.setup.sets_aside {
-                    cluster
-                        .world
-                        .send_commands(host, &[&["CONFIG", "SET", "set-aside-max-files", "100"]]);
-                }
-                let shard = cluster.machine(host).shard;
-                if !promoted.contains(&shard) && promote_if_lost(cluster, host) {
-                    promoted.push(shard);
-                }
-            }
+            intervene(&mut run.cluster);
+        }
+    }
+}
+
+/// Makes room for set-aside files, and promotes a node in each shard that cannot elect one.
+fn intervene(cluster: &mut Cluster) {
+    let is_cautious = cluster.setup.caution == Caution::Survival;
+    let may_promote = !is_cautious || !cluster.setup.is_synchronous();
+    let mut promoted = Vec::new();
+    for host in cluster.hosts() {
+        if !is_cautious
+            && cluster
+                .world
+                .info_field(host, "persistence", "set_aside_error")
+                .is_some_and(|it| it.contains("set-aside-max-files"))
+        {
+            cluster.tolerate(host, KnownFailure::SetAsideFilesBlockReplica);
+            cluster.send(host, "CONFIG SET set-aside-max-files 100");
+        }
+        let shard = cluster.machine(host).shard;
+        if may_promote && !promoted.contains(&shard) && promote_if_lost(cluster, host) {
+            promoted.push(shard);
         }
     }
 }
@@ -250,17 +312,40 @@ fn promote_if_lost(cluster: &mut Cluster, host: HostId) -> bool {
     let command = match cluster.setup.is_synchronous() {
         true => "CLUSTER FAILOVER UNCLEAN",
         // The primary is gone for good, and a replica without recent data starts no election.
-        false if primary.is_some_and(|id| cluster.host_of(id).is_none()) => {
+        false
+            if primary.is_some_and(|id| cluster.host_of(id).is_none())
+                && is_too_stale(cluster, host) =>
+        {
             "CLUSTER FAILOVER TAKEOVER"
         }
         false => return false,
     };
-    cluster.is_lossless = false;
     let is_accepted = cluster.send(host, command);
     if is_accepted {
         cluster.record(host, "operator: promote by hand");
+        if cluster.setup.management.is_some() && !cluster.setup.is_synchronous() {
+            cluster.tolerate(host, KnownFailure::StaleReplicaIsNotElected);
+        }
         cluster.accept_copy_of(host);
         cluster.abandoned.union_with(&slots);
     }
     is_accepted
+}
+
+/// Returns whether a replica starts no election because of the age of its data. Without voters, the
+/// lost primary may also have been needed for a majority.
+fn is_too_stale(cluster: &mut Cluster, host: HostId) -> bool {
+    let reply = cluster.world.inspect(host, &["CLUSTER", "INFO"]);
+    let info = String::from_utf8_lossy(
+        reply
+            .as_ref()
+            .and_then(|it| it.as_bytes())
+            .unwrap_or_default(),
+    );
+    let reasons = [
+        "old, at most",
+        "age of the data is unknown",
+        "never finished a sync",
+    ];
+    cluster.setup.management.is_none() || reasons.iter().any(|it| info.contains(it))
 }

@@ -10,6 +10,8 @@ use super::workloads::Workloads;
 use crate::draw::Draw;
 use crate::world::SimError;
 
+const SHORT_TICK: Duration = Duration::from_millis(1);
+
 pub(super) struct Run {
     pub(super) cluster: Cluster,
     pub(super) operator: Operator,
@@ -88,6 +90,9 @@ impl Run {
         let (cluster, draw) = (&mut self.cluster, &mut self.draw);
         for workload in self.workloads.iter_mut().filter(|_| !self.is_stopped) {
             workload.step(cluster, draw)?;
+            if workload.needs_short_ticks(cluster) {
+                time = time.min(SHORT_TICK);
+            }
         }
         if self.nemesis.needs_every_event() {
             time = time.min(cluster.world.time_to_next_event().unwrap_or(time));

@@ -76,11 +76,15 @@ pub(super) struct Setup {
     pub(super) persistence: Persistence,
     /// Whether `maxmemory-policy` lets nodes evict any key.
     pub(super) evicts: bool,
+    /// Whether it lets them evict only keys with a TTL.
+    pub(super) evicts_volatile: bool,
     /// Whether nodes set data aside. Otherwise the operator accepts any loss after a fault.
     pub(super) sets_aside: bool,
     pub(super) databases: u32,
     /// Whether the databases 1 to 3 are unsharded at the start. `databases` does not count them.
     pub(super) has_unsharded: bool,
+    /// A further database, which a client flushes.
+    pub(super) scratch_db: Option<u32>,
     /// Whether every timed command ends its client's turn.
     pub(super) has_short_turns: bool,
     /// Whether the dataset is large, so that snapshots are slow and are sent in several parts.
@@ -237,11 +241,10 @@ impl Setup {
 
     pub(super) fn manage(&mut self, management: Management) {
         self.management = Some(management);
-        // With a validity factor, a long partition would leave a shard to the operator.
+
         self.options.conf += &format!(
             "{MANAGED}cluster-seeds {SEED_NAME}\ncluster-founders node-0 node-1 node-2\n{}\
-             cluster-autopilot-grace {}\nhz 2\nrepl-backlog-size 16kb\nrepl-ping-replica-period 1\n\
-             cluster-replica-validity-factor 0\n",
+             cluster-autopilot-grace {}\nhz 2\nrepl-backlog-size 16kb\nrepl-ping-replica-period 1\n",
             management.policy.options('\n'),
             management.grace.as_secs(),
         );
@@ -253,6 +256,25 @@ impl Setup {
 
     pub(super) const fn has_aof(&self) -> bool {
         matches!(self.persistence, Persistence::Aof(_))
+    }
+
+    /// Returns the time within which a write reaches a working disk, if the nodes have an AOF.
+    pub(super) fn sync_delay(&self) -> Option<Duration> {
+        match self.persistence {
+            Persistence::Aof("always") => Some(Duration::from_millis(100)),
+            Persistence::Aof("everysec") => Some(Duration::from_millis(2100)),
+            _ => None,
+        }
+    }
+
+    /// Returns the number of all databases.
+    pub(super) fn database_count(&self) -> u32 {
+        let used = if self.has_unsharded {
+            4
+        } else {
+            self.databases
+        };
+        used + u32::from(self.scratch_db.is_some())
     }
 
     pub(super) const fn snapshot_command(&self) -> &'static str {

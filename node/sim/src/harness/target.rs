@@ -45,9 +45,14 @@ pub(super) fn find_problem(cluster: &Cluster, operator: &Operator) -> Option<Str
     let Some(record) = world.newest_record() else {
         return Some("voter mode is off".into());
     };
+    let is_idle = match copies(cluster, operator) {
+        // A lone primary is then a whole shard, even before it has slots.
+        1 => cluster.autopilot().is_some_and(|it| it.1 == "idle") && world.is_healthy(),
+        _ => world.is_settled(),
+    };
     find_shard_problem(cluster, operator, record)
         .or_else(|| find_voter_problem(cluster, record))
-        .or_else(|| (!world.is_settled()).then(|| "the autopilot is not idle".into()))
+        .or_else(|| (!is_idle).then(|| "the autopilot is not idle".into()))
 }
 
 fn is_draining(cluster: &Cluster, operator: &Operator, host: HostId) -> bool {

@@ -12,7 +12,7 @@ pub(crate) const MANAGED: &str = "cluster-name simulated\ncluster-auth require\n
     cluster-autopilot yes\n";
 
 /// The secret in [`MANAGED`].
-pub(super) const SECRET: &str = "0123456789abcdef0123456789abcdef";
+pub(crate) const SECRET: &str = "0123456789abcdef0123456789abcdef";
 
 struct NoFiles;
 
@@ -33,6 +33,11 @@ pub(crate) fn config(node_timeout: Duration, lines: &str) -> Result<Config, Stri
          repl-diskless-sync-delay 0\nenable-debug-command yes\ncluster-allow-reads-when-down yes\n{lines}",
         node_timeout.as_millis()
     );
+    parse(&text)
+}
+
+/// Parses a redis.conf that includes no other file.
+pub(crate) fn parse(text: &str) -> Result<Config, String> {
     let mut config = Config::new();
     config
         .load(None, text.as_bytes(), &mut NoFiles)

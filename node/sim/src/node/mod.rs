@@ -1,6 +1,7 @@
 //! A simulated machine, with its disk and the process that runs on it.
 
 mod addresses;
+mod allocator;
 mod arrivals;
 mod clock;
 pub(crate) mod config;
@@ -25,6 +26,7 @@ use crate::log::{EventLog, Traffic};
 use crate::trace::{Trace, TraceEvent};
 use crate::wires::Wires;
 pub(crate) use addresses::Addresses;
+use allocator::Allocator;
 use clock::Clock;
 pub(crate) use clock::EXACT;
 pub use clock::Jump;
@@ -73,6 +75,8 @@ pub(crate) struct Process {
     /// Present only if `cluster-managed` is set.
     pub(crate) manager: Option<Box<ManagerThread>>,
     pub(crate) wires: Wires,
+    /// Present only in a container.
+    pub(crate) allocator: Option<Allocator>,
     /// The time at which the current `DEBUG SLEEP` ends. The data plane's timers do not fire until
     /// then.
     stalled_until: Instant,
@@ -176,6 +180,8 @@ pub(crate) struct Node {
     /// later. Either event can discard data.
     pub(crate) changed: Instant,
     pub(crate) clock: Clock,
+    /// The memory limit of the node's container, in bytes.
+    pub(crate) container_memory: Option<u64>,
     /// How long the simulated data thread takes to wake up after an I/O thread has executed
     /// commands.
     pub(crate) wake_delay: Duration,
@@ -200,6 +206,7 @@ impl Node {
             extensions: Extensions::default(),
             changed: Instant::ORIGIN,
             clock: Clock::default(),
+            container_memory: None,
             wake_delay: Duration::ZERO,
             starts: 0,
             full_resyncs: 0,
@@ -220,6 +227,17 @@ impl Node {
                 nanos
             }));
             process.data.set_turn_budget(Duration::ZERO);
+        }
+    }
+
+    /// Applies `container_memory` to the process, and gives it an allocator to measure.
+    pub(crate) fn enter_container(&mut self) {
+        if let (Some(process), Some(limit)) = (&mut self.process, self.container_memory) {
+            let allocator =
+                (process.allocator).get_or_insert_with(|| Allocator::new(limit, self.seed));
+            process.data.set_memory_gauge(Box::new(allocator.clone()));
+            process.data.set_defrag_hint(Box::new(allocator.clone()));
+            process.data.set_container_memory(Some(limit));
         }
     }
 
@@ -257,6 +275,7 @@ impl Node {
             control,
             manager,
             wires: Wires::default(),
+            allocator: None,
             stalled_until: Instant::ORIGIN,
             is_data_suspended: false,
             is_control_inbox_suspended: false,
@@ -273,6 +292,7 @@ impl Node {
             asked_votes: None,
             ended: false,
         });
+        self.enter_container();
         world.network.listen(self.host, CLIENT_PORT);
         world.network.listen(self.host, BUS_PORT);
         world
@@ -403,6 +423,9 @@ impl Node {
         self.drain(world);
         if let Some(process) = &mut self.process {
             process.data_due = process.data.poll_timeout();
+            if let Some(allocator) = &process.allocator {
+                allocator.set_keys(process.data.keyspace().memory_used() as u64);
+            }
         }
     }
 

@@ -33,8 +33,11 @@ impl World {
     }
 
     /// Reads a list on its primary, and adds the read to its history. Returns the acknowledged
-    /// entries that are missing.
-    pub(crate) fn find_lost_entries(&mut self, list: usize) -> Result<Vec<u64>, SimError> {
+    /// entries that are missing, with their times.
+    pub(crate) fn find_lost_entries(
+        &mut self,
+        list: usize,
+    ) -> Result<Vec<(u64, [Duration; 2])>, SimError> {
         let (sent, key) = (
             self.elapsed(),
             self.clients.appenders.lists[list].key.clone(),

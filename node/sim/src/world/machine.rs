@@ -80,6 +80,17 @@ impl World {
         self.node(host)?.disk.file(path)
     }
 
+    /// Returns the part of a file that survives every kind of crash.
+    pub(crate) fn durable_file(&self, host: HostId, path: &str) -> Option<&[u8]> {
+        self.node(host)?.disk.durable_file(path)
+    }
+
+    pub(crate) fn put_file(&mut self, host: HostId, path: &str, bytes: &[u8]) {
+        if let Some(node) = self.node_mut(host) {
+            node.disk.put_file(path, bytes);
+        }
+    }
+
     /// Deletes one of the [`Self::files`] of a stopped machine. Does nothing while the node is
     /// running.
     ///

@@ -55,6 +55,11 @@ impl World {
         self.node(host).map_or(0, |node| node.disk.replacements)
     }
 
+    /// Returns the number of syncs on a machine's current disk.
+    pub(crate) fn disk_syncs(&self, host: HostId) -> u64 {
+        self.node(host).map_or(0, |node| node.disk.syncs)
+    }
+
     /// Sends a command that needs no login, and returns its reply if that arrives at once.
     pub(crate) fn inspect(&mut self, host: HostId, words: &[&str]) -> Option<Frame> {
         let connection = self.connect_internal(host)?;

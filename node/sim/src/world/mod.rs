@@ -7,6 +7,7 @@ mod error;
 mod guests;
 mod machine;
 mod managed;
+mod memory;
 mod options;
 mod prefetch;
 mod query;

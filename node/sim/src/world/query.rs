@@ -20,6 +20,12 @@ impl World {
         self.gossip(host).is_some()
     }
 
+    /// Returns whether the node is running, and has loaded its files.
+    pub(crate) fn has_loaded(&self, host: HostId) -> bool {
+        let process = self.node(host).and_then(|it| it.process.as_ref());
+        process.is_some_and(|it| it.has_loaded)
+    }
+
     /// Returns how often a node has started on the machine.
     pub(crate) fn starts_of(&self, host: HostId) -> Option<u64> {
         Some(self.node(host)?.starts)

@@ -79,6 +79,11 @@ impl World {
         names.map(|name| field(info?, name))
     }
 
+    /// Returns a field of `INFO`, if the node replies at once.
+    pub(crate) fn info_field(&mut self, host: HostId, section: &str, name: &str) -> Option<String> {
+        field(self.inspect(host, &["INFO", section])?.as_bytes()?, name)
+    }
+
     /// Returns the primaries with slots whose `sync_state` is not `ok`.
     pub(crate) fn refusing_primaries(&mut self) -> Vec<HostId> {
         if !self.newest_record().is_some_and(Record::has_sync_sets) {
@@ -105,7 +110,7 @@ impl World {
     }
 }
 
-fn field(info: &[u8], name: &str) -> Option<String> {
+pub(super) fn field(info: &[u8], name: &str) -> Option<String> {
     let mut lines = core::str::from_utf8(info).ok()?.lines();
     lines.find_map(|line| Some(line.strip_prefix(name)?.strip_prefix(':')?.to_owned()))
 }

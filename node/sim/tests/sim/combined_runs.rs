@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 
 use shoal_sim::{CombinedRun, DiskFaultRun, Fsync, InjectedBug, Minimize};
 
-use crate::seeds::{print_minimized, seeds};
+use crate::seeds::{print_minimized, replay_hint, seeds};
 
 /// The number of seeds in the full tier.
 const SEEDS: u64 = 300;
 /// Events that each half of the full tier must have.
-const COVERED: [&str; 38] = [
+const COVERED: &[&str] = &[
     "archive: archiver crashes",
     "archive: archiver superseded",
     "archive: follower crashes",
@@ -24,15 +24,29 @@ const COVERED: [&str; 38] = [
     "check: CLIENT KILL",
     "check: CLIENT LIST",
     "check: CLIENT REPLY",
+    "check: a set-aside file loads",
     "check: cache after PING",
     "check: idle timeout",
     "check: messages after PING",
     "check: order of a message",
+    "check: the autopilot's target",
     "check: write confirmed by WAIT",
     "check: write of a departed client",
+    "drill: DeposePrimary",
+    "drill: Expire",
+    "drill: IsolatePrimary",
+    "drill: KillPrimary",
+    "drill: MigrateSlot",
+    "drill: PlannedFailover",
+    "drill: Reconnect",
+    "drill: RestartAll",
+    "drill: ShutDownPrimary",
     "fault: CrashShard",
     "fault: LimitDisk",
     "manager: CLUSTER MIGRATESLOTS",
+    "memory: keys evicted",
+    "memory: stalled reader closed",
+    "memory: write refused",
     "operation: Drain",
     "operation: MergeShard",
     "operation: RemoveShard",
@@ -50,6 +64,8 @@ const COVERED: [&str; 38] = [
     "trigger: directly after a success",
     "unsharded: acknowledged write",
     "unsharded: setting changed",
+    "write: to a slot that is moving",
+    "write: to a value that is being copied",
 ];
 
 /// Runs the even (`parity` 0) or odd (1) seeds, and lists all that fail.
@@ -77,9 +93,10 @@ fn run(parity: u64) {
     println!("{runs} runs: {counts:#?}");
     assert!(
         failed.is_empty(),
-        "failed seeds: {failed:?}\nreplay: SHOAL_SEED=<n> cargo test -p shoal-sim combined_runs_pass"
+        "failed seeds: {failed:?}\n{}",
+        replay_hint("<n>")
     );
-    for name in COVERED.into_iter().filter(|_| runs >= SEEDS / 2) {
+    for name in COVERED.iter().copied().filter(|_| runs >= SEEDS / 2) {
         assert!(counts.get(name) > Some(&0), "no run had the event {name}");
     }
     // An archive that consisted of gaps would pass every other check.

@@ -4,7 +4,7 @@
 
 use shoal_sim::{ProxyOutcome, ProxyRun};
 
-use crate::seeds::{print_minimized, seeds};
+use crate::seeds::{print_minimized, replay_hint, seeds};
 use crate::support::extensions;
 
 /// The number of seeds in each mode in the full tier.
@@ -45,9 +45,8 @@ fn run_all(create: fn(u64) -> ProxyRun) {
     );
     assert!(
         failed.is_empty(),
-        "failed seeds: {failed:?}\nreplay: SHOAL_SEED=<n> cargo test -p shoal-sim {} \
-         -- --include-ignored",
-        std::thread::current().name().unwrap_or_default()
+        "failed seeds: {failed:?}\n{}",
+        replay_hint("<n>")
     );
     if runs >= SEEDS {
         assert!(lossless > runs / 4);

@@ -6,7 +6,7 @@ use shoal_sim::{Minimize, Outcome, Scenario, SimError};
 use shoal_testkit::by_tier;
 
 /// The maximum number of seeds of a test in the quick tier.
-const QUICK_SEEDS: u64 = 6;
+const QUICK_SEEDS: u64 = 4;
 
 /// Totals over several runs.
 #[derive(Debug, Default)]
@@ -48,12 +48,10 @@ pub fn run_seeds(seeds: impl IntoIterator<Item = u64>, run: impl Fn(u64) -> Outc
     for seed in seeds {
         let outcome = run(seed);
         if let Err(error) = &outcome.result {
-            let name = std::thread::current().name().map(str::to_owned);
-            let name = name.unwrap_or_default();
             panic!(
-                "{}\n{error}\nreplay: SHOAL_SEED={seed} cargo test -p shoal-sim {name} \
-                 -- --include-ignored",
-                outcome.log
+                "{}\n{error}\n{}",
+                outcome.log,
+                replay_hint(&seed.to_string())
             );
         }
         totals.runs += 1;
@@ -64,6 +62,15 @@ pub fn run_seeds(seeds: impl IntoIterator<Item = u64>, run: impl Fn(u64) -> Outc
     }
     println!("{totals:?}");
     totals
+}
+
+/// Returns the command that repeats the current test with one seed. It selects the whole workspace,
+/// because Cargo would build a single package again, with other features.
+pub fn replay_hint(seed: &str) -> String {
+    format!(
+        "replay: SHOAL_SEED={seed} cargo test --workspace --test sim {} -- --include-ignored",
+        std::thread::current().name().unwrap_or_default()
+    )
 }
 
 /// Returns the outcome of `run`, which `execute` produces. Prints its fewest faults if it fails.

@@ -1,15 +1,18 @@
 //! The conservation check: no action of a node removes the last copy of a write.
 //!
-//! The check follows *witnesses*, which are keys that are written once and never deleted. It knows
-//! which machines have each witness in memory and in a file. A witness is *protected* once every
-//! replica has acknowledged it, or once any acknowledgment promises that it survives. A protected
-//! witness must keep a copy. If a file has had it, it must keep a file. Only a fault, the exit of a
-//! process, and the operator's consent excuse a loss.
+//! The check follows *witnesses*, which are keys that are written once and never deleted. Each value
+//! ends with its key. The ledger knows which machines have each witness in memory, and in a file that
+//! they could load after a power loss. An acknowledged witness must be served, unless a rollback
+//! undoes it. If every replica has acknowledged it, it must keep a copy even then. If a file has had
+//! it, it must keep a file. Only a fault, the exit of a process, and the operator's consent excuse
+//! the loss of a last copy.
 
 mod files;
 
+use core::time::Duration;
+
 use shoal_simnet::HostId;
-use shoal_slots::{ReplOffset, Slot, UnixMillis};
+use shoal_slots::{ReplOffset, Slot, SlotSet, UnixMillis};
 
 use super::cluster::slot_in;
 use crate::world::{SimError, World};
@@ -27,6 +30,8 @@ pub(super) struct Witness {
     pub(super) key: String,
     pub(super) slot: Slot,
     pub(super) bit: Set,
+    /// The time of the reply to its write.
+    acknowledged: Duration,
 }
 
 #[derive(Default)]
@@ -35,8 +40,10 @@ pub(super) struct Ledger {
     machines: Vec<Copies>,
     /// The witnesses that every replica has acknowledged.
     pub(super) replicated: Set,
-    /// The witnesses that are protected only while the run is lossless.
-    pub(super) acknowledged: Set,
+    /// The acknowledged witnesses that no rollback has undone. Their owners must have them.
+    pub(super) promised: Set,
+    /// The part of `promised` that has always had a copy that the ledger counts.
+    acknowledged: Set,
     /// The witnesses that must keep a file.
     saved: Set,
 }
@@ -52,9 +59,9 @@ struct Copies {
     waived: Set,
     /// The number of the running process.
     process: Option<u64>,
-    /// The state in which `memory` was read: the number of keys, the replication offset, and whether
-    /// the node was loading or importing.
-    version: Option<(usize, ReplOffset, bool, bool)>,
+    /// The state in which `memory` was read: the number and the size of the keys, the replication
+    /// offset, and whether the node was loading or importing.
+    version: Option<([usize; 2], ReplOffset, bool, bool)>,
     files: Files,
 }
 
@@ -71,13 +78,57 @@ impl Ledger {
         let bit = Set::checked_shl(1, self.keys.len() as u32)?;
         let key = format!("{PREFIX}{:03}{{{tag}}}", self.keys.len());
         let slot = slot_in(db, &key);
-        self.keys.push(Witness { db, key, slot, bit });
+        self.keys.push(Witness {
+            db,
+            key,
+            slot,
+            bit,
+            acknowledged: Duration::MAX,
+        });
         self.keys.last().cloned()
     }
 
     /// Returns the witnesses whose slot `accept` returns `true` for.
     pub(super) fn select(&self, accept: impl Fn(Slot) -> bool) -> Set {
         select(&self.keys, |it| accept(it.slot))
+    }
+
+    pub(super) fn witnesses(&self, set: Set) -> Vec<Witness> {
+        self.keys
+            .iter()
+            .filter(|it| it.bit & set != 0)
+            .cloned()
+            .collect()
+    }
+
+    /// Protects a witness whose write has been acknowledged.
+    pub(super) fn acknowledge(&mut self, bit: Set, now: Duration) {
+        self.keys[bit.trailing_zeros() as usize].acknowledged = now;
+        self.promised |= bit;
+        self.acknowledged |= bit & self.totals().0;
+    }
+
+    /// Returns the witnesses that were not acknowledged before `time`.
+    pub(super) fn acknowledged_since(&self, time: Duration) -> Set {
+        select(&self.keys, |it| it.acknowledged >= time)
+    }
+
+    /// Returns the witnesses in `slots` that a node lacks now, or has only in an unfinished import.
+    pub(super) fn missing_from(&self, world: &World, host: HostId, slots: &SlotSet) -> Set {
+        let keyspace = world.data(host).map(|it| it.keyspace());
+        select(&self.keys, |Witness { db, key, slot, .. }| {
+            slots.contains(*slot)
+                && keyspace.is_none_or(|it| {
+                    it.hidden_slots().contains(*slot)
+                        || !it.contains(*db, key.as_bytes(), UnixMillis(0))
+                })
+        })
+    }
+
+    pub(super) fn on_disk(&self, host: HostId) -> Set {
+        self.machines
+            .get(host.0 as usize)
+            .map_or(0, |it| it.on_disk)
     }
 
     /// Returns the key of the first witness of a set that is not empty.
@@ -103,9 +154,17 @@ impl Ledger {
         }
     }
 
-    /// Ends the protection of all witnesses so far.
-    pub(super) const fn release(&mut self) {
-        (self.replicated, self.acknowledged, self.saved) = (0, 0, 0);
+    /// Accepts that these witnesses are no longer served. The replicated ones must keep a copy.
+    pub(super) const fn undo(&mut self, set: Set) {
+        self.promised &= !set;
+        self.acknowledged &= !set;
+        self.saved &= self.replicated | self.acknowledged;
+    }
+
+    /// Ends the protection of these witnesses.
+    pub(super) const fn release(&mut self, set: Set) {
+        self.replicated &= !set;
+        self.undo(set);
     }
 
     /// Checks the changes since the last call. Files count as saved only if `is_persistent`.
@@ -184,7 +243,7 @@ impl Copies {
             let (keyspace, status) = (data.keyspace(), data.replication_status());
             let is_importing = !keyspace.hidden_slots().is_empty();
             (
-                keyspace.total_keys(),
+                [keyspace.total_keys(), keyspace.memory_used()],
                 status.offset,
                 status.loading,
                 is_importing,

@@ -8,21 +8,21 @@ use shoal_slots::SyncMode;
 
 use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
+use crate::harness::drills;
 use crate::harness::fault::Fault::*;
-use crate::harness::full_disks::check_full_disks;
 use crate::harness::operation::Operation::*;
 use crate::harness::plan::Plan;
 use crate::harness::schedule::Procedure::Forget;
-use crate::harness::schedule::{Entry, Mix, Role, Trigger, incidents};
+use crate::harness::schedule::{Entry, Incident, Mix, Role, Trigger, incidents};
 use crate::harness::setup::{Caution, Management, Persistence, Policy, Setup};
 use crate::harness::workloads::{
-    self, Archived, Backups, Edits, Lists, Memory, PROXY_USER, Proxied, Unsharded, Witnesses,
-    Workloads,
+    self, Archived, Backups, Collections, Edits, Filler, Lists, PROXY_USER, Proxied, Scratch,
+    Sizes, Tally, Unsharded, Witnesses, Workloads,
 };
 use crate::outcome::Outcome;
 use crate::world::SimError;
 
-pub(super) const GRACE: Duration = Duration::from_secs(1);
+const GRACE: Duration = Duration::from_secs(1);
 
 /// A randomized run that combines all features, and checks that no node destroys the last copy of
 /// a write.
@@ -37,16 +37,17 @@ pub(super) const GRACE: Duration = Duration::from_secs(1);
 /// Besides the checks of its clients, the run checks that:
 ///
 /// - A write that every replica has acknowledged always has a copy, in memory or in a file, which
-///   may be one that a node has set aside. So has every acknowledged write, as long as the run has
-///   had only planned changes or synchronous replication.
+///   may be one that a node has set aside.
+/// - Every acknowledged write is served, unless [an event excuses its loss](crate#lost-writes).
 /// - With persistence, such a write always has a file once it has had one.
 /// - Without a fault, no node sets data aside.
 /// - No plan of the autopilot or of a lifecycle command fills a primary, or makes it evict keys.
 /// - Every key of an unsharded database is in the slot of that database.
 /// - Each slot that is restored from a continuous archive has a state of the second before the
 ///   requested time. Each slot of a standby has a state from the time applied on.
-/// - The cluster recovers, with the operator's help where the manual asks for that.
-/// - Full disks in one shard then do not stop another shard.
+/// - The cluster recovers, with the operator's help where the manual asks for that. The autopilot
+///   then reaches its target.
+/// - The nodes keep [the documented bounds](crate#bounds).
 ///
 /// Only a fault, or an operator's command that accepts a loss, may remove the last copy.
 #[derive(Clone, Debug)]
@@ -85,23 +86,20 @@ impl CombinedRun {
     pub(super) fn plan(&self) -> Plan {
         let draw = &mut Draw::new(self.seed ^ 0xC0B1_2ED0);
         let mut setup = draw_setup(draw);
-        let memory = draw
-            .one_in(if setup.management.is_some() { 2 } else { 6 })
-            .then(|| Memory {
-                percent: draw.pick(&[40, 60, 70]),
-                has_small_node: draw.one_in(3),
-            });
-        if memory.is_some() {
-            setup.evicts = draw.one_in(2);
-            setup.set(
-                "maxmemory-policy",
-                if setup.evicts {
-                    "allkeys-lru"
-                } else {
-                    "noeviction"
-                },
-            );
-            setup.options.conf += "repl-backlog-size 16kb\n";
+        let is_finite = draw.one_in(if setup.management.is_some() { 2 } else { 3 });
+        let sizes = is_finite.then(|| draw_sizes(draw));
+        if is_finite {
+            let volatile = draw.pick(&["volatile-ttl", "volatile-lru", "volatile-random"]);
+            let any = draw.pick(&[
+                "allkeys-lru",
+                "allkeys-lru",
+                "allkeys-lfu",
+                "allkeys-random",
+            ]);
+            let policy = draw.pick(&["noeviction", "noeviction", any, any, volatile]);
+            (setup.evicts, setup.evicts_volatile) = (policy == any, policy == volatile);
+            setup.set("maxmemory-policy", policy);
+            setup.options.conf += "maxmemory-rss auto\nrepl-backlog-size 16kb\n";
         }
         setup.has_short_turns = self.seed % 3 == 1;
         if self.seed % 2 == 1 {
@@ -111,13 +109,38 @@ impl CombinedRun {
             setup.has_unsharded = true;
             setup.set("cluster-unsharded-databases", "1-3");
         }
-        let schedule = draw_schedule(&setup, draw);
-        let mut plan = Plan::new(self.seed, setup, schedule, move |cluster, draw| {
-            start_workloads(cluster, draw, memory)
-        });
-        plan.finish = check_full_disks;
-        plan
+        if draw.one_in(4) {
+            setup.scratch_db = Some(setup.database_count());
+            setup.set("cluster-databases", setup.database_count());
+        }
+        let has_proxies = draw.one_in(if setup.has_unsharded { 2 } else { 4 });
+        combine(self.seed, setup, sizes, has_proxies, draw)
     }
+}
+
+pub(super) fn draw_sizes(draw: &mut Draw) -> Sizes {
+    Sizes {
+        percent: draw.pick(&[40, 60, 70]),
+        has_small_node: draw.one_in(3),
+        uses_budget: !draw.one_in(3),
+        is_shared: !draw.one_in(3),
+    }
+}
+
+/// Draws the incidents and the clients for a setup. `sizes` makes its memory finite.
+pub(super) fn combine(
+    seed: u64,
+    setup: Setup,
+    sizes: Option<Sizes>,
+    has_proxies: bool,
+    draw: &mut Draw,
+) -> Plan {
+    let schedule = draw_schedule(&setup, draw);
+    let mut plan = Plan::new(seed, setup, schedule, move |cluster, draw| {
+        start_workloads(cluster, draw, sizes, has_proxies)
+    });
+    plan.finish = drills::perform_some;
+    plan
 }
 
 fn draw_setup(draw: &mut Draw) -> Setup {
@@ -174,7 +197,7 @@ fn draw_setup(draw: &mut Draw) -> Setup {
 }
 
 /// Draws a few kinds of incidents (swarm testing), and a schedule of them.
-pub(super) fn draw_schedule(setup: &Setup, draw: &mut Draw) -> Vec<Entry> {
+fn draw_schedule(setup: &Setup, draw: &mut Draw) -> Vec<Entry> {
     let mut planned = incidents![PlannedFailover, Promote, AddNode, Snapshot, FullResync];
     let mut faults = incidents! {
         Crash, Crash, Crash, CrashShard, CrashShard, PowerLoss, Shutdown, Shutdown, LoseFiles,
@@ -183,7 +206,7 @@ pub(super) fn draw_schedule(setup: &Setup, draw: &mut Draw) -> Vec<Entry> {
     };
     if setup.shards > 1 || setup.management.is_some() {
         planned.extend(incidents! {
-            MigrateSlot, MergeShard, Replicate, Rebalance, MoveSlots,
+            MigrateSlot, MigrateSlot, MigrateSlot, MergeShard, Replicate, Rebalance, MoveSlots,
         });
     }
     if setup.management.is_some() {
@@ -219,30 +242,60 @@ pub(super) fn draw_schedule(setup: &Setup, draw: &mut Draw) -> Vec<Entry> {
         pause: Duration::ZERO,
         ..mix.entry(SnapshotAll, draw)
     });
-    first
-        .into_iter()
-        .chain(mix.draw(3 + draw.below(6), draw))
-        .collect()
+    let mut schedule = Vec::from_iter(first);
+    for mut entry in mix.draw(3 + draw.below(6), draw) {
+        // A handover is at risk only if a replica lags behind at that moment.
+        let is_handover = matches!(
+            entry.incident,
+            Incident::Operation(PlannedFailover | Promote | MigrateSlot)
+                | Incident::Fault(Shutdown)
+        );
+        if is_handover && fault_kinds > 0 && draw.one_in(4) {
+            let lasts = setup.node_timeout() * draw.pick(&[1, 2]);
+            schedule.push(Entry {
+                incident: StallReplication.into(),
+                lasts,
+                ..entry
+            });
+            (entry.trigger, entry.pause) = (None, lasts / 2);
+        }
+        schedule.push(entry);
+    }
+    schedule
 }
 
 fn start_workloads(
     cluster: &mut Cluster,
     draw: &mut Draw,
-    memory: Option<Memory>,
+    memory: Option<Sizes>,
+    has_proxies: bool,
 ) -> Result<Workloads, SimError> {
     let is_managed = cluster.setup.management.is_some();
     let has_unsharded = cluster.setup.has_unsharded;
-    let is_idle = draw.one_in(5);
+    // A managed cluster has formed on a fast network.
+    cluster.world.network_mut().faults_mut().delay_max = cluster.setup.network_delay;
+    let is_idle = !has_proxies && draw.one_in(5);
     let mut all: Workloads = vec![Box::new(Witnesses::start(cluster, draw, memory, is_idle)?)];
-    // The limits of finite memory leave no room for the archiver's connections.
-    let archived = memory
-        .is_none()
-        .then(|| Archived::start(cluster))
-        .transpose()?;
-    let has_lists = !is_idle && draw.one_in(4);
-    // Evictions would break the models of these clients.
-    let [has_commands, has_proxies] = [6, if has_unsharded { 2 } else { 8 }]
-        .map(|odds| !is_idle && memory.is_none() && draw.one_in(odds));
+    // The check of the plans' sizes needs data and buffers that hardly change.
+    let has_room = memory.is_none_or(|it| it.is_shared);
+    let archived = has_room.then(|| Archived::start(cluster)).transpose()?;
+    let is_busy = has_room && !is_idle;
+    let has_proxies = has_proxies && is_busy;
+    let [has_lists, has_commands, has_collections] =
+        [4, 3, 4].map(|odds| is_busy && draw.one_in(odds));
+    let is_full = is_busy && memory.is_some() && !draw.one_in(4);
+    if !is_idle {
+        all.push(Box::new(Tally::new(cluster, draw)));
+    }
+    if has_collections {
+        all.push(Box::new(Collections::new(cluster, draw)));
+    }
+    if is_full {
+        all.push(Box::new(Filler::new(draw)));
+    }
+    if let Some(db) = cluster.setup.scratch_db.filter(|_| is_busy) {
+        all.push(Box::new(Scratch::new(db)));
+    }
     if has_commands {
         all.extend(workloads::random_commands(cluster, draw, false)?);
     }
@@ -252,13 +305,13 @@ fn start_workloads(
     if has_proxies {
         all.push(Box::new(Proxied::start(cluster, draw, true)?));
     }
-    if has_unsharded && !is_idle && !cluster.setup.evicts {
+    if has_unsharded && !is_idle {
         all.push(Box::new(Unsharded::new(cluster, draw)));
     }
-    if has_lists && memory.is_none() {
+    if has_lists {
         all.push(Box::new(Lists::busy(cluster, draw, false)));
     }
-    if is_managed && !is_idle && !has_commands && draw.one_in(3) {
+    if is_managed && !is_idle && draw.one_in(2) {
         all.push(Box::new(Edits::default()));
     }
     if let Some(archived) = archived {
@@ -266,7 +319,12 @@ fn start_workloads(
     }
     let setup = &cluster.setup;
     let features = [
-        ("archive", memory.is_none()),
+        ("archive", has_room),
+        ("full memory", is_full),
+        (
+            "full memory, archive, proxies and commands",
+            is_full && has_proxies && has_commands,
+        ),
         ("managed", is_managed),
         ("no voters", setup.voters == 0 && !is_managed),
         ("synchronous", setup.is_synchronous()),
@@ -277,7 +335,7 @@ fn start_workloads(
         ),
         ("AOF", setup.has_aof()),
         ("finite memory", memory.is_some()),
-        ("a small node", cluster.has_small_nodes()),
+        ("a small node", cluster.memory.has_small_nodes()),
         ("idle", is_idle),
         ("short turns", setup.has_short_turns),
         ("random commands", has_commands),

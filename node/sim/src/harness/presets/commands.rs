@@ -36,7 +36,7 @@ const TOPOLOGIES: [(u16, u32); 11] = [
 ///   With synchronous replication, all acknowledged commands survive. Without it, they survive
 ///   planned failovers, slot migrations and resyncs.
 /// - Scripts and transactions are atomic, on primaries and on replicas.
-/// - Nodes with the same replication ID and offset have the same digest.
+/// - Nodes with the same replication ID and offset have the same data.
 /// - The memory of a busy connection is bounded, and each node's memory returns to its baseline.
 /// - A node keeps its ID unless its nodes.conf is deleted, and never becomes a second primary.
 /// - The cluster recovers. It may need `CLUSTER FAILOVER UNCLEAN` only if the faults have affected

@@ -93,8 +93,6 @@ impl ManagedRun {
             schedule.push(mix.entry(IsolateLeader, draw));
         }
         let mut plan = Plan::new(self.seed, setup, schedule, |cluster, draw| {
-            // A fault during the founding has lost nothing.
-            cluster.is_lossless = true;
             let witnesses = Witnesses::start(cluster, draw, None, false)?;
             Ok(vec![
                 Box::new(witnesses),

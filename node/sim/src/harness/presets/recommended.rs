@@ -1,26 +1,42 @@
-//! The faults and operations of the combined runs, on the recommended configuration file.
+//! The faults, clients and checks of the combined runs, on the recommended configuration file.
 
 use core::time::Duration;
 
-use shoal_slots::SyncMode;
+use shoal_config::Config;
 
-use super::combined::{GRACE, draw_schedule};
+use super::combined::{combine, draw_sizes};
 use super::*;
-use crate::harness::workloads::{Memory, PROXY_USER, Proxied, Witnesses, Workloads};
+use crate::harness::setup::SEED_NAME;
+use crate::harness::workloads::{PROXY_USER, Sizes};
+use crate::node::config::{SECRET, parse};
 
 const CONF: &str = include_str!("recommended.conf");
-/// The lines that [`CONF`] has as comments, and that turn on synchronous replication.
-const CHOICE: [&str; 3] = [
-    "sync-replication yes",
-    "appendfsync always",
-    "cluster-autopilot-replicas 2",
+/// The factor by which all [`TIMERS`] are shorter than in production.
+const SPEEDUP: u64 = 10;
+const TIMERS: [&str; 13] = [
+    "cluster-autopilot-grace",
+    "cluster-blacklist-ttl",
+    "cluster-lost-data-patience",
+    "cluster-manual-failover-timeout",
+    "cluster-node-timeout",
+    "cluster-replica-migration-delay",
+    "proxy-hold-timeout",
+    "repl-backlog-ttl",
+    "repl-lag-patience",
+    "repl-ping-replica-period",
+    "repl-timeout",
+    "shutdown-timeout",
+    "sync-replica-timeout",
 ];
 
 /// A randomized run of nodes that load `recommended.conf`, the configuration for production.
 ///
-/// Odd seeds enable the file's lines for synchronous replication. The clients either use proxies,
-/// or fill a finite memory. The faults, the operations and the checks of each write's last copy are
-/// those of a [`CombinedRun`]. Timeouts and the backlog are scaled down as in all managed runs.
+/// Odd seeds enable the file's lines for synchronous replication. Every node has a memory budget,
+/// and most runs have proxies and an archive. The faults, the other clients and the checks are those
+/// of a [`CombinedRun`].
+///
+/// The run sets only addresses, zones and sizes, and divides all timeouts by ten. Its nodes also
+/// accept clients without a password, and the `DEBUG` command that forces a full resync.
 #[derive(Clone, Debug)]
 pub struct RecommendedRun {
     seed: u64,
@@ -41,52 +57,107 @@ impl RecommendedRun {
 
     pub(super) fn plan(&self) -> Plan {
         let draw = &mut Draw::new(self.seed ^ 0x2EC0_33E0);
-        let setup = draw_setup(draw, self.seed % 2 == 1);
-        let schedule = draw_schedule(&setup, draw);
-        Plan::new(self.seed, setup, schedule, |cluster, draw| {
-            let memory = draw.one_in(3).then_some(Memory {
-                percent: 60,
-                has_small_node: false,
-            });
-            let witnesses = Witnesses::start(cluster, draw, memory, false)?;
-            let mut all: Workloads = vec![Box::new(witnesses)];
-            if memory.is_none() {
-                all.push(Box::new(Proxied::start(cluster, draw, true)?));
-            }
-            Ok(all)
-        })
+        let setup = draw_setup(draw, &shipped_file(self.seed % 2 == 1));
+        let sizes = Sizes {
+            uses_budget: true,
+            is_shared: !draw.one_in(4),
+            has_small_node: false,
+            ..draw_sizes(draw)
+        };
+        combine(self.seed, setup, Some(sizes), true, draw)
     }
 }
 
-fn draw_setup(draw: &mut Draw, is_synchronous: bool) -> Setup {
+/// Returns the completed file, with or without the lines that it offers as its one choice.
+fn shipped_file(is_synchronous: bool) -> String {
+    let paragraphs = CONF.split_inclusive("\n\n").map(|text| {
+        match is_synchronous && text.starts_with("# The one choice") {
+            true => text.replace("\n# ", "\n"),
+            false => text.into(),
+        }
+    });
+    format!(
+        "{}cluster-name simulated\ncluster-founders node-0 node-1 node-2\n\
+         cluster-seeds {SEED_NAME}\ncluster-auth-secret {SECRET}\n",
+        String::from_iter(paragraphs)
+    )
+}
+
+/// Describes the cluster that `file` configures.
+fn draw_setup(draw: &mut Draw, file: &str) -> Setup {
+    // If the file is invalid, the nodes report that when they start.
+    let config = parse(file).unwrap_or_default();
+    let number = |name| value(&config, name).parse::<u64>().ok();
+    let scaled = |name| number(name).unwrap_or(0) / SPEEDUP;
     let nodes = draw.pick(&[3, 3, 4, 6]);
     let mut setup = Setup::draw(draw, (1, nodes));
     (setup.caution, setup.tick) = (Caution::Proof, Duration::from_millis(10));
-    setup.options.conf += CONF;
-    setup.options.conf += PROXY_USER;
-    setup.persistence = Persistence::Aof("everysec");
-    if is_synchronous {
-        for line in CHOICE {
-            setup.options.conf = setup.options.conf.replace(&format!("# {line}"), line);
-        }
-        (setup.mode, setup.min_sync_replicas) = (SyncMode::Yes, 1);
-        setup.persistence = Persistence::Aof("always");
-    }
-    setup.set("cluster-node-timeout", NODE_TIMEOUT.as_millis());
-    setup.set("sync-replica-timeout", NODE_TIMEOUT.as_millis() / 5);
-    setup.set("cluster-lost-data-patience", 10);
-    // Restore the default, which other simulated nodes change.
-    setup.set("cluster-allow-reads-when-down", "no");
-    setup.manage(Management {
-        zones: draw.pick(&[0, 3]),
-        has_hostnames: draw.one_in(2),
+    // The first line restores a default that other simulated nodes change.
+    setup.options.conf =
+        format!("cluster-allow-reads-when-down no\n{file}{PROXY_USER}repl-backlog-size 16kb\n");
+    TIMERS
+        .into_iter()
+        .for_each(|name| setup.set(name, scaled(name)));
+    setup.options.node_timeout = Duration::from_millis(scaled("cluster-node-timeout"));
+    let sync = config.sync_options();
+    (setup.mode, setup.min_sync_replicas) = (sync.mode, sync.min_replicas.into());
+    setup.persistence = Persistence::Aof(match &*value(&config, "appendfsync") {
+        "always" => "always",
+        _ => "everysec",
+    });
+    setup.management = Some(Management {
+        zones: draw.pick(&[0, 0, 3]),
+        has_hostnames: draw.one_in(3),
         policy: Policy {
-            shards: None,
-            replicas: if is_synchronous { 2 } else { 1 },
+            shards: number("cluster-autopilot-shards").map(|it| it as usize),
+            replicas: number("cluster-autopilot-replicas").unwrap_or(0) as usize,
             balance: "slots",
         },
         fixed_shards: None,
-        grace: GRACE,
+        grace: Duration::from_secs(scaled("cluster-autopilot-grace")),
     });
     setup
+}
+
+fn value(config: &Config, name: &str) -> String {
+    let (_, value) = config.get(&[name.as_bytes()]).pop().unwrap_or_default();
+    String::from_utf8_lossy(&value).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::config::config;
+
+    #[test]
+    fn simulated_nodes_differ_from_the_file_only_in_addresses_sizes_and_timers() {
+        let allowed =
+            "port repl-backlog-size repl-ping-slave-period protected-mode enable-debug-command";
+        for seed in 0..8 {
+            let setup = RecommendedRun::from_seed(seed).plan().setup;
+            assert_eq!(setup.is_synchronous(), seed % 2 == 1);
+            let shipped = parse(&shipped_file(setup.is_synchronous())).unwrap();
+            let simulated = config(setup.node_timeout(), &setup.options.conf).unwrap();
+            // `*` omits hidden options.
+            let listed = simulated
+                .get(&[b"*"])
+                .into_iter()
+                .map(|it| String::from_utf8(it.0).unwrap());
+            let set = setup
+                .options
+                .conf
+                .lines()
+                .filter_map(|it| Some(it.split_once(' ')?.0.to_owned()));
+            for name in listed
+                .chain(set)
+                .filter(|name| allowed.split(' ').all(|it| it != name))
+            {
+                let mut found = value(&simulated, &name);
+                if TIMERS.contains(&&*name) {
+                    found = (found.parse::<u64>().unwrap() * SPEEDUP).to_string();
+                }
+                assert_eq!(found, value(&shipped, &name), "{name}");
+            }
+        }
+    }
 }

@@ -8,14 +8,12 @@ use shoal_slots::{ClusterState, SLOT_COUNT, SlotSet};
 
 use super::task::Task;
 use crate::disk::Loss;
-use crate::harness::cluster::{Cluster, TIMEOUT};
+use crate::harness::cluster::{Cluster, FAILOVER_MARGIN, TIMEOUT};
 use crate::harness::fault::{Fault, partition};
 use crate::harness::recovery::recover;
 use crate::node::EXACT;
 use crate::world::{SimError, World};
 
-/// The time that a failover may take beyond the node timeout.
-const FAILOVER_MARGIN: Duration = Duration::from_secs(2);
 /// The duration of the leader's isolation. A survey of silent nodes takes five seconds, so other
 /// faults end before a leader without a majority could act.
 const ISOLATION: Duration = Duration::from_secs(20);
@@ -62,6 +60,7 @@ pub(super) fn isolate_leader(task: &mut Task<'_>) -> Result<(), SimError> {
     task.run.advance(task.node_timeout())?;
     if let Some((leader, _)) = task.run.cluster.autopilot() {
         partition(&mut task.run.cluster, &[leader], &mut task.draw);
+        task.run.cluster.note_fault(&[leader]);
     }
     task.run.advance(ISOLATION)
 }
@@ -74,7 +73,7 @@ pub(super) fn fail_minority(task: &mut Task<'_>, lasts: Duration) -> Result<(), 
     task.pause(timeout)?;
     let (victims, others) = choose_victims(task);
     let (cluster, mut isolated) = (&mut task.run.cluster, Vec::new());
-    cluster.is_lossless = false;
+    cluster.note_fault(&victims);
     for victim in victims.iter().copied() {
         let failovers = cluster.world.owns_slots(victim).into();
         cluster.totals.add("check: failover time", failovers);

@@ -4,19 +4,12 @@ use shoal_simnet::HostId;
 use shoal_slots::SlotSet;
 
 use super::task::Task;
+use crate::harness::checks::has_complete_aof;
 use crate::harness::cluster::TIMEOUT;
 use crate::harness::machine::claimed_slots;
 use crate::harness::migration::{is_final, newest_state};
 use crate::harness::setup::Persistence;
 use crate::world::SimError;
-
-/// The `INFO` fields of a node whose AOF is complete.
-const AOF_IS_READY: [&str; 4] = [
-    "aof_enabled:1",
-    "aof_rewrite_in_progress:0",
-    "aof_rewrite_scheduled:0",
-    "aof_last_bgrewrite_status:ok",
-];
 
 /// Sends `FLUSHALL`, which must delete the keys of exactly the slots that the primary of `host`
 /// owns when the command runs.
@@ -86,12 +79,8 @@ pub(super) fn toggle_aof(task: &mut Task<'_>) -> Result<(), SimError> {
     // The rewrite may have to wait for earlier operations on a slow disk.
     task.run.advance_until(TIMEOUT, |cluster| {
         let world = &mut cluster.world;
-        let replies = world.send_commands(host, &[&["INFO", "persistence"]]);
-        let info = replies.first().and_then(|it| it.as_bytes());
-        let info = String::from_utf8_lossy(info.unwrap_or_default());
-        let is_pending = enables
-            && world.starts_of(host) == starts
-            && !AOF_IS_READY.iter().all(|it| info.contains(it));
+        let is_pending =
+            enables && world.starts_of(host) == starts && !has_complete_aof(world, host);
         is_pending.then(|| "the AOF was not re-enabled in time".into())
     })?;
     let cluster = &mut task.run.cluster;

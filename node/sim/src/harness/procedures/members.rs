@@ -58,8 +58,7 @@ pub(super) fn forget(task: &mut Task<'_>, host: HostId) -> Result<(), SimError> 
         return Ok(());
     };
     let timeout = cluster.setup.node_timeout();
-    cluster.is_lossless &= cluster.setup.is_synchronous();
-    cluster.may_overflow |= cluster.has_small_nodes();
+    cluster.memory.ignore_sizes();
     cluster.crash(host, Loss::Nothing);
     task.run.advance(timeout * 3)?;
     let cluster = &mut task.run.cluster;

@@ -12,6 +12,7 @@ use shoal_slots::{Instant, Slot};
 use super::{Args, decode, encode, split};
 use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
+use crate::harness::losses::Period;
 use crate::proxy::Pipe;
 use crate::world::{Connection, SimError, World};
 
@@ -42,6 +43,11 @@ pub(super) fn is_refusal(reply: &Frame) -> bool {
     REFUSALS.iter().any(|it| error.starts_with(it.as_bytes()))
 }
 
+pub(super) fn is_out_of_memory(reply: &Frame) -> bool {
+    let error = reply.as_error().unwrap_or_default();
+    error.starts_with(b"OOM ")
+}
+
 /// The result of [`Client::poll`].
 pub(super) enum Progress {
     Waiting,
@@ -67,6 +73,10 @@ pub(super) struct Client {
     link: Option<Link>,
     /// The end of the current pause, or the timeout of the current call.
     due: Instant,
+    /// The time at which the last commands were sent.
+    sent: Duration,
+    /// Whether a full node has refused the last call.
+    pub(super) is_out_of_memory: bool,
 }
 
 enum Peer {
@@ -96,6 +106,8 @@ impl Client {
             think_millis,
             link: None,
             due: Instant::ORIGIN,
+            sent: Duration::ZERO,
+            is_out_of_memory: false,
         }
     }
 
@@ -131,7 +143,9 @@ impl Client {
         if link.awaited > 0 && link.replies.len() >= link.awaited {
             let count = core::mem::take(&mut link.awaited);
             let replies: Vec<Frame> = link.replies.drain(..count).collect();
-            if replies.iter().any(is_refusal) {
+            self.is_out_of_memory =
+                cluster.memory.may_overflow && replies.iter().any(is_out_of_memory);
+            if self.is_out_of_memory || replies.iter().any(is_refusal) {
                 let progress = match link.calls {
                     1 => Progress::Waiting,
                     _ => Progress::Refused,
@@ -140,7 +154,9 @@ impl Client {
                 return Ok(progress);
             }
             if link.calls > 1 {
-                self.due = now + Duration::from_millis(draw.below(self.think_millis + 1).into());
+                // A run that lasts long mostly waits, so its cost should not grow with its length.
+                let think = self.think_millis * (1 + world.elapsed().as_secs() as u32 / 15);
+                self.due = now + Duration::from_millis(draw.below(think + 1).into());
                 return Ok(Progress::Replied(replies));
             }
             let is_accepted = replies.iter().all(|it| it.as_error().is_none());
@@ -171,7 +187,10 @@ impl Client {
         });
         // Without synchronous replication, reads on a former primary can be stale, which would look
         // like a lost write.
-        if cluster.is_lossless && !cluster.setup.is_synchronous() && !self.reads_replicas {
+        let is_contested = cluster
+            .losses
+            .may_have_undone(self.slot, [world.elapsed(); 2]);
+        if !is_contested && !cluster.setup.is_synchronous() && !self.reads_replicas {
             hosts.retain(|host| world.id_of(*host) == world.newest_owner(self.slot));
         }
         if hosts.is_empty() {
@@ -229,6 +248,7 @@ impl Client {
     pub(super) fn send(&mut self, world: &mut World, commands: &[Args]) {
         if let Some(link) = &mut self.link {
             link.calls += 1;
+            self.sent = world.elapsed();
             match &link.peer {
                 Peer::Node(connection) => world.send(*connection, &encode(commands)),
                 Peer::Proxy(pipe) => pipe.borrow_mut().requests.extend(encode(commands)),
@@ -241,6 +261,23 @@ impl Client {
         let link = self.link.as_mut();
         link.map(|it| core::mem::take(&mut it.replies))
             .unwrap_or_default()
+    }
+
+    /// Returns the period in which the last call has executed, given that its reply has arrived.
+    pub(super) fn period(&self, world: &World) -> Period {
+        [self.sent, world.elapsed()]
+    }
+
+    /// Returns whether the client is connected, and neither waits for a reply nor pauses.
+    pub(super) fn is_ready(&self, world: &World) -> bool {
+        self.link.as_ref().is_some_and(|it| it.awaited == 0) && self.due <= world.now()
+    }
+
+    /// Ends the pause before the next call.
+    pub(super) fn skip_pause(&mut self) {
+        if self.link.as_ref().is_some_and(|it| it.awaited == 0) {
+            self.due = Instant::ORIGIN;
+        }
     }
 
     /// Sets the time after which the current call is abandoned, or else the next one is made.

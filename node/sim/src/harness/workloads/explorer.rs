@@ -10,13 +10,23 @@ use crate::world::SimError;
 /// The length of a value that a node receives and serializes in several steps.
 const HUGE_LEN: usize = 1_100_000;
 
+/// The state that an explorer's commands may change. Each includes the previous one.
+#[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
+pub(super) enum Range {
+    /// Its own keys.
+    Keys,
+    /// Options, users, scripts and statistics.
+    Node,
+    /// Other keys, other clients and the roles of the nodes.
+    Cluster,
+}
+
 /// Pipelines commands on keys that it shares with other explorers, without waiting for replies.
 ///
-/// The replies only have to be valid RESP. The checks of digests and memory cover the effects.
+/// The replies only have to be valid RESP. The checks of copies and memory cover the effects.
 pub(super) struct Explorer {
     tag: &'static str,
-    /// Whether commands may affect other keys, other clients and the cluster.
-    is_unrestricted: bool,
+    range: Range,
     client: Client,
     generator: Generator,
     /// Whether a command may have blocked the connection or changed its mode.
@@ -24,10 +34,10 @@ pub(super) struct Explorer {
 }
 
 impl Explorer {
-    pub(super) fn new(tag: &'static str, is_unrestricted: bool, cluster: &Cluster) -> Self {
+    pub(super) fn new(tag: &'static str, range: Range, cluster: &Cluster) -> Self {
         Self {
             tag,
-            is_unrestricted,
+            range,
             client: Client::new(tag, 0),
             generator: Generator::new(cluster.setup.extensions.catalog()),
             is_altered: false,
@@ -59,15 +69,21 @@ impl Workload for Explorer {
         };
         for _ in 0..=draw.below(6) {
             let request = self.generator.draw(draw, &target);
-            let is_allowed = match request.class.scope {
-                Scope::Keys | Scope::Node => true,
-                Scope::Dataset => self.is_unrestricted || request.class.effect == Effect::None,
-                Scope::Disruptive => self.is_unrestricted,
+            let needed = match request.class.scope {
+                Scope::Keys => Range::Keys,
+                Scope::Dataset if request.class.effect == Effect::None => Range::Keys,
+                Scope::Node => Range::Node,
+                Scope::Dataset | Scope::Disruptive => Range::Cluster,
             };
-            if is_allowed {
+            if needed <= self.range {
                 self.is_altered |= request.class.blocks || request.class.changes_connection;
                 commands.push(request.args);
             }
+        }
+        if draw.one_in(10) {
+            // Most writes must keep a TTL, which few keys would otherwise have.
+            let keys = self.generator.keys(self.tag).into_iter();
+            commands.extend(keys.map(|key| split(&format!("EXPIRE {key} 3600 NX"))));
         }
         if draw.one_in(500) {
             let key = format!("{{{}}}huge", self.tag);

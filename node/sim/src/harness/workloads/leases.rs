@@ -4,6 +4,7 @@ use super::client::{Client, Progress};
 use super::{Workload, split};
 use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
+use crate::harness::losses::Period;
 use crate::world::SimError;
 
 /// The TTL of each key in milliseconds. Some keys expire during a failover, and others outlast it.
@@ -11,7 +12,7 @@ const TTLS: [u64; 6] = [60, 250, 500, 800, 1200, 1800];
 
 /// Renews all keys periodically, and creates those that have expired.
 ///
-/// A key must exist until its last acknowledged deadline.
+/// A key must exist until its last acknowledged deadline, and not beyond its last possible one.
 pub(super) struct Leases {
     tag: &'static str,
     client: Client,
@@ -19,6 +20,11 @@ pub(super) struct Leases {
     deadlines: [Option<u64>; TTLS.len()],
     /// The Unix time in milliseconds at which the current call was sent.
     sent: u64,
+    /// The period of the last acknowledged call.
+    renewed: Period,
+    /// Whether each call so far has had a reply.
+    is_certain: bool,
+    is_waiting: bool,
 }
 
 impl Leases {
@@ -28,6 +34,9 @@ impl Leases {
             client: Client::new(tag, 160),
             deadlines: [None; TTLS.len()],
             sent: 0,
+            renewed: Period::default(),
+            is_certain: true,
+            is_waiting: false,
         }
     }
 }
@@ -48,14 +57,27 @@ impl Workload for Leases {
                 self.client
                     .call(&mut cluster.world, &commands.collect::<Vec<_>>());
                 self.sent = now;
+                self.is_certain &= !core::mem::replace(&mut self.is_waiting, true);
             }
             Progress::Replied(replies) => {
+                let period = self.client.period(&cluster.world);
+                let previous = core::mem::replace(&mut self.renewed, period);
+                let is_excused = cluster
+                    .losses
+                    .excuses_volatile(self.client.slot, [previous[0], period[1]]);
+                let idle = period[0].saturating_sub(previous[1]).as_millis() as u64;
+                self.is_waiting = false;
                 for ((ttl, deadline), reply) in leases.zip(replies) {
                     let exists = !reply.is_null() && reply.as_integer() != Some(0);
-                    let may_be_missing = !cluster.is_lossless || *deadline <= Some(now);
+                    let may_be_missing = is_excused || *deadline <= Some(now);
                     ensure!(
                         reply.as_error().is_none() && (exists || may_be_missing),
                         "{} fails to renew lease{ttl}{{{tag}}} before its deadline: {reply:?}",
+                        self.client.host
+                    );
+                    ensure!(
+                        !(exists && deadline.is_some() && self.is_certain && idle > ttl + 1),
+                        "{} has renewed lease{ttl}{{{tag}}} after {idle} ms",
                         self.client.host
                     );
                     *deadline = exists.then_some(self.sent + ttl);

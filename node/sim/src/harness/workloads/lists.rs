@@ -8,12 +8,12 @@ use super::Workload;
 use crate::clients::{LOGIN, List, Workload as Kind};
 use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
+use crate::harness::losses::ANY_TIME;
 use crate::world::SimError;
 
 /// Checks that the history of each list is linearizable, and that no acknowledged entry is lost.
 pub(crate) struct Lists {
-    /// Whether that must hold even in a run that may lose writes, except for the lists of a shard
-    /// that has had an unclean failover.
+    /// Whether that must hold even for writes that asynchronous replication may lose.
     is_strict: bool,
 }
 
@@ -70,14 +70,17 @@ impl Workload for Lists {
         let mut anomaly = Ok(());
         for index in 0..cluster.world.clients.appenders.lists.len() {
             let slot = cluster.world.clients.appenders.lists[index].slot();
-            let is_checked = self.is_strict || cluster.is_lossless;
-            if is_checked && !cluster.abandoned.contains(slot) {
-                let lost = cluster.world.find_lost_entries(index)?;
+            let is_checked = self.is_strict || !cluster.losses.excuses(slot, ANY_TIME);
+            if !cluster.abandoned.contains(slot) {
+                let mut lost = cluster.world.find_lost_entries(index)?;
+                lost.retain(|it| self.is_strict || !cluster.losses.excuses(slot, it.1));
                 ensure!(
                     lost.is_empty(),
                     "list {index} lost the acknowledged entries {lost:?}"
                 );
-                cluster.count("check: a linearizable list");
+                cluster
+                    .totals
+                    .add("check: a linearizable list", is_checked.into());
             }
             let list = &mut cluster.world.clients.appenders.lists[index];
             anomaly = anomaly.and(match is_checked {

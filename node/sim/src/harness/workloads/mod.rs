@@ -3,9 +3,11 @@
 mod archive;
 mod backups;
 mod client;
+mod collections;
 mod durability;
 mod edits;
 mod explorer;
+mod filler;
 mod lane;
 mod leases;
 mod lists;
@@ -14,6 +16,8 @@ mod pipeline;
 mod proxy;
 mod queue;
 mod resharding;
+mod scratch;
+mod tally;
 mod unsharded;
 mod witnesses;
 mod writers;
@@ -22,16 +26,19 @@ use core::str::FromStr;
 
 use bytes::BytesMut;
 use shoal_resp::{Decoder, Frame};
-use shoal_slots::Slot;
+use shoal_slots::{Slot, SlotSet};
 
 use super::cluster::{Cluster, TAGS};
+use super::losses::ANY_TIME;
 use crate::draw::Draw;
 use crate::world::SimError;
 pub(super) use archive::Archived;
 pub(super) use backups::Backups;
+pub(super) use collections::Collections;
 pub(super) use durability::Durability;
 pub(super) use edits::Edits;
-use explorer::Explorer;
+use explorer::{Explorer, Range};
+pub(super) use filler::Filler;
 use lane::{Lane, Model};
 use leases::Leases;
 pub(super) use lists::Lists;
@@ -40,8 +47,10 @@ use pipeline::Pipeline;
 pub(super) use proxy::{PROXY_USER, Proxied};
 use queue::Queue;
 pub(super) use resharding::Resharded;
+pub(super) use scratch::Scratch;
+pub(super) use tally::Tally;
 pub(super) use unsharded::Unsharded;
-pub(super) use witnesses::{Memory, Witnesses};
+pub(super) use witnesses::{Sizes, Witnesses};
 pub(super) use writers::Writers;
 
 /// The arguments of a command, including its name.
@@ -54,6 +63,11 @@ pub(super) trait Workload {
     /// tick, unless the workloads are stopped.
     fn step(&mut self, _: &mut Cluster, _: &mut Draw) -> Result<(), SimError> {
         Ok(())
+    }
+
+    /// Returns whether the workload is aiming at states that can be shorter than a tick.
+    fn needs_short_ticks(&self, _: &Cluster) -> bool {
+        false
     }
 
     /// Runs after each tick and before the next incident, even while the workloads are stopped.
@@ -94,9 +108,9 @@ pub(super) fn random_commands(
     }
     // Commands such as `FLUSHALL` would invalidate the checks of the other workloads.
     if is_alone && draw.one_in(10) {
-        cluster.is_lossless = false;
+        cluster.losses.excuse(&SlotSet::full(), ANY_TIME);
         for tag in [first, shared, shared] {
-            workloads.push(Box::new(Explorer::new(tag, true, cluster)));
+            workloads.push(Box::new(Explorer::new(tag, Range::Cluster, cluster)));
         }
         return Ok(workloads);
     }
@@ -104,8 +118,12 @@ pub(super) fn random_commands(
     if draw.one_in(8) {
         workloads.push(Box::new(Lane::new(second, cluster, draw)?));
     }
-    for _ in 0..draw.pick(&[0, 0, 0, 1, 2]) * u32::from(is_alone) {
-        workloads.push(Box::new(Explorer::new(shared, false, cluster)));
+    let (range, counts) = match is_alone {
+        true => (Range::Node, [0, 0, 0, 1, 2]),
+        false => (Range::Keys, [0, 1, 1, 1, 2]),
+    };
+    for _ in 0..draw.pick(&counts) {
+        workloads.push(Box::new(Explorer::new(shared, range, cluster)));
     }
     if draw.one_in(2) {
         workloads.push(Box::new(Leases::new(draw.pick(&TAGS))));

@@ -1,8 +1,11 @@
 //! A connection that is never idle, like that of a multiplexing client under load.
 
+use core::time::Duration;
+use std::collections::VecDeque;
+
 use shoal_resp::Frame;
 
-use super::client::{Client, Progress, is_refusal};
+use super::client::{Client, Progress, is_out_of_memory, is_refusal};
 use super::{Workload, split};
 use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
@@ -20,8 +23,11 @@ pub(super) struct Pipeline {
     tag: &'static str,
     client: Client,
     batches_left: u32,
-    outstanding: usize,
+    /// The time of each command without a reply.
+    outstanding: VecDeque<Duration>,
     counter: i64,
+    /// The time of the command that has returned `counter`.
+    counted: Duration,
     /// Whether `counter` was returned on the current connection.
     is_counter_current: bool,
 }
@@ -32,19 +38,27 @@ impl Pipeline {
             tag,
             client: Client::new(tag, 0),
             batches_left: BATCHES,
-            outstanding: 0,
+            outstanding: VecDeque::new(),
+            counted: Duration::ZERO,
             counter: 0,
             is_counter_current: false,
         }
     }
 
-    fn check(&mut self, reply: &Frame, is_lossless: bool) -> Result<(), SimError> {
+    fn check(&mut self, reply: &Frame, sent: Duration, cluster: &Cluster) -> Result<(), SimError> {
         let (host, last) = (self.client.host, self.counter);
         if let Frame::Integer(counter) = *reply {
+            let (slot, since) = (
+                self.client.slot,
+                core::mem::replace(&mut self.counted, sent),
+            );
             let is_valid = if self.is_counter_current {
-                counter == last + 1
+                counter == last + 1 || cluster.losses.may_have_evicted(slot, since)
             } else {
-                counter > last || !is_lossless
+                counter > last
+                    || cluster
+                        .losses
+                        .excuses(slot, [since, cluster.world.elapsed()])
             };
             ensure!(
                 is_valid,
@@ -70,27 +84,31 @@ impl Workload for Pipeline {
         if self.batches_left == 0 || !matches!(self.client.poll(cluster, draw)?, Progress::Ready) {
             return Ok(());
         }
-        let (world, tag) = (&mut cluster.world, self.tag);
+        let tag = self.tag;
         if self.client.is_new() {
-            (self.outstanding, self.is_counter_current) = (0, false);
+            (self.outstanding, self.is_counter_current) = (VecDeque::new(), false);
             let create = split(&format!("SETRANGE page{{{tag}}} {VALUE_LEN} x"));
-            self.client.call(world, &[create]);
+            self.client.call(&mut cluster.world, &[create]);
             return Ok(());
         }
         for reply in self.client.take_frames() {
-            if is_refusal(&reply) {
-                self.client.disconnect(world);
+            if is_refusal(&reply) || cluster.memory.may_overflow && is_out_of_memory(&reply) {
+                self.client.disconnect(&mut cluster.world);
                 return Ok(());
             }
-            ensure!(self.outstanding > 0, "{reply:?} is the reply to no command");
-            self.outstanding -= 1;
-            self.check(&reply, cluster.is_lossless)?;
+            let Some(sent) = self.outstanding.pop_front() else {
+                return Err(SimError::Wrong(format!(
+                    "{reply:?} is the reply to no command"
+                )));
+            };
+            self.check(&reply, sent, cluster)?;
         }
-        if self.outstanding < WINDOW {
+        if self.outstanding.len() < WINDOW {
             let batch = format!("INCR counter{{{tag}}}; GET page{{{tag}}}; CLIENT INFO");
             let batch = Vec::from_iter(batch.split("; ").map(split));
-            self.client.send(world, &batch);
-            self.outstanding += batch.len();
+            self.client.send(&mut cluster.world, &batch);
+            self.outstanding
+                .extend(batch.iter().map(|_| cluster.world.elapsed()));
             self.batches_left -= 1;
         }
         Ok(())

@@ -1,6 +1,6 @@
 //! A job queue with one producer and competing workers that block.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use shoal_resp::Frame;
 
@@ -8,20 +8,21 @@ use super::client::{Client, Progress};
 use super::{Workload, number, split};
 use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
+use crate::harness::losses::Period;
 use crate::world::SimError;
 
 /// Pushes increasing numbers to one list, from which the workers move them to another.
 ///
-/// No job may be duplicated or reordered. While the run is lossless, no job may be lost or delivered
-/// twice.
+/// No job may be duplicated or reordered. A job may be lost or delivered twice only if the loss of
+/// that write is excused.
 pub(super) struct Queue {
     ready: String,
     taken: String,
     producer: Client,
     workers: [Client; 2],
     last_job: u64,
-    acknowledged: Vec<u64>,
-    delivered: BTreeSet<u64>,
+    acknowledged: BTreeMap<u64, Period>,
+    delivered: BTreeMap<u64, Period>,
 }
 
 impl Queue {
@@ -32,8 +33,8 @@ impl Queue {
             producer: Client::new(tag, 150),
             workers: [50, 300].map(|think| Client::new(tag, think)),
             last_job: 0,
-            acknowledged: Vec::new(),
-            delivered: BTreeSet::new(),
+            acknowledged: BTreeMap::new(),
+            delivered: BTreeMap::new(),
         }
     }
 }
@@ -47,7 +48,11 @@ impl Workload for Queue {
                 let push = split(&format!("RPUSH {ready} {}", self.last_job));
                 self.producer.call(&mut cluster.world, &[push]);
             }
-            Progress::Replied(_) => self.acknowledged.push(self.last_job),
+            Progress::Replied(_) => {
+                _ = self
+                    .acknowledged
+                    .insert(self.last_job, self.producer.period(&cluster.world))
+            }
             Progress::Waiting | Progress::Refused => {}
         }
         for worker in &mut self.workers {
@@ -59,9 +64,11 @@ impl Workload for Queue {
                 }
                 Progress::Replied(replies) if !replies[0].is_null() => {
                     let job = job_in(&replies[0])?;
-                    let is_new = self.delivered.insert(job);
+                    let period = worker.period(&cluster.world);
+                    let is_excused = |it| cluster.losses.excuses(worker.slot, it);
                     ensure!(
-                        is_new || !cluster.is_lossless,
+                        self.delivered.insert(job, period).is_none_or(is_excused)
+                            || is_excused(period),
                         "job {job} was delivered twice"
                     );
                 }
@@ -84,13 +91,11 @@ impl Workload for Queue {
             all.is_sorted_by(|a, b| a < b),
             "jobs are duplicated or reordered: {all:?}"
         );
-        let pushes = self.acknowledged.iter().filter(|job| !all.contains(job));
-        let moves = self.delivered.iter().filter(|job| !taken.contains(job));
-        let lost: Vec<&u64> = pushes.chain(moves).collect();
-        ensure!(
-            lost.is_empty() || !cluster.is_lossless,
-            "writes of the jobs {lost:?} are lost"
-        );
+        let pushes = self.acknowledged.iter().filter(|it| !all.contains(it.0));
+        let moves = self.delivered.iter().filter(|it| !taken.contains(it.0));
+        let mut lost = Vec::from_iter(pushes.chain(moves));
+        lost.retain(|it| !cluster.losses.excuses(self.producer.slot, *it.1));
+        ensure!(lost.is_empty(), "writes of the jobs {lost:?} are lost");
         Ok(())
     }
 }

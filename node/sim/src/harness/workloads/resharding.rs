@@ -56,7 +56,12 @@ impl Workload for Resharded {
             let leads = !slots.is_empty();
             slots.extend(moving_slots(gossip));
             let before = self.seen.insert(me.id, (me.primary, slots.clone()));
-            if let Some((Some(primary), _)) = before.filter(|_| leads && !cluster.is_lossless) {
+            if let Some((Some(primary), _)) = before.filter(|_| {
+                leads
+                    && slots
+                        .iter()
+                        .any(|it| cluster.losses.excuses(it, [world.elapsed(); 2]))
+            }) {
                 lost.union_with(&slots);
                 if let Some((_, former)) = self.seen.get(&primary) {
                     lost.union_with(former);

@@ -11,6 +11,7 @@ use super::client::{Client, Progress};
 use super::{Workload, describe, split, transaction};
 use crate::draw::Draw;
 use crate::harness::cluster::{Cluster, TIMEOUT};
+use crate::harness::losses::{ANY_TIME, Period};
 use crate::harness::tool::Command;
 use crate::world::SimError;
 
@@ -32,8 +33,10 @@ pub(crate) struct Unsharded {
     /// The time of the next change of the setting, if the operator changes it.
     next_change: Option<Duration>,
     change: Option<Command>,
-    /// The first observation that only a lost write can explain.
-    loss: Option<String>,
+    /// The slot and the period of the last acknowledged write.
+    written: (Slot, Period),
+    /// The observations that only the loss of a write can explain, with its slot and period.
+    suspicions: Vec<(String, (Slot, Period))>,
 }
 
 #[derive(Clone, Copy)]
@@ -57,6 +60,7 @@ impl Unsharded {
         client.db = DB as u32;
         client.proxy = cluster.proxies.len().checked_sub(1);
         Self {
+            written: (client.slot, ANY_TIME),
             client,
             writes: 0,
             keys: VecDeque::new(),
@@ -64,7 +68,7 @@ impl Unsharded {
             layout: DatabaseLayout::default(),
             next_change: draw.one_in(2).then_some(Duration::ZERO),
             change: None,
-            loss: None,
+            suspicions: Vec::new(),
         }
     }
 
@@ -117,7 +121,7 @@ impl Unsharded {
             _ if self.client.proxy.is_none() && replies.iter().any(is_on_wrong_node) => {
                 self.client.disconnect(&mut cluster.world);
             }
-            _ if has_failed && cluster.memory_limits.is_some() => {}
+            _ if has_failed && cluster.memory.limits.is_some() => {}
             // The database may have become sharded.
             Call::Write if has_failed && self.next_change.is_some() => {}
             _ if has_failed => {
@@ -126,12 +130,16 @@ impl Unsharded {
             }
             Call::Write => {
                 self.keys.iter_mut().for_each(|it| it.1 = true);
+                self.written = (self.client.slot, self.client.period(&cluster.world));
                 cluster.count("unsharded: acknowledged write");
             }
             Call::Delete { must_exist } => {
                 let key = self.keys.pop_front().unwrap_or_default().0;
                 if must_exist && replies != [Frame::Integer(1)] {
-                    self.loss.get_or_insert(format!("DEL has not found {key}"));
+                    // A replaced primary may also have received the deletion.
+                    let period = [self.written.1[0], cluster.world.elapsed()];
+                    self.suspicions
+                        .push((format!("DEL has not found {key}"), (self.written.0, period)));
                 }
             }
         }
@@ -148,8 +156,9 @@ impl Unsharded {
         }
         let primary = gossip.myself().primary.unwrap_or(gossip.my_id());
         for db in (1..=DB).filter(|db| keyspace.db_size(*db) > 0) {
-            for slot in Slot::all() {
-                let is_foreign = cluster.is_lossless && gossip.slot_owner(slot) != Some(primary);
+            for slot in Slot::all().filter(|it| keyspace.count_keys_of(db, *it) > 0) {
+                let is_foreign = !cluster.losses.excuses(slot, ANY_TIME)
+                    && gossip.slot_owner(slot) != Some(primary);
                 let mut keys = keyspace.keys_of(db, slot, usize::MAX).into_iter();
                 if let Some(key) = keys.find(|it| is_foreign || self.slot_of(db, it) != slot) {
                     let key = key.escape_ascii();
@@ -161,7 +170,8 @@ impl Unsharded {
             gossip.slot_owner(self.slot_of(DB, key)) == Some(primary)
                 && !keyspace.contains(DB, key, UnixMillis(0))
         };
-        let mut keys = self.keys.iter().filter(|it| it.1 && cluster.is_lossless);
+        let is_excused = cluster.losses.excuses(self.written.0, self.written.1);
+        let mut keys = self.keys.iter().filter(|it| it.1 && !is_excused);
         let (key, _) = keys.find(|it| is_missing(it.0.as_bytes()))?;
         Some(format!("{host} lacks {key} of database {DB}"))
     }
@@ -216,8 +226,10 @@ impl Workload for Unsharded {
         if old.is_chosen && old.unsharded != layout.unsharded {
             cluster.count("unsharded: setting changed");
             if let Some((key, _)) = self.keys.iter().find(|it| it.1) {
-                self.loss
-                    .get_or_insert(format!("the layout has become {layout} despite {key}"));
+                self.suspicions.push((
+                    format!("the layout has become {layout} despite {key}"),
+                    self.written,
+                ));
             }
         } else if old.is_chosen && layout.closed.is_empty() {
             cluster.count("unsharded: reopened without a change");
@@ -243,7 +255,9 @@ impl Workload for Unsharded {
             ensure!(cluster.world.now() < deadline, "{problem}");
             cluster.run_for(Duration::from_millis(500))?;
         }
-        let loss = self.loss.take().filter(|_| cluster.is_lossless);
-        loss.map_or(Ok(()), |text| Err(SimError::Wrong(text)))
+        for (text, (slot, period)) in &self.suspicions {
+            ensure!(cluster.losses.excuses(*slot, *period), "{text}");
+        }
+        Ok(())
     }
 }

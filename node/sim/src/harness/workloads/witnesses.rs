@@ -2,15 +2,20 @@
 //! memory of the nodes to fit them.
 
 use core::time::Duration;
+use std::collections::BTreeSet;
 
+use shoal_resp::Frame;
 use shoal_simnet::HostId;
 use shoal_slots::Instant;
 
 use super::Workload;
 use crate::draw::Draw;
 use crate::harness::cluster::{Cluster, TIMEOUT, UNSYNCHRONIZED, slot_in};
+use crate::harness::known::KnownFailure;
 use crate::harness::ledger::{Set, Witness};
-use crate::harness::setup::Caution;
+use crate::harness::machine::claims;
+use crate::harness::set_aside;
+use crate::harness::setup::{Caution, Persistence};
 use crate::world::{Session, SimError};
 
 /// The number of witnesses that are written before the first incident.
@@ -19,15 +24,20 @@ const INITIAL: usize = 40;
 const LARGE_LEN: &str = "30000";
 /// The memory in bytes that a node needs beyond its baseline and its data, such as for its clients.
 const OVERHEAD: u64 = 64 * 1024;
+/// The bytes that other workloads get.
+const SHARED_ROOM: u64 = 768 * 1024;
 const REPLY_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// The memory of a cluster's nodes.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Memory {
-    /// The part of a large node that the largest shard fills at the start.
+pub(crate) struct Sizes {
+    /// The part of a large node that the largest shard fills at the start, unless `is_shared`.
     pub(crate) percent: u64,
     /// Whether one replica is too small for its shard's data.
     pub(crate) has_small_node: bool,
+    pub(crate) uses_budget: bool,
+    /// Whether other workloads store data, and may fill the nodes.
+    pub(crate) is_shared: bool,
 }
 
 pub(crate) struct Witnesses {
@@ -38,9 +48,11 @@ pub(crate) struct Witnesses {
     next: Instant,
     pending: Vec<Write>,
     initial: Set,
+    /// The acknowledged writes that have yet to reach the disk of their node, and their times.
+    unsynced: Vec<(Set, HostId, Duration)>,
 }
 
-/// A write, followed by `WAIT` for all replicas.
+/// A write, followed by `WAIT` or `WAITAOF` for all replicas.
 struct Write {
     witness: Witness,
     session: Session,
@@ -48,7 +60,11 @@ struct Write {
     /// The machines of the shard, including those that are down.
     shard: Vec<HostId>,
     is_acknowledged: bool,
-    deadline: Instant,
+    sent: Duration,
+    /// The machines that have had the key in memory, and those that have had it in a file.
+    holders: [BTreeSet<HostId>; 2],
+    /// The members of the sync set when the write was sent.
+    members: BTreeSet<HostId>,
 }
 
 impl Witnesses {
@@ -56,7 +72,7 @@ impl Witnesses {
     pub(crate) fn start(
         cluster: &mut Cluster,
         draw: &mut Draw,
-        memory: Option<Memory>,
+        memory: Option<Sizes>,
         is_idle: bool,
     ) -> Result<Self, SimError> {
         let tags = (0..draw.pick(&[3, 6, INITIAL])).map(|_| format!("t{}", draw.below(1000)));
@@ -70,9 +86,11 @@ impl Witnesses {
             next: Instant::ORIGIN,
             pending: Vec::new(),
             initial: 0,
+            unsynced: Vec::new(),
         };
         let keys = (workload.tags.iter().cycle().take(INITIAL))
             .filter_map(|(db, tag)| cluster.ledger.add(*db, tag));
+        let len = memory.map_or("0", |it| if it.is_shared { "10000" } else { LARGE_LEN });
         let (keys, deadline) = (Vec::from_iter(keys), cluster.world.now() + TIMEOUT);
         workload.initial = cluster.ledger.select(|_| true);
         while workload.initial != cluster.ledger.replicated {
@@ -83,7 +101,7 @@ impl Witnesses {
             if workload.pending.is_empty() {
                 let replicated = cluster.ledger.replicated;
                 for witness in keys.iter().filter(|it| it.bit & replicated == 0) {
-                    workload.write(cluster, witness.clone(), memory.map_or("0", |_| LARGE_LEN));
+                    workload.write(cluster, witness.clone(), len);
                 }
             }
             cluster.run_for(Duration::from_millis(10))?;
@@ -99,42 +117,66 @@ impl Witnesses {
         let host = cluster.world.owner_of_slot(witness.slot)?;
         let shard = cluster.shard_of(host);
         let replicas = (shard.len() - 1).to_string();
+        let waits_for_disks = cluster.setup.has_aof()
+            && witness.bit & self.initial == 0
+            && witness.bit.ilog2().is_multiple_of(3);
         let commands: [&[&str]; 2] = [
-            &["SETRANGE", &witness.key, offset, "x"],
-            &["WAIT", &replicas, "300"],
+            &["SETRANGE", &witness.key, offset, &witness.key],
+            match waits_for_disks {
+                true => &["WAITAOF", "1", &replicas, "1200"],
+                false => &["WAIT", &replicas, "300"],
+            },
         ];
         let session = Session::open_in(&mut cluster.world, host, witness.db, &commands)?;
-        let deadline = cluster.world.now() + REPLY_TIMEOUT;
         self.pending.push(Write {
             witness,
             session,
             host,
             shard,
             is_acknowledged: false,
-            deadline,
+            sent: cluster.world.elapsed(),
+            holders: Default::default(),
+            members: sync_members(cluster, host),
         });
         Some(())
+    }
+
+    /// Checks that a write reaches the AOF of an undisturbed primary in time.
+    fn check_syncs(&mut self, cluster: &Cluster) -> Result<(), SimError> {
+        let (ledger, now) = (&cluster.ledger, cluster.world.elapsed());
+        let Some(delay) = cluster.setup.sync_delay() else {
+            return Ok(());
+        };
+        for (bit, host, at) in self.unsynced.extract_if(.., |it| it.2 + delay < now) {
+            let machine = cluster.machine(host);
+            ensure!(
+                ledger.visible(host) & !ledger.on_disk(host) & bit == 0
+                    || machine.disk_faulted.is_some()
+                    || !machine.is_calm_since(at)
+                    || !cluster.world.owns_slots(host),
+                "{host} has not synced {} within {delay:?}",
+                ledger.first_key(bit)
+            );
+        }
+        Ok(())
     }
 }
 
 impl Write {
     /// Protects the witness according to the replies so far. Returns whether the write has ended.
     fn poll(&mut self, cluster: &mut Cluster) -> Result<bool, SimError> {
-        let Witness { slot, bit, .. } = self.witness;
+        let (ledger, bit) = (&cluster.ledger, self.witness.bit);
+        self.holders[0].extend(cluster.hosts_where(|it, _| ledger.in_memory(it) & bit != 0));
+        self.holders[1].extend(cluster.hosts_where(|it, _| ledger.on_disk(it) & bit != 0));
+        // Within one tick, a machine can store the key, acknowledge it, and be stopped or reset.
+        let emptied = cluster.hosts_where(|_, it| it.emptied > self.sent);
+        self.holders.iter_mut().for_each(|it| it.extend(&emptied));
         while let Some(reply) = self.session.poll_reply(&mut cluster.world) {
-            let has_it = |host: &HostId| cluster.ledger.in_memory(*host) & bit != 0;
-            let is_everywhere =
-                cluster.shard_of(self.host) == self.shard && self.shard.iter().all(has_it);
             if self.is_acknowledged {
-                let is_confirmed = reply.as_integer() >= Some(self.shard.len() as i64 - 1);
-                if is_confirmed && is_everywhere && cluster.world.is_served_by(slot, self.host) {
-                    cluster.ledger.replicated |= bit;
-                    cluster.totals.outcome.confirmed += 1;
-                }
-                return Ok(true);
+                return self.confirm(cluster, &reply).map(|()| true);
             }
             if let Some(error) = reply.as_error() {
-                let is_full = error.starts_with(b"OOM") && !cluster.may_overflow;
+                let is_full = error.starts_with(b"OOM") && !cluster.memory.may_overflow;
                 ensure!(
                     !is_full,
                     "{} refuses a small write for lack of memory",
@@ -142,13 +184,74 @@ impl Write {
                 );
                 return Ok(true);
             }
-            self.is_acknowledged = true;
-            cluster.totals.outcome.acknowledged += 1;
-            if cluster.is_lossless && self.shard.iter().any(has_it) {
-                cluster.ledger.acknowledged |= bit;
-            }
+            self.acknowledge(cluster)?;
         }
-        Ok(!self.session.is_open(&cluster.world) || cluster.world.now() > self.deadline)
+        Ok(!self.session.is_open(&cluster.world)
+            || cluster.world.elapsed() > self.sent + REPLY_TIMEOUT)
+    }
+
+    fn is_excused(&self, cluster: &Cluster) -> bool {
+        cluster
+            .losses
+            .excuses(self.witness.slot, [self.sent, cluster.world.elapsed()])
+    }
+
+    fn acknowledge(&mut self, cluster: &mut Cluster) -> Result<(), SimError> {
+        self.is_acknowledged = true;
+        cluster.totals.outcome.acknowledged += 1;
+        if self.is_excused(cluster) {
+            return Ok(());
+        }
+        cluster
+            .ledger
+            .acknowledge(self.witness.bit, cluster.world.elapsed());
+        let setup = &cluster.setup;
+        let record = cluster
+            .world
+            .newest_record()
+            .filter(|_| setup.is_synchronous());
+        let copies = 1 + record.map_or(0, |it| usize::from(it.sync_options().min_replicas));
+        let holders = &self.holders[usize::from(setup.persistence == Persistence::Aof("always"))];
+        let members = &self.members & &sync_members(cluster, self.host);
+        ensure!(
+            holders.len() >= copies && members.is_subset(holders)
+                || !self.session.is_alive(&cluster.world),
+            "{} acknowledges {}, which only {holders:?} have stored",
+            self.host,
+            self.witness.key
+        );
+        Ok(())
+    }
+
+    /// Checks the reply to `WAIT` or `WAITAOF`.
+    fn confirm(&self, cluster: &mut Cluster, reply: &Frame) -> Result<(), SimError> {
+        let Witness {
+            slot, bit, ref key, ..
+        } = self.witness;
+        let (count, holders) = match (reply, reply.as_items()) {
+            (Frame::Integer(replicas), _) => (1 + replicas, &self.holders[0]),
+            (_, Some([Frame::Integer(local), Frame::Integer(replicas)])) => {
+                (local + replicas, &self.holders[1])
+            }
+            _ => return Ok(()),
+        };
+        ensure!(
+            holders.len() as i64 >= count
+                || self.is_excused(cluster)
+                || !self.session.is_alive(&cluster.world),
+            "{} confirms {key} with {reply:?}, but only {holders:?} have stored it",
+            self.host
+        );
+        let has_it = |host: &HostId| cluster.ledger.in_memory(*host) & bit != 0;
+        if count >= self.shard.len() as i64
+            && cluster.shard_of(self.host) == self.shard
+            && self.shard.iter().all(has_it)
+            && cluster.world.is_served_by(slot, self.host)
+        {
+            cluster.ledger.replicated |= bit;
+            cluster.totals.outcome.confirmed += 1;
+        }
+        Ok(())
     }
 }
 
@@ -166,24 +269,27 @@ impl Workload for Witnesses {
 
     fn watch(&mut self, cluster: &mut Cluster) -> Result<(), SimError> {
         for mut write in core::mem::take(&mut self.pending) {
-            match write.poll(cluster)? {
+            let was_acknowledged = write.is_acknowledged;
+            let has_ended = write.poll(cluster)?;
+            if write.is_acknowledged && !was_acknowledged {
+                self.unsynced
+                    .push((write.witness.bit, write.host, cluster.world.elapsed()));
+            }
+            match has_ended {
                 true => write.session.disconnect(&mut cluster.world),
                 false => self.pending.push(write),
             }
         }
-        let world = &cluster.world;
-        for data in world
+        self.check_syncs(cluster)?;
+        check_owners(cluster)?;
+        let (world, memory) = (&cluster.world, &cluster.memory);
+        let primaries = world
             .running_hosts()
-            .filter(|it| world.owns_slots(*it))
-            .filter_map(|it| world.data(it))
-        {
-            let (used, limit) = (
-                cluster.baseline + data.keyspace().memory_used() as u64,
-                data.config().maxmemory(),
-            );
+            .filter(|it| !memory.may_overflow && world.owns_slots(*it));
+        for (used, limit) in primaries.filter_map(|it| memory.usage(world, it)) {
             // A plan leaves 10% free, of which its errors of measurement may take half.
             ensure!(
-                limit == 0 || cluster.may_overflow || used < limit / 100 * 95,
+                used < limit / 100 * 95,
                 "a plan has filled a primary with {used} of {limit} bytes"
             );
         }
@@ -191,14 +297,14 @@ impl Workload for Witnesses {
     }
 
     fn verify(&mut self, cluster: &mut Cluster, _: &mut Draw) -> Result<(), SimError> {
-        let files = cluster
-            .hosts()
-            .into_iter()
-            .flat_map(|it| cluster.world.files(it));
-        let is_set_aside =
-            |path: &String| path.starts_with("set-aside-") || path.starts_with("lost-slots-");
-        let files = Vec::from_iter(files.map(|it| it.0).filter(is_set_aside));
-        let is_planned = cluster.is_lossless
+        let mut files = set_aside::files(cluster);
+        files.retain(|it| !it.1.starts_with("forgotten-"));
+        for (host, _) in Vec::from_iter(files.extract_if(.., |(host, path)| {
+            cluster.has_changed_members && set_aside::has_no_keys(cluster, *host, path)
+        })) {
+            cluster.tolerate(host, KnownFailure::FileWithoutKeysIsSetAside);
+        }
+        let is_planned = cluster.losses.is_empty()
             && !cluster.totals.counts.keys().any(|it| {
                 it.starts_with("fault")
                     || it.ends_with("ForcedFailover")
@@ -212,23 +318,67 @@ impl Workload for Witnesses {
         cluster
             .totals
             .add("cluster: files set aside", files.len() as u64);
-        let (world, ledger) = (&cluster.world, &cluster.ledger);
         let is_cautious = cluster.setup.caution == Caution::Survival;
-        let mut missing = ledger.acknowledged | if is_cautious { self.initial } else { 0 };
-        for host in world.running_hosts() {
-            missing &= !(ledger.in_memory(host)
-                & ledger.select(|slot| world.owner_of_slot(slot) == Some(host)));
+        let promised = cluster.ledger.promised | if is_cautious { self.initial } else { 0 };
+        read_back(cluster, promised)?;
+        let undone = cluster.ledger.replicated & !promised;
+        if undone != 0 {
+            cluster.memory.enlarge(&mut cluster.world);
         }
-        ensure!(
-            missing == 0,
-            "the owner of its slot lacks the key {}",
-            ledger.first_key(missing)
-        );
-        Ok(())
+        set_aside::bring_back(cluster, undone)?;
+        read_back(cluster, undone & cluster.ledger.replicated)
     }
 }
 
-fn limit_memory(cluster: &mut Cluster, draw: &mut Draw, memory: Memory) -> Result<(), SimError> {
+/// Returns the members of the sync set that `primary` leads.
+fn sync_members(cluster: &Cluster, primary: HostId) -> BTreeSet<HostId> {
+    let world = &cluster.world;
+    let set = world
+        .id_of(primary)
+        .and_then(|id| world.newest_record()?.sync_entry(&id));
+    let ids = set.into_iter().flat_map(|it| it.members.keys());
+    ids.filter_map(|id| cluster.host_of(*id)).collect()
+}
+
+/// Checks that no owner of a slot tells a client that a promised witness does not exist.
+fn check_owners(cluster: &mut Cluster) -> Result<(), SimError> {
+    for host in Vec::from_iter(cluster.world.running_hosts()) {
+        let (world, ledger) = (&mut cluster.world, &cluster.ledger);
+        let lacking = ledger.promised & !ledger.visible(host);
+        if lacking == 0 || !world.owns_slots(host) {
+            continue;
+        }
+        let missing = lacking & ledger.select(|slot| claims(world, host, slot));
+        if let Some(Witness { db, key, slot, .. }) = ledger.witnesses(missing).first()
+// Without synchronous replication, a former primary can serve a stale read.
+&& (cluster.setup.is_synchronous() || world.is_served_by(*slot, host) && !cluster.losses.may_have_undone(*slot, [world.elapsed(); 2]))
+        {
+            let replies =
+                world.send_commands(host, &[&["SELECT", &db.to_string()], &["EXISTS", key]]);
+            ensure!(
+                replies.get(1) != Some(&Frame::Integer(0)),
+                "{host} has lost the acknowledged key {key}"
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Reads witnesses as a client.
+fn read_back(cluster: &mut Cluster, set: Set) -> Result<(), SimError> {
+    for Witness { db, key, .. } in cluster.ledger.witnesses(set) {
+        let value = cluster.ask_key_in(db, &format!("GET {key}"))?;
+        ensure!(
+            value
+                .as_bytes()
+                .is_some_and(|it| it.ends_with(key.as_bytes())),
+            "the owner of its slot lacks the value of {key}"
+        );
+    }
+    Ok(())
+}
+
+fn limit_memory(cluster: &mut Cluster, draw: &mut Draw, memory: Sizes) -> Result<(), SimError> {
     let size = |host| {
         cluster
             .world
@@ -237,24 +387,23 @@ fn limit_memory(cluster: &mut Cluster, draw: &mut Draw, memory: Memory) -> Resul
     };
     let (largest, fullest) =
         (cluster.hosts().into_iter().map(|it| (size(it), it)).max()).ok_or(SimError::TimedOut)?;
-    let large = cluster.baseline + OVERHEAD + largest * 100 / memory.percent;
-    let small = if memory.has_small_node {
-        cluster.baseline + OVERHEAD + largest / 2
-    } else {
-        large
+    let large = match memory.is_shared {
+        true => largest + SHARED_ROOM,
+        false => OVERHEAD + largest * 100 / memory.percent,
     };
-    cluster.uses_budget = draw.one_in(2);
+    let small = match memory.has_small_node {
+        true => OVERHEAD + largest.midpoint(cluster.memory.tables),
+        false => large,
+    };
+    cluster.memory.uses_budget = memory.uses_budget;
+    cluster.memory.may_overflow |= memory.is_shared;
     let victim = cluster.pick(draw, |it| {
         cluster.shard_of(fullest).contains(&it) && !cluster.world.owns_slots(it)
     });
     for host in cluster.hosts() {
         let limit = if Some(host) == victim { small } else { large };
-        let [name, value] = cluster.memory_option(limit);
-        cluster
-            .world
-            .append_conf(host, &format!("{name} {value}\n"));
-        cluster.world.ask(host, &["CONFIG", "SET", &name, &value])?;
+        cluster.memory.limit(&mut cluster.world, host, limit);
     }
-    cluster.memory_limits = Some([large, small]);
+    cluster.memory.limits = Some([large, small]);
     Ok(())
 }

@@ -10,7 +10,7 @@ use shoal_sim::{
 };
 
 use super::{cluster, text};
-use crate::seeds::{print_minimized, seeds};
+use crate::seeds::{print_minimized, replay_hint, seeds};
 
 /// The number of seeds in the full tier.
 const SEEDS: u64 = 100;
@@ -65,8 +65,8 @@ fn run(parity: u64) {
     println!("{runs} runs, {seconds} simulated seconds, {writes} acknowledged writes: {counts:#?}");
     assert!(
         failed.is_empty(),
-        "failed seeds: {failed:?}\nreplay: SHOAL_SEED=<n> cargo test -p shoal-sim managed_runs_pass \
-         -- --include-ignored"
+        "failed seeds: {failed:?}\n{}",
+        replay_hint("<n>")
     );
     if runs >= SEEDS / 2 {
         assert!(writes > 20 * runs);

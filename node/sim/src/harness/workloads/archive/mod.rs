@@ -13,6 +13,7 @@ use shoal_slots::{Instant, UnixMillis};
 
 use super::Workload;
 use crate::archive::ArchiveProcess;
+use crate::contents::libraries;
 use crate::draw::Draw;
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::world::{SimError, World};
@@ -35,6 +36,8 @@ pub(crate) struct Archived {
     next_fault: Instant,
     outage_ends: Instant,
     has_ended: bool,
+    /// The time from which the source no longer changes its libraries.
+    ended: UnixMillis,
 }
 
 impl Archived {
@@ -63,6 +66,7 @@ impl Archived {
             next_fault: Instant::ORIGIN,
             outage_ends: Instant::ORIGIN,
             has_ended: false,
+            ended: UnixMillis(i64::MAX),
         };
         if !workload.draw.one_in(4) {
             workload.catch_up(cluster, workload.started)?;
@@ -146,6 +150,9 @@ impl Archived {
                 let keys =
                     self.states
                         .check(target, UnixMillis(time.0 - 1000)..=time, is_wanted)?;
+                if time > self.ended && is_wanted(b"") {
+                    check_libraries(cluster, target)?;
+                }
                 cluster.count("archive: restore checked");
                 cluster.totals.add("archive: restored keys", keys);
             }
@@ -161,9 +168,31 @@ impl Archived {
         }
         for host in target.hosts() {
             target.command(host, &["FLUSHALL"]);
+            target.command(host, &["FUNCTION", "FLUSH"]);
         }
         Ok(())
     }
+}
+
+/// Checks that each node of `target` has the libraries that all primaries of the source have.
+fn check_libraries(cluster: &mut Cluster, target: &mut World) -> Result<(), SimError> {
+    let primaries = cluster.hosts_where(|it, _| cluster.world.owns_slots(it));
+    let each = primaries
+        .into_iter()
+        .map(|it| libraries(&mut cluster.world, it).unwrap_or_default());
+    let common = each.reduce(|one, other| &one & &other).unwrap_or_default();
+    for host in target.hosts() {
+        let found = libraries(target, host).unwrap_or_default();
+        ensure!(
+            common.is_subset(&found),
+            "a restore lacks libraries: {:?}",
+            &common - &found
+        );
+    }
+    cluster
+        .totals
+        .add("archive: restored libraries", common.len() as u64);
+    Ok(())
 }
 
 /// Returns whether a node lists another one that does not list it. The view of a removed node is
@@ -217,9 +246,11 @@ impl Workload for Archived {
 
     fn verify(&mut self, cluster: &mut Cluster, _: &mut Draw) -> Result<(), SimError> {
         let end = ArchiveProcess::time(&cluster.world);
-        self.catch_up(cluster, UnixMillis((end.secs() + 1) * 1000))?;
+        let latest = UnixMillis((end.secs() + 2) * 1000);
+        self.catch_up(cluster, latest)?;
         self.kill_archivers(cluster);
         self.has_ended = true;
+        self.ended = UnixMillis(end.0 + 1000);
 
         let shards = self.draw.pick(&[1, 2, 3]);
         let mut target = create(
@@ -246,7 +277,8 @@ impl Workload for Archived {
         let duration = (end.0 - self.started.0 + 1) as u32;
         let random =
             [(); 2].map(|()| UnixMillis(self.started.0 + i64::from(self.draw.below(duration))));
-        for time in random.into_iter().chain(edge) {
+        let latest = self.draw.one_in(3).then_some(latest);
+        for time in random.into_iter().chain(edge).chain(latest) {
             self.check_restore(cluster, &mut target, &listing, time)?;
         }
         if let Some(standby) = self.standby.take() {

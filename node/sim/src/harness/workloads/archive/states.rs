@@ -10,10 +10,8 @@ use shoal_simnet::HostId;
 use shoal_slots::{ClusterState, ClusterView, DatabaseSet, Slot, UnixMillis};
 
 use crate::archive::ArchiveProcess;
+use crate::contents::{self, Keys, keys_by_slot};
 use crate::world::{SimError, World};
-
-/// The digest of each key, by database and name.
-type Keys = BTreeMap<(usize, Vec<u8>), [u8; 20]>;
 
 #[derive(Default)]
 pub(super) struct States {
@@ -81,19 +79,8 @@ impl States {
     }
 
     fn read(&mut self, keyspace: &Keyspace) -> BTreeMap<Slot, Keys> {
-        let count = |slot: &Slot| keyspace.count_keys_in_slot(*slot);
-        if self.slots.iter().map(count).sum::<usize>() < keyspace.total_keys() {
-            self.slots.extend(Slot::all().filter(|it| count(it) > 0));
-        }
-        let mut all = BTreeMap::<Slot, Keys>::new();
-        for db in (0..keyspace.database_count()).filter(|db| keyspace.db_size(*db) > 0) {
-            for slot in &self.slots {
-                for key in keyspace.keys_of(db, *slot, usize::MAX) {
-                    let digest = keyspace.digest_value(db, &key);
-                    all.entry(*slot).or_default().insert((db, key), digest);
-                }
-            }
-        }
+        let all = keys_by_slot(keyspace, self.slots.iter().copied());
+        self.slots.extend(all.keys());
         all
     }
 
@@ -133,7 +120,7 @@ impl States {
             let keys = found
                 .iter()
                 .filter(|((db, key), _)| unsharded.slot_of_key(*db, key) == slot);
-            Keys::from_iter(keys.map(|(key, digest)| (key.clone(), *digest)))
+            Keys::from_iter(keys.map(|(key, stored)| (key.clone(), stored.clone())))
         };
         for &slot in &self.slots {
             let keys_of = |sample: &Sample| {
@@ -141,7 +128,7 @@ impl States {
                 keys.retain(|key, _| is_wanted(&key.1));
                 keys
             };
-            let mut difference = None;
+            let mut closest = None;
             let mut owners = samples
                 .iter()
                 .rev()
@@ -151,13 +138,14 @@ impl States {
                     found_in(slot, owner.view.databases().unsharded),
                     keys_of(owner),
                 );
-                let differing = actual
-                    .keys()
-                    .chain(own.keys())
-                    .find(|it| actual.get(it) != own.get(it));
-                difference = difference
-                    .take()
-                    .or(differing.map(|it| (it.0, it.1.escape_ascii().to_string())));
+                let distance = actual
+                    .iter()
+                    .filter(|it| own.get(it.0) != Some(it.1))
+                    .count()
+                    + own.len().abs_diff(actual.len());
+                if closest.as_ref().is_none_or(|(known, _)| distance < *known) {
+                    closest = contents::difference(&actual, &own).map(|it| (distance, it));
+                }
                 // A slot that moves key by key also has the keys that its target has by then.
                 let mut importers = samples
                     .iter()
@@ -172,7 +160,7 @@ impl States {
             });
             ensure!(
                 is_known,
-                "slot {slot} is restored to no state of {period:?}: see the key {difference:?}"
+                "slot {slot} is restored to no state of {period:?}. The closest differs: {closest:?}"
             );
         }
         Ok(found.len() as u64)

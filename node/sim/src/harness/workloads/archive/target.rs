@@ -16,11 +16,7 @@ pub(super) fn create(
     (nodes, shards): (u32, u16),
     conf: &str,
 ) -> Result<World, SimError> {
-    let databases = if source.setup.has_unsharded {
-        4
-    } else {
-        source.setup.databases
-    };
+    let databases = source.setup.database_count();
     let conf = format!("{conf}save \"\"\ncluster-databases {databases}\n");
     let options = Options {
         nodes,

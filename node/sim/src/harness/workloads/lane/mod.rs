@@ -7,6 +7,7 @@
 mod model;
 mod operation;
 
+use core::time::Duration;
 use std::collections::BTreeSet;
 
 use shoal_resp::Frame;
@@ -16,6 +17,7 @@ use super::{Workload, number, split, words};
 use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
 use crate::harness::generator::Target;
+use crate::harness::losses::{ANY_TIME, Period};
 use crate::world::SimError;
 pub(crate) use model::Model;
 use model::State;
@@ -30,6 +32,10 @@ pub(super) struct Lane {
     operations: Operations,
     /// The state after each operation, by its number. Operation 0 stands for the empty lane.
     states: Vec<State>,
+    /// For each operation, the one whose state it has changed, and the period in which it has executed.
+    origins: Vec<(usize, Period)>,
+    /// The time of the last request for all keys that the model has adopted.
+    read_at: Duration,
     /// The last operation that is known to have taken effect.
     current: usize,
     /// The last operation and its expected result, while its outcome is unknown.
@@ -82,6 +88,8 @@ impl Lane {
             model,
             operations,
             states: vec![State::new()],
+            origins: vec![(0, ANY_TIME)],
+            read_at: Duration::ZERO,
             current: 0,
             pending: None,
             lost: BTreeSet::new(),
@@ -137,6 +145,8 @@ impl Lane {
             return Ok(());
         };
         self.states.push(self.model.state()?);
+        self.origins
+            .push((self.current, [cluster.world.elapsed(), Duration::MAX]));
         self.note(cluster, &operation.describe());
         if operation.waits > 0 {
             cluster.delay_control_plane(self.writer.host, operation.waits);
@@ -153,12 +163,16 @@ impl Lane {
         let Some((operation, expected)) = self.pending.take() else {
             return Ok(());
         };
-        // The library can be lost like any other write.
-        if !cluster.is_lossless && result.as_error() == Some(b"ERR Function not found") {
+        // The library can be lost like any other write, in any shard that the slot moves to.
+        if !cluster.losses.is_empty() && result.as_error() == Some(b"ERR Function not found") {
             self.writer.disconnect(&mut cluster.world);
             return Ok(());
         }
         if let Some(mismatch) = operation.mismatch(result, &expected) {
+            if self.may_have_evicted(cluster) {
+                self.writer.disconnect(&mut cluster.world);
+                return Ok(());
+            }
             let (tag, host) = (self.tag, self.writer.host);
             let text = format!("lane {tag}: {host} has replied {mismatch}");
             return Err(SimError::Wrong(text));
@@ -167,31 +181,80 @@ impl Lane {
             self.note(cluster, "acknowledged");
         }
         self.current = self.states.len() - 1;
+        self.origins[self.current].1[1] = cluster.world.elapsed();
         cluster.totals.outcome.acknowledged += 1;
         Ok(())
     }
 
     /// Checks the keys that a primary has returned, and copies them to the model.
     fn resume_from(&mut self, cluster: &mut Cluster, dump: &Frame) -> Result<(), SimError> {
+        let period = self.writer.period(&cluster.world);
+        if self.may_have_evicted(cluster) {
+            // No model predicts which keys a node evicts.
+            self.states.push(self.model.state_of(dump)?);
+            self.origins.push((self.current, period));
+            (self.current, self.pending) = (self.states.len() - 1, None);
+        }
+        self.read_at = period[0];
         let matching = self.find_operations(dump, "a primary")?;
         let (tag, current, last) = (self.tag, self.current, self.states.len() - 1);
         let was_pending = self.pending.take().is_some();
         if was_pending && matching.contains(&last) {
             self.current = last;
+            self.origins[last].1[1] = period[1];
         } else {
             self.lost.extend(was_pending.then_some(last));
             if !matching.contains(&current) {
+                let excused = matching
+                    .iter()
+                    .rfind(|it| self.may_return_to(cluster, **it));
                 ensure!(
-                    !cluster.is_lossless,
+                    excused.is_some(),
                     "lane {tag}: operation {current} is the last that took effect, but a primary \
                      has the state after {matching:?}"
                 );
-                self.current = matching[0];
+                self.current = excused.copied().unwrap_or(current);
             }
         }
         let text = format!("continues from operation {}", self.current);
         self.note(cluster, &text);
         self.model.restore(dump)
+    }
+
+    /// Returns whether an eviction can have changed the state since the model adopted it. A rollback
+    /// can bring back the effect of any earlier one.
+    fn may_have_evicted(&self, cluster: &Cluster) -> bool {
+        let (losses, slot) = (&cluster.losses, self.writer.slot);
+        let is_undone = losses.may_have_undone(slot, [self.read_at, Duration::MAX]);
+        losses.may_have_evicted(
+            slot,
+            if is_undone {
+                Duration::ZERO
+            } else {
+                self.read_at
+            },
+        )
+    }
+
+    /// Returns whether the loss of each operation between the current state and `other` is excused.
+    fn may_return_to(&self, cluster: &Cluster, other: usize) -> bool {
+        let mut ends = [self.current, other];
+        while ends[0] != ends[1] {
+            ends.sort_unstable();
+            let (parent, period) = self.origins[ends[1]];
+            let has_effect = self.states[parent] != self.states[ends[1]];
+            if has_effect && !cluster.losses.excuses_volatile(self.writer.slot, period) {
+                return false;
+            }
+            ends[1] = parent;
+        }
+        true
+    }
+
+    /// Returns whether no client may see an operation that does not survive.
+    fn is_linearizable(&self, cluster: &Cluster) -> bool {
+        cluster.setup.is_synchronous()
+            && !cluster.losses.excuses_volatile(self.writer.slot, ANY_TIME)
     }
 
     /// Returns the operations after which the lane had the state of `dump`. Fails if there is none.
@@ -232,12 +295,14 @@ impl Lane {
                 dump.extend(words([&waits.to_string(), self.reader_position]));
                 reader.call(&mut cluster.world, &[dump]);
             }
+            Progress::Replied(_)
+                if cluster.losses.may_have_evicted(reader.slot, Duration::ZERO) => {}
             Progress::Replied(replies) => {
                 let matching = self.find_operations(&replies[0], &format!("replica {host}"))?;
                 let floor = self.reader_floor;
                 let oldest = matching.iter().find(|it| **it >= floor);
                 ensure!(
-                    oldest.is_some() || !(cluster.setup.is_synchronous() && cluster.is_lossless),
+                    oldest.is_some() || !self.is_linearizable(cluster),
                     "lane {tag}: replica {host} has gone back from operation {floor} to {matching:?}"
                 );
                 self.reader_floor = oldest.copied().unwrap_or(0);
@@ -303,7 +368,7 @@ impl Workload for Lane {
         let command = self.model.dump_command();
         let dump = cluster.ask_owner(self.writer.slot, &command.each_ref().map(String::as_str))?;
         self.resume_from(cluster, &dump)?;
-        if cluster.is_lossless && cluster.setup.is_synchronous() {
+        if self.is_linearizable(cluster) {
             for causes in &self.observed {
                 ensure!(
                     causes.iter().any(|it| !self.lost.contains(it)),

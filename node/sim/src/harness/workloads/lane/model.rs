@@ -8,6 +8,7 @@ use shoal_resp::Frame::{Bulk, Integer};
 use shoal_resp::{Decoder, Frame, Limits};
 use shoal_slots::{Instant, Now};
 
+use crate::contents::Stored;
 use crate::harness::setup::NODE_TIMEOUT;
 use crate::harness::workloads::{Args, encode, split, words};
 use crate::node::config::config;
@@ -33,7 +34,7 @@ pub(crate) struct Model {
     prefix: String,
     databases: u32,
     /// The description of each distinct value so far.
-    values: Vec<Vec<Frame>>,
+    values: Vec<Stored>,
     /// The index into `values` for each `DUMP` payload so far.
     payloads: BTreeMap<Vec<u8>, usize>,
 }
@@ -123,17 +124,13 @@ impl Model {
         if let Some(value) = self.payloads.get(payload) {
             return Ok(*value);
         }
-        let commands = [
-            words([b"RESTORE", &b"value"[..], b"0", payload, b"REPLACE"]),
-            split("DEBUG DIGEST-VALUE value"),
-            words(["EVAL_RO", include_str!("metadata.lua"), "1", "value"]),
-        ];
-        let description = self.execute(0, &commands)?;
-        let is_valid = description.iter().all(|it| it.as_error().is_none());
+        let restore = words([b"RESTORE", &b"value"[..], b"0", payload, b"REPLACE"]);
+        let replies = self.execute(0, &[restore])?;
         ensure!(
-            is_valid,
-            "a DUMP payload cannot be restored: {description:?}"
+            replies.iter().all(|it| it.as_error().is_none()),
+            "a DUMP payload cannot be restored: {replies:?}"
         );
+        let description = Stored::read(self.plane.keyspace(), 0, b"value");
         let known = self.values.iter().position(|it| *it == description);
         let value = known.unwrap_or_else(|| {
             self.values.push(description);
@@ -148,7 +145,7 @@ impl Model {
         let entries = found.symmetric_difference(expected).map(|entry| {
             let is_found = found.contains(entry);
             let side = if is_found { "found" } else { "expected" };
-            format!("\n  {side} {entry:?}: {:?}", &self.values[entry.value][1..])
+            format!("\n  {side} {entry:?}: {:?}", self.values[entry.value])
         });
         entries.collect()
     }

@@ -28,7 +28,7 @@ pub(super) enum Role {
     Subscriber,
     /// Caches the lengths of the lists, and reads only those that are not cached.
     Tracker,
-    /// Sends the commands of extensions.
+    /// Sends generated commands.
     Mirrored(Box<Mirror>),
 }
 
@@ -76,7 +76,9 @@ impl Client {
         if world.now() < self.due {
             return Ok(());
         }
-        self.due = world.now() + Duration::from_millis(draw.below(80).into());
+        // Each read returns a whole list, so a long run would take quadratic time at a fixed rate.
+        let think = 80 * (1 + history.acknowledged as u32 / 300);
+        self.due = world.now() + Duration::from_millis(draw.below(think).into());
         let is_new = self.session.is_none();
         if is_new {
             self.session = Session::open(proxy, history, world.elapsed());

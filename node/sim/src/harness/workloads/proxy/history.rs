@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_resp::Frame;
 
-use super::request::{LISTS, QUEUE, Request, Stamp, Storage, list_key};
+use super::request::{COUNTER, LISTS, QUEUE, Request, Stamp, Storage, list_key};
 use super::{Cluster, Rules, SimError, TAGS};
 use crate::LogHistory;
+use crate::harness::cluster::slot_in;
+use crate::harness::losses::{ANY_TIME, Period};
 use crate::harness::workloads::number;
 use crate::world::World;
 
@@ -50,8 +52,8 @@ pub(super) struct History {
     commits: BTreeSet<u64>,
     unanswered_commits: u64,
     pub(super) published: Vec<Message>,
-    /// The list of each acknowledged append, and the times of its request and its reply.
-    pub(super) appends: Vec<(usize, [Duration; 2])>,
+    /// The list, the period and the entry of each acknowledged append.
+    pub(super) appends: Vec<(usize, Period, Stamp)>,
     /// The connections that a client has tried to kill, and whether that has succeeded.
     pub(super) killed: BTreeMap<u64, bool>,
     /// The digest of one node's slot map.
@@ -64,8 +66,8 @@ pub(super) struct History {
     pub(super) paused_at: Option<Duration>,
     /// How often each check has applied.
     pub(super) counts: BTreeMap<&'static str, u64>,
-    /// The first observation that only a lost write can explain.
-    loss: Option<String>,
+    /// The observations that only a lost write to one of some keys can explain, by those keys.
+    suspicions: BTreeMap<Vec<String>, String>,
 }
 
 impl History {
@@ -144,7 +146,7 @@ impl History {
 
     pub(super) fn note_appended(&mut self, list: usize, stamp: Stamp, [sent, now]: [Duration; 2]) {
         self.acknowledged += 1;
-        self.appends.push((list, [sent, now]));
+        self.appends.push((list, [sent, now], stamp));
         self.lists[list].append(stamp.0, sent, Some(now));
     }
 
@@ -186,20 +188,24 @@ impl History {
         self.unanswered_pops -= 1;
         self.seen.extend(job);
         if job.is_some_and(|it| !self.popped.insert(it)) {
-            self.note_loss(format!("the job {job:?} was popped twice"));
+            self.note_loss([QUEUE], format!("the job {job:?} was popped twice"));
         }
     }
 
     pub(super) fn note_commit(&mut self, value: Option<u64>) {
         self.unanswered_commits -= 1;
         if value.is_some_and(|it| !self.commits.insert(it)) {
-            self.note_loss(format!("two watched transactions have written {value:?}"));
+            self.note_loss(
+                [COUNTER],
+                format!("two watched transactions have written {value:?}"),
+            );
         }
     }
 
-    /// Records a failure, unless the run turns out to allow lost writes.
-    pub(super) fn note_loss(&mut self, text: String) {
-        self.loss.get_or_insert(text);
+    /// Records a failure, unless the run turns out to excuse a lost write to one of `keys`.
+    pub(super) fn note_loss(&mut self, keys: impl IntoIterator<Item: Into<String>>, text: String) {
+        let keys = keys.into_iter().map(Into::into).collect();
+        self.suspicions.entry(keys).or_insert(text);
     }
 
     /// Reads the data from the nodes of the recovered cluster, and checks the whole history.
@@ -208,32 +214,56 @@ impl History {
             let (key, sent) = (list_key(list), cluster.world.elapsed());
             let entries = self.read_list(cluster, &key, self.rules.storage_of(list))?;
             self.lengths[list] = entries.len();
+            for (_, period, stamp) in self.appends.iter().filter(|it| it.0 == list) {
+                ensure!(
+                    entries.contains(stamp)
+                        || cluster
+                            .losses
+                            .excuses(slot_in(self.rules.db, &key), *period),
+                    "{key} has lost the write of {stamp:?} in {period:?}"
+                );
+            }
             let log = entries.iter().map(|it| it.0).collect();
             self.lists[list].read(log, sent, cluster.world.elapsed());
             if let Err(anomaly) = self.lists[list].check() {
-                self.note_loss(format!("{key} is not linearizable: {anomaly}"));
+                self.note_loss([&key], format!("{key} is not linearizable: {anomaly}"));
             }
         }
         let jobs = BTreeSet::from_iter(self.read_list(cluster, QUEUE, Storage::BuiltIn)?);
         let lost = &(&self.pushed - &self.popped) - &jobs;
         if lost.len() > self.unanswered_pops {
-            self.note_loss(format!("the jobs {lost:?} were popped for no client"));
+            self.note_loss(
+                [QUEUE],
+                format!("the jobs {lost:?} were popped for no client"),
+            );
         }
         if let Some(job) = jobs.intersection(&self.popped).next() {
-            self.note_loss(format!("the popped job {job:?} is still in the queue"));
+            self.note_loss(
+                [QUEUE],
+                format!("the popped job {job:?} is still in the queue"),
+            );
         }
         let reply = cluster.ask_key_in(self.rules.db, &self.rules.storage.get_counter())?;
         let (counter, commits) = (number(&reply).unwrap_or(0), self.commits.len() as u64);
         if !(commits..=commits + self.unanswered_commits).contains(&counter) {
-            self.note_loss(format!("{commits} increments have led to {counter}"));
+            self.note_loss(
+                [COUNTER],
+                format!("{commits} increments have led to {counter}"),
+            );
         }
         let applied = Vec::from_iter(self.refused.intersection(&self.seen));
         ensure!(
             applied.is_empty(),
             "the writes of {applied:?} have executed, but were answered with errors"
         );
-        let loss = self.loss.take().filter(|_| cluster.is_lossless);
-        loss.map_or(Ok(()), |text| Err(SimError::Wrong(text)))
+        for (keys, text) in &self.suspicions {
+            let mut slots = keys.iter().map(|it| slot_in(self.rules.db, it));
+            ensure!(
+                slots.any(|it| cluster.losses.excuses(it, ANY_TIME)),
+                "{text}"
+            );
+        }
+        Ok(())
     }
 
     fn read_list(

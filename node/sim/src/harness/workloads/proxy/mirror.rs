@@ -1,18 +1,19 @@
-//! The commands of extensions on the keys of one connection, whose replies a standalone server
-//! predicts.
+//! Generated commands on the keys of one connection, whose replies a standalone server predicts.
 
-use shoal_commands::Group;
+use shoal_commands::{Command, Group};
 use shoal_core::Extensions;
 
 use super::request::Request;
 use super::{Phase, Rules, SimError, TAGS};
 use crate::draw::Draw;
-use crate::harness::generator::{Effect, Generator, Reply, Target};
+use crate::harness::generator::{Class, Effect, Generator, Reply, Scope, Target};
 use crate::harness::workloads::{Args, Model};
 
 pub(super) struct Mirror {
     generator: Generator,
     model: Model,
+    /// Whether there are extensions. Only their commands are sent then.
+    has_extensions: bool,
     /// The connection of the last pipeline. Connections are numbered from 1.
     connection: u64,
 }
@@ -22,6 +23,7 @@ impl Mirror {
         Ok(Self {
             generator: Generator::new(extensions.catalog()),
             model: Model::new("", 1, 0, extensions.clone())?,
+            has_extensions: extensions.iter().len() > 0,
             connection: 0,
         })
     }
@@ -40,7 +42,7 @@ impl Mirror {
         };
         let keys = self.generator.keys(target.tag);
         let own = |arg: Vec<u8>| match keys.iter().any(|key| key.as_bytes() == arg) {
-            true => [arg, format!("-{connection}").into()].concat(),
+            true => [format!("{connection}-").into(), arg].concat(),
             false => arg,
         };
         let mut requests = Vec::new();
@@ -48,8 +50,12 @@ impl Mirror {
             requests = self.generator.draw_creations(draw, &target);
         }
         for _ in 0..draw.pick(&[1, 3, 8]) {
-            let generator = &self.generator;
-            requests.extend(generator.draw_where(draw, &target, |it, _| it.group == Group::Module));
+            requests.extend(self.generator.draw_where(draw, &target, |spec, class| {
+                match self.has_extensions {
+                    true => spec.group == Group::Module,
+                    false => is_predictable(spec, class),
+                }
+            }));
         }
         // Each command, and whether its reply must equal the model's.
         let mut commands = Vec::from_iter(requests.into_iter().map(|it| {
@@ -58,7 +64,8 @@ impl Mirror {
             let is_predicted = is_current && it.class.reply == Reply::Deterministic;
             (Args::from_iter(it.args.into_iter().map(own)), is_predicted)
         }));
-        if rules.phase == Phase::Faultless {
+        // The payloads of built-in types depend on their encodings.
+        if rules.phase == Phase::Faultless && self.has_extensions {
             let dump = |key: &String| (vec!["DUMP".into(), own(key.clone().into())], true);
             commands.extend(keys.iter().map(dump));
         }
@@ -68,4 +75,13 @@ impl Mirror {
         });
         pipeline.collect()
     }
+}
+
+/// Returns whether a built-in command depends only on its keys, and replies at once.
+fn is_predictable(spec: &Command, class: &Class) -> bool {
+    class.scope == Scope::Keys
+        && matches!(class.effect, Effect::None | Effect::Deterministic)
+        && !(class.blocks || class.changes_connection)
+        && spec.group != Group::Scripting
+        && !matches!(spec.name, "move" | "copy")
 }

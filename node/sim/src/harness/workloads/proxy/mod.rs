@@ -42,6 +42,8 @@ const DEPARTURE_MILLIS: u64 = 2100;
 struct Rules {
     is_synchronous: bool,
     has_outages: bool,
+    /// Whether nodes may refuse commands for lack of memory.
+    may_be_full: bool,
     /// Whether the nodes know `CLIENT ORDERED` and `CLIENT PROXY`.
     has_ordered: bool,
     /// The database of all keys. It is unsharded unless it is 0.
@@ -94,6 +96,7 @@ impl Proxied {
         let rules = Rules {
             is_synchronous: cluster.setup.is_synchronous(),
             has_outages,
+            may_be_full: cluster.memory.limits.is_some(),
             has_ordered: !draw.one_in(4),
             db: if cluster.setup.has_unsharded && !draw.one_in(4) {
                 2
@@ -151,7 +154,7 @@ impl Proxied {
             _ => Role::Tracker,
         };
         let mut roles = vec![Role::Worker, Role::Worker, Role::Worker, observer];
-        if extensions.iter().len() > 0 {
+        if extensions.iter().len() > 0 || draw.one_in(2) {
             roles.push(Role::Mirrored(Box::new(Mirror::new(extensions)?)));
         }
         for client in roles.into_iter().map(Client::new) {

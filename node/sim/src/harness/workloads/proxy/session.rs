@@ -304,7 +304,7 @@ impl Session {
                 history.count("check: cache after PING");
                 let mut appends = history.appends.iter().filter(|it| it.0 == *list);
                 ensure!(
-                    !appends.any(|(_, [start, end])| start >= cached && *end <= sent),
+                    !appends.any(|(_, [start, end], _)| start >= cached && *end <= sent),
                     "client {number} gets PONG, but has missed the invalidation of {}",
                     list_key(*list)
                 );
@@ -392,7 +392,9 @@ impl Session {
         }
         let cause = error.trim_start_matches("EXECABORT Transaction discarded because of: ");
         let code = cause.split(' ').next().unwrap_or_default();
-        let is_expected = TIMEOUT_CODES.contains(&code) || error.starts_with(SCRIPT_REFUSED);
+        let is_full = history.rules.may_be_full && code == "OOM";
+        let is_expected =
+            is_full || TIMEOUT_CODES.contains(&code) || error.starts_with(SCRIPT_REFUSED);
         history.rules.allows_failures() && is_expected
     }
 
@@ -447,7 +449,10 @@ impl Session {
                     "the write of {last:?} has overtaken the read {stamp:?}"
                 );
                 if history.rules.is_synchronous && last.copied() < self.appended[list] {
-                    history.note_loss(format!("the read {stamp:?} has missed its client's write"));
+                    history.note_loss(
+                        [list_key(list)],
+                        format!("the read {stamp:?} has missed its client's write"),
+                    );
                 }
             }
             &Request::Wait(wanted) => match reply.as_integer() {
@@ -516,7 +521,10 @@ impl Session {
             Request::GetOwn => {
                 let expected = self.own_value.filter(|_| history.rules.is_synchronous);
                 if expected.is_some_and(|it| stamps(reply) != Some(vec![it; TAGS.len()])) {
-                    history.note_loss(format!("MGET returns {reply:?}, and not {expected:?}"));
+                    history.note_loss(
+                        TAGS,
+                        format!("MGET returns {reply:?}, and not {expected:?}"),
+                    );
                 }
             }
             Request::ReadCounter => self.counter = Some(number(reply).unwrap_or(0)),
@@ -535,7 +543,10 @@ impl Session {
             Request::Keys => check_keys("KEYS", &key_set(reply)?, sent, history),
             Request::AtLeast(minimum) => {
                 if reply.as_integer()? < minimum {
-                    history.note_loss(format!("a count is {reply:?}, and below {minimum}"));
+                    history.note_loss(
+                        static_keys(),
+                        format!("a count is {reply:?}, and below {minimum}"),
+                    );
                 }
             }
             Request::Publish(channel, stamp) => history.note_published(channel, stamp, [sent, now]),
@@ -543,9 +554,10 @@ impl Session {
             Request::Mirrored(ref expected) => {
                 if expected.as_ref().is_some_and(|it| it != reply) {
                     let number = self.number();
-                    history.note_loss(format!(
-                        "client {number} gets {reply:?}, and not {expected:?}"
-                    ));
+                    history.note_loss(
+                        [TAGS[number as usize % TAGS.len()]],
+                        format!("client {number} gets {reply:?}, and not {expected:?}"),
+                    );
                 }
             }
             Request::Cache(list) => _ = self.cache.insert(list, (reply.as_integer()?, [sent, now])),
@@ -585,7 +597,7 @@ impl Drop for Session {
 fn is_refusal(error: &[u8]) -> bool {
     let code = error.split(|it| *it == b' ').next().unwrap_or_default();
     let mut codes = TIMEOUT_CODES.iter().chain(&REDIRECTION_CODES);
-    codes.any(|it| it.as_bytes() == code)
+    code == b"OOM" || codes.any(|it| it.as_bytes() == code)
 }
 
 fn key_set(keys: &Frame) -> Option<BTreeSet<Vec<u8>>> {
@@ -598,6 +610,6 @@ fn check_keys(command: &str, keys: &BTreeSet<Vec<u8>>, start: Duration, history:
     if start >= history.listable_since
         && let Some(key) = static_keys().find(|it| !keys.contains(it.as_bytes()))
     {
-        history.note_loss(format!("{command} has missed {key}"));
+        history.note_loss([&key], format!("{command} has missed {key}"));
     }
 }

@@ -1,0 +1,79 @@
+//! The operator's recovery of data from set-aside files.
+
+use core::time::Duration;
+
+use shoal_simnet::HostId;
+use shoal_slots::UnixMillis;
+
+use super::cluster::Cluster;
+use super::ledger::Set;
+use crate::world::{Options, SimError, World};
+
+const PREFIXES: [&str; 3] = ["set-aside-", "lost-slots-", "forgotten-"];
+
+/// Returns the set-aside files of all machines.
+pub(super) fn files(cluster: &Cluster) -> Vec<(HostId, String)> {
+    let of_host = |host| {
+        cluster
+            .world
+            .files(host)
+            .into_iter()
+            .map(move |it| (host, it.0))
+    };
+    let all = cluster.hosts().into_iter().flat_map(of_host);
+    all.filter(|(_, path)| PREFIXES.iter().any(|it| path.starts_with(it)))
+        .collect()
+}
+
+/// Starts a server from each file as a power loss would leave it, and copies the `missing`
+/// witnesses from there into the cluster.
+pub(super) fn bring_back(cluster: &mut Cluster, missing: Set) -> Result<(), SimError> {
+    for (host, path) in files(cluster) {
+        let mut server = match load(cluster, host, &path) {
+            Ok(server) => server,
+            Err(_) if cluster.machine(host).truncated.contains(&path) => continue,
+            Err(error) => {
+                return Err(SimError::Wrong(format!(
+                    "the file {path} of {host} cannot be loaded: {error}"
+                )));
+            }
+        };
+        cluster.count("check: a set-aside file loads");
+
+        for witness in cluster.ledger.witnesses(missing) {
+            let (db, key) = (witness.db, &witness.key);
+            let keyspace = server.data(HostId(0)).map(|it| it.keyspace());
+            if keyspace.is_some_and(|it| it.contains(db, key.as_bytes(), UnixMillis(0))) {
+                let value = server.ask_in(HostId(0), db, &["GET", key])?;
+                let value = String::from_utf8_lossy(value.as_bytes().unwrap_or_default());
+                cluster.ask_key_in(db, &format!("SET {key} {value} NX"))?;
+                cluster.count("operator: bring a key back");
+            }
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn has_no_keys(cluster: &Cluster, host: HostId, path: &str) -> bool {
+    let keys = |server: World| Some(server.data(HostId(0))?.keyspace().total_keys());
+    load(cluster, host, path).ok().and_then(keys) == Some(0)
+}
+
+fn load(cluster: &Cluster, host: HostId, path: &str) -> Result<World, SimError> {
+    let options = Options {
+        nodes: 1,
+        conf: "cluster-enabled no\n".into(),
+        ..Options::default()
+    };
+    let (mut server, bytes) = (
+        World::stopped(0, options),
+        cluster.world.durable_file(host, path),
+    );
+    server.set_extensions(HostId(0), cluster.setup.extensions.clone());
+    server.put_file(HostId(0), "dump.rdb", bytes.unwrap_or_default());
+    server.restart(HostId(0))?;
+    // A node begins to load at its first timeout, and `ask` waits for the end.
+    server.run_for(Duration::from_millis(100))?;
+    server.ask(HostId(0), &["DBSIZE"])?;
+    Ok(server)
+}

@@ -1,0 +1,319 @@
+//! Finds the events at which asynchronous replication may lose acknowledged writes.
+//!
+//! | Event | Writes that may be lost |
+//! | --- | --- |
+//! | A replica is promoted without a planned failover. | Those that it has not received |
+//! | A primary restarts. | Those that neither its files nor its undisturbed replicas must have |
+//! | A replaced primary still claims its slots. | Those that it accepts meanwhile |
+//!
+//! A delay alone, or a planned failover, loses nothing.
+
+use core::time::Duration;
+
+use shoal_simnet::HostId;
+use shoal_slots::{ClusterState, Epoch, ReplOffset, Role, ShardId, SlotSet};
+
+use super::machine::Machine;
+use super::setup::Setup;
+use crate::world::World;
+
+/// The time within which a replica rewrites its AOF after a full resync.
+const REWRITE_TIME: Duration = Duration::from_secs(5);
+
+/// The writes that `slots` have received `since` a time may be lost.
+pub(super) struct Rollback {
+    pub(super) slots: SlotSet,
+    pub(super) since: Duration,
+    /// The node whose data prevails.
+    pub(super) successor: HostId,
+    pub(super) cause: &'static str,
+}
+
+#[derive(Default)]
+pub(super) struct Succession {
+    nodes: Vec<Node>,
+    /// The slots that have changed their shard, and when.
+    moves: Vec<(Duration, SlotSet)>,
+    /// The time and the [`World::views`] of the last observation.
+    observed: (Duration, u64),
+    /// The pairs of a primary and another one that claims some of its slots in a newer epoch.
+    conflicts: Vec<(usize, usize)>,
+}
+
+/// The last known state of a machine's node.
+#[derive(Clone, Default)]
+struct Node {
+    process: Option<u64>,
+    shard: Option<ShardId>,
+    slots: SlotSet,
+    epoch: Epoch,
+    is_replica: bool,
+    /// The machine of the primary, if the node is a replica.
+    primary: Option<usize>,
+    /// The time up to which the node has all writes of its shard.
+    current_at: Duration,
+    /// The `current_at` and the offset that the primary had earlier, until the node reaches them.
+    milestone: Option<(Duration, ReplOffset)>,
+    /// The number of full resyncs, and the time of the last one.
+    resyncs: (u64, Duration),
+    /// Whether a promotion would complete a planned failover.
+    is_planned: bool,
+    /// The end of the previous process, until the node serves again or follows another one.
+    stopped_at: Option<Duration>,
+    /// The time from which the node may accept writes although it has been replaced.
+    stale_from: Option<Duration>,
+}
+
+impl Succession {
+    /// Follows the requests for failovers in a node's log.
+    pub(super) fn read_log(&mut self, host: HostId, line: &str) {
+        let is_planned = match line {
+            "Manual failover user request accepted."
+            | "Forced failover primary request accepted." => true,
+            "Forced failover user request accepted." | "Taking over the master (user request)." => {
+                false
+            }
+            _ => return,
+        };
+        if let Some(node) = self.nodes.get_mut(host.0 as usize) {
+            node.is_planned = is_planned;
+        }
+    }
+
+    /// Returns the rollbacks that have become possible since the last call.
+    pub(super) fn observe(
+        &mut self,
+        world: &World,
+        machines: &[Machine],
+        setup: &Setup,
+    ) -> Vec<Rollback> {
+        self.nodes.resize_with(machines.len(), Node::default);
+        let now = world.elapsed();
+        let (before, views) = core::mem::replace(&mut self.observed, (now, world.views()));
+        let mut rollbacks = Vec::new();
+        for (index, machine) in machines.iter().enumerate() {
+            self.nodes[index].follow_process(world, host(index), machine, setup);
+        }
+        for index in 0..machines.len() {
+            self.check_plan(world, index);
+        }
+        if views != world.views() {
+            for index in 0..machines.len() {
+                self.follow_role(world, machines, index, &mut rollbacks);
+            }
+            self.find_conflicts();
+        }
+        for &(old, new) in &self.conflicts {
+            // In a planned change, the former owner pauses its writes, but a fault can outlast that.
+            let from = *self.nodes[old]
+                .stale_from
+                .get_or_insert(now + setup.node_timeout());
+            let calm_since = from.saturating_sub(setup.node_timeout() * 2);
+            let is_calm = machines.iter().all(|it| it.is_calm_since(calm_since));
+            if world.is_running(host(old))
+                && !is_calm
+                && (from <= now || self.nodes[old].stopped_at.is_some())
+            {
+                rollbacks.push(Rollback {
+                    slots: self.nodes[old].slots.intersection(&self.nodes[new].slots),
+                    since: before,
+                    successor: host(new),
+                    cause: "a replaced primary",
+                });
+            }
+        }
+        for index in (0..machines.len()).filter(|it| world.is_running(host(*it))) {
+            if let Some(stopped_at) = self.nodes[index].stopped_at {
+                let calm_since = stopped_at.saturating_sub(setup.node_timeout() * 2);
+                let since = self.newest_copy(machines, index, calm_since);
+                let slots = self.nodes[index].slots.clone();
+                rollbacks.extend(self.roll_back(slots, since, index, "a restart"));
+            }
+            self.follow_progress(world, &machines[index], index);
+        }
+        rollbacks.retain(|it| !it.slots.is_empty());
+        rollbacks
+    }
+
+    /// Ends a planned failover whose primary has failed or restarted.
+    fn check_plan(&mut self, world: &World, index: usize) {
+        if let Node {
+            is_planned: true,
+            primary,
+            shard,
+            ..
+        } = self.nodes[index]
+        {
+            let has_restarted = |it: usize| {
+                self.nodes[it]
+                    .stopped_at
+                    .and(self.nodes[it].process)
+                    .is_some()
+            };
+            let mut peers = world
+                .gossip(host(index))
+                .into_iter()
+                .flat_map(|it| it.suspected_or_failed());
+            let has_failed =
+                peers.any(|it| it.is_failed() && it.is_primary() && Some(it.shard) == shard);
+            self.nodes[index].is_planned = !has_failed && !primary.is_none_or(has_restarted);
+        }
+    }
+
+    fn follow_role(
+        &mut self,
+        world: &World,
+        machines: &[Machine],
+        index: usize,
+        rollbacks: &mut Vec<Rollback>,
+    ) {
+        let (Some(gossip), Some(data)) = (world.gossip(host(index)), world.data(host(index)))
+        else {
+            return;
+        };
+        let (me, node) = (gossip.myself(), &mut self.nodes[index]);
+        // The data plane accepts writes until it learns of a demotion.
+        if !me.is_primary() && data.view().my_role() == Role::Primary && !node.slots.is_empty() {
+            return;
+        }
+        let mut slots = gossip.slots_of(&me.id);
+        let gained = slots.difference(&node.slots);
+        let primary = me
+            .primary
+            .and_then(|id| machines.iter().position(|it| it.id == Some(id)));
+        let former = core::mem::replace(&mut node.primary, primary);
+        node.milestone.take_if(|_| former != primary);
+        (node.slots, node.epoch) = (slots.clone(), me.config_epoch);
+        let was_replica = core::mem::replace(&mut node.is_replica, !me.is_primary());
+        if gained.is_empty() {
+            return;
+        } else if !was_replica {
+            return self.moves.push((world.elapsed(), gained));
+        }
+        if !core::mem::take(&mut node.is_planned) {
+            let since = node.current_at;
+            former.inspect(|it| slots.union_with(&self.nodes[*it].slots));
+            for other in self
+                .nodes
+                .iter_mut()
+                .filter(|it| it.slots.intersects(&slots))
+            {
+                other.stale_from = Some(Duration::ZERO);
+            }
+            rollbacks.extend(self.roll_back(slots, since, index, "an unplanned promotion"));
+        }
+    }
+
+    fn find_conflicts(&mut self) {
+        let owners = Vec::from_iter(
+            self.nodes
+                .iter()
+                .enumerate()
+                .filter(|it| !it.1.slots.is_empty()),
+        );
+        self.conflicts.clear();
+        for (old, one) in &owners {
+            let newer = owners.iter().filter(|(new, it)| {
+                new != old && it.epoch >= one.epoch && it.slots.intersects(&one.slots)
+            });
+            self.conflicts.extend(newer.map(|(new, _)| (*old, *new)));
+        }
+        for (index, node) in self.nodes.iter_mut().enumerate() {
+            (node.stale_from).take_if(|_| self.conflicts.iter().all(|it| it.0 != index));
+        }
+    }
+
+    /// Returns the time up to which the shard of a restarted primary must keep its writes. The
+    /// primary must give way to its replicas, if no other machine has had a fault since `calm_since`.
+    fn newest_copy(&self, machines: &[Machine], index: usize, calm_since: Duration) -> Duration {
+        let mut others = machines.iter().enumerate().filter(|it| it.0 != index);
+        let is_calm = others.all(|(_, it)| it.is_calm_since(calm_since));
+        let replicas = self
+            .nodes
+            .iter()
+            .filter(|it| is_calm && it.primary == Some(index));
+        let replicated = replicas.map(|it| it.current_at).min();
+        self.nodes[index]
+            .current_at
+            .max(replicated.unwrap_or_default())
+    }
+
+    fn follow_progress(&mut self, world: &World, machine: &Machine, index: usize) -> Option<()> {
+        let data = world.data(host(index))?;
+        let (status, now) = (data.replication_status(), world.elapsed());
+        let goal = self.nodes[index].primary.and_then(|it| {
+            let offset = world.data(host(it))?.replication_status().offset;
+            let is_followed = status.primary == world.id_of(host(it)) && status.offset <= offset;
+            is_followed.then_some((self.nodes[it].current_at, offset))
+        });
+        let node = &mut self.nodes[index];
+        if status.loading || !world.is_in_sync(host(index)) {
+            node.milestone = None;
+        } else if node.is_replica {
+            node.stopped_at = None;
+            // A stalled link can belong to an earlier process, whose offsets are not comparable.
+            node.milestone = node
+                .milestone
+                .or(goal.filter(|_| machine.faulted < Some(now)));
+            node.current_at = node.milestone.take_if(|it| it.1 <= status.offset)?.0;
+        } else if data.view().state() == ClusterState::Ok && node.stale_from.is_none() {
+            (node.stopped_at, node.current_at) = (None, now);
+        }
+        None
+    }
+
+    /// A copy that is older than a migration also lacks all earlier writes of the migrated slots.
+    fn roll_back(
+        &self,
+        slots: SlotSet,
+        since: Duration,
+        index: usize,
+        cause: &'static str,
+    ) -> [Rollback; 2] {
+        let later = self.moves.iter().filter(|it| it.0 >= since);
+        let moved = later.fold(SlotSet::new(), |all, it| all.union(&it.1));
+        let successor = host(index);
+        [(moved.intersection(&slots), Duration::ZERO), (slots, since)].map(|(slots, since)| {
+            Rollback {
+                slots,
+                since,
+                successor,
+                cause,
+            }
+        })
+    }
+}
+
+impl Node {
+    /// Lowers `current_at` if the node has stopped, changed its shard or begun a full resync.
+    fn follow_process(&mut self, world: &World, host: HostId, machine: &Machine, setup: &Setup) {
+        let (now, resyncs) = (world.elapsed(), world.full_resyncs(host));
+        if machine.id.is_none() {
+            *self = Self::default();
+        }
+        if self.resyncs.0 != resyncs || self.shard != machine.shard {
+            (self.resyncs, self.shard) = ((resyncs, now), machine.shard);
+            (self.current_at, self.milestone) = (Duration::ZERO, None);
+        }
+        let process = world.data(host).and(world.starts_of(host));
+        if core::mem::replace(&mut self.process, process).is_some_and(|it| Some(it) != process) {
+            let is_rewritten = resyncs == 0 || now > self.resyncs.1 + REWRITE_TIME;
+            let unsaved = setup.sync_delay().filter(|_| is_rewritten);
+            self.current_at = self.current_at.saturating_sub(unsaved.unwrap_or(now));
+            (self.milestone, self.is_planned) = (None, false);
+            self.stopped_at.get_or_insert(now);
+        }
+        if let Some(start) = self.stopped_at.and(machine.disk_faulted) {
+            let unsaved = setup
+                .sync_delay()
+                .filter(|_| resyncs == 0 || start > self.resyncs.1 + REWRITE_TIME);
+            self.current_at = self
+                .current_at
+                .min(start.saturating_sub(unsaved.unwrap_or(now)));
+        }
+    }
+}
+
+const fn host(index: usize) -> HostId {
+    HostId(index as u32)
+}

@@ -1,0 +1,38 @@
+//! The memory limits of machines, and the resident memory of their nodes.
+
+use shoal_simnet::HostId;
+
+use super::World;
+use super::sync::field;
+
+/// The `INFO` fields of the memory that grows with the load. The rest counts as part of the program.
+const BUFFERS: [&str; 3] = [
+    "mem_clients_normal",
+    "mem_total_replication_buffers",
+    "mem_aof_buffer",
+];
+
+impl World {
+    /// Sets the limit that `maxmemory-rss auto` stands for, now and after restarts.
+    pub(crate) fn set_container_memory(&mut self, host: HostId, limit: u64) {
+        self.with(host, |node, world| {
+            node.container_memory = Some(limit);
+            node.enter_container();
+            node.flush(world);
+        });
+    }
+
+    pub(crate) fn container_memory(&self, host: HostId) -> Option<u64> {
+        self.node(host)?.container_memory
+    }
+
+    /// Gives a node in a container a sample of its allocator, and returns its resident memory.
+    pub(crate) fn sample_memory(&mut self, host: HostId) -> Option<u64> {
+        let allocator = self.node(host)?.process.as_ref()?.allocator.clone()?;
+        let reply = self.inspect(host, &["INFO", "memory"])?;
+        let size = |name| field(reply.as_bytes()?, name)?.parse::<u64>().ok();
+        let stats = allocator.sample(BUFFERS.into_iter().map(size).sum::<Option<u64>>()?);
+        self.with_planes(host, |_, data, _| data.set_memory_stats(stats));
+        Some(stats.rss)
+    }
+}
