@@ -13,7 +13,7 @@ use crate::table::DOC_COMMENTS;
 use crate::{Flags, Kind};
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/options.md");
-const UPDATE: &str = "SHOAL_UPDATE_DOCS=1 cargo test -p shoal-config reference";
+const UPDATE: &str = "SHOAL_UPDATE_DOCS=1 cargo test --workspace --lib reference";
 
 /// The option names of redis-server 7.2, one per line.
 const REDIS_OPTIONS: &str = include_str!("../tests/data/redis-7.2-options.txt");

@@ -6,7 +6,7 @@ use std::{env, fs};
 use super::help::HELP;
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/metrics.md");
-const UPDATE: &str = "SHOAL_UPDATE_DOCS=1 cargo test -p shoal-observer reference";
+const UPDATE: &str = "SHOAL_UPDATE_DOCS=1 cargo test --workspace --lib reference";
 
 const INTRODUCTION: &str = "\
 This page lists the [Prometheus metrics](monitoring.md#prometheus) with the text of their `# HELP`
