@@ -253,13 +253,23 @@ fn call_reports_differences_and_changes_users_and_the_password_on_all_nodes() {
     );
 
     let security = include_str!("../../../docs/security.md");
-    assert!(!execute_example_of(security, "SETUSER app", &nodes).contains("app-secret"));
+    let output = execute(&[
+        "call",
+        &member,
+        "ACL",
+        "SETUSER",
+        "app",
+        "on",
+        ">app-secret",
+    ]);
+    assert!(!output.contains("app-secret"));
+    execute_example_of(security, "SETUSER app", &nodes);
     execute_example_of(security, "requirepass", &nodes);
     assert_fails(&["call", &member, "PING", "--yes"], "NOAUTH");
     nodes[3].kill();
     let conf = std::fs::read_to_string(nodes[3].file("redis.conf")).unwrap();
     assert!(
-        conf.contains("user app on") && conf.contains("new-secret"),
+        conf.contains("user app on") && conf.contains("~reports:*") && conf.contains("new-secret"),
         "{conf}"
     );
     let url = format!("redis://default:new-secret@{member}");
