@@ -425,10 +425,10 @@ impl Cluster {
     }
 
     /// Returns whether no machine has a fault, and no change is under way.
-    pub(super) fn is_calm(&self) -> bool {
+    pub(super) fn is_undisturbed(&self) -> bool {
         self.machines
             .iter()
-            .all(|it| it.is_calm_since(self.world.elapsed()))
+            .all(|it| it.is_undisturbed_since(self.world.elapsed()))
             && self.is_settled()
     }
 

@@ -54,7 +54,7 @@ pub(super) struct Machine {
 
 impl Machine {
     /// Returns whether the node has been running without a fault since `time`, or was gone by then.
-    pub(super) fn is_calm_since(&self, time: Duration) -> bool {
+    pub(super) fn is_undisturbed_since(&self, time: Duration) -> bool {
         self.faulted < Some(time) && (self.is_gone || self.disturbed < time)
     }
 

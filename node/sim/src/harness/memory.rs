@@ -92,7 +92,7 @@ impl Memory {
             let fits = self
                 .usage(world, host)
                 .is_some_and(|(used, limit)| used <= limit);
-            if resident <= budget || !fits || !machine.is_calm_since(now - SAMPLE_INTERVAL) {
+            if resident <= budget || !fits || !machine.is_undisturbed_since(now - SAMPLE_INTERVAL) {
                 self.exceeded.remove(&host);
                 continue;
             }

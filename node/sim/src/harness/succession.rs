@@ -108,10 +108,12 @@ impl Succession {
             let from = *self.nodes[old]
                 .stale_from
                 .get_or_insert(now + setup.node_timeout());
-            let calm_since = from.saturating_sub(setup.node_timeout() * 2);
-            let is_calm = machines.iter().all(|it| it.is_calm_since(calm_since));
+            let undisturbed_since = from.saturating_sub(setup.node_timeout() * 2);
+            let is_undisturbed = machines
+                .iter()
+                .all(|it| it.is_undisturbed_since(undisturbed_since));
             if world.is_running(host(old))
-                && !is_calm
+                && !is_undisturbed
                 && (from <= now || self.nodes[old].stopped_at.is_some())
             {
                 rollbacks.push(Rollback {
@@ -124,8 +126,8 @@ impl Succession {
         }
         for index in (0..machines.len()).filter(|it| world.is_running(host(*it))) {
             if let Some(stopped_at) = self.nodes[index].stopped_at {
-                let calm_since = stopped_at.saturating_sub(setup.node_timeout() * 2);
-                let since = self.newest_copy(machines, index, calm_since);
+                let undisturbed_since = stopped_at.saturating_sub(setup.node_timeout() * 2);
+                let since = self.newest_copy(machines, index, undisturbed_since);
                 let slots = self.nodes[index].slots.clone();
                 rollbacks.extend(self.roll_back(slots, since, index, "a restart"));
             }
@@ -224,14 +226,19 @@ impl Succession {
     }
 
     /// Returns the time up to which the shard of a restarted primary must keep its writes. The
-    /// primary must give way to its replicas, if no other machine has had a fault since `calm_since`.
-    fn newest_copy(&self, machines: &[Machine], index: usize, calm_since: Duration) -> Duration {
+    /// primary must give way to its replicas, if no other machine has had a fault since `undisturbed_since`.
+    fn newest_copy(
+        &self,
+        machines: &[Machine],
+        index: usize,
+        undisturbed_since: Duration,
+    ) -> Duration {
         let mut others = machines.iter().enumerate().filter(|it| it.0 != index);
-        let is_calm = others.all(|(_, it)| it.is_calm_since(calm_since));
+        let is_undisturbed = others.all(|(_, it)| it.is_undisturbed_since(undisturbed_since));
         let replicas = self
             .nodes
             .iter()
-            .filter(|it| is_calm && it.primary == Some(index));
+            .filter(|it| is_undisturbed && it.primary == Some(index));
         let replicated = replicas.map(|it| it.current_at).min();
         self.nodes[index]
             .current_at

@@ -74,7 +74,7 @@ impl Filler {
         // `maxmemory` also counts buffers and statistics, which can outweigh the keys of a run.
         let is_needless = cluster.memory.uses_budget
             && (has_room || cluster.setup.evicts)
-            && cluster.is_calm()
+            && cluster.is_undisturbed()
             && self.stalled_reader.is_none();
         self.needless_refusals = (self.needless_refusals + 1) * u32::from(is_needless);
         self.is_full = true;

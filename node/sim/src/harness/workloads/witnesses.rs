@@ -152,7 +152,7 @@ impl Witnesses {
             ensure!(
                 ledger.visible(host) & !ledger.on_disk(host) & bit == 0
                     || machine.disk_faulted.is_some()
-                    || !machine.is_calm_since(at)
+                    || !machine.is_undisturbed_since(at)
                     || !cluster.world.owns_slots(host),
                 "{host} has not synced {} within {delay:?}",
                 ledger.first_key(bit)
