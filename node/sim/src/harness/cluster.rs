@@ -651,20 +651,27 @@ impl Cluster {
     /// Like [`Self::ask_key`], in database 0 or in an unsharded database.
     pub(super) fn ask_key_in(&mut self, db: usize, command: &str) -> Result<Frame, SimError> {
         let words = Vec::from_iter(command.split(' '));
-        self.ask_owner_in(db, slot_in(db, words[1]), &words)
+        self.ask_owner_until(db, slot_in(db, words[1]), &words, |_| false)
     }
 
     /// Repeats an idempotent command at the owner of `slot` until it succeeds.
     pub(super) fn ask_owner(&mut self, slot: Slot, words: &[&str]) -> Result<Frame, SimError> {
-        self.ask_owner_in(0, slot, words)
+        self.ask_owner_until(0, slot, words, |_| false)
     }
 
-    fn ask_owner_in(&mut self, db: usize, slot: Slot, words: &[&str]) -> Result<Frame, SimError> {
+    /// Like [`Self::ask_owner`], but also returns an error that `is_final` accepts.
+    pub(super) fn ask_owner_until(
+        &mut self,
+        db: usize,
+        slot: Slot,
+        words: &[&str],
+        is_final: fn(&[u8]) -> bool,
+    ) -> Result<Frame, SimError> {
         let deadline = self.world.now() + TIMEOUT;
         loop {
             let owner = self.world.owner_of_slot(slot);
             match owner.map(|host| self.world.ask_in(host, db, words)) {
-                Some(Ok(reply)) if reply.as_error().is_none() => return Ok(reply),
+                Some(Ok(reply)) if reply.as_error().is_none_or(is_final) => return Ok(reply),
                 Some(Err(error)) if !matches!(error, SimError::Refused(_)) => return Err(error),
                 last => ensure!(
                     self.world.now() < deadline,

@@ -18,6 +18,7 @@
 //! operation fault target        commands, faults, and the autopilot's target
 //! workloads operator            the clients with their checks, and the operator's wishes
 //! checks safety survival tool   checks of the nodes, and the limits of faults
+//! records                       the check of the voters' decisions
 //! set_aside                     the recovery of data from set-aside files
 //! cluster                       the world, and what the harness knows about it
 //! succession memory             the events that may lose writes, and the memory limits
@@ -55,6 +56,7 @@ mod operator;
 mod plan;
 mod presets;
 mod procedures;
+mod records;
 mod recovery;
 mod run;
 mod safety;

@@ -5,6 +5,7 @@ use core::time::Duration;
 use super::cluster::Cluster;
 use super::nemesis::{DueProcedure, Nemesis};
 use super::operator::Operator;
+use super::records::Records;
 use super::safety::Safety;
 use super::workloads::Workloads;
 use crate::draw::Draw;
@@ -25,6 +26,7 @@ pub(super) struct Run {
     /// Whether the next incidents may start during the current procedure.
     pub(super) is_interruptible: bool,
     safety: Safety,
+    records: Records,
 }
 
 impl Run {
@@ -42,6 +44,7 @@ impl Run {
             is_stopped: false,
             is_interruptible: false,
             safety: Safety::default(),
+            records: Records::default(),
         }
     }
 
@@ -86,6 +89,20 @@ impl Run {
         Ok(())
     }
 
+    /// Advances by `time`, and fails as soon as `problem` returns a text.
+    pub(super) fn advance_without(
+        &mut self,
+        time: Duration,
+        problem: impl Fn(&mut Cluster) -> Option<String>,
+    ) -> Result<(), SimError> {
+        let end = self.cluster.world.now() + time;
+        while self.cluster.world.now() < end {
+            self.advance(Duration::from_millis(20))?;
+            problem(&mut self.cluster).map_or(Ok(()), |text| Err(SimError::Wrong(text)))?;
+        }
+        Ok(())
+    }
+
     fn tick(&mut self, mut time: Duration) -> Result<(), SimError> {
         let (cluster, draw) = (&mut self.cluster, &mut self.draw);
         for workload in self.workloads.iter_mut().filter(|_| !self.is_stopped) {
@@ -98,6 +115,7 @@ impl Run {
             time = time.min(cluster.world.time_to_next_event().unwrap_or(time));
         }
         cluster.run_for(time)?;
+        self.records.check(&cluster.world)?;
         if cluster.setup.management.is_some() {
             self.safety.check(cluster)?;
         }

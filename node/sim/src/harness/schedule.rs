@@ -202,7 +202,7 @@ fn sequel(incident: Incident) -> Option<Incident> {
 }
 
 /// Returns a short-lived state that `incident` is about to cause.
-fn consequence(incident: Incident, draw: &mut Draw) -> Option<Trigger> {
+pub(super) fn consequence(incident: Incident, draw: &mut Draw) -> Option<Trigger> {
     match incident {
         Incident::Operation(Operation::FullResync) => {
             Some(draw.pick(&[Trigger::Loading, Trigger::Empty, Trigger::Empty]))

@@ -98,11 +98,36 @@ impl Succession {
             self.check_plan(world, index);
         }
         if views != world.views() {
+            // A conflict that has just ended has lasted for a part of this tick.
+            rollbacks.extend(self.follow_conflicts(world, machines, setup, before));
             for index in 0..machines.len() {
                 self.follow_role(world, machines, index, &mut rollbacks);
             }
             self.find_conflicts();
         }
+        rollbacks.extend(self.follow_conflicts(world, machines, setup, before));
+        for index in (0..machines.len()).filter(|it| world.is_running(host(*it))) {
+            if let Some(stopped_at) = self.nodes[index].stopped_at {
+                let undisturbed_since = stopped_at.saturating_sub(setup.node_timeout() * 2);
+                let since = self.newest_copy(machines, index, undisturbed_since);
+                let slots = self.nodes[index].slots.clone();
+                rollbacks.extend(self.roll_back(slots, since, index, "a restart"));
+            }
+            self.follow_progress(world, &machines[index], index);
+        }
+        rollbacks.retain(|it| !it.slots.is_empty());
+        rollbacks
+    }
+
+    /// Returns the writes that replaced primaries may have accepted since `before`.
+    fn follow_conflicts(
+        &mut self,
+        world: &World,
+        machines: &[Machine],
+        setup: &Setup,
+        before: Duration,
+    ) -> Vec<Rollback> {
+        let (now, mut rollbacks) = (world.elapsed(), Vec::new());
         for &(old, new) in &self.conflicts {
             // In a planned change, the former owner pauses its writes, but a fault can outlast that.
             let from = *self.nodes[old]
@@ -124,16 +149,6 @@ impl Succession {
                 });
             }
         }
-        for index in (0..machines.len()).filter(|it| world.is_running(host(*it))) {
-            if let Some(stopped_at) = self.nodes[index].stopped_at {
-                let undisturbed_since = stopped_at.saturating_sub(setup.node_timeout() * 2);
-                let since = self.newest_copy(machines, index, undisturbed_since);
-                let slots = self.nodes[index].slots.clone();
-                rollbacks.extend(self.roll_back(slots, since, index, "a restart"));
-            }
-            self.follow_progress(world, &machines[index], index);
-        }
-        rollbacks.retain(|it| !it.slots.is_empty());
         rollbacks
     }
 

@@ -61,7 +61,7 @@ fn is_draining(cluster: &Cluster, operator: &Operator, host: HostId) -> bool {
 }
 
 /// Returns the number of nodes that each shard needs.
-fn copies(cluster: &Cluster, operator: &Operator) -> usize {
+pub(super) fn copies(cluster: &Cluster, operator: &Operator) -> usize {
     let for_sync = usize::from(cluster.setup.is_synchronous())
         * (cluster.setup.min_sync_replicas as usize + 1);
     1 + operator.policy.replicas.max(for_sync)

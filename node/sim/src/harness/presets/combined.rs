@@ -13,11 +13,11 @@ use crate::harness::fault::Fault::*;
 use crate::harness::operation::Operation::*;
 use crate::harness::plan::Plan;
 use crate::harness::schedule::Procedure::Forget;
-use crate::harness::schedule::{Entry, Incident, Mix, Role, Trigger, incidents};
+use crate::harness::schedule::{Entry, Incident, Mix, Role, Trigger, consequence, incidents};
 use crate::harness::setup::{Caution, Management, Persistence, Policy, Setup};
 use crate::harness::workloads::{
     self, Archived, Backups, Collections, Edits, Filler, Lists, PROXY_USER, Proxied, Scratch,
-    Sizes, Tally, Unsharded, Witnesses, Workloads,
+    Sizes, Specimens, Tally, Unsharded, Witnesses, Workloads,
 };
 use crate::outcome::Outcome;
 use crate::world::SimError;
@@ -161,7 +161,7 @@ fn draw_setup(draw: &mut Draw) -> Setup {
     setup.set("cluster-lost-data-patience", draw.pick(&[2, 10]));
     let snapshots = Persistence::Snapshots(draw.pick(&["2 1", "3600 1", "3600 1"]));
     let aof = Persistence::Aof(draw.pick(&["always", "everysec"]));
-    setup.persist(draw.pick(&[Persistence::None, snapshots, snapshots, aof]));
+    setup.persist(draw.pick(&[Persistence::None, snapshots, snapshots, aof, aof]));
     if is_synchronous {
         setup.synchronize(SyncMode::Yes, draw.below(2));
         setup.set("sync-read-lease", draw.pick(&[0, 0, 100, 400]));
@@ -202,7 +202,7 @@ fn draw_schedule(setup: &Setup, draw: &mut Draw) -> Vec<Entry> {
     let mut faults = incidents! {
         Crash, Crash, Crash, CrashShard, CrashShard, PowerLoss, Shutdown, Shutdown, LoseFiles,
         ForcedFailover, FailDisk, LimitDisk, StallDisk, StallReplication, StallProcess, Partition,
-        CutLink, DisturbProxy,
+        CutLink, DisturbProxy, ResetReplication, DelayControlPlane,
     };
     if setup.shards > 1 || setup.management.is_some() {
         planned.extend(incidents! {
@@ -260,6 +260,18 @@ fn draw_schedule(setup: &Setup, draw: &mut Draw) -> Vec<Entry> {
             (entry.trigger, entry.pause) = (None, lasts / 2);
         }
         schedule.push(entry);
+        // Other faults rarely hit the short steps of a migration or a full resync.
+        if let Some(trigger) =
+            consequence(entry.incident, draw).filter(|_| fault_kinds > 0 && draw.one_in(2))
+        {
+            let fault = draw.pick(&[Crash, Crash, CutLink, Partition, StallProcess]);
+            schedule.push(Entry {
+                trigger: Some(trigger),
+                pause: Duration::ZERO,
+                focus: entry.focus,
+                ..mix.entry(fault, draw)
+            });
+        }
     }
     schedule
 }
@@ -289,6 +301,9 @@ fn start_workloads(
     }
     if has_collections {
         all.push(Box::new(Collections::new(cluster, draw)));
+    }
+    if is_busy && draw.one_in(2) {
+        all.push(Box::new(Specimens::new(draw)));
     }
     if is_full {
         all.push(Box::new(Filler::new(draw)));

@@ -349,9 +349,13 @@ fn check_owners(cluster: &mut Cluster) -> Result<(), SimError> {
             continue;
         }
         let missing = lacking & ledger.select(|slot| claims(world, host, slot));
+        // Without synchronous replication, a former primary can serve a stale read.
+        let is_current = |slot| {
+            world.is_served_by(slot, host)
+                && !cluster.losses.may_have_undone(slot, [world.elapsed(); 2])
+        };
         if let Some(Witness { db, key, slot, .. }) = ledger.witnesses(missing).first()
-// Without synchronous replication, a former primary can serve a stale read.
-&& (cluster.setup.is_synchronous() || world.is_served_by(*slot, host) && !cluster.losses.may_have_undone(*slot, [world.elapsed(); 2]))
+            && (cluster.setup.is_synchronous() || is_current(*slot))
         {
             let replies =
                 world.send_commands(host, &[&["SELECT", &db.to_string()], &["EXISTS", key]]);

@@ -1,0 +1,190 @@
+//! Drills of persistence.
+
+use core::time::Duration;
+
+use super::shard::{Performed, SHORT_STALL, Shard, ask, expect};
+use crate::contents::Contents;
+use crate::disk::{DiskFault, Loss};
+use crate::harness::checks;
+use crate::harness::cluster::{Cluster, TIMEOUT};
+use crate::harness::recovery::recover;
+use crate::harness::run::Run;
+use crate::harness::setup::Persistence;
+
+/// The time within which a node saves or rewrites the few keys of a run, or retries a write.
+const SAVE_TIME: Duration = Duration::from_secs(10);
+
+/// Cuts the power of all machines, or without an AOF, shuts them down.
+pub(super) fn restart_all(run: &mut Run, _: &Shard) -> Performed {
+    if run.cluster.setup.persistence == Persistence::None {
+        return Ok(false);
+    }
+    let (hosts, delay) = (run.cluster.hosts(), run.cluster.setup.sync_delay());
+    if let Some(delay) = delay {
+        // Nothing repeats a rewrite that has failed if the old AOF is still complete.
+        for host in &hosts {
+            if !checks::has_complete_aof(&mut run.cluster.world, *host) {
+                run.cluster.send(*host, "BGREWRITEAOF");
+            }
+        }
+        run.advance_until(TIMEOUT, |cluster| {
+            let host = hosts
+                .iter()
+                .find(|it| !checks::has_complete_aof(&mut cluster.world, **it))?;
+            Some(format!("the AOF of {host} stays incomplete"))
+        })?;
+        run.advance(delay)?;
+    }
+    let cluster = &mut run.cluster;
+    let users = |cluster: &mut Cluster| {
+        let hosts = hosts.iter().filter(|_| cluster.setup.management.is_some());
+        Vec::from_iter(hosts.map(|it| cluster.world.inspect(*it, &["ACL", "LIST"])))
+    };
+    let old_users = users(cluster);
+    let before = Vec::from_iter(
+        hosts
+            .iter()
+            .map(|it| Contents::read(&mut cluster.world, *it)),
+    );
+    cluster.note_fault(&hosts);
+    match delay {
+        Some(_) => hosts
+            .iter()
+            .for_each(|it| cluster.crash(*it, Loss::Unsynced)),
+        None => cluster.send_all(&hosts, "SHUTDOWN"),
+    }
+    run.advance_until(TIMEOUT, |cluster| {
+        Some(format!(
+            "{} does not shut down",
+            cluster.world.running_hosts().next()?
+        ))
+    })?;
+    let cluster = &mut run.cluster;
+    hosts.iter().try_for_each(|it| cluster.start(*it))?;
+    // Compare each node before its primary can make up for its files.
+    let (mut loading, deadline) = (
+        Vec::from_iter(hosts.iter().zip(before)),
+        cluster.world.now() + TIMEOUT,
+    );
+    while let Some((host, _)) = loading.first() {
+        ensure!(
+            cluster.world.now() < deadline,
+            "{host} does not load its files"
+        );
+        cluster.run_for(Duration::from_millis(1))?;
+        for (host, before) in
+            Vec::from_iter(loading.extract_if(.., |it| cluster.world.has_loaded(*it.0)))
+        {
+            let after = Contents::read(&mut cluster.world, *host);
+            let difference = before.difference_at(&after, cluster.unix_time());
+            ensure!(
+                difference.is_none(),
+                "{host} has loaded other data: {difference:?}"
+            );
+        }
+    }
+    recover(run)?;
+    let mut pairs = old_users.into_iter().zip(users(&mut run.cluster));
+    let changed = pairs.find(|(old, new)| old.is_some() && new.is_some() && old != new);
+    ensure!(changed.is_none(), "the users have changed: {changed:?}");
+    Ok(true)
+}
+
+/// A primary refuses writes after it has failed to store some, and recovers by itself.
+pub(super) fn fail_writes(run: &mut Run, shard: &Shard) -> Performed {
+    let (cluster, primary) = (&mut run.cluster, shard.primary);
+    let is_suitable = matches!(
+        cluster.setup.persistence,
+        Persistence::Aof("everysec") | Persistence::Snapshots("2 1")
+    );
+    if !is_suitable || cluster.setup.management.is_some() {
+        return Ok(false);
+    }
+    let (write, room) = (
+        format!("INCR {}", shard.key("stored")),
+        run.draw.below(30) as usize,
+    );
+    for fault in [Some(DiskFault::Full { room }), None] {
+        run.cluster.world.set_disk_fault(primary, fault);
+        run.advance_until(SAVE_TIME, |cluster| {
+            let reply = ask(cluster, primary, &write).unwrap_or_default();
+            (reply.starts_with("MISCONF") != fault.is_some())
+                .then(|| format!("with the disk fault {fault:?}, a write gets {reply}"))
+        })?;
+        if fault.is_some() {
+            // A failed save must leave the old files usable, and must prevent a shutdown.
+            run.cluster
+                .send(primary, run.cluster.setup.snapshot_command());
+            run.advance(SHORT_STALL)?;
+            if !run.cluster.setup.has_aof() {
+                expect(&mut run.cluster, primary, "SHUTDOWN", "ERR")?;
+            }
+        }
+    }
+    Ok(true)
+}
+
+/// An AOF that has doubled is rewritten, and its old files are deleted.
+pub(super) fn outgrow_aof(run: &mut Run, shard: &Shard) -> Performed {
+    let (cluster, primary) = (&mut run.cluster, shard.primary);
+    let size = |cluster: &Cluster| {
+        let files = cluster.world.files(primary).into_iter();
+        files
+            .filter(|it| it.0.contains(".incr.") || it.0.contains(".base."))
+            .map(|it| it.1)
+            .sum::<usize>()
+    };
+    if !checks::has_complete_aof(&mut cluster.world, primary) {
+        return Ok(false);
+    }
+    // Without the preamble, a rewrite stores the bytes that `SETRANGE` has only implied.
+    let keys = cluster
+        .world
+        .data(primary)
+        .map_or(0, |it| it.keyspace().memory_used());
+    let (limit, key) = (size(cluster) + keys, shard.key("garbage"));
+    expect(
+        cluster,
+        primary,
+        "CONFIG SET auto-aof-rewrite-min-size 1gb",
+        "OK",
+    )?;
+    expect(
+        cluster,
+        primary,
+        &format!("SET {key} {}", "x".repeat(limit)),
+        "OK",
+    )?;
+    expect(cluster, primary, &format!("DEL {key}"), "1")?;
+    expect(
+        cluster,
+        primary,
+        "CONFIG SET auto-aof-rewrite-min-size 8kb",
+        "OK",
+    )?;
+    run.advance(SHORT_STALL)?;
+    run.advance_until(SAVE_TIME, |it| {
+        (size(it) > limit).then(|| format!("the AOF keeps {} bytes", size(it)))
+    })?;
+    Ok(true)
+}
+
+/// A write during a snapshot counts toward the next save point, on all nodes of the shard.
+pub(super) fn reach_save_point(run: &mut Run, shard: &Shard) -> Performed {
+    let cluster = &mut run.cluster;
+    if cluster.setup.persistence != Persistence::Snapshots("2 1") {
+        return Ok(false);
+    }
+    let Some(witness) = cluster.ledger.add(0, shard.tag) else {
+        return Ok(false);
+    };
+    cluster.send(shard.primary, "BGSAVE");
+    cluster.ask_key(&format!("SET {0} {0}", witness.key))?;
+    run.advance_until(SAVE_TIME, |cluster| {
+        let mut hosts = shard.replicas.iter().chain([&shard.primary]);
+        let host = hosts.find(|it| cluster.ledger.on_disk(**it) & witness.bit == 0)?;
+        Some(format!("{host} does not save {}", witness.key))
+    })?;
+    run.cluster.ask_key(&format!("DEL {}", witness.key))?;
+    Ok(true)
+}

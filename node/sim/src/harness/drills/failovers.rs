@@ -1,0 +1,234 @@
+//! Drills of elections.
+
+use core::time::Duration;
+
+use shoal_simnet::HostId;
+use shoal_slots::{ClusterState, Slot};
+
+use super::shard::{Performed, SHORT_STALL, Shard, isolate, stall, stores, text};
+use crate::disk::Loss;
+use crate::harness::cluster::{Cluster, FAILOVER_MARGIN, TIMEOUT};
+use crate::harness::recovery::recover;
+use crate::harness::run::Run;
+use crate::harness::tool::open_session;
+use crate::world::{SimError, World};
+
+/// The replica with the newest data takes over.
+pub(super) fn kill_primary(run: &mut Run, shard: &Shard) -> Performed {
+    let mut successors = shard.successors(&run.cluster.world);
+    if successors.is_empty() {
+        return Ok(false);
+    }
+    let newest = successors.remove(run.draw.below(successors.len() as u32) as usize);
+    stall(&mut run.cluster, &successors[..successors.len().min(1)]);
+    write_last(run, shard, &[newest])?;
+    run.cluster.crash(shard.primary, Loss::Nothing);
+    await_successor(run, shard, FAILOVER_MARGIN)?;
+    read_last(run, shard)
+}
+
+/// The primary stops serving. With voters, a restart does not change that.
+pub(super) fn isolate_primary(run: &mut Run, shard: &Shard) -> Performed {
+    if shard.successors(&run.cluster.world).is_empty() {
+        return Ok(false);
+    }
+    isolate(&mut run.cluster, shard.primary);
+    await_successor(run, shard, FAILOVER_MARGIN)?;
+    if run.cluster.world.newest_record().is_some() && run.draw.one_in(2) {
+        run.cluster.crash(shard.primary, Loss::Nothing);
+        run.cluster.start(shard.primary)?;
+        run.advance_without(FAILOVER_MARGIN * 2, |it| {
+            serves(&it.world, shard.primary, shard.slot)
+                .then(|| "the isolated primary serves after a restart".into())
+        })?;
+    }
+    Ok(true)
+}
+
+/// A planned failover, or a shutdown with one, waits for a replica that lags.
+pub(super) fn hand_over(run: &mut Run, shard: &Shard) -> Performed {
+    let Some(&replica) = shard.successors(&run.cluster.world).first() else {
+        return Ok(false);
+    };
+    if !run.cluster.setup.is_synchronous() {
+        stall(&mut run.cluster, &shard.replicas);
+    }
+    write_last(run, shard, &[])?;
+    let (host, command) = run.draw.pick(&[
+        (replica, "CLUSTER FAILOVER"),
+        (shard.primary, "SHUTDOWN FAILOVER"),
+    ]);
+    run.operator.send(&mut run.cluster.world, host, command);
+    run.cluster.note_fault(&[shard.primary]);
+    run.advance(SHORT_STALL)?;
+    shard
+        .replicas
+        .iter()
+        .try_for_each(|it| run.cluster.world.resume_replication(*it))?;
+    await_successor(run, shard, Duration::ZERO)?;
+    read_last(run, shard)
+}
+
+/// A primary that returns at once with older files gives way to its replicas.
+pub(super) fn restart_primary(run: &mut Run, shard: &Shard) -> Performed {
+    if shard.successors(&run.cluster.world).is_empty() {
+        return Ok(false);
+    }
+    write_last(run, shard, &shard.replicas)?;
+    run.cluster.crash(shard.primary, Loss::Unsynced);
+    // Choosing the replica takes longer than the shortest patience of a run.
+    run.cluster
+        .world
+        .append_conf(shard.primary, "cluster-lost-data-patience 10\n");
+    run.cluster.start(shard.primary)?;
+    read_last(run, shard)
+}
+
+/// One node's suspicion causes no failover.
+pub(super) fn cut_one_link(run: &mut Run, shard: &Shard) -> Performed {
+    let cluster = &mut run.cluster;
+    let other = cluster.pick(&mut run.draw, |it| it != shard.primary);
+    let is_suitable = !cluster.setup.is_synchronous()
+        && cluster.setup.management.is_none()
+        && !shard.successors(&cluster.world).is_empty();
+    let Some(other) = other.filter(|_| is_suitable) else {
+        return Ok(false);
+    };
+    cluster.world.network_mut().isolate(shard.primary, [other]);
+    run.advance_without(FAILOVER_MARGIN, |it| {
+        (it.world.owner_of_slot(shard.slot) != Some(shard.primary))
+            .then(|| format!("{other} alone has deposed the primary"))
+    })?;
+    Ok(true)
+}
+
+/// Replaces an isolated primary by force, while it has a write that no replica has. With
+/// synchronous replication, it must neither acknowledge that write nor serve a stale read.
+pub(super) fn depose_primary(run: &mut Run, shard: &Shard) -> Performed {
+    let (cluster, primary) = (&mut run.cluster, shard.primary);
+    let Some(&replica) = shard.successors(&cluster.world).first() else {
+        return Ok(false);
+    };
+    isolate(cluster, primary);
+    // A pending write keeps a lease from serving reads of its slot.
+    let writes =
+        Vec::from_iter((!run.draw.one_in(3)).then(|| format!("SET {} 1", shard.key("undone"))));
+    let writer = open_session(&mut cluster.world, primary, &writes);
+    run.operator
+        .send(&mut cluster.world, replica, "CLUSTER FAILOVER FORCE");
+    run.advance_until(FAILOVER_MARGIN, |it| {
+        (it.world.owner_of_slot(shard.slot) == Some(primary))
+            .then(|| format!("{replica} does not take over"))
+    })?;
+    // The successor's offset must pass that of the undone write before the primary returns.
+    let marker = shard.key("marker");
+    run.advance(SHORT_STALL / 2)?;
+    let newer = open_session(
+        &mut run.cluster.world,
+        replica,
+        &vec![format!("SET {marker} 2"); 4],
+    );
+    run.advance(SHORT_STALL)?;
+    let (world, mut reader) = (&mut run.cluster.world, None);
+    if let Some(mut newer) = newer {
+        if newer
+            .poll_reply(world)
+            .is_some_and(|it| it.as_error().is_none())
+        {
+            reader = open_session(world, primary, &[format!("GET {marker}")]);
+        }
+        newer.disconnect(world);
+    }
+    recover(run)?;
+    let (world, setup) = (&mut run.cluster.world, &run.cluster.setup);
+    for mut session in writer.into_iter().chain(reader) {
+        let reply = session
+            .poll_reply(world)
+            .filter(|it| it.as_error().is_none());
+        session.disconnect(world);
+        ensure!(
+            reply.is_none() || !setup.is_synchronous(),
+            "the replaced {primary} has replied {reply:?}"
+        );
+    }
+    Ok(true)
+}
+
+/// Cuts the voters' leader off while it commits a change that one voter has missed. That voter then
+/// asks for another change, which must not replace the first.
+pub(super) fn interrupt_commit(run: &mut Run, _: &Shard) -> Performed {
+    let cluster = &mut run.cluster;
+    let Some(record) = cluster.world.newest_record() else {
+        return Ok(false);
+    };
+    let leader = record.leader().and_then(|it| cluster.host_of(it));
+    let voters = record.voters().keys().filter_map(|it| cluster.host_of(*it));
+    let others = Vec::from_iter(voters.filter(|it| Some(*it) != leader));
+    let (Some(leader), &[lagging, current]) = (leader, &others[..]) else {
+        return Ok(false);
+    };
+    cluster.note_fault_until(&cluster.hosts(), Duration::MAX);
+    let rest = cluster.hosts_where(|it, _| it != leader && it != current);
+    cluster.world.network_mut().isolate(leader, rest);
+    let saved = cluster.world.nodes_conf(current);
+    run.operator.send(
+        &mut cluster.world,
+        leader,
+        "CLUSTER CONFIG-SET sync-read-lease 110",
+    );
+    let deadline = cluster.world.now() + SHORT_STALL;
+    while cluster.world.nodes_conf(current) == saved && cluster.world.now() < deadline {
+        cluster.run_for(Duration::from_micros(200))?;
+    }
+    cluster.world.network_mut().cut(leader, current);
+    run.advance(run.cluster.setup.node_timeout())?;
+    run.operator.send(
+        &mut run.cluster.world,
+        lagging,
+        "CLUSTER CONFIG-SET sync-read-lease 120",
+    );
+    run.advance(FAILOVER_MARGIN)?;
+    Ok(true)
+}
+
+/// Writes the key `last`, and waits until `holders` have it.
+fn write_last(run: &mut Run, shard: &Shard, holders: &[HostId]) -> Result<(), SimError> {
+    let key = shard.key("last");
+    run.cluster.ask_key(&format!("SET {key} 1"))?;
+    run.advance_until(TIMEOUT, |cluster| {
+        Some(format!(
+            "{} lacks {key}",
+            holders
+                .iter()
+                .find(|it| !stores(&cluster.world, **it, &key))?
+        ))
+    })
+}
+
+fn read_last(run: &mut Run, shard: &Shard) -> Performed {
+    recover(run)?;
+    let value = run.cluster.ask_key(&format!("GET {}", shard.key("last")))?;
+    ensure!(text(&value) == "1", "the last write is lost");
+    Ok(true)
+}
+
+/// Checks that only another node serves the shard, after the node timeout and `margin`.
+fn await_successor(run: &mut Run, shard: &Shard, margin: Duration) -> Result<(), SimError> {
+    let (limit, primary) = (run.cluster.setup.node_timeout() + margin, shard.primary);
+    run.advance_until(limit, |Cluster { world, .. }| {
+        let serving = Vec::from_iter(
+            world
+                .running_hosts()
+                .filter(|it| serves(world, *it, shard.slot)),
+        );
+        (serving.len() != 1 || serving == [primary])
+            .then(|| format!("after {limit:?}, the slots of {primary} are served by {serving:?}"))
+    })
+}
+
+fn serves(world: &World, host: HostId, slot: Slot) -> bool {
+    let view = world.data(host).map(|it| it.view());
+    view.is_some_and(|it| {
+        it.state() == ClusterState::Ok && it.my_primary().is_none() && it.is_mine(slot)
+    })
+}

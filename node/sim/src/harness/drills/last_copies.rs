@@ -1,0 +1,105 @@
+//! Drills in which nodes must drop the last copy of some keys. The ledger checks that they set it
+//! aside first, or keep it while they cannot.
+
+use core::time::Duration;
+
+use super::shard::{Performed, Shard, expect};
+use super::slots::await_sole_owner;
+use crate::disk::Loss;
+use crate::harness::cluster::{Cluster, TIMEOUT};
+use crate::harness::recovery::recover;
+use crate::harness::run::Run;
+use crate::harness::set_aside;
+use crate::world::{SimError, World};
+
+/// Restarts a primary once or twice with older data or none, while no replica may take over.
+pub(super) fn roll_primary_back(run: &mut Run, shard: &Shard) -> Performed {
+    if !is_suitable(&run.cluster) || shard.replicas.is_empty() {
+        return Ok(false);
+    }
+    let (primary, hosts) = (shard.primary, run.cluster.shard_of(shard.primary));
+    run.cluster
+        .send_all(&hosts, "CONFIG SET cluster-replica-no-failover yes");
+    run.cluster
+        .world
+        .append_conf(primary, "cluster-lost-data-patience 1\n");
+    for _ in 0..run.draw.pick(&[1, 1, 2]) {
+        let cluster = &mut run.cluster;
+        write_witness(cluster, shard)?;
+        cluster.note_fault_until(&hosts, Duration::MAX);
+        cluster.crash(primary, Loss::Unsynced);
+        cluster.machine_mut(primary).disk_faulted = Some(Duration::ZERO);
+        if run.draw.one_in(2) {
+            cluster
+                .world
+                .lose_files(primary, |path| !path.starts_with("nodes.conf"));
+            cluster.ledger.excuse(&cluster.world);
+        }
+        let obstacle = run.draw.below(3);
+        for replica in &shard.replicas {
+            let used = cluster.world.files(*replica).iter().map(|it| it.1).sum();
+            match obstacle {
+                0 => cluster.world.suspend_replication(*replica),
+                1 => cluster.world.limit_disk(*replica, Some(used)),
+                _ => {}
+            }
+        }
+        cluster.start(primary)?;
+        // The new history must get longer than the one that it replaces.
+        cluster.ask_key(&format!(
+            "SET {} {}",
+            shard.key("bulk"),
+            "x".repeat(100_000)
+        ))?;
+        run.advance(Duration::from_secs(1))?;
+        recover(run)?;
+    }
+    set_aside::bring_back(&mut run.cluster, 0).map(|()| true)
+}
+
+/// Assigns a slot to another shard without its keys.
+pub(super) fn steal_slot(run: &mut Run, shard: &Shard) -> Performed {
+    let (thief, cluster, slot) = (shard.migration_target(run), &mut run.cluster, shard.slot);
+    let thief = thief.filter(|_| is_suitable(cluster) && set_aside::files(cluster).is_empty());
+    let ids = [thief, Some(shard.primary)].map(|it| cluster.world.id_of(it?));
+    let (Some(thief), [Some(id), Some(owner)]) = (thief, ids) else {
+        return Ok(false);
+    };
+    write_witness(cluster, shard)?;
+    cluster.ledger.undo(cluster.ledger.select(|it| it == slot));
+    expect(
+        cluster,
+        thief,
+        &format!("CLUSTER SETSLOT {slot} IMPORTING {owner}"),
+        "OK",
+    )?;
+    expect(
+        cluster,
+        thief,
+        &format!("CLUSTER SETSLOT {slot} NODE {id}"),
+        "OK",
+    )?;
+    await_sole_owner(run, slot, thief)?;
+    ensure!(
+        !set_aside::files(&run.cluster).is_empty(),
+        "the keys of slot {slot} were not set aside"
+    );
+    set_aside::bring_back(&mut run.cluster, 0).map(|()| true)
+}
+
+const fn is_suitable(cluster: &Cluster) -> bool {
+    let setup = &cluster.setup;
+    setup.sets_aside && !setup.is_synchronous() && setup.management.is_none()
+}
+
+/// Writes a key of which the ledger demands a copy.
+fn write_witness(cluster: &mut Cluster, shard: &Shard) -> Result<(), SimError> {
+    if let Some(witness) = cluster.ledger.add(0, shard.tag) {
+        cluster.ask_key(&format!("SET {0} {0}", witness.key))?;
+        cluster
+            .world
+            .run_until(TIMEOUT, World::replicas_caught_up)?;
+        cluster.ledger.replicated |= witness.bit;
+    }
+    cluster.run_for(Duration::ZERO)
+}

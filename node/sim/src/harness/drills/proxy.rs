@@ -1,0 +1,251 @@
+//! Drills in which a proxy must hide a change of the cluster, or report it.
+
+use core::cell::RefCell;
+use core::time::Duration;
+use std::rc::Rc;
+
+use bytes::BytesMut;
+use shoal_proxy::{Address, Config};
+use shoal_resp::{Decoder, Limits};
+use shoal_slots::SlotSet;
+
+use super::shard::{Performed, SHORT_STALL, Shard, expect, stall, text};
+use super::slots::await_sole_owner;
+use crate::disk::Loss;
+use crate::harness::cluster::FAILOVER_MARGIN;
+use crate::harness::run::Run;
+use crate::node::CLIENT_PORT;
+use crate::proxy::{Pipe, ProxyHost};
+use crate::world::SimError;
+
+/// The reply that stands for the end of a connection.
+const CLOSED: &str = "closed";
+const SCRIPT: &str = "return(redis.call('INCR',KEYS[1]))";
+
+/// A proxy on a machine of its own.
+struct Endpoint(ProxyHost);
+
+type Client = Rc<RefCell<Pipe>>;
+
+/// `WAIT` does not confirm a write whose connection to the node is lost.
+pub(super) fn lose_unconfirmed_link(run: &mut Run, shard: &Shard) -> Performed {
+    if shard.replicas.is_empty() || run.cluster.setup.is_synchronous() {
+        return Ok(false);
+    }
+    let mut proxy = Endpoint::start(run, shard)?;
+    let client = proxy.connect()?;
+    stall(&mut run.cluster, &shard.replicas);
+    proxy.expect(
+        run,
+        &client,
+        &format!("SET {} 1", shard.key("unconfirmed")),
+        "OK",
+    )?;
+    run.cluster.send(shard.primary, "CLIENT KILL TYPE normal");
+    proxy.advance(run, SHORT_STALL)?;
+    proxy.expect(run, &client, "WAIT 1 20", "0")?;
+    proxy.stop(run)
+}
+
+/// A slot moves while a command for all shards has reached only one end of the migration.
+pub(super) fn migrate_behind_proxy(run: &mut Run, shard: &Shard) -> Performed {
+    let Some(target) = shard.migration_target(run) else {
+        return Ok(false);
+    };
+    change_owner(run, shard, |run, proxy| {
+        let (client, marker) = (proxy.connect()?, shard.key("marker"));
+        proxy.expect(run, &client, &format!("KEYS {marker}"), &marker)?;
+        let late = run.draw.pick(&[shard.primary, target]);
+        run.cluster.world.network_mut().cut(proxy.0.host, late);
+        send(&client, &format!("KEYS {marker}"));
+        proxy.advance(run, SHORT_STALL)?;
+        run.cluster
+            .migrate(shard.primary, target, &SlotSet::from_iter([shard.slot]));
+        await_sole_owner(run, shard.slot, target)?;
+        run.cluster.world.network_mut().heal();
+        let keys = proxy.receive(run, &client)?;
+        ensure!(keys == marker, "KEYS returns {keys:?} across a migration");
+        Ok(())
+    })
+}
+
+/// A flush covers all shards, but only with the client's own permissions.
+pub(super) fn flush_behind_proxy(run: &mut Run, shard: &Shard) -> Performed {
+    let mut proxy = Endpoint::start(run, shard)?;
+    let (admin, guest) = (proxy.connect()?, proxy.connect()?);
+    for host in run.cluster.hosts() {
+        expect(
+            &mut run.cluster,
+            host,
+            "ACL SETUSER guest on nopass ~* +@read +@connection",
+            "OK",
+        )?;
+    }
+    let read = format!("GET {}", shard.key("marker"));
+    proxy.expect(run, &admin, &read, "1")?;
+    for (command, reply) in [("AUTH guest any", "OK"), ("READONLY", "OK"), (&read, "1")] {
+        proxy.expect(run, &guest, command, reply)?;
+    }
+    let refusal = proxy.call(run, &guest, "FLUSHALL")?;
+    ensure!(
+        refusal.starts_with("NOPERM"),
+        "a flush without permission gets {refusal}"
+    );
+    run.cluster.ledger.release(!0);
+    proxy.expect(run, &admin, "FLUSHALL", "OK")?;
+    let world = &run.cluster.world;
+    let has_keys = |host| {
+        world
+            .data(host)
+            .is_some_and(|it| it.keyspace().total_keys() > 0)
+    };
+    let missed = world
+        .running_hosts()
+        .find(|it| world.owns_slots(*it) && has_keys(*it));
+    ensure!(missed.is_none(), "a flush has missed {missed:?}");
+    proxy.stop(run)
+}
+
+/// Writes during a failover are held, and each runs once.
+pub(super) fn fail_over_behind_proxy(run: &mut Run, shard: &Shard) -> Performed {
+    let successors = shard.successors(&run.cluster.world);
+    let Some(&replica) = successors.first() else {
+        return Ok(false);
+    };
+    let may_crash = successors.len() > 1 || !run.cluster.setup.is_synchronous();
+    change_owner(run, shard, |run, proxy| {
+        if may_crash && run.draw.one_in(2) {
+            run.cluster.crash(shard.primary, Loss::Nothing);
+            proxy.advance(run, SHORT_STALL)?;
+        } else {
+            run.operator
+                .send(&mut run.cluster.world, replica, "CLUSTER FAILOVER");
+        }
+        let (client, write) = (
+            proxy.connect()?,
+            format!("INCR {}", shard.key("held-writes")),
+        );
+        for count in 1..1000 {
+            proxy.expect(run, &client, &write, &count.to_string())?;
+            if run.cluster.world.owner_of_slot(shard.slot) != Some(shard.primary) {
+                break;
+            }
+        }
+        Ok(())
+    })
+}
+
+/// Checks the state that clients have from before `change`, which gives the slot another primary.
+fn change_owner(
+    run: &mut Run,
+    shard: &Shard,
+    change: impl FnOnce(&mut Run, &mut Endpoint) -> Result<(), SimError>,
+) -> Performed {
+    let (mut proxy, key) = (Endpoint::start(run, shard)?, shard.key("proxied"));
+    let [writer, watcher, tracker, subscriber] = [
+        proxy.connect()?,
+        proxy.connect()?,
+        proxy.connect()?,
+        proxy.connect()?,
+    ];
+    proxy.expect(run, &writer, &format!("SET {key} 0"), "OK")?;
+    proxy.expect(run, &writer, &format!("EVAL {SCRIPT} 1 {key}"), "1")?;
+    let sha = proxy.call(run, &writer, &format!("SCRIPT LOAD {SCRIPT}"))?;
+    proxy.expect(run, &watcher, &format!("WATCH {key}"), "OK")?;
+    proxy.call(run, &subscriber, &format!("SSUBSCRIBE {key}"))?;
+    for command in ["HELLO 3", "CLIENT TRACKING ON", &format!("GET {key}")] {
+        proxy.call(run, &tracker, command)?;
+    }
+    proxy.advance(run, SHORT_STALL)?;
+
+    change(run, &mut proxy)?;
+
+    proxy.expect(run, &writer, &format!("EVALSHA {sha} 1 {key}"), "2")?;
+    proxy.call(run, &writer, &format!("SPUBLISH {key} news"))?;
+    for (command, reply) in [
+        ("MULTI", "OK"),
+        (&format!("SET {key} 0"), "QUEUED"),
+        ("EXEC", "nil"),
+    ] {
+        proxy.expect(run, &watcher, command, reply)?;
+    }
+    for (client, kind) in [(tracker, "invalidate"), (subscriber, "smessage")] {
+        let push = proxy.receive(run, &client)?;
+        ensure!(
+            push.starts_with(kind) || push == CLOSED,
+            "a client gets {push}, and not {kind}"
+        );
+    }
+    proxy.stop(run)
+}
+
+fn send(client: &Client, command: &str) {
+    let args = Vec::from_iter(command.split(' ').map(str::as_bytes));
+    shoal_resp::write_command(&mut client.borrow_mut().requests, &args);
+}
+
+impl Endpoint {
+    fn start(run: &mut Run, shard: &Shard) -> Result<Self, SimError> {
+        let config = Config::new(Address::new(shard.primary.to_string(), CLIENT_PORT));
+        let mut proxy = Self(ProxyHost::new(&mut run.cluster.world, config, false));
+        proxy.advance(run, SHORT_STALL).map(|()| proxy)
+    }
+
+    fn connect(&mut self) -> Result<Client, SimError> {
+        self.0.connect().ok_or(SimError::TimedOut)
+    }
+
+    fn advance(&mut self, run: &mut Run, time: Duration) -> Result<(), SimError> {
+        let end = run.cluster.world.now() + time;
+        while run.cluster.world.now() < end {
+            self.0.step(&mut run.cluster.world, &mut run.draw)?;
+            run.cluster.run_for(Duration::from_millis(4))?;
+        }
+        Ok(())
+    }
+
+    fn receive(&mut self, run: &mut Run, client: &Client) -> Result<String, SimError> {
+        let deadline = run.cluster.world.now() + FAILOVER_MARGIN * 4;
+        let (mut decoder, mut input) = (Decoder::new(Limits::default()), BytesMut::new());
+        loop {
+            self.advance(run, Duration::from_millis(1))?;
+            let mut pipe = client.borrow_mut();
+            input.extend(pipe.replies.drain(..));
+            if let Ok(Some(reply)) = decoder.decode(&mut input) {
+                pipe.replies = input.into();
+                return Ok(text(&reply));
+            } else if pipe.is_closed {
+                return Ok(CLOSED.into());
+            }
+            ensure!(
+                run.cluster.world.now() < deadline,
+                "a client of the proxy receives nothing"
+            );
+        }
+    }
+
+    fn call(&mut self, run: &mut Run, client: &Client, command: &str) -> Result<String, SimError> {
+        send(client, command);
+        self.receive(run, client)
+    }
+
+    fn expect(
+        &mut self,
+        run: &mut Run,
+        client: &Client,
+        command: &str,
+        expected: &str,
+    ) -> Result<(), SimError> {
+        let reply = self.call(run, client, command)?;
+        ensure!(
+            reply == expected,
+            "the proxy answers {command} with {reply}, and not {expected}"
+        );
+        Ok(())
+    }
+
+    fn stop(mut self, run: &mut Run) -> Performed {
+        self.0.kill(&mut run.cluster.world);
+        Ok(true)
+    }
+}

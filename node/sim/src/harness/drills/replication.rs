@@ -1,0 +1,253 @@
+//! Drills of the replication stream.
+
+use core::time::Duration;
+
+use shoal_simnet::HostId;
+
+use super::shard::{Performed, SHORT_STALL, Shard, expect, stall, stores, text};
+use crate::consistency::check_convergence;
+use crate::harness::cluster::{Cluster, FAILOVER_MARGIN, TIMEOUT};
+use crate::harness::run::Run;
+use crate::harness::tool::open_session;
+use crate::world::{Connection, SimError, World};
+
+/// The time within which active expiry finds the few keys of a run.
+const EXPIRY_TIME: Duration = Duration::from_secs(10);
+
+/// A broken link costs no full resync.
+pub(super) fn reconnect(run: &mut Run, shard: &Shard) -> Performed {
+    let (cluster, Some(&replica)) = (&mut run.cluster, shard.replicas.first()) else {
+        return Ok(false);
+    };
+    let resyncs = cluster.world.full_resyncs(replica);
+    // The stream continues in the database that it has selected.
+    let db = usize::from(cluster.setup.database_count() > 1 && !cluster.setup.has_unsharded);
+    let write = ["INCR", &shard.key("missed")];
+    cluster.world.ask_in(shard.primary, db, &write)?;
+    cluster.run_for(SHORT_STALL)?;
+    cluster.world.reset_replication_link(replica)?;
+    cluster.world.ask_in(shard.primary, db, &write)?;
+    check_convergence(&mut cluster.world)?;
+    ensure!(
+        cluster.world.full_resyncs(replica) == resyncs,
+        "{replica} has needed a full resync"
+    );
+    Ok(true)
+}
+
+/// A key and a field expire without an access. A replica hides them, but waits for its primary to
+/// delete them.
+pub(super) fn expire(run: &mut Run, shard: &Shard) -> Performed {
+    let (cluster, keys) = (&mut run.cluster, ["key", "field"].map(|it| shard.key(it)));
+    cluster.ask_key(&format!("SET {} 1 PX 100", keys[0]))?;
+    cluster.ask_key(&format!("HSETEX {} PX 100 FIELDS 1 field 1", keys[1]))?;
+    if let Some(&replica) = shard
+        .replicas
+        .first()
+        .filter(|_| !cluster.setup.is_synchronous())
+    {
+        cluster
+            .world
+            .run_until(TIMEOUT, World::replicas_caught_up)?;
+        let stored = |world: &World| keys.each_ref().map(|it| stores(world, replica, it));
+        let before = stored(&cluster.world);
+        stall(cluster, &[replica]);
+        cluster.run_for(Duration::from_millis(250))?;
+        let world = &mut cluster.world;
+        let replies = world.send_commands(
+            replica,
+            &[
+                &["READONLY"],
+                &["GET", &keys[0]],
+                &["HGET", &keys[1], "field"],
+            ],
+        );
+        ensure!(
+            replies.iter().all(|it| text(it) != "1"),
+            "{replica} serves expired data"
+        );
+        ensure!(
+            stored(world) == before,
+            "{replica} deletes expired data by itself"
+        );
+        world.resume_replication(replica)?;
+    }
+    run.advance_until(EXPIRY_TIME, |Cluster { world, .. }| {
+        world.running_hosts().find_map(|host| {
+            let key = keys.iter().find(|it| stores(world, host, it))?;
+            Some(format!("{host} keeps the expired {key}"))
+        })
+    })?;
+    Ok(true)
+}
+
+/// `min-replicas-to-write` does not count a replica that lags.
+pub(super) fn lose_good_replicas(run: &mut Run, shard: &Shard) -> Performed {
+    let (cluster, primary) = (&mut run.cluster, shard.primary);
+    if shard.replicas.is_empty()
+        || cluster.setup.is_synchronous()
+        || cluster.setup.management.is_some()
+    {
+        return Ok(false);
+    }
+    expect(
+        cluster,
+        primary,
+        "CONFIG SET min-replicas-to-write 1 min-replicas-max-lag 1",
+        "OK",
+    )?;
+    stall(cluster, &shard.replicas);
+    run.advance(Duration::from_millis(3100))?;
+    expect(
+        &mut run.cluster,
+        primary,
+        &format!("DEL {}", shard.key("absent")),
+        "NOREPLICAS",
+    )?;
+    expect(
+        &mut run.cluster,
+        primary,
+        "CONFIG SET min-replicas-to-write 0",
+        "OK",
+    )?;
+    Ok(true)
+}
+
+/// Writers wait for a slow reader of the stream, but not for one that has stopped.
+pub(super) fn read_stream_slowly(run: &mut Run, shard: &Shard) -> Performed {
+    let (cluster, primary) = (&mut run.cluster, shard.primary);
+    if shard.replicas.is_empty() || cluster.setup.is_synchronous() {
+        return Ok(false);
+    }
+    expect(
+        cluster,
+        primary,
+        "CONFIG SET repl-backlog-size 16kb repl-lag-patience 300",
+        "OK",
+    )?;
+    let limit = |value| ["CONFIG", "SET", "client-output-buffer-limit", value];
+    cluster.world.ask(primary, &limit("replica 128kb 0 0"))?;
+    let reader = follow_stream(&mut cluster.world, primary)?;
+    let write = [format!("SET {} {}", shard.key("bulk"), "x".repeat(8000))];
+    for is_reading in [true, false] {
+        let (mut next_read, deadline) = (
+            cluster.world.now(),
+            cluster.world.now() + FAILOVER_MARGIN * 2,
+        );
+        for _ in 0..30 {
+            let mut writer =
+                open_session(&mut cluster.world, primary, &write).ok_or(SimError::TimedOut)?;
+            while writer.poll_reply(&mut cluster.world).is_none() {
+                ensure!(
+                    cluster.world.now() < deadline,
+                    "flow control stops the writes"
+                );
+                cluster.run_for(Duration::from_millis(2))?;
+                if is_reading && cluster.world.now() >= next_read {
+                    cluster.world.receive(reader);
+                    next_read = cluster.world.now() + SHORT_STALL;
+                }
+            }
+            writer.disconnect(&mut cluster.world);
+            cluster.run_for(Duration::from_millis(1))?;
+        }
+        ensure!(
+            cluster.world.is_connected(reader) == is_reading,
+            "a reader that {} is {}",
+            if is_reading {
+                "makes progress"
+            } else {
+                "has stopped"
+            },
+            if is_reading {
+                "closed"
+            } else {
+                "kept beyond its limit"
+            },
+        );
+    }
+    cluster.world.disconnect(reader);
+    cluster
+        .world
+        .ask(primary, &limit("replica 256mb 64mb 60"))?;
+    Ok(true)
+}
+
+/// Nobody sees a write that one member of the sync set lacks. The shard then continues without that
+/// member if it has enough others, and admits it again later.
+pub(super) fn stall_sync_member(run: &mut Run, shard: &Shard) -> Performed {
+    let (cluster, primary, key) = (&mut run.cluster, shard.primary, shard.key("held"));
+    let members = shard.successors(&cluster.world);
+    let record = cluster
+        .world
+        .newest_record()
+        .filter(|_| cluster.setup.is_synchronous());
+    let (Some(record), Some((&stalled, others))) = (record, members.split_first()) else {
+        return Ok(false);
+    };
+    let has_enough = others.len() >= record.sync_options().min_replicas.into();
+    cluster.ask_key(&format!("DEL {key}"))?;
+    let reader = follow_stream(&mut cluster.world, primary)?;
+    let mut sessions = Vec::from_iter(open_session(
+        &mut cluster.world,
+        primary,
+        &[format!("SUBSCRIBE {key}")],
+    ));
+    cluster.run_for(SHORT_STALL)?;
+    stall(cluster, &[stalled]);
+    for command in [
+        format!("APPEND {key} uncommitted"),
+        format!("PUBLISH {key} uncommitted"),
+    ] {
+        sessions.extend(open_session(&mut cluster.world, primary, &[command]));
+    }
+    cluster.run_for(SHORT_STALL / 2)?;
+    for host in others.iter().chain([&primary]) {
+        sessions.extend(open_session(
+            &mut cluster.world,
+            *host,
+            &["READONLY".into(), format!("GET {key}")],
+        ));
+    }
+    cluster.run_for(SHORT_STALL / 2)?;
+    let world = &mut cluster.world;
+    let mut seen = String::from_utf8_lossy(&world.receive(reader)).into_owned();
+    world.disconnect(reader);
+    for mut session in sessions {
+        seen.extend(core::iter::from_fn(|| session.poll_reply(world)).map(|it| text(&it)));
+        session.disconnect(world);
+    }
+    ensure!(
+        !seen.contains("uncommitted"),
+        "clients have received {seen:?}"
+    );
+    let is_member = |it: &Cluster| shard.successors(&it.world).contains(&stalled);
+    if has_enough {
+        run.advance_until(FAILOVER_MARGIN, |it| {
+            is_member(it).then(|| format!("the sync set keeps {stalled}"))
+        })?;
+        expect(&mut run.cluster, primary, &format!("DEL {key}"), "1")?;
+        run.cluster.world.resume_replication(stalled)?;
+        run.advance_until(TIMEOUT, |it| {
+            (!is_member(it)).then(|| format!("{stalled} does not rejoin the sync set"))
+        })?;
+    } else {
+        run.advance_without(SHORT_STALL * 4, |it| {
+            (!is_member(it)).then(|| "the sync set is below its minimum".into())
+        })?;
+    }
+    Ok(true)
+}
+
+/// Opens a connection that receives the primary's further writes.
+fn follow_stream(world: &mut World, primary: HostId) -> Result<Connection, SimError> {
+    let id = world
+        .replication_info(primary, "master_replid")
+        .unwrap_or_default();
+    let offset = world
+        .data(primary)
+        .map_or(0, |it| it.replication_status().offset.0);
+    let connection = world.connect(primary).ok_or(SimError::TimedOut)?;
+    world.request(connection, &["PSYNC", &id, &(offset + 1).to_string()]);
+    Ok(connection)
+}

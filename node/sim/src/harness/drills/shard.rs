@@ -1,0 +1,144 @@
+//! The shard on which a drill acts, and the steps that drills share.
+
+use core::time::Duration;
+
+use shoal_resp::Frame;
+use shoal_simnet::HostId;
+use shoal_slots::{Slot, UnixMillis};
+
+use crate::harness::cluster::{Cluster, TAGS, TIMEOUT};
+use crate::harness::run::Run;
+use crate::world::{SimError, World};
+
+pub(super) const KEY_PREFIX: &str = "drill-";
+/// A delay of replication that is shorter than every timeout.
+pub(super) const SHORT_STALL: Duration = Duration::from_millis(80);
+
+/// `Ok(false)` if a drill does not suit the cluster, and has done nothing.
+pub(super) type Performed = Result<bool, SimError>;
+
+pub(super) struct Shard {
+    pub(super) tag: &'static str,
+    pub(super) slot: Slot,
+    pub(super) primary: HostId,
+    pub(super) replicas: Vec<HostId>,
+}
+
+impl Shard {
+    /// Writes the key `marker` to a random shard. Returns `None` if the cluster is changing.
+    pub(super) fn draw(run: &mut Run) -> Result<Option<Self>, SimError> {
+        let (tag, cluster) = (run.draw.pick(&TAGS), &mut run.cluster);
+        let slot = Slot::of_key(tag.as_bytes());
+        cluster.ask_key(&format!("SET {KEY_PREFIX}marker{{{tag}}} 1"))?;
+        cluster
+            .world
+            .run_until(TIMEOUT, World::replicas_caught_up)?;
+        let primary = cluster
+            .world
+            .owner_of_slot(slot)
+            .filter(|_| cluster.is_settled());
+        Ok(primary.map(|primary| Self {
+            tag,
+            slot,
+            primary,
+            replicas: replicas_of(&cluster.world, primary),
+        }))
+    }
+
+    pub(super) fn key(&self, name: &str) -> String {
+        format!("{KEY_PREFIX}{name}{{{}}}", self.tag)
+    }
+
+    /// Returns the replicas that can be elected without the primary.
+    pub(super) fn successors(&self, world: &World) -> Vec<HostId> {
+        let Some(gossip) = world.gossip(self.primary) else {
+            return Vec::new();
+        };
+        let votes = |host: &HostId| {
+            *host != self.primary && world.id_of(*host).is_some_and(|it| gossip.is_voter(&it))
+        };
+        let has_quorum = world.running_hosts().filter(votes).count() >= gossip.quorum();
+        let sync_set = world
+            .newest_record()
+            .and_then(|it| it.sync_entry(&gossip.my_id()));
+        let is_member = |id| sync_set.is_none_or(|it| it.members.contains_key(&id));
+        let replicas = self.replicas.iter().copied();
+        replicas
+            .filter(|it| has_quorum && world.id_of(*it).is_some_and(is_member))
+            .collect()
+    }
+
+    /// Returns another primary to which the slot can move, while this shard keeps other slots.
+    pub(super) fn migration_target(&self, run: &mut Run) -> Option<HostId> {
+        let cluster = &run.cluster;
+        let gossip = cluster.world.gossip(self.primary)?;
+        let target = cluster.pick(&mut run.draw, |it| {
+            it != self.primary && cluster.world.owns_slots(it)
+        });
+        target.filter(|_| {
+            cluster.node_with_open_slot().is_none() && gossip.slot_count_of(&gossip.my_id()) > 1
+        })
+    }
+}
+
+pub(super) fn replicas_of(world: &World, primary: HostId) -> Vec<HostId> {
+    world
+        .replicas()
+        .filter(|it| it.1 == primary)
+        .map(|it| it.0)
+        .collect()
+}
+
+/// Delays the replication to `replicas` until the recovery.
+pub(super) fn stall(cluster: &mut Cluster, replicas: &[HostId]) {
+    replicas
+        .iter()
+        .for_each(|it| cluster.world.suspend_replication(*it));
+}
+
+/// Separates a machine from all others until the recovery.
+pub(super) fn isolate(cluster: &mut Cluster, host: HostId) {
+    let others = cluster.hosts_where(|it, _| it != host);
+    cluster.world.network_mut().isolate(host, others);
+    cluster.note_fault_until(&[host], Duration::MAX);
+}
+
+/// Returns whether a node stores `key`, even if it hides it.
+pub(super) fn stores(world: &World, host: HostId, key: &str) -> bool {
+    world
+        .data(host)
+        .is_some_and(|it| it.keyspace().contains(0, key.as_bytes(), UnixMillis(0)))
+}
+
+/// Returns the [`text`] of the reply to a command.
+pub(super) fn ask(cluster: &mut Cluster, host: HostId, command: &str) -> Result<String, SimError> {
+    Ok(text(
+        &cluster
+            .world
+            .ask(host, &Vec::from_iter(command.split(' ')))?,
+    ))
+}
+
+/// Checks the first word of the reply to a command.
+pub(super) fn expect(
+    cluster: &mut Cluster,
+    host: HostId,
+    command: &str,
+    word: &str,
+) -> Result<(), SimError> {
+    let reply = ask(cluster, host, command)?;
+    ensure!(
+        reply.split(' ').next() == Some(word),
+        "{host} answers {command:.80} with {reply}, and not {word}"
+    );
+    Ok(())
+}
+
+/// Returns the strings, numbers and errors of a reply, separated by spaces.
+pub(super) fn text(reply: &Frame) -> String {
+    match (reply.as_items(), reply.as_error().or(reply.as_bytes())) {
+        (Some(items), _) => Vec::from_iter(items.iter().map(text)).join(" "),
+        (_, Some(bytes)) => String::from_utf8_lossy(bytes).into(),
+        _ => reply.as_integer().map_or("nil".into(), |it| it.to_string()),
+    }
+}
