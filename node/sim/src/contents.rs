@@ -171,7 +171,8 @@ pub(crate) fn difference(one: &Keys, other: &Keys) -> Option<String> {
     first_difference(one, other, EPOCH)
 }
 
-fn first_difference(one: &Keys, other: &Keys, now: UnixMillis) -> Option<String> {
+/// Like [`difference`], but `other` may lack what has expired by `now`.
+pub(crate) fn first_difference(one: &Keys, other: &Keys, now: UnixMillis) -> Option<String> {
     one.keys().chain(other.keys()).find_map(|name| {
         let (one, other, (db, key)) = (one.get(name), other.get(name), name);
         // Expiry may only delete the key, or change a hash whose field was due.

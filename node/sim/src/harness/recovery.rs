@@ -19,7 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The time for which the operator waits before each intervention that can lose data.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// A time after which a restarted primary has left its initial `CLUSTERDOWN` state.
-const STARTUP: Duration = Duration::from_millis(2500);
+pub(super) const STARTUP: Duration = Duration::from_millis(2500);
 
 /// Stops the workloads, lets the cluster recover, and checks the workloads' data.
 pub(super) fn verify(run: &mut Run) -> Result<(), SimError> {

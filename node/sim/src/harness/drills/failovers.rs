@@ -76,10 +76,7 @@ pub(super) fn restart_primary(run: &mut Run, shard: &Shard) -> Performed {
     }
     write_last(run, shard, &shard.replicas)?;
     run.cluster.crash(shard.primary, Loss::Unsynced);
-    // Choosing the replica takes longer than the shortest patience of a run.
-    run.cluster
-        .world
-        .append_conf(shard.primary, "cluster-lost-data-patience 10\n");
+
     run.cluster.start(shard.primary)?;
     read_last(run, shard)
 }

@@ -7,7 +7,7 @@ use super::shard::{Performed, Shard, expect};
 use super::slots::await_sole_owner;
 use crate::disk::Loss;
 use crate::harness::cluster::{Cluster, TIMEOUT};
-use crate::harness::recovery::recover;
+use crate::harness::recovery::{STARTUP, recover};
 use crate::harness::run::Run;
 use crate::harness::set_aside;
 use crate::world::{SimError, World};
@@ -45,12 +45,14 @@ pub(super) fn roll_primary_back(run: &mut Run, shard: &Shard) -> Performed {
             }
         }
         cluster.start(primary)?;
-        // The new history must get longer than the one that it replaces.
-        cluster.ask_key(&format!(
-            "SET {} {}",
-            shard.key("bulk"),
-            "x".repeat(100_000)
-        ))?;
+        run.advance(STARTUP)?;
+        if obstacle == 0 {
+            // The new history gets longer than the one that it replaces.
+            run.cluster.world.send_commands(
+                primary,
+                &[&["SET", &shard.key("bulk"), &"x".repeat(100_000)]],
+            );
+        }
         run.advance(Duration::from_secs(1))?;
         recover(run)?;
     }

@@ -57,6 +57,7 @@ const SLOW: &[Drill] = drills![
     disks::restart_all,
     failovers::cut_one_link,
     failovers::depose_primary,
+    failovers::depose_primary,
     failovers::hand_over,
     failovers::interrupt_commit,
     failovers::isolate_primary,
@@ -73,6 +74,8 @@ const MANAGED: &[Drill] = drills![
 /// The drills that take data from the clients, and so come last.
 const LOSSY: &[Drill] = drills![
     last_copies::roll_primary_back,
+    last_copies::roll_primary_back,
+    last_copies::roll_primary_back,
     last_copies::steal_slot,
     proxy::flush_behind_proxy
 ];
@@ -83,7 +86,7 @@ pub(super) fn perform_some(run: &mut Run) -> Result<(), SimError> {
     perform_harmless(run, QUICK, 2)?;
     let is_managed = run.cluster.setup.management.is_some() && run.draw.one_in(3);
     perform_harmless(run, if is_managed { MANAGED } else { SLOW }, 1)?;
-    if run.draw.one_in(4) && perform_one(run, LOSSY)?.is_some() {
+    if run.draw.one_in(3) && perform_one(run, LOSSY)?.is_some() {
         return Ok(());
     }
     check_full_disks(run)

@@ -155,7 +155,7 @@ impl States {
                         (it.view.me().id == to.id || it.view.importing(slot).is_some())
                             && Keys::from_iter(keys_of(it).into_iter().chain(own.clone())) == actual
                     }),
-                    None => actual == own,
+                    None => contents::first_difference(&own, &actual, owner.time).is_none(),
                 }
             });
             ensure!(
