@@ -94,6 +94,7 @@ jobs:
               apt-get install -y -qq containerd containernetworking-plugins debootstrap iptables podman runc
               ;;
             tests) .ci/install ;;
+            reach) rustup component add llvm-tools ;;
             races)
               .ci/install
               rustup component add rust-src
