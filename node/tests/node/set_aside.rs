@@ -28,14 +28,19 @@ fn await_file(mut replica: Client) {
     replica.wait_for_text(&["INFO", "replication"], "master_link_status:up");
 }
 
-/// Runs the import that `shoal doctor` prints.
-fn follow_advice(address: &str) {
+/// Runs the import that `shoal doctor` prints, which adds the missing keys and changes no other. Then
+/// runs it with `--replace`.
+fn follow_advice(address: &str, mut primary: Client) {
     let command = wait_for("the advice", || {
         let (_, output) = run_shoal(&["doctor", address]);
         let (_, advice) = output.split_once("shoal import ")?;
         Some(format!("import {}", advice.lines().next()?))
     });
+    primary.ok(&["SET", "0", "newest"]);
     expect_success(run_shoal(&words(&command)));
+    assert_eq!(primary.text(&["GET", "0"]), "newest");
+    assert_eq!(primary.text(&["DBSIZE"]), KEYS.to_string());
+    expect_success(run_shoal(&words(&command.replace("--keep", "--replace"))));
 }
 
 #[test]
@@ -58,7 +63,7 @@ fn printed_command_restores_what_an_older_primary_has_erased() {
     replica.kill();
     replica.restart();
     primary.wait_for_state("ok");
-    follow_advice(&primary.address());
+    follow_advice(&primary.address(), primary.client());
     assert_values(primary.client(), "new");
 
     std::fs::remove_file(replica.client().info("set_aside_file0")).unwrap();
@@ -84,7 +89,7 @@ fn restore_standalone(program: &Path) {
         primary.kill();
         primary.restart();
         await_file(replica.client());
-        follow_advice(&replica.address());
+        follow_advice(&replica.address(), primary.client());
         assert_values(primary.client(), "new");
 
         // An ordinary full resync writes no further file.

@@ -15,25 +15,14 @@ pub(super) fn files(cluster: &ClusterView, _: Instant, findings: &mut Findings) 
             false => member_address(cluster).to_owned(),
         };
         for path in &member.inspection.set_aside_files {
-            let name = path.rsplit('/').next().unwrap_or_default();
-            // Only the file of a full resync is likely to be newer than the current data.
-            let (flag, effect) = match name.starts_with("set-aside-") {
-                true => (
-                    "--replace",
-                    "overwrites keys that clients have changed since, unlike --keep",
-                ),
-                false => (
-                    "--keep",
-                    "adds the missing keys, including any that clients have deleted since",
-                ),
-            };
             findings.push(finding(
                 Level::Warning,
                 &[id],
                 format!("{address} has set data aside that may be the last copy: {path}"),
                 format!(
-                    "If no data is missing, delete the file. An import with {flag} {effect}. To \
-                     bring the data back, run on that node's host: shoal import {} {} {flag}",
+                    "If no data is missing, delete the file. An import with --keep changes no existing \
+                     key, but also brings back keys that clients have deleted since. To add the \
+                     missing keys, run on that node's host: shoal import {} {} --keep",
                     shell_word(path),
                     shell_word(&target),
                 ),
