@@ -61,6 +61,19 @@ impl Context {
     /// Sends commands on a channel, and connects and logs in first if necessary. Exactly one
     /// [`Input::Response`] follows. The calls of a channel are answered in order.
     pub(crate) fn call(&mut self, channel: Channel, call: Call) -> Id {
+        // A node keeps its connections when it rejoins under a new ID, which only a new login shows.
+        let view = &self.facts.view;
+        if self
+            .links
+            .node_of(channel)
+            .is_some_and(|id| view.find(&id).is_none())
+            && view
+                .nodes()
+                .iter()
+                .any(|it| self.target_of(it.id) == Some(channel.target))
+        {
+            self.disconnect(channel);
+        }
         (self.links).call(self.now, channel, call, &mut self.outbox)
     }
 

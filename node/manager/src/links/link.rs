@@ -22,7 +22,8 @@ pub(super) struct Link {
     pub(super) channel: Channel,
     state: State,
     nonce: u64,
-    node: Option<NodeId>,
+    /// The ID that the peer had at the login.
+    pub(super) node: Option<NodeId>,
     /// The commands that wait for the login.
     unsent: Vec<u8>,
     calls: VecDeque<Pending>,

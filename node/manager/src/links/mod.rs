@@ -11,7 +11,7 @@ use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use shoal_config::Config;
 use shoal_core::LinkInput;
-use shoal_slots::Instant;
+use shoal_slots::{Instant, NodeId};
 
 use crate::output::{Id, Outbox, Output};
 use crate::service::Input;
@@ -81,6 +81,11 @@ impl Links {
     /// Returns whether the channel has a connection, or is opening one.
     pub(crate) fn is_open(&self, channel: Channel) -> bool {
         self.ids.contains_key(&channel)
+    }
+
+    /// Returns the ID with which the peer of a channel has answered the login.
+    pub(crate) fn node_of(&self, channel: Channel) -> Option<NodeId> {
+        self.links.get(self.ids.get(&channel)?)?.node
     }
 
     pub(crate) fn disconnect(
