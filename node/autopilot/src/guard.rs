@@ -21,13 +21,18 @@ macro_rules! require {
     };
 }
 
-/// Fails if the members that reply may be the smaller side of a partition.
+/// Fails without a majority of the voters.
 pub(crate) fn check_quorum(layout: &Layout) -> Verdict {
     let can_vote = |it: &&Member| it.is_up() && it.vote == Vote::Held;
     require!(
         layout.voters().filter(can_vote).count() * 2 > layout.voters().count(),
         "No majority of the voters is running. Restart the missing voters"
     );
+    Ok(())
+}
+
+/// Fails if so many members are down that they will probably return.
+pub(crate) fn check_outage(layout: &Layout) -> Verdict {
     // A member with a replacement is not behind a partition. Each wipe of a node leaves one.
     let is_counted = |it: &&Member| layout.replacement_of(it).is_none();
     let members = layout.members.iter().filter(is_counted);
@@ -73,6 +78,9 @@ pub(crate) fn check(layout: &Layout, policy: &Policy, change: &Change) -> Verdic
     let guard = Guard { layout, policy };
     if !guard.only_adds_copy(change) {
         check_coverage(layout)?;
+        if !guard.is_safe_in_outage(change) {
+            check_outage(layout)?;
+        }
     }
     match *change {
         Change::Attach { node, primary } => guard.attach(guard.up(node)?, guard.up(primary)?),
@@ -137,6 +145,17 @@ impl<'a> Guard<'a> {
         let is_empty = |it: &Member| it.primary.is_none() && !it.has_keys;
         self.layout.member(node).is_some_and(is_empty)
             && self.layout.member(primary).is_some_and(|it| it.slots > 0)
+    }
+
+    /// Returns `true` if `change` moves no data, and gives up none that a shard lacks.
+    fn is_safe_in_outage(&self, change: &Change) -> bool {
+        let (layout, target) = (self.layout, self.policy.copies(self.layout));
+        match change {
+            Change::Forget(_) => layout
+                .up()
+                .all(|it| it.slots == 0 || layout.copies(it) >= target),
+            _ => matches!(change, Change::AddVoters(_) | Change::RemoveVoter(_)),
+        }
     }
 
     fn attach(&self, node: &Member, primary: &Member) -> Verdict {

@@ -61,7 +61,7 @@ pub fn decide(layout: &Layout, policy: &Policy, timers: &Timers) -> Decision {
         return Decision::Wait(reason.clone());
     }
     let mut planner = Planner::new(layout, policy, timers);
-    if let Err(reason) = guard::check_coverage(layout) {
+    if let Err(reason) = guard::check_outage(layout).and_then(|()| guard::check_coverage(layout)) {
         planner.wait(reason);
     }
     if let Some(goal) = STAGES.iter().find_map(|stage| stage(&mut planner)) {

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use shoal_lifecycle::Change;
 
 use super::planner::{Goal, Planner};
-use crate::layout::{Member, Vote};
+use crate::layout::{Health, Member, Vote};
 use crate::timers::Subject;
 
 const FEW: usize = 3;
@@ -36,7 +36,10 @@ pub(super) fn repair(planner: &mut Planner<'_>) -> Option<Goal> {
     if voters.len() != wanted {
         return resize(planner, voters, wanted);
     }
-    let old = *old?;
+    let old = *voters
+        .iter()
+        .find(|it| can_move_early(planner, &voters, it))
+        .or(old)?;
     let replacement = planner.layout.replacement_of(old).map(|it| it.id);
     let staying = Vec::from_iter(voters.iter().copied().filter(|it| it.id != old.id));
     let replacement = candidates(planner).find(|it| Some(it.id) == replacement);
@@ -93,6 +96,15 @@ fn resize<'a>(
         added.push(new.id);
     }
     planner.propose(&purpose, vec![Change::AddVoters(added)])
+}
+
+/// A vote has no data, so it need not wait for the grace period. But it must not crowd a failure
+/// domain, whose loss would then cost the majority even after `old` has returned.
+fn can_move_early(planner: &Planner<'_>, voters: &[&Member], old: &Member) -> bool {
+    let staying = Vec::from_iter(voters.iter().copied().filter(|it| it.id != old.id));
+    old.health == Health::Down
+        && best_candidate(planner, &staying)
+            .is_some_and(|new| neighbors(&staying, new) <= neighbors(&staying, old))
 }
 
 fn must_leave(planner: &Planner<'_>, voter: &Member) -> bool {

@@ -32,8 +32,8 @@ impl Remains {
     }
 }
 
-/// Checks that `cluster` has no use for `remains`. `needs_replicas` is `false` if the target layout
-/// has no replicas.
+/// Checks that `cluster` has no use for `remains`. With `needs_replicas`, each shard must also have a
+/// synchronized replica.
 ///
 /// # Errors
 /// Fails if a shard is unhealthy, or if the keys may be the only copy.

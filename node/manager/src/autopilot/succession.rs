@@ -4,6 +4,7 @@
 //! shard. A new node does not learn of all failed members, so it asks the leader.
 
 use core::time::Duration;
+use std::collections::BTreeSet;
 
 use shoal_config::info_fields::{CLUSTER_AWAITS_AUTOPILOT, CLUSTER_REPLACES};
 use shoal_config::options;
@@ -25,7 +26,11 @@ const INTERVAL: Duration = Duration::from_millis(500);
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The number of node timeouts after which a member with the same name is evidently running.
 const NODE_TIMEOUTS: u32 = 3;
+/// The number of node timeouts within which the autopilot moves the vote of a failed voter, if it can.
+const VOTE_TIMEOUTS: u32 = 6;
 const UNCHECKED: &str = "Checking whether this new node replaces a failed member";
+const NEEDED: &str =
+    "This new node waits for all voters to reply, or to take the place of a failed one";
 
 #[derive(Default)]
 pub(super) struct Succession {
@@ -39,6 +44,8 @@ struct Check {
     began: Instant,
     /// The member that this node is to replace, once a voter has named one.
     predecessor: Option<NodeId>,
+    /// The voters that have replied that no other member has the name of this node.
+    answered: BTreeSet<NodeId>,
     /// The pending call, or the time of the next one.
     call: Result<Id, Instant>,
 }
@@ -48,7 +55,12 @@ impl Succession {
         let Some(check) = self.check.as_ref().filter(|_| self.is_on) else {
             return;
         };
-        let reason = check.predecessor.map_or(UNCHECKED.into(), |id| {
+        let unnamed = if check.answered.is_empty() {
+            UNCHECKED
+        } else {
+            NEEDED
+        };
+        let reason = check.predecessor.map_or(unnamed.into(), |id| {
             format!("This node has yet to replace the member {id}")
         });
         fields.push((CLUSTER_AWAITS_AUTOPILOT, reason));
@@ -88,6 +100,7 @@ impl Succession {
             self.check = is_new.then_some(Check {
                 began: cx.now,
                 predecessor: None,
+                answered: BTreeSet::new(),
                 call: Err(cx.now),
             });
         }
@@ -98,7 +111,11 @@ impl Check {
     fn ask(&mut self, cx: &mut Context) {
         let me = cx.my_id();
         // This node may have become the leader by taking the vote, and knows the fewest members.
-        let voter = cx.facts.online_voters.iter().find(|id| **id != me);
+        let mut voters = cx.facts.online_voters.iter().filter(|id| **id != me);
+        let voter = voters
+            .clone()
+            .find(|id| self.awaits(cx, **id))
+            .or(voters.next());
         let voter = voter.copied().or(facts::leader(&cx.facts));
         let call = Call::new(REPLY_TIMEOUT).with(&[b"CLUSTER", b"MANAGER", ASK, me.as_bytes()]);
         let purpose = PURPOSE;
@@ -116,7 +133,16 @@ impl Check {
         let replies = replies.filter(|it| it.node != Some(cx.my_id()));
         let patience = cx.config.cluster_node_timeout() * NODE_TIMEOUTS;
         match replies.and_then(|it| it.frames.first()?.as_items()) {
-            Some([]) => return None,
+            Some([]) => {
+                self.predecessor = None;
+                if replies
+                    .and_then(|it| it.node)
+                    .is_some_and(|id| self.answered.insert(id))
+                {
+                    self.call = Err(cx.now);
+                }
+                return self.is_needed(cx).then_some(self);
+            }
             Some([_, Frame::Integer(0)]) if cx.now.since(self.began) >= patience => return None,
             Some([id, _]) => {
                 self.predecessor = id.as_bytes().and_then(|it| NodeId::parse(it).ok());
@@ -124,6 +150,26 @@ impl Check {
             _ => {}
         }
         Some(self)
+    }
+
+    /// Returns whether this node has yet to learn that `voter` runs. A voter that has only just failed
+    /// still counts as online.
+    fn awaits(&self, cx: &Context, voter: NodeId) -> bool {
+        voter != cx.my_id()
+            && !self.answered.contains(&voter)
+            && cx.now.since(self.began) < cx.config.cluster_node_timeout() * VOTE_TIMEOUTS
+    }
+
+    /// Returns whether this node may yet take the vote of a failed member with another name, or has
+    /// taken it and is in no shard yet.
+    fn is_needed(&self, cx: &Context) -> bool {
+        let view = &cx.facts.view;
+        let is_unplaced = view.my_role() == Role::Primary
+            && view.my_slots().is_empty()
+            && !cx.config.read(options::CLUSTER_ARBITER);
+        cx.facts
+            .voters()
+            .any(|id| self.awaits(cx, id) || id == cx.my_id() && is_unplaced)
     }
 }
 

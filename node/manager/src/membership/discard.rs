@@ -29,7 +29,6 @@ pub(super) struct Discard {
     /// The member that has confirmed the removal.
     member: SocketAddr,
     remains: Remains,
-    needs_replicas: bool,
     phase: Phase,
 }
 
@@ -52,7 +51,6 @@ impl Discard {
         Self {
             member,
             remains: Remains::new(cx.my_id(), 0, slots, None),
-            needs_replicas: true,
             phase: Phase::ReadingOwnShard(cx.call(LOCAL, call)),
         }
     }
@@ -89,7 +87,6 @@ impl Discard {
                 let info = Info::from(&frames_of(response)?[0]);
                 let successor = info.get("successor").unwrap_or_default();
                 self.remains.successor = NodeId::parse(successor.as_bytes()).ok();
-                self.needs_replicas = info.get("replicas") != Some("0");
                 let member = Address::new(self.member.ip().to_string(), self.member.port());
                 self.phase = Phase::Surveying(Runner::new("membership", Operation::survey(member)));
                 return self.advance(cx, input);
@@ -97,11 +94,8 @@ impl Discard {
             (Phase::Surveying(runner), _) => {
                 runner.handle(input);
                 if let Some(Action::Finished(cluster)) = runner.poll(cx) {
-                    check_discard(
-                        &self.remains,
-                        &cluster.map_err(failure)?,
-                        self.needs_replicas,
-                    )?;
+                    // A shard may lack a replica until this node has joined.
+                    check_discard(&self.remains, &cluster.map_err(failure)?, false)?;
                     let call =
                         Call::new(SAVE_TIMEOUT).with(&[b"CLUSTER", b"MANAGER", b"SET-ASIDE"]);
                     self.phase = Phase::SettingAside(cx.call(LOCAL, call));
@@ -151,6 +145,7 @@ pub(super) fn describe_shard(cx: &Context, shard: ShardId) -> String {
     let successor = shards
         .find(|it| it.1.id == shard)
         .map_or("", |it| it.0.as_str());
+    // Only earlier releases read this number.
     let replicas = layout::target_replicas(cx);
     format!("successor:{successor}\r\nreplicas:{replicas}\r\n")
 }

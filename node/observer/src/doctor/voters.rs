@@ -35,7 +35,7 @@ pub(super) fn unavailable(cluster: &ClusterView, _: Instant, findings: &mut Find
     if let Some(first) = unreachable.first() {
         let replacement = by_autopilot(
             cluster,
-            "Otherwise the autopilot moves their votes after cluster-autopilot-grace",
+            "Otherwise the autopilot moves their votes once other members can take them",
             format!(
                 "To move a vote to a new node instead, run: shoal replace {} {} NEW",
                 member_address(cluster),

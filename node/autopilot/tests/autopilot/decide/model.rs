@@ -195,8 +195,16 @@ impl Model {
             |old: &&Member| members.iter().any(|it| is_up(it) && it.has_name_of(old));
         let down = members.iter().filter(|it| it.health == Health::Down);
         let (wiped, down): (Vec<_>, Vec<_>) = down.partition(has_namesake);
-        assert!(self.has_majority() && down.len() * 3 <= members.len() - wiped.len());
         let member = |id| self.layout.member(id).expect("a member");
+        let touches_no_data = match *change {
+            Change::Attach { node, .. } => member(node).primary.is_none() && !member(node).has_keys,
+            Change::Forget(_) => self
+                .owners()
+                .all(|it| self.copies(it.id) >= self.policy.copies(&self.layout)),
+            _ => matches!(change, Change::AddVoters(_) | Change::RemoveVoter(_)),
+        };
+        assert!(self.has_majority());
+        assert!(touches_no_data || down.len() * 3 <= members.len() - wiped.len());
         if let Change::Attach { node, .. }
         | Change::Detach(node)
         | Change::Reset(node)

@@ -18,7 +18,7 @@ fn dead_voter_loses_its_vote_to_its_zone_and_stays_listed_without_a_spare() {
     let mut model = Model::new("Ab Bc Ca");
     model.kill(4);
     assert_waits(model.run(), "is down");
-    assert_eq!(voters(&model), [0, 2, 4]);
+    assert_eq!(voters(&model), [0, 2, 3]);
     assert_waits(model.settle(), "add a node");
     assert_eq!(voters(&model), [0, 2, 3]);
     assert!(model.layout.member(id(4)).is_some());
@@ -143,4 +143,12 @@ fn spares_and_failovers_spread_copies_and_primaries_only_if_that_helps() {
     let mut model = Model::new("Aa aB Ba");
     assert_eq!(model.settle(), Decision::Idle);
     assert_eq!(model.goals.len(), 0);
+}
+
+#[test]
+fn vote_of_a_failed_zone_stays_there_during_the_grace_period() {
+    let mut model = Model::new("Ab Bc Ca");
+    [3, 4].into_iter().for_each(|it| model.kill(it));
+    model.run();
+    assert_eq!(voters(&model), [0, 2, 4]);
 }

@@ -40,15 +40,21 @@ fn nothing_happens_without_a_majority_of_the_voters() {
 }
 
 #[test]
-fn nothing_happens_while_more_than_a_third_of_the_members_are_down() {
+fn no_data_is_touched_while_more_than_a_third_of_the_members_are_down() {
     let mut model = Model::new("Abb Bbb Cbb");
-    model.add("a");
     [1, 2, 4, 7].into_iter().for_each(|it| model.kill(it));
-    assert_waits(model.settle(), "(4 of 10)");
+    assert_waits(model.settle(), "(4 of 9)");
     assert_eq!(model.goals.len(), 0);
-    model.add("ac");
+    model.add("a");
     model.run();
-    assert_ne!(model.goals.len(), 0);
+    assert_eq!(
+        model.goals[0],
+        [Change::Attach {
+            node: id(9),
+            primary: id(0)
+        }]
+    );
+    assert!(model.goals.concat().contains(&Change::Forget(id(1))));
 }
 
 #[test]
