@@ -113,6 +113,12 @@ fn timing(config: &Config) -> Timing {
     timing.migration_delay = config.cluster_replica_migration_delay();
     timing.validity_factor = config.cluster_replica_validity_factor();
     timing.ping_period = config.repl_ping_replica_period();
+    // A managed shard elects its newest reachable copy at any age, unless the operator sets a limit.
+    if config.read(options::CLUSTER_MANAGED)
+        && timing.validity_factor == Timing::redis(node_timeout).validity_factor
+    {
+        timing.validity_factor = 0;
+    }
     timing
 }
 

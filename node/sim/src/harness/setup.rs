@@ -267,6 +267,11 @@ impl Setup {
         }
     }
 
+    /// Returns the time after which a write has settled, and a node has noted that in its AOF.
+    pub(super) fn settling_time(&self) -> Duration {
+        self.node_timeout() * 4 + Duration::from_secs(3)
+    }
+
     /// Returns the number of all databases.
     pub(super) fn database_count(&self) -> u32 {
         let used = if self.has_unsharded {

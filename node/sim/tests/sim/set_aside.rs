@@ -280,6 +280,44 @@ fn old_primary_sets_its_data_aside_if_its_successor_has_restarted_from_an_older_
 }
 
 #[test]
+fn old_primary_sets_aside_the_settled_writes_that_its_successor_lacks() {
+    for conf in ["", AOF] {
+        let mut world = filled(1, conf);
+        world.suspend_replication(D);
+        write(&mut world, A, 10..12);
+        world.advance_ms(8000);
+        assert_eq!(world.run(A, &["SAVE"]), OK);
+        world.kill_and_await_promotion(A, D);
+        world.restart(A).unwrap();
+        await_copy(&mut world, A, D);
+        assert_set_aside(&mut world, A, 12);
+    }
+}
+
+#[test]
+fn restarted_replica_sets_aside_the_writes_that_the_winner_lacks() {
+    let mut world = filled(2, AOF);
+    world.suspend_replication(E);
+    write(&mut world, A, 10..12);
+    world.advance_ms(100);
+    world.kill(A);
+    world.reboot(D);
+    await_copy(&mut world, D, E);
+    assert_set_aside(&mut world, D, 12);
+}
+
+#[test]
+fn restarted_primary_with_a_short_patience_gives_way_to_a_replica_that_is_ahead() {
+    let mut world = filled(1, "");
+    assert_eq!(world.run(A, &["SAVE"]), OK);
+    write(&mut world, A, 10..12);
+    world.wait_for(1000, World::replicas_caught_up);
+    world.reboot_with(A, "cluster-lost-data-patience 1\n");
+    await_copy(&mut world, A, D);
+    assert_eq!(keys(&world, A), 12);
+}
+
+#[test]
 fn replica_that_leaves_a_running_shard_sets_nothing_aside() {
     let mut world = filled(1, "");
     clear_log(&mut world, D);

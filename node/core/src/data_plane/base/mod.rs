@@ -6,6 +6,7 @@ mod audit;
 mod call;
 mod client_id;
 mod disk_purpose;
+mod disk_watch;
 mod driver_options;
 mod env;
 mod event;

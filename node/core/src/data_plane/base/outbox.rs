@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use shoal_slots::Now;
 
 use super::audit::Audit;
+use super::disk_watch::DiskWatch;
 use super::{DataEvent, DiskPurpose, Followup, LogLevel, Redaction};
 use crate::disk::{DiskOperation, DiskRequest, DiskTicket, FileKey, Lane};
 use crate::messages::{Ticket, ToControl};
@@ -20,6 +21,7 @@ pub(crate) struct Outbox {
     /// The filter for user data in the messages for [`Self::log`].
     pub(crate) redaction: Redaction,
     pub(crate) audit: Audit,
+    pub(crate) disk_watch: DiskWatch,
     events: VecDeque<DataEvent>,
     to_control: VecDeque<ToControl>,
     followups: VecDeque<Followup>,
@@ -37,6 +39,7 @@ impl Outbox {
             now,
             redaction: Redaction::Off,
             audit: Audit::default(),
+            disk_watch: DiskWatch::default(),
             events: VecDeque::new(),
             to_control: VecDeque::new(),
             followups: VecDeque::new(),
@@ -118,6 +121,7 @@ impl Outbox {
         let ticket = DiskTicket(self.next_disk_ticket);
         self.next_disk_ticket += 1;
         self.disk_in_flight.insert(ticket, purpose);
+        self.disk_watch.begin(ticket, lane, self.now.instant);
         self.push(DataEvent::Disk(DiskRequest {
             lane,
             ticket,
@@ -127,6 +131,7 @@ impl Outbox {
 
     /// Removes and returns the record of why a completed disk operation was requested.
     pub(crate) fn purpose_of(&mut self, ticket: DiskTicket) -> Option<DiskPurpose> {
+        self.disk_watch.end(ticket, self.now.instant);
         self.disk_in_flight.remove(&ticket)
     }
 

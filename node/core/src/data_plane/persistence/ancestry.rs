@@ -3,7 +3,7 @@
 use core::fmt;
 
 use shoal_replication::{History, Primary};
-use shoal_slots::{ReplId, ReplOffset};
+use shoal_slots::{Epoch, ReplId, ReplOffset};
 
 /// The name of the RDB AUX field that holds an [`Ancestry`].
 pub(crate) const ANCESTRY_AUX: &[u8] = b"shoal-ancestry";
@@ -11,22 +11,30 @@ pub(crate) const ANCESTRY_AUX: &[u8] = b"shoal-ancestry";
 /// The number of replication IDs that a dataset remembers.
 const GENERATIONS: usize = 16;
 
-/// The replication IDs that a dataset has had, latest first. The data includes each ID's stream up
-/// to at least the given offset.
+/// The writes that a dataset includes.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
-pub(crate) struct Ancestry([Option<History>; GENERATIONS]);
+pub(crate) struct Ancestry {
+    /// The replication IDs that the dataset has had, latest first. The data includes each ID's
+    /// stream up to at least the given offset.
+    ids: [Option<History>; GENERATIONS],
+    /// The writes up to this offset are *settled*: too old for an ordinary failover to lose them.
+    pub(crate) settled: ReplOffset,
+    /// On a synchronous primary: the first and the last primary epoch of which the dataset has all
+    /// committed writes.
+    pub(crate) committed: Option<[Epoch; 2]>,
+}
 
 impl Ancestry {
     pub(crate) const fn latest(&self) -> Option<History> {
-        self.0[0]
+        self.ids[0]
     }
 
     /// Records that the data has reached `history`.
     pub(crate) fn record(&mut self, history: History) {
         if self.latest().is_some_and(|it| it.replid != history.replid) {
-            self.0.rotate_right(1);
+            self.ids.rotate_right(1);
         }
-        self.0[0] = Some(history);
+        self.ids[0] = Some(history);
     }
 
     /// Returns a copy that has [recorded](Self::record) `history`, if there is one.
@@ -38,7 +46,7 @@ impl Ancestry {
     /// Returns whether this dataset may replace `other`, whose last write ends at `last_write`.
     ///
     /// It may if it has that write. It also may if it has left their common history in a failover,
-    /// because the promoted replica never acknowledged the writes that it lacks.
+    /// and the writes that it lacks are neither settled nor acknowledged by the promoted replica.
     pub(crate) fn supersedes(&self, other: &Self, last_write: ReplOffset) -> bool {
         for (age, ancestor) in other.iter().enumerate() {
             let mut shared = self.iter().enumerate();
@@ -47,6 +55,9 @@ impl Ancestry {
                     |it: &History| Primary::are_of_different_nodes(it.replid, own.replid);
                 // A promotion that was no failover has also begun a history that clients have used.
                 if other.iter().take(age).any(is_promoted) {
+                    return false;
+                }
+                if own.offset < other.settled {
                     return false;
                 }
                 let has_last_write = age == 0 && own.offset >= last_write;
@@ -60,16 +71,17 @@ impl Ancestry {
 
     /// Returns whether the promotion of an up-to-date replica has ended the ID at `index`.
     fn has_ended_in_failover(&self, index: usize) -> bool {
-        let next = index.checked_sub(1).and_then(|it| self.0[it]);
-        next.zip(self.0[index])
+        let next = index.checked_sub(1).and_then(|it| self.ids[it]);
+        next.zip(self.ids[index])
             .is_some_and(|(next, ended)| Primary::is_successor(next.replid, ended.replid))
     }
 
     fn iter(&self) -> impl Iterator<Item = &History> {
-        self.0.iter().flatten()
+        self.ids.iter().flatten()
     }
 
     /// Parses `<replication ID>:<offset>` pairs, separated by spaces, up to the first invalid one.
+    /// The other fields follow as `name=value`, where earlier releases ignore them.
     pub(crate) fn parse(text: &str) -> Self {
         let mut pairs = text.split(' ').map_while(|pair| {
             let (replid, offset) = pair.split_once(':')?;
@@ -79,9 +91,17 @@ impl Ancestry {
             })
         });
         let mut ancestry = Self::default();
-        for (entry, pair) in ancestry.0.iter_mut().zip(&mut pairs) {
+        for (entry, pair) in ancestry.ids.iter_mut().zip(&mut pairs) {
             *entry = Some(pair);
         }
+        let field = |name| text.split(' ').find_map(|it| it.strip_prefix(name));
+        ancestry.settled = field("settled=")
+            .and_then(|it| it.parse().ok())
+            .unwrap_or_default();
+        ancestry.committed = field("committed=").and_then(|it| {
+            let (first, last) = it.split_once('-')?;
+            Some([Epoch(first.parse().ok()?), Epoch(last.parse().ok()?)])
+        });
         ancestry
     }
 }
@@ -91,6 +111,12 @@ impl fmt::Display for Ancestry {
         for (index, History { replid, offset }) in self.iter().enumerate() {
             let separator = if index == 0 { "" } else { " " };
             write!(f, "{separator}{replid}:{offset}")?;
+        }
+        if self.settled.0 > 0 {
+            write!(f, " settled={}", self.settled)?;
+        }
+        if let Some([first, last]) = self.committed {
+            write!(f, " committed={first}-{last}")?;
         }
         Ok(())
     }

@@ -273,6 +273,8 @@ impl LostData {
         let have_all_reported =
             absent == 0 || recovery.loaded.is_none() && absent <= unknown.count();
         let (loaded, waited) = (recovery.loaded, now.since(recovery.since));
+        // A replica that is ahead is chosen only at its first retry after the collection.
+        let is_choice_pending = best.is_some() && waited < COLLECTION_PERIOD * 2;
         let reason = match recovery.stage {
             _ if timeout.is_zero() => "cluster-lost-data-patience is 0",
             Stage::Electing(until) if until <= now => {
@@ -284,7 +286,7 @@ impl LostData {
                 return recovery.start_history(primary);
             }
             Stage::Electing(_) => return,
-            _ if loaded.is_some() && waited >= timeout => {
+            _ if loaded.is_some() && waited >= timeout && !is_choice_pending => {
                 "no replica took over before cluster-lost-data-patience expired"
             }
             _ if loaded.is_some() && best.is_none() && have_all_reported => {

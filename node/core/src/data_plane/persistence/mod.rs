@@ -8,8 +8,10 @@ pub(crate) mod position;
 pub(crate) mod provenance;
 pub(crate) mod save_pause;
 pub(crate) mod set_aside;
+mod settling;
 pub(crate) mod shutdown;
 pub(crate) mod snapshots;
+mod stall;
 
 use shoal_config::Config;
 use shoal_slots::Now;
@@ -25,6 +27,7 @@ use save_pause::SavePause;
 use set_aside::SetAside;
 use shutdown::Shutdown;
 use snapshots::Snapshots;
+use stall::Stall;
 
 /// The components that write and load the data files.
 pub(crate) struct Persistence {
@@ -41,6 +44,7 @@ pub(crate) struct Persistence {
     /// The ticket of a pending `CLUSTER RESET` on this primary.
     pub(crate) pending_reset: Option<Ticket>,
     pub(crate) shutdown: Shutdown,
+    pub(crate) stall: Stall,
     /// The number of changes to the dataset since the last snapshot.
     pub(crate) dirty: u64,
 }
@@ -58,6 +62,7 @@ impl Persistence {
             has_used_rdb_file: false,
             pending_reset: None,
             shutdown: Shutdown::default(),
+            stall: Stall::default(),
             dirty: 0,
         }
     }

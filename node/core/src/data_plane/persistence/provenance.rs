@@ -1,14 +1,16 @@
 //! Tracks where this node's dataset comes from, for the comparison with a full resync's snapshot.
 
 use shoal_replication::History;
-use shoal_slots::{NodeId, ReplOffset};
+use shoal_slots::{Epoch, NodeId, ReplOffset};
 
 use super::ancestry::Ancestry;
+use super::settling::Settling;
 
 /// The origin of this node's dataset.
 #[derive(Debug, Default)]
 pub(crate) struct Provenance {
     ancestry: Ancestry,
+    pub(crate) settling: Settling,
     /// The offset in the latest replication ID after which the dataset has not changed.
     last_write: ReplOffset,
     /// Whether the loaded files had no exact position, as when an AOF ends in writes without one.
@@ -60,6 +62,10 @@ impl Provenance {
         self.ancestry.latest()
     }
 
+    pub(crate) const fn settled(&self) -> ReplOffset {
+        self.ancestry.settled
+    }
+
     pub(crate) const fn last_write(&self) -> ReplOffset {
         self.last_write
     }
@@ -71,11 +77,20 @@ impl Provenance {
         self.last_write = last_write;
     }
 
-    /// Returns the ancestry to store in a snapshot.
-    pub(crate) fn stored_ancestry(&self) -> Ancestry {
+    /// Records that the writes up to `offset` are settled. Returns `false` if they were already.
+    pub(crate) fn settle(&mut self, offset: ReplOffset) -> bool {
+        let is_new = offset > self.ancestry.settled;
+        self.ancestry.settled = self.ancestry.settled.max(offset);
+        is_new
+    }
+
+    /// Returns the ancestry to store in a snapshot, with these [`Ancestry::committed`] epochs.
+    pub(crate) fn stored_ancestry(&self, committed: Option<[Epoch; 2]>) -> Ancestry {
+        let mut ancestry = self.ancestry;
+        ancestry.committed = committed;
         match self.is_incomplete || self.unloaded_keys > 0 {
             true => Ancestry::default(),
-            false => self.ancestry,
+            false => ancestry,
         }
     }
 

@@ -58,6 +58,9 @@ pub(crate) struct PrimaryLink {
     pub(crate) has_skipped_keys: bool,
     /// The reason why the link is down, if known.
     pub(crate) failure: Option<String>,
+    /// The offset by which elections rank a former primary until it has synchronized. Its later writes
+    /// may be abandoned ones, which must not outrank those of its successor.
+    pub(crate) ranking_offset: Option<ReplOffset>,
     login: Login,
     /// `masteruser` and `masterauth`, which `link` gets unless it is logged in as a node.
     credentials: Option<Credentials>,
@@ -93,6 +96,7 @@ impl PrimaryLink {
             node: None,
             host: host.to_owned(),
             port,
+            ranking_offset: None,
             login: Login::None,
             credentials: config.credentials.clone(),
             link: Replica::new(config, history, now),
@@ -235,6 +239,7 @@ impl PrimaryLink {
 
     /// Clears the last failure, because the link is up.
     pub(crate) fn note_up(&mut self) {
+        self.ranking_offset = None;
         self.failure = None;
     }
 
@@ -458,8 +463,8 @@ impl PrimaryLink {
         }
     }
 
-    /// Returns the link status for the control plane. `has_keys` is whether this node has any keys.
-    pub(crate) fn status(&self, has_keys: bool) -> PrimaryLinkStatus {
+    /// Returns the link status for the control plane. `has_copy` is whether this node has its shard's data.
+    pub(crate) fn status(&self, has_copy: bool) -> PrimaryLinkStatus {
         if self.has_skipped_keys {
             PrimaryLinkStatus::Down {
                 since: None,
@@ -472,7 +477,7 @@ impl PrimaryLink {
         } else {
             PrimaryLinkStatus::Down {
                 since: self.link.down_since(),
-                has_data: has_keys && self.link.history().is_some(),
+                has_data: has_copy && self.link.history().is_some(),
             }
         }
     }

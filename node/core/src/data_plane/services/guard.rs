@@ -3,8 +3,10 @@
 //! Every step that discards keys without an operator's command asks this module. `set-aside.md` in
 //! the manual lists the steps, and the evidence that each one needs.
 
+use core::time::Duration;
+
 use shoal_replication::History;
-use shoal_slots::{NodeId, ReplOffset, Role, SlotSet, ViewNode};
+use shoal_slots::{ClusterState, NodeId, ReplOffset, Role, SlotSet, ViewNode};
 
 use super::scheduler;
 use crate::data_plane::DataPlane;
@@ -69,12 +71,26 @@ fn has_other_copy(plane: &DataPlane, offer: &Offer) -> bool {
     if keys == 0 && !has_libraries || own.has_consent || own.is_superseded_by(offer) {
         return true;
     }
+    if has_committed_writes(plane, offer) {
+        return true;
+    }
     let is_comparable = offer.keys.saturating_mul(2) >= keys;
     if plane.replication.lineage.is_foreign {
         let has_succeeded = plane.resharding.slot_migrations.have_all_succeeded();
         return has_succeeded && is_comparable && is_exported(plane);
     }
     offer.ancestry.is_none() && is_comparable && seems_newer(plane, offer.history)
+}
+
+/// Returns whether `offer` has every write of this node that its synchronous shard has committed.
+fn has_committed_writes(plane: &DataPlane, offer: &Offer) -> bool {
+    let offered = offer.ancestry.and_then(|it| it.committed);
+    let own = plane
+        .replication
+        .copy_version()
+        .filter(|_| !plane.replication.lineage.is_foreign);
+    own.zip(offered)
+        .is_some_and(|((epoch, _), [first, last])| (first..=last).contains(&epoch))
 }
 
 /// Returns whether all keys are in the slots of the journal's migrations.
@@ -212,6 +228,41 @@ pub(crate) fn disown(plane: &mut DataPlane) {
         (plane.persistence.set_aside).rename_unloaded(&plane.env.config, &mut plane.outbox);
     }
     plane.persistence.provenance = Provenance::default();
+}
+
+/// Ages the writes of a cluster node by one cron period, if its shard is serving.
+///
+/// A primary that is cut off serves for up to one and a half node timeouts. If a successor lacks
+/// older writes, it has been outdated for longer than the failure has lasted.
+pub(crate) fn age_writes(plane: &mut DataPlane) {
+    let (env, replication) = (&plane.env, &plane.replication);
+    let is_serving = match &replication.upstream {
+        Some(link) => {
+            link.is_up()
+                && env
+                    .view
+                    .my_primary()
+                    .is_some_and(|it| !it.suspected && !it.failing)
+        }
+        None => replication.is_serving_primary(&plane.persistence),
+    };
+    if !is_serving
+        || env.view.state() != ClusterState::Ok
+        || replication.sync.as_ref().is_some_and(|it| it.commits_all())
+        || plane.gate.is_closed()
+    {
+        return;
+    }
+    let period = env.config.cluster_node_timeout() * 2 + Duration::from_secs(1);
+    let (own, changes) = (&mut plane.persistence.provenance, plane.persistence.dirty);
+    let last_write = own.last_write();
+    if let Some(offset) =
+        own.settling
+            .advance(env.settings.cron_period, period, changes, last_write)
+        && own.settle(offset)
+    {
+        plane.persistence.aof.mark_settled(offset);
+    }
 }
 
 /// Updates the provenance at the end of a call into the data plane.

@@ -152,7 +152,13 @@ fn snapshot_header(plane: &DataPlane) -> Header<'_> {
         memory: plane.keyspace.memory_used(),
         timed_fields: (plane.keyspace.has_field_ttls()).then_some(plane.keyspace.options().family),
         position: plane.replication.position(),
-        ancestry: plane.persistence.provenance.stored_ancestry(),
+        ancestry: plane.persistence.provenance.stored_ancestry(
+            plane
+                .replication
+                .sync
+                .as_ref()
+                .and_then(|it| it.committed_epochs()),
+        ),
         functions: plane.dataset.functions.sources().collect(),
         journal: plane.resharding.slot_migrations.journal(),
     }

@@ -31,7 +31,7 @@ use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::resharding::slot_changes::SlotReplicator;
 use crate::data_plane::resharding::slot_migration::SlotMigrator;
 use crate::data_plane::services::{
-    StateChecks, budget, evict_keys, expire_import_lease, expire_keys, memory_usage, resync,
+    StateChecks, budget, evict_keys, expire_import_lease, expire_keys, guard, memory_usage, resync,
     run_slow_expiry, scheduler, unblock, update_slow_path,
 };
 use crate::data_plane::stats::limits::Limit;
@@ -289,6 +289,15 @@ fn cron(plane: &mut DataPlane) {
         }
         (plane.replication).report_refusal(&plane.env.settings, &mut plane.outbox);
         StatusReporter::of(plane).report_if_changed();
-        plane.outbox.send_to_control(ToControl::Heartbeat);
+        guard::age_writes(plane);
+        let (primary, view) = (&plane.replication.primary, &plane.env.view);
+        let gives_way = plane.clients.management.is_some()
+            && plane
+                .persistence
+                .stall
+                .should_give_way(primary, view, &mut plane.outbox);
+        if !gives_way {
+            plane.outbox.send_to_control(ToControl::Heartbeat);
+        }
     }
 }

@@ -217,6 +217,16 @@ fn restore_provenance(plane: &mut DataPlane, loader: Option<&RdbLoader>) {
     if let Some((latest, end)) = ancestry.latest().zip(aof.estimated_history()) {
         provenance.advance(latest, end.offset);
     }
+    // A replica with newer writes than the winner would normally have won the election itself.
+    if source.is_some()
+        && plane
+            .replication
+            .sync
+            .as_ref()
+            .is_none_or(|it| !it.commits_all())
+    {
+        provenance.settle(provenance.last_write());
+    }
     let position = loader.map_or_else(|| aof.position(), RdbLoader::position);
     provenance.has_unplaced_writes = position.history.is_none();
     provenance.has_consent = plane.persistence.provenance.has_consent;

@@ -59,6 +59,11 @@ pub(crate) fn follow(plane: &mut DataPlane, host: &str, port: u16) {
         // selected database.
         link.link.select_db(db);
     }
+    let is_electable = plane.clients.management.is_some() && plane.replication.sync.is_none();
+    link.ranking_offset = match &old {
+        Some(old) => old.ranking_offset,
+        None => is_electable.then(|| plane.persistence.provenance.settled()),
+    };
     if let Some(until) = last_up_at {
         link.link.set_down_since(until);
     }

@@ -11,8 +11,6 @@ use crate::harness::recovery::{find_problem, recover};
 use crate::harness::run::Run;
 use crate::harness::workloads::{Edits, Lists, Witnesses};
 
-/// The time within which the last writes reach all disks, and the autopilot notices a change.
-const SETTLING: Duration = Duration::from_millis(1500);
 /// The number of grace periods for which a cluster at its target must not write to disk.
 const STILL_PERIODS: u32 = 3;
 /// The leader is isolated in one of this many runs.
@@ -142,11 +140,11 @@ fn draw_setup(draw: &mut Draw) -> (Setup, Duration) {
 }
 
 fn check_stillness(run: &mut Run) -> Result<(), SimError> {
-    run.advance(SETTLING)?;
+    run.advance(run.cluster.setup.settling_time())?;
     // The autopilot reports the result of its last survey, which may have preceded a failover.
     if !run.cluster.world.is_settled() {
         recover(run)?;
-        run.advance(SETTLING)?;
+        run.advance(run.cluster.setup.settling_time())?;
     }
     let disks = |Cluster { world, .. }: &Cluster| {
         let files = |it| (world.files(it), world.nodes_conf(it));

@@ -12,6 +12,7 @@ mod distribution;
 mod lock;
 
 mod autopilot;
+mod broken_machine;
 mod durability;
 mod full;
 mod memory;

@@ -3,6 +3,7 @@
 //! ```text
 //! #REPL:<distance> <position>   the position after the preceding commands
 //! #REPL:<distance> <offset>     the previous position, with another offset
+//! #SETTLED:<offset>             no ordinary failover loses the writes up to this offset
 //! #DIVERGED                     no position in this AOF is valid, and it proves no claim
 //! #SKIPPED                      the AOF lacks a write, so its positions only show how new it is
 //! ```
@@ -20,6 +21,7 @@ use crate::data_plane::persistence::ancestry::Ancestry;
 use crate::data_plane::persistence::position::ReplPosition;
 
 const POSITION: &str = "#REPL:";
+const SETTLED: &str = "#SETTLED:";
 const DIVERGED: &str = "#DIVERGED";
 const SKIPPED: &str = "#SKIPPED";
 
@@ -70,6 +72,11 @@ impl PositionWriter {
         last.history.map(|it| it.replid) != position.history.map(|it| it.replid)
     }
 
+    /// A position must follow, because that of a file with a later line is inexact.
+    pub(super) fn write_settled(offset: ReplOffset, out: &mut Vec<u8>) {
+        let _ = write!(out, "{SETTLED}{offset}\r\n");
+    }
+
     pub(super) fn write_diverged(out: &mut Vec<u8>) {
         out.extend_from_slice(DIVERGED.as_bytes());
         out.extend_from_slice(b"\r\n");
@@ -113,6 +120,9 @@ impl PositionReader {
     pub(super) fn handle_annotation(&mut self, line: &[u8]) {
         let text = str::from_utf8(line).unwrap_or_default();
         let Some(fields) = text.strip_prefix(POSITION) else {
+            if let Some(Ok(offset)) = text.strip_prefix(SETTLED).map(str::parse) {
+                self.ancestry.settled = offset;
+            }
             self.is_diverged |= text == DIVERGED;
             self.has_skipped_data |= text == SKIPPED;
             self.tail_len += line.len() as u64 + 2;

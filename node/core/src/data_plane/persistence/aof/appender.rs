@@ -188,6 +188,12 @@ impl Appender {
         }
     }
 
+    pub(super) fn mark_settled(&mut self, offset: ReplOffset) {
+        if self.is_appending() {
+            PositionWriter::write_settled(offset, self.output.buffer());
+        }
+    }
+
     pub(super) fn mark_skipped(&mut self) {
         if self.is_appending() {
             self.positions.write_skipped(self.output.buffer());

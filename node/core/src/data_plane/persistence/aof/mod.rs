@@ -139,6 +139,11 @@ impl Aof {
         self.appender.mark_diverged();
     }
 
+    /// Stores the offset up to which the writes are settled.
+    pub(crate) fn mark_settled(&mut self, offset: ReplOffset) {
+        self.appender.mark_settled(offset);
+    }
+
     /// Forgets which replication offsets are durable, because the offsets have started anew.
     pub(crate) fn forget_offsets(&mut self) {
         self.appender.reset_offset_mapping();

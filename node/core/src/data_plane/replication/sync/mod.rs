@@ -33,7 +33,7 @@ use core::time::Duration;
 use shoal_config::{Config, options};
 use shoal_coordinator::LocalCopy;
 use shoal_replication::{Replica, ShardState, SyncIdentity, SyncNode};
-use shoal_slots::{ClusterView, Incarnation, Instant, NodeId, Now, ReplOffset, SyncMode};
+use shoal_slots::{ClusterView, Epoch, Incarnation, Instant, NodeId, Now, ReplOffset, SyncMode};
 
 use crate::data_plane::base::{ClientId, LogLevel, Outbox};
 use crate::data_plane::clients::Clients;
@@ -64,6 +64,8 @@ pub(crate) struct SyncReplication {
     mode: SyncMode,
     role: SyncRole,
     succession: Succession,
+    /// If this node was promoted from the sync set: the primary epoch since which it has been a member.
+    member_since: Option<Epoch>,
     /// Whether the cluster view gives this node's shard any slot.
     has_slots: bool,
     links: Vec<Link>,
@@ -120,6 +122,7 @@ impl SyncReplication {
             mode: SyncMode::No,
             role: SyncRole::Undecided,
             succession: Succession::default(),
+            member_since: None,
             has_slots: false,
             links: Vec::new(),
             uncommitted: None,

@@ -2,7 +2,7 @@
 
 use rand_core::Rng;
 use shoal_replication::{Replica, ShardState, SyncIdentity, SyncMembers, SyncNode};
-use shoal_slots::{Epoch, Incarnation, NodeId, ReplOffset, SyncOptions};
+use shoal_slots::{Epoch, Incarnation, NodeId, ReplOffset, SyncMode, SyncOptions};
 
 use super::incarnation_file::IncarnationFile;
 use super::succession::Succession;
@@ -71,9 +71,31 @@ impl SyncReplication {
         if shard.members != old.members && !shard.members.is_empty() {
             outbox.log(LogLevel::Notice, describe(&shard.members));
         }
+        if shard.epoch != old.epoch {
+            let is_clean = shard.primary == self.me
+                && shard.id == old.id
+                && old.epoch != ShardState::NO_SLOTS
+                && self.commits_all()
+                && self.node.is_member();
+            self.member_since = is_clean.then(|| self.member_since.unwrap_or(old.epoch));
+        }
         (self.mode, self.read_lease_ms) = (options.mode, options.read_lease_ms);
         self.record_version = record_version;
         self.node.handle_shard(outbox.now.instant, shard);
+    }
+
+    /// Returns whether writes are by default acknowledged only after their commit, unlike with `optin`.
+    pub(crate) fn commits_all(&self) -> bool {
+        self.mode == SyncMode::Yes
+    }
+
+    /// Returns the first and the last primary epoch of which this node has all committed writes, if
+    /// it was promoted from the sync set.
+    pub(crate) fn committed_epochs(&self) -> Option<[Epoch; 2]> {
+        let first = self
+            .member_since
+            .filter(|_| self.commits_all() && self.node.is_member())?;
+        Some([first, self.node.shard().epoch])
     }
 
     /// Returns the identity with which this replica must reconnect, if `link` has another.

@@ -1,0 +1,248 @@
+//! Three nodes with the recommended file and its real timeouts, of which one stays broken.
+
+use core::time::Duration;
+
+use shoal_sim::{HostId, Loss, World};
+
+use super::autopilot::{
+    await_detail, await_idle, await_target, id, is_listed, kill, pass, piloted, shards, share,
+    sizes, start,
+};
+use super::{field, founded, text, wait_for};
+use crate::set_aside::{files, keys};
+use crate::support::WorldExt;
+
+const RECOMMENDED: &str = include_str!("../../../src/harness/presets/recommended.conf");
+const SYNCHRONOUS: &str =
+    "sync-replication yes\nappendfsync always\ncluster-autopilot-replicas 2\n";
+const OUTAGE_MAX: Duration = Duration::from_secs(15);
+
+/// Returns a cluster with three stopped spare machines, and its nodes, the primary first.
+fn recommended(lines: &str) -> (World, [HostId; 3]) {
+    let mut world = founded(1, 6, 3, &format!("{RECOMMENDED}{lines}"));
+    await_idle(&mut world);
+    pass(&mut world, Duration::from_secs(2));
+    let shard = shards(&world).remove(0).try_into().unwrap();
+    (world, shard)
+}
+
+/// Increments a counter, and returns its value if the reply arrives within 200 ms.
+fn increment(world: &mut World) -> Option<u64> {
+    let client = world.owner_of(b"n").and_then(|it| world.connect(it));
+    client.inspect(|it| world.send(*it, b"INCR n\r\n"));
+    world.advance_ms(200);
+    let reply = world.read(client?);
+    world.disconnect(client?);
+    reply.strip_prefix(':')?.trim().parse().ok()
+}
+
+/// Writes until a node other than `broken` acknowledges, and checks that it has all earlier writes.
+#[track_caller]
+fn assert_taken_over(world: &mut World, broken: HostId, mut last: u64) {
+    let deadline = world.elapsed() + OUTAGE_MAX;
+    while world.elapsed() < deadline {
+        let is_replaced = world.owner_of(b"n") != Some(broken);
+        if let Some(count) = increment(world) {
+            assert!(count > core::mem::replace(&mut last, count));
+            if is_replaced {
+                return;
+            }
+        }
+    }
+    panic!("{}", world.log());
+}
+
+#[test]
+fn primary_with_a_hung_disk_is_replaced() {
+    for lines in ["", SYNCHRONOUS] {
+        let (mut world, [primary, ..]) = recommended(lines);
+
+        let last = (0..20).filter_map(|_| increment(&mut world)).max().unwrap();
+        world.suspend_disk(primary);
+        assert_taken_over(&mut world, primary, last);
+    }
+}
+
+#[test]
+fn disks_that_all_hang_cause_no_failover_and_stop_no_reads() {
+    let (mut world, shard) = recommended("");
+    for _ in 0..2 {
+        shard.iter().for_each(|it| world.suspend_disk(*it));
+        (0..100).for_each(|_| _ = increment(&mut world));
+        assert_eq!(text(&mut world, shard[0], &["EXISTS", "n"]), "1");
+        shard.iter().for_each(|it| world.resume_disk(*it).unwrap());
+    }
+    world.advance_ms(2000);
+    assert_eq!(world.owner_of(b"n"), Some(shard[0]));
+}
+
+#[test]
+fn two_of_three_machines_serve_after_a_power_cut() {
+    for (lines, writes) in [("", 0), ("", 3), (SYNCHRONOUS, 3)] {
+        let (mut world, shard) = recommended(lines);
+        (0..writes).for_each(|_| _ = increment(&mut world).unwrap());
+        world.advance_ms(2000);
+        world.crash_all(&shard, Loss::Unsynced);
+        world.restart_all(&shard[1..]);
+        assert_taken_over(&mut world, shard[0], writes);
+    }
+}
+
+#[test]
+fn restarted_replica_with_the_newest_copy_wins() {
+    for swaps in [false, true] {
+        let (mut world, [primary, one, other]) = recommended("");
+        let (newest, outdated) = if swaps { (other, one) } else { (one, other) };
+        increment(&mut world).unwrap();
+        world.suspend_replication(outdated);
+        let last = increment(&mut world).unwrap();
+        world.kill(primary);
+        world.reboot(newest);
+        assert_taken_over(&mut world, primary, last);
+    }
+}
+
+#[test]
+fn abandoned_writes_of_a_former_primary_win_no_election() {
+    let (mut world, [former, one, other]) = recommended("");
+    [one, other]
+        .into_iter()
+        .for_each(|it| world.suspend_replication(it));
+    assert_eq!(
+        text(
+            &mut world,
+            former,
+            &["SET", "abandoned", &"x".repeat(100_000)]
+        ),
+        "OK"
+    );
+    world.kill(former);
+    [one, other].into_iter().for_each(|it| world.reboot(it));
+    assert_taken_over(&mut world, former, 0);
+    world.advance_ms(12_000);
+    let (successor, last) = (
+        world.owner_of(b"n").unwrap(),
+        increment(&mut world).unwrap(),
+    );
+    world.restart(former).unwrap();
+    world.suspend_replication(former);
+    world.wait_for(10_000, |it| !it.is_primary(former));
+    world.kill(successor);
+    assert_taken_over(&mut world, successor, last);
+}
+
+#[test]
+fn primary_sets_aside_what_a_thawed_successor_has_missed() {
+    let (mut world, [primary, frozen, other]) = recommended("repl-timeout 15\n");
+    assert_eq!(
+        text(
+            &mut world,
+            other,
+            &["CONFIG", "SET", "cluster-replica-no-failover", "yes"]
+        ),
+        "OK"
+    );
+    world.suspend_process(frozen);
+    world.advance_ms(20_000);
+    increment(&mut world).unwrap();
+    world.advance_ms(25_000);
+    world.kill(primary);
+    world.resume_process(frozen).unwrap();
+    world.wait_for(30_000, |it| keys(it, other) == 0);
+    assert_eq!((keys(&world, frozen), files(&world, other).len()), (0, 1));
+    world.restart(primary).unwrap();
+    world.wait_for(30_000, |it| {
+        !it.is_primary(primary) && it.is_in_sync(primary) && keys(it, primary) == 0
+    });
+    assert_eq!(files(&world, primary).len(), 1);
+}
+
+#[test]
+#[ignore = "slow"]
+fn machines_with_new_names_replace_all_nodes_as_fast_as_they_get_ready() {
+    for (lines, first) in [("", 0), (SYNCHRONOUS, 0), (SYNCHRONOUS, 1)] {
+        let (mut world, mut hosts) = recommended(lines);
+        hosts.rotate_left(first);
+        let mut last = increment(&mut world);
+        for index in 0..3 {
+            let new = HostId(3 + index as u32);
+            kill(&mut world, core::mem::replace(&mut hosts[index], new));
+            world.set_dns("nodes", &hosts);
+            start(&mut world, [new.0]);
+            wait_for(&mut world, "readiness", |world| {
+                field(world, new, "cluster_membership").is_some_and(|it| it == "member")
+                    && field(world, new, "cluster_awaits_autopilot").is_none()
+                    && world.is_in_sync(new)
+                    && world
+                        .replication_info(new, "sync_state")
+                        .is_none_or(|it| it == "member")
+            });
+            let count = increment(&mut world);
+            assert!(
+                count > core::mem::replace(&mut last, count),
+                "{}",
+                world.log()
+            );
+        }
+        share(&mut world, "cluster-autopilot-grace", "4");
+        await_idle(&mut world);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn crashes_of_all_synchronous_nodes_under_writes_leave_no_file() {
+    let (mut world, mut hosts) = recommended(SYNCHRONOUS);
+    let mut last = increment(&mut world);
+    for round in 0..50 {
+        hosts.rotate_left(1);
+        // Some nodes store a write that is never committed.
+        hosts[..round % 4]
+            .iter()
+            .for_each(|it| world.suspend_replication(*it));
+        last = last.max(increment(&mut world));
+        world.crash_all(&hosts, Loss::Torn);
+        world.restart_all(&hosts);
+        wait_for(&mut world, "a complete sync set", |world| {
+            hosts.iter().all(|it| {
+                world
+                    .replication_info(*it, "sync_state")
+                    .is_some_and(|it| it == "ok" || it == "member")
+            }) && world.is_healthy()
+                && increment(world)
+                    .inspect(|it| assert!(Some(*it) > last))
+                    .is_some()
+        });
+        assert!(
+            hosts.iter().all(|it| files(&world, *it).is_empty()),
+            "{}",
+            world.log()
+        );
+    }
+}
+
+#[test]
+fn forgotten_node_rejoins_a_shard_that_lacks_a_replica() {
+    let mut world = piloted(5, 5, "appendonly yes\nappendfsync always");
+    let shard = shards(&world).remove(1);
+    let old = kill(&mut world, shard[1]);
+    await_detail(&mut world, "at its target", |it| !is_listed(it, old));
+    kill(&mut world, shard[2]);
+    start(&mut world, [shard[1].0]);
+    await_target(&mut world, |it| {
+        sizes(it) == [2, 2] && id(it, shard[1]) != old
+    });
+}
+
+#[test]
+fn node_that_rejoins_without_a_restart_confirms_settings_under_its_new_id() {
+    let mut world = piloted(4, 4, "cluster-autopilot-shards 1");
+    let (shard, world) = (shards(&world).remove(0), &mut world);
+    let (host, old) = (shard[3], id(world, shard[3]));
+    assert_eq!(text(world, shard[0], &["ACL", "SETUSER", "one"]), "OK");
+    world.isolate(host);
+    world.wait_for(30_000, |it| !is_listed(it, old));
+    world.network_mut().heal();
+    await_target(world, |it| sizes(it) == [4] && id(it, host) != old);
+    assert_eq!(text(world, shard[0], &["ACL", "SETUSER", "other"]), "OK");
+}
