@@ -337,6 +337,10 @@ impl Cluster {
 
     /// Excuses the writes that a failover or a restart may have lost since the last call.
     fn follow_succession(&mut self) {
+        // No primary waits for a replica that it has forgotten.
+        if let Some(removed) = self.removed {
+            self.note_fault(&[removed.host]);
+        }
         let rollbacks = self
             .succession
             .observe(&self.world, &self.machines, &self.setup);

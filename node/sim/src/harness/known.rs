@@ -5,18 +5,18 @@
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum KnownFailure {
-    /// In a managed cluster without synchronous replication, a replica that has restarted or was
-    /// long disconnected never replaces a lost primary. The operator promotes it.
-    StaleReplicaIsNotElected,
     /// Needless set-aside files use up `set-aside-max-files`, so that a replica cannot synchronize.
     /// The operator raises the limit.
     SetAsideFilesBlockReplica,
-    /// A forgotten node does not rejoin while a shard lacks a replica, if its own shard is gone or
-    /// has shrunk, or after a crash during its reset. The operator switches it off.
+    /// A forgotten node does not rejoin if its shard is gone or has shrunk, or after a crash during
+    /// its reset. The operator switches it off.
     ForgottenNodeDoesNotRejoin,
     /// A node that was reset sets aside a file without keys when it joins a shard again.
     FileWithoutKeysIsSetAside,
-    /// A crash brings back the keys of a slot that has migrated away. The node opens the slot, and the
-    /// autopilot waits for an operator to close it.
+    /// A replica that migrates to an orphaned primary can lack the evidence that its former primary
+    /// runs, and writes a needless file.
+    MigratingReplicaSetsDataAside,
+    /// A crash brings back the keys of a slot that has migrated away. The node opens the slot, or has no
+    /// slots left, and the autopilot waits for an operator to delete the keys.
     OpenSlotStopsAutopilot,
 }

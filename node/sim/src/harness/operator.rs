@@ -143,6 +143,11 @@ impl Operator {
         if now < since + if is_reset { RESET_DELAY } else { REJOIN_TIME } {
             return Ok(());
         }
+        // A node that waits for the shards to be served must join once they are.
+        let detail = world.manager_field(host, "cluster_membership_detail");
+        if detail.is_some_and(|it| it.contains("until all shards are healthy")) {
+            return Ok(());
+        }
         self.out_since.remove(&host);
         if is_reset && draw.one_in(4) {
             cluster.record(host, "operator: restart a removed node");

@@ -4,6 +4,7 @@
 use core::time::Duration;
 
 use shoal_simnet::HostId;
+use shoal_slots::SlotSet;
 
 use super::cluster::{Cluster, TIMEOUT};
 use super::fault::repair_all;
@@ -50,8 +51,17 @@ pub(super) fn reach_target(run: &mut Run) -> Result<(), SimError> {
         );
         add_missing_node(run);
         let cluster = &mut run.cluster;
+        let world = &cluster.world;
+        let has_stray_keys = |host: &HostId| {
+            is_primary(world, *host)
+                && cluster.is_member(*host)
+                && !world.owns_slots(*host)
+                && cluster.ledger.visible(*host) != 0
+        };
+        let stray = world.running_hosts().find(has_stray_keys);
         if let Some(host) = cluster
             .node_with_open_slot()
+            .or(stray)
             .filter(|_| now > start + PATIENCE && cluster.last_loss > Duration::ZERO)
         {
             cluster.tolerate(host, KnownFailure::OpenSlotStopsAutopilot);
@@ -314,7 +324,7 @@ fn promote_if_lost(cluster: &mut Cluster, host: HostId) -> bool {
         // The primary is gone for good, and a replica without recent data starts no election.
         false
             if primary.is_some_and(|id| cluster.host_of(id).is_none())
-                && is_too_stale(cluster, host) =>
+                && cannot_stand(cluster, host, &slots) =>
         {
             "CLUSTER FAILOVER TAKEOVER"
         }
@@ -323,29 +333,16 @@ fn promote_if_lost(cluster: &mut Cluster, host: HostId) -> bool {
     let is_accepted = cluster.send(host, command);
     if is_accepted {
         cluster.record(host, "operator: promote by hand");
-        if cluster.setup.management.is_some() && !cluster.setup.is_synchronous() {
-            cluster.tolerate(host, KnownFailure::StaleReplicaIsNotElected);
-        }
+
         cluster.accept_copy_of(host);
         cluster.abandoned.union_with(&slots);
     }
     is_accepted
 }
 
-/// Returns whether a replica starts no election because of the age of its data. Without voters, the
-/// lost primary may also have been needed for a majority.
-fn is_too_stale(cluster: &mut Cluster, host: HostId) -> bool {
-    let reply = cluster.world.inspect(host, &["CLUSTER", "INFO"]);
-    let info = String::from_utf8_lossy(
-        reply
-            .as_ref()
-            .and_then(|it| it.as_bytes())
-            .unwrap_or_default(),
-    );
-    let reasons = [
-        "old, at most",
-        "age of the data is unknown",
-        "never finished a sync",
-    ];
-    cluster.setup.management.is_none() || reasons.iter().any(|it| info.contains(it))
+/// Returns whether a replica starts no election because it has no copy. In a cluster that is not
+/// managed, its data may also be too old, or the lost primary may have been needed for a majority.
+fn cannot_stand(cluster: &Cluster, host: HostId, slots: &SlotSet) -> bool {
+    let keys = cluster.ledger.select(|it| slots.contains(it));
+    cluster.setup.management.is_none() || cluster.ledger.visible(host) & keys == 0
 }

@@ -24,7 +24,7 @@ pub(super) fn needs_node(cluster: &Cluster, operator: &Operator) -> bool {
     // A survey also finds the dead members that failed before the current voters joined.
     let members = known_to(cluster, members(cluster));
     let dead = members.iter().filter(|it| cluster.host_of(**it).is_none());
-    // The autopilot does nothing while more than a third of the members are down.
+    // The autopilot removes no member while more than a third of the members are down.
     machines < MACHINES_MAX
         && (staying.len() < (shards * copies(cluster, operator)).max(3)
             || dead.count() * 2 > machines)

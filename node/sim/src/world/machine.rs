@@ -194,6 +194,12 @@ impl World {
         }
     }
 
+    /// Returns whether a write to a node's disk can fail after a part of its bytes.
+    pub(crate) fn may_cut_writes(&self, host: HostId) -> bool {
+        self.node(host)
+            .is_some_and(|it| it.disk.is_faulty() || it.disk.capacity.is_some())
+    }
+
     /// Sets whether saves of nodes.conf fail while the other files stay writable, as on a separate
     /// volume. The disk counts as faulty, and [`Self::set_disk_fault`] also repairs it.
     pub fn fail_nodes_conf_saves(&mut self, host: HostId, fail: bool) {

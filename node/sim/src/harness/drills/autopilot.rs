@@ -106,8 +106,7 @@ pub(super) fn fail_primary_disk(run: &mut Run, shard: &Shard) -> Performed {
     if !is_suitable || shard.successors(&cluster.world).is_empty() {
         return Ok(false);
     }
-    let used = cluster.world.files(primary).iter().map(|it| it.1).sum();
-    cluster.world.limit_disk(primary, Some(used));
+    cluster.world.limit_disk(primary, Some(0));
     cluster.note_fault_until(&[primary], Duration::MAX);
     run.advance_until(Duration::from_secs(60), |Cluster { world, .. }| {
         world.send_commands(primary, &[&["BGSAVE"], &["INCR", &shard.key("stored")]]);

@@ -15,12 +15,26 @@ use crate::harness::setup::Persistence;
 const SAVE_TIME: Duration = Duration::from_secs(10);
 
 /// Cuts the power of all machines, or without an AOF, shuts them down.
-pub(super) fn restart_all(run: &mut Run, _: &Shard) -> Performed {
+pub(super) fn restart_all(run: &mut Run, shard: &Shard) -> Performed {
     if run.cluster.setup.persistence == Persistence::None {
         return Ok(false);
     }
     let (hosts, delay) = (run.cluster.hosts(), run.cluster.setup.sync_delay());
+    // A replica that changes its shard meanwhile would still have its former files.
+    run.cluster
+        .send_all(&hosts, "CONFIG SET cluster-allow-replica-migration no");
     if let Some(delay) = delay {
+        if run.draw.one_in(4) {
+            let write = format!("INCR {}", shard.key("stored"));
+            for command in [
+                "CONFIG SET appendonly no",
+                &write,
+                "CONFIG SET appendonly yes",
+                &write,
+            ] {
+                ask(&mut run.cluster, shard.primary, command)?;
+            }
+        }
         // Nothing repeats a rewrite that has failed if the old AOF is still complete.
         for host in &hosts {
             if !checks::has_complete_aof(&mut run.cluster.world, *host) {
@@ -121,6 +135,28 @@ pub(super) fn fail_writes(run: &mut Run, shard: &Shard) -> Performed {
             }
         }
     }
+    Ok(true)
+}
+
+/// With `appendfsync everysec`, writes wait once an earlier one has been unsynced for two seconds.
+pub(super) fn delay_syncs(run: &mut Run, shard: &Shard) -> Performed {
+    let (cluster, primary) = (&mut run.cluster, shard.primary);
+    if cluster.setup.persistence != Persistence::Aof("everysec")
+        || cluster.setup.management.is_some()
+    {
+        return Ok(false);
+    }
+    let write = ["INCR", &shard.key("stored")];
+    cluster.world.suspend_disk(primary);
+    cluster.world.send_commands(primary, &[&write]);
+    run.advance(Duration::from_millis(2300))?;
+    let world = &mut run.cluster.world;
+    let before = world.digest_of(primary);
+    world.send_commands(primary, &[&write]);
+    ensure!(
+        world.digest_of(primary) == before,
+        "{primary} keeps writing without a sync"
+    );
     Ok(true)
 }
 

@@ -2,10 +2,11 @@
 
 use core::time::Duration;
 
+use shoal_lifecycle::{Force, Goal, NodeRef, Shards};
 use shoal_simnet::HostId;
 use shoal_slots::{ClusterState, Slot};
 
-use super::shard::{Performed, SHORT_STALL, Shard, isolate, stall, stores, text};
+use super::shard::{Blocked, Performed, SHORT_STALL, Shard, expect, isolate, stall, stores, text};
 use crate::disk::Loss;
 use crate::harness::cluster::{Cluster, FAILOVER_MARGIN, TIMEOUT};
 use crate::harness::recovery::recover;
@@ -54,18 +55,34 @@ pub(super) fn hand_over(run: &mut Run, shard: &Shard) -> Performed {
         stall(&mut run.cluster, &shard.replicas);
     }
     write_last(run, shard, &[])?;
-    let (host, command) = run.draw.pick(&[
-        (replica, "CLUSTER FAILOVER"),
-        (shard.primary, "SHUTDOWN FAILOVER"),
-    ]);
-    run.operator.send(&mut run.cluster.world, host, command);
+    let blocked = Blocked::start(&mut run.cluster.world, shard)?;
+    let (world, operator) = (&mut run.cluster.world, &mut run.operator);
+    let node = NodeRef::Id(world.id_of(replica).ok_or(SimError::TimedOut)?);
+    let mut margin = Duration::ZERO;
+    match run.draw.below(3) {
+        0 => operator.send(world, replica, "CLUSTER FAILOVER"),
+        1 => operator.send(world, shard.primary, "SHUTDOWN FAILOVER"),
+        _ => {
+            let shards = Shards::To(node);
+            operator.start_tool(
+                replica,
+                Goal::Failover {
+                    shards,
+                    force: Force::None,
+                    unclean: false,
+                },
+            );
+            margin = TIMEOUT;
+        }
+    }
     run.cluster.note_fault(&[shard.primary]);
-    run.advance(SHORT_STALL)?;
+    run.advance(SHORT_STALL * 3)?;
     shard
         .replicas
         .iter()
         .try_for_each(|it| run.cluster.world.resume_replication(*it))?;
-    await_successor(run, shard, Duration::ZERO)?;
+    await_successor(run, shard, margin)?;
+    blocked.await_end(run)?;
     read_last(run, shard)
 }
 
@@ -79,6 +96,98 @@ pub(super) fn restart_primary(run: &mut Run, shard: &Shard) -> Performed {
 
     run.cluster.start(shard.primary)?;
     read_last(run, shard)
+}
+
+/// A planned failover to a replica that does not catch up ends, and the writes resume.
+pub(super) fn abandon_handover(run: &mut Run, shard: &Shard) -> Performed {
+    let cluster = &mut run.cluster;
+    let Some(&replica) = shard
+        .replicas
+        .first()
+        .filter(|_| !cluster.setup.is_synchronous())
+    else {
+        return Ok(false);
+    };
+    cluster.send_all(
+        &[shard.primary, replica],
+        "CONFIG SET cluster-manual-failover-timeout 500",
+    );
+    stall(cluster, &[replica]);
+    write_last(run, shard, &[])?;
+    run.operator
+        .send(&mut run.cluster.world, replica, "CLUSTER FAILOVER");
+    run.advance(SHORT_STALL)?;
+    expect(
+        &mut run.cluster,
+        shard.primary,
+        &format!("INCR {}", shard.key("last")),
+        "2",
+    )?;
+    run.cluster.world.resume_replication(replica)?;
+    run.advance_without(SHORT_STALL * 4, |it| {
+        it.world
+            .owns_slots(replica)
+            .then(|| format!("{replica} takes over after its timeout"))
+    })?;
+    Ok(true)
+}
+
+/// No replica takes over that has lost its data, or has `cluster-replica-no-failover`.
+pub(super) fn leave_unfit_replicas(run: &mut Run, shard: &Shard) -> Performed {
+    let cluster = &mut run.cluster;
+    if shard.successors(&cluster.world).is_empty() {
+        return Ok(false);
+    }
+    isolate(cluster, shard.primary);
+    for &replica in &shard.replicas {
+        if run.draw.one_in(2) {
+            expect(
+                cluster,
+                replica,
+                "CONFIG SET cluster-replica-no-failover yes",
+                "OK",
+            )?;
+        } else {
+            cluster.crash(replica, Loss::Nothing);
+            cluster.world.lose_files(replica, |path| {
+                path == "dump.rdb" || path.contains("appendonly")
+            });
+            cluster.ledger.excuse(&cluster.world);
+            cluster.machine_mut(replica).may_lack_proof = true;
+            cluster.start(replica)?;
+        }
+    }
+    run.advance_without(FAILOVER_MARGIN, |cluster| {
+        Some(format!(
+            "{} has taken over",
+            shard
+                .replicas
+                .iter()
+                .find(|it| cluster.world.owns_slots(**it))?
+        ))
+    })?;
+    Ok(true)
+}
+
+/// A member of the sync set replaces a primary that cannot commit for lack of replication links.
+pub(super) fn break_all_links(run: &mut Run, shard: &Shard) -> Performed {
+    let cluster = &mut run.cluster;
+    let options = cluster.world.newest_record().map(|it| it.sync_options());
+    let needs_replica = options.is_some_and(|it| it.mode.is_on() && it.min_replicas == 1);
+    if !needs_replica || shard.successors(&cluster.world).len() < 2 {
+        return Ok(false);
+    }
+    for replica in &shard.replicas {
+        cluster.world.reset_replication_link(*replica)?;
+        stall(cluster, &[*replica]);
+        cluster
+            .world
+            .send_commands(shard.primary, &[&["INCR", &shard.key("held")]]);
+        // The sync set may shrink to its minimum first.
+        cluster.run_for(Duration::from_millis(run.draw.pick(&[0, 1200])))?;
+    }
+    cluster.note_fault(&[shard.primary]);
+    await_successor(run, shard, FAILOVER_MARGIN * 2).map(|()| true)
 }
 
 /// One node's suspicion causes no failover.
@@ -173,6 +282,10 @@ pub(super) fn interrupt_commit(run: &mut Run, _: &Shard) -> Performed {
         leader,
         "CLUSTER CONFIG-SET sync-read-lease 110",
     );
+    if run.draw.one_in(3) {
+        // The first change then arrives only in the term of the next leader.
+        cluster.world.suspend_process(leader);
+    }
     let deadline = cluster.world.now() + SHORT_STALL;
     while cluster.world.nodes_conf(current) == saved && cluster.world.now() < deadline {
         cluster.run_for(Duration::from_micros(200))?;

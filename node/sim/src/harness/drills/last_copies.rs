@@ -3,13 +3,14 @@
 
 use core::time::Duration;
 
-use super::shard::{Performed, Shard, expect};
+use super::shard::{Performed, Shard, expect, stall};
 use super::slots::await_sole_owner;
 use crate::disk::Loss;
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::harness::recovery::{STARTUP, recover};
 use crate::harness::run::Run;
 use crate::harness::set_aside;
+use crate::harness::setup::Persistence;
 use crate::world::{SimError, World};
 
 /// Restarts a primary once or twice with older data or none, while no replica may take over.
@@ -56,6 +57,37 @@ pub(super) fn roll_primary_back(run: &mut Run, shard: &Shard) -> Performed {
         run.advance(Duration::from_secs(1))?;
         recover(run)?;
     }
+    set_aside::bring_back(&mut run.cluster, 0).map(|()| true)
+}
+
+/// Promotes a replica that has long missed a write, or has lost one in a restart.
+pub(super) fn promote_outdated_replica(run: &mut Run, shard: &Shard) -> Performed {
+    let cluster = &mut run.cluster;
+    let successors = shard.successors(&cluster.world);
+    let is_suitable = cluster.setup.sets_aside && !cluster.setup.is_synchronous();
+    let (Some(&replica), true) = (successors.first(), is_suitable) else {
+        return Ok(false);
+    };
+    let has_restarted = cluster.setup.persistence != Persistence::None && run.draw.one_in(2);
+    if has_restarted {
+        write_witness(cluster, shard)?;
+        cluster.crash(replica, Loss::Unsynced);
+        cluster.start(replica)?;
+    }
+    stall(cluster, &[replica]);
+    cluster.note_fault_until(&[replica], Duration::MAX);
+    if !has_restarted && let Some(witness) = cluster.ledger.add(0, shard.tag) {
+        cluster.ask_key(&format!("SET {0} {0}", witness.key))?;
+        run.advance(run.cluster.setup.settling_time())?;
+        run.cluster.ledger.replicated |= witness.bit;
+    }
+    run.cluster
+        .world
+        .run_until(TIMEOUT, |it| it.has_loaded(replica))?;
+    run.operator
+        .send(&mut run.cluster.world, replica, "CLUSTER FAILOVER FORCE");
+    run.advance(Duration::from_secs(1))?;
+    recover(run)?;
     set_aside::bring_back(&mut run.cluster, 0).map(|()| true)
 }
 

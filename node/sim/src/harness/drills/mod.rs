@@ -5,20 +5,26 @@
 
 mod autopilot;
 mod churn;
+mod clients;
 mod disks;
 mod failovers;
 mod last_copies;
+mod liveness;
 mod proxy;
 mod replication;
 mod settings;
 mod shard;
 mod slots;
 
+use shoal_simnet::HostId;
+
 use super::cluster::Cluster;
 use super::full_disks::check_full_disks;
+use super::known::KnownFailure;
 use super::recovery::recover;
 use super::run::Run;
 use super::set_aside;
+use super::setup::Persistence;
 use crate::consistency::check_convergence;
 use crate::contents::Contents;
 use crate::world::SimError;
@@ -30,10 +36,13 @@ macro_rules! drills {
     ($($module:ident::$name:ident),* $(,)?) => { &[$((stringify!($name), $module::$name)),*] };
 }
 
-/// The drills that need no election.
+/// The drills that need no election. In each list, repeated elements are more likely.
 const QUICK: &[Drill] = drills![
     churn::write_during_migration,
     churn::write_during_resync,
+    clients::publish,
+    clients::stall_subscriber,
+    disks::delay_syncs,
     disks::fail_writes,
     disks::outgrow_aof,
     disks::reach_save_point,
@@ -41,6 +50,7 @@ const QUICK: &[Drill] = drills![
     proxy::migrate_behind_proxy,
     replication::expire,
     replication::lose_good_replicas,
+    replication::propagate_units,
     replication::read_stream_slowly,
     replication::reconnect,
     replication::stall_sync_member,
@@ -55,6 +65,10 @@ const SLOW: &[Drill] = drills![
     disks::restart_all,
     disks::restart_all,
     disks::restart_all,
+    failovers::abandon_handover,
+    failovers::break_all_links,
+    failovers::break_all_links,
+    failovers::break_all_links,
     failovers::cut_one_link,
     failovers::depose_primary,
     failovers::depose_primary,
@@ -62,6 +76,7 @@ const SLOW: &[Drill] = drills![
     failovers::interrupt_commit,
     failovers::isolate_primary,
     failovers::kill_primary,
+    failovers::leave_unfit_replicas,
     failovers::restart_primary,
     proxy::fail_over_behind_proxy,
 ];
@@ -71,12 +86,14 @@ const MANAGED: &[Drill] = drills![
     autopilot::hold_autopilot,
     autopilot::replace_dead_node,
 ];
+const LIVENESS: &[Drill] = drills![liveness::leave_machine_broken];
 /// The drills that take data from the clients, and so come last.
 const LOSSY: &[Drill] = drills![
-    last_copies::roll_primary_back,
+    last_copies::promote_outdated_replica,
     last_copies::roll_primary_back,
     last_copies::roll_primary_back,
     last_copies::steal_slot,
+    slots::flush_during_migration,
     proxy::flush_behind_proxy
 ];
 
@@ -84,8 +101,14 @@ const LOSSY: &[Drill] = drills![
 pub(super) fn perform_some(run: &mut Run) -> Result<(), SimError> {
     run.cluster.memory.enlarge(&mut run.cluster.world);
     perform_harmless(run, QUICK, 2)?;
-    let is_managed = run.cluster.setup.management.is_some() && run.draw.one_in(3);
-    perform_harmless(run, if is_managed { MANAGED } else { SLOW }, 1)?;
+    let drills = match run.cluster.setup.management {
+        Some(_) if run.cluster.setup.has_aof() => {
+            run.draw.pick(&[SLOW, MANAGED, LIVENESS, LIVENESS])
+        }
+        Some(_) => run.draw.pick(&[SLOW, SLOW, MANAGED]),
+        None => SLOW,
+    };
+    perform_harmless(run, drills, 1)?;
     if run.draw.one_in(3) && perform_one(run, LOSSY)?.is_some() {
         return Ok(());
     }
@@ -99,7 +122,8 @@ fn perform_harmless(run: &mut Run, drills: &[Drill], count: usize) -> Result<(),
         return Ok(());
     }
     let (before, files) = (served(&mut run.cluster), set_aside::files(&run.cluster));
-    let mut names = Vec::new();
+    let shards = Vec::from_iter(run.cluster.machines.iter().map(|it| it.shard));
+    let (mut names, began) = (Vec::new(), run.cluster.world.elapsed());
     for _ in 0..count {
         names.extend(perform_one(run, drills)?);
     }
@@ -111,8 +135,22 @@ fn perform_harmless(run: &mut Run, drills: &[Drill], count: usize) -> Result<(),
     );
     let mut new = set_aside::files(cluster);
     new.retain(|it| !files.contains(it) && !it.1.starts_with("forgotten-"));
+    // A crash can bring back the keys of a slot that has just migrated.
+    new.retain(|it| cluster.last_loss < began || !it.1.starts_with("lost-slots-"));
+    let has_migrated = |(host, _): &mut (HostId, _)| {
+        cluster.setup.management.is_none()
+            && shards.get(host.0 as usize) != Some(&cluster.machine(*host).shard)
+    };
+    for (host, _) in Vec::from_iter(new.extract_if(.., has_migrated)) {
+        cluster.tolerate(host, KnownFailure::MigratingReplicaSetsDataAside);
+    }
+    // After a crash of all nodes, only the voters' sync set can prove that a copy is complete.
+    let may_crash_all =
+        names == ["restart_all"] || cluster.totals.get("defect: DeadAfterOutage") > 0;
+    let has_proof =
+        cluster.setup.is_synchronous() && cluster.setup.persistence == Persistence::Aof("always");
     ensure!(
-        new.is_empty() || names == ["restart_all"],
+        new.is_empty() || may_crash_all && !has_proof,
         "drills {names:?}: data was set aside in {new:?}"
     );
     Ok(())

@@ -77,7 +77,7 @@ pub(super) fn flush_behind_proxy(run: &mut Run, shard: &Shard) -> Performed {
         expect(
             &mut run.cluster,
             host,
-            "ACL SETUSER guest on nopass ~* +@read +@connection",
+            "ACL SETUSER guest on nopass ~*marker* +@read +@connection",
             "OK",
         )?;
     }
@@ -86,11 +86,13 @@ pub(super) fn flush_behind_proxy(run: &mut Run, shard: &Shard) -> Performed {
     for (command, reply) in [("AUTH guest any", "OK"), ("READONLY", "OK"), (&read, "1")] {
         proxy.expect(run, &guest, command, reply)?;
     }
-    let refusal = proxy.call(run, &guest, "FLUSHALL")?;
-    ensure!(
-        refusal.starts_with("NOPERM"),
-        "a flush without permission gets {refusal}"
-    );
+    for command in ["FLUSHALL", &format!("M{read} x y z")] {
+        let refusal = proxy.call(run, &guest, command)?;
+        ensure!(
+            refusal.starts_with("NOPERM"),
+            "{command} without permission gets {refusal}"
+        );
+    }
     run.cluster.ledger.release(!0);
     proxy.expect(run, &admin, "FLUSHALL", "OK")?;
     let world = &run.cluster.world;
@@ -126,7 +128,16 @@ pub(super) fn fail_over_behind_proxy(run: &mut Run, shard: &Shard) -> Performed 
             format!("INCR {}", shard.key("held-writes")),
         );
         for count in 1..1000 {
-            proxy.expect(run, &client, &write, &count.to_string())?;
+            let (sent, reply) = (run.cluster.world.now(), proxy.call(run, &client, &write)?);
+            // A replica can take longer to reconnect than the node timeout of a simulation.
+            let setup = &run.cluster.setup;
+            if reply == CLOSED
+                && setup.is_synchronous()
+                && run.cluster.world.now() >= sent + setup.node_timeout()
+            {
+                return proxy.advance(run, FAILOVER_MARGIN);
+            }
+            ensure!(reply == count.to_string(), "write {count} gets {reply}");
             if run.cluster.world.owner_of_slot(shard.slot) != Some(shard.primary) {
                 break;
             }
@@ -160,7 +171,11 @@ fn change_owner(
 
     change(run, &mut proxy)?;
 
-    proxy.expect(run, &writer, &format!("EVALSHA {sha} 1 {key}"), "2")?;
+    // The script is refused at first, and the next write must not overtake it.
+    run.cluster.send_all(&run.cluster.hosts(), "SCRIPT FLUSH");
+    send(&writer, &format!("EVALSHA {sha} 1 {key}"));
+    proxy.expect(run, &writer, &format!("INCR {key}"), "2")?;
+    proxy.receive(run, &writer)?;
     proxy.call(run, &writer, &format!("SPUBLISH {key} news"))?;
     for (command, reply) in [
         ("MULTI", "OK"),

@@ -53,17 +53,19 @@ pub(super) fn expire(run: &mut Run, shard: &Shard) -> Performed {
         let before = stored(&cluster.world);
         stall(cluster, &[replica]);
         cluster.run_for(Duration::from_millis(250))?;
+        let reads = [
+            "READONLY".into(),
+            format!("GET {}", keys[0]),
+            format!("HGET {} field", keys[1]),
+        ];
+        let mut session =
+            open_session(&mut cluster.world, replica, &reads).ok_or(SimError::TimedOut)?;
+        cluster.run_for(SHORT_STALL)?;
         let world = &mut cluster.world;
-        let replies = world.send_commands(
-            replica,
-            &[
-                &["READONLY"],
-                &["GET", &keys[0]],
-                &["HGET", &keys[1], "field"],
-            ],
-        );
+        let replies = Vec::from_iter(core::iter::from_fn(|| session.poll_reply(world)));
+        session.disconnect(world);
         ensure!(
-            replies.iter().all(|it| text(it) != "1"),
+            replies.len() == 3 && replies.iter().all(|it| text(it) != "1"),
             "{replica} serves expired data"
         );
         ensure!(
@@ -236,6 +238,46 @@ pub(super) fn stall_sync_member(run: &mut Run, shard: &Shard) -> Performed {
             (!is_member(it)).then(|| "the sync set is below its minimum".into())
         })?;
     }
+    Ok(true)
+}
+
+/// Transactions and scripts are transactions in the stream, however few writes they have.
+pub(super) fn propagate_units(run: &mut Run, shard: &Shard) -> Performed {
+    let (cluster, key, count) = (
+        &mut run.cluster,
+        shard.key("unit"),
+        run.draw.pick(&[2, 2, 3]),
+    );
+    if shard.replicas.is_empty() {
+        return Ok(false);
+    }
+    let reader = follow_stream(&mut cluster.world, shard.primary)?;
+    let script = format!(
+        "EVAL {} 1 {key}",
+        "redis.call('INCR',KEYS[1]);".repeat(count)
+    );
+    let pipeline = [
+        vec![script, "MULTI".into()],
+        vec![format!("INCR {key}"); count],
+        vec!["EXEC".into()],
+    ];
+    let writer = open_session(&mut cluster.world, shard.primary, &pipeline.concat());
+    cluster.run_for(SHORT_STALL * 2)?;
+    let world = &mut cluster.world;
+    let stream = String::from_utf8_lossy(&world.receive(reader)).into_owned();
+    writer.into_iter().for_each(|it| it.disconnect(world));
+    world.disconnect(reader);
+    let units = stream
+        .split("MULTI")
+        .skip(1)
+        .filter_map(|it| it.split_once("EXEC"));
+    ensure!(
+        units
+            .filter(|it| it.0.matches(&key).count() == count)
+            .count()
+            == 2,
+        "the stream has {stream:?}"
+    );
     Ok(true)
 }
 

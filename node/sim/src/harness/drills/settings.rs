@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use super::shard::{Performed, Shard, expect, text};
+use super::shard::{Performed, SHORT_STALL, Shard, expect, text};
 use crate::disk::Loss;
 use crate::harness::cluster::TIMEOUT;
 use crate::harness::run::Run;
@@ -20,6 +20,17 @@ pub(super) fn edit_concurrently(run: &mut Run, _: &Shard) -> Performed {
         let words = ["ACL", "SETUSER", "shared", "on", &format!(">{password}")];
         pending.push((Command::send(&mut cluster.world, *host, &words), password));
     }
+    let slow = run.draw.pick(&hosts);
+    cluster.world.suspend_data_plane(slow);
+    cluster.run_for(SHORT_STALL * 2)?;
+    for (command, _) in &mut pending {
+        let reply = command.poll(&mut cluster.world);
+        ensure!(
+            reply.is_none(),
+            "a change gets {reply:?} before {slow} has applied it"
+        );
+    }
+    cluster.world.resume_data_plane(slow)?;
     while !pending.is_empty() {
         cluster.run_for(Duration::from_millis(1))?;
         for (mut command, password) in core::mem::take(&mut pending) {

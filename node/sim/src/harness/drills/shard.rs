@@ -6,9 +6,9 @@ use shoal_resp::Frame;
 use shoal_simnet::HostId;
 use shoal_slots::{Slot, UnixMillis};
 
-use crate::harness::cluster::{Cluster, TAGS, TIMEOUT};
+use crate::harness::cluster::{Cluster, FAILOVER_MARGIN, TAGS, TIMEOUT};
 use crate::harness::run::Run;
-use crate::world::{SimError, World};
+use crate::world::{Session, SimError, World};
 
 pub(super) const KEY_PREFIX: &str = "drill-";
 /// A delay of replication that is shorter than every timeout.
@@ -78,6 +78,36 @@ impl Shard {
         target.filter(|_| {
             cluster.node_with_open_slot().is_none() && gossip.slot_count_of(&gossip.my_id()) > 1
         })
+    }
+}
+
+/// A client that is blocked on a key of the shard's slot.
+pub(super) struct Blocked(Session);
+
+impl Blocked {
+    pub(super) fn start(world: &mut World, shard: &Shard) -> Result<Self, SimError> {
+        let session = Session::open(
+            world,
+            shard.primary,
+            &[&["BLPOP", &shard.key("absent"), "0"]],
+        );
+        session.map(Self).ok_or(SimError::TimedOut)
+    }
+
+    /// Checks that the client is redirected or closed, now that the slot has another primary.
+    pub(super) fn await_end(mut self, run: &mut Run) -> Result<(), SimError> {
+        let deadline = run.cluster.world.now() + FAILOVER_MARGIN;
+        while self.0.is_open(&run.cluster.world)
+            && self.0.poll_reply(&mut run.cluster.world).is_none()
+        {
+            ensure!(
+                run.cluster.world.now() < deadline,
+                "a client stays blocked on a former primary"
+            );
+            run.advance(SHORT_STALL)?;
+        }
+        self.0.disconnect(&mut run.cluster.world);
+        Ok(())
     }
 }
 

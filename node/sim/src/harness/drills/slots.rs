@@ -3,8 +3,11 @@
 use shoal_simnet::HostId;
 use shoal_slots::{Slot, SlotSet};
 
-use super::shard::{KEY_PREFIX, Performed, SHORT_STALL, Shard, ask, expect, replicas_of, stall};
+use super::shard::{
+    Blocked, KEY_PREFIX, Performed, SHORT_STALL, Shard, ask, expect, replicas_of, stall, stores,
+};
 use crate::harness::cluster::{Cluster, TIMEOUT};
+use crate::harness::recovery::recover;
 use crate::harness::run::Run;
 use crate::harness::setup::Persistence;
 use crate::node::CLIENT_PORT;
@@ -15,6 +18,7 @@ pub(super) fn migrate_atomically(run: &mut Run, shard: &Shard) -> Performed {
     let Some(target) = shard.migration_target(run) else {
         return Ok(false);
     };
+    let blocked = Blocked::start(&mut run.cluster.world, shard)?;
     let is_held = begin_held(run, shard, target)?;
     let world = &mut run.cluster.world;
     if is_held {
@@ -23,7 +27,8 @@ pub(super) fn migrate_atomically(run: &mut Run, shard: &Shard) -> Performed {
             .into_iter()
             .try_for_each(|it| world.resume_replication(it))?;
     }
-    await_sole_owner(run, shard.slot, target)
+    await_sole_owner(run, shard.slot, target)?;
+    blocked.await_end(run).map(|()| true)
 }
 
 /// The target's shard deletes its copies.
@@ -49,6 +54,28 @@ pub(super) fn cancel_migration(run: &mut Run, shard: &Shard) -> Performed {
         shard.slot,
         if is_canceled { shard.primary } else { target },
     )
+}
+
+/// Keys that the source flushes during a migration do not return on the target.
+pub(super) fn flush_during_migration(run: &mut Run, shard: &Shard) -> Performed {
+    let target = shard.migration_target(run);
+    let Some(target) = target.filter(|it| !replicas_of(&run.cluster.world, *it).is_empty()) else {
+        return Ok(false);
+    };
+    begin_held(run, shard, target)?;
+    run.cluster.ledger.release(!0);
+    run.cluster
+        .send(shard.primary, run.draw.pick(&["FLUSHDB", "FLUSHALL"]));
+    // The flush waits if the source has already paused its writes.
+    let marker = shard.key("marker");
+    let is_flushed = !stores(&run.cluster.world, shard.primary, &marker);
+    recover(run)?;
+    let exists = run.cluster.ask_key(&format!("EXISTS {marker}"))?;
+    ensure!(
+        !is_flushed || exists.as_integer() == Some(0),
+        "a flushed key has returned"
+    );
+    Ok(true)
 }
 
 /// The source redirects for the keys that have moved, which keep their TTLs.

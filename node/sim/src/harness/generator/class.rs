@@ -81,7 +81,7 @@ impl Reply {
             "json.debug" => Self::NodeLocal,
             name if name.starts_with("object|") => Self::NodeLocal,
             name if name.ends_with("ttl") || name.ends_with("expiretime") => Self::TimeDependent,
-            "xclaim" | "xautoclaim" | "xpending" => Self::TimeDependent,
+            "xclaim" | "xautoclaim" | "xpending" | "xidmprecord" => Self::TimeDependent,
             _ if effect == Effect::Random => Self::Random,
             _ if effect == Effect::TimeDependent && has(&["*", "GT", "LT"]) => Self::TimeDependent,
             "xadd" | "xtrim" => Self::Deterministic,
@@ -107,6 +107,7 @@ impl Effect {
             | "xreadgroup"
             | "xclaim"
             | "xautoclaim"
+            | "xidmprecord"
             | "xgroup|createconsumer" => Self::TimeDependent,
             name if name.contains("expire") => Self::TimeDependent,
             _ if has(&["EX", "PX", "EXAT", "PXAT", "*"]) => Self::TimeDependent,

@@ -186,7 +186,12 @@ impl Ledger {
             self.first_key(unsaved)
         );
         self.settle(&excused);
-        for copies in self.machines.iter().filter(|_| is_persistent) {
+        // A node that is still loading has not hidden the keys of an unfinished import yet. The stored
+        // part of a failed write is truncated again.
+        let machines = (0..).map(HostId).zip(&self.machines);
+        for (_, copies) in machines
+            .filter(|it| is_persistent && world.has_loaded(it.0) && !world.may_cut_writes(it.0))
+        {
             self.saved |= copies.on_disk & copies.visible & !copies.waived;
         }
         self.saved &= self.replicated | self.acknowledged;

@@ -142,6 +142,10 @@ impl Lane {
         let mut replies = self.model.execute(self.writer.db, &operation.commands)?;
         // A command that blocks would never be served, because the lane has no other writer.
         let Some(expected) = replies.pop() else {
+            // `XREADGROUP` creates its consumer first. A new connection restores the model.
+            if self.model.state()? != self.states[self.current] {
+                self.writer.disconnect(&mut cluster.world);
+            }
             return Ok(());
         };
         self.states.push(self.model.state()?);

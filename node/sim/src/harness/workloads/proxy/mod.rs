@@ -304,12 +304,20 @@ impl Workload for Proxied {
 
     fn watch(&mut self, cluster: &mut Cluster) -> Result<(), SimError> {
         self.history.observe_maps(&cluster.world);
+        // A drain can end after the recovery, and take away the node of a proxy.
+        let has_left = |proxy: &ProxyHost| {
+            HostId::from_ip(&proxy.config().seeds[0].host)
+                .is_some_and(|it| cluster.machine(it).shard.is_none())
+        };
+        if self.history.rules.phase == Phase::Faultless && cluster.proxies.iter().any(has_left) {
+            self.history.rules.phase = Phase::Draining;
+        }
         for session in self
             .clients
             .iter_mut()
             .filter_map(|it| it.1.session.as_mut())
         {
-            session.observe_marks(&cluster.world, self.history.rules.db);
+            session.observe_marks(cluster, self.history.rules.db);
         }
         Ok(())
     }

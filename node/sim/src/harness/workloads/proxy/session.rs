@@ -14,6 +14,7 @@ use shoal_slots::UnixMillis;
 use super::history::{History, Message, stamps, static_keys};
 use super::request::{LISTS, Request, Stamp, list_key, mark_key, tag_of};
 use super::{SimError, TAGS};
+use crate::harness::cluster::{Cluster, slot_in};
 use crate::harness::workloads::{Args, decode, describe, encode, number};
 use crate::proxy::{Pipe, ProxyHost};
 use crate::world::World;
@@ -162,7 +163,16 @@ impl Session {
     }
 
     /// Records which nodes have the connection's marks.
-    pub(super) fn observe_marks(&mut self, world: &World, db: usize) {
+    pub(super) fn observe_marks(&mut self, cluster: &Cluster, db: usize) {
+        // An eviction can delete a mark within the tick in which a node has received it.
+        let is_evictable = |it: &Mark| {
+            cluster.setup.evicts
+                && cluster
+                    .losses
+                    .may_have_evicted(slot_in(db, &it.key), it.sent)
+        };
+        self.marks.retain(|_, it| !is_evictable(it));
+        let world = &cluster.world;
         for mark in self.marks.values_mut() {
             let has_key = |host: &HostId| {
                 let keyspace = world.data(*host).map(|it| it.keyspace());
@@ -497,7 +507,11 @@ impl Session {
             Request::Unmuted => {
                 (reply.as_bytes()? == b"OK").then(|| history.count("check: CLIENT REPLY"))?;
             }
-            Request::Mark(stamp) => self.marks.get_mut(&stamp)?.is_acknowledged = true,
+            Request::Mark(stamp) => {
+                if let Some(mark) = self.marks.get_mut(&stamp) {
+                    mark.is_acknowledged = true;
+                }
+            }
             Request::ListClients => {
                 let text = String::from_utf8_lossy(reply.as_bytes()?);
                 let own = text

@@ -1,0 +1,76 @@
+//! Drills of subscribers.
+
+use super::shard::{Performed, SHORT_STALL, Shard, expect, text};
+use crate::harness::run::Run;
+use crate::harness::tool::open_session;
+use crate::world::SimError;
+
+/// A message reaches each node once, and that of a shard channel each node of the shard.
+pub(super) fn publish(run: &mut Run, shard: &Shard) -> Performed {
+    let (cluster, channel) = (&mut run.cluster, shard.key("channel"));
+    for (prefix, hosts) in [
+        ("", cluster.hosts()),
+        ("S", cluster.shard_of(shard.primary)),
+    ] {
+        let subscribe = [format!("{prefix}SUBSCRIBE {channel}")];
+        let sessions = Vec::from_iter(
+            hosts
+                .iter()
+                .filter_map(|it| Some((it, open_session(&mut cluster.world, *it, &subscribe)?))),
+        );
+        expect(
+            cluster,
+            shard.primary,
+            &format!("{prefix}PUBLISH {channel} news"),
+            "1",
+        )?;
+        cluster.run_for(SHORT_STALL)?;
+        for (host, mut session) in sessions {
+            let pushes = core::iter::from_fn(|| session.poll_reply(&mut cluster.world));
+            let count = pushes.filter(|it| text(it).ends_with("news")).count();
+            session.disconnect(&mut cluster.world);
+            ensure!(
+                count == 1,
+                "{prefix}PUBLISH has reached {host} {count} times"
+            );
+        }
+    }
+    Ok(true)
+}
+
+/// A subscriber that does not read is closed at its own limit, or at that of all clients.
+pub(super) fn stall_subscriber(run: &mut Run, shard: &Shard) -> Performed {
+    let (cluster, primary, channel) = (&mut run.cluster, shard.primary, shard.key("channel"));
+    let [name, limit, usual] = run.draw.pick(&[
+        [
+            "client-output-buffer-limit",
+            "pubsub 256kb 0 0",
+            "pubsub 32mb 8mb 60",
+        ],
+        ["maxmemory-clients", "256kb", "0"],
+    ]);
+    cluster
+        .world
+        .ask(primary, &["CONFIG", "SET", name, limit])?;
+    let session = open_session(
+        &mut cluster.world,
+        primary,
+        &[format!("SSUBSCRIBE {channel}")],
+    )
+    .ok_or(SimError::TimedOut)?;
+    for _ in 0..20 {
+        cluster
+            .world
+            .ask(primary, &["SPUBLISH", &channel, &"x".repeat(20_000)])?;
+    }
+    run.advance_until(SHORT_STALL * 20, |it| {
+        session
+            .is_open(&it.world)
+            .then(|| format!("a subscriber exceeds {name}"))
+    })?;
+    session.disconnect(&mut run.cluster.world);
+    run.cluster
+        .world
+        .ask(primary, &["CONFIG", "SET", name, usual])?;
+    Ok(true)
+}
