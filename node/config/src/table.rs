@@ -336,7 +336,7 @@ options! {
     (CLUSTER_REPLICA_PRIORITY: u32, "cluster-replica-priority", "", int(0, INT_MAX), "0", MUTABLE),
     /// Maximum time, as a multiple of the node timeout, for which a replica may be disconnected
     /// from its primary and still start an election. `0` means no limit, and so does the default
-    /// in a managed cluster.
+    /// on a managed node with an AOF.
     (CLUSTER_REPLICA_VALIDITY_FACTOR: u32, "cluster-replica-validity-factor", "cluster-slave-validity-factor", int(0, INT_MAX), "10", MUTABLE) => cluster_replica_validity_factor,
     /// Whether the whole cluster stops serving keys if any slot has no working primary.
     (CLUSTER_REQUIRE_FULL_COVERAGE: bool, "cluster-require-full-coverage", "", BOOL, "yes", MUTABLE) => cluster_require_full_coverage,

@@ -163,7 +163,7 @@ impl<T> Runner<T> {
                 let reason = "the connection has closed since the survey";
                 return (None, Some(Err(reason.into())));
             }
-            let id = cx.call(channel, call);
+            let id = cx.links.call(cx.now, channel, call, &mut cx.outbox);
             self.channels.push((id, channel));
             return (Some(id), None);
         }

@@ -114,7 +114,9 @@ fn timing(config: &Config) -> Timing {
     timing.validity_factor = config.cluster_replica_validity_factor();
     timing.ping_period = config.repl_ping_replica_period();
     // A managed shard elects its newest reachable copy at any age, unless the operator sets a limit.
+    // Without an AOF, an old snapshot could win while the primary is still loading.
     if config.read(options::CLUSTER_MANAGED)
+        && config.append_only().enabled
         && timing.validity_factor == Timing::redis(node_timeout).validity_factor
     {
         timing.validity_factor = 0;

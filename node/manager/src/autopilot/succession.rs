@@ -28,6 +28,8 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 const NODE_TIMEOUTS: u32 = 3;
 /// The number of node timeouts within which the autopilot moves the vote of a failed voter, if it can.
 const VOTE_TIMEOUTS: u32 = 6;
+/// The time within which the autopilot places a new node, unless something else keeps it from that.
+const PLACEMENT_TIME: Duration = Duration::from_secs(120);
 const UNCHECKED: &str = "Checking whether this new node replaces a failed member";
 const NEEDED: &str =
     "This new node waits for all voters to reply, or to take the place of a failed one";
@@ -166,6 +168,7 @@ impl Check {
         let view = &cx.facts.view;
         let is_unplaced = view.my_role() == Role::Primary
             && view.my_slots().is_empty()
+            && cx.now.since(self.began) < PLACEMENT_TIME
             && !cx.config.read(options::CLUSTER_ARBITER);
         cx.facts
             .voters()

@@ -16,6 +16,9 @@ pub(super) enum KnownFailure {
     /// A replica that migrates to an orphaned primary can lack the evidence that its former primary
     /// runs, and writes a needless file.
     MigratingReplicaSetsDataAside,
+    /// A replaced primary that restarts from an old file, and stays cut off, begins a history without
+    /// writes. It later sets that outdated data aside.
+    IsolatedPrimarySetsOldDataAside,
     /// A crash brings back the keys of a slot that has migrated away. The node opens the slot, or has no
     /// slots left, and the autopilot waits for an operator to delete the keys.
     OpenSlotStopsAutopilot,

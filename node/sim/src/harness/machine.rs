@@ -28,7 +28,7 @@ pub(super) struct Machine {
     pub(super) power_losses: u32,
     pub(super) lag: Lag,
     pub(super) started: Duration,
-    /// The last time at which the node has stopped, or has dropped all its keys.
+    /// The last time at which the node has stopped, dropped all its keys, or changed its shard.
     pub(super) emptied: Duration,
     has_keys: bool,
     /// The last time at which the node was suspended or could reach a majority of its voters.
@@ -81,7 +81,9 @@ impl Machine {
         let shard = has_peers.then(|| gossip.my_shard());
         // The sync set of a shard that the node has left can still list its ID.
         self.may_lack_proof |= self.shard.is_some() && self.shard != shard;
-        self.shard = shard;
+        if core::mem::replace(&mut self.shard, shard) != shard {
+            self.emptied = world.elapsed();
+        }
         let owns_slots = world.owns_slots(host);
         // A demotion can abort a script that has written.
         self.may_lack_proof |= core::mem::replace(&mut self.owns_slots, owns_slots) && !owns_slots;

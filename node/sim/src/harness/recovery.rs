@@ -340,9 +340,11 @@ fn promote_if_lost(cluster: &mut Cluster, host: HostId) -> bool {
     is_accepted
 }
 
-/// Returns whether a replica starts no election because it has no copy. In a cluster that is not
-/// managed, its data may also be too old, or the lost primary may have been needed for a majority.
+/// Returns whether a replica starts no election because it has no copy. Without management and an AOF,
+/// its data may also be too old, or the lost primary may have been needed for a majority.
 fn cannot_stand(cluster: &Cluster, host: HostId, slots: &SlotSet) -> bool {
     let keys = cluster.ledger.select(|it| slots.contains(it));
-    cluster.setup.management.is_none() || cluster.ledger.visible(host) & keys == 0
+    cluster.setup.management.is_none()
+        || !cluster.setup.has_aof()
+        || cluster.ledger.visible(host) & keys == 0
 }

@@ -295,6 +295,18 @@ fn old_primary_sets_aside_the_settled_writes_that_its_successor_lacks() {
 }
 
 #[test]
+fn old_primary_that_is_demoted_while_it_loads_sets_no_recent_writes_aside() {
+    let mut world = filled(1, AOF);
+    world.suspend_replication(D);
+    write(&mut world, A, 10..12);
+    world.kill_and_await_promotion(A, D);
+    world
+        .restart_slowly(A, core::time::Duration::from_millis(300))
+        .unwrap();
+    assert_ordinary_resync(&mut world, A, D);
+}
+
+#[test]
 fn restarted_replica_sets_aside_the_writes_that_the_winner_lacks() {
     let mut world = filled(2, AOF);
     world.suspend_replication(E);

@@ -1,6 +1,6 @@
 //! Tracks where this node's dataset comes from, for the comparison with a full resync's snapshot.
 
-use shoal_replication::History;
+use shoal_replication::{History, Primary};
 use shoal_slots::{Epoch, NodeId, ReplOffset};
 
 use super::ancestry::Ancestry;
@@ -60,6 +60,12 @@ impl Provenance {
 
     pub(crate) const fn latest(&self) -> Option<History> {
         self.ancestry.latest()
+    }
+
+    /// Returns whether this node has written the latest history itself, as a primary.
+    pub(crate) fn has_led(&self, primary: &Primary) -> bool {
+        self.latest()
+            .is_some_and(|it| primary.generated_at(it.replid).is_some())
     }
 
     pub(crate) const fn settled(&self) -> ReplOffset {

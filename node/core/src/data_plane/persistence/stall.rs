@@ -4,10 +4,11 @@
 //! it then falls silent on the cluster bus after a node timeout, and is failed over.
 
 use shoal_replication::{Primary, ReplicaInfo, ReplicaStage};
-use shoal_slots::{ClusterView, ReplOffset};
+use shoal_slots::ReplOffset;
 
 use crate::data_plane::base::{LogLevel, Outbox};
 use crate::disk::DiskTicket;
+use crate::management::NodeFacts;
 
 #[derive(Debug, Default)]
 pub(crate) struct Stall {
@@ -21,7 +22,7 @@ impl Stall {
     pub(crate) fn should_give_way(
         &mut self,
         primary: &Primary,
-        view: &ClusterView,
+        facts: &NodeFacts,
         outbox: &mut Outbox,
     ) -> bool {
         let ticket = outbox.disk_watch.oldest();
@@ -36,13 +37,18 @@ impl Stall {
             return false;
         };
         let is_successor = |replica: ReplicaInfo<'_>| {
-            let node = replica.node_id.and_then(|id| view.find(&id));
+            let node = replica.node_id.and_then(|id| facts.view.find(&id));
             node.is_some_and(|(_, it)| !it.suspected && !it.failing)
                 && replica.stage == ReplicaStage::Online
                 && !primary.declines_failover(replica.key)
                 && replica.fsynced >= Some(offset)
         };
-        let gives_way = primary.replicas().any(is_successor);
+        let other_voters = facts
+            .online_voters
+            .iter()
+            .filter(|it| **it != facts.view.me().id);
+        let gives_way = other_voters.count() * 2 > facts.voters().count()
+            && primary.replicas().any(is_successor);
         if gives_way && !core::mem::replace(&mut self.has_warned, true) {
             let text = "The disk has stalled. Unless it recovers, a replica will take over. Check the disk";
             outbox.log(LogLevel::Warning, text);

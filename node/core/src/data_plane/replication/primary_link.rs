@@ -61,6 +61,8 @@ pub(crate) struct PrimaryLink {
     /// The offset by which elections rank a former primary until it has synchronized. Its later writes
     /// may be abandoned ones, which must not outrank those of its successor.
     pub(crate) ranking_offset: Option<ReplOffset>,
+    /// Whether a managed node has loaded an AOF with a position, which is a copy even without keys.
+    pub(crate) has_loaded_copy: bool,
     login: Login,
     /// `masteruser` and `masterauth`, which `link` gets unless it is logged in as a node.
     credentials: Option<Credentials>,
@@ -97,6 +99,7 @@ impl PrimaryLink {
             host: host.to_owned(),
             port,
             ranking_offset: None,
+            has_loaded_copy: false,
             login: Login::None,
             credentials: config.credentials.clone(),
             link: Replica::new(config, history, now),

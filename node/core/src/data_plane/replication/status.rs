@@ -72,12 +72,7 @@ pub(crate) fn status(
             // A replica can restart from a file that it saved in its former shard.
             let history = upstream.history();
             let is_foreign = history.is_some_and(|it| primary.is_of_other_shard(it.replid));
-            // Files without keys are a copy too, if they have a position in another node's stream.
-            let is_copy = history.is_some_and(|it| {
-                Primary::history_start(it.replid).is_some()
-                    && primary.generated_at(it.replid).is_none()
-            });
-            upstream.status((keyspace.total_keys() > 0 || is_copy) && !is_foreign)
+            upstream.status((keyspace.total_keys() > 0 || upstream.has_loaded_copy) && !is_foreign)
         }
     };
     let is_online = |info: &ReplicaInfo<'_>| info.stage == ReplicaStage::Online;

@@ -139,9 +139,8 @@ fn former_primary(plane: &DataPlane) -> Option<NodeId> {
 fn seems_newer(plane: &DataPlane, offered: Option<History>) -> bool {
     let (own, replication) = (&plane.persistence.provenance, &plane.replication);
     let primary = replication.upstream.as_ref().and_then(|it| it.node());
-    let has_led = |it: History| replication.primary.generated_at(it.replid).is_some();
     primary != own.source
-        || own.latest().is_some_and(has_led)
+        || own.has_led(&replication.primary)
         || offered.is_none_or(|it| it.offset >= own.last_write())
 }
 

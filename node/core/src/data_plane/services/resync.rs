@@ -148,6 +148,7 @@ pub(crate) fn discard_dataset(plane: &mut DataPlane) {
     plane.replication.primary.abandon_history();
     if let Some(upstream) = &mut plane.replication.upstream {
         upstream.link.discard_history();
+        upstream.ranking_offset = None;
     }
     scheduler::stop_background_save(plane);
     let text = "MASTER <-> REPLICA sync: Flushing old data";

@@ -290,12 +290,14 @@ fn cron(plane: &mut DataPlane) {
         (plane.replication).report_refusal(&plane.env.settings, &mut plane.outbox);
         StatusReporter::of(plane).report_if_changed();
         guard::age_writes(plane);
-        let (primary, view) = (&plane.replication.primary, &plane.env.view);
-        let gives_way = plane.clients.management.is_some()
-            && plane
-                .persistence
-                .stall
-                .should_give_way(primary, view, &mut plane.outbox);
+        let (primary, stall) = (&plane.replication.primary, &mut plane.persistence.stall);
+        let facts = plane
+            .clients
+            .management
+            .as_ref()
+            .and_then(|it| it.facts.as_ref());
+        let gives_way =
+            facts.is_some_and(|it| stall.should_give_way(primary, it, &mut plane.outbox));
         if !gives_way {
             plane.outbox.send_to_control(ToControl::Heartbeat);
         }

@@ -192,6 +192,12 @@ fn restore_position(plane: &mut DataPlane, position: ReplPosition) {
             let (host, port, now) = (&upstream.host, upstream.port, plane.outbox.now);
             let mut fresh = PrimaryLink::new(host, port, config, Some(history), now);
             fresh.link.select_db(position.stream_db);
+            if plane.clients.management.is_some() && plane.replication.sync.is_none() {
+                let (own, primary) = (&plane.persistence.provenance, &plane.replication.primary);
+                fresh.ranking_offset = own.has_led(primary).then(|| own.settled());
+                fresh.has_loaded_copy =
+                    plane.env.config.append_only().enabled && !own.has_led(primary);
+            }
             if let Some(node) = upstream.node() {
                 fresh.set_node(node);
             }
@@ -219,6 +225,7 @@ fn restore_provenance(plane: &mut DataPlane, loader: Option<&RdbLoader>) {
     }
     // A replica with newer writes than the winner would normally have won the election itself.
     if source.is_some()
+        && !provenance.has_led(&plane.replication.primary)
         && plane
             .replication
             .sync

@@ -6,7 +6,7 @@ use shoal_simnet::HostId;
 
 use super::shard::{KEY_PREFIX, Performed, Shard};
 use crate::disk::{DiskFault, Loss};
-use crate::harness::cluster::{Cluster, TAGS};
+use crate::harness::cluster::{Cluster, TAGS, TIMEOUT};
 use crate::harness::run::Run;
 use crate::harness::target;
 use crate::harness::tool::open_session;
@@ -35,7 +35,9 @@ enum Defect {
 pub(super) fn leave_machine_broken(run: &mut Run, shard: &Shard) -> Performed {
     use Defect::*;
     let cluster = &mut run.cluster;
+    // With `min-sync-replicas 0`, the broken machine can become the only member of a sync set.
     let is_suitable = cluster.setup.has_aof()
+        && (!cluster.setup.is_synchronous() || cluster.setup.min_sync_replicas > 0)
         && target::copies(cluster, &run.operator) > 1
         && target::find_problem(cluster, &run.operator).is_none();
     if !is_suitable {
@@ -60,7 +62,13 @@ pub(super) fn leave_machine_broken(run: &mut Run, shard: &Shard) -> Performed {
     let is_late =
         defect == FailingDisk || defect == HungDisk && cluster.machine(host).faulted.is_some();
     defect.apply(cluster, host)?;
-    let mut stable_since = cluster.world.now();
+    run.advance_until(TIMEOUT, |Cluster { world, .. }| {
+        Some(format!(
+            "{} is loading",
+            world.running_hosts().find(|it| !world.has_loaded(*it))?
+        ))
+    })?;
+    let mut stable_since = run.cluster.world.now();
     let limit = OUTAGE_MAX[usize::from(is_late)];
     let deadline = stable_since + limit;
     while run.cluster.world.now() < stable_since + STABLE_TIME {

@@ -144,6 +144,12 @@ fn perform_harmless(run: &mut Run, drills: &[Drill], count: usize) -> Result<(),
     for (host, _) in Vec::from_iter(new.extract_if(.., has_migrated)) {
         cluster.tolerate(host, KnownFailure::MigratingReplicaSetsDataAside);
     }
+    if names == ["isolate_primary"]
+        && cluster.last_loss > began
+        && let Some((host, _)) = new.pop()
+    {
+        cluster.tolerate(host, KnownFailure::IsolatedPrimarySetsOldDataAside);
+    }
     // After a crash of all nodes, only the voters' sync set can prove that a copy is complete.
     let may_crash_all =
         names == ["restart_all"] || cluster.totals.get("defect: DeadAfterOutage") > 0;

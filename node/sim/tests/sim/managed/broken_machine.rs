@@ -77,6 +77,16 @@ fn disks_that_all_hang_cause_no_failover_and_stop_no_reads() {
 }
 
 #[test]
+fn primary_with_a_hung_disk_stays_if_the_majority_needs_its_vote() {
+    let (mut world, [primary, dead, _]) = recommended("");
+    world.kill(dead);
+    world.advance_ms(10_000);
+    world.suspend_disk(primary);
+    (0..100).for_each(|_| _ = increment(&mut world));
+    assert!(world.is_healthy(), "{}", world.log());
+}
+
+#[test]
 fn two_of_three_machines_serve_after_a_power_cut() {
     for (lines, writes) in [("", 0), ("", 3), (SYNCHRONOUS, 3)] {
         let (mut world, shard) = recommended(lines);
