@@ -9,6 +9,8 @@ use crate::host::HostId;
 pub(crate) struct Links {
     /// The `(from, to)` pairs between which traffic is blocked.
     blocked: BTreeSet<(HostId, HostId)>,
+    /// The listening ports whose connections carry no traffic.
+    pub(crate) blocked_ports: BTreeSet<(HostId, u16)>,
     /// The extra latency for each `(from, to)` pair.
     slow: BTreeMap<(HostId, HostId), Duration>,
 }
@@ -29,11 +31,12 @@ impl Links {
     pub(crate) fn recover(&mut self, host: HostId) {
         let elsewhere = |(from, to): &(HostId, HostId)| *from != host && *to != host;
         self.blocked.retain(elsewhere);
+        self.blocked_ports.retain(|it| it.0 != host);
         self.slow.retain(|link, _| elsewhere(link));
     }
 
     pub(crate) fn any_blocked(&self) -> bool {
-        !self.blocked.is_empty()
+        !self.blocked.is_empty() || !self.blocked_ports.is_empty()
     }
 
     pub(crate) fn is_blocked(&self, from: HostId, to: HostId) -> bool {

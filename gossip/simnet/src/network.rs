@@ -291,6 +291,12 @@ impl<P> Network<P> {
         self.links.cut(from, to);
     }
 
+    /// Blocks all current and future connections to `port` of `host`, as a firewall would. This ends
+    /// like a partition, with [`Self::heal`] or [`Self::recover`].
+    pub fn block_port(&mut self, host: HostId, port: u16) {
+        self.links.blocked_ports.insert((host, port));
+    }
+
     /// Adds the latency `by` to traffic from `from` to `to`.
     pub fn slow_down(&mut self, from: HostId, to: HostId, by: Duration) {
         self.links.slow_down(from, to, by);
@@ -369,7 +375,8 @@ impl<P> Network<P> {
 
     fn is_blocked(&self, conn: &Conn<P>, to: End) -> bool {
         let (from, to) = (conn.side(to.other()).host, conn.side(to).host);
-        self.links.is_blocked(from, to)
+        let port = (conn.side(End::Listener).host, conn.port);
+        self.links.is_blocked(from, to) || self.links.blocked_ports.contains(&port)
     }
 
     fn process(&mut self, at: Instant, conn: ConnId, step: Step<P>) -> Option<Arrival<P>> {
