@@ -33,6 +33,7 @@ use crate::open_slots::SetSlot;
 use crate::own_address::OwnAddress;
 use crate::peer::{Address, Peer};
 use crate::persist;
+use crate::quarantine;
 use crate::record_api::RecordSupport;
 use crate::redial::RedialQueue;
 use crate::roles::Roles;
@@ -110,6 +111,7 @@ impl Cluster {
 
     pub(crate) fn update_state(&mut self) {
         self.cx.out.take_state();
+        quarantine::lift_if_needed(&mut self.nodes, &self.slots, &mut self.cx);
         self.health.update(&self.nodes, &self.slots, &mut self.cx);
     }
 

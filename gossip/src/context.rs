@@ -17,6 +17,8 @@ pub(crate) struct Context {
     pub(crate) now: Now,
     pub(crate) rng: Pcg64Mcg,
     pub(crate) out: Outbox,
+    /// The peer that the driver has put into [quarantine](crate::quarantine).
+    pub(crate) quarantined: Option<NodeId>,
 }
 
 impl Context {
@@ -26,6 +28,7 @@ impl Context {
             now,
             rng,
             out: Outbox::default(),
+            quarantined: None,
         }
     }
 

@@ -16,6 +16,7 @@ use crate::node_status::Status;
 use crate::nodes::NodeTable;
 use crate::notice::Notice;
 use crate::peer::{Liveness, Peer};
+use crate::quarantine;
 use crate::rosters;
 use crate::slot_table::SlotTable;
 use crate::wire::{GossipEntry, NodeFlags};
@@ -248,10 +249,12 @@ pub(crate) fn handle_pong(
     id: &NodeId,
 ) -> Option<Duration> {
     nodes.set_pong(id, cx.now.instant);
+    let is_quarantined = quarantine::in_effect(nodes, slots, cx) == Some(*id);
     let peer = nodes.get_mut_transient(id)?;
     let ping_sent = peer.ping_sent.take();
     match peer.liveness {
         Liveness::Alive => {}
+        _ if is_quarantined => {}
         // As in Redis, a primary with slots keeps its FAIL flag for a while after it responds
         // again, so that a replica has time to complete the failover. In voter mode, a promotion is
         // quick, and the delay would only prolong the outage after a false alarm.

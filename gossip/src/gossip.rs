@@ -334,6 +334,14 @@ impl Gossip {
         }
     }
 
+    /// Flags `node` PFAIL although it answers pings, until this is called with another value. As usual,
+    /// the flag becomes FAIL if a majority of the voters report it.
+    ///
+    /// This has an effect only in voter mode, and only while the other voters form a majority.
+    pub const fn set_quarantined(&mut self, node: Option<NodeId>) {
+        self.cluster.cx.quarantined = node;
+    }
+
     /// Forces this node's cluster state to `fail` while `down` is set, for example because the node
     /// has lost the keys of its slots. Cluster bus traffic continues.
     pub fn set_forced_down(&mut self, down: bool) {
@@ -778,6 +786,7 @@ impl Gossip {
             }
             tick::set_timer(&mut self.cluster, id);
         }
+        self.suspect_quarantined();
         // Send new PFAIL reports now. Also repeat all reports periodically, because earlier ones
         // may have been lost.
         if self.cluster.detector.has_unreported() || self.ticker.every(usual.div_ceil(2)) {
@@ -806,6 +815,16 @@ impl Gossip {
         }
         if self.cluster.health.is_failing() {
             self.cluster.cx.out.state();
+        }
+    }
+
+    fn suspect_quarantined(&mut self) {
+        let Cluster {
+            cx, nodes, slots, ..
+        } = &self.cluster;
+        let peer = crate::quarantine::in_effect(nodes, slots, cx).and_then(|id| nodes.get(&id));
+        if let Some(id) = peer.filter(|it| it.is_alive()).map(|it| it.id) {
+            self.suspect(&id);
         }
     }
 

@@ -42,6 +42,7 @@ mod ownership;
 mod peer;
 mod persist;
 mod prefetch;
+mod quarantine;
 pub mod raw_text;
 mod recognition;
 mod record_api;

@@ -280,6 +280,11 @@ impl Coordinator {
         self.refuses_failover = refuses;
     }
 
+    /// Treats a member that cannot serve as failing: [`Gossip::set_quarantined`].
+    pub const fn set_quarantined(&mut self, node: Option<NodeId>) {
+        self.gossip.set_quarantined(node);
+    }
+
     /// Takes a configEpoch above an unseen slot claim: [`Gossip::outbid_unseen_claim`].
     pub fn outbid_unseen_claim(&mut self, now: Now) -> Option<Epoch> {
         self.now = now;
