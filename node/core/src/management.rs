@@ -48,6 +48,8 @@ pub enum FromManager {
     /// Makes the node reply `LOADING` with this reason to all clients but other nodes, or ends that
     /// for `None`. Either change closes those clients. A managed node starts out refusing them.
     Refuse(Option<String>),
+    /// Makes the node report this member as failing although it answers pings, or ends that.
+    Quarantine(Option<NodeId>),
 }
 
 /// What a node knows about its cluster. The registers have reached nodes.conf.

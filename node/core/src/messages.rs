@@ -332,6 +332,8 @@ pub enum ToControl {
     Register(RegisterWrite),
     /// The manager's lines of `CLUSTER INFO`.
     ManagerInfo(String),
+    /// The manager's [`Quarantine`](crate::management::FromManager::Quarantine).
+    Quarantine(Option<NodeId>),
     /// A client of a managed node has sent a topology command without a token of the lock.
     ManualChange,
     /// Whether this replica's data may differ from its primary's. While it may, a manual failover

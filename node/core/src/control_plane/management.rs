@@ -1,5 +1,6 @@
 //! The control plane's part of `cluster-managed`: it reports facts, and writes registers.
 
+use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -7,12 +8,15 @@ use shoal_config::info_fields::CLUSTER_MANUAL_CHANGES;
 use shoal_coordinator::RequestId;
 use shoal_coordinator::shoal_record::{Outcome, Phase, Record};
 use shoal_gossip::wire::ClusterTag;
-use shoal_slots::{ClusterView, NodeId};
+use shoal_slots::{ClusterView, Instant, NodeId};
 
 use super::ControlPlane;
 use super::admin::voter_health;
 use crate::management::{NodeFacts, RegisterWrite, ToManager};
 use crate::messages::ToData;
+
+/// A time within which the data plane sends a heartbeat, even with `hz 1`.
+const HEARTBEAT_INTERVAL_MAX: Duration = Duration::from_millis(1500);
 
 /// The state that exists only on a managed node.
 #[derive(Debug, Default)]
@@ -23,6 +27,10 @@ pub(super) struct Management {
     pub(super) info: String,
     /// The number of topology commands without a token of the lock.
     pub(super) manual_changes: u64,
+    /// The last heartbeat of the data plane.
+    pub(super) heartbeat: Option<Instant>,
+    /// The last `heartbeat` that has become overdue.
+    overdue_heartbeat: Option<Instant>,
     reported: Option<Arc<NodeFacts>>,
     /// The manager's ID of each pending write. The coordinator bounds their number.
     writes: BTreeMap<RequestId, u64>,
@@ -89,6 +97,22 @@ impl ControlPlane {
                 .compare_and_set(self.now, name, version, None);
         }
         Err("TRYAGAIN Removing the state of cluster-managed from the cluster record")
+    }
+
+    /// Saves nodes.conf when a primary falls silent. If a hung disk is the cause, the node is then
+    /// suspended by the time that it is replaced, and so serves no stale reads.
+    pub(super) fn test_disk_if_silent(&mut self) {
+        let gossip = self.coordinator.gossip();
+        let timeout = gossip.config().node_timeout.max(HEARTBEAT_INTERVAL_MAX);
+        let is_overdue = |at| self.now.instant.since(at) > timeout;
+        if let Some(management) = &mut self.management
+            && management.heartbeat.is_some_and(is_overdue)
+            && management.overdue_heartbeat != management.heartbeat
+            && gossip.myself().is_primary()
+        {
+            management.overdue_heartbeat = management.heartbeat;
+            self.barrier.request_save(true);
+        }
     }
 
     /// Sends the facts to the manager, if they have changed.

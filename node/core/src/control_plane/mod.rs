@@ -341,6 +341,7 @@ impl ControlPlane {
                     management.info = text;
                 }
             }
+            ToControl::Quarantine(node) => self.coordinator.set_quarantined(node),
             ToControl::ManualChange => {
                 if let Some(management) = &mut self.management {
                     management.manual_changes += 1;
@@ -371,6 +372,9 @@ impl ControlPlane {
         // `at` is the time of the heartbeat, not the current time, so do not store it in
         // `self.now`.
         self.report(Input::DataTurned(at));
+        if let Some(management) = &mut self.management {
+            management.heartbeat = Some(at);
+        }
     }
 
     /// Handles the result of a [`ControlEvent::LookUp`]: the addresses, or an error message.
@@ -396,6 +400,7 @@ impl ControlPlane {
     pub fn handle_timeout(&mut self, now: Now) {
         self.now = now;
         self.report(Input::Timeout);
+        self.test_disk_if_silent();
         if self
             .save_retry
             .handle_timeout(now.instant, &mut self.barrier)

@@ -40,9 +40,14 @@ impl DiskWatch {
     /// Returns whether an operation has taken more than twice as long as any recent one. A disk that
     /// is always slow is therefore not stalled.
     pub(crate) fn is_stalled(&self, now: Instant) -> bool {
+        self.is_stalled_for(Duration::ZERO, now)
+    }
+
+    /// Returns whether [`Self::is_stalled`] has held for `time`.
+    pub(crate) fn is_stalled_for(&self, time: Duration, now: Instant) -> bool {
         let oldest = self.pending.front();
         oldest.is_some_and(|(_, began)| {
-            now.since(*began) > (self.usual(*began) * 2).clamp(STALL_MIN, MEMORY)
+            now.since(*began) > (self.usual(*began) * 2).clamp(STALL_MIN, MEMORY) + time
         })
     }
 

@@ -212,6 +212,12 @@ fn note_limits(plane: &mut DataPlane) {
         .upstream
         .as_ref()
         .and_then(|it| it.failure.as_ref());
+    let (timeout, watch) = (
+        plane.env.config.cluster_node_timeout(),
+        &plane.outbox.disk_watch,
+    );
+    let is_hung_replica =
+        plane.is_replica() && watch.is_stalled_for(timeout, plane.outbox.now.instant);
     let cannot_resync = failure.is_some_and(|it| it.contains(UNWRITABLE_SNAPSHOT));
     for (limit, acts) in [
         (
@@ -222,7 +228,7 @@ fn note_limits(plane: &mut DataPlane) {
         (Limit::SnapshotBuffer, plane.pause.for_snapshot()),
         (
             Limit::Disk,
-            cannot_resync || StateChecks::of(plane).disk_error().is_some(),
+            cannot_resync || is_hung_replica || StateChecks::of(plane).disk_error().is_some(),
         ),
         (Limit::Maxclients, is_full),
     ] {
