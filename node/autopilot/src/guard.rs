@@ -178,11 +178,12 @@ impl<'a> Guard<'a> {
     fn promote(&self, node: &Member) -> Verdict {
         let primary = node.primary.ok_or("A primary cannot be promoted")?;
         check_memory(node, self.member(primary)?)?;
-        require!(node.is_copy(), "Waiting for {node} to synchronize");
+
         require!(
             !node.memory.is_disk_failing(),
             "{node} cannot write to its disk"
         );
+        require!(node.is_copy(), "Waiting for {node} to synchronize");
         require!(
             node.has_settings,
             "Waiting for {node} to apply the shared settings"

@@ -279,13 +279,16 @@ impl Member {
         self.memory.can_replace(&primary.memory)
     }
 
+    /// Returns `true` if the node, once it is synchronized, could take the place of its primary.
+    pub(crate) const fn is_fit_replica(&self) -> bool {
+        self.is_sync_eligible && !self.is_too_small && !self.memory.is_disk_failing()
+    }
+
     /// Returns `true` if the node has the current data of its shard, and can serve it.
     pub(crate) fn is_copy(&self) -> bool {
         match self.primary {
             None => self.serves(),
-            Some(_) => {
-                self.is_up() && self.is_synced && self.is_sync_eligible && !self.is_too_small
-            }
+            Some(_) => self.is_up() && self.is_synced && self.is_fit_replica(),
         }
     }
 }

@@ -71,7 +71,7 @@ impl<'a> Shard<'a> {
 
     /// Returns the members that count toward the target, even if they are still synchronizing.
     pub(crate) fn staying(&self) -> impl Iterator<Item = &'a Member> + Clone {
-        let counts = |it: &&Member| it.is_sync_eligible && !it.is_too_small || it.slots > 0;
+        let counts = |it: &&Member| it.is_fit_replica() || it.slots > 0;
         (self.members().filter(counts)).filter(|it| it.is_up() && !it.is_draining)
     }
 

@@ -19,7 +19,10 @@ pub(super) fn refill(planner: &mut Planner<'_>) -> Option<Goal> {
         }
     }
     let is_usable = |it: &&Member| {
-        let is_fit = it.has_settings && it.is_sync_eligible && !it.is_migrating;
+        let is_fit = it.has_settings
+            && it.is_sync_eligible
+            && !it.memory.is_disk_failing()
+            && !it.is_migrating;
         is_fit && it.is_up() && !it.is_draining && planner.can_place(it)
     };
     let singles = roles.groups.iter().filter(|it| it.is_single());

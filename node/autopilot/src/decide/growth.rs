@@ -16,7 +16,7 @@ use crate::roles::Shard;
 pub(super) fn place(planner: &mut Planner<'_>) -> Option<Goal> {
     let (copies, roles) = (planner.copies, &planner.roles);
     let room = planner.policy.room(roles.shards.len());
-    let is_usable = |it: &Member| it.is_sync_eligible && planner.can_place(it);
+    let is_usable = |it: &Member| it.is_fit_replica() && planner.can_place(it);
     let (mut groups, mut rest): (Vec<_>, Vec<_>) =
         (roles.groups.iter().cloned()).partition(|it| is_usable(it.primary));
     let unused = groups.iter().map(|it| it.staying().count()).sum::<usize>();
@@ -36,7 +36,7 @@ pub(super) fn place(planner: &mut Planner<'_>) -> Option<Goal> {
         };
         let (fit, unfit): (Vec<&Member>, Vec<_>) = (group.replicas.iter().copied())
             .filter(|it| it.is_up() && !it.is_draining)
-            .partition(|it| it.is_sync_eligible);
+            .partition(|it| it.is_fit_replica());
         misplaced.extend(fit.into_iter().skip(kept).chain(unfit));
     }
     let changes = misplaced.iter().map(|it| Change::Detach(it.id)).collect();

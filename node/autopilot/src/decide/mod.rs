@@ -52,7 +52,14 @@ pub fn decide(layout: &Layout, policy: &Policy, timers: &Timers) -> Decision {
     if let Err(reason) = guard::check_quorum(layout) {
         return Decision::Wait(reason);
     }
+    let mut planner = Planner::new(layout, policy, timers);
     if let Some(member) = timers.manual_change(policy) {
+        // The pause must not prolong an outage.
+        if layout.disagreement.is_none()
+            && let Some(goal) = faults::hand_over(&mut planner)
+        {
+            return Decision::Goal(goal);
+        }
         return Decision::Wait(format!(
             "Paused for one grace period, because of a manual change of the topology on {member}"
         ));
@@ -60,7 +67,6 @@ pub fn decide(layout: &Layout, policy: &Policy, timers: &Timers) -> Decision {
     if let Some(reason) = &layout.disagreement {
         return Decision::Wait(reason.clone());
     }
-    let mut planner = Planner::new(layout, policy, timers);
     if let Err(reason) = guard::check_outage(layout).and_then(|()| guard::check_coverage(layout)) {
         planner.wait(reason);
     }
