@@ -28,7 +28,7 @@ use crate::driver::{Driver, Plane, Shared};
 use crate::local::Connector;
 use crate::server_thread::ServerThread;
 use crate::socket::{self, Purpose};
-use crate::tls::{self, Tls};
+use crate::tls::Tls;
 use crate::working_dir::resolve;
 use crate::{StartError, StartErrorKind, log};
 
@@ -157,9 +157,13 @@ async fn run_link(
     // The manager handles all causes of a disconnection in the same way.
     if let Some(peer) = peer {
         let (host, tls) = (peer.ip().to_string(), &driver.io.tls);
-        if let Ok(stream) = tls.dial(&host, peer.port(), Purpose::Cluster).await {
-            socket::tune(tls::tcp(&stream), None);
-            let _ = transfer(stream, writes, &report).await;
+        if let Ok(stream) = tls.connect(&host, peer.port()).await {
+            socket::tune(&stream, None);
+            // A slow handshake shows a busy peer, and must not look like a blocked port.
+            report(LinkInput::Connected);
+            if let Ok(stream) = tls.secure(stream, &host, Purpose::Cluster).await {
+                let _ = transfer(stream, writes, &report).await;
+            }
         }
     } else {
         let admit = |plane: &mut shoal_core::DataPlane, now, _| {
@@ -168,20 +172,21 @@ async fn run_link(
                 .ok_or(Rejected { reply: Vec::new() })
         };
         if let Ok(stream) = driver.io.connector.open(PeerInfo::default(), admit).await {
+            report(LinkInput::Connected);
             let _ = transfer(stream, writes, &report).await;
         }
     }
     report(LinkInput::Closed);
 }
 
-/// Reports the connection and its input, and writes its output, until it ends.
+/// Reports the input of a connection, and writes its output, until it ends.
 async fn transfer(
     stream: impl AsyncRead + AsyncWrite,
     mut writes: mpsc::UnboundedReceiver<Bytes>,
     report: &impl Fn(LinkInput<'_>),
 ) -> io::Result<()> {
     let (mut reader, mut writer) = tokio::io::split(stream);
-    report(LinkInput::Connected);
+
     let read = async {
         let mut buffer = vec![0; READ_LEN];
         while let len @ 1.. = reader.read(&mut buffer).await? {

@@ -45,9 +45,23 @@ impl Tls {
         Ok(stream)
     }
 
-    pub(crate) async fn dial(&self, host: &str, port: u16, _: Purpose) -> io::Result<Stream> {
+    pub(crate) async fn dial(&self, host: &str, port: u16, purpose: Purpose) -> io::Result<Stream> {
+        self.secure(self.connect(host, port).await?, host, purpose)
+            .await
+    }
+
+    pub(crate) async fn connect(&self, host: &str, port: u16) -> io::Result<TcpStream> {
         let source = *context::lock(&self.source);
         socket::connect(host, port, source).await
+    }
+
+    pub(crate) async fn secure(
+        &self,
+        stream: TcpStream,
+        _: &str,
+        _: Purpose,
+    ) -> io::Result<Stream> {
+        Ok(stream)
     }
 }
 

@@ -11,6 +11,7 @@ use super::drain;
 use super::facts::{self, AddressBook};
 use super::report::{Report, log_interruption};
 use crate::context::Context;
+use crate::links::CallError;
 use crate::runner::{Runner, own_address};
 use crate::service::Input;
 
@@ -90,6 +91,8 @@ impl Leader {
         addresses: &AddressBook,
         report: &mut Report,
     ) {
+        let ignored = ignore_failed(cx, input);
+        let input = ignored.as_ref().unwrap_or(input);
         match &mut self.task {
             Task::Rest(_) => {}
             Task::Survey(runner) => runner.handle(input),
@@ -101,7 +104,8 @@ impl Leader {
         while self.advance(cx, addresses, report).is_some() {}
     }
 
-    fn note_change(&mut self, cx: &mut Context, report: &mut Report) {
+    /// Schedules a survey, because the cluster has changed.
+    pub(super) fn note_change(&mut self, cx: &mut Context, report: &mut Report) {
         let first = self.changed.map_or(cx.now, |it| it.0);
         (self.changed, self.active_at) = (Some((first, cx.now)), cx.now);
         let nodes = cx.facts.view.nodes().iter();
@@ -279,4 +283,15 @@ impl Leader {
             None => cx.now + pause.max(interval),
         });
     }
+}
+
+/// Replaces the reply of a member that is flagged FAIL with an error. A member that is quarantined, or
+/// cut off from the cluster bus, is then down like any other.
+fn ignore_failed(cx: &Context, input: &Input) -> Option<Input> {
+    let Input::Response(id, Ok(replies)) = input else {
+        return None;
+    };
+    let (_, node) = cx.facts.view.find(&replies.node?)?;
+    let error = || CallError::Unreachable("the node is flagged FAIL".into());
+    node.failing.then(|| Input::Response(*id, Err(error())))
 }

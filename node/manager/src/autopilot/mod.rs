@@ -7,6 +7,8 @@ mod leader;
 mod report;
 mod status;
 mod succession;
+mod symptoms;
+mod watch;
 
 use shoal_config::info_fields::CLUSTER_AUTOPILOT_DRAINING;
 use shoal_config::options;
@@ -21,6 +23,7 @@ use leader::Leader;
 use report::{Report, State};
 use status::Status;
 use succession::Succession;
+use watch::Watch;
 
 #[derive(Default)]
 pub(crate) struct Autopilot {
@@ -31,6 +34,7 @@ pub(crate) struct Autopilot {
     drains: DrainList,
     status: Status,
     succession: Succession,
+    watch: Watch,
 }
 
 impl Service for Autopilot {
@@ -43,7 +47,11 @@ impl Service for Autopilot {
             }
             _ => {}
         }
+        self.watch.handle(cx, input);
         if let Some(leader) = &mut self.leader {
+            if self.watch.take_disk_news() {
+                leader.note_change(cx, &mut self.report);
+            }
             leader.handle(cx, input, &self.addresses, &mut self.report);
             self.drains.remove(cx, leader.take_drained());
         }
@@ -60,7 +68,10 @@ impl Service for Autopilot {
 
     fn timeout(&self) -> Option<Instant> {
         let leader = self.leader.as_ref().and_then(Leader::timeout);
-        leader.into_iter().chain(self.succession.timeout()).min()
+        [leader, self.succession.timeout(), self.watch.timeout()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     fn info(&self, cx: &Context, fields: &mut Vec<(&'static str, String)>) {
@@ -98,7 +109,7 @@ impl Autopilot {
 
     fn execute(&mut self, cx: &mut Context, command: &ManagerCommand) {
         if command.name == "cluster|manager" {
-            return succession::answer(cx, command, &self.addresses);
+            return succession::answer(cx, command, &self.addresses, &self.watch);
         }
         let name = command.args.first().map(|it| it.to_ascii_uppercase());
         match (name.as_deref(), command.args.len()) {

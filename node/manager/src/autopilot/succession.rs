@@ -13,14 +13,17 @@ use shoal_resp::Frame;
 use shoal_slots::{Instant, NodeId, Role};
 
 use super::facts::{self, AddressBook};
+use super::watch::Watch;
 use crate::context::Context;
 use crate::links::{Call, Channel, Response};
 use crate::output::Id;
 use crate::service::Input;
 
 /// `CLUSTER MANAGER PREDECESSOR id` returns another member with the name of the node `id`: nothing,
-/// or its ID and 1 if it has failed.
+/// or its ID and 1 if it has failed. With the further argument [`OR_SILENT`], a single 1 takes the place
+/// of nothing while any member has not replied since `id` has joined.
 pub(super) const ASK: &[u8] = b"PREDECESSOR";
+const OR_SILENT: &[u8] = b"OR-SILENT";
 const PURPOSE: &str = "autopilot succession";
 const INTERVAL: Duration = Duration::from_millis(500);
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -32,7 +35,7 @@ const VOTE_TIMEOUTS: u32 = 6;
 const PLACEMENT_TIME: Duration = Duration::from_secs(120);
 const UNCHECKED: &str = "Checking whether this new node replaces a failed member";
 const NEEDED: &str =
-    "This new node waits for all voters to reply, or to take the place of a failed one";
+    "This new node waits for all members to reply, or to take the place of a failed one";
 
 #[derive(Default)]
 pub(super) struct Succession {
@@ -119,7 +122,8 @@ impl Check {
             .find(|id| self.awaits(cx, **id))
             .or(voters.next());
         let voter = voter.copied().or(facts::leader(&cx.facts));
-        let call = Call::new(REPLY_TIMEOUT).with(&[b"CLUSTER", b"MANAGER", ASK, me.as_bytes()]);
+        let call =
+            Call::new(REPLY_TIMEOUT).with(&[b"CLUSTER", b"MANAGER", ASK, me.as_bytes(), OR_SILENT]);
         let purpose = PURPOSE;
         self.call = match voter.and_then(|id| cx.target_of(id)) {
             Some(target) => Ok(cx.call(Channel { purpose, target }, call)),
@@ -135,7 +139,7 @@ impl Check {
         let replies = replies.filter(|it| it.node != Some(cx.my_id()));
         let patience = cx.config.cluster_node_timeout() * NODE_TIMEOUTS;
         match replies.and_then(|it| it.frames.first()?.as_items()) {
-            Some([]) => {
+            Some(silent @ ([] | [_])) => {
                 self.predecessor = None;
                 if replies
                     .and_then(|it| it.node)
@@ -143,7 +147,7 @@ impl Check {
                 {
                     self.call = Err(cx.now);
                 }
-                return self.is_needed(cx).then_some(self);
+                return self.is_needed(cx, !silent.is_empty()).then_some(self);
             }
             Some([_, Frame::Integer(0)]) if cx.now.since(self.began) >= patience => return None,
             Some([id, _]) => {
@@ -162,22 +166,29 @@ impl Check {
             && cx.now.since(self.began) < cx.config.cluster_node_timeout() * VOTE_TIMEOUTS
     }
 
-    /// Returns whether this node may yet take the vote of a failed member with another name, or has
-    /// taken it and is in no shard yet.
-    fn is_needed(&self, cx: &Context) -> bool {
+    /// Returns whether this node may yet take the vote of a failed member with another name, or its
+    /// place in a shard.
+    fn is_needed(&self, cx: &Context, is_member_silent: bool) -> bool {
         let view = &cx.facts.view;
         let is_unplaced = view.my_role() == Role::Primary
             && view.my_slots().is_empty()
             && cx.now.since(self.began) < PLACEMENT_TIME
             && !cx.config.read(options::CLUSTER_ARBITER);
-        cx.facts
-            .voters()
-            .any(|id| self.awaits(cx, id) || id == cx.my_id() && is_unplaced)
+        is_member_silent && is_unplaced
+            || cx
+                .facts
+                .voters()
+                .any(|id| self.awaits(cx, id) || id == cx.my_id() && is_unplaced)
     }
 }
 
 /// Executes [`ASK`].
-pub(super) fn answer(cx: &mut Context, command: &ManagerCommand, addresses: &AddressBook) {
+pub(super) fn answer(
+    cx: &mut Context,
+    command: &ManagerCommand,
+    addresses: &AddressBook,
+    watch: &Watch,
+) {
     let id = command.args.get(1).and_then(|it| NodeId::parse(it).ok());
     let is_voter = cx.facts.voters().any(|id| id == cx.my_id());
     let asker = id.and_then(|id| cx.facts.view.find(&id));
@@ -194,11 +205,18 @@ pub(super) fn answer(cx: &mut Context, command: &ManagerCommand, addresses: &Add
         (_, [old]) => Some((old.id, false)),
         _ => None,
     };
-    cx.reply(command, |out| {
-        out.array(if found.is_some() { 2 } else { 0 });
-        if let Some((id, has_failed)) = found {
+    let is_silent = command.args.get(2).is_some_and(|it| it == OR_SILENT)
+        && watch.misses_member_since(asker.id);
+    cx.reply(command, |out| match found {
+        Some((id, has_failed)) => {
+            out.array(2);
             out.bulk(id.as_bytes());
             out.integer(has_failed.into());
         }
+        None if is_silent => {
+            out.array(1);
+            out.integer(1);
+        }
+        None => out.array(0),
     });
 }

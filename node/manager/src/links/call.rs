@@ -57,6 +57,9 @@ pub(crate) struct Replies {
 /// The reason why a [`Call`] has no replies.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 pub(crate) enum CallError {
+    /// The connection could not be opened.
+    #[error("{0}")]
+    NotConnected(String),
     /// The connection has failed. The commands may have run.
     #[error("{0}")]
     Unreachable(String),

@@ -91,6 +91,14 @@ impl Link {
         self.calls.iter().map(|it| it.deadline).min().or(idle)
     }
 
+    /// Returns the error of the calls if the connection ends now.
+    pub(super) fn failure(&self, reason: &str) -> CallError {
+        match self.state {
+            State::Connecting => CallError::NotConnected(reason.into()),
+            _ => CallError::Unreachable(reason.into()),
+        }
+    }
+
     pub(super) fn into_calls(self) -> impl Iterator<Item = Id> {
         self.calls.into_iter().map(|it| it.id)
     }
@@ -110,9 +118,9 @@ impl Link {
             (LinkInput::Connected, Target::Peer(peer)) => self.log_in(config, peer.ip(), outbox),
             (LinkInput::Written(_), _) => {}
             (LinkInput::Closed, _) => {
-                return Err(CallError::Unreachable(match self.state {
-                    State::Connecting => "cannot connect".into(),
-                    _ => "the connection was closed".into(),
+                return Err(self.failure(match self.state {
+                    State::Connecting => "cannot connect",
+                    _ => "the connection was closed",
                 }));
             }
             (LinkInput::Bytes(bytes), _) => match &mut self.state {

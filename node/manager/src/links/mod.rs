@@ -131,7 +131,7 @@ impl Links {
         let due = due.map(|(_, id)| (*id, self.links[id].channel));
         for (id, channel) in Vec::from_iter(due) {
             inputs.push_back(Input::Disconnected(channel));
-            let error = CallError::Unreachable("no reply".into());
+            let error = self.links[&id].failure("no reply");
             self.close(id, &error, outbox, inputs);
         }
     }

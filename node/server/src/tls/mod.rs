@@ -112,8 +112,24 @@ impl Tls {
 
     /// Connects to another node, with TLS if it is enabled for `purpose`.
     pub(crate) async fn dial(&self, host: &str, port: u16, purpose: Purpose) -> io::Result<Stream> {
+        self.secure(self.connect(host, port).await?, host, purpose)
+            .await
+    }
+
+    /// Opens the TCP connection, which is the first half of [`Self::dial`].
+    pub(crate) async fn connect(&self, host: &str, port: u16) -> io::Result<TcpStream> {
+        let source = self.state().source;
+        socket::connect(host, port, source).await
+    }
+
+    /// Performs any TLS handshake, which is the second half of [`Self::dial`].
+    pub(crate) async fn secure(
+        &self,
+        stream: TcpStream,
+        host: &str,
+        purpose: Purpose,
+    ) -> io::Result<Stream> {
         let state = self.state();
-        let stream = socket::connect(host, port, state.source).await?;
         let wanted = match purpose {
             Purpose::Replication => state.replication,
             Purpose::Cluster => state.cluster,

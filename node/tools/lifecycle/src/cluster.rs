@@ -345,6 +345,13 @@ impl Cluster {
     pub fn disagreement(&self) -> Option<String> {
         self.unsettled(false).or_else(|| {
             let root = self.node(self.root)?;
+            let flags_root = |it: &&Node| it.status.view.get(&root.id).is_some_and(|it| it.is_down);
+            if self.voters().filter(flags_root).count() * 2 > self.voters().count() {
+                return Some(format!(
+                    "Most voters report that {} has failed",
+                    root.name()
+                ));
+            }
             let is_flagged = |it: &&Node| root.status.view.get(&it.id).is_some_and(|it| it.is_down);
             let (root, node) = (root.name(), self.up().find(is_flagged)?.name());
             Some(format!(

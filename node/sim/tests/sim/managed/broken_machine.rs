@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use shoal_sim::{HostId, Loss, World};
+use shoal_sim::{DiskFault, HostId, Loss, World};
 
 use super::autopilot::{
     await_detail, await_idle, await_target, id, is_listed, kill, pass, piloted, shards, share,
@@ -19,7 +19,9 @@ const OUTAGE_MAX: Duration = Duration::from_secs(15);
 
 /// Returns a cluster with three stopped spare machines, and its nodes, the primary first.
 fn recommended(lines: &str) -> (World, [HostId; 3]) {
-    let mut world = founded(1, 6, 3, &format!("{RECOMMENDED}{lines}"));
+    // The first line restores a default that other simulated nodes change.
+    let conf = format!("cluster-allow-reads-when-down no\n{RECOMMENDED}{lines}");
+    let mut world = founded(1, 6, 3, &conf);
     await_idle(&mut world);
     pass(&mut world, Duration::from_secs(2));
     let shard = shards(&world).remove(0).try_into().unwrap();
@@ -60,7 +62,125 @@ fn primary_with_a_hung_disk_is_replaced() {
         let last = (0..20).filter_map(|_| increment(&mut world)).max().unwrap();
         world.suspend_disk(primary);
         assert_taken_over(&mut world, primary, last);
+        world.advance_ms(500);
+        let client = world.connect(primary).unwrap();
+        world.send(client, b"GET n\r\n");
+        assert!(!world.read(client).starts_with('$'), "a stale read");
     }
+}
+
+#[test]
+fn primary_with_a_blocked_client_port_is_replaced() {
+    for lines in ["", SYNCHRONOUS] {
+        let (mut world, [primary, ..]) = recommended(lines);
+        let last = increment(&mut world).unwrap();
+        world.network_mut().block_port(primary, 7000);
+        world.wait_for(14_000, |it| it.owner_of(b"n") != Some(primary));
+        assert_taken_over(&mut world, primary, last);
+    }
+}
+
+#[test]
+fn client_ports_that_are_all_blocked_cause_no_failover() {
+    let (mut world, shard) = recommended("");
+    shard
+        .iter()
+        .for_each(|it| world.network_mut().block_port(*it, 7000));
+    world.advance_ms(30_000);
+    assert!(
+        !world.log().to_string().contains("quarantined"),
+        "{}",
+        world.log()
+    );
+}
+
+#[test]
+fn primary_in_a_crash_loop_is_replaced_and_later_trusted_again() {
+    for lines in ["", SYNCHRONOUS] {
+        let (mut world, [primary, other, _]) = recommended(lines);
+        let last = increment(&mut world).unwrap();
+        for _ in 0..10 {
+            world.reboot(primary);
+            world.advance_ms(1100);
+        }
+        assert_taken_over(&mut world, primary, last);
+        assert!(flags_a_member(&world, other));
+        world.wait_for(15_000, |it| !flags_a_member(it, other));
+    }
+}
+
+#[test]
+fn primary_in_a_crash_loop_does_not_give_way_to_an_outdated_replica() {
+    let (mut world, [primary, one, other]) = recommended("");
+    for replica in [one, other] {
+        world.suspend_replication(replica);
+    }
+    let last = (0..75).filter_map(|_| increment(&mut world)).max();
+    for _ in 0..5 {
+        world.reboot(primary);
+        world.advance_ms(3000);
+    }
+    world.advance_ms(6000);
+    assert!(increment(&mut world) > last, "{}", world.log());
+}
+
+fn flags_a_member(world: &World, host: HostId) -> bool {
+    world
+        .gossip(host)
+        .unwrap()
+        .suspected_or_failed()
+        .next()
+        .is_some()
+}
+
+#[test]
+fn quarantined_voter_counts_as_soon_as_the_majority_needs_it() {
+    let (mut world, [primary, blocked, dead]) = recommended("");
+    world.network_mut().block_port(blocked, 7000);
+    world.wait_for(15_000, |it| flags_a_member(it, primary));
+    world.kill(dead);
+    assert!(
+        (0..60).all(|_| increment(&mut world).is_some()),
+        "{}",
+        world.log()
+    );
+}
+
+#[test]
+fn primary_with_a_full_disk_is_replaced_even_after_a_manual_change() {
+    let (mut world, [_, primary, _]) = recommended("");
+    assert_eq!(text(&mut world, primary, &["CLUSTER", "FAILOVER"]), "OK");
+    await_detail(&mut world, "Paused", |it| it.is_primary(primary));
+    world.set_disk_fault(primary, Some(DiskFault::Full { room: 0 }));
+    assert_taken_over(&mut world, primary, 0);
+}
+
+#[test]
+fn spare_joins_a_shard_whose_replica_has_a_hung_disk() {
+    let (mut world, [primary, hung, _]) = recommended("cluster-autopilot-replicas 2\n");
+    start(&mut world, [3]);
+    world.advance_ms(5000);
+    assert!(world.is_primary(HostId(3)));
+    world.suspend_disk(hung);
+    increment(&mut world).unwrap();
+    world.wait_for(40_000, |it| {
+        keys(it, HostId(3)) == 1 && it.is_primary(primary)
+    });
+}
+
+#[test]
+fn replacement_of_a_member_without_a_vote_is_not_ready_while_it_is_empty() {
+    let (mut world, _) = recommended("");
+    share(&mut world, "cluster-autopilot-replicas", "3");
+    start(&mut world, [3]);
+    await_detail(&mut world, "at its target", |it| sizes(it) == [4]);
+    kill(&mut world, HostId(3));
+    start(&mut world, [4]);
+    wait_for(&mut world, "readiness", |world| {
+        field(world, HostId(4), "cluster_membership").is_some_and(|it| it == "member")
+            && field(world, HostId(4), "cluster_awaits_autopilot").is_none()
+    });
+    assert!(!world.is_primary(HostId(4)), "{}", world.log());
 }
 
 #[test]

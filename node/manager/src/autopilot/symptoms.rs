@@ -1,0 +1,116 @@
+//! Decides from the health checks of one member whether it is broken.
+
+use core::time::Duration;
+
+use shoal_slots::Instant;
+
+/// The number of failed connections in a row that show a blocked port. The cluster bus flags a node
+/// that has stopped before that many checks have passed.
+const FAILURES_MAX: u32 = 4;
+/// The number of restarts in a row that show a crash loop.
+const RESTARTS_MAX: u32 = 3;
+/// The number of node timeouts after which a restart no longer continues a row.
+const STABLE_TIMEOUTS: u32 = 12;
+
+/// The result of a health check.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Outcome<'a> {
+    /// The process with this run ID has replied.
+    Reply(&'a str),
+    /// The member has accepted the connection, but is busy or starting.
+    NoReply,
+    NoConnection,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Symptoms {
+    run_id: Option<String>,
+    /// The number of failed connections since a process last replied twice.
+    failures: u32,
+    is_unreachable: bool,
+    restarts: u32,
+    restarted_at: Instant,
+    /// The longest time between two of the `restarts`.
+    longest_run: Duration,
+}
+
+impl Symptoms {
+    pub(super) fn record(&mut self, now: Instant, outcome: Outcome<'_>, node_timeout: Duration) {
+        self.is_unreachable = matches!(outcome, Outcome::NoConnection);
+        let Outcome::Reply(run_id) = outcome else {
+            // Only the first check after a port is blocked still has a connection.
+            let counts = self.is_unreachable || self.failures == 0;
+            self.failures = self.failures.saturating_add(counts.into());
+            return;
+        };
+        if self
+            .run_id
+            .replace(run_id.into())
+            .is_none_or(|old| old == run_id)
+        {
+            self.failures = 0;
+            return;
+        }
+        let run = now.since(core::mem::replace(&mut self.restarted_at, now));
+        (self.restarts, self.longest_run) = match self.restarts {
+            1.. if run <= node_timeout * STABLE_TIMEOUTS => {
+                (self.restarts.saturating_add(1), self.longest_run.max(run))
+            }
+            _ => (1, node_timeout),
+        };
+    }
+
+    /// Drops the failures of a member that the cluster bus has flagged, so that it counts as healthy
+    /// as soon as it returns.
+    pub(super) const fn excuse_failures(&mut self) {
+        self.failures = 0;
+    }
+
+    pub(super) const fn has_failures(&self) -> bool {
+        self.failures > 0
+    }
+
+    /// Describes the member's defect. A crash loop has ended once a process has lasted twice as long
+    /// as any before it.
+    pub(super) fn defect(&self, now: Instant) -> Option<&'static str> {
+        if self.restarts >= RESTARTS_MAX && now.since(self.restarted_at) < self.longest_run * 2 {
+            return Some("keeps restarting");
+        }
+        (self.is_unreachable && self.failures >= FAILURES_MAX)
+            .then_some("accepts no connections on its client port")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Checks twice per node timeout. A letter is a run ID, `-` no connection and `.` no reply. The
+    /// result has `!` for each check that finds a defect.
+    fn verdicts(checks: &str) -> String {
+        let (mut symptoms, mut now) = (Symptoms::default(), Instant::ORIGIN);
+        let verdict = |check| {
+            let outcome = match check {
+                "-" => Outcome::NoConnection,
+                "." => Outcome::NoReply,
+                id => Outcome::Reply(id),
+            };
+            now += Duration::from_secs(1);
+            symptoms.record(now, outcome, Duration::from_secs(2));
+            symptoms.defect(now).map_or(' ', |_| '!')
+        };
+        checks.split_inclusive(|_| true).map(verdict).collect()
+    }
+
+    #[test]
+    fn blocked_port_is_a_defect_but_a_busy_node_is_not() {
+        assert_eq!(verdicts("a.----a-"), "    !!  ");
+        assert_eq!(verdicts("a........-a").trim(), "");
+    }
+
+    #[test]
+    fn third_restart_in_a_row_is_a_defect_until_a_process_lasts() {
+        assert_eq!(verdicts("abbbcddddddd"), "     !!!!!! ");
+        assert_eq!(verdicts(&format!("ab{}de", "c".repeat(25))).trim(), "");
+    }
+}
