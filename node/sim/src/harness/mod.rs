@@ -39,6 +39,7 @@ macro_rules! ensure {
 
 mod checks;
 mod cluster;
+mod defect;
 mod drills;
 mod fault;
 mod full_disks;
@@ -46,6 +47,7 @@ mod generator;
 mod known;
 mod lag;
 mod ledger;
+mod liveness;
 mod losses;
 mod machine;
 mod memory;

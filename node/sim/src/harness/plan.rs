@@ -10,7 +10,7 @@ use super::run::Run;
 use super::schedule::Entry;
 use super::setup::Setup;
 use super::workloads::Workloads;
-use super::{checks, procedures, recovery};
+use super::{checks, liveness, procedures, recovery};
 use crate::consistency::check_convergence;
 use crate::draw::Draw;
 use crate::minimize::drop_chunks;
@@ -124,6 +124,10 @@ impl Plan {
         checks::measure_baseline(&mut run.cluster)?;
         run.workloads = (self.workloads)(&mut run.cluster, &mut run.draw)?;
         perform(run, late)?;
+        if self.setup.is_unattended {
+            liveness::break_after_faults(run)?;
+            return recovery::verify(run);
+        }
         run.advance(self.setup.node_timeout())?;
         recovery::verify(run)?;
         recovery::reach_target(run)?;

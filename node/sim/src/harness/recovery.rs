@@ -78,7 +78,7 @@ pub(super) fn reach_target(run: &mut Run) -> Result<(), SimError> {
 }
 
 /// The autopilot may wait one grace period each for a manual change, a failed node and quiet.
-fn time_limit(cluster: &Cluster) -> Duration {
+pub(super) fn time_limit(cluster: &Cluster) -> Duration {
     TIMEOUT
         + cluster
             .setup
@@ -134,7 +134,7 @@ pub(super) fn recover(run: &mut Run) -> Result<(), SimError> {
             }
             restore_sync_options(cluster);
         }
-        if now >= next_intervention {
+        if now >= next_intervention && !run.cluster.setup.is_unattended {
             next_intervention = now + PATIENCE;
             intervene(&mut run.cluster);
         }

@@ -96,6 +96,8 @@ pub(super) struct Setup {
     /// The lowest rate of any clock, in percent, if clocks drift.
     pub(super) slowest_clock: Option<u32>,
     pub(super) caution: Caution,
+    /// Whether a machine stays broken after the faults, and no operator helps the cluster to recover.
+    pub(super) is_unattended: bool,
     /// The interval at which the workloads, the checks and the schedule run.
     pub(super) tick: Duration,
 }

@@ -10,3 +10,13 @@ fn recommended_runs_pass() {
         minimizing(RecommendedRun::from_seed(seed), RecommendedRun::run)
     });
 }
+
+#[test]
+fn one_broken_machine_needs_no_operator() {
+    run_seeds(seeds(100), |seed| {
+        minimizing(
+            RecommendedRun::from_seed(seed).with_broken_machine(),
+            RecommendedRun::run,
+        )
+    });
+}

@@ -28,7 +28,8 @@ use super::setup::Persistence;
 use crate::consistency::check_convergence;
 use crate::contents::Contents;
 use crate::world::SimError;
-use shard::{KEY_PREFIX, Performed, Shard};
+pub(super) use shard::KEY_PREFIX;
+use shard::{Performed, Shard};
 
 type Drill = (&'static str, fn(&mut Run, &Shard) -> Performed);
 

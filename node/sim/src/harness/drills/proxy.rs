@@ -139,10 +139,10 @@ pub(super) fn fail_over_behind_proxy(run: &mut Run, shard: &Shard) -> Performed 
             }
             ensure!(reply == count.to_string(), "write {count} gets {reply}");
             if run.cluster.world.owner_of_slot(shard.slot) != Some(shard.primary) {
-                break;
+                return Ok(());
             }
         }
-        Ok(())
+        Err(SimError::Wrong("the shard has not failed over".into()))
     })
 }
 

@@ -10,7 +10,7 @@ use crate::harness::cluster::{Cluster, FAILOVER_MARGIN, TAGS, TIMEOUT};
 use crate::harness::run::Run;
 use crate::world::{Session, SimError, World};
 
-pub(super) const KEY_PREFIX: &str = "drill-";
+pub(crate) const KEY_PREFIX: &str = "drill-";
 /// A delay of replication that is shorter than every timeout.
 pub(super) const SHORT_STALL: Duration = Duration::from_millis(80);
 

@@ -197,7 +197,7 @@ fn draw_setup(draw: &mut Draw) -> Setup {
 }
 
 /// Draws a few kinds of incidents (swarm testing), and a schedule of them.
-fn draw_schedule(setup: &Setup, draw: &mut Draw) -> Vec<Entry> {
+pub(super) fn draw_schedule(setup: &Setup, draw: &mut Draw) -> Vec<Entry> {
     let mut planned = incidents![PlannedFailover, Promote, AddNode, Snapshot, FullResync];
     let mut faults = incidents! {
         Crash, Crash, Crash, CrashShard, CrashShard, PowerLoss, Shutdown, Shutdown, LoseFiles,

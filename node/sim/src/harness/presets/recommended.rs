@@ -4,10 +4,10 @@ use core::time::Duration;
 
 use shoal_config::Config;
 
-use super::combined::{combine, draw_sizes};
+use super::combined::{combine, draw_schedule, draw_sizes};
 use super::*;
 use crate::harness::setup::SEED_NAME;
-use crate::harness::workloads::{PROXY_USER, Sizes};
+use crate::harness::workloads::{PROXY_USER, Sizes, Tally, Witnesses};
 use crate::node::config::{SECRET, parse};
 
 const CONF: &str = include_str!("recommended.conf");
@@ -40,13 +40,28 @@ const TIMERS: [&str; 13] = [
 #[derive(Clone, Debug)]
 pub struct RecommendedRun {
     seed: u64,
+    is_unattended: bool,
 }
 
 impl RecommendedRun {
     /// Creates the run for `seed`.
     #[must_use]
     pub const fn from_seed(seed: u64) -> Self {
-        Self { seed }
+        Self {
+            seed,
+            is_unattended: false,
+        }
+    }
+
+    /// Leaves one machine broken after the random faults, and lets no operator intervene. Every shard
+    /// must accept writes within a bound, and regain its copies if there is a spare.
+    ///
+    /// The faults then cost no machine its files, because that would be a second broken machine. To
+    /// allow more seeds, the only clients are two that check for lost writes.
+    #[must_use]
+    pub const fn with_broken_machine(mut self) -> Self {
+        self.is_unattended = true;
+        self
     }
 
     /// Runs the simulation.
@@ -58,6 +73,9 @@ impl RecommendedRun {
     pub(super) fn plan(&self) -> Plan {
         let draw = &mut Draw::new(self.seed ^ 0x2EC0_33E0);
         let setup = draw_setup(draw, &shipped_file(self.seed % 2 == 1));
+        if self.is_unattended {
+            return unattended(self.seed, setup, draw);
+        }
         let sizes = Sizes {
             uses_budget: true,
             is_shared: !draw.one_in(4),
@@ -66,6 +84,29 @@ impl RecommendedRun {
         };
         combine(self.seed, setup, Some(sizes), true, draw)
     }
+}
+
+fn unattended(seed: u64, mut setup: Setup, draw: &mut Draw) -> Plan {
+    use crate::harness::fault::Fault::{Destroy, LoseFiles, Wipe};
+    use crate::harness::operation::Operation::{Drain, MergeShard, Replicate, Retarget};
+    use crate::harness::schedule::Incident::{Fault, Operation};
+    setup.is_unattended = true;
+    let mut schedule = draw_schedule(&setup, draw);
+    // These operations can leave a shard without a second copy.
+    schedule.retain(|it| {
+        !matches!(
+            it.incident,
+            Fault(LoseFiles | Wipe | Destroy)
+                | Operation(Drain | MergeShard | Replicate | Retarget)
+        )
+    });
+    Plan::new(seed, setup, schedule, |cluster, draw| {
+        cluster.world.network_mut().faults_mut().delay_max = cluster.setup.network_delay;
+        Ok(vec![
+            Box::new(Witnesses::start(cluster, draw, None, false)?),
+            Box::new(Tally::new(cluster, draw)),
+        ])
+    })
 }
 
 /// Returns the completed file, with or without the lines that it offers as its one choice.

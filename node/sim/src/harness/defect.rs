@@ -1,0 +1,123 @@
+//! The ways in which a machine stays broken.
+
+use core::time::Duration;
+
+use shoal_simnet::HostId;
+
+use super::checks::has_complete_aof;
+use super::cluster::Cluster;
+use crate::disk::{DiskFault, Loss};
+use crate::draw::Draw;
+use crate::node::{BUS_PORT, CLIENT_PORT};
+use crate::world::SimError;
+
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum Defect {
+    Dead,
+    /// All machines crash, and this one does not return.
+    DeadAfterOutage,
+    Frozen,
+    Wiped,
+    /// Each process crashes after this time.
+    Crashing(Duration),
+    CannotSend,
+    CannotReceive,
+    BlockedPort(u16),
+    HungDisk,
+    FailingDisk,
+    FullDisk,
+}
+
+impl Defect {
+    pub(super) fn draw(draw: &mut Draw) -> Self {
+        use Defect::*;
+        let crashing = Crashing(Duration::from_millis(draw.pick(&[100, 400, 1000, 2500])));
+        draw.pick(&[
+            Dead,
+            DeadAfterOutage,
+            DeadAfterOutage,
+            Frozen,
+            Wiped,
+            crashing,
+            crashing,
+            CannotSend,
+            CannotReceive,
+            BlockedPort(CLIENT_PORT),
+            BlockedPort(BUS_PORT),
+            HungDisk,
+            HungDisk,
+            FailingDisk,
+            FullDisk,
+        ])
+    }
+
+    /// Returns the time within which all shards must accept writes again.
+    pub(super) fn outage_max(self, cluster: &Cluster, host: HostId) -> Duration {
+        Duration::from_secs(8)
+            + match self {
+                Self::Crashing(uptime) => uptime * 3,
+                // A disk that has just been slow gets more time.
+                Self::HungDisk if cluster.machine(host).faulted.is_some() => {
+                    Duration::from_secs(57)
+                }
+                _ => Duration::ZERO,
+            }
+    }
+
+    pub(super) fn apply(self, cluster: &mut Cluster, host: HostId) -> Result<(), SimError> {
+        let others = cluster.hosts_where(|it, _| it != host);
+        cluster.record(host, &format!("defect: {self:?}"));
+        cluster.note_fault_until(&[host], Duration::MAX);
+        cluster.memory.ignore_sizes();
+        let (now, world) = (cluster.world.elapsed(), &mut cluster.world);
+        match self {
+            Self::Dead | Self::Crashing(_) => cluster.crash(host, Loss::Nothing),
+            Self::DeadAfterOutage => {
+                // Without complete files, the crash would break the other machines too.
+                let may_return = others
+                    .iter()
+                    .all(|it| match cluster.setup.is_synchronous() {
+                        true => cluster.has_claim(*it),
+                        false => has_complete_aof(&mut cluster.world, *it),
+                    });
+                cluster.crash(host, Loss::Nothing);
+                for other in others.into_iter().filter(|_| may_return) {
+                    cluster.crash(other, Loss::Nothing);
+                    cluster.start(other)?;
+                }
+            }
+            Self::Frozen => world.suspend_process(host),
+            Self::Wiped => {
+                cluster.wipe(host);
+                cluster.start(host)?;
+            }
+            Self::CannotSend | Self::CannotReceive => self.sustain(cluster, host)?,
+            Self::BlockedPort(port) => world.network_mut().block_port(host, port),
+            Self::HungDisk => world.suspend_disk(host),
+            Self::FailingDisk => world.set_disk_fault(host, Some(DiskFault::Broken)),
+            Self::FullDisk => world.set_disk_fault(host, Some(DiskFault::Full { room: 0 })),
+        }
+        if matches!(self, Self::HungDisk | Self::FailingDisk | Self::FullDisk) {
+            cluster.machine_mut(host).disk_faulted.get_or_insert(now);
+        }
+        Ok(())
+    }
+
+    /// Extends the defect to new machines and processes. A supervisor restarts a node that exits.
+    pub(super) fn sustain(self, cluster: &mut Cluster, host: HostId) -> Result<(), SimError> {
+        let others = cluster.hosts_where(|it, _| it != host).into_iter();
+        let age = cluster.world.elapsed() - cluster.machine(host).started;
+        let is_running = cluster.world.is_running(host);
+        let network = cluster.world.network_mut();
+        match self {
+            Self::CannotSend => others.for_each(|it| network.cut(host, it)),
+            Self::CannotReceive => others.for_each(|it| network.cut(it, host)),
+            Self::Crashing(uptime) if is_running && age >= uptime => {
+                cluster.crash(host, Loss::Nothing)
+            }
+            Self::Crashing(_) | Self::FailingDisk | Self::FullDisk => cluster.start(host)?,
+            _ => {}
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,179 @@
+//! The check in which one machine of a managed cluster stays broken, and no operator acts.
+
+use core::time::Duration;
+
+use shoal_simnet::HostId;
+
+use super::cluster::{Cluster, TAGS, TIMEOUT};
+use super::defect::Defect;
+use super::drills::KEY_PREFIX;
+use super::fault::repair_all;
+use super::recovery::time_limit;
+use super::run::Run;
+use super::survival::may_lose_nodes;
+use super::target;
+use super::tool::open_session;
+use crate::node::{BUS_PORT, CLIENT_PORT};
+use crate::world::SimError;
+
+/// The time for which all writes must succeed. A stalled disk stops them only after two seconds.
+const STABLE_TIME: Duration = Duration::from_secs(4);
+const STEP: Duration = Duration::from_millis(50);
+/// The number of steps within which a write must succeed.
+const REPLY_STEPS: u32 = 5;
+
+/// Ends the random faults, and breaks a machine as soon as the others could do without it.
+pub(super) fn break_after_faults(run: &mut Run) -> Result<(), SimError> {
+    run.nemesis.cancel_repairs();
+    let any = run.draw.pick(&run.cluster.hosts());
+    let (prefers_primary, deadline) = (!run.draw.one_in(3), run.cluster.world.now() + TIMEOUT);
+    let host = loop {
+        let cluster = &mut run.cluster;
+        repair_all(cluster)?;
+        let host = cluster
+            .primary_of(any)
+            .filter(|_| prefers_primary)
+            .unwrap_or(any);
+        if is_dispensable(cluster, host) {
+            break host;
+        }
+        ensure!(
+            cluster.world.now() < deadline,
+            "the cluster still depends on {host}{}",
+            target::describe(&mut cluster.world)
+        );
+        run.advance(STEP)?;
+    };
+    let broken = Broken::start(run, host)?;
+    match run.draw.one_in(4) {
+        true => broken.check_redundancy(run),
+        false => Ok(()),
+    }
+}
+
+/// Returns whether a majority of the voters, and a copy of each shard, remain without `host`.
+fn is_dispensable(cluster: &mut Cluster, host: HostId) -> bool {
+    let mut others = cluster.shard_of(host);
+    others.retain(|it| *it != host);
+    let is_stopping = |it| {
+        cluster
+            .world
+            .data(it)
+            .is_none_or(|it| it.is_shutting_down())
+    };
+    !cluster.hosts().into_iter().any(is_stopping)
+        && may_lose_nodes(cluster, &[host])
+        && others.len() > usize::from(cluster.setup.is_synchronous())
+        && others.into_iter().any(|it| is_copy(cluster, it))
+}
+
+fn is_copy(cluster: &mut Cluster, host: HostId) -> bool {
+    let has_data = cluster.world.has_loaded(host) && cluster.world.is_in_sync(host);
+    has_data
+        && (!cluster.setup.is_synchronous() || {
+            let [state] = cluster.world.peek_replication_info(host, ["sync_state"]);
+            state.is_some_and(|it| it == "member" || it == "ok")
+        })
+}
+
+pub(super) struct Broken {
+    host: HostId,
+    defect: Defect,
+}
+
+impl Broken {
+    /// Gives `host` a random defect, and checks that every shard accepts writes within its bound.
+    pub(super) fn start(run: &mut Run, host: HostId) -> Result<Self, SimError> {
+        let defect = Defect::draw(&mut run.draw);
+        let (broken, limit) = (Self { host, defect }, defect.outage_max(&run.cluster, host));
+        run.cluster.run_for(Duration::ZERO)?;
+        defect.apply(&mut run.cluster, host)?;
+        run.advance_until(TIMEOUT, |Cluster { world, .. }| {
+            let loading = world
+                .running_hosts()
+                .find(|it| *it != host && !world.has_loaded(*it))?;
+            Some(format!("{loading} is loading"))
+        })?;
+        let mut stable_since = run.cluster.world.now();
+        let deadline = stable_since + limit;
+        while run.cluster.world.now() < stable_since + STABLE_TIME {
+            if let Some(refusal) = broken.find_refusal(run)? {
+                stable_since = run.cluster.world.now();
+                ensure!(
+                    stable_since < deadline,
+                    "{limit:?} after {defect:?} at {host}, a write gets {refusal}{}",
+                    target::describe(&mut run.cluster.world)
+                );
+            }
+        }
+        Ok(broken)
+    }
+
+    /// Starts a spare, and checks that each shard gets its copies on working machines.
+    fn check_redundancy(&self, run: &mut Run) -> Result<(), SimError> {
+        let spare = run.cluster.add_machine();
+        self.defect.sustain(&mut run.cluster, self.host)?;
+        run.cluster.record(spare, "check: redundancy with a spare");
+        run.cluster.start(spare)?;
+        let deadline = run.cluster.world.now() + time_limit(&run.cluster);
+        while let Some(primary) = self.find_short_shard(run) {
+            ensure!(
+                run.cluster.world.now() < deadline,
+                "after {:?} at {}, the shard of {primary} lacks a copy{}",
+                self.defect,
+                self.host,
+                target::describe(&mut run.cluster.world)
+            );
+            self.find_refusal(run)?;
+        }
+        Ok(())
+    }
+
+    fn find_short_shard(&self, run: &mut Run) -> Option<HostId> {
+        let (wanted, cluster) = (
+            target::copies(&run.cluster, &run.operator),
+            &mut run.cluster,
+        );
+        // The node's own connections carry the cluster bus in both directions.
+        let is_usable = matches!(self.defect, Defect::Wiped | Defect::BlockedPort(BUS_PORT));
+        let owners = TAGS.map(|tag| cluster.world.owner_of(tag.as_bytes()).unwrap_or(self.host));
+        owners.into_iter().find(|primary| {
+            let mut copies = cluster.shard_of(*primary);
+            copies.retain(|it| (*it != self.host || is_usable) && is_copy(cluster, *it));
+            copies.len() < wanted
+        })
+    }
+
+    /// Writes to each shard that has one of the hash tags, and describes a failure.
+    fn find_refusal(&self, run: &mut Run) -> Result<Option<String>, SimError> {
+        // A session bypasses the network.
+        let is_reachable =
+            |it: &HostId| *it != self.host || self.defect != Defect::BlockedPort(CLIENT_PORT);
+        let sessions = TAGS.map(|tag| {
+            let owner = run
+                .cluster
+                .world
+                .owner_of(tag.as_bytes())
+                .filter(is_reachable)?;
+            open_session(
+                &mut run.cluster.world,
+                owner,
+                &[format!("INCR {KEY_PREFIX}alive{{{tag}}}")],
+            )
+        });
+        for _ in 0..REPLY_STEPS {
+            run.advance(STEP)?;
+            self.defect.sustain(&mut run.cluster, self.host)?;
+        }
+        let replies = sessions.map(|session| {
+            let (mut session, world) = (session?, &mut run.cluster.world);
+            let reply = session.poll_reply(world);
+            session.disconnect(world);
+            reply
+        });
+        let failed = replies
+            .iter()
+            .find(|it| it.as_ref().is_none_or(|it| it.as_error().is_some()));
+        Ok(failed.map(|it| format!("{it:?}")))
+    }
+}
