@@ -219,6 +219,8 @@ impl Record {
                 self.set_phase(Phase::Enabled);
                 self.update_sync_entries(epoch);
             }
+            // The members and the options stay, so that the next attempt can succeed this one.
+            Change::Disable if self.is_unfinished_successor() => self.phase = Phase::Disabled,
             Change::Disable => {
                 self.set_phase(Phase::Disabled);
                 // Every release must be able to decode the final record.

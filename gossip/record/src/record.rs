@@ -154,6 +154,21 @@ impl Record {
         record.validate().map(|()| record)
     }
 
+    /// Makes a record from [`Self::new`] the successor of `abandoned`, whose version numbers and
+    /// options of synchronous replication it continues.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn succeeding(mut self, abandoned: &Self) -> Self {
+        self.stamp.version = abandoned.stamp.version.saturating_add(1);
+        self.absent_version = self.stamp.version;
+        self.with_sync_options(abandoned.sync_options)
+    }
+
+    /// Returns whether this record comes from [`Self::succeeding`], and has never been enabled.
+    pub(crate) fn is_unfinished_successor(&self) -> bool {
+        !self.members.is_empty() && self.absent_version > 0
+    }
+
     pub(crate) fn validate(&self) -> Result<(), InvalidRecord> {
         if !(1..=Self::MAX_VOTERS).contains(&self.voters.len()) {
             return Err(InvalidRecord::VoterCount);
@@ -236,7 +251,7 @@ impl Record {
         &self.shards
     }
 
-    /// Returns the nodes that must accept the record. Empty unless it is in [`Phase::Enabling`].
+    /// Returns the nodes that must accept the record. Empty once it has been enabled.
     #[must_use]
     pub const fn members(&self) -> &BTreeSet<NodeId> {
         &self.members

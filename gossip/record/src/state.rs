@@ -63,6 +63,12 @@ impl Replica {
         self.binding != Binding::Abandoned && self.committed.is_active()
     }
 
+    /// Returns whether the node has abandoned a record, and no successor of it is active.
+    pub(crate) fn is_abandoned(&self) -> bool {
+        self.binding == Binding::Abandoned
+            || !self.committed.is_active() && self.committed.is_unfinished_successor()
+    }
+
     /// Returns the copy with the greatest stamp.
     pub(crate) fn latest(&self) -> &Arc<Record> {
         self.uncommitted.as_ref().unwrap_or(&self.committed)

@@ -35,7 +35,8 @@ impl ClusterOption {
 
 impl Coordinator {
     /// Lets this node take part in synchronous replication. Call this right after
-    /// [`Self::support_voters`]. `seed` has the options for a record that this node founds.
+    /// [`Self::support_voters`]. `seed` has the options for a record that this node founds, unless
+    /// it succeeds an [abandoned](Self::abandon_voters) one, whose options it then keeps.
     ///
     /// The driver must then pass each new [`Self::sync_view`] to its
     /// [`SyncNode`](shoal_replication::SyncNode), once nodes.conf is synced.

@@ -16,7 +16,7 @@ pub(super) fn found(
     agreement: &Agreement,
     voters: &[NodeId],
     nonce: u64,
-    sync_options: SyncOptions,
+    seed: SyncOptions,
 ) -> StepResult {
     let position = agreement.status().position;
     if position.is_some_and(|position| position.id.nonce == nonce) {
@@ -30,15 +30,18 @@ pub(super) fn found(
         return Ok(Step::Probe(pending));
     }
     let record = founding::first_record(gossip, agreement, voters, nonce)?;
+    let record = match agreement.abandoned_record() {
+        Some(abandoned) => record.succeeding(abandoned),
+        None => record.with_sync_options(seed),
+    };
+    let sync_options = record.sync_options();
     if sync_options != SyncOptions::default() {
         founding::check_sync_support(gossip)?;
     }
     if sync_options.read_lease_ms > 0 {
         founding::check_lease_support(gossip)?;
     }
-    Ok(Step::Found(Box::new(
-        record.with_sync_options(sync_options),
-    )))
+    Ok(Step::Found(Box::new(record)))
 }
 
 pub(super) fn enable(agreement: &Agreement, record: &Record) -> Step {

@@ -398,7 +398,7 @@ impl Agreement {
 
     fn abandoned(&self) -> Option<&Replica> {
         let replica = self.state.replica.as_ref();
-        replica.filter(|it| it.binding == Binding::Abandoned)
+        replica.filter(|it| it.is_abandoned())
     }
 
     fn replica(&self) -> Option<&Replica> {
