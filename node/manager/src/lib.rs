@@ -15,4 +15,6 @@ mod settings;
 
 pub use manager::Manager;
 pub use output::{Id, Output};
+#[doc(hidden)]
+pub use settings::settings_to_retire;
 pub use shoal_core::management::check_options;

@@ -53,11 +53,12 @@ impl Manager {
             let content = read(&path).map_err(|reason| format!("Cannot read {path}: {reason}"))?;
             Ok::<_, String>((path, content))
         };
+        let retirement = settings::Retirement::load(|suffix| Ok(load(suffix)?.1))?;
         let services: Vec<Box<dyn Service>> = vec![
             Box::new(MembershipService::new(load(membership::FILE)?)?),
             // This service takes one option before the next takes all others.
             Box::new(Databases::new(&config)),
-            Box::new(Settings::new(load(settings::FILE)?)?),
+            Box::new(Settings::new(load(settings::FILE)?, retirement)?),
             Box::new(crate::lock::Lock::default()),
             Box::new(Autopilot::default()),
         ];

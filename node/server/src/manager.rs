@@ -15,7 +15,7 @@ use shoal_core::{LinkInput, PeerInfo, Rejected};
 use shoal_manager::{Id, Manager, Output};
 use shoal_platform::clock::Clock;
 use shoal_platform::error_text;
-use shoal_platform::fs::replace_secret;
+use shoal_platform::fs::{replace_secret, sync_directory_of};
 use shoal_slots::Instant;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::lookup_host;
@@ -84,6 +84,23 @@ impl ManagerThread {
             from_manager,
         })
     }
+}
+
+/// Moves the shared settings aside if the node is no longer managed.
+pub(crate) fn retire_settings(config: &Config) -> Result<(), StartError> {
+    let paths = shoal_manager::settings_to_retire(config);
+    let Some([from, to]) = paths.filter(|[from, _]| resolve(from).exists()) else {
+        return Ok(());
+    };
+    log::warning(&format!(
+        "This node has no 'cluster-managed yes', so it uses its own users and options. Moving the \
+         shared settings to {to}"
+    ));
+    let to = resolve(&to);
+    let moved = std::fs::rename(resolve(&from), &to).and_then(|()| sync_directory_of(&to));
+    moved.map_err(|error| {
+        StartErrorKind::NodesFile.error(format!("Cannot move {from}: {}", error_text(&error)))
+    })
 }
 
 /// The I/O resources of the manager.

@@ -212,6 +212,7 @@ impl Node {
             changed_options,
         );
         let data = Data::new(plane, clock, io);
+        crate::manager::retire_settings(&config)?;
         if config.read(shoal_config::options::CLUSTER_MANAGED) {
             let manager = ManagerThread::start(&config, (clock, seed()), tls, connector)?;
             data.connect_manager(manager.to_manager, manager.from_manager);

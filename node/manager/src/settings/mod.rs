@@ -4,6 +4,7 @@ mod edits;
 mod facts;
 mod local;
 mod notices;
+mod retirement;
 mod timers;
 
 use core::time::Duration;
@@ -30,6 +31,8 @@ use crate::service::{Input, Service};
 use edits::{Edit, Edits};
 use facts::REGISTER;
 use notices::{Activity, Notices};
+pub(crate) use retirement::Retirement;
+pub use retirement::settings_to_retire;
 use timers::Timers;
 
 /// The suffix of the file with the [`Store`].
@@ -43,13 +46,16 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Commits, fetches and applies the documents.
 pub(crate) struct Settings {
-    /// The content of the file, until the first input creates the driver.
-    loaded: Store,
+    /// The content of the files, until the first input creates the driver.
+    loaded: (Store, Retirement),
     driver: Option<Driver>,
 }
 
 impl Settings {
-    pub(crate) fn new((path, content): (String, Option<Vec<u8>>)) -> Result<Self, String> {
+    pub(crate) fn new(
+        (path, content): (String, Option<Vec<u8>>),
+        retirement: Retirement,
+    ) -> Result<Self, String> {
         let loaded = content.map_or(Ok(Store::default()), |it| Store::decode(&it));
         let loaded = loaded.map_err(|error| {
             format!(
@@ -57,7 +63,7 @@ impl Settings {
                  file, and this node fetches them"
             )
         })?;
-        let driver = None;
+        let (loaded, driver) = ((loaded, retirement), None);
         Ok(Self { loaded, driver })
     }
 }
@@ -116,6 +122,7 @@ struct Driver {
     edits: Edits,
     timers: Timers,
     notices: Notices,
+    retirement: Retirement,
 }
 
 /// The output of the machine that a call, a write or a save performs.
@@ -130,7 +137,7 @@ enum Pending {
 }
 
 impl Driver {
-    fn new(cx: &Context, store: Store) -> Self {
+    fn new(cx: &Context, (store, retirement): (Store, Retirement)) -> Self {
         Self {
             machine: Distribution::new(cx.my_id(), store),
             facts: None,
@@ -139,6 +146,7 @@ impl Driver {
             edits: Edits::default(),
             timers: Timers::default(),
             notices: Notices::default(),
+            retirement,
         }
     }
 
@@ -146,7 +154,8 @@ impl Driver {
     fn handle(&mut self, cx: &mut Context, input: &Input) -> bool {
         match input {
             Input::Changed => {
-                let facts = (cx.my_id(), facts::read(cx));
+                let mut facts = (cx.my_id(), facts::read(cx));
+                facts.1.was_unmanaged = self.retirement.applies(&facts.1);
                 if self.facts.as_ref() == Some(&facts) {
                     return false;
                 }
@@ -272,6 +281,13 @@ impl Driver {
             }
             Output::Write(topic, version, value) => {
                 return Some((write(cx, version, value), Pending::Write(topic)));
+            }
+            Output::Withdraw(version) => {
+                let text = "Self-management was turned off, and no member has the shared settings. \
+                            The nodes use their own users and options until they share them again";
+                cx.log(LogLevel::Warning, text);
+                let id = cx.write_register(REGISTER, version, None);
+                return Some((id, Pending::Write(Topic::Withdraw)));
             }
             Output::Export => return Some((local::export(cx), Pending::Export)),
             Output::Edit(edition) => match self.edits.current()? {

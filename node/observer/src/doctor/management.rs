@@ -54,8 +54,8 @@ pub(super) fn refusals(cluster: &ClusterView, _: Instant, findings: &mut Finding
         };
         let advice = if reason.contains("is fetching version") && !cluster.shares_settings() {
             "No responding member has the shared settings that the voters name. Start a member that \
-             has nodes.conf.settings. If those files were deleted, restart the managed nodes \
-             without cluster-managed, remove all voters with CLUSTER DELVOTER, and add them again"
+             has nodes.conf.settings. If those files were deleted, restart one node without \
+             cluster-managed, and then with it. The nodes then use the users in their own files"
         } else {
             "A managed node serves clients once it has found its cluster and applied the shared \
              settings. If this persists, read its server log, and check that it can reach the \

@@ -24,6 +24,8 @@ pub struct Facts {
     pub arbiters: BTreeSet<NodeId>,
     /// Whether this node is a primary.
     pub is_primary: bool,
+    /// Whether this node has run outside the protocol since the document that the register names.
+    pub was_unmanaged: bool,
 }
 
 impl Facts {

@@ -21,6 +21,7 @@ use super::offer::Offer;
 use super::output::{Output, Timer, Topic};
 use super::publisher::Publisher;
 use super::store::Store;
+use super::withdrawal::Withdrawal;
 
 /// One node's part in committing and spreading documents.
 ///
@@ -37,6 +38,7 @@ pub struct Distribution {
     editor: Editor,
     publisher: Publisher,
     offer: Offer,
+    withdrawal: Withdrawal,
 }
 
 impl Distribution {
@@ -58,6 +60,7 @@ impl Distribution {
             editor: Editor::new(),
             publisher: Publisher::new(),
             offer: Offer::default(),
+            withdrawal: Withdrawal::new(),
         }
     }
 
@@ -149,6 +152,7 @@ impl Distribution {
             Topic::Fetch => &mut self.fetcher.poll,
             Topic::Edit => &mut self.editor.proposer.poll,
             Topic::Publish => &mut self.publisher.proposer.poll,
+            Topic::Withdraw => &mut self.withdrawal.poll,
         };
         poll.handle_answer(from, response.0);
         self.advance();
@@ -165,6 +169,7 @@ impl Distribution {
     pub fn handle_written(&mut self, topic: Topic, outcome: Option<Outcome>) {
         match topic {
             Topic::Publish => self.publisher.proposer.handle_written(outcome),
+            Topic::Withdraw => self.withdrawal.is_writing = false,
             _ => self.editor.proposer.handle_written(outcome),
         }
         self.advance();
@@ -223,6 +228,7 @@ impl Distribution {
             || self.fetcher.needs_retry(&self.cx)
             || self.editor.proposer.needs_retry()
             || self.publisher.needs_retry()
+            || self.withdrawal.is_paused
     }
 
     /// Repeats everything that has failed or was declined.
@@ -234,6 +240,7 @@ impl Distribution {
         self.fetcher.retry(&self.cx);
         self.editor.proposer.retry();
         self.publisher.retry();
+        self.withdrawal.is_paused = false;
         self.advance();
     }
 
@@ -282,6 +289,8 @@ impl Distribution {
         self.apply();
         self.editor.advance(&self.keeper, &mut self.cx);
         self.publisher.advance(&mut self.cx);
+        let has_document = self.keeper.current().is_some();
+        (self.withdrawal).advance(has_document, &self.fetcher.poll, &mut self.cx);
         self.check_invariants();
     }
 
@@ -340,5 +349,6 @@ impl Distribution {
         self.fetcher.poll.check_invariants();
         self.editor.proposer.poll.check_invariants();
         self.publisher.proposer.poll.check_invariants();
+        self.withdrawal.poll.check_invariants();
     }
 }

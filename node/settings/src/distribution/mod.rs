@@ -23,6 +23,7 @@ mod proposer;
 mod publisher;
 mod read;
 mod store;
+mod withdrawal;
 
 pub use applier::Applied;
 pub use edition::{Edition, Revision};

@@ -38,6 +38,9 @@ pub enum Output {
     Finish(Result<Bytes, EditError>),
     /// Start or restart a timer. Call `handle_timer` when it ends.
     Start(Timer),
+    /// Remove the register if it still has this version, and call `handle_written` with
+    /// [`Topic::Withdraw`].
+    Withdraw(Position),
 }
 
 impl core::fmt::Debug for Output {
@@ -48,6 +51,7 @@ impl core::fmt::Debug for Output {
             Self::Respond(asker, response) => write!(f, "Respond({asker}, {response:?})"),
             Self::Save(store) => write!(f, "Save({store:?})"),
             Self::Write(topic, base, value) => write!(f, "Write({topic:?}, {base:?}, {value:?})"),
+            Self::Withdraw(base) => write!(f, "Withdraw({base:?})"),
             Self::Export => write!(f, "Export"),
             Self::Edit(edition) => write!(f, "Edit({edition:?})"),
             Self::Apply(edition) => write!(f, "Apply({edition:?})"),
@@ -71,6 +75,8 @@ pub enum Topic {
     Edit,
     /// Making the first document of a record.
     Publish,
+    /// Removing the register after the members have run outside the protocol.
+    Withdraw,
 }
 
 /// A time limit. Safety does not depend on the durations.

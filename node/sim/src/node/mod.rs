@@ -259,6 +259,12 @@ impl Node {
             ControlPlane::new(config.clone(), self.disk.read().as_deref(), seed, world.now)
                 .map_err(|error| error.to_string())?;
         shoal_manager::check_options(&config)?;
+        if let Some([from, to]) = shoal_manager::settings_to_retire(&config)
+            && let Some(content) = self.disk.file(&from).map(Vec::from)
+        {
+            self.disk.put_file(&to, &content);
+            self.disk.remove(&from);
+        }
         let manager = config.read(options::CLUSTER_MANAGED).then(|| {
             let read = |path: &str| Ok(self.disk.file(path).map(Vec::from));
             Manager::new(config.clone(), read, seed.rotate_left(29))
