@@ -55,6 +55,7 @@ impl Manager {
         };
         let retirement = settings::Retirement::load(|suffix| Ok(load(suffix)?.1))?;
         let services: Vec<Box<dyn Service>> = vec![
+            Box::new(membership::Superseded::default()),
             Box::new(MembershipService::new(load(membership::FILE)?)?),
             // This service takes one option before the next takes all others.
             Box::new(Databases::new(&config)),

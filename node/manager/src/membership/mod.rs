@@ -6,6 +6,7 @@ mod layout;
 mod notice;
 mod probe;
 mod requests;
+mod superseded;
 
 use core::time::Duration;
 
@@ -29,6 +30,7 @@ use layout::FirstLayout;
 use notice::Notice;
 use probe::{Findings, Probe};
 use requests::Request;
+pub(crate) use superseded::Superseded;
 
 /// The suffix of the file with the [`Identity`].
 pub(crate) const FILE: &str = "cluster-id";

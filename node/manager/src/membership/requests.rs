@@ -65,6 +65,8 @@ pub(super) struct Contact {
     pub(super) address: SocketAddr,
     announced: SocketAddr,
     bus_port: u16,
+    /// The generation of the node's record, or 0 if it reports none.
+    pub(super) generation: u64,
 }
 
 impl Contact {
@@ -81,7 +83,7 @@ pub(super) fn report(cx: &Context, standing: Standing, asker: NodeId) -> String 
     let me = cx.facts.view.me();
     format!(
         "node:{}\r\nstanding:{standing}\r\nknows_asker:{}\r\nhas_majority:{}\r\nautopilot:{}\r\n\
-         ip:{}\r\nport:{}\r\nbus_port:{}\r\n",
+         ip:{}\r\nport:{}\r\nbus_port:{}\r\ngeneration:{}\r\n",
         me.id,
         u8::from(cx.facts.view.find(&asker).is_some()),
         u8::from(cx.facts.has_majority()),
@@ -89,6 +91,7 @@ pub(super) fn report(cx: &Context, standing: Standing, asker: NodeId) -> String 
         (cx.config.read(options::CLUSTER_ANNOUNCE_IP)).unwrap_or_default(),
         me.client_port(cx.config.tls_cluster()),
         me.bus_port,
+        cx.facts.record.as_ref().map_or(0, |it| it.id().generation),
     )
 }
 
@@ -106,6 +109,7 @@ pub(super) fn parse_report(info: &Info, address: SocketAddr) -> Option<(Report, 
         address,
         announced: SocketAddr::new(ip, info.number("port")?),
         bus_port: info.number("bus_port")?,
+        generation: info.number("generation").unwrap_or(0),
     };
     Some((report, contact))
 }
