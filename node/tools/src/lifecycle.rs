@@ -142,8 +142,8 @@ pub(crate) struct Failover {
     /// Like --force, but without an election, if no majority of the primaries is left.
     #[arg(long)]
     takeover: bool,
-    /// Like --takeover, but first turn voter mode off if no majority of the voters is left. The
-    /// nodes that are down are removed from the cluster, and must never return.
+    /// Recover from a lost majority of the voters: promote survivors, remove the nodes that are
+    /// down, and appoint new voters. A shard without a survivor loses its keys.
     #[arg(long)]
     reset_voters: bool,
     /// With synchronous replication, allow a node outside the sync set. This can lose acknowledged
@@ -276,8 +276,7 @@ pub(crate) fn failover() -> ExitCode {
         Force::None if !options.unclean => "The failover is complete".into(),
         _ if plan.steps.iter().any(loses_nodes) => format!(
             "The failover is complete. Never restart the lost nodes: wipe their data and \
-             nodes.conf, and replace any that are still members. For the remaining repairs, run: \
-             shoal doctor {node}"
+             nodes.conf. For the remaining repairs, run: shoal doctor {node}"
         ),
         _ => {
             format!("The failover is complete. For the remaining repairs, run: shoal doctor {node}")

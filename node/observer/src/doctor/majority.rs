@@ -9,21 +9,21 @@ use crate::member::{Contact, error_code};
 use crate::message::sync::SyncStatus;
 use crate::message::{Finding, Level};
 
-/// Returns the finding for a cluster that cannot elect a primary, with a command for each shard
-/// that needs one. If `secrets_differ`, missing nodes are running, and those commands would split
+/// Returns the finding for a cluster that cannot elect a primary, with the commands that
+/// repair it. If `secrets_differ`, missing nodes are running, and those commands would split
 /// the cluster.
 pub(super) fn lost(cluster: &ClusterView, secrets_differ: bool) -> Option<Finding> {
     let owners = Vec::from_iter(cluster.owners().map(|line| line.id));
     let down = Vec::from_iter(owners.iter().copied().filter(|id| is_down(cluster, *id)));
     let has_voters = cluster.is_in_voter_mode();
-    let (missing, count, flag) = match has_voters {
+    let (missing, count) = match has_voters {
         true if lacks_majority(cluster) => {
             let count = plural(cluster.voter_ids().len(), "voter", "voters");
-            (missing(cluster), count, "--reset-voters")
+            (missing(cluster), count)
         }
         false if !down.is_empty() && down.len() * 2 >= owners.len() => {
             let count = plural(owners.len(), "primary", "primaries");
-            (down.clone(), count, "--takeover")
+            (down.clone(), count)
         }
         _ => return None,
     };
@@ -40,31 +40,50 @@ pub(super) fn lost(cluster: &ClusterView, secrets_differ: bool) -> Option<Findin
         let advice = "Correct the secret, and check again. Do not force a failover meanwhile";
         return Some(finding(Level::Error, &missing, title, advice));
     }
-    let seed = member_address(cluster);
-    let (mut failovers, mut replacements) = (Vec::new(), Vec::new());
-    for &primary in &down {
-        let address = cluster.address(primary);
-        let running = cluster
-            .replicas(primary)
-            .filter(|id| is_running(cluster, *id));
-        let running = Vec::from_iter(running);
+    let remedy = match has_voters {
+        true => reset_voters(cluster, &down),
+        false => take_over(cluster, &down),
+    };
+    let advice = format!(
+        "No failover is possible. Restart the missing nodes if you can. Otherwise make sure that \
+         they cannot return{remedy}"
+    );
+    Some(finding(Level::Error, &missing, title, advice))
+}
+
+/// Returns the remedy for a cluster with voters, in which the primaries `down` have failed.
+fn reset_voters(cluster: &ClusterView, down: &[NodeId]) -> String {
+    let (mut loss, mut flag) = ("", "");
+    for &primary in down {
+        let running = running_replicas(cluster, primary);
         let is_excluded = |id: &NodeId| cluster.sync(*id).is_some_and(SyncStatus::is_excluded);
-        let command = format!("shoal failover {seed} {} {flag}", subject(cluster, primary));
         if running.is_empty() {
-            replacements.push(format!("shoal replace {seed} {address} NEW --force"));
+            loss = ", and gives up the keys of each shard without a running node";
         } else if running.iter().all(is_excluded) {
-            failovers.push(format!("{command} --unclean"));
-        } else {
-            failovers.push(command);
+            flag = " --unclean";
         }
     }
-    if has_voters && failovers.is_empty() {
-        failovers.push(format!("shoal failover {seed} {flag}"));
+    format!(
+        ". Then appoint new voters with this command, which can lose the latest writes{loss}: \
+         shoal failover {} --reset-voters{flag}",
+        member_address(cluster)
+    )
+}
+
+/// Returns the remedy for a cluster without voters, with a command for each primary in `down`.
+fn take_over(cluster: &ClusterView, down: &[NodeId]) -> String {
+    let seed = member_address(cluster);
+    let (mut failovers, mut replacements) = (Vec::new(), Vec::new());
+    for &primary in down {
+        if running_replicas(cluster, primary).is_empty() {
+            let address = cluster.address(primary);
+            replacements.push(format!("shoal replace {seed} {address} NEW --force"));
+        } else {
+            let subject = subject(cluster, primary);
+            failovers.push(format!("shoal failover {seed} {subject} --takeover"));
+        }
     }
-    let mut advice = String::from(
-        "No failover is possible. Restart the missing nodes if you can. Otherwise make sure that \
-         they cannot return",
-    );
+    let mut advice = String::new();
     if !failovers.is_empty() {
         advice += ". Then run this, which can lose the latest writes: ";
         advice += &failovers.join(" ; ");
@@ -74,7 +93,12 @@ pub(super) fn lost(cluster: &ClusterView, secrets_differ: bool) -> Option<Findin
                    empty nodes and run: ";
         advice += &replacements.join(" ; ");
     }
-    Some(finding(Level::Error, &missing, title, advice))
+    advice
+}
+
+fn running_replicas(cluster: &ClusterView, primary: NodeId) -> Vec<NodeId> {
+    let replicas = cluster.replicas(primary);
+    replicas.filter(|id| is_running(cluster, *id)).collect()
 }
 
 /// Returns the option with which `shoal failover` replaces `primary`. If a replica is not running,

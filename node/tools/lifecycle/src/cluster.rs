@@ -247,6 +247,19 @@ impl Node {
         self.state == State::Down
     }
 
+    /// Returns `true` if the node is a member that is down, or no longer knows the cluster.
+    pub(crate) const fn is_gone(&self) -> bool {
+        matches!(self.state, State::Down | State::Detached)
+    }
+
+    /// Returns `true` if the node is in no shard and refuses clients, as a managed node does until
+    /// it has received the voters' record.
+    pub(crate) fn is_joining(&self) -> bool {
+        matches!(&self.state, State::Unreachable(error) if error.is_reply_with("LOADING"))
+            && self.primary.is_none()
+            && self.slots.is_empty()
+    }
+
     pub(crate) fn location(&self) -> Location<'_> {
         let (zone, host) = (&*self.status.zone, self.host());
         Location { zone, host }
@@ -504,8 +517,11 @@ impl Cluster {
     /// Returns the reason why the survey is not yet a reliable basis for a change, if there is one.
     /// `resets_voters` permits the disagreement that an interrupted reset of the voters leaves.
     pub(crate) fn unsettled(&self, resets_voters: bool) -> Option<String> {
+        let lacks_voters = resets_voters && !self.up().any(Node::is_in_voter_mode);
         for node in &self.nodes {
-            if let State::Unreachable(error) = &node.state {
+            if let State::Unreachable(error) = &node.state
+                && !(lacks_voters && node.is_joining())
+            {
                 return Some(format!("Waiting for a node to reply or to fail ({error})"));
             }
         }

@@ -99,8 +99,10 @@ pub enum Force {
     Election,
     /// The replica promotes itself. Voters still have to agree.
     Takeover,
-    /// Like [`Self::Takeover`], but first turns voter mode off if the voters have no majority. The
-    /// members that are down are then forgotten, unless their shard still has no primary.
+    /// Like [`Self::Takeover`], but replaces the voters if they have no majority, and forgets the
+    /// members that are down. With [`Shards::Stopped`], the slots of a shard without a running node
+    /// go to another shard, without their keys. Otherwise voter mode stays off while a shard has no
+    /// primary.
     ResetVoters,
 }
 
@@ -141,6 +143,10 @@ impl Goal {
             Self::Failover { force, unclean, .. } => *force != Force::None || *unclean,
             goal => matches!(goal, Self::ForceFailover(_)),
         }
+    }
+
+    pub(crate) fn resets_voters(&self) -> bool {
+        matches!(self, Self::Failover { force, .. } if *force == Force::ResetVoters)
     }
 
     /// Returns `true` if the goal only changes roles. Differing options never delay that.

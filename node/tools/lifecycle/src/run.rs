@@ -15,7 +15,7 @@ use crate::error::{Error, refuse};
 use crate::execute::Executor;
 use crate::files::Files;
 use crate::fitness::{self, Report};
-use crate::goal::{Config, Force, Goal, Measure, NodeRef};
+use crate::goal::{Config, Goal, Measure, NodeRef};
 use crate::io::{Counters, Effect, Io, Wait};
 use crate::lock::Lock;
 use crate::memory;
@@ -314,14 +314,7 @@ impl Run<'_> {
                     return Err(error.clone());
                 }
             }
-            let resets_voters = matches!(
-                self.goal,
-                Goal::Failover {
-                    force: Force::ResetVoters,
-                    ..
-                }
-            );
-            match cluster.unsettled(resets_voters) {
+            match cluster.unsettled(self.goal.resets_voters()) {
                 Some(text) => wait.pause(text).await?,
                 None => return Ok(cluster),
             }

@@ -215,6 +215,7 @@ impl Step {
             Self::SetOption { name, value } => {
                 status.options.insert((*name).into(), value.clone());
             }
+            Self::Detach(name) if name.id == id => node.primary = None,
             Self::Reset(name) if name.id == id => {
                 (node.state, node.primary) = (State::Detached, None);
                 status.view.retain(|peer, _| *peer == id);

@@ -115,7 +115,7 @@ securityContext:
 
 {{/*
 The replicas per shard. The number includes those that synchronous replication needs, so that they do
-not form new shards while the mode is off, as after `shoal failover --reset-voters`.
+not form new shards while the mode is off.
 */}}
 {{- define "shoal.replicas" -}}
 {{ max .Values.autopilot.replicas (ternary (add1 .Values.syncReplication.minReplicas) 0 .Values.syncReplication.enabled) }}

@@ -13,7 +13,7 @@ struct Candidate<'a> {
 }
 
 /// Makes some of `nodes` voters, until the cluster has `count` voters. Existing voters are kept.
-pub(super) fn appoint(cluster: &Cluster, nodes: &[&Node], count: usize) -> Next {
+pub(crate) fn appoint(cluster: &Cluster, nodes: &[&Node], count: usize) -> Next {
     let others = nodes.iter().copied().filter(|node| !node.is_voter());
     let nodes = Vec::from_iter(others.chain(cluster.voters()));
     let candidates = nodes.iter().map(|node| Candidate {

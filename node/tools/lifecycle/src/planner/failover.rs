@@ -3,7 +3,7 @@
 use shoal_observer::{CopyStatus, VoterHealth};
 use shoal_slots::NodeId;
 
-use super::lost::{LostNodes, has_reset_voters};
+use super::lost::Recovery;
 use super::{Next, await_up, check_stores_data, first, has_slots, member, promote, sync};
 use crate::cluster::{Cluster, Node, State};
 use crate::error::{Error, refuse};
@@ -16,7 +16,7 @@ pub(crate) struct Failover {
     promotions: Vec<Promotion>,
     force: Force,
     unclean: bool,
-    lost: LostNodes,
+    recovery: Option<Recovery>,
     /// The remarks on the choice, for the plan.
     pub(super) warnings: Vec<String>,
 }
@@ -60,14 +60,15 @@ impl Failover {
             promotions: Vec::new(),
             force: force.max(if unclean { Force::Election } else { force }),
             unclean,
-            lost: LostNodes::new(cluster, force),
+            recovery: Recovery::new(cluster, *shards == Shards::Stopped)
+                .filter(|_| force == Force::ResetVoters),
             warnings: Vec::new(),
         };
         match shards {
             // An earlier run has replaced and removed the primary.
             Shards::From(primary)
                 if force == Force::ResetVoters
-                    && has_reset_voters(cluster)
+                    && !voters_lack_majority(cluster)
                     && cluster.find(primary)?.is_none() => {}
             Shards::To(replica) => failover.add_replica(cluster, cluster.member(replica)?)?,
             Shards::From(primary) => failover.add_shard(cluster, cluster.member(primary)?)?,
@@ -75,18 +76,17 @@ impl Failover {
                 for primary in cluster.members().filter(has_slots).filter(is_stopped) {
                     match candidates(cluster, primary).next() {
                         Some(_) => failover.add_shard(cluster, primary)?,
+                        None if failover.recovery.is_some() => {}
                         None => failover.warnings.push(no_candidate(primary)),
                     }
                 }
-                let resets_voters = force == Force::ResetVoters
-                    && (voters_lack_majority(cluster) || failover.lost.next(cluster) != Next::Done);
-                if failover.promotions.is_empty() && !failover.warnings.is_empty() && !resets_voters
-                {
+                if failover.promotions.is_empty() && !failover.warnings.is_empty() {
                     refuse!("{}", failover.warnings.join("\n"));
                 }
             }
         }
-        failover.warnings.extend(failover.lost.warning(cluster));
+        let recovery = failover.recovery.as_ref();
+        (failover.warnings).extend(recovery.and_then(|it| it.warning(cluster)));
         Ok(failover)
     }
 
@@ -121,7 +121,9 @@ impl Failover {
                 replicas.max_by_key(|it| (fits(it), !it.avoids_failover, it.offset()))
             }
         };
-        if let Some(node) = chosen.filter(|_| is_stopped(&primary) && self.force != Force::None) {
+        // A recovery gives up the replicas that are down in any case.
+        let must_compare = self.force != Force::None && self.recovery.is_none();
+        if let Some(node) = chosen.filter(|_| is_stopped(&primary) && must_compare) {
             check_compared(cluster, node)?;
         }
         match (chosen, is_stopped(&primary)) {
@@ -161,8 +163,8 @@ impl Failover {
                 ),
             }
         }
-        let next = pending.into_iter().next();
-        Ok(next.unwrap_or_else(|| self.lost.next(cluster)))
+        first!(pending.into_iter().next().unwrap_or(Next::Done));
+        (self.recovery.as_ref()).map_or(Ok(Next::Done), |it| it.next(cluster))
     }
 
     fn promote(&self, cluster: &Cluster, node: &Node) -> Result<Next, Error> {
@@ -188,7 +190,11 @@ impl Failover {
             );
         }
         if primary.id == node.id || node.is_outside_sync_set() {
-            if !self.unclean {
+            // A restarted primary may have all writes, but no voters are left to confirm that.
+            let is_last = primary.id == node.id && candidates(cluster, primary).count() == 1;
+            if !(self.unclean
+                || is_last && self.recovery.is_some() && voters_lack_majority(cluster))
+            {
                 return sync::refuse_take_over(node);
             }
             if !voters_lack_majority(cluster) {

@@ -1,31 +1,42 @@
-//! Removes the nodes that are lost when the voters are reset.
+//! Completes a reset of the voters: removes the lost nodes, and appoints new voters.
 //!
 //! The lost voters keep a majority among themselves. If they returned as members, they would retake
 //! their slots with outdated data. Members ignore the claims of a node that they have forgotten.
 
-use shoal_slots::NodeId;
+use shoal_config::info_fields::{CLUSTER_SETTINGS_PENDING, CLUSTER_SETTINGS_VERSION};
+use shoal_observer::VoterMode;
+use shoal_slots::{NodeId, SlotSet};
 
-use super::Next;
 use super::failover::{is_stopped, names, voters_lack_majority};
-use crate::cluster::{Cluster, Node, State};
-use crate::goal::Force;
+use super::{Next, VOTERS_MIN, await_up, first};
+use crate::cluster::{Cluster, Node};
+use crate::create::appoint;
+use crate::error::{Error, refuse};
 use crate::step::Step;
 
-/// The members that were down when the plan was made. A node that fails later is not removed.
+/// The steps that follow the promotions.
 #[derive(Debug)]
-pub(super) struct LostNodes(Vec<NodeId>);
+pub(super) struct Recovery {
+    /// The members that were gone when the plan was made. A node that fails later is not removed.
+    lost: Vec<NodeId>,
+    /// Whether the goal covers all shards, including those without a survivor.
+    covers_all_shards: bool,
+}
 
-impl LostNodes {
-    /// Returns no nodes unless the voters are about to be reset, or an earlier run has reset them.
-    pub(super) fn new(cluster: &Cluster, force: Force) -> Self {
-        let applies = force == Force::ResetVoters
-            && (voters_lack_majority(cluster) || has_reset_voters(cluster));
-        let down = cluster.members().filter(|node| node.state == State::Down);
-        Self(down.filter(|_| applies).map(|node| node.id).collect())
+impl Recovery {
+    /// Returns `None` unless the voters are about to be reset, or an earlier run has reset them.
+    pub(super) fn new(cluster: &Cluster, covers_all_shards: bool) -> Option<Self> {
+        let applies =
+            voters_lack_majority(cluster) || has_reset_voters(cluster) || is_enabling(cluster);
+        let lost = cluster.members().filter(|node| node.is_gone());
+        applies.then(|| Self {
+            lost: lost.map(|node| node.id).collect(),
+            covers_all_shards,
+        })
     }
 
     pub(super) fn warning(&self, cluster: &Cluster) -> Option<String> {
-        let lost = names(self.nodes(cluster));
+        let lost = names(self.lost(cluster));
         (!lost.is_empty()).then(|| {
             format!(
                 "These nodes must never return, or two groups can serve the same slots: {lost}. \
@@ -34,22 +45,77 @@ impl LostNodes {
         })
     }
 
-    /// Forgets one node. The nodes of a shard that still has no primary stay, because they may have
-    /// the only copies of its data.
-    pub(super) fn next(&self, cluster: &Cluster) -> Next {
-        let is_dispensable = |node: &&Node| {
-            let primary = cluster.primary_of(node);
-            (primary.slots.is_empty() || !is_stopped(&primary))
-                && !cluster.replicas_of(node.id).any(Node::is_up)
+    pub(super) fn next(&self, cluster: &Cluster) -> Result<Next, Error> {
+        if !has_reset_voters(cluster) {
+            return await_voters(cluster);
+        }
+        first!(self.reassign_slots(cluster));
+        first!(self.forget(cluster));
+        if let Some(node) = self.lost(cluster).next() {
+            // A shard that the goal leaves without a primary needs another run.
+            return Ok(match cluster.unserved_slots() {
+                0 => Next::Wait(format!(
+                    "Waiting for the replicas of {} to leave",
+                    node.name()
+                )),
+                _ => Next::Done,
+            });
+        }
+        // Every member must accept the new voters.
+        for node in cluster.members().filter(|node| !node.is_joining()) {
+            first!(await_up(node));
+        }
+        let mut nodes = Vec::from_iter(cluster.up());
+        nodes.sort_by_key(|node| (node.slots.is_empty(), node.primary.is_none()));
+        // Two voters tolerate no more failures than one.
+        let count = if nodes.len() < VOTERS_MIN {
+            1
+        } else {
+            VOTERS_MIN
         };
-        let node = self.nodes(cluster).find(is_dispensable);
-        let node = node.filter(|_| has_reset_voters(cluster));
-        node.map_or(Next::Done, |node| Next::Step(Step::Forget(node.name())))
+        Ok(appoint(cluster, &nodes, count))
     }
 
-    fn nodes<'a>(&'a self, cluster: &'a Cluster) -> impl Iterator<Item = &'a Node> {
-        let nodes = self.0.iter().filter_map(|id| cluster.node(*id));
-        nodes.filter(|node| node.state == State::Down)
+    /// Gives the slots of the shards without a survivor to the smallest shard. An empty node comes
+    /// last, because it has no replicas.
+    fn reassign_slots(&self, cluster: &Cluster) -> Next {
+        // An interruption of this step can leave the slots without an owner.
+        let mut slots = Box::new(SlotSet::full());
+        for node in cluster.members().filter(|node| !self.is_lost(node)) {
+            slots.subtract(&cluster.primary_of(node).slots);
+        }
+        let heir = (cluster.primaries()).min_by_key(|it| (it.slots.is_empty(), it.slots.len()));
+        match heir.map(Node::name) {
+            Some(node) if self.covers_all_shards && !slots.is_empty() => {
+                Next::Step(Step::AssignSlots { slots, node })
+            }
+            _ => Next::Done,
+        }
+    }
+
+    /// Forgets one node, unless its shard still has no primary.
+    fn forget(&self, cluster: &Cluster) -> Next {
+        let is_dispensable = |node: &&Node| {
+            let primary = cluster.primary_of(node);
+            primary.slots.is_empty() || !is_stopped(&primary)
+        };
+        let Some(node) = self.lost(cluster).find(is_dispensable) else {
+            return Next::Done;
+        };
+        // No node forgets its own primary. One with keys is about to follow the successor.
+        match cluster.replicas_of(node.id).find(|it| it.is_up()) {
+            None => Next::Step(Step::Forget(node.name())),
+            Some(replica) if replica.keys() > 0 || node.successor.is_some() => Next::Done,
+            Some(replica) => Next::Step(Step::Detach(replica.name())),
+        }
+    }
+
+    fn lost<'a>(&'a self, cluster: &'a Cluster) -> impl Iterator<Item = &'a Node> {
+        cluster.members().filter(|node| self.is_lost(node))
+    }
+
+    fn is_lost(&self, node: &Node) -> bool {
+        node.is_gone() && self.lost.contains(&node.id)
     }
 }
 
@@ -57,4 +123,29 @@ impl LostNodes {
 pub(super) fn has_reset_voters(cluster: &Cluster) -> bool {
     cluster.up().any(|node| node.status.has_reset_voters)
         && !cluster.up().any(Node::is_in_voter_mode)
+}
+
+fn is_enabling(cluster: &Cluster) -> bool {
+    (cluster.up()).any(|node| node.status.voters.mode == VoterMode::Enabling)
+}
+
+/// Waits until all nodes have the new voters, and share their settings again if they did before.
+fn await_voters(cluster: &Cluster) -> Result<Next, Error> {
+    if is_enabling(cluster) {
+        return Ok(Next::Wait(
+            "Waiting for all nodes to accept the new voters".into(),
+        ));
+    }
+    if let Some(node) = cluster.up().find(|node| node.status.has_reset_voters) {
+        refuse!(
+            "The former voters have returned after the reset of {}. Stop them",
+            node.name()
+        );
+    }
+    let sharing =
+        (cluster.up()).filter(|it| it.cluster_info(CLUSTER_SETTINGS_VERSION) != Some("0"));
+    let mut reasons = sharing.filter_map(|node| node.cluster_info(CLUSTER_SETTINGS_PENDING));
+    Ok(reasons.next().map_or(Next::Done, |reason| {
+        Next::Wait(format!("Waiting for the shared settings: {reason}"))
+    }))
 }

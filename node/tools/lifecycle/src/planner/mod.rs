@@ -254,6 +254,9 @@ impl Planner {
             ));
         }
         plan.warnings.extend(remarks);
+        if goal.resets_voters() {
+            plan.warnings.extend(warnings::after_reset(&cluster));
+        }
         if let unserved @ 1.. = cluster.unserved_slots()
             && goal.is_forced_failover()
         {

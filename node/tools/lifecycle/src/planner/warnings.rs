@@ -1,6 +1,6 @@
 //! The consequences of a step that the operator should know before confirming it.
 
-use super::{failover, sync};
+use super::{VOTERS_MIN, failover, has_slots, lost, sync};
 use crate::cluster::Cluster;
 use crate::step::{Name, Step};
 
@@ -14,10 +14,7 @@ pub(super) fn of(cluster: &Cluster, step: &Step) -> Vec<String> {
         Step::Elect(node) | Step::TakeOver(node) | Step::PromoteUnclean(node) => {
             forced_failover(cluster, step, node)
         }
-        Step::ResetVoters => Some(vec![
-            "Voter mode and synchronous replication will be off until you turn them on again"
-                .into(),
-        ]),
+        Step::ResetVoters => Some(reset(cluster)),
         Step::Replicate { replica, primary } => {
             shared_domain(cluster, replica, primary).map(|warning| vec![warning])
         }
@@ -30,6 +27,38 @@ pub(super) fn of(cluster: &Cluster, step: &Step) -> Vec<String> {
         _ => None,
     };
     warnings.unwrap_or_default()
+}
+
+/// Returns the warning for the end state of a plan, if that has too few new voters.
+pub(super) fn after_reset(cluster: &Cluster) -> Option<String> {
+    let text = match cluster.voters().count() {
+        0 => {
+            "The cluster will have no voters until every shard has a primary. To finish, run this \
+             command without --from and --to"
+        }
+        1..VOTERS_MIN => {
+            "The cluster will have only one voter. Add nodes, so that it can have three"
+        }
+        _ => return None,
+    };
+    lost::has_reset_voters(cluster).then(|| text.into())
+}
+
+fn reset(cluster: &Cluster) -> Vec<String> {
+    let mut warnings = vec!["Writes and settings that only the lost nodes have are lost".into()];
+    let min = cluster.min_sync_replicas().unwrap_or(0);
+    for primary in cluster.members().filter(has_slots) {
+        let shard = cluster.replicas_of(primary.id).chain([primary]);
+        let survivors = Vec::from_iter(shard.filter(|it| it.is_up()));
+        if (1..=min).contains(&survivors.len()) {
+            warnings.push(format!(
+                "The shard of {} will refuse clients until it has more replicas, because \
+                 min-sync-replicas is {min}. Add nodes, or lower that option with CLUSTER CONFIG-SET",
+                survivors[0].name()
+            ));
+        }
+    }
+    warnings
 }
 
 fn forced_failover(cluster: &Cluster, step: &Step, name: &Name) -> Option<Vec<String>> {

@@ -11,6 +11,7 @@ mod goals;
 mod harness;
 mod interruptions;
 mod lock;
+mod majority;
 mod memory;
 mod races;
 mod refusals;

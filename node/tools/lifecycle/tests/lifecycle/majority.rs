@@ -1,0 +1,241 @@
+//! The recovery from a lost majority of the voters.
+
+use core::time::Duration;
+
+use shoal_lifecycle::{Force, Goal, Shards};
+use shoal_observer::Info;
+use shoal_sim::{HostId, Loss, Options, World};
+
+use crate::harness::*;
+use crate::writer::Writer;
+
+const RECOMMENDED: &str = include_str!("../data/recommended.conf");
+const SYNCHRONOUS: &str =
+    "sync-replication yes\nappendfsync always\ncluster-autopilot-replicas 2\n";
+const RECOVER: Goal = Goal::Failover {
+    shards: Shards::Stopped,
+    force: Force::ResetVoters,
+    unclean: false,
+};
+
+/// Returns a cluster of `A`, `B` and `C` with the recommended file, in which only `A` still runs.
+fn lone_survivor(lines: &str, primary: HostId) -> Harness {
+    let conf = format!(
+        "{RECOMMENDED}{lines}cluster-name orders\ncluster-seeds nodes\n\
+         cluster-founders node-0 node-1 node-2\n\
+         cluster-auth-secret 0123456789abcdef0123456789abcdef\n"
+    );
+    let mut world = World::stopped(
+        1,
+        Options {
+            nodes: 8,
+            conf,
+            ..Options::default()
+        },
+    );
+    world.set_dns("nodes", &[A, B, C]);
+    for host in [A, B, C] {
+        world.set_dns(&format!("node-{}", host.0), &[host]);
+    }
+    let mut harness = Harness::of(world);
+    start(&mut harness, [A, B, C]);
+    await_target(&mut harness, [A, B, C]);
+    harness.reach(&Goal::Promote(member(primary)));
+    harness.wait_until(|it| it.writer.acknowledged >= 64);
+    harness.advance(Duration::from_secs(1));
+    harness.kill(C);
+    harness.kill(B);
+    harness
+}
+
+fn start<const N: usize>(harness: &mut Harness, hosts: [HostId; N]) {
+    for host in hosts {
+        harness.world.restart(host).unwrap();
+    }
+}
+
+fn pass(harness: &mut Harness, seconds: u64) {
+    harness.world.run_for(Duration::from_secs(seconds)).unwrap();
+}
+
+/// Waits until `hosts` are the members and the voters, and the autopilot has nothing left to do.
+#[track_caller]
+fn await_target(harness: &mut Harness, hosts: [HostId; 3]) {
+    for seconds in 0.. {
+        pass(harness, 1);
+        let infos = hosts.map(|it| harness.command(it, "CLUSTER INFO"));
+        let is_complete = |it: &String| {
+            it.contains("cluster_voters_reachable:3") && it.contains("cluster_known_nodes:3")
+        };
+        if infos.iter().all(is_complete) && infos.concat().contains("at its target") {
+            return;
+        }
+        assert!(seconds < 100, "{infos:#?}");
+    }
+}
+
+#[track_caller]
+fn assert_recovered(harness: &mut Harness, lines: &str, hosts: [HostId; 3]) {
+    await_target(harness, hosts);
+    let info = Info::new(harness.command(A, "INFO replication"));
+    assert_eq!(info.get("role"), Some("master"));
+    assert_eq!(info.get("sync_state") == Some("ok"), lines == SYNCHRONOUS);
+    harness.writer.verify(&mut harness.world);
+}
+
+#[test]
+#[ignore = "slow"]
+fn lone_survivor_recovers_after_an_interruption_at_any_step() {
+    for (lines, primary, starts_early) in [
+        ("", A, true),
+        ("", B, false),
+        (SYNCHRONOUS, A, false),
+        (SYNCHRONOUS, B, true),
+    ] {
+        for last in 1.. {
+            let mut harness = lone_survivor(lines, primary);
+            if starts_early {
+                start(&mut harness, [X, Y]);
+            }
+            pass(&mut harness, 8);
+            let trace = harness.run(&RECOVER, |_, mutations| mutations < last);
+            if last % 2 == 0 && trace.result.is_none() {
+                harness.kill(A);
+                start(&mut harness, [A]);
+                pass(&mut harness, 8);
+            }
+            harness.reach(&RECOVER);
+            if !starts_early {
+                start(&mut harness, [X, Y]);
+            }
+            assert_recovered(&mut harness, lines, [A, X, Y]);
+            if let Some(result) = trace.result {
+                result.unwrap();
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn restarted_survivor_recovers_while_new_nodes_start_at_the_lost_addresses() {
+    for primary in [A, B] {
+        let mut harness = lone_survivor(SYNCHRONOUS, primary);
+        harness.world.crash(A, Loss::Unsynced);
+        harness.world.replace_disk(B, None);
+        harness.world.replace_disk(C, None);
+        start(&mut harness, [A, B, C]);
+        pass(&mut harness, 8);
+        harness.reach(&RECOVER);
+        assert_recovered(&mut harness, SYNCHRONOUS, [A, B, C]);
+    }
+}
+
+#[test]
+fn lost_voters_that_return_together_accept_no_write_and_start_over() {
+    for lines in ["", SYNCHRONOUS] {
+        let mut harness = lone_survivor(lines, B);
+        pass(&mut harness, 8);
+        let warnings = harness.reach(&RECOVER).plan.warnings.concat();
+        assert_eq!(warnings.contains("min-sync-replicas"), lines == SYNCHRONOUS);
+        // Members refuse a forgotten ID for one minute in any case.
+        pass(&mut harness, 65);
+        start(&mut harness, [B, C]);
+        for host in [B, C].repeat(50) {
+            harness.world.run_for(Duration::from_millis(50)).unwrap();
+            assert!(harness.command(host, "SET stale 1").starts_with('-'));
+        }
+        assert_recovered(&mut harness, lines, [A, B, C]);
+    }
+}
+
+#[test]
+fn slots_of_a_shard_without_a_survivor_go_to_another_shard() {
+    for last in [5, usize::MAX] {
+        let mut harness = Harness::with_sync(0);
+        harness.kill(E);
+        harness.world.crash(B, Loss::Nothing);
+        harness.world.crash(C, Loss::Nothing);
+        harness.writer = Writer::new();
+        let trace = harness.run(&RECOVER, |_, mutations| mutations < last);
+        assert!(
+            trace
+                .plan
+                .warnings
+                .concat()
+                .contains("The data of 5461 slots is lost")
+        );
+        harness.reach(&RECOVER);
+        assert_eq!(harness.layout(), "A:10922+D F:5462");
+        harness.await_sync_state(F, "ok");
+    }
+}
+
+#[test]
+fn canceled_appointment_is_repeated_with_the_former_options() {
+    let mut harness = Harness::with_sync(0);
+    harness.kill(B);
+    harness.world.crash(C, Loss::Nothing);
+    harness.intercept = Some(Box::new(|_, request| {
+        let is_appointment = String::from_utf8_lossy(request.bytes()).contains("ADDVOTER");
+        is_appointment.then(|| Err("interrupted".into()))
+    }));
+    harness.fail(&RECOVER);
+    harness.intercept = None;
+    // A primary with an open slot refuses the new record.
+    let id = harness.world.id_of(A).unwrap();
+    for (host, command) in [
+        (E, format!("CLUSTER SETSLOT 0 IMPORTING {id}")),
+        (A, format!("CLUSTER ADDVOTER {id}")),
+        (E, "CLUSTER SETSLOT 0 STABLE".into()),
+    ] {
+        harness.command(host, &command);
+        pass(&mut harness, 2);
+    }
+    assert_eq!(
+        harness.reach(&RECOVER).kinds(),
+        "add-voter add-voter add-voter"
+    );
+    harness.await_sync_state(E, "ok");
+    harness.assert_layout("A:5461+D E:5461 F:5462");
+}
+
+#[test]
+fn lost_voters_that_were_only_cut_off_stop_serving_when_the_partition_heals() {
+    let mut harness = lone_survivor("", B);
+    pass(&mut harness, 8);
+    harness.reach(&RECOVER);
+    harness.world.network_mut().isolate(A, [B, C]);
+    start(&mut harness, [B, C]);
+    pass(&mut harness, 20);
+    assert_eq!(harness.command(B, "PING"), "+PONG\r\n");
+    harness.world.network_mut().heal();
+    pass(&mut harness, 10);
+    for host in [B, C] {
+        assert!(harness.command(host, "SET stale 1").starts_with('-'));
+    }
+}
+
+#[test]
+fn node_that_cannot_join_without_voters_does_not_block_their_appointment() {
+    let mut harness = lone_survivor("", A);
+    pass(&mut harness, 8);
+    harness.run(&RECOVER, |_, _| false);
+    start(&mut harness, [X, Y]);
+    harness.command(A, &format!("CLUSTER MEET {X} 7000"));
+    pass(&mut harness, 2);
+    assert!(harness.command(X, "CLUSTER NODES").starts_with("-LOADING"));
+    harness.reach(&RECOVER);
+    assert_recovered(&mut harness, "", [A, X, Y]);
+}
+
+#[test]
+fn replica_of_a_lost_primary_without_slots_leaves_it() {
+    let mut harness = Harness::with_voters(1, [A, B, C]);
+    harness.reach(&add_shard());
+    for host in [X, B, C] {
+        harness.kill(host);
+    }
+    harness.reach(&RECOVER);
+    harness.assert_layout("A:5461+D E:5461 F:5462 Y:0");
+}
