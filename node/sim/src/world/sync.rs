@@ -101,7 +101,7 @@ impl World {
     pub(crate) fn newest_record(&self) -> Option<&Record> {
         let running = self.nodes.iter().filter_map(|node| node.process.as_ref());
         let records = running.filter_map(|it| Some(&**it.control.voters()?.agreement().record()?));
-        records.max_by_key(|record| record.stamp())
+        records.max_by_key(|record| (record.id(), record.stamp()))
     }
 
     /// Returns the number of full resyncs that the nodes on a machine have started.

@@ -83,6 +83,7 @@ const DRILLS: &[&str] = &[
     "leave_machine_broken",
     "leave_unfit_replicas",
     "lose_good_replicas",
+    "lose_majority",
     "lose_unconfirmed_link",
     "migrate_atomically",
     "migrate_behind_proxy",

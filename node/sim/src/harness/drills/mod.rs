@@ -10,6 +10,7 @@ mod disks;
 mod failovers;
 mod last_copies;
 mod liveness;
+mod majority;
 mod proxy;
 mod replication;
 mod settings;
@@ -86,6 +87,7 @@ const MANAGED: &[Drill] = drills![
     autopilot::fail_primary_disk,
     autopilot::hold_autopilot,
     autopilot::replace_dead_node,
+    majority::lose_majority,
 ];
 const LIVENESS: &[Drill] = drills![liveness::leave_machine_broken];
 /// The drills that take data from the clients, and so come last.
