@@ -68,7 +68,8 @@ fn is_dispensable(cluster: &mut Cluster, host: HostId) -> bool {
 }
 
 fn is_copy(cluster: &mut Cluster, host: HostId) -> bool {
-    let has_data = cluster.world.has_loaded(host) && cluster.world.is_in_sync(host);
+    let is_replaced = cluster.world.owns_slots(host) && cluster.primary_of(host) != Some(host);
+    let has_data = !is_replaced && cluster.world.has_loaded(host) && cluster.world.is_in_sync(host);
     has_data
         && (!cluster.setup.is_synchronous() || {
             let [state] = cluster.world.peek_replication_info(host, ["sync_state"]);

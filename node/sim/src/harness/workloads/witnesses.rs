@@ -307,6 +307,7 @@ impl Workload for Witnesses {
         let is_planned = cluster.losses.is_empty()
             && !cluster.totals.counts.keys().any(|it| {
                 it.starts_with("fault")
+                    || it.starts_with("defect")
                     || it.ends_with("ForcedFailover")
                     || it == UNSYNCHRONIZED
                     || it.starts_with("procedure")
