@@ -143,11 +143,11 @@ pub(crate) struct Failover {
     #[arg(long)]
     takeover: bool,
     /// Recover from a lost majority of the voters: promote survivors, remove the nodes that are
-    /// down, and appoint new voters. A shard without a survivor loses its keys.
+    /// down, and appoint new voters.
     #[arg(long)]
     reset_voters: bool,
     /// With synchronous replication, allow a node outside the sync set. This can lose acknowledged
-    /// writes.
+    /// writes. With --reset-voters, also give up the keys of each shard without a survivor.
     #[arg(long)]
     unclean: bool,
     #[command(flatten)]

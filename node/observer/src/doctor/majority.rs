@@ -59,7 +59,8 @@ fn reset_voters(cluster: &ClusterView, down: &[NodeId]) -> String {
         let is_excluded = |id: &NodeId| cluster.sync(*id).is_some_and(SyncStatus::is_excluded);
         if running.is_empty() {
             loss = ", and gives up the keys of each shard without a running node";
-        } else if running.iter().all(is_excluded) {
+        }
+        if running.iter().all(is_excluded) {
             flag = " --unclean";
         }
     }

@@ -100,9 +100,9 @@ pub enum Force {
     /// The replica promotes itself. Voters still have to agree.
     Takeover,
     /// Like [`Self::Takeover`], but replaces the voters if they have no majority, and forgets the
-    /// members that are down. With [`Shards::Stopped`], the slots of a shard without a running node
-    /// go to another shard, without their keys. Otherwise voter mode stays off while a shard has no
-    /// primary.
+    /// members that are down. With [`Shards::Stopped`] and `unclean`, the slots of a shard without a
+    /// running node go to another shard, without their keys. Otherwise voter mode stays off while a
+    /// shard has no primary.
     ResetVoters,
 }
 

@@ -60,7 +60,7 @@ impl Failover {
             promotions: Vec::new(),
             force: force.max(if unclean { Force::Election } else { force }),
             unclean,
-            recovery: Recovery::new(cluster, *shards == Shards::Stopped)
+            recovery: Recovery::new(cluster, *shards == Shards::Stopped && unclean)
                 .filter(|_| force == Force::ResetVoters),
             warnings: Vec::new(),
         };
@@ -76,11 +76,18 @@ impl Failover {
                 for primary in cluster.members().filter(has_slots).filter(is_stopped) {
                     match candidates(cluster, primary).next() {
                         Some(_) => failover.add_shard(cluster, primary)?,
-                        None if failover.recovery.is_some() => {}
+                        None if failover.recovery.is_some() && unclean => {}
+None if failover.recovery.is_some() => failover.warnings.push(format!("{}. Until then, the cluster has no voters. To give up those keys now, add --unclean", no_candidate(primary))),
                         None => failover.warnings.push(no_candidate(primary)),
                     }
                 }
-                if failover.promotions.is_empty() && !failover.warnings.is_empty() {
+                let has_steps = |it: &Recovery| {
+                    voters_lack_majority(cluster) || it.next(cluster) != Ok(Next::Done)
+                };
+                if failover.promotions.is_empty()
+                    && !failover.warnings.is_empty()
+                    && !failover.recovery.as_ref().is_some_and(has_steps)
+                {
                     refuse!("{}", failover.warnings.join("\n"));
                 }
             }

@@ -19,19 +19,19 @@ use crate::step::Step;
 pub(super) struct Recovery {
     /// The members that were gone when the plan was made. A node that fails later is not removed.
     lost: Vec<NodeId>,
-    /// Whether the goal covers all shards, including those without a survivor.
-    covers_all_shards: bool,
+    /// Whether the operator accepts the loss of the shards without a survivor.
+    gives_up_shards: bool,
 }
 
 impl Recovery {
     /// Returns `None` unless the voters are about to be reset, or an earlier run has reset them.
-    pub(super) fn new(cluster: &Cluster, covers_all_shards: bool) -> Option<Self> {
+    pub(super) fn new(cluster: &Cluster, gives_up_shards: bool) -> Option<Self> {
         let applies =
             voters_lack_majority(cluster) || has_reset_voters(cluster) || is_enabling(cluster);
         let lost = cluster.members().filter(|node| node.is_gone());
         applies.then(|| Self {
             lost: lost.map(|node| node.id).collect(),
-            covers_all_shards,
+            gives_up_shards,
         })
     }
 
@@ -86,7 +86,7 @@ impl Recovery {
         }
         let heir = (cluster.primaries()).min_by_key(|it| (it.slots.is_empty(), it.slots.len()));
         match heir.map(Node::name) {
-            Some(node) if self.covers_all_shards && !slots.is_empty() => {
+            Some(node) if self.gives_up_shards && !slots.is_empty() => {
                 Next::Step(Step::AssignSlots { slots, node })
             }
             _ => Next::Done,

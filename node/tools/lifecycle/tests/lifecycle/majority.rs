@@ -151,13 +151,29 @@ fn lost_voters_that_return_together_accept_no_write_and_start_over() {
 
 #[test]
 fn slots_of_a_shard_without_a_survivor_go_to_another_shard() {
+    let give_up = Goal::Failover {
+        shards: Shards::Stopped,
+        force: Force::ResetVoters,
+        unclean: true,
+    };
     for last in [5, usize::MAX] {
         let mut harness = Harness::with_sync(0);
         harness.kill(E);
         harness.world.crash(B, Loss::Nothing);
         harness.world.crash(C, Loss::Nothing);
         harness.writer = Writer::new();
-        let trace = harness.run(&RECOVER, |_, mutations| mutations < last);
+        if last == usize::MAX {
+            assert!(
+                harness
+                    .reach(&RECOVER)
+                    .plan
+                    .warnings
+                    .concat()
+                    .contains("add --unclean")
+            );
+            assert!(!harness.layout().contains("10922"));
+        }
+        let trace = harness.run(&give_up, |_, mutations| mutations < last);
         assert!(
             trace
                 .plan
@@ -165,7 +181,7 @@ fn slots_of_a_shard_without_a_survivor_go_to_another_shard() {
                 .concat()
                 .contains("The data of 5461 slots is lost")
         );
-        harness.reach(&RECOVER);
+        harness.reach(&give_up);
         assert_eq!(harness.layout(), "A:10922+D F:5462");
         harness.await_sync_state(F, "ok");
     }
