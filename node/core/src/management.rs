@@ -12,7 +12,7 @@ use bytes::Bytes;
 use shoal_config::Config;
 use shoal_coordinator::shoal_record::{Outcome, Position, Record, Register};
 use shoal_resp::Version;
-use shoal_slots::{ClusterView, NodeId};
+use shoal_slots::{ClusterView, NodeId, ViewNode};
 
 use crate::data_plane::ClientId;
 use crate::messages::Ticket;
@@ -73,6 +73,20 @@ pub struct NodeFacts {
 }
 
 impl NodeFacts {
+    /// Returns the facts of a node that has no address, and knows no other node.
+    #[must_use]
+    pub fn alone(id: NodeId) -> Self {
+        Self {
+            view: Arc::new(ClusterView::builder(ViewNode::new(id, "", 0)).build()),
+            record: None,
+            online_voters: Vec::new(),
+            lost_voters: Vec::new(),
+            unaware_voters: 0,
+            is_forgotten: false,
+            arbiters: Vec::new(),
+        }
+    }
+
     /// Returns the voters, in ascending order.
     pub fn voters(&self) -> impl Iterator<Item = NodeId> {
         let record = self.record.iter();

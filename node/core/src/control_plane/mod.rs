@@ -78,6 +78,17 @@ pub enum StartError {
     UnexpandedSecret,
 }
 
+impl StartError {
+    /// Returns whether nodes.conf is damaged, rather than in conflict with an option.
+    #[must_use]
+    pub const fn is_damage(&self) -> bool {
+        matches!(
+            self,
+            Self::Unreadable(_) | Self::Unusable(_) | Self::Record(_)
+        )
+    }
+}
+
 /// The sans-IO state machine for a node's cluster state. See the [module documentation](self).
 ///
 /// ```

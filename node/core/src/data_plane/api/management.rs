@@ -31,6 +31,13 @@ impl DataPlane {
         Some(client)
     }
 
+    /// Returns whether a [`DataEvent::Fatal`](crate::DataEvent::Fatal) at startup is due to a
+    /// corrupt or missing data file, and not to an I/O error, an option or a missing feature.
+    #[must_use]
+    pub const fn has_damaged_files(&self) -> bool {
+        self.outbox.has_damaged_files
+    }
+
     /// Handles a message from the manager.
     pub fn handle_manager(&mut self, now: Now, message: FromManager) {
         run_call(self, now, |plane| {

@@ -72,6 +72,10 @@ pub(crate) enum StartStep {
     /// Checking whether the single-file AOF from before Redis 7.0 has already been moved into the
     /// AOF directory.
     MovedFile,
+    /// Listing the AOF directory, which has no manifest.
+    Unlisted,
+    /// Getting the length of the first incremental file in that directory.
+    UnlistedLength,
     /// Getting the length of the file at this index in the manifest.
     Length(usize),
     /// Truncating the last file, to remove an incomplete command or transaction.

@@ -22,6 +22,8 @@ pub(crate) struct Outbox {
     pub(crate) redaction: Redaction,
     pub(crate) audit: Audit,
     pub(crate) disk_watch: DiskWatch,
+    /// Whether the start has failed because a data file is corrupt or missing.
+    pub(crate) has_damaged_files: bool,
     events: VecDeque<DataEvent>,
     to_control: VecDeque<ToControl>,
     followups: VecDeque<Followup>,
@@ -40,6 +42,7 @@ impl Outbox {
             redaction: Redaction::Off,
             audit: Audit::default(),
             disk_watch: DiskWatch::default(),
+            has_damaged_files: false,
             events: VecDeque::new(),
             to_control: VecDeque::new(),
             followups: VecDeque::new(),

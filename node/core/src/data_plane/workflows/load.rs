@@ -135,6 +135,7 @@ pub(super) fn file_loaded(plane: &mut DataPlane, file: LoadedFile) {
         }
         (LoadFor::Start, end) => {
             end.log_failure(&file.path, &mut plane.outbox);
+            plane.outbox.has_damaged_files = end.is_corrupt();
             plane.outbox.fatal(end.fatal_message());
         }
         (LoadFor::Reload(ticket), LoadOutcome::Done(loader)) => {

@@ -62,6 +62,15 @@ impl From<AofLoadError> for AofOutcome {
 }
 
 impl AofLoadError {
+    /// Returns whether the file is invalid, rather than unsuited to this build or its options.
+    pub(crate) const fn is_corrupt(&self) -> bool {
+        match self {
+            Self::Corrupt(_) | Self::Unknown { .. } => true,
+            Self::Snapshot(error) => error.is_corrupt(),
+            Self::NoSuchDatabase { .. } | Self::Unsupported { .. } => false,
+        }
+    }
+
     /// Formats the error as two messages. The first has the details for the server log. The second
     /// is the fatal error message.
     ///

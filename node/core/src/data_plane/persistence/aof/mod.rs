@@ -656,8 +656,10 @@ impl Aof {
     }
 
     /// Reads the manifest at startup, and loads the AOF if it is enabled.
-    pub(crate) fn find(&mut self, outbox: &mut Outbox) {
-        self.start = Some(Box::new(AofLoad::begin(Reason::Start, &self.files, outbox)));
+    pub(crate) fn find(&mut self, is_managed: bool, outbox: &mut Outbox) {
+        let mut start = AofLoad::begin(Reason::Start, &self.files, outbox);
+        start.needs_manifest = is_managed;
+        self.start = Some(Box::new(start));
     }
 
     /// Starts `DEBUG LOADAOF`. `ticket` identifies the client request to answer when the load ends.
@@ -766,7 +768,10 @@ impl Aof {
                     }
                 }
             }
-            Err(reason) => self.fail_start(reason, outbox),
+            Err(reason) => {
+                outbox.has_damaged_files = start.has_found_damage();
+                self.fail_start(reason, outbox);
+            }
         }
     }
 

@@ -61,6 +61,10 @@ pub(super) struct AofLoad {
     torn: Option<(TruncatedAof, Duration)>,
     /// The number of commands that failed to replay.
     unapplied: u64,
+    /// Whether files without a manifest fail the start. Redis starts empty, and overwrites them.
+    pub(super) needs_manifest: bool,
+    /// Whether a failure of the current step is due to a corrupt or missing file.
+    is_damaged: bool,
 }
 
 impl AofLoad {
@@ -78,11 +82,18 @@ impl AofLoad {
             at: 0,
             torn: None,
             unapplied: 0,
+            needs_manifest: false,
+            is_damaged: false,
         }
     }
 
     pub(super) const fn reason(&self) -> Reason {
         self.reason
+    }
+
+    /// Returns whether the start has failed because a file is corrupt or missing.
+    pub(super) fn has_found_damage(&self) -> bool {
+        self.is_damaged && self.reason == Reason::Start
     }
 
     /// Returns whether there was no file to load.
@@ -116,12 +127,23 @@ impl AofLoad {
         outbox: &mut Outbox,
     ) -> Outcome {
         let missing = matches!(&result, Err(error) if error.kind == DiskErrorKind::NotFound);
+        self.is_damaged = missing || result.is_ok();
         match (step, result) {
+            (StartStep::Unlisted | StartStep::UnlistedLength, result) => {
+                check_unlisted(result, files, outbox)
+            }
             (StartStep::Manifest, result) => self.take_manifest(result, files, outbox),
             (StartStep::Length(at), result) => self.measured(at, result, files, outbox),
             (StartStep::Truncate, result) => self.truncated(result, files, outbox),
             (StartStep::OldFile, Ok(_)) => self.upgrade_legacy_aof(files, outbox),
             (StartStep::MovedFile, Ok(_)) => self.measure(0, files, outbox),
+            (StartStep::OldFile, Err(_))
+                if missing && self.needs_manifest && files.manifest().is_empty() =>
+            {
+                let path = files.working_path(files.names().directory());
+                submit(DiskOperation::List { path }, StartStep::Unlisted, outbox);
+                Ok(Progress::Waits)
+            }
             (StartStep::OldFile, Err(_)) if missing => self.measure(0, files, outbox),
             (StartStep::MovedFile, Err(_)) if missing => Ok(move_legacy_aof(files, outbox)),
             (StartStep::OldFile | StartStep::MovedFile, Err(error)) => Err(format!(
@@ -186,6 +208,7 @@ impl AofLoad {
     /// Handles the result of moving a legacy AOF (a single file, from before Redis 7.0) into the
     /// AOF directory. Loading continues if the move succeeded. A failed move is a fatal error.
     pub(super) fn moved(&mut self, succeeded: bool, files: &Files, outbox: &mut Outbox) -> Outcome {
+        self.is_damaged = false;
         if succeeded {
             self.measure(0, files, outbox)
         } else {
@@ -268,6 +291,7 @@ impl AofLoad {
         files: &Files,
         outbox: &mut Outbox,
     ) -> Outcome {
+        self.is_damaged = end.is_corrupt();
         let name = self.current();
         match end {
             LoadOutcome::Aof(AofOutcome::Whole) => {
@@ -382,6 +406,33 @@ impl AofLoad {
 fn submit(operation: DiskOperation, step: StartStep, outbox: &mut Outbox) {
     let purpose = DiskPurpose::Aof(AofPurpose::Start(step));
     outbox.submit_disk_op(Lane::Log, operation, purpose);
+}
+
+/// Fails if a directory without a manifest has more than an interrupted first start leaves: a base
+/// file, and an empty first incremental file. `result` is the listing, or the length of that file.
+fn check_unlisted(result: DiskResult, files: &Files, outbox: &mut Outbox) -> Outcome {
+    let first = Manifest::default().add_increment(files.names());
+    let prefix = format!("{}.", files.names().file());
+    let is_later = |it: &str| it.starts_with(&prefix) && it.ends_with(".incr.aof") && it != first;
+    match result {
+        Ok(DiskDone::Read { bytes })
+            if !String::from_utf8_lossy(&bytes).split('\0').any(is_later) =>
+        {
+            let path = files.path(&first);
+            submit(
+                DiskOperation::Length { path },
+                StartStep::UnlistedLength,
+                outbox,
+            );
+            Ok(Progress::Waits)
+        }
+        Ok(DiskDone::Length { len: 0 }) | Err(_) => Ok(Progress::Loaded),
+        Ok(_) => Err(format!(
+            "Fatal error: the AOF manifest {} is missing, but its directory has AOF files. Restore \
+             the manifest, or move the directory away",
+            files.path(&files.names().manifest())
+        )),
+    }
 }
 
 /// Moves a single-file AOF from before Redis 7.0 into the AOF directory as the base file.

@@ -97,6 +97,16 @@ impl LoadOutcome {
         }
     }
 
+    /// Returns whether the file is corrupt, so that no other option or build would load it.
+    pub(crate) const fn is_corrupt(&self) -> bool {
+        match self {
+            Self::Damaged(error) => error.is_corrupt(),
+            Self::Aof(AofOutcome::Damaged(error)) => error.is_corrupt(),
+            Self::Aof(AofOutcome::Torn(_)) => true,
+            _ => false,
+        }
+    }
+
     /// Returns the message with which the process exits after a failed load.
     pub(crate) fn fatal_message(&self) -> String {
         match self {

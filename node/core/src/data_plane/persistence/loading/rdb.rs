@@ -218,6 +218,19 @@ impl LoadError {
         }
     }
 
+    /// Returns whether the data is invalid, rather than unsuited to this build or its options.
+    pub(crate) const fn is_corrupt(&self) -> bool {
+        use RdbErrorKind as Kind;
+        match self {
+            Self::Damaged(error) => !matches!(
+                error.kind,
+                Kind::Compressed | Kind::BadVersion(_) | Kind::Module(_) | Kind::OldFunction
+            ),
+            Self::Duplicate { .. } | Self::Value { .. } | Self::Module { .. } => true,
+            Self::Unsupported { .. } | Self::NoSuchDatabase { .. } | Self::Function { .. } => false,
+        }
+    }
+
     /// Returns whether the data is truncated, rather than invalid.
     pub(crate) const fn is_short(&self) -> bool {
         matches!(
