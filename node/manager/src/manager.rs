@@ -7,17 +7,17 @@ use std::sync::Arc;
 
 use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
-use shoal_config::Config;
 use shoal_config::info_fields::{CLUSTER_MANAGED, CLUSTER_REFUSING_CLIENTS};
+use shoal_config::{Config, options};
 use shoal_core::LinkInput;
 use shoal_core::management::{FromManager, NodeFacts, ToManager, check_options};
-use shoal_slots::Instant;
+use shoal_slots::{Instant, NodeId};
 
 use crate::autopilot::Autopilot;
 use crate::context::{Context, Shared, path_of};
 use crate::databases::Databases;
 use crate::links::Links;
-use crate::membership::{self, MembershipService};
+use crate::membership::{self, MembershipService, Repair};
 use crate::output::{Id, Outbox, Output};
 use crate::service::{Input, Service};
 use crate::settings::{self, Settings};
@@ -71,6 +71,33 @@ impl Manager {
         })
     }
 
+    /// Creates a manager that runs in place of a node whose start has failed. Once the cluster
+    /// serves all slots, it moves the node's files aside, and ends with [`Output::Repaired`]. The
+    /// driver ignores [`Output::Node`], and closes connections to its own node.
+    ///
+    /// `is_damaged` states whether nodes.conf or a data file is damaged. Returns `None` if no file
+    /// is, or if the node is unmanaged, has never been a member or has no seeds.
+    #[must_use]
+    pub fn repair(
+        config: Config,
+        is_damaged: bool,
+        read: impl FnMut(&str) -> Result<Option<Vec<u8>>, String>,
+        seed: u64,
+        now: Instant,
+    ) -> Option<Self> {
+        if !config.read(options::CLUSTER_MANAGED) || check_options(&config).is_err() {
+            return None;
+        }
+        let mut manager = Self {
+            services: vec![Box::new(Repair::new(&config, is_damaged, read, now)?)],
+            starting: Some((config, seed)),
+            cx: None,
+            reported: None,
+        };
+        manager.start(now, Arc::new(NodeFacts::alone(NodeId::ZERO)));
+        Some(manager)
+    }
+
     /// Handles a message from the node.
     pub fn handle_node(&mut self, now: Instant, message: ToManager) {
         let input = match (message, &mut self.cx) {
@@ -109,7 +136,7 @@ impl Manager {
         self.run(now, |cx| cx.inputs.push_back(Input::Resolved(id, ips)));
     }
 
-    /// Handles the result of an [`Output::Save`].
+    /// Handles the result of an [`Output::Save`] or an [`Output::Rename`].
     pub fn handle_saved(&mut self, now: Instant, id: Id, result: Result<(), String>) {
         self.run(now, |cx| cx.inputs.push_back(Input::Saved(id, result)));
     }

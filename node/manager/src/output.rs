@@ -41,6 +41,19 @@ pub enum Output {
     },
     /// Write a line to the server log.
     Log(LogLevel, String),
+    /// Rename a file or a directory durably, and call
+    /// [`Manager::handle_saved`](crate::Manager::handle_saved). Succeed if `from` does not exist,
+    /// and otherwise fail if `to` does. Only a [repair](crate::Manager::repair) requests this.
+    Rename {
+        /// The ID of the rename.
+        id: Id,
+        /// The old path, which is resolved like that of nodes.conf.
+        from: String,
+        /// The new path.
+        to: String,
+    },
+    /// Drop the manager of [`Manager::repair`](crate::Manager::repair), and start the node again.
+    Repaired,
 }
 
 impl core::fmt::Debug for Output {
@@ -53,6 +66,8 @@ impl core::fmt::Debug for Output {
             Self::Close(link) => write!(f, "Close({link:?})"),
             Self::LookUp(id, host) => write!(f, "LookUp({id:?}, {host:?})"),
             Self::Save { id, path, .. } => write!(f, "Save({id:?}, {path:?})"),
+            Self::Rename { id, from, to } => write!(f, "Rename({id:?}, {from:?}, {to:?})"),
+            Self::Repaired => f.write_str("Repaired"),
             Self::Log(level, text) => write!(f, "Log({level:?}, {text:?})"),
         }
     }

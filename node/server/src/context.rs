@@ -8,6 +8,7 @@ use std::cell::RefCell;
 use std::future::poll_fn;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::Poll;
 use std::thread::{self, JoinHandle};
@@ -44,6 +45,8 @@ pub(crate) struct Lifetime {
     threads: Mutex<Vec<JoinHandle<()>>>,
     exit: Mutex<Option<Exit>>,
     stopping: Notify,
+    /// Whether the start has failed because nodes.conf or a data file is damaged.
+    is_damaged: AtomicBool,
 }
 
 impl Lifetime {
@@ -60,6 +63,20 @@ impl Lifetime {
             *current = Some(exit);
         }
         self.stopping.notify_one();
+    }
+
+    pub(crate) fn note_damage(&self) {
+        self.is_damaged.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_damaged(&self) -> bool {
+        self.is_damaged.load(Ordering::Relaxed)
+    }
+
+    /// Forgets a failed start. Its threads must have ended.
+    pub(crate) fn reset(&self) {
+        *lock(&self.exit) = None;
+        self.is_damaged.store(false, Ordering::Relaxed);
     }
 
     pub(crate) fn exit(&self) -> Option<Exit> {
@@ -120,6 +137,14 @@ pub(crate) fn halt(exit: Exit) -> ! {
 pub(crate) fn fail(reason: String) -> ! {
     log::warning(&reason);
     halt(Exit::Failed(reason))
+}
+
+/// Like [`fail`], but never exits the process, which may yet repair its damaged files.
+pub(crate) fn fail_damaged(reason: String) -> ! {
+    log::warning(&reason);
+    current().lifetime.note_damage();
+    current().lifetime.stop(Exit::Failed(reason));
+    unwind()
 }
 
 /// Logs the reason for a crash and [halts](halt).

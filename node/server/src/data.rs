@@ -432,6 +432,9 @@ impl DataEventHandler for Handler<'_> {
     }
 
     fn fatal(&mut self, reason: String) {
+        if self.plane.has_damaged_files() && self.data.io.to_manager.get().is_some() {
+            context::fail_damaged(reason);
+        }
         context::fail(reason);
     }
 

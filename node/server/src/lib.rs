@@ -50,6 +50,7 @@ mod outbox;
 mod process;
 #[cfg_attr(not(feature = "proxy"), path = "no_proxy.rs")]
 mod proxy;
+mod repair;
 mod resolver;
 mod server;
 mod server_thread;

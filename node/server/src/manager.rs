@@ -19,7 +19,7 @@ use shoal_platform::fs::{replace_secret, sync_directory_of};
 use shoal_slots::Instant;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::lookup_host;
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 use tokio::task::{AbortHandle, spawn_blocking};
 
 use crate::context::spawn_local;
@@ -30,7 +30,7 @@ use crate::server_thread::ServerThread;
 use crate::socket::{self, Purpose};
 use crate::tls::Tls;
 use crate::working_dir::resolve;
-use crate::{StartError, StartErrorKind, log};
+use crate::{StartError, StartErrorKind, log, repair};
 
 /// Maximum number of bytes per read.
 const READ_LEN: usize = 16 * 1024;
@@ -50,11 +50,7 @@ impl ManagerThread {
         tls: Tls,
         connector: Connector,
     ) -> Result<Self, StartError> {
-        let read = |path: &str| match std::fs::read(resolve(path)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            read => read.map(Some).map_err(|error| error_text(&error)),
-        };
-        let manager = Manager::new(config.clone(), read, seed);
+        let manager = Manager::new(config.clone(), read_file, seed);
         let manager = manager.map_err(|text| StartErrorKind::NodesFile.error(text))?;
         let reserve = Reserve::beside(&resolve(config.cluster_config_file()));
         let (to_manager, from_node) = mpsc::unbounded_channel();
@@ -67,6 +63,7 @@ impl ManagerThread {
                 tls,
                 saves,
                 links: RefCell::default(),
+                repaired: Notify::new(),
             };
             let driver = Driver::new(Shared::new(manager), clock, io);
             spawn_local(driver.clone().run_timer());
@@ -103,6 +100,30 @@ pub(crate) fn retire_settings(config: &Config) -> Result<(), StartError> {
     })
 }
 
+/// Returns the content of one of the manager's files, or `None` if it does not exist.
+pub(crate) fn read_file(path: &str) -> Result<Option<Vec<u8>>, String> {
+    match std::fs::read(resolve(path)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        read => read.map(Some).map_err(|error| error_text(&error)),
+    }
+}
+
+/// Drives a manager that has no node on the calling thread, until its [`Output::Repaired`].
+pub(crate) async fn run_alone(manager: Manager, clock: Clock, tls: Tls) {
+    let io = ManagerIo {
+        to_node: mpsc::unbounded_channel().0,
+        connector: Connector::new().0,
+        tls,
+        saves: mpsc::unbounded_channel().0,
+        links: RefCell::default(),
+        repaired: Notify::new(),
+    };
+    let driver = Driver::new(Shared::new(manager), clock, io);
+    spawn_local(driver.clone().run_timer());
+    driver.call(|_| ());
+    driver.io.repaired.notified().await;
+}
+
 /// The I/O resources of the manager.
 pub(crate) struct ManagerIo {
     to_node: mpsc::UnboundedSender<FromManager>,
@@ -111,6 +132,7 @@ pub(crate) struct ManagerIo {
     saves: mpsc::UnboundedSender<(Id, PathBuf, Bytes)>,
     /// The write queue and the task of each connection.
     links: RefCell<BTreeMap<Id, (mpsc::UnboundedSender<Bytes>, AbortHandle)>>,
+    repaired: Notify,
 }
 
 type ManagerDriver = Rc<Driver<Manager>>;
@@ -152,6 +174,11 @@ impl Plane for Manager {
                     drop(io.saves.send((id, resolve(path), content)))
                 }
                 Output::Log(level, text) => log::log(level, &text),
+                Output::Rename { id, from, to } => {
+                    let result = repair::rename(&from, &to).map_err(|error| error_text(&error));
+                    self.handle_saved(driver.clock.instant(), id, result);
+                }
+                Output::Repaired => io.repaired.notify_one(),
                 _ => {}
             }
         }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use shoal_config::Config;
 use shoal_core::{ControlPlane, DataPlane, ToData};
 use shoal_keyspace::Extensions;
+use shoal_manager::Manager;
 use shoal_platform::clock::Clock;
 use shoal_platform::error_text;
 use tokio::sync::mpsc;
@@ -21,14 +22,14 @@ use crate::driver::Shared;
 use crate::io_threads::InlineExecutor;
 use crate::listeners::{self, Accepting, Listeners, Ports};
 use crate::local::Connector;
-use crate::manager::ManagerThread;
+use crate::manager::{ManagerThread, read_file};
 use crate::server::HandleChannels;
 use crate::server_thread::ServerThread;
 use crate::tls::Tls;
 use crate::working_dir::resolve;
 use crate::{
     Addresses, Builder, Exit, ProcessControl, StartError, StartErrorKind, container, features, log,
-    logo, options, process, shutdown, startup, stats,
+    logo, options, process, repair, shutdown, startup, stats,
 };
 
 /// The default offset of the cluster bus port from the client port.
@@ -98,6 +99,57 @@ impl Node {
         log::start_audit(config).map_err(|text| StartErrorKind::Config.error(text))?;
         startup::fit_maxclients(config);
         logo::show(config);
+        // The owner of a handle gets the error, and decides about another start.
+        if handle.is_some() {
+            return self.run_once(ports, handle);
+        }
+        loop {
+            let served = self.run_once(std::mem::take(&mut ports), None);
+            let Some(manager) = self.plan_repair(&served) else {
+                return served;
+            };
+            self.repair(manager)?;
+            if let Some(exit) = context::current().lifetime.exit() {
+                return Ok(exit == Exit::Shutdown);
+            }
+        }
+    }
+
+    /// Returns the manager that repairs the node, if its start has failed because of damaged files.
+    fn plan_repair(&self, served: &Result<bool, StartError>) -> Option<Manager> {
+        let (is_damaged, error) = (
+            context::current().lifetime.is_damaged(),
+            served.as_ref().err(),
+        );
+        if !is_damaged && error?.kind() != StartErrorKind::NodesFile {
+            return None;
+        }
+        let (config, now) = (self.builder.config.clone(), self.clock.instant());
+        let manager = Manager::repair(config, is_damaged, read_file, seed(), now)?;
+        error.inspect(|it| log::warning_lines(&it.to_string()));
+        Some(manager)
+    }
+
+    /// Releases the threads and the memory of a failed start, and runs `manager`.
+    fn repair(&mut self, manager: Manager) -> Result<(), StartError> {
+        let (config, lifetime) = (&self.builder.config, &context::current().lifetime);
+        (self.manager, self.control) = (None, None);
+        lifetime.join_threads();
+        self.plane = None;
+        lifetime.reset();
+        // A failure is logged and does not prevent the start.
+        let _ = process::change_role(config, false);
+        let _lock = NodesFile::lock(&config.cluster_config_file(), NODES_FILE_LOCK_TIMEOUT)?;
+        startup::write_pidfile(config);
+        self.wrote_pidfile = true;
+        repair::run(manager, config, self.clock)
+    }
+
+    fn run_once(
+        &mut self,
+        ports: Ports,
+        handle: Option<HandleChannels>,
+    ) -> Result<bool, StartError> {
         let runtime =
             context::runtime().map_err(|error| StartError::cannot_start("the runtime", error))?;
         let served = runtime.block_on(self.serve(ports, handle));
@@ -247,6 +299,9 @@ impl Node {
         let plane = plane.map_err(|error| {
             if let shoal_core::StartError::UnexpandedSecret = error {
                 return StartErrorKind::Config.error(format!("Invalid configuration: {error}"));
+            }
+            if error.is_damage() {
+                context::current().lifetime.note_damage();
             }
             let text =
                 format!("Unrecoverable error: corrupted cluster config file {name}: {error}");

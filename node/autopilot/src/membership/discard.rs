@@ -35,6 +35,8 @@ impl Remains {
 /// Checks that `cluster` has no use for `remains`. With `needs_replicas`, each shard must also have a
 /// synchronized replica.
 ///
+/// This check is stricter than that of a Shoal node, which keeps the keys in a file.
+///
 /// # Errors
 /// Fails if a shard is unhealthy, or if the keys may be the only copy.
 pub fn check_discard(

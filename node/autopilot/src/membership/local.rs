@@ -20,7 +20,8 @@ pub struct Local {
     pub data: Data,
     /// The enabled record, if the node has one.
     pub record: Option<RecordState>,
-    /// Whether the node has recently started, or has recently been cut off from the voters.
+    /// Whether the node has recently started, or has recently been cut off from the voters. A driver
+    /// also sets this to let a node rejoin that was removed while it was running.
     pub was_away: bool,
     /// Whether too few of the voting peers know this node. Unlike [`RecordState::is_forgotten`],
     /// this needs no record.

@@ -67,8 +67,8 @@ pub enum Action {
     },
     /// Run `CLUSTER RESET HARD`. The node has no keys.
     Reset,
-    /// Survey the cluster of this member. If [`check_discard`](super::check_discard) succeeds,
-    /// save the keys in a separate file, run `CLUSTER RESET HARD`, and delete them.
+    /// Survey the cluster of this member. If it serves all slots without this node, save the keys in
+    /// a separate file, run `CLUSTER RESET HARD`, and delete them.
     Discard(NodeId),
 }
 
@@ -294,6 +294,20 @@ impl Membership {
         if local.data == Data::Unknown {
             return Err(Obstacle::wait("this node is loading its data"));
         }
+        // The node has lost its nodes.conf, or has crashed during its reset.
+        if local.data == Data::Keys
+            && !local.has_slots
+            && let Some((own, Stage::Left | Stage::Joining)) = self.cluster().zip(self.stage())
+            && (clusters.is_empty() || clusters.contains(&own))
+        {
+            let Some(witness) = survey.members_of(own).find(|it| it.has_majority) else {
+                return Err(Obstacle::wait(
+                    "this node has lost its membership, and keeps its keys until a seed reaches a \
+                     majority of the voters",
+                ));
+            };
+            return self.start_over(local, witness);
+        }
         if has_own_data {
             return Err(Obstacle {
                 needs_operator: !clusters.is_empty() || self.refuses_clients,
@@ -443,9 +457,15 @@ impl Membership {
             }));
         };
         if !local.was_away {
-            return Err(Obstacle::wait(
-                "this node was removed while it was running, and stays out until it restarts",
-            ));
+            return Err(Obstacle::wait(match witness.has_autopilot {
+                true => {
+                    "this node was removed while it was running, and joins again unless it \
+                         is reset or stopped"
+                }
+                false => {
+                    "this node was removed while it was running, and stays out until it restarts"
+                }
+            }));
         }
         // An empty node loses nothing. It may have joined just before the members lost power.
         if !witness.has_autopilot && local.data == Data::Keys {
@@ -454,6 +474,11 @@ impl Membership {
                  join, stop it, move its files away, and start it again",
             ));
         }
+        self.start_over(local, witness)
+    }
+
+    /// Returns the step that leaves this node empty, and with a new ID.
+    fn start_over(&mut self, local: &Local, witness: &Report) -> Result<Action, Obstacle> {
         let action = match local.data {
             Data::Unknown => return Err(Obstacle::wait("this node is loading its data")),
             Data::Empty => Action::Reset,

@@ -1,4 +1,4 @@
-//! Moves the keys of a forgotten node to a file and resets it, if the cluster has no use for them.
+//! Moves the keys of a former member to a file and resets it, once the cluster serves all slots.
 //!
 //! No survey proves that the cluster has those keys: an operator may have promoted an empty node,
 //! which clients have filled since.
@@ -6,19 +6,16 @@
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use shoal_autopilot::membership::{Obstacle, Remains, check_discard};
+use shoal_autopilot::membership::Obstacle;
 use shoal_core::LogLevel;
-use shoal_lifecycle::{Action, Address, Cluster, Operation};
-use shoal_observer::Info;
 use shoal_resp::Frame;
-use shoal_slots::{Instant, NodeId, ShardId, Slot};
+use shoal_slots::{Instant, NodeId, ShardId};
 
-use super::requests::Request;
-use super::{COMMAND_TIMEOUT, LOCAL, first_error, layout, probe};
+use super::coverage::Coverage;
+use super::{COMMAND_TIMEOUT, LOCAL, first_error, layout};
 use crate::context::Context;
 use crate::links::{Call, Response};
 use crate::output::Id;
-use crate::runner::Runner;
 use crate::service::Input;
 
 /// The timeout for writing the whole dataset.
@@ -26,38 +23,29 @@ const SAVE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// One attempt to discard the keys.
 pub(super) struct Discard {
-    /// The member that has confirmed the removal.
-    member: SocketAddr,
-    remains: Remains,
+    /// The ID of this node when the attempt began.
+    node: NodeId,
     phase: Phase,
 }
 
 enum Phase {
-    ReadingOwnShard(Id),
-    AskingForSuccessor(Id),
-    Surveying(Runner<Cluster>),
+    Surveying(Coverage),
     SettingAside(Id),
     Resetting(Id),
 }
 
 impl Discard {
-    pub(super) fn start(cx: &mut Context, member: SocketAddr) -> Self {
-        let view = &cx.facts.view;
-        let is_own = |slot: &Slot| view.is_mine(*slot) || view.is_owned_by_my_primary(*slot);
-        let slots = Slot::all().filter(is_own).count();
-        let call = Call::new(COMMAND_TIMEOUT)
-            .with(&[b"CLUSTER", b"MYSHARDID"])
-            .with(&[b"INFO", b"keyspace"]);
+    /// Starts at `member`. Call [`Self::handle`] afterward, with any input.
+    pub(super) fn new(cx: &Context, member: SocketAddr) -> Self {
         Self {
-            member,
-            remains: Remains::new(cx.my_id(), 0, slots, None),
-            phase: Phase::ReadingOwnShard(cx.call(LOCAL, call)),
+            node: cx.my_id(),
+            phase: Phase::Surveying(Coverage::new(member)),
         }
     }
 
-    pub(super) const fn timeout(&self) -> Option<Instant> {
+    pub(super) fn timeout(&self) -> Option<Instant> {
         match &self.phase {
-            Phase::Surveying(runner) => runner.timeout(),
+            Phase::Surveying(coverage) => coverage.timeout(),
             _ => None,
         }
     }
@@ -76,26 +64,9 @@ impl Discard {
 
     fn advance(&mut self, cx: &mut Context, input: &Input) -> Result<bool, Obstacle> {
         match (&mut self.phase, input) {
-            (Phase::ReadingOwnShard(call), Input::Response(id, response)) if call == id => {
-                let frames = frames_of(response)?;
-                let shard = ShardId::parse(frames[0].as_bytes().unwrap_or_default());
-                let call = Request::Successor(shard.map_err(failure)?).call();
-                self.remains.keys = Info::from(&frames[1]).key_count();
-                self.phase = Phase::AskingForSuccessor(cx.call(probe::channel(self.member), call));
-            }
-            (Phase::AskingForSuccessor(call), Input::Response(id, response)) if call == id => {
-                let info = Info::from(&frames_of(response)?[0]);
-                let successor = info.get("successor").unwrap_or_default();
-                self.remains.successor = NodeId::parse(successor.as_bytes()).ok();
-                let member = Address::new(self.member.ip().to_string(), self.member.port());
-                self.phase = Phase::Surveying(Runner::new("membership", Operation::survey(member)));
-                return self.advance(cx, input);
-            }
-            (Phase::Surveying(runner), _) => {
-                runner.handle(input);
-                if let Some(Action::Finished(cluster)) = runner.poll(cx) {
-                    // A shard may lack a replica until this node has joined.
-                    check_discard(&self.remains, &cluster.map_err(failure)?, false)?;
+            (Phase::Surveying(coverage), _) => {
+                if let Some(verdict) = coverage.handle(cx, input) {
+                    verdict.map_err(failure)?;
                     let call =
                         Call::new(SAVE_TIMEOUT).with(&[b"CLUSTER", b"MANAGER", b"SET-ASIDE"]);
                     self.phase = Phase::SettingAside(cx.call(LOCAL, call));
@@ -117,7 +88,7 @@ impl Discard {
     }
 
     fn reset(&mut self, cx: &mut Context, file: &str) -> Result<(), Obstacle> {
-        if cx.facts.has_majority() || cx.my_id() != self.remains.node {
+        if cx.facts.has_majority() || cx.my_id() != self.node {
             return Err(Obstacle::wait("the state of this node has just changed"));
         }
         let fate = match file {
@@ -125,12 +96,11 @@ impl Discard {
             _ => format!("now in {file}. Delete that file unless they are missing"),
         };
         let text = format!(
-            "This node was forgotten, and its shard is healthy without it. Resetting it, to join \
-             as a new node. Its {} keys are {fate}",
-            self.remains.keys,
+            "This node is no longer a member, and its cluster serves all slots. Resetting it, to \
+             join as a new node. Its keys are {fate}"
         );
         cx.log(LogLevel::Warning, text);
-        // After a crash between the two commands, the node has keys, and so stays out.
+        // After a crash between the two commands, the node has keys, and so starts over again.
         let call = Call::new(COMMAND_TIMEOUT)
             .with(&[b"CLUSTER", b"RESET", b"HARD"])
             .with(&[b"FLUSHALL"]);
@@ -139,13 +109,12 @@ impl Discard {
     }
 }
 
-/// Returns a member's reply to [`Request::Successor`].
+/// Returns a member's reply to `SUCCESSOR`, which only earlier releases send.
 pub(super) fn describe_shard(cx: &Context, shard: ShardId) -> String {
     let mut shards = cx.facts.record.iter().flat_map(|it| it.shards());
     let successor = shards
         .find(|it| it.1.id == shard)
         .map_or("", |it| it.0.as_str());
-    // Only earlier releases read this number.
     let replicas = layout::target_replicas(cx);
     format!("successor:{successor}\r\nreplicas:{replicas}\r\n")
 }
@@ -158,6 +127,6 @@ fn frames_of(response: &Response) -> Result<&[Frame], Obstacle> {
 
 fn failure(error: impl core::fmt::Display) -> Obstacle {
     Obstacle::wait(format!(
-        "this node was forgotten, and cannot start over yet: {error}"
+        "this node is no longer a member, and cannot start over yet: {error}"
     ))
 }

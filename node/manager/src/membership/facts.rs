@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use shoal_autopilot::membership::{ClusterId, Data, Local, RecordState};
+use shoal_config::options;
 use shoal_slots::{Instant, ViewNode};
 
 use crate::context::Context;
@@ -52,12 +53,15 @@ pub(super) fn local(cx: &Context, data: Data, was_away: bool) -> Local {
     local
 }
 
+/// The number of node timeouts that whoever removes a running node has to reset or stop it.
+const REMOVAL_TIMEOUTS: u32 = 12;
+
 /// Distinguishes a node that returns forgotten from one that is removed while it runs.
 pub(super) struct Absence {
     /// The time since which the node has reached a majority of the voters without a break.
     present_since: Option<Instant>,
-    /// The verdict at the time when voters that do not know the node took its majority.
-    verdict: Option<bool>,
+    /// The verdict and the time when voters that do not know the node took its majority.
+    verdict: Option<(bool, Instant)>,
 }
 
 impl Absence {
@@ -75,7 +79,10 @@ impl Absence {
             // Unreachable voters count as online for up to one and a half node timeouts.
             let is_recent = |since| cx.now.since(since) < cx.config.cluster_node_timeout() * 2;
             let was_away = self.present_since.take().is_none_or(is_recent);
-            return *self.verdict.get_or_insert(was_away);
+            let (was_away, since) = *self.verdict.get_or_insert((was_away, cx.now));
+            let patience = cx.config.cluster_node_timeout() * REMOVAL_TIMEOUTS;
+            let is_abandoned = cx.now.since(since) >= patience;
+            return was_away || is_abandoned && cx.config.read(options::CLUSTER_AUTOPILOT);
         }
         self.verdict = None;
         let since = self.present_since.unwrap_or(cx.now);

@@ -1,10 +1,12 @@
 //! Founding and joining: the driver of [`Membership`], and the first layout of a founded cluster.
 
+mod coverage;
 mod discard;
 mod facts;
 mod layout;
 mod notice;
 mod probe;
+mod repair;
 mod requests;
 mod superseded;
 
@@ -29,6 +31,7 @@ use facts::{Absence, REGISTER};
 use layout::FirstLayout;
 use notice::Notice;
 use probe::{Findings, Probe};
+pub(crate) use repair::Repair;
 use requests::Request;
 pub(crate) use superseded::Superseded;
 
@@ -120,9 +123,6 @@ struct Driver {
     /// The time at which to report a failed save, which the machine then repeats.
     save_fails_at: Option<Instant>,
     search_ends_at: Option<Instant>,
-    /// The node ID under which the keys may be the only copy, and the reason. That verdict lasts
-    /// until a restart, because clients soon fill an emptied shard with other keys.
-    only_copy: Option<(NodeId, Obstacle)>,
     notice: Notice,
     layout: FirstLayout,
 }
@@ -135,7 +135,7 @@ enum Round {
     Probing(Probe),
     /// Waits for the result of a call or of a write.
     Acting(Id),
-    Discarding(Box<Discard>),
+    Discarding(Discard),
 }
 
 impl Driver {
@@ -152,7 +152,6 @@ impl Driver {
             offer: None,
             save_fails_at: None,
             search_ends_at: Some(cx.now + cx.config.cluster_node_timeout()),
-            only_copy: None,
             notice: Notice::default(),
             layout: FirstLayout::default(),
         }
@@ -229,6 +228,7 @@ impl Driver {
             }
             (Round::CountingKeys(call), Input::Response(id, response)) if call == id => {
                 self.local.data = data_in(response);
+                self.local.was_away = self.absence.update(cx);
                 self.observe(cx);
                 if let Some(scope) = self.machine.scope(&self.local) {
                     self.round = Round::Probing(Probe::start(cx, scope));
@@ -256,10 +256,7 @@ impl Driver {
             }
             (Round::Discarding(discard), _) => {
                 if let Some(result) = discard.handle(cx, input) {
-                    let obstacle = result.err();
-                    let verdict = obstacle.clone().filter(|it| it.needs_operator);
-                    self.only_copy = verdict.map(|it| (cx.my_id(), it));
-                    self.end_round(cx, obstacle);
+                    self.end_round(cx, result.err());
                 }
             }
             _ => {}
@@ -320,12 +317,9 @@ impl Driver {
                 Some(cx.call(LOCAL, call.with(&[b"CLUSTER", b"RESET", b"HARD"])))
             }
             Action::Discard(member) => {
-                if let Some((_, reason)) = self.only_copy.clone().filter(|it| it.0 == cx.my_id()) {
-                    return self.end_round(cx, Some(reason));
-                }
                 if let Some(contact) = findings.contacts.get(&member) {
-                    self.round = Round::Discarding(Box::new(Discard::start(cx, contact.address)));
-                    return;
+                    self.round = Round::Discarding(Discard::new(cx, contact.address));
+                    return self.advance(cx, &Input::Changed);
                 }
                 None
             }

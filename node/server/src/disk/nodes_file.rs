@@ -21,7 +21,7 @@ use shoal_platform::fs::{FILE_MODE, lock, replace};
 use super::Reserve;
 use super::spares::Spares;
 use crate::working_dir::resolve;
-use crate::{StartError, StartErrorKind};
+use crate::{StartError, StartErrorKind, context};
 
 /// Interval between attempts to lock a file that another process holds.
 const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(20);
@@ -48,6 +48,28 @@ impl NodesFile {
         timeout: Duration,
     ) -> Result<(Self, Option<String>), StartError> {
         let existed = resolve(path).exists();
+        let mut file = Self::lock(path, timeout)?;
+        let mut bytes = Vec::new();
+        let text = file.read_to_end(&mut bytes).and_then(|_| {
+            read_text(&bytes)
+                .inspect_err(|_| context::current().lifetime.note_damage())
+                .map_err(io::Error::other)
+        });
+        let action = format!("Loading the cluster node config from {path}");
+        let text = text.map_err(|error| failed(action, error))?;
+        let text = raw_text::from_bytes(&text).into_owned();
+        Ok((
+            Self {
+                path: path.into(),
+                locked: file,
+                reserve: UnixStream::pair().ok(),
+            },
+            (existed || !text.is_empty()).then_some(text),
+        ))
+    }
+
+    /// Opens or creates the file and locks it, like [`Self::open`], but does not read it.
+    pub(crate) fn lock(path: &str, timeout: Duration) -> Result<File, StartError> {
         let mut locked = open_locked(path)?;
         let mut waited = Duration::ZERO;
         while locked.is_none() && waited < timeout {
@@ -61,27 +83,12 @@ impl NodesFile {
             waited += LOCK_RETRY_INTERVAL;
             locked = open_locked(path)?;
         }
-        let mut file = locked.ok_or_else(|| {
+        locked.ok_or_else(|| {
             StartErrorKind::NodesFile.error(format!(
                 "Sorry, the cluster configuration file {path} is already used by a different Redis Cluster node. \
                  Please make sure that different nodes use different cluster configuration files."
             ))
-        })?;
-        let mut bytes = Vec::new();
-        let text = file
-            .read_to_end(&mut bytes)
-            .and_then(|_| read_text(&bytes).map_err(io::Error::other));
-        let action = format!("Loading the cluster node config from {path}");
-        let text = text.map_err(|error| failed(action, error))?;
-        let text = raw_text::from_bytes(&text).into_owned();
-        Ok((
-            Self {
-                path: path.into(),
-                locked: file,
-                reserve: UnixStream::pair().ok(),
-            },
-            (existed || !text.is_empty()).then_some(text),
-        ))
+        })
     }
 
     /// Durably replaces nodes.conf with `text`, and returns the replaced file if it is still open.

@@ -347,6 +347,35 @@ impl Disk {
         self.inject_bug(self.bug);
     }
 
+    /// Renames a file or a directory durably, if it exists. Never replaces another.
+    pub(crate) fn rename_new(&mut self, from: &str, to: &str) -> Result<(), String> {
+        let [old, taken] = [from, to].map(|path| {
+            let rests = self.files.names().filter_map(|it| it.strip_prefix(path));
+            Vec::from_iter(
+                rests
+                    .filter(|it| it.is_empty() || it.starts_with('/'))
+                    .map(String::from),
+            )
+        });
+        let nodes_conf = self.read().filter(|_| from == "nodes.conf");
+        if self.fault == Some(DiskFault::Broken) || self.is_suspended {
+            return Err("Input/output error".into());
+        }
+        if !taken.is_empty() && (nodes_conf.is_some() || !old.is_empty()) {
+            return Err("File exists".into());
+        }
+        if let Some(text) = nodes_conf {
+            self.files.put(to, text.as_bytes());
+            self.remove_nodes_conf();
+        }
+        self.replacements += 1;
+        for rest in old {
+            let [from, to] = [from, to].map(|path| format!("{path}{rest}"));
+            let _ = self.files.execute(DiskOperation::Rename { from, to });
+        }
+        Ok(())
+    }
+
     /// Shortens a file durably. A missing file is ignored.
     pub(crate) fn truncate(&mut self, path: &str, len: usize) {
         self.replacements += 1;

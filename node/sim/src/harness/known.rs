@@ -8,9 +8,6 @@ pub(super) enum KnownFailure {
     /// Needless set-aside files use up `set-aside-max-files`, so that a replica cannot synchronize.
     /// The operator raises the limit.
     SetAsideFilesBlockReplica,
-    /// A forgotten node does not rejoin if its shard is gone or has shrunk, or after a crash during
-    /// its reset. The operator switches it off.
-    ForgottenNodeDoesNotRejoin,
     /// A node that was reset sets aside a file without keys when it joins a shard again.
     FileWithoutKeysIsSetAside,
     /// A replica that migrates to an orphaned primary can lack the evidence that its former primary

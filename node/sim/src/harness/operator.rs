@@ -9,7 +9,6 @@ use shoal_simnet::HostId;
 use shoal_slots::NodeId;
 
 use super::cluster::Cluster;
-use super::known::KnownFailure;
 use super::setup::Policy;
 use super::tool::{Command, Tool};
 use crate::disk::Loss;
@@ -20,8 +19,6 @@ use crate::world::{SimError, World};
 const RETRY_INTERVAL: Duration = Duration::from_millis(300);
 /// The time after which the operator attends to a node that has been reset.
 const RESET_DELAY: Duration = Duration::from_millis(300);
-/// The time after which the operator gives up a forgotten node.
-const REJOIN_TIME: Duration = Duration::from_secs(20);
 
 #[derive(Default)]
 pub(super) struct Operator {
@@ -123,9 +120,7 @@ impl Operator {
         hosts.try_for_each(|host| self.handle_if_out(cluster, host, draw))
     }
 
-    /// Switches off or restarts a node that has been reset. A forgotten node first gets time to
-    /// rejoin by itself, which it does not do if it may have the only copy of a key, or has crashed
-    /// during its reset.
+    /// Switches off or restarts a node that has been reset. A forgotten node must rejoin by itself.
     fn handle_if_out(
         &mut self,
         cluster: &mut Cluster,
@@ -134,30 +129,24 @@ impl Operator {
     ) -> Result<(), SimError> {
         let (world, now) = (&cluster.world, cluster.world.elapsed());
         let is_out = world.manager_field(host, "cluster_membership") == Some("out");
-        if !is_out && !has_crashed_during_reset(cluster, host) {
+        let has_record = world
+            .gossip(host)
+            .is_some_and(|it| it.authority().voters().is_some());
+        if !is_out || has_record {
             self.out_since.remove(&host);
             return Ok(());
         }
         let since = *self.out_since.entry(host).or_insert(now);
-        let is_reset = is_out && world.gossip(host).is_some_and(|it| it.nodes().len() == 1);
-        if now < since + if is_reset { RESET_DELAY } else { REJOIN_TIME } {
-            return Ok(());
-        }
-        // A node that waits for the shards to be served must join once they are.
-        let detail = world.manager_field(host, "cluster_membership_detail");
-        if detail.is_some_and(|it| it.contains("until all shards are healthy")) {
+        if now < since + RESET_DELAY {
             return Ok(());
         }
         self.out_since.remove(&host);
-        if is_reset && draw.one_in(4) {
+        if draw.one_in(4) {
             cluster.record(host, "operator: restart a removed node");
             cluster.crash(host, Loss::Nothing);
             return cluster.start(host);
         }
-        match is_reset {
-            true => cluster.record(host, "operator: switch off a removed node"),
-            false => cluster.tolerate(host, KnownFailure::ForgottenNodeDoesNotRejoin),
-        }
+        cluster.record(host, "operator: switch off a removed node");
         cluster.switch_off(host);
         Ok(())
     }
@@ -186,16 +175,6 @@ impl Operator {
         }
         Some(())
     }
-}
-
-/// Returns whether a node has taken a new ID, but has then loaded its keys again. It must have set
-/// them aside first, unless that is turned off.
-fn has_crashed_during_reset(cluster: &Cluster, host: HostId) -> bool {
-    let world = &cluster.world;
-    let is_set_aside = |(name, _): &(String, usize)| name.contains("forgotten-");
-    let refusal = world.manager_field(host, "cluster_refusing_clients");
-    refusal.is_some_and(|it| it.contains("keys or slots of its own"))
-        && (!cluster.setup.sets_aside || world.files(host).iter().any(is_set_aside))
 }
 
 /// Returns the members that the running voters know.

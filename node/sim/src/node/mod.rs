@@ -8,6 +8,7 @@ pub(crate) mod config;
 mod driver;
 mod local;
 mod manager;
+mod repair;
 
 use core::net::IpAddr;
 use core::time::Duration;
@@ -191,6 +192,10 @@ pub(crate) struct Node {
     pub(crate) has_damaged_files: bool,
     /// Whether the last process has refused to start because of damaged files.
     pub(crate) has_failed_to_load: bool,
+    /// Whether the last process has reported damage to nodes.conf or to a data file.
+    pub(crate) has_found_damage: bool,
+    /// Present only while `process` is not.
+    pub(crate) repair: Option<Box<repair::Repair>>,
     pub(crate) trace: Trace,
     local: LocalClients,
     seed: u64,
@@ -212,6 +217,8 @@ impl Node {
             full_resyncs: 0,
             has_damaged_files: false,
             has_failed_to_load: false,
+            has_found_damage: false,
+            repair: None,
             trace: Trace::default(),
             local: LocalClients::default(),
             seed,
@@ -247,7 +254,7 @@ impl Node {
         node_timeout: Duration,
     ) -> Result<(), String> {
         self.starts += 1;
-        self.has_failed_to_load = false;
+        (self.has_failed_to_load, self.has_found_damage) = (false, false);
         self.trace.events.clear();
         self.trace.log.clear();
         self.changed = world.true_now;
@@ -257,6 +264,7 @@ impl Node {
         let config = config::config(node_timeout, &self.conf)?;
         let control =
             ControlPlane::new(config.clone(), self.disk.read().as_deref(), seed, world.now)
+                .inspect_err(|error| self.has_found_damage = error.is_damage())
                 .map_err(|error| error.to_string())?;
         shoal_manager::check_options(&config)?;
         if let Some([from, to]) = shoal_manager::settings_to_retire(&config)
@@ -317,7 +325,7 @@ impl Node {
     /// Ends the process. Returns `false` if none was running.
     pub(crate) fn stop(&mut self) -> bool {
         let Some(mut process) = self.process.take() else {
-            return false;
+            return self.repair.take().is_some();
         };
         self.local.close(&mut process.data, |_| true);
         true
@@ -384,6 +392,9 @@ impl Node {
 
     /// Returns the simulation's time at which the node has work.
     pub(crate) fn next_timeout(&self) -> Option<Instant> {
+        if let Some(repair) = &self.repair {
+            return repair.next_timeout().map(|local| self.clock.when(local));
+        }
         let process = self.process.as_ref().filter(|it| !it.is_suspended)?;
         [
             process.next_data_timeout(),
@@ -401,7 +412,7 @@ impl Node {
     pub(crate) fn handle_timeout(&mut self, world: &mut NodeContext<'_>) {
         let now = world.now;
         let Some(process) = &mut self.process else {
-            return;
+            return self.advance_repair(world, None);
         };
         let mut disk_answered_data = false;
         while let Some(done) = self.disk.poll(now.instant) {

@@ -114,6 +114,23 @@ impl World {
         }
     }
 
+    /// Changes a file of a stopped machine, which may be `nodes.conf`, like [`Self::truncate_file`].
+    pub fn edit_file(&mut self, host: HostId, path: &str, edit: impl FnOnce(&mut Vec<u8>)) {
+        if let Some(node) = self.node_mut(host).filter(|node| node.process.is_none()) {
+            if path == "nodes.conf" {
+                let mut bytes = node.disk.read().unwrap_or_default().into_bytes();
+                edit(&mut bytes);
+                node.disk.put(String::from_utf8_lossy(&bytes).into());
+            } else {
+                let mut bytes = node.disk.file(path).unwrap_or_default().to_vec();
+                edit(&mut bytes);
+                node.disk.put_file(path, &bytes);
+            }
+            node.has_damaged_files = true;
+            self.note(host, format_args!("file {path} edited"));
+        }
+    }
+
     /// Deletes the nodes.conf of a stopped machine, like [`Self::remove_file`].
     pub fn remove_nodes_conf(&mut self, host: HostId) {
         if let Some(node) = self.node_mut(host).filter(|node| node.process.is_none()) {

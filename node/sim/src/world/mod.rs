@@ -307,7 +307,8 @@ impl World {
         }
     }
 
-    /// Starts a node, unless it is already running.
+    /// Starts a node, unless it is already running. A managed node with damaged files counts as
+    /// running only once it has moved them aside.
     ///
     /// # Errors
     /// Returns [`SimError::CannotStart`] if its redis.conf or nodes.conf is invalid, and
@@ -316,8 +317,13 @@ impl World {
         if self.is_running(host) {
             return Ok(());
         }
+        // The machine may be in the middle of a repair.
+        self.crash(host, Loss::Nothing);
         let timeout = self.options.node_timeout;
-        let started = self.with(host, |node, world| node.start(world, timeout));
+        let started = self.with(host, |node, world| match node.start(world, timeout) {
+            Err(_) if node.begin_repair(world, timeout) => Ok(()),
+            result => result,
+        });
         started.transpose().map_err(SimError::CannotStart)?;
         if self.has_short_turns {
             self.with(host, |node, _| node.shorten_turns());
@@ -534,6 +540,11 @@ impl World {
             return Ok(());
         }
         let node = self.node_mut(arrival.host());
+        if node.as_ref().is_some_and(|node| node.repair.is_some()) {
+            return self.run_and_check(arrival.host(), |node, world| {
+                node.advance_repair(world, Some(&arrival));
+            });
+        }
         let Some(arrival) = node.and_then(|node| node.admit(arrival)) else {
             return Ok(());
         };
@@ -582,6 +593,9 @@ impl World {
         let Some(node) = self.nodes.get(host.0 as usize) else {
             return Ok(());
         };
+        if node.repair.as_ref().is_some_and(|it| it.is_done) {
+            return self.restart(host);
+        }
         if let Some(process) = &node.process {
             let running = self.nodes.iter().filter_map(|node| {
                 let process = node.process.as_ref()?;
@@ -610,11 +624,14 @@ impl World {
             return Ok(());
         };
         node.has_failed_to_load = node.has_damaged_files && !process.has_loaded;
+        node.has_found_damage = process.data.has_damaged_files();
         let is_disk_at_fault = node.disk.is_faulty() || node.disk.capacity.is_some();
         if !self.allows_fatal_errors && !is_disk_at_fault && !node.has_failed_to_load {
             return Err(SimError::Died(format!("{host}: {reason}")));
         }
         self.crash(host, Loss::Nothing);
+        let timeout = self.options.node_timeout;
+        self.with(host, |node, world| node.begin_repair(world, timeout));
         Ok(())
     }
 

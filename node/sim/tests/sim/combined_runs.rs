@@ -65,6 +65,7 @@ const DRILLS: &[&str] = &[
     "break_all_links",
     "cancel_migration",
     "cut_one_link",
+    "damage_file",
     "delay_syncs",
     "depose_primary",
     "drain_node",

@@ -45,7 +45,7 @@ pub fn files(world: &World, host: HostId) -> Vec<String> {
 }
 
 /// Returns the number of keys in a file, by starting the node with no other one.
-fn keys_in(world: &mut World, host: HostId, path: &str) -> usize {
+pub fn keys_in(world: &mut World, host: HostId, path: &str) -> usize {
     world.kill(host);
     world.lose_files(host, |it| it != path);
     let name = path.rsplit('/').next().unwrap();

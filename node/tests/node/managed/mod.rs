@@ -14,6 +14,8 @@ mod lock;
 
 mod autopilot;
 
+mod damage;
+
 mod drain;
 
 mod remedies;

@@ -6,6 +6,7 @@
 mod autopilot;
 mod churn;
 mod clients;
+mod damage;
 mod disks;
 mod failovers;
 mod last_copies;
@@ -88,6 +89,8 @@ const MANAGED: &[Drill] = drills![
     autopilot::hold_autopilot,
     autopilot::replace_dead_node,
     majority::lose_majority,
+    damage::damage_file,
+    damage::damage_file,
 ];
 const LIVENESS: &[Drill] = drills![liveness::leave_machine_broken];
 /// The drills that take data from the clients, and so come last.

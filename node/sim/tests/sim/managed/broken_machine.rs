@@ -13,12 +13,12 @@ use crate::set_aside::{files, keys};
 use crate::support::WorldExt;
 
 const RECOMMENDED: &str = include_str!("../../../src/harness/presets/recommended.conf");
-const SYNCHRONOUS: &str =
+pub(super) const SYNCHRONOUS: &str =
     "sync-replication yes\nappendfsync always\ncluster-autopilot-replicas 2\n";
 const OUTAGE_MAX: Duration = Duration::from_secs(15);
 
 /// Returns a cluster with three stopped spare machines, and its nodes, the primary first.
-fn recommended(lines: &str) -> (World, [HostId; 3]) {
+pub(super) fn recommended(lines: &str) -> (World, [HostId; 3]) {
     // The first line restores a default that other simulated nodes change.
     let conf = format!("cluster-allow-reads-when-down no\n{RECOMMENDED}{lines}");
     let mut world = founded(1, 6, 3, &conf);
@@ -29,7 +29,7 @@ fn recommended(lines: &str) -> (World, [HostId; 3]) {
 }
 
 /// Increments a counter, and returns its value if the reply arrives within 200 ms.
-fn increment(world: &mut World) -> Option<u64> {
+pub(super) fn increment(world: &mut World) -> Option<u64> {
     let client = world.owner_of(b"n").and_then(|it| world.connect(it));
     client.inspect(|it| world.send(*it, b"INCR n\r\n"));
     world.advance_ms(200);

@@ -3,7 +3,8 @@
 use core::time::Duration;
 
 use super::autopilot::{await_detail, id, is_listed, kill, pass, piloted, shards, start};
-use super::{field, text, wait_for};
+use super::{text, wait_for};
+use crate::set_aside::keys_in;
 
 #[test]
 fn forgotten_replica_is_not_wiped_by_its_emptied_primary() {
@@ -28,11 +29,10 @@ fn forgotten_replica_is_not_wiped_by_its_emptied_primary() {
     assert_eq!(keys(world, shard[0]), 0);
 
     start(world, [replica.0]);
-    wait_for(world, "the check for the only copy", |world| {
-        let detail = field(world, replica, "cluster_membership_detail");
-        assert_eq!(id(world, replica), old);
-        detail.is_some_and(|it| it.contains("the only copy"))
-    });
+    wait_for(world, "the reset", |world| id(world, replica) != old);
     pass(world, Duration::from_secs(30));
-    assert_eq!(keys(world, replica), saved);
+    assert_eq!(
+        keys_in(world, replica, &format!("forgotten-{old}.rdb")),
+        saved
+    );
 }

@@ -321,10 +321,11 @@ fn founders_that_lose_nodes_conf_found_no_second_cluster() {
 }
 
 #[test]
-fn damaged_cluster_id_file_prevents_the_start() {
+fn damaged_cluster_id_file_prevents_the_start_without_seeds() {
     let mut world = founded(10, 3, 3, NO_DELAY);
     world.crash(HostId(2), Loss::Nothing);
     world.truncate_file(HostId(2), "nodes.conf.cluster-id", 30);
+    world.append_conf(HostId(2), "\ncluster-seeds \"\"\ncluster-founders \"\"\n");
     let error = world.restart(HostId(2)).unwrap_err().to_string();
     assert!(
         error.contains("nodes.conf.cluster-id: the file is damaged"),
@@ -612,7 +613,7 @@ fn forgotten_node_deletes_its_keys_and_joins_as_a_new_node() {
 
 #[test]
 #[ignore = "slow"]
-fn forgotten_node_that_crashes_during_its_reset_stays_out_with_its_keys() {
+fn forgotten_node_that_crashes_during_its_reset_joins_again() {
     let (mut world, host, key) = with_stored_key(19, "cluster-autopilot yes");
     let old = world.id_of(host).unwrap();
     return_forgotten(&mut world, host, &key);
@@ -622,8 +623,7 @@ fn forgotten_node_that_crashes_during_its_reset_stays_out_with_its_keys() {
     }
     world.crash(host, Loss::Nothing);
     start(&mut world, &[host]);
-    expect_obstacle(&mut world, host, "keys or slots of its own");
-    assert_eq!(as_node(&mut world, host, &["DBSIZE"]), "1");
+    await_joined(&mut world, host, HostId(0));
     let is_saved = |(name, _): &(String, usize)| name.contains(old.as_str());
     assert!(world.files(host).iter().any(is_saved));
 }
@@ -697,7 +697,7 @@ fn forgotten_node_keeps_its_keys_without_the_autopilot() {
 
 #[test]
 #[ignore = "slow"]
-fn forgotten_node_keeps_the_keys_of_slots_that_were_given_away_empty() {
+fn forgotten_node_saves_the_keys_of_slots_that_were_given_away_empty() {
     let (mut world, host, key) = with_stored_key(21, "cluster-autopilot yes");
     let gossip = world.gossip(host).unwrap();
     let (shard, slots) = (gossip.my_shard(), gossip.slots_of(&gossip.my_id()));
@@ -729,13 +729,14 @@ fn forgotten_node_keeps_the_keys_of_slots_that_were_given_away_empty() {
         text(it, owner, &["SET", &key, "2"]) == "OK"
     });
     start(&mut world, &[host]);
-    expect_obstacle(&mut world, host, "may have the only copy of its keys");
-    assert_eq!(world.data(host).unwrap().keyspace().total_keys(), 1);
+    let file = format!("forgotten-{}.rdb", world.id_of(host).unwrap());
+    await_joined(&mut world, host, owner);
+    assert_eq!(crate::set_aside::keys_in(&mut world, host, &file), 1);
 }
 
 #[test]
 #[ignore = "slow"]
-fn node_that_is_forgotten_while_it_runs_stays_out_unless_it_was_cut_off() {
+fn node_that_is_forgotten_while_it_runs_joins_later_than_one_that_was_cut_off() {
     let lines = format!("{NO_DELAY}cluster-autopilot yes\ncluster-autopilot-shards 1");
     let mut world = founded(22, 5, 5, &lines);
     let hosts = world.hosts();
@@ -749,10 +750,17 @@ fn node_that_is_forgotten_while_it_runs_stays_out_unless_it_was_cut_off() {
         assert!(world.forget_node(id).unwrap());
     }
     world.network_mut().heal();
-    expect_obstacle(&mut world, hosts[3], "stays out until it restarts");
+    await_field(
+        &mut world,
+        hosts[3],
+        "cluster_membership_detail",
+        "while it was running",
+    );
     await_joined(&mut world, hosts[4], hosts[0]);
     assert_eq!(world.id_of(hosts[3]), Some(removed));
     assert_ne!(world.id_of(hosts[4]), Some(cut_off));
+    await_joined(&mut world, hosts[3], hosts[0]);
+    assert_ne!(world.id_of(hosts[3]), Some(removed));
 }
 
 #[test]

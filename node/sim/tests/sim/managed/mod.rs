@@ -13,6 +13,7 @@ mod lock;
 
 mod autopilot;
 mod broken_machine;
+mod damage;
 mod durability;
 mod full;
 mod memory;

@@ -254,30 +254,6 @@ fn replica_of_an_empty_primary_that_a_new_node_never_knew_is_placed() {
 
 #[test]
 #[ignore = "slow"]
-fn forgotten_node_keeps_the_only_copy_although_its_shard_fills_again() {
-    let mut world = piloted(5, 5, "");
-    let (shard, world) = (shards(&world).remove(0), &mut world);
-    let key = key_of(world, shard[0]);
-    assert_eq!(text(world, shard[0], &["SAVE"]), "OK");
-    let old = kill(world, shard[0]);
-    await_target(world, |it| sizes(it) == [2, 2] && !is_listed(it, old));
-    let primary = world.owner_of(key.as_bytes()).unwrap();
-    assert_eq!(text(world, primary, &["FLUSHALL"]), "OK");
-    start(world, [shard[0].0]);
-    wait_for(world, "the warning", |world| {
-        let detail = field(world, shard[0], "cluster_membership_detail");
-        detail.is_some_and(|it| it.contains("the only copy"))
-    });
-    for number in 0..20 {
-        let command = ["SET", &format!("{{{key}}}{number}"), "new"];
-        assert_eq!(text(world, primary, &command), "OK");
-    }
-    pass(world, SECOND * 15);
-    assert_eq!(id(world, shard[0]), old);
-}
-
-#[test]
-#[ignore = "slow"]
 fn forgotten_node_saves_its_keys_if_its_shard_was_emptied_and_refilled_unseen() {
     let mut world = piloted(5, 5, "");
     let (shard, world) = (shards(&world).remove(0), &mut world);

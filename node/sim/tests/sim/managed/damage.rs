@@ -1,0 +1,232 @@
+//! Three nodes with the recommended file, of which some restart with damaged files.
+
+use core::time::Duration;
+
+use shoal_sim::{HostId, Loss, World};
+
+use super::autopilot::{id, pass};
+use super::broken_machine::{SYNCHRONOUS, increment, recommended};
+use super::{field, text, wait_for};
+use crate::set_aside::{files, keys};
+use crate::support::WorldExt;
+
+type Damage = fn(&mut World, HostId);
+
+const DAMAGES: [Damage; 11] = [
+    append_zeros,
+    |world, host| overwrite(world, host, ".incr.aof"),
+    |world, host| overwrite(world, host, ".base.rdb"),
+    |world, host| overwrite(world, host, ".manifest"),
+    |world, host| overwrite(world, host, ".settings"),
+    |world, host| overwrite(world, host, ".cluster-id"),
+    |world, host| world.edit_file(host, "nodes.conf", |it| it[..50].fill(0)),
+    |world, host| world.remove_file(host, &path(world, host, ".base.rdb")),
+    |world, host| world.remove_file(host, &path(world, host, ".manifest")),
+    World::remove_nodes_conf,
+    |world, host| world.edit_file(host, "nodes.conf", Vec::clear),
+];
+
+fn path(world: &World, host: HostId, end: &str) -> String {
+    let mut paths = world.files(host).into_iter().map(|it| it.0);
+    paths.rfind(|it| it.ends_with(end)).expect(end)
+}
+
+fn append_zeros(world: &mut World, host: HostId) {
+    world.edit_file(host, &path(world, host, ".incr.aof"), |it| {
+        it.extend([0; 64])
+    });
+}
+
+fn overwrite(world: &mut World, host: HostId, end: &str) {
+    world.edit_file(host, &path(world, host, end), |bytes| {
+        let len = bytes.len();
+        bytes[len / 4..len * 3 / 4].fill(0);
+    });
+}
+
+/// Returns a cluster whose counter is 5, and its nodes, the primary first.
+fn counted(lines: &str) -> (World, [HostId; 3]) {
+    let (mut world, shard) = recommended(lines);
+    (0..5).for_each(|_| _ = increment(&mut world).unwrap());
+    (world, shard)
+}
+
+fn restart_with(world: &mut World, host: HostId, damage: Damage) {
+    world.kill(host);
+    damage(world, host);
+    world.restart(host).unwrap();
+}
+
+fn has_file(world: &World, host: HostId, part: &str) -> bool {
+    world.files(host).iter().any(|it| it.0.contains(part))
+}
+
+/// Waits until `host` is a voter and a replica with the counter, and checks that no write is lost.
+fn await_rejoined(world: &mut World, host: HostId) {
+    wait_for(world, "the node to rejoin", |world| {
+        world.gossip(host).is_some_and(|it| {
+            let voters = it.authority().voters();
+            !it.myself().is_primary() && voters.is_some_and(|all| all.contains(&it.my_id()))
+        }) && world.is_in_sync(host)
+            && field(world, host, "cluster_refusing_clients").is_none()
+    });
+    let owner = world.owner_of(b"n").unwrap();
+    assert_eq!(text(world, owner, &["GET", "n"]), "5");
+    assert_eq!(keys(world, host), 1);
+    assert!(world.hosts().iter().all(|it| files(world, *it).is_empty()));
+}
+
+#[test]
+#[ignore = "slow"]
+fn damaged_node_keeps_its_data_in_files_and_rejoins_with_a_new_id() {
+    for (index, damage) in DAMAGES.into_iter().enumerate() {
+        for (lines, position) in [("", index % 2), (SYNCHRONOUS, 1 - index % 2)] {
+            let (mut world, shard) = counted(lines);
+            let (host, old) = (shard[position], id(&world, shard[position]));
+            restart_with(&mut world, host, damage);
+            await_rejoined(&mut world, host);
+            assert_ne!(id(&world, host), old, "damage {index}");
+            let kept = ["appendonlydir.damaged-1/", "forgotten-"];
+            assert!(
+                kept.iter().any(|it| has_file(&world, host, it)),
+                "damage {index}"
+            );
+        }
+    }
+}
+
+#[test]
+fn node_with_a_corrupt_snapshot_rejoins() {
+    let (mut world, [_, host, _]) = counted("appendonly no\n");
+    assert_eq!(text(&mut world, host, &["SAVE"]), "OK");
+    restart_with(&mut world, host, |world, host| {
+        overwrite(world, host, "dump.rdb")
+    });
+    await_rejoined(&mut world, host);
+    assert!(has_file(&world, host, "dump.rdb.damaged-1"));
+}
+
+#[test]
+fn node_with_a_damaged_incarnation_file_rejoins() {
+    let (mut world, [host, ..]) = counted(SYNCHRONOUS);
+    restart_with(&mut world, host, |world, host| {
+        overwrite(world, host, ".incarnation")
+    });
+    await_rejoined(&mut world, host);
+}
+
+#[test]
+#[ignore = "slow"]
+fn nodes_that_are_all_damaged_keep_their_files_for_the_operator() {
+    for lines in ["", SYNCHRONOUS] {
+        let (mut world, shard) = counted(lines);
+        world.crash_all(&shard, Loss::Nothing);
+        shard.iter().for_each(|it| append_zeros(&mut world, *it));
+        let aof = |world: &World, host| {
+            Vec::from_iter(
+                world
+                    .files(host)
+                    .into_iter()
+                    .filter(|it| it.0.contains("append")),
+            )
+        };
+        let before = shard.map(|it| aof(&world, it));
+        // These two form a majority while they load, and before they find their own damage.
+        for host in &shard[..2] {
+            world.restart_slowly(*host, Duration::from_secs(4)).unwrap();
+        }
+        world.restart(shard[2]).unwrap();
+        pass(&mut world, Duration::from_secs(180));
+        assert_eq!(shard.map(|it| aof(&world, it)), before, "{}", world.log());
+        assert!(
+            world
+                .log()
+                .to_string()
+                .contains("keeps its damaged files, because no seed")
+        );
+        for host in &shard[..2] {
+            restart_with(&mut world, *host, |world, host| {
+                world.edit_file(host, &path(world, host, ".incr.aof"), |it| {
+                    it.truncate(it.len() - 64)
+                });
+            });
+        }
+        await_rejoined(&mut world, shard[2]);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn damaged_primary_keeps_its_files_until_a_replica_has_taken_over() {
+    for damage in [append_zeros, World::remove_nodes_conf] {
+        let (mut world, [host, heir, _]) = counted("cluster-replica-no-failover yes\n");
+        restart_with(&mut world, host, damage);
+        pass(&mut world, Duration::from_secs(60));
+        assert!(!has_file(&world, host, "damaged") && !has_file(&world, host, "forgotten"));
+        assert!(
+            world
+                .log()
+                .to_string()
+                .contains("16384 slots have no serving primary"),
+            "{}",
+            world.log()
+        );
+        assert_eq!(
+            text(
+                &mut world,
+                heir,
+                &["CONFIG", "SET", "cluster-replica-no-failover", "no"]
+            ),
+            "OK"
+        );
+        await_rejoined(&mut world, host);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn repair_survives_a_power_cut_after_each_rename() {
+    let steps = ["nodes.conf", "incarnation", "appendonlydir"];
+    for (step, damage) in steps
+        .iter()
+        .flat_map(|it| [0, 4, 5, 6].map(|at| (it, DAMAGES[at])))
+    {
+        let (mut world, [_, host, _]) = counted(SYNCHRONOUS);
+        restart_with(&mut world, host, damage);
+        let deadline = world.elapsed() + Duration::from_secs(30);
+        while !has_file(&world, host, &format!("{step}.damaged-1")) {
+            assert!(world.elapsed() < deadline, "{}", world.log());
+            pass(&mut world, Duration::from_micros(200));
+        }
+        world.crash(host, Loss::Unsynced);
+        world.restart(host).unwrap();
+        await_rejoined(&mut world, host);
+    }
+}
+
+#[test]
+fn repair_waits_instead_of_replacing_the_files_of_earlier_ones() {
+    let (mut world, [_, host, _]) = counted("");
+    restart_with(&mut world, host, |world, host| {
+        append_zeros(world, host);
+        (1..=4)
+            .for_each(|it| world.edit_file(host, &format!("nodes.conf.damaged-{it}"), Vec::clear));
+    });
+    pass(&mut world, Duration::from_secs(30));
+    assert!(!world.is_running(host) && world.nodes_conf(host).is_some());
+    world.remove_file(host, "nodes.conf.damaged-3");
+    await_rejoined(&mut world, host);
+}
+
+#[test]
+fn option_that_does_not_suit_the_files_is_no_damage() {
+    let (mut world, [_, host, _]) = counted("");
+    restart_with(&mut world, host, |world, host| {
+        let select = b"*2\r\n$6\r\nSELECT\r\n$2\r\n99\r\n*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n";
+        world.edit_file(host, &path(world, host, ".incr.aof"), |it| {
+            it.extend(select)
+        });
+    });
+    pass(&mut world, Duration::from_secs(30));
+    assert!(!world.is_running(host) && !has_file(&world, host, "damaged"));
+}

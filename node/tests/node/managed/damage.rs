@@ -1,0 +1,55 @@
+//! Members that restart with damaged files.
+
+use std::fs;
+
+use super::founded;
+use crate::harness::cluster::{Node, wait_long};
+
+#[test]
+#[ignore = "slow"]
+fn damaged_node_waits_for_its_cluster_and_then_rejoins_in_the_same_process() {
+    let lines = [
+        "cluster-autopilot yes",
+        "cluster-autopilot-replicas 2",
+        "appendonly yes",
+        "cluster-node-timeout 3000",
+    ];
+    let mut nodes = founded(3, &lines);
+    nodes.sort_by_key(Node::is_replica);
+    let [primary, other, node] = &mut nodes[..] else {
+        panic!("three nodes")
+    };
+    wait_long("the write", || primary.text(&["SET", "k", "1"]) == "OK");
+    wait_long("the AOFs", || {
+        primary.text(&["WAITAOF", "1", "2", "100"]) == "1 2"
+    });
+    let old = node.id();
+    for it in [&mut *node, primary, other] {
+        it.kill();
+    }
+
+    let manifest = fs::read_to_string(node.file("appendonlydir/appendonly.aof.manifest")).unwrap();
+    let name = manifest
+        .split(' ')
+        .rfind(|it| it.ends_with(".incr.aof"))
+        .unwrap();
+    let path = node.file(&format!("appendonlydir/{name}"));
+    let damaged = [fs::read(&path).unwrap(), vec![0; 512]].concat();
+    fs::write(path, &damaged).unwrap();
+    node.restart_without_waiting();
+    node.wait_for_log("keeps its damaged files");
+    node.signal("TERM");
+    node.wait_for_log("ready to exit");
+    node.wait_for_exit();
+
+    for it in [&mut *node, primary, other] {
+        it.restart_without_waiting();
+    }
+    wait_long("the copy", || {
+        let size = node.try_client()?.try_text(&["DBSIZE"])?;
+        (size == "1").then_some(())
+    });
+    assert_ne!(node.id(), old);
+    let kept = node.file(&format!("appendonlydir.damaged-1/{name}"));
+    assert_eq!(fs::read(kept).unwrap(), damaged);
+}
