@@ -48,6 +48,7 @@ pub(crate) fn digest(cluster: &Cluster, state: &mut impl Hasher) {
     // `has_foreign_data` (whether a replica still holds a previous shard's data) is not hashed. It
     // matters only to a replica that runs for election.
     (health.is_failing(), roles.is_paused(), roles.requester()).hash(state);
+    roles.successor().hash(state);
     detector.has_suspected().hash(state);
 }
 

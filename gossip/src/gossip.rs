@@ -524,6 +524,7 @@ impl Gossip {
                 if known.is_none() || id == nodes.me().id || !epochs.is_plausible(epoch) {
                     return;
                 }
+                roles.note_claimant(nodes, &id);
                 roles::set_as_primary(nodes, slots, cx, &id);
                 if let Some(peer) = nodes.get_mut(&id) {
                     peer.config_epoch = epoch;

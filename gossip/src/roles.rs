@@ -27,6 +27,9 @@ pub(crate) struct Roles {
     requester: Option<NodeId>,
     /// Whether this replica has moved to another shard and still holds the old shard's data.
     has_foreign_data: bool,
+    /// The last replica of this shard's primary that was promoted. Shard IDs cannot always identify
+    /// it, because a failover can happen before a new replica and its primary agree on theirs.
+    successor: Option<NodeId>,
 }
 
 impl Roles {
@@ -55,6 +58,17 @@ impl Roles {
         self.has_foreign_data = foreign;
     }
 
+    pub(crate) const fn successor(&self) -> Option<NodeId> {
+        self.successor
+    }
+
+    /// Notes that node `id` claims slots. The node table must still have its previous role.
+    pub(crate) fn note_claimant(&mut self, nodes: &NodeTable, id: &NodeId) {
+        if nodes.get(id).and_then(|it| it.primary) == Some(nodes.me().shard_primary()) {
+            self.successor = Some(*id);
+        }
+    }
+
     pub(crate) fn apply_role(
         &mut self,
         nodes: &mut NodeTable,
@@ -75,6 +89,8 @@ impl Roles {
             None => {
                 if header.slots.is_empty() {
                     leave_shard(nodes, &header.sender);
+                } else {
+                    self.note_claimant(nodes, &header.sender);
                 }
                 set_as_primary(nodes, slots, cx, &header.sender);
             }
@@ -151,6 +167,7 @@ impl Roles {
         peer.migrate_to = false;
         peer.shard = shard;
         nodes.set_primary(&me, Some(*primary));
+        self.successor = None;
         self.set_paused(false);
         cx.out.event(Event::BecomeReplicaOf { primary: *primary });
         cx.out.save_durably();
@@ -201,8 +218,9 @@ impl Roles {
         }
         let emptied = outcome.from_my_shard > 0 && !slots.has_slots(&outcome.shard_primary);
         // After a failover and a migration, the claim of the migration's target can arrive last.
+        let promoted = self.successor().filter(|it| slots.has_slots(it));
         if emptied
-            && let Some(successor) = earlier_successor(nodes, slots, claimant)
+            && let Some(successor) = earlier_successor(nodes, slots, claimant).or(promoted)
             && self.follow(nodes, slots, cx, &successor)
         {
             return;
@@ -232,7 +250,7 @@ impl Roles {
     pub(crate) fn promote(&mut self, nodes: &mut NodeTable, slots: &mut SlotTable) {
         let (id, old) = (nodes.me().id, nodes.me().primary);
         let inherited = old.map(|old| slots.slots_of(&old));
-        self.has_foreign_data = false;
+        (self.has_foreign_data, self.successor) = (false, None);
         nodes.set_primary(&id, None);
         nodes.me_mut().role = Role::Primary;
         for slot in inherited.iter().flatten() {
@@ -245,6 +263,7 @@ impl Roles {
     /// into a primary of a new shard.
     pub(crate) fn reset(&mut self, nodes: &mut NodeTable, cx: &mut Context) {
         self.set_paused(false);
+        self.successor = None;
         let me = nodes.me().id;
         if nodes.me().is_primary() {
             return;

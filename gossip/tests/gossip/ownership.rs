@@ -447,3 +447,35 @@ fn replica_has_foreign_data_although_its_primary_has_announced_the_new_shard_fir
     assert!(cluster.gossip(2).has_foreign_data());
     assert_eq!(cluster.peer(2, 0).shard, shard);
 }
+
+/// A replica that attaches before its primary's first heartbeat has a placeholder as its shard ID.
+/// The two nodes then disagree on that ID until a later heartbeat.
+#[test]
+fn former_primary_follows_its_successor_that_has_another_shard_id() {
+    let mut mismatches = 0;
+    for seed in 0..20 {
+        let mut cluster = Cluster::of_primaries(seed, 3, Faults::default());
+        let (old, new) = (cluster.id(0), cluster.add_node(config()));
+        cluster.meet(new, 0);
+        cluster.run_until("met", |c| c.gossip(new).node(&old).is_some());
+        cluster.command(new, |g, now| g.replicate(now, old.as_str(), false));
+        cluster.run_until("attached", |c| {
+            !c.gossip(0).myself().replicas.is_empty() && c.gossip(new).slot_count_of(&old) > 0
+        });
+        cluster.kill(0);
+        cluster.meet(new, 1);
+        cluster.run_for(T);
+        cluster.promote(new);
+        cluster.run_for(T);
+        cluster.set_owner(slot(100), 1, 1);
+        cluster.run_for(T);
+        mismatches += u32::from(cluster.gossip(0).my_shard() != cluster.gossip(new).my_shard());
+
+        cluster.separate(0, 1);
+        cluster.restart(0);
+        cluster.run_until("demoted", |c| c.gossip(0).myself().is_replica());
+        let primary = cluster.gossip(0).myself().primary;
+        assert_eq!(primary, Some(cluster.id(new)), "seed {seed}");
+    }
+    assert!(mismatches > 0);
+}
