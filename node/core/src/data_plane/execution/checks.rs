@@ -274,6 +274,12 @@ pub(super) fn check_and_run(
     if (!plane.slow_path.is_empty() || caller.contains(Flags::FOLLOWER))
         && let Some(text) = StateChecks::of(plane).of_command(caller, spec, flags)
     {
+        // A proxy must get the error, in order to find the next primary.
+        if plane.persistence.lost_data.postpones(spec)
+            && !caller.intersects(Flags::MULTI | Flags::PROXIED | Flags::MANAGER)
+        {
+            return Flow::Hold;
+        }
         return Admission::of(plane).reject(client, spec, &text);
     }
     let is_replica = caller.contains(Flags::REPLICA);

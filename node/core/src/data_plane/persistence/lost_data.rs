@@ -11,6 +11,7 @@ use core::cmp::Ordering;
 use core::time::Duration;
 use std::collections::BTreeMap;
 
+use shoal_keyspace::command::{Attributes, CommandSpec, attributes};
 use shoal_replication::{History, Primary, PsyncRequest, ReplicaKey};
 use shoal_slots::{ClusterView, Instant, NodeId, ReplId, ReplOffset, Role, ViewNode};
 
@@ -180,6 +181,16 @@ impl LostData {
     /// over. Full resyncs must be refused meanwhile, because they would erase the replicas.
     pub(crate) const fn is_lost(&self) -> bool {
         self.recovery.is_some()
+    }
+
+    /// Returns whether a client's command waits for the end of the recovery, instead of failing.
+    ///
+    /// Scripts send `FLUSHALL` before `CLUSTER RESET`, and take an error to mean that the node is a
+    /// replica. With loaded data, `cluster-lost-data-patience` bounds the wait. Without any, the
+    /// reset needs no flush.
+    pub(crate) fn postpones(&self, spec: &CommandSpec) -> bool {
+        self.recovery.as_ref().is_some_and(|it| it.loaded.is_some())
+            && attributes(spec).contains(Attributes::COVERS_ALL_DATABASES)
     }
 
     /// Handles a `PSYNC` that arrives after this primary has restarted, and

@@ -9,6 +9,7 @@ use shoal_script::ScriptFlags;
 
 use crate::data_plane::base::{MAY_WRITE, Outbox, READ_ONLY, Settings, SlowPath};
 use crate::data_plane::clients::Flags;
+use crate::data_plane::clients::transactions::Transaction;
 use crate::data_plane::persistence::aof::Aof;
 use crate::data_plane::persistence::snapshots::Snapshots;
 use crate::data_plane::replication::primary_link::PrimaryLink;
@@ -85,6 +86,7 @@ impl StateChecks<'_> {
             LOADING
         } else if self.slow_path.contains(SlowPath::YIELDING)
             && (!spec.key_specs.is_empty() || accesses_data(spec, flags))
+            && (!Transaction::is_exec(spec) || flags.intersects(MAY_WRITE | CommandFlags::READONLY))
             && !flags.contains(CommandFlags::PUBSUB)
             // The manager of a forgotten node deletes the keys that it has set aside.
             && !caller.contains(Flags::MANAGER)

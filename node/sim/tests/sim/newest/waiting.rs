@@ -26,6 +26,52 @@ fn yielding_primary_refuses_data_commands_without_keys() {
 }
 
 #[test]
+fn postponed_flush_of_a_yielding_primary_deletes_nothing() {
+    let mut world = cluster(4, RDB, false);
+    write(&mut world, A, "b", "old", 1);
+    ok(&mut world, A, "SAVE");
+    write(&mut world, A, "b", "new", 1);
+    world.reboot(A);
+    world.advance_ms(100);
+    let client = world.client(A);
+    let reply = world.ask_and_advance(client, "FLUSHALL", 10_000);
+    assert!(reply.starts_with("-READONLY"), "{reply}");
+    assert_eq!(assert_kept(&mut world, "b"), D);
+}
+
+#[test]
+fn restarted_primary_can_be_flushed_and_reset_at_once() {
+    for (conf, is_replaced) in [(AOF, true), (AOF, false), (NO_FILES, true)] {
+        let mut world = cluster(4, conf, false);
+        write(&mut world, A, "b", "old", 1);
+        world.advance_ms(2000);
+        match is_replaced {
+            true => world.kill_and_await_promotion(A, D),
+            false => [A, D].into_iter().for_each(|it| world.kill(it)),
+        }
+        world.isolate(A);
+        world.restart(A).unwrap();
+        world.advance_ms(100);
+        fails(&mut world, A, "DBSIZE", "CLUSTERDOWN");
+        let client = world.client(A);
+        if world.ask(client, "FLUSHALL").is_empty() {
+            world.network_mut().heal();
+            world.advance_ms(30_000);
+            assert_eq!(world.read(client) == OK, !is_replaced);
+        }
+        let reset = [
+            "MULTI",
+            "CLUSTER RESET HARD",
+            "CLUSTER SET-CONFIG-EPOCH 1",
+            "EXEC",
+        ];
+        assert_eq!(world.run(A, &reset), "*2\r\n+OK\r\n+OK\r\n", "{conf}");
+        world.advance_ms(2000);
+        assert_eq!(call(&mut world, A, "DBSIZE"), ":0\r\n");
+    }
+}
+
+#[test]
 fn yielding_primary_leaves_no_open_slot_on_its_successor() {
     for has_voters in [false, true] {
         let mut world = cluster(4, RDB, has_voters);
