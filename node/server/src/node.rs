@@ -219,7 +219,8 @@ impl Node {
             .cluster_enabled()
             .then(|| open_nodes_file(&config))
             .transpose()?;
-        crate::disk::remove_leftovers(&config);
+        crate::disk::remove_leftovers(&config)
+            .map_err(|text| StartErrorKind::Config.error(text))?;
         let tls = Tls::default();
         tls.configure(&config).map_err(|reason| {
             log::warning(&reason);

@@ -87,12 +87,32 @@ fn values_of_many_sizes_fit_into_a_limited_address_space() {
 #[test]
 fn restart_keeps_a_temporary_file_that_it_cannot_read() {
     let mut server = Server::start(&[]);
-    let path = server.file(&format!("temp-{}.rdb", server.pid()));
+    let name = format!("temp-{}.rdb", server.pid());
+    let path = server.file(&name);
     server.kill();
     // Permissions would not stop root.
     std::os::unix::fs::symlink(&path, &path).unwrap();
     server.restart();
-    assert!(path.is_symlink());
+    assert!(server.file(&format!("kept-1-{name}")).is_symlink());
+}
+
+#[test]
+fn restart_gives_each_complete_temporary_file_a_name_of_its_own() {
+    let mut server = Server::start(&[]);
+    let name = format!("temp-{}.rdb", server.pid());
+    let snapshots = ["1", "2"].map(|number| {
+        server.ok(&["SET", "key", number]);
+        server.ok(&["SAVE"]);
+        server.kill();
+        let rdb = std::fs::read(server.file("dump.rdb")).unwrap();
+        std::fs::write(server.file(&name), &rdb).unwrap();
+        server.restart();
+        (format!("kept-{number}-{name}"), rdb)
+    });
+    assert!(!server.file(&name).exists());
+    for (name, rdb) in snapshots {
+        assert_eq!(std::fs::read(server.file(&name)).unwrap(), rdb);
+    }
 }
 
 #[test]
@@ -115,7 +135,7 @@ fn restart_removes_the_incomplete_temporary_files_of_ended_processes() {
     let files = [
         (format!("temp-{ended}.rdb"), partial, false),
         (format!("temp-rewriteaof-bg-{ended}.aof"), partial, false),
-        (format!("temp-1.{ended}.rdb"), &rdb[..], true),
+        (format!("temp-1.{ended}.rdb"), partial, false),
         (format!("temp-{running}.rdb"), partial, true),
     ];
     server.kill();

@@ -15,10 +15,13 @@ use crate::{ProcessControl, context, log};
 /// The opcode that ends an RDB file, before a checksum of eight bytes.
 const RDB_END: u8 = 0xff;
 
-/// Removes the incomplete temporary files of processes that no longer run.
-pub(crate) fn remove_leftovers(config: &Config) {
+/// Removes the incomplete temporary files of processes that no longer run, and renames the others.
+///
+/// # Errors
+/// Fails if a file that must be kept still has a name that this process would write to.
+pub(crate) fn remove_leftovers(config: &Config) -> Result<(), String> {
     let Ok(entries) = std::fs::read_dir(resolve(".")) else {
-        return;
+        return Ok(());
     };
     let nodes_conf = config.cluster_config_file();
     let nodes_conf = nodes_conf.rsplit('/').next().unwrap_or_default();
@@ -32,15 +35,35 @@ pub(crate) fn remove_leftovers(config: &Config) {
             continue;
         }
         if may_be_complete_rdb(&path) {
-            log::warning(&format!(
-                "Keeping the temporary file {name}, because it may be a complete snapshot. Check it \
-                 with shoal check-rdb, or remove it."
-            ));
+            let has_own_pid =
+                writer_of(&name, nodes_conf) == Some(std::process::id().cast_signed());
+            match keep(&path, &name) {
+                Err(text) if has_own_pid => return Err(text),
+                Ok(text) | Err(text) => log::warning(&text),
+            }
         } else if std::fs::remove_file(&path).is_ok() {
             log::notice(&format!(
                 "Removed the temporary file {name} of an earlier process"
             ));
         }
+    }
+    Ok(())
+}
+
+/// Gives a temporary file an unused name that no save writes to. Returns the message for the log.
+fn keep(path: &Path, name: &str) -> Result<String, String> {
+    let mut names = (1..u32::MAX).map(|number| format!("kept-{number}-{name}"));
+    let is_unused = |it: &String| path.with_file_name(it).symlink_metadata().is_err();
+    let kept = names.find(is_unused).unwrap_or_default();
+    match std::fs::rename(path, path.with_file_name(&kept)) {
+        Ok(()) => Ok(format!(
+            "Keeping the temporary file {name} as {kept}, because it may be a complete snapshot. \
+             Check it with shoal check-rdb, or remove it."
+        )),
+        Err(error) => Err(format!(
+            "Cannot rename the temporary file {name}, which may be a complete snapshot: {error}. \
+             Move or remove it."
+        )),
     }
 }
 
