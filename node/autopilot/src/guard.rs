@@ -46,6 +46,13 @@ pub(crate) fn check_outage(layout: &Layout) -> Verdict {
     Ok(())
 }
 
+/// Returns `true` if every shard has its target number of copies on running members.
+pub(crate) fn has_all_copies(layout: &Layout, policy: &Policy) -> bool {
+    let target = policy.copies(layout);
+    let mut owners = layout.members.iter().filter(|it| it.slots > 0);
+    owners.all(|it| it.is_up() && layout.copies(it) >= target)
+}
+
 /// Fails if a slot has no running owner.
 pub(crate) fn check_coverage(layout: &Layout) -> Verdict {
     let mut owners = layout.members.iter().filter(|it| it.slots > 0);
@@ -149,11 +156,8 @@ impl<'a> Guard<'a> {
 
     /// Returns `true` if `change` moves no data, and gives up none that a shard lacks.
     fn is_safe_in_outage(&self, change: &Change) -> bool {
-        let (layout, target) = (self.layout, self.policy.copies(self.layout));
         match change {
-            Change::Forget(_) => layout
-                .up()
-                .all(|it| it.slots == 0 || layout.copies(it) >= target),
+            Change::Forget(_) => has_all_copies(self.layout, self.policy),
             _ => matches!(change, Change::AddVoters(_) | Change::RemoveVoter(_)),
         }
     }

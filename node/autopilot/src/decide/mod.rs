@@ -67,7 +67,13 @@ pub fn decide(layout: &Layout, policy: &Policy, timers: &Timers) -> Decision {
     if let Some(reason) = &layout.disagreement {
         return Decision::Wait(reason.clone());
     }
-    if let Err(reason) = guard::check_outage(layout).and_then(|()| guard::check_coverage(layout)) {
+    // Dead members whose places are filled only await the end of their grace period.
+    if !guard::has_all_copies(layout, policy)
+        && let Err(reason) = guard::check_outage(layout)
+    {
+        planner.wait(reason);
+    }
+    if let Err(reason) = guard::check_coverage(layout) {
         planner.wait(reason);
     }
     if let Some(goal) = STAGES.iter().find_map(|stage| stage(&mut planner)) {

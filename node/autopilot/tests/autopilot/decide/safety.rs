@@ -58,6 +58,13 @@ fn no_data_is_touched_while_more_than_a_third_of_the_members_are_down() {
 }
 
 #[test]
+fn dead_members_whose_places_are_filled_are_not_reported_as_a_partition() {
+    let mut model = Model::new("ABCabc");
+    (3..6).for_each(|it| model.kill(it));
+    assert_waits(model.run(), "is given up within");
+}
+
+#[test]
 fn shard_without_a_running_copy_only_lets_empty_nodes_join_the_others() {
     let mut model = Model::new("a Bcc C Ab");
     model.kill(0);
