@@ -19,6 +19,9 @@ use crate::topology::Topology;
 /// once per second, so two consecutive replies can have the same value.
 const CPU_SAMPLES: usize = 6;
 
+/// The start of the reply to `CLUSTER` commands from a node that cannot save nodes.conf.
+pub(crate) const SUSPENDED: &str = "CLUSTERDOWN This node is suspended";
+
 /// The state that the observer collects by polling one node directly, such as its `INFO` fields and
 /// its latency.
 #[derive(Clone, Debug, Default)]
@@ -208,8 +211,9 @@ impl SlotView {
 /// Returns the code of an error reply, such as `NOAUTH`. Returns `None` if `reason` describes a
 /// failed connection instead.
 pub(crate) fn error_code(reason: &str) -> Option<&str> {
-    const CODES: [&str; 7] = [
+    const CODES: [&str; 8] = [
         "BUSY",
+        "CLUSTERDOWN",
         "ERR",
         "LOADING",
         "MASTERDOWN",

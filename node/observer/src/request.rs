@@ -94,6 +94,11 @@ impl Query {
         )
     }
 
+    /// Returns `true` if synchronous replication withholds the reply while the shard cannot commit.
+    pub(crate) const fn reads_data(self) -> bool {
+        matches!(self, Self::Libraries)
+    }
+
     pub(crate) const fn needs_cluster_mode(self) -> bool {
         matches!(
             self,
@@ -118,7 +123,7 @@ impl Query {
             Self::Events(since) => format!("CLUSTER EVENTS {since}"),
             Self::Nodes => "CLUSTER NODES".into(),
             Self::State => "CLUSTER INFO".into(),
-            Self::Info => format!("INFO {} cpu tls", SECTIONS.join(" ")),
+            Self::Info => format!("INFO {} cpu tls proxy", SECTIONS.join(" ")),
             Self::Migrations => "CLUSTER GETSLOTMIGRATIONS".into(),
             Self::Voters => "CLUSTER VOTERS".into(),
             Self::Settings => format!(

@@ -43,6 +43,8 @@ pub(crate) const NEVER: Instant = Instant::from_micros(u64::MAX);
 pub(crate) struct Schedule {
     due: [Instant; PERIODIC_QUERIES.len()],
     in_flight: bool,
+    /// Whether the node has replied since its last failure.
+    is_responsive: bool,
     /// Earliest time of the next request, after the node failed to respond.
     not_before: Instant,
     /// One-time queries for slot statistics, which are added to the next request.
@@ -79,6 +81,7 @@ impl Schedule {
         Self {
             due: [now; PERIODIC_QUERIES.len()],
             in_flight: false,
+            is_responsive: false,
             not_before: now,
             extra: Vec::new(),
             is_reference: false,
@@ -119,8 +122,16 @@ impl Schedule {
         if now < self.next() {
             return queries;
         }
+        // A withheld reply would take those of the other queries with it.
+        let mut periodic = PERIODIC_QUERIES.into_iter().zip(self.due);
+        if self.is_responsive
+            && let Some((query, _)) = periodic.find(|(it, due)| it.reads_data() && *due <= now)
+        {
+            self.in_flight = true;
+            return vec![query];
+        }
         for (query, due) in PERIODIC_QUERIES.into_iter().zip(&mut self.due) {
-            if *due > now + BATCH_WINDOW {
+            if *due > now + BATCH_WINDOW || query.reads_data() {
                 continue;
             }
             if self.is_standalone && query.needs_cluster_mode() {
@@ -145,7 +156,7 @@ impl Schedule {
     /// Schedules the next poll of each query in `sent`, after the node has replied. Queries in
     /// `refused` returned an error, and are retried only after [`UNSUPPORTED_RETRY`].
     pub(crate) fn finish(&mut self, now: Instant, sent: &[Query], refused: &[Query], fast: bool) {
-        self.in_flight = false;
+        (self.in_flight, self.is_responsive) = (false, true);
         for (query, due) in PERIODIC_QUERIES.into_iter().zip(&mut self.due) {
             let matches_query =
                 |other: &Query| core::mem::discriminant(other) == core::mem::discriminant(&query);
@@ -176,7 +187,7 @@ impl Schedule {
 
     /// Backs off after the node failed to respond.
     pub(crate) fn fail(&mut self, now: Instant, fast: bool) {
-        self.in_flight = false;
+        (self.in_flight, self.is_responsive) = (false, false);
         self.not_before = now + Duration::from_millis(if fast { 250 } else { 2000 });
         // The node may come back with a different server version or configuration, so repeat every
         // query on the next attempt.

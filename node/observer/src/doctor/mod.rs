@@ -89,6 +89,7 @@ const COMMON_RULES: &[Rule] = &[
     nodes::loading,
     nodes::inexact_copies,
     nodes::disks,
+    nodes::hung_disks,
     set_aside::files,
     nodes::memory,
     limits::acting,

@@ -6,7 +6,7 @@ use shoal_slots::{Instant, NodeId};
 use super::advice::{by_autopilot, set_options};
 use super::{Findings, cli, finding, member_address, names, responsive};
 use crate::cluster_view::ClusterView;
-use crate::member::is;
+use crate::member::{SUSPENDED, is};
 use crate::message::Level;
 use crate::node_info::NodeInfo;
 
@@ -32,8 +32,8 @@ pub(super) fn flagged(cluster: &ClusterView, _: Instant, findings: &mut Findings
         };
         let replacement = by_autopilot(
             cluster,
-            "Otherwise the autopilot replaces them after cluster-autopilot-grace, if it has a \
-             spare. To provide one, start another node",
+            "Otherwise the autopilot removes them after cluster-autopilot-grace, once other nodes \
+             have taken their places. If it lacks a node for that, start one",
             format!("To replace a node instead, run: shoal replace {seed} {address} NEW{removal}"),
         );
         findings.push(finding(
@@ -115,6 +115,24 @@ pub(super) fn disks(cluster: &ClusterView, _: Instant, findings: &mut Findings) 
         if info.aof_failed {
             report("AOF");
         }
+    }
+}
+
+pub(super) fn hung_disks(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    for (id, member) in &cluster.members {
+        let state = match cluster.request_error(*id) {
+            Some(why) if why.starts_with(SUSPENDED) => "hangs or fails: nodes.conf cannot be saved",
+            None if member.inspection.is_aof_stalled => "hangs: the AOF makes no progress",
+            _ => continue,
+        };
+        let level = match cluster.owners().any(|line| line.id == *id) {
+            true => Level::Error,
+            false => Level::Warning,
+        };
+        let title = format!("The disk of {} {state}", cluster.address(*id));
+        let advice = "Check the volume and the kernel log of that machine. The node continues by \
+                      itself once the disk works. Otherwise replace the machine";
+        findings.push(finding(level, &[*id], title, advice));
     }
 }
 

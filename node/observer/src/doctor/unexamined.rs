@@ -14,6 +14,10 @@ use crate::message::{self, Level};
 use crate::request::Query;
 
 const NO_REPLY: &str = "no reply in time";
+/// The reason that the tools give for a node that accepts a connection, but does not reply.
+const TIMED_OUT: &str = "request timed out";
+const UNRESPONSIVE: &str = "A node that accepts connections but does not reply can have a hung disk, \
+    a frozen process or a very slow command";
 const NO_ADDRESS: &str = "its address is unknown";
 const NOT_REPORTED: &str = "INFO does not report the expiry";
 
@@ -109,7 +113,11 @@ pub(super) fn report(cluster: &ClusterView, _: Instant, findings: &mut Findings)
         let is_flagged = cluster.lines.is_flagged(*id);
         match cluster.request_error(*id) {
             Some(why) if !is_flagged && error_code(why).is_none() => {
-                findings.push(unreachable(cluster, *id, member, why));
+                let mut finding = unreachable(cluster, *id, member, why);
+                if why == TIMED_OUT {
+                    finding.advice = format!("{UNRESPONSIVE}. {}", finding.advice);
+                }
+                findings.push(finding);
             }
             _ => {
                 for gap in gaps(cluster, member) {
@@ -168,9 +176,12 @@ fn remedy(cluster: &ClusterView, nodes: &[NodeId], check: Check, reason: &str) -
             "To examine them anyway, set SHOAL_CLUSTER_SECRET to the cluster-auth-secret".into()
         }
         (Some("LOADING" | "MASTERDOWN"), _) => "Check again when the data has been loaded".into(),
+        (Some("CLUSTERDOWN"), _) => "Check again when the nodes serve clients".into(),
         (Some(_), _) => "The command may be disabled by rename-command or a hosting service".into(),
         (None, NO_REPLY) => "Check whether the nodes are overloaded, and try again".into(),
-        (None, _) => "Check again when the nodes are back".into(),
+        (None, _) if check != ALL => "Check again when the nodes serve clients".into(),
+        (None, TIMED_OUT) => UNRESPONSIVE.into(),
+        (None, _) => "Check again when the nodes are back or have been removed".into(),
     };
     (Level::Warning, advice)
 }

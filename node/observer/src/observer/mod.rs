@@ -26,7 +26,7 @@ use crate::events;
 use crate::heat::Heat;
 use crate::info::Info;
 use crate::management::{Management, refusal_in};
-use crate::member::{Contact, Member, SlotView};
+use crate::member::{Contact, Member, SUSPENDED, SlotView};
 use crate::message::voters::Voters;
 use crate::message::{Cluster, Findings, Message, Nodes, Standalone};
 use crate::migration::{Migration, MigrationLog, Migrations};
@@ -215,10 +215,13 @@ impl Observer {
         match response {
             Response::Silence(why) => self.handle_failure(now, request, why),
             Response::Replies { frames, took } => {
-                // After these errors, the node rejects every command.
+                // After these errors, the node serves no client, and cannot be examined.
                 let is_total = |error: &&[u8]| {
                     let is_refusal = str::from_utf8(error).ok().and_then(refusal_in).is_some();
-                    error.starts_with(b"NOAUTH ") || error.starts_with(b"BUSY ") || is_refusal
+                    error.starts_with(b"NOAUTH ")
+                        || error.starts_with(b"BUSY ")
+                        || error.starts_with(SUSPENDED.as_bytes())
+                        || is_refusal
                 };
                 match frames.iter().filter_map(Frame::as_error).find(is_total) {
                     Some(error) => {
@@ -364,12 +367,20 @@ impl Observer {
             return;
         };
         let fast = self.is_polling_fast(now.instant);
-        if let Some(schedule) = self.schedules.get_mut(&id) {
-            schedule.fail(now.instant, fast);
-        }
         let Some(member) = self.cluster.members.get_mut(&id) else {
             return;
         };
+        if let Some(schedule) = self.schedules.get_mut(&id) {
+            if let [query] = request.queries[..]
+                && query.reads_data()
+            {
+                // The next request shows whether the node itself has failed.
+                member.inspection.record(query, &Frame::error(&why));
+                schedule.finish(now.instant, &[query], &[], fast);
+                return schedule.expedite(now.instant);
+            }
+            schedule.fail(now.instant, fast);
+        }
         let changed = !member.is_unreachable();
         member.contact = Contact::Failed(why);
         member.view = None;
@@ -614,6 +625,11 @@ impl Observer {
 
     /// Handles the `INFO` reply from a seed address that has rejected `CLUSTER NODES`.
     fn handle_seed_info(&mut self, now: Now, address: &str, info: &Info) {
+        // A proxy describes even a failed cluster as a healthy standalone server.
+        if info.get("proxy_shards").is_some() {
+            self.last_error = Some(format!("{address} is a proxy. Specify a node's own port"));
+            return;
+        }
         let is_cluster = self.group.is_none() && !self.cluster.lines.is_empty();
         if is_cluster || !ReplicationGroup::is_standalone(info) {
             return;

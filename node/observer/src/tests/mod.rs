@@ -28,6 +28,8 @@ struct MockCluster {
     nodes: String,
     settings: BTreeMap<String, Vec<(&'static str, &'static str)>>,
     unreachable: Vec<String>,
+    /// The queries whose requests time out.
+    withheld: Vec<(String, Query)>,
     /// `CLUSTER EVENTS` entries: time, reporting node, event name and affected node.
     record: Vec<(u64, String, &'static str, Option<String>)>,
     /// The `CLUSTER GETSLOTMIGRATIONS` rows of each node.
@@ -63,6 +65,7 @@ impl MockCluster {
             nodes: replies.nodes.to_owned(),
             settings: BTreeMap::new(),
             unreachable: Vec::new(),
+            withheld: Vec::new(),
             record: Vec::new(),
             migrations: BTreeMap::new(),
             overrides: BTreeMap::new(),
@@ -153,6 +156,10 @@ impl MockCluster {
                 assert_eq!(request.commands().len(), request.queries.len());
                 let response = if self.unreachable.contains(&request.address) {
                     Response::Silence("connection timed out".into())
+                } else if self.withheld.iter().any(|(address, query)| {
+                    *address == request.address && request.queries.contains(query)
+                }) {
+                    Response::Silence("request timed out".into())
                 } else {
                     Response::Replies {
                         frames: request

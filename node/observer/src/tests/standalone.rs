@@ -138,3 +138,21 @@ fn sentinel_is_not_taken_for_a_standalone_server() {
     servers.run(Duration::from_secs(1));
     assert!(servers.observer.discovery_error().is_some());
 }
+
+#[test]
+fn proxy_is_not_taken_for_a_standalone_server() {
+    let mut servers = MockCluster::new(&SHOAL);
+    let seed = servers.at("myself");
+    let info = "redis_mode:standalone\ncluster_enabled:0\nrole:master\nproxy_shards:3\n";
+    servers.infos.insert(seed.clone(), info.into());
+    let refusal = Frame::error("ERR This instance has cluster support disabled");
+    servers.overrides.insert((seed, Query::Nodes), refusal);
+    servers.run(Duration::from_secs(1));
+    assert!(
+        servers
+            .observer
+            .discovery_error()
+            .unwrap()
+            .contains("is a proxy")
+    );
+}

@@ -137,3 +137,42 @@ fn refused_voters_query_is_reported_only_in_voter_mode() {
     servers.expect_none("Automatic failover is not possible");
     MockCluster::new(&SHOAL).expect_none("the voters");
 }
+
+#[test]
+fn lost_majority_is_reported_by_a_primary_that_cannot_commit() {
+    let mut servers = one_shard(SPREAD);
+    servers.vote(&["online", "pfail", "pfail"]);
+    servers.unreachable = vec![servers.at(":7001"), servers.at(":7002")];
+    servers.withheld = vec![(servers.at(":7000"), Query::Libraries)];
+    servers.expect(Level::Error, "No majority");
+    servers.expect(Level::Warning, "the function libraries of 10.0.0.1:7000");
+    servers.expect_none("7000 is unreachable");
+}
+
+#[test]
+fn hung_disk_is_named_on_a_primary_and_on_a_replica() {
+    let suspended = "CLUSTERDOWN This node is suspended until it can save nodes.conf: timeout";
+    for (address, level) in [
+        ("10.0.0.1:7000", Level::Error),
+        ("10.0.0.2:7001", Level::Warning),
+    ] {
+        let mut servers = one_shard(SPREAD);
+        servers.add_info(address, "aof_stalled:1\n");
+        servers.expect(level, &format!("The disk of {address} hangs: the AOF"));
+
+        let query = (address.to_owned(), Query::Nodes);
+        servers
+            .overrides
+            .insert(query.clone(), Frame::error(suspended));
+        servers.run(Duration::from_secs(20));
+        servers.expect(level, &format!("The disk of {address} hangs or fails"));
+
+        servers.withheld.push(query);
+        servers.run(Duration::from_secs(5));
+        assert!(
+            servers
+                .expect(level, "request timed out")
+                .contains("hung disk")
+        );
+    }
+}

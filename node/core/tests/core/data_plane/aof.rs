@@ -251,7 +251,9 @@ fn appendfsync_everysec_delays_writes_but_not_reads_once_fsync_takes_two_seconds
     assert_eq!(info(&mut rig, "aof_delayed_fsync"), "1");
     assert_eq!(info(&mut rig, "aof_pending_bio_fsync"), "1");
     assert!(rig.logged("Asynchronous AOF fsync is taking too long"));
+    assert_eq!(info(&mut rig, "aof_stalled"), "1");
     rig.resume_disk();
+    assert!(!rig.ask(reader, "INFO persistence").contains("aof_stalled"));
     rig.expect_output(writer, "+OK\r\n");
     let before = digest(&mut rig);
     assert_eq!(digest(&mut start("", rig.disk.clone())), before);

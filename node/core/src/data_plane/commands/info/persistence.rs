@@ -45,6 +45,9 @@ pub(super) fn persistence(plane: &DataPlane) -> Lines {
         "module_fork_last_cow_size": 0,
     });
     lines.extend(plane.persistence.aof.size_lines());
+    if plane.outbox.disk_watch.is_stalled(plane.outbox.now.instant) {
+        lines.extend(lines! { "aof_stalled": 1 });
+    }
     lines.extend(plane.persistence.set_aside.lines(&plane.env.config));
     let full_resync = || {
         let upstream = plane.replication.upstream.as_ref();
