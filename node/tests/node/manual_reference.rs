@@ -121,6 +121,8 @@ fn documented_info_fields_match_the_source() {
     let mut fields = BTreeSet::from_iter(sections.flat_map(|text| names(text, "\"", "\": ")));
     fields.extend(names(&constants, "\"", "\";"));
     fields.extend(names(&proxy, "(\"", "\", self."));
+    let merged = read("node/proxy/src/merge/info.rs");
+    fields.extend(names(&merged, "(\"", "\", nodes)"));
     fields.extend(names(&cluster, "\"", ":").chain(names(&cluster, "\\n", ":")));
 
     let page = read("node/docs/info.md");

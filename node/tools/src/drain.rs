@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::console::{Console, ConsoleOptions, PlanStep};
 use crate::remote::{
-    Access, Address, Client, Endpoint, Login, field, parse_member, survey, text_of,
+    Access, Address, Client, Endpoint, Login, bypass_proxy, field, parse_member, survey, text_of,
 };
 use crate::terminal::{interruptible, options};
 
@@ -46,7 +46,8 @@ pub(crate) fn main() -> ExitCode {
 }
 
 async fn run(options: &Options, console: &Console) -> Result<String, String> {
-    let (access, address) = (options.login.prepare(&options.node)?, &options.node.address);
+    let access = options.login.prepare(&options.node)?;
+    let address = &bypass_proxy(&access, &options.node.address).await?;
     let cluster = survey(&access, address).await?;
     let is_alone = cluster.nodes().len() == 1;
     let mut leaving = BTreeSet::new();

@@ -10,7 +10,9 @@ use shoal_lifecycle::{
 };
 
 use crate::console::{Console, ConsoleOptions, PlanStep};
-use crate::remote::{Address, Endpoint, Login, LoginOptions, OperationDriver, parse_member};
+use crate::remote::{
+    Address, Endpoint, Login, LoginOptions, OperationDriver, bypass_proxy, parse_member,
+};
 use crate::terminal::{interruptible, options};
 
 /// The options that all lifecycle commands share.
@@ -337,7 +339,8 @@ fn reach(
         config.migrate_auth = access.auth_args();
         // A dry run must not interrupt the autopilot.
         config.lock = (!console.is_dry_run()).then(|| format!("shoal {}", command_of(&goal)));
-        let operation = Operation::new(node.address.clone().into(), goal, config);
+        let seed = bypass_proxy(&access, &node.address).await?;
+        let operation = Operation::new(seed.into(), goal, config);
         let mut driver = OperationDriver::new(access, operation);
         let plan = loop {
             match driver.next().await {

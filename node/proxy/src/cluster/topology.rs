@@ -13,6 +13,7 @@ use super::report::Report;
 const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 /// The number of consecutive slots in a *block*.
 const BLOCK_LEN: usize = 128;
+const DESCRIBED_NODES_MAX: usize = 16;
 
 /// Identifies a node's address for as long as the node is listed or has links.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
@@ -233,6 +234,19 @@ impl Topology {
         let first = primaries.clone().next();
         let works = |it: &NodeIndex| self.is_alive(*it) && !self.is_down(*it, now);
         primaries.find(works).or(first)
+    }
+
+    /// Like [`Self::any_primary`], but includes the replicas, and only nodes that seem to work.
+    pub(crate) fn any_node(&self, choice: usize, now: Instant) -> Option<NodeIndex> {
+        let working = || self.alive_nodes().filter(|it| !self.is_down(it.0, now));
+        Some(working().nth(choice.checked_rem(working().count())?)?.0)
+    }
+
+    /// Returns the value of `proxy_nodes` in `INFO`.
+    pub(crate) fn describe_nodes(&self) -> String {
+        let alive = self.nodes.values().filter(|it| it.is_alive);
+        let texts = alive.filter_map(|it| Some(format!("{}@{}", it.id?, it.address)));
+        Vec::from_iter(texts.take(DESCRIBED_NODES_MAX)).join(",")
     }
 
     /// Returns the node that should serve reads for the shard of `primary`.

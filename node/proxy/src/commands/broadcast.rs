@@ -26,6 +26,11 @@ pub(crate) fn plan(
         return keys::plan(cx, exchange, request);
     }
     exchange.job.original = request.bytes.to_vec();
+    if merge == Merge::Info && request.args.len() == 2 && is_word(request.args.get(1), "proxy") {
+        let traits = Traits::REPEATABLE | Traits::ACCESS_CHECK;
+        exchange.job.push(request.bytes, Target::Any, traits);
+        return Next::finish(Finish::Broadcast(merge, None));
+    }
     // A write that starts from an outdated map could only end as partial.
     if merge.is_write() && !core::mem::replace(&mut exchange.job.has_fresh_map, true) {
         let query = cx.discovery.confirm();
@@ -94,7 +99,8 @@ pub(crate) fn finish(
             let texts =
                 frames.filter_map(|it| Some(String::from_utf8_lossy(it.as_bytes()?).into_owned()));
             let has_section = wire::with_args(original, includes_proxy_section) == Some(true);
-            let text = merge_info(&Vec::from_iter(texts), &cx.stats(), has_section);
+            let nodes = has_section.then(|| cx.topology.describe_nodes());
+            let text = merge_info(&Vec::from_iter(texts), &cx.stats(), nodes);
             reply = wire::reply(version, |out| out.verbatim(b"txt", text.as_bytes()));
         }
         _ => {}

@@ -124,9 +124,11 @@ impl Connection {
 
     /// Asks a node whether a client without a login may run commands.
     pub(crate) fn try_anonymous_login(exchange: &mut Exchange) -> Next {
-        exchange
-            .job
-            .push(&[], Target::Any, Traits::PROBE | Traits::SHARED);
+        exchange.job.push(
+            &[],
+            Target::Any,
+            Traits::PROBE | Traits::SHARED | Traits::ACCESS_CHECK,
+        );
         Next::finish(Finish::Anonymous)
     }
 
@@ -169,9 +171,9 @@ impl Connection {
             let number = request.args.get(1).and_then(canonical_integer);
             profile.database = number.and_then(|it| it.try_into().ok()).unwrap_or(0);
         }
-        exchange
-            .job
-            .push(&[], Target::Any, Traits::PROBE | Traits::SHARED);
+        let mut traits = Traits::PROBE | Traits::SHARED;
+        traits.set(Traits::ACCESS_CHECK, setting == Setting::Login);
+        exchange.job.push(&[], Target::Any, traits);
         exchange.router.propose_profile(cx, profile);
         let named = request.args.get(1).filter(|_| request.args.len() == 3);
         let user = (setting == Setting::Login).then(|| named.unwrap_or(DEFAULT_USER).to_vec());

@@ -68,6 +68,9 @@ bitflags! {
         const BARE = 1 << 14;
         /// The last attempt was on a link that other sessions may use.
         const POOLED = 1 << 15;
+        /// The part only checks a login or a permission. If the nodes share their users, a replica
+        /// may do that when no primary does, so that tools can find the nodes of a failed cluster.
+        const ACCESS_CHECK = 1 << 16;
     }
 }
 

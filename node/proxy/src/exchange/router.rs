@@ -304,6 +304,14 @@ impl Router {
                 })
             }
             Target::Node(node) => Some(node),
+            Target::Any
+                if part.is(Traits::ACCESS_CHECK)
+                    && cx.topology.shares_settings
+                    && part.tries % 2 == 1 =>
+            {
+                let choice = choice + usize::from(part.tries / 2);
+                cx.topology.any_node(choice, cx.now).or_else(any)
+            }
             // The other commands of an unsharded database are on that link, and need not wait.
             Target::Any | Target::Link(_) => (self.database_slot(cx))
                 .and_then(|slot| cx.topology.owner(slot))

@@ -40,8 +40,8 @@ struct Section<'a> {
     fields: Vec<(&'a str, String)>,
 }
 
-/// Merges the texts of the primaries. With `has_proxy_section`, appends the proxy's own figures.
-pub(crate) fn merge_info(texts: &[String], stats: &Stats, has_proxy_section: bool) -> String {
+/// Merges the texts of the primaries. With a list of `nodes`, appends the proxy's own section.
+pub(crate) fn merge_info(texts: &[String], stats: &Stats, nodes: Option<String>) -> String {
     let mut merged: Vec<Section<'_>> = Vec::new();
     for section in texts.iter().flat_map(|text| parse(text)) {
         match merged.iter_mut().find(|it| it.name == section.name) {
@@ -51,13 +51,13 @@ pub(crate) fn merge_info(texts: &[String], stats: &Stats, has_proxy_section: boo
             None => merged.push(section),
         }
     }
-    if has_proxy_section {
+    if let Some(nodes) = nodes {
         let fields = stats
             .fields()
             .map(|(name, value)| (name, value.to_string()));
         merged.push(Section {
             name: "Proxy",
-            fields: fields.collect(),
+            fields: fields.chain([("proxy_nodes", nodes)]).collect(),
         });
     }
     let texts = merged.iter().map(|section| section.render(stats));
@@ -171,7 +171,7 @@ mod tests {
             )
         };
         assert_eq!(
-            merge_info(&[node(1), node(2)], &Stats::default(), false),
+            merge_info(&[node(1), node(2)], &Stats::default(), None),
             "# Server\r\nredis_mode:standalone\r\ntcp_port:7001\r\n\r\n# Memory\r\nused_memory:2048\r\n\
              used_memory_human:2.00K\r\n\r\n# Replication\r\n\r\n# Keyspace\r\ndb0:keys=4,avg_ttl=5\r\n\
              db1:keys=1,avg_ttl=0\r\ndb2:keys=1,avg_ttl=0\r\n"
@@ -183,7 +183,7 @@ mod tests {
         let nodes = ["", ",subexpiry=2", "", ",subexpiry=3"]
             .map(|item| format!("# Keyspace\r\ndb0:keys=5{item}\r\n"));
         assert_eq!(
-            merge_info(&nodes, &Stats::default(), false),
+            merge_info(&nodes, &Stats::default(), None),
             "# Keyspace\r\ndb0:keys=20,subexpiry=5\r\n"
         );
     }
@@ -197,7 +197,7 @@ mod tests {
             )
         };
         let nodes = [node(1, 0, "ok"), node(2, 1, "err"), node(4, 0, "ok")];
-        let merged = merge_info(&nodes, &Stats::default(), false);
+        let merged = merge_info(&nodes, &Stats::default(), None);
         assert_eq!(merged, node(7, 1, "err"));
     }
 }

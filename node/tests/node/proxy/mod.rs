@@ -11,6 +11,7 @@ mod maintenance;
 mod order;
 mod recipes;
 mod resharding;
+mod tools;
 mod unsharded;
 
 use std::fs::File;

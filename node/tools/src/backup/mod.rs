@@ -26,7 +26,9 @@ use tokio::time::Instant;
 
 use crate::archive::{self, MetricsOptions, Session};
 use crate::console::{Console, ConsoleOptions, PlanStep};
-use crate::remote::{Access, Address, Client, Deployment, Endpoint, Login, may_retry};
+use crate::remote::{
+    Access, Address, Client, Deployment, Endpoint, Login, bypass_proxy, may_retry,
+};
 use crate::store::Store;
 use crate::terminal::{interruptible, options, plural};
 use destination::{Destination, check_unused};
@@ -98,11 +100,13 @@ async fn back_up(options: &Options, console: &Console) -> Result<String, String>
         let location = options.list.as_ref().ok_or("Specify NODE and DEST")?;
         return archive::list::run(&Store::open(location)?, console).await;
     };
+    let (access, mut node) = (options.login.prepare(node)?, node.clone());
+    node.address = bypass_proxy(&access, &node.address).await?;
     if options.follow {
-        let session = Session::new(dest, node, &options.login, console)?;
+        let session = Session::new(dest, &node, &options.login, console)?;
         return archive::archiver::run(&session, options.keep_for, &options.metrics).await;
     }
-    let (access, node) = (options.login.prepare(node)?, &node.address);
+    let node = &node.address;
     let (parent, name) = (Store::open(dest)?, retention::name(Timestamp::now()));
     check_unused(&parent)?;
     let dir = match options.keep {

@@ -50,8 +50,11 @@ pub fn main() -> ExitCode {
 
 async fn serve(options: Options) -> Result<(), String> {
     // Connect first, so that a mistyped address causes an error instead of an empty page.
-    let access = options.seeds.discover().await?.access;
-    let nodes = options.seeds.addresses();
+    let (access, nodes) = options
+        .seeds
+        .discover()
+        .await
+        .map(|it| (it.access, it.seeds))?;
     let settings = Settings {
         is_read_only: options.read_only,
         always_polls: true,

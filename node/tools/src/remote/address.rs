@@ -1,6 +1,7 @@
 //! Node addresses as written on the command line.
 
 use std::fmt;
+use std::net::IpAddr;
 use std::str::FromStr;
 
 use shoal_slots::UnresolvedAddress;
@@ -21,6 +22,17 @@ impl Address {
             host: "127.0.0.1".into(),
             port,
         }
+    }
+
+    /// Returns the address that the server at this one means by `host` and `port`. A loopback
+    /// address refers to that server's machine, which need not be this one.
+    pub(super) fn resolve_announced(&self, host: &str, port: u16) -> Self {
+        let is_loopback = |host: &str| host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+        let host = match is_loopback(host) && !is_loopback(&self.host) {
+            true => self.host.clone(),
+            false => host.to_owned(),
+        };
+        Self { host, port }
     }
 }
 

@@ -75,6 +75,23 @@ pub(crate) struct Client {
 impl Client {
     /// Connects, and authenticates if a password is set.
     pub(crate) async fn connect(access: &Access, address: &Address) -> Result<Self, Failure> {
+        let mut client = Self::connect_without_setup(access, address).await?;
+        if !access.is_source {
+            client.reveal_cluster().await?;
+        }
+        if let Some(setup) = access.setup
+            && let Err(failure @ Failure::Unreachable(_)) = client.query(setup).await
+        {
+            return Err(failure);
+        }
+        Ok(client)
+    }
+
+    /// Like [`Self::connect`], but sends nothing after the login.
+    pub(super) async fn connect_without_setup(
+        access: &Access,
+        address: &Address,
+    ) -> Result<Self, Failure> {
         let late = |_| Failure::Unreachable("connection timed out".into());
         let stream = timeout(REPLY_TIMEOUT, dial(access, address))
             .await
@@ -95,14 +112,6 @@ impl Client {
         };
         if !is_node {
             client.log_in(access).await?;
-        }
-        if !access.is_source {
-            client.reveal_cluster().await?;
-        }
-        if let Some(setup) = access.setup
-            && let Err(failure @ Failure::Unreachable(_)) = client.query(setup).await
-        {
-            return Err(failure);
         }
         Ok(client)
     }

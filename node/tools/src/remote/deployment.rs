@@ -1,7 +1,5 @@
 //! The servers behind an address: a cluster, or a standalone server with its replicas.
 
-use std::net::IpAddr;
-
 use futures_util::future::join_all;
 use shoal_lifecycle::{Cluster, Node, State};
 use shoal_observer::Info;
@@ -184,13 +182,7 @@ fn replicas(primary: &Address, info: &Info) -> Vec<Address> {
             .ok()
             .filter(|port| *port != 0)?;
         let host = Info::subfield(value, "ip")?;
-        // A loopback address refers to the primary's machine, which need not be this one.
-        let is_loopback = |host: &str| host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
-        let host = match is_loopback(host) && !is_loopback(&primary.host) {
-            true => primary.host.clone(),
-            false => host.to_owned(),
-        };
-        Some(Address { host, port })
+        Some(primary.resolve_announced(host, port))
     };
     info.replicas()
         .filter_map(address)

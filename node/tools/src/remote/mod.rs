@@ -10,6 +10,7 @@ mod endpoint;
 mod member;
 mod operation;
 mod pasteable;
+mod proxy;
 mod watcher;
 
 use std::time::Duration;
@@ -28,6 +29,7 @@ pub(crate) use endpoint::Endpoint;
 pub(crate) use member::parse_member;
 pub(crate) use operation::{OperationDriver, survey};
 pub(crate) use pasteable::LoginOptions;
+pub(crate) use proxy::bypass_proxy;
 pub(crate) use shoal_observer::reply::{field, text_of};
 pub(crate) use watcher::{Seeds, Watcher};
 

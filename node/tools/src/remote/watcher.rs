@@ -5,18 +5,22 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
+use futures_util::future::join_all;
 use shoal_observer::{CLIENT_NAME, Message, Nodes, Observer, Request, Response};
 use shoal_platform::clock::Clock;
 use shoal_slots::Now;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
-use super::{Access, Address, Client, Endpoint, Login, encode};
+use super::{Access, Address, Client, Endpoint, Failure, Login, bypass_proxy, encode};
 
 /// The timeout after which a node counts as unresponsive.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 const DISCOVERY_MAX: Duration = Duration::from_secs(10);
+
+const UNRESPONSIVE: &str = ". The server may be frozen, have a hung disk, or be a proxy that reaches no \
+    node. Try another node's own port";
 
 /// The idle time after which a connection is closed.
 const IDLE_MAX: Duration = Duration::from_secs(60);
@@ -36,15 +40,20 @@ impl Seeds {
     /// Returns a watcher that has queried every node of the cluster once.
     pub(crate) async fn discover(&self) -> Result<Watcher, String> {
         let access = self.login.prepare(&self.nodes[0])?;
-        Watcher::discover(access, &self.addresses(), DISCOVERY_MAX).await
+        let nodes = self
+            .nodes
+            .iter()
+            .map(|it| bypass_proxy(&access, &it.address));
+        let results = join_all(nodes).await;
+        let nodes = Vec::from_iter(results.iter().flatten().cloned());
+        match results.into_iter().find_map(Result::err) {
+            Some(why) if nodes.is_empty() => Err(why),
+            _ => Watcher::discover(access, &nodes, DISCOVERY_MAX).await,
+        }
     }
 
     pub(crate) fn login_options(&self) -> super::LoginOptions {
         super::LoginOptions::new(&self.login, &self.nodes[0])
-    }
-
-    pub(crate) fn addresses(&self) -> Vec<Address> {
-        self.nodes.iter().map(|it| it.address.clone()).collect()
     }
 }
 
@@ -58,6 +67,7 @@ enum ConnectionEvent {
 /// A cluster monitor, which makes progress only while [`Self::next`] is polled.
 pub(crate) struct Watcher {
     pub(crate) access: Access,
+    pub(crate) seeds: Vec<Address>,
     clock: Clock,
     observer: Observer,
     /// The channel to each address's connection task. Dropping a sender stops its task.
@@ -74,6 +84,7 @@ impl Watcher {
         let (reporter, events) = unbounded_channel();
         Self {
             access,
+            seeds: nodes.to_vec(),
             clock,
             observer: Observer::new(seeds, clock.now()),
             connections: BTreeMap::new(),
@@ -129,7 +140,11 @@ impl Watcher {
         let (mut watcher, deadline) = (Self::new(access, nodes), Instant::now() + limit);
         while !watcher.observer.is_discovery_complete() {
             if let Some(why) = watcher.observer.discovery_error() {
-                return Err(why.to_owned());
+                let advice = match why.ends_with("request timed out") {
+                    true => UNRESPONSIVE,
+                    false => "",
+                };
+                return Err(format!("{why}{advice}"));
             }
             watcher.send_requests();
             if timeout_at(deadline, watcher.wait()).await.is_err() {
@@ -210,12 +225,8 @@ async fn serve(
         };
         let Some(request) = request else { break };
         address.clone_from(&request.address);
-        let response = match timeout(REPLY_TIMEOUT, exchange(&access, &mut client, &request)).await
-        {
-            Ok(Ok(response)) => response,
-            Ok(Err(why)) => Response::Silence(why),
-            Err(_) => Response::Silence("request timed out".into()),
-        };
+        let response = exchange(&access, &mut client, &request).await;
+        let response = response.unwrap_or_else(Response::Silence);
         if let Response::Silence(_) = response {
             client = None;
         }
@@ -245,7 +256,10 @@ async fn exchange(
             // at NOAUTH: before a login, a server closes the connection if a command has more than
             // ten arguments, which would hide the reason.
             let named = client.query(&["CLIENT", "SETNAME", CLIENT_NAME]).await;
-            if let Some(failure) = named.err().filter(|failure| failure.is("NOAUTH")) {
+            if let Some(failure) = named
+                .err()
+                .filter(|it| it.is("NOAUTH") || matches!(it, Failure::Unreachable(_)))
+            {
                 return Err(failure.to_string());
             }
             client
@@ -253,7 +267,10 @@ async fn exchange(
     };
     let pipeline: Vec<u8> = request.commands().flat_map(|it| encode(&it)).collect();
     let began = Instant::now();
-    let replies = client.exchange(&pipeline, request.commands().len()).await;
+    let replies = client.exchange(&pipeline, request.commands().len());
+    let replies = timeout(REPLY_TIMEOUT, replies)
+        .await
+        .unwrap_or_else(|late| Err(late.into()));
     Ok(Response::Replies {
         frames: replies.map_err(|failure| failure.to_string())?,
         took: began.elapsed(),

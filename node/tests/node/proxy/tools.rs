@@ -1,0 +1,49 @@
+//! The subcommands, with the address of a proxy.
+
+use super::driver::lone_node;
+use super::{ProxyProcess, connect};
+use crate::harness::cluster::wait_long;
+use crate::harness::{expect_failure, expect_success, path_of, run_shoal, words};
+use crate::managed::founded;
+
+fn run(line: &str) -> (bool, String) {
+    run_shoal(&words(line))
+}
+
+#[test]
+fn tools_that_need_the_nodes_bypass_the_proxy_and_the_others_use_it() {
+    let ((node, port), dir) = (lone_node(&[]), tempfile::tempdir().unwrap());
+    let dir = path_of(&dir);
+    connect(port).ok(&["SET", "key", "value"]);
+    let table = expect_success(run(&format!("top {port} --once")));
+    assert!(table.contains(&node.address()), "{table}");
+    for line in [
+        format!("rebalance {port} --yes"),
+        format!("backup {port} {dir} --yes"),
+        format!("ping {port}"),
+        format!("call {port} --yes flushall"),
+        format!("restore {dir} {port} --yes"),
+    ] {
+        expect_success(run(&line));
+    }
+    assert_eq!(node.text(&["GET", "key"]), "value");
+
+    node.ok(&words("ACL SETUSER app on >secret +info"));
+    let result = run(&format!("doctor redis://app:secret@127.0.0.1:{port}"));
+    expect_failure(result, "is a proxy, and none of its nodes");
+}
+
+#[test]
+#[ignore = "slow"]
+fn doctor_reports_a_lost_majority_through_a_proxy_that_has_no_primary() {
+    let mut nodes = founded(3, &["cluster-autopilot yes"]);
+    nodes.sort_by_key(|it| it.is_replica());
+    let proxy = ProxyProcess::start(&nodes[2].address(), &[]);
+    connect(proxy.port).ok(&["SET", "key", "value"]);
+    nodes[..2].iter_mut().for_each(|it| it.kill());
+    wait_long("the finding", || {
+        run(&format!("doctor {}", proxy.port))
+            .1
+            .contains("No majority")
+    });
+}
