@@ -31,8 +31,8 @@ use crate::service::{Input, Service};
 use edits::{Edit, Edits};
 use facts::REGISTER;
 use notices::{Activity, Notices};
-pub(crate) use retirement::Retirement;
 pub use retirement::settings_to_retire;
+pub(crate) use retirement::{FILE as RETIRED_FILE, Retirement};
 use timers::Timers;
 
 /// The suffix of the file with the [`Store`].
@@ -213,7 +213,7 @@ impl Driver {
     fn handle_response(&mut self, cx: &mut Context, pending: Pending, response: &links::Response) {
         match pending {
             Pending::Send(node, topic) => {
-                (self.machine).handle_response(node, topic, response_of(node, response));
+                (self.machine).handle_response(node, topic, response_of(topic, node, response));
             }
             Pending::Export => self.machine.handle_exported(local::exported(response)),
             Pending::Edit => self.machine.handle_edited(local::edited(response)),
@@ -323,14 +323,19 @@ fn send(cx: &mut Context, node: NodeId, request: &Request) -> Option<Id> {
     Some(cx.call(Channel { purpose, target }, call))
 }
 
-fn response_of(node: NodeId, response: &links::Response) -> Response {
+fn response_of(topic: Topic, node: NodeId, response: &links::Response) -> Response {
     match response {
         // Another node may have taken over the address.
         Ok(replies) if replies.node.is_none_or(|it| it == node) => {
             let bytes = replies.frames.first().and_then(|it| it.as_bytes());
             bytes.and_then(Response::decode).unwrap_or(Response::FAILED)
         }
-        Err(CallError::Refused(_)) => Response::UNMANAGED,
+        // A wrong name or secret is no evidence that the peer lacks the document.
+        Err(CallError::Refused(text))
+            if topic != Topic::Withdraw || text.contains("cluster-managed yes") =>
+        {
+            Response::UNMANAGED
+        }
         _ => Response::FAILED,
     }
 }

@@ -9,7 +9,7 @@ use crate::context::path_of;
 use crate::membership;
 
 /// The suffix of the file with the last [`Store`] of a node that has since run unmanaged.
-const FILE: &str = "settings.retired";
+pub(crate) const FILE: &str = "settings.retired";
 
 /// Returns the path of the settings file and its new path, if a node with `config` must rename that
 /// file durably before it serves clients. The file need not exist.

@@ -62,17 +62,14 @@ impl Withdrawal {
         (self.base, self.is_paused) = (None, true);
     }
 
-    /// A node that was unmanaged has been serving its local users already, so it need not wait for
-    /// the members that are down.
+    /// Every member must answer, because one that is down may have the document.
     fn has_ended(&self, cx: &Context) -> bool {
         let lacks_document = |node| match self.poll.answer(node) {
             Some(Answer::Offer(revision)) => revision.version == 0,
             answer => matches!(answer, Some(Answer::Unmanaged | Answer::NoRoom)),
         };
-        match cx.facts.was_unmanaged {
-            true => cx.facts.reachable.iter().all(lacks_document),
-            false => has_unmanaged(&self.poll) && cx.facts.members.iter().all(lacks_document),
-        }
+        (cx.facts.was_unmanaged || has_unmanaged(&self.poll))
+            && cx.facts.members.iter().all(lacks_document)
     }
 }
 

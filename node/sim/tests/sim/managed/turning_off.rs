@@ -73,6 +73,31 @@ fn shared_settings_remain_while_one_node_stays_managed() {
 }
 
 #[test]
+fn settings_outlast_a_holder_that_is_down_or_rejects_the_login() {
+    for is_down in [false, true] {
+        let mut world = with_shared_password();
+        let hosts = world.hosts();
+        if is_down {
+            world.kill(hosts[2]);
+            restart(&mut world, &hosts[..2], "", &[".settings", ".cluster-id"]);
+        } else {
+            restart(
+                &mut world,
+                &hosts[..1],
+                "\ncluster-name mistyped\n",
+                &[".settings"],
+            );
+        }
+        world.advance_ms(10_000);
+        assert!(
+            text(&mut world, hosts[0], &["PING"]).starts_with("-LOADING"),
+            "{}",
+            world.log()
+        );
+    }
+}
+
+#[test]
 fn nodes_that_have_only_lost_their_settings_stay_closed() {
     let mut world = with_shared_password();
     let hosts = world.hosts();
