@@ -199,10 +199,13 @@ None if failover.recovery.is_some() => failover.warnings.push(format!("{}. Until
         if primary.id == node.id || node.is_outside_sync_set() {
             // A restarted primary may have all writes, but no voters are left to confirm that.
             let is_last = primary.id == node.id && candidates(cluster, primary).count() == 1;
-            if !(self.unclean
-                || is_last && self.recovery.is_some() && voters_lack_majority(cluster))
-            {
+            if !(self.unclean || is_last && self.recovery.is_some() && node.keys() > 0) {
                 return sync::refuse_take_over(node);
+            }
+            if !self.unclean && !voters_lack_majority(cluster) {
+                return Ok(Next::Wait(format!(
+                    "Waiting for the new voters to confirm {name}"
+                )));
             }
             if !voters_lack_majority(cluster) {
                 return Ok(Next::Step(Step::PromoteUnclean(name)));

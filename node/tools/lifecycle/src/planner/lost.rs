@@ -36,7 +36,15 @@ impl Recovery {
     }
 
     pub(super) fn warning(&self, cluster: &Cluster) -> Option<String> {
-        let lost = names(self.lost(cluster));
+        let is_given_up = |node: &&Node| {
+            let primary = cluster.primary_of(node);
+            self.gives_up_shards
+                || primary.slots.is_empty()
+                || cluster
+                    .up()
+                    .any(|it| cluster.primary_of(it).id == primary.id)
+        };
+        let lost = names(self.lost(cluster).filter(is_given_up));
         (!lost.is_empty()).then(|| {
             format!(
                 "These nodes must never return, or two groups can serve the same slots: {lost}. \

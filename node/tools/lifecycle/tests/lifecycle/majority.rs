@@ -132,6 +132,24 @@ fn restarted_survivor_recovers_while_new_nodes_start_at_the_lost_addresses() {
 }
 
 #[test]
+fn synchronous_survivor_without_its_data_needs_unclean() {
+    let mut harness = lone_survivor(SYNCHRONOUS, A);
+    harness.world.crash(A, Loss::Nothing);
+    harness
+        .world
+        .lose_files(A, |it| !it.starts_with("nodes.conf"));
+    start(&mut harness, [A]);
+    pass(&mut harness, 8);
+    let result = harness.run(&RECOVER, |_, _| true).result.unwrap();
+    assert!(result.unwrap_err().to_string().contains("--unclean"));
+    assert!(
+        harness
+            .command(A, "CLUSTER INFO")
+            .contains("cluster_known_nodes:3")
+    );
+}
+
+#[test]
 fn lost_voters_that_return_together_accept_no_write_and_start_over() {
     for lines in ["", SYNCHRONOUS] {
         let mut harness = lone_survivor(lines, B);
