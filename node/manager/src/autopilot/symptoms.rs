@@ -66,8 +66,9 @@ impl Symptoms {
         self.failures = 0;
     }
 
+    /// Returns whether the last check could not connect, although the cluster bus reaches the member.
     pub(super) const fn has_failures(&self) -> bool {
-        self.failures > 0
+        self.failures > 0 && self.is_unreachable
     }
 
     /// Describes the member's defect. A crash loop has ended once a process has lasted twice as long
