@@ -103,11 +103,13 @@ impl Node {
         if handle.is_some() {
             return self.run_once(ports, handle);
         }
+        let restore_affinity = process::save_affinity();
         loop {
             let served = self.run_once(std::mem::take(&mut ports), None);
             let Some(manager) = self.plan_repair(&served) else {
                 return served;
             };
+            restore_affinity();
             self.repair(manager)?;
             if let Some(exit) = context::current().lifetime.exit() {
                 return Ok(exit == Exit::Shutdown);
@@ -121,7 +123,9 @@ impl Node {
             context::current().lifetime.is_damaged(),
             served.as_ref().err(),
         );
-        if !is_damaged && error?.kind() != StartErrorKind::NodesFile {
+        if !is_damaged && error?.kind() != StartErrorKind::NodesFile
+            || !repair::can_rename_files(&self.builder.config)
+        {
             return None;
         }
         let (config, now) = (self.builder.config.clone(), self.clock.instant());

@@ -1,6 +1,7 @@
 //! The time between two starts of a managed node with damaged files. See [`Manager::repair`].
 
 use std::io;
+use std::os::unix::fs::MetadataExt;
 
 use shoal_config::Config;
 use shoal_manager::Manager;
@@ -31,6 +32,24 @@ pub(crate) fn run(manager: Manager, config: &Config, clock: Clock) -> Result<(),
     });
     context::shut_down(runtime);
     Ok(())
+}
+
+/// Returns `false` if an operator has placed a file on another disk, where a new one would not be.
+pub(crate) fn can_rename_files(config: &Config) -> bool {
+    let is_elsewhere = |name: &String| {
+        let path = std::path::absolute(resolve(name)).ok()?;
+        let (own, parent) = (
+            path.symlink_metadata().ok()?,
+            path.parent()?.metadata().ok()?,
+        );
+        Some(own.is_symlink() || own.is_dir() && own.dev() != parent.dev())
+    };
+    let names = [
+        config.cluster_config_file(),
+        config.dbfilename(),
+        config.append_only().directory,
+    ];
+    names.iter().all(|it| is_elsewhere(it) != Some(true))
 }
 
 /// Performs [`Output::Rename`](shoal_manager::Output::Rename). Nothing else runs, so it may block.

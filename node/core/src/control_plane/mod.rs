@@ -79,13 +79,16 @@ pub enum StartError {
 }
 
 impl StartError {
-    /// Returns whether nodes.conf is damaged, rather than in conflict with an option.
+    /// Returns whether nodes.conf is damaged, rather than unsuited to this build or its options.
     #[must_use]
     pub const fn is_damage(&self) -> bool {
-        matches!(
-            self,
-            Self::Unreadable(_) | Self::Unusable(_) | Self::Record(_)
-        )
+        use shoal_coordinator::shoal_record::DecodeError;
+        match self {
+            Self::Record(error) => {
+                !matches!(error, RestoreRecordError::Bytes(DecodeError::Format(_)))
+            }
+            _ => matches!(self, Self::Unreadable(_) | Self::Unusable(_)),
+        }
     }
 }
 

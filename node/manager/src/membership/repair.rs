@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use shoal_autopilot::membership::{ClusterId, Identity, Obstacle, Scope, Standing};
 use shoal_config::{Config, options};
 use shoal_core::LogLevel;
-use shoal_settings::distribution::Store;
+use shoal_settings::distribution::{Store, StoreError};
 use shoal_slots::Instant;
 
 use super::coverage::Coverage;
@@ -28,6 +28,8 @@ const COPIES_MAX: u32 = 4;
 pub(crate) struct Repair {
     /// The stored cluster ID, unless its file is damaged.
     cluster: Option<ClusterId>,
+    /// Whether only the settings are damaged. The node then fetches them, and stays a member.
+    keeps_data: bool,
     /// The files that have yet to be renamed.
     paths: VecDeque<String>,
     phase: Phase,
@@ -53,12 +55,18 @@ impl Repair {
         now: Instant,
     ) -> Option<Self> {
         let [id_path, settings_path] = [FILE, settings::FILE].map(|it| path_of(config, it));
-        let cluster = match Identity::decode(&read(&id_path).ok()??) {
+        let id_file = read(&id_path).ok()??;
+        let cluster = match Identity::decode(&id_file) {
             Ok(identity) => Some(identity.cluster()?),
+            Err(_) if has_later_format(&id_file) => return None,
             Err(_) => None,
         };
-        let has_bad_settings =
-            (read(&settings_path).ok()?).is_some_and(|it| Store::decode(&it).is_err());
+        let has_bad_settings = match (read(&settings_path).ok()?).map(|it| Store::decode(&it)) {
+            None | Some(Ok(_)) => false,
+            Some(Err(StoreError::Damaged)) => true,
+            Some(Err(_)) => return None,
+        };
+        let keeps_data = !is_damaged && cluster.is_some();
         let has_seeds = !config.cluster_seeds().is_empty()
             || !config.read(options::CLUSTER_FOUNDERS).is_empty();
         // nodes.conf is first, so that no crash leaves the old node ID without its data.
@@ -69,11 +77,20 @@ impl Repair {
             config.append_only().file,
             config.append_only().directory,
         ]);
+        paths.retain(|_| !keeps_data);
+        // Without the settings file, a retired one would show that the node has last run unmanaged.
+        paths.extend(has_bad_settings.then(|| path_of(config, settings::RETIRED_FILE)));
         // If intact, these files keep the node's passwords, and keep it from founding a cluster.
         paths.extend(has_bad_settings.then_some(settings_path));
         paths.extend(cluster.is_none().then_some(id_path));
-        (has_seeds && (is_damaged || has_bad_settings || cluster.is_none())).then(|| Self {
+        let can_repair = if keeps_data {
+            has_bad_settings
+        } else {
+            has_seeds
+        };
+        can_repair.then(|| Self {
             cluster,
+            keeps_data,
             paths,
             phase: Phase::Pausing(now),
             began: now,
@@ -84,6 +101,9 @@ impl Repair {
     /// Returns the next phase if the current one has ended, or the reason to try again later.
     fn advance(&mut self, cx: &mut Context, input: &Input) -> Option<Result<Phase, String>> {
         Some(match (&mut self.phase, input) {
+            (Phase::Pausing(until), _) if *until <= cx.now && self.keeps_data => {
+                Ok(self.rename(cx, 1))
+            }
             (Phase::Pausing(until), _) if *until <= cx.now => {
                 let text = "This node has damaged files. Once its cluster serves all slots without \
                             it, it moves them aside and joins as a new node. If no other node has \
@@ -138,8 +158,8 @@ impl Repair {
     /// Renames the next file, or starts the node if none is left.
     fn rename(&self, cx: &mut Context, number: u32) -> Phase {
         let Some(from) = self.paths.front().cloned() else {
-            let text = "The cluster serves all slots, so this node has renamed its files to \
-                        *.damaged-*, and starts again. Delete them unless keys are missing";
+            let text =
+                "This node has renamed files to *.damaged-*, and starts again. Run shoal doctor";
             cx.log(LogLevel::Warning, text);
             cx.outbox.push(Output::Repaired);
             return Phase::Done;
@@ -148,6 +168,14 @@ impl Repair {
         cx.outbox.push(Output::Rename { id, from, to });
         Phase::Renaming(id, number)
     }
+}
+
+/// Returns whether the cluster ID file has the header of a later release.
+fn has_later_format(file: &[u8]) -> bool {
+    matches!(
+        file.strip_prefix(b"shoal-cluster-id "),
+        Some([b'2'..=b'9', b'\n', ..])
+    )
 }
 
 impl Service for Repair {

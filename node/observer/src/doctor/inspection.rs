@@ -34,6 +34,8 @@ pub(crate) struct Inspection {
     pub(super) set_aside_files: Vec<String>,
     /// The reason why the node cannot write another such file.
     pub(super) set_aside_error: Option<String>,
+    /// Whether the node has files that a repair has renamed.
+    pub(super) has_damaged_files: bool,
     /// The seconds until each loaded certificate expires, or `None` if the node does not report it.
     pub(super) certificates: Option<Vec<(&'static str, u64)>>,
     /// The IP address and listening port of each server that replicates the node.
@@ -82,6 +84,7 @@ impl Inspection {
         self.has_ignored_login = info.get("settings_ignored_login") == Some("1");
         let files = (0..).map_while(|index| info.get(&format!("set_aside_file{index}")));
         self.set_aside_files = files.map(Into::into).collect();
+        self.has_damaged_files = info.get("damaged_files").is_some();
         self.set_aside_error = info.get("set_aside_error").map(Into::into);
         self.replicas = info.replicas().filter_map(replica).collect();
         let has_any = |name| {

@@ -28,6 +28,11 @@ pub(super) fn files(cluster: &ClusterView, _: Instant, findings: &mut Findings) 
                 ),
             ));
         }
+        if member.inspection.has_damaged_files {
+            findings.push(finding(Level::Warning, &[id], format!("{address} has repaired itself, and keeps its damaged files"),
+"Check its disk. The files *.damaged-* in its data directory can have writes that no \
+                 other node received. If no data is missing, delete them"));
+        }
         if let Some(reason) = &member.inspection.set_aside_error {
             findings.push(finding(
                 Level::Warning,

@@ -100,3 +100,9 @@ fn metrics_give_the_budget_in_bytes_and_each_limit_in_seconds() {
 fn metrics_of_a_server_without_a_budget_field_omit_the_limits() {
     assert_eq!(samples("maxmemory:1000\n"), [""; 0]);
 }
+
+#[test]
+fn damaged_files_are_reported() {
+    let (mut servers, _) = cluster_with("damaged_files:3\n");
+    servers.expect(Level::Warning, "keeps its damaged files");
+}

@@ -26,3 +26,16 @@ pub(crate) fn pin(list: Option<&str>) {
 
 #[cfg(not(target_os = "linux"))]
 pub(crate) fn pin(_: Option<&str>) {}
+
+/// Returns a function that gives the calling thread its present affinity again.
+pub(crate) fn save_affinity() -> impl Fn() {
+    #[cfg(target_os = "linux")]
+    let saved = rustix::thread::sched_getaffinity(None);
+    move || {
+        #[cfg(target_os = "linux")]
+        if let Ok(set) = &saved {
+            // After a failure, the thread merely stays pinned.
+            let _ = rustix::thread::sched_setaffinity(None, set);
+        }
+    }
+}

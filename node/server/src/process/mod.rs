@@ -16,7 +16,7 @@ use std::path::Path;
 use shoal_config::Config;
 use shoal_platform::error_text;
 
-pub(crate) use affinity::pin;
+pub(crate) use affinity::{pin, save_affinity};
 pub(crate) use crash::{exit, install_panic_hook};
 pub(crate) use group::group_id;
 pub(crate) use restart::Launch;

@@ -52,4 +52,15 @@ fn damaged_node_waits_for_its_cluster_and_then_rejoins_in_the_same_process() {
     assert_ne!(node.id(), old);
     let kept = node.file(&format!("appendonlydir.damaged-1/{name}"));
     assert_eq!(fs::read(kept).unwrap(), damaged);
+    assert!(
+        node.text(&["INFO", "persistence"])
+            .contains("damaged_files:")
+    );
+
+    node.kill();
+    fs::rename(node.file("appendonlydir"), node.file("unused")).unwrap();
+    std::os::unix::fs::symlink("appendonlydir.damaged-1", node.file("appendonlydir")).unwrap();
+    node.restart_without_waiting();
+    node.wait_for_exit();
+    assert!(node.file("appendonlydir").is_symlink());
 }

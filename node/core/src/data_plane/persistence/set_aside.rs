@@ -39,6 +39,8 @@ pub(crate) enum Cause {
 pub(crate) struct SetAside {
     /// The names of the files in `dir`, in ascending order.
     files: Vec<String>,
+    /// The number of files that the repair of a managed node has renamed.
+    damaged: usize,
     poll_at: Instant,
     job: Option<Job>,
     /// The new name of the RDB file that [`Self::rename_unloaded`] is renaming.
@@ -245,7 +247,10 @@ impl SetAside {
 
     /// Returns `true` once per [`POLL_PERIOD`] while there are files, or data waits for one.
     pub(crate) fn is_poll_due(&mut self, now: Instant) -> bool {
-        let is_idle = self.files.is_empty() && self.lost_slots.is_none() && !self.must_rename;
+        let is_idle = self.files.is_empty()
+            && self.damaged == 0
+            && self.lost_slots.is_none()
+            && !self.must_rename;
         let is_due = !is_idle && now >= self.poll_at;
         if is_due {
             self.poll_at = now + POLL_PERIOD;
@@ -274,6 +279,7 @@ impl SetAside {
                     && !name.contains(char::is_control)
             };
             let names = String::from_utf8_lossy(&bytes);
+            self.damaged = names.matches(".damaged-").count();
             self.files = (names.split('\0').filter(is_set_aside))
                 .map(String::from)
                 .collect();
@@ -292,6 +298,9 @@ impl SetAside {
                 format!("set_aside_file{index}").into(),
                 path_of(config, name),
             ));
+        }
+        if self.damaged > 0 {
+            lines.extend(lines! { "damaged_files": self.damaged });
         }
         if let Some(reason) = &self.failure {
             lines.extend(lines! { "set_aside_error": reason });

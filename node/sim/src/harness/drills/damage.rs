@@ -10,7 +10,8 @@ use crate::harness::run::Run;
 use crate::harness::setup::Persistence;
 use crate::harness::target;
 
-/// The node keeps the damaged file under another name, and rejoins with a new ID by itself.
+/// The node keeps the damaged file under another name, and rejoins by itself. Only damaged settings
+/// leave it its ID.
 pub(super) fn damage_file(run: &mut Run, shard: &Shard) -> Performed {
     let cluster = &mut run.cluster;
     if target::find_problem(cluster, &run.operator).is_some()
@@ -36,7 +37,7 @@ pub(super) fn damage_file(run: &mut Run, shard: &Shard) -> Performed {
     cluster.start(host)?;
     run.advance_until(TIMEOUT, |Cluster { world, .. }| {
         let is_member = world.manager_field(host, "cluster_membership") == Some("member");
-        (!is_member || world.id_of(host) == old)
+        (!is_member || (world.id_of(host) == old) != path.ends_with(".settings"))
             .then(|| format!("{host} does not rejoin after damage to {path}"))
     })?;
     let world = &run.cluster.world;

@@ -12,12 +12,11 @@ use crate::support::WorldExt;
 
 type Damage = fn(&mut World, HostId);
 
-const DAMAGES: [Damage; 11] = [
+const DAMAGES: [Damage; 10] = [
     append_zeros,
     |world, host| overwrite(world, host, ".incr.aof"),
     |world, host| overwrite(world, host, ".base.rdb"),
     |world, host| overwrite(world, host, ".manifest"),
-    |world, host| overwrite(world, host, ".settings"),
     |world, host| overwrite(world, host, ".cluster-id"),
     |world, host| world.edit_file(host, "nodes.conf", |it| it[..50].fill(0)),
     |world, host| world.remove_file(host, &path(world, host, ".base.rdb")),
@@ -93,6 +92,32 @@ fn damaged_node_keeps_its_data_in_files_and_rejoins_with_a_new_id() {
             );
         }
     }
+}
+
+#[test]
+fn primary_with_damaged_settings_keeps_its_id_and_its_newer_data() {
+    let (mut world, [host, one, other]) = counted("");
+    world.crash_all(&[one, other], Loss::Nothing);
+    let (old, last) = (id(&world, host), increment(&mut world));
+    restart_with(&mut world, host, |world, host| {
+        overwrite(world, host, ".settings")
+    });
+    world.restart_all(&[one, other]);
+    pass(&mut world, Duration::from_secs(10));
+    assert!(increment(&mut world) > last, "{}", world.log());
+    assert!(id(&world, host) == old && has_file(&world, host, "settings.damaged-1"));
+}
+
+#[test]
+fn command_of_another_build_is_no_damage() {
+    let (mut world, [_, host, _]) = counted("");
+    restart_with(&mut world, host, |world, host| {
+        world.edit_file(host, &path(world, host, ".incr.aof"), |it| {
+            it.extend(b"*1\r\n$5\r\nLATER\r\n")
+        })
+    });
+    pass(&mut world, Duration::from_secs(30));
+    assert!(!world.is_running(host) && !has_file(&world, host, "damaged"));
 }
 
 #[test]
@@ -189,7 +214,7 @@ fn repair_survives_a_power_cut_after_each_rename() {
     let steps = ["nodes.conf", "incarnation", "appendonlydir"];
     for (step, damage) in steps
         .iter()
-        .flat_map(|it| [0, 4, 5, 6].map(|at| (it, DAMAGES[at])))
+        .flat_map(|it| [0, 4, 5].map(|at| (it, DAMAGES[at])))
     {
         let (mut world, [_, host, _]) = counted(SYNCHRONOUS);
         restart_with(&mut world, host, damage);

@@ -65,9 +65,9 @@ impl AofLoadError {
     /// Returns whether the file is invalid, rather than unsuited to this build or its options.
     pub(crate) const fn is_corrupt(&self) -> bool {
         match self {
-            Self::Corrupt(_) | Self::Unknown { .. } => true,
+            Self::Corrupt(_) => true,
             Self::Snapshot(error) => error.is_corrupt(),
-            Self::NoSuchDatabase { .. } | Self::Unsupported { .. } => false,
+            Self::NoSuchDatabase { .. } | Self::Unknown { .. } | Self::Unsupported { .. } => false,
         }
     }
 

@@ -226,8 +226,11 @@ impl LoadError {
                 error.kind,
                 Kind::Compressed | Kind::BadVersion(_) | Kind::Module(_) | Kind::OldFunction
             ),
-            Self::Duplicate { .. } | Self::Value { .. } | Self::Module { .. } => true,
-            Self::Unsupported { .. } | Self::NoSuchDatabase { .. } | Self::Function { .. } => false,
+            Self::Duplicate { .. } | Self::Value { .. } => true,
+            Self::Unsupported { .. }
+            | Self::NoSuchDatabase { .. }
+            | Self::Module { .. }
+            | Self::Function { .. } => false,
         }
     }
 
