@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use super::shard::{Performed, Shard, expect, stall, stores};
+use super::shard::{Performed, Shard, check_reply, stall, stores};
 use crate::disk::Loss;
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::harness::machine::is_primary;
@@ -25,7 +25,7 @@ pub(super) fn drain_node(run: &mut Run, shard: &Shard) -> Performed {
     let cluster = &mut run.cluster;
     let (copies, marker) = (target::copies(cluster, &run.operator), shard.key("marker"));
     run.operator.drains.insert(id, true);
-    expect(
+    check_reply(
         cluster,
         shard.primary,
         &format!("CLUSTER AUTOPILOT DRAIN {id}"),
@@ -129,7 +129,7 @@ pub(super) fn hold_autopilot(run: &mut Run, shard: &Shard) -> Performed {
             .take_lock(&mut cluster.world, shard.primary, TIMEOUT);
     } else {
         run.operator.has_changed_options = true;
-        expect(
+        check_reply(
             cluster,
             shard.primary,
             "CLUSTER CONFIG-SET cluster-autopilot no",

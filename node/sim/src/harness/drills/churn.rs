@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use shoal_slots::{Slot, SlotSet};
 
-use super::shard::{KEY_PREFIX, Performed, Shard, ask, expect};
+use super::shard::{KEY_PREFIX, Performed, Shard, ask, check_reply};
 use super::slots::await_sole_owner;
 use crate::contents::Contents;
 use crate::harness::cluster::Cluster;
@@ -99,7 +99,7 @@ fn churn(
         write(cluster, tags, command)?;
     }
     let option = ask(cluster, shard.primary, "CONFIG GET rdb-key-save-delay")?;
-    expect(
+    check_reply(
         cluster,
         shard.primary,
         "CONFIG SET rdb-key-save-delay 3000",
@@ -115,7 +115,7 @@ fn churn(
             .replace('#', &run.draw.below(150).to_string());
         write(cluster, tags, &change)?;
     }
-    expect(
+    check_reply(
         cluster,
         shard.primary,
         &format!("CONFIG SET {option}"),

@@ -1,6 +1,6 @@
 //! Drills of subscribers.
 
-use super::shard::{Performed, SHORT_STALL, Shard, expect, text};
+use super::shard::{Performed, SHORT_STALL, Shard, check_reply, text};
 use crate::harness::run::Run;
 use crate::harness::tool::open_session;
 use crate::world::SimError;
@@ -18,7 +18,7 @@ pub(super) fn publish(run: &mut Run, shard: &Shard) -> Performed {
                 .iter()
                 .filter_map(|it| Some((it, open_session(&mut cluster.world, *it, &subscribe)?))),
         );
-        expect(
+        check_reply(
             cluster,
             shard.primary,
             &format!("{prefix}PUBLISH {channel} news"),

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use super::shard::{Performed, SHORT_STALL, Shard, ask, expect};
+use super::shard::{Performed, SHORT_STALL, Shard, ask, check_reply};
 use crate::contents::Contents;
 use crate::disk::{DiskFault, Loss};
 use crate::harness::checks;
@@ -131,7 +131,7 @@ pub(super) fn fail_writes(run: &mut Run, shard: &Shard) -> Performed {
                 .send(primary, run.cluster.setup.snapshot_command());
             run.advance(SHORT_STALL)?;
             if !run.cluster.setup.has_aof() {
-                expect(&mut run.cluster, primary, "SHUTDOWN", "ERR")?;
+                check_reply(&mut run.cluster, primary, "SHUTDOWN", "ERR")?;
             }
         }
     }
@@ -179,20 +179,20 @@ pub(super) fn outgrow_aof(run: &mut Run, shard: &Shard) -> Performed {
         .data(primary)
         .map_or(0, |it| it.keyspace().memory_used());
     let (limit, key) = (size(cluster) + keys, shard.key("garbage"));
-    expect(
+    check_reply(
         cluster,
         primary,
         "CONFIG SET auto-aof-rewrite-min-size 1gb",
         "OK",
     )?;
-    expect(
+    check_reply(
         cluster,
         primary,
         &format!("SET {key} {}", "x".repeat(limit)),
         "OK",
     )?;
-    expect(cluster, primary, &format!("DEL {key}"), "1")?;
-    expect(
+    check_reply(cluster, primary, &format!("DEL {key}"), "1")?;
+    check_reply(
         cluster,
         primary,
         "CONFIG SET auto-aof-rewrite-min-size 8kb",

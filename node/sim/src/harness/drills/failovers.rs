@@ -6,7 +6,9 @@ use shoal_lifecycle::{Force, Goal, NodeRef, Shards};
 use shoal_simnet::HostId;
 use shoal_slots::{ClusterState, Slot};
 
-use super::shard::{Blocked, Performed, SHORT_STALL, Shard, expect, isolate, stall, stores, text};
+use super::shard::{
+    Blocked, Performed, SHORT_STALL, Shard, check_reply, isolate, stall, stores, text,
+};
 use crate::disk::Loss;
 use crate::harness::cluster::{Cluster, FAILOVER_MARGIN, TIMEOUT};
 use crate::harness::recovery::recover;
@@ -117,7 +119,7 @@ pub(super) fn abandon_handover(run: &mut Run, shard: &Shard) -> Performed {
     run.operator
         .send(&mut run.cluster.world, replica, "CLUSTER FAILOVER");
     run.advance(SHORT_STALL)?;
-    expect(
+    check_reply(
         &mut run.cluster,
         shard.primary,
         &format!("INCR {}", shard.key("last")),
@@ -141,7 +143,7 @@ pub(super) fn leave_unfit_replicas(run: &mut Run, shard: &Shard) -> Performed {
     isolate(cluster, shard.primary);
     for &replica in &shard.replicas {
         if run.draw.one_in(2) {
-            expect(
+            check_reply(
                 cluster,
                 replica,
                 "CONFIG SET cluster-replica-no-failover yes",

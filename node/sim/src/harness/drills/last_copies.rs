@@ -3,7 +3,7 @@
 
 use core::time::Duration;
 
-use super::shard::{Performed, Shard, expect, stall};
+use super::shard::{Performed, Shard, check_reply, stall};
 use super::slots::await_sole_owner;
 use crate::disk::Loss;
 use crate::harness::cluster::{Cluster, TIMEOUT};
@@ -101,13 +101,13 @@ pub(super) fn steal_slot(run: &mut Run, shard: &Shard) -> Performed {
     };
     write_witness(cluster, shard)?;
     cluster.ledger.undo(cluster.ledger.select(|it| it == slot));
-    expect(
+    check_reply(
         cluster,
         thief,
         &format!("CLUSTER SETSLOT {slot} IMPORTING {owner}"),
         "OK",
     )?;
-    expect(
+    check_reply(
         cluster,
         thief,
         &format!("CLUSTER SETSLOT {slot} NODE {id}"),

@@ -9,7 +9,7 @@ use shoal_proxy::{Address, Config};
 use shoal_resp::{Decoder, Limits};
 use shoal_slots::SlotSet;
 
-use super::shard::{Performed, SHORT_STALL, Shard, expect, stall, text};
+use super::shard::{Performed, SHORT_STALL, Shard, check_reply, stall, text};
 use super::slots::await_sole_owner;
 use crate::disk::Loss;
 use crate::harness::cluster::FAILOVER_MARGIN;
@@ -35,7 +35,7 @@ pub(super) fn lose_unconfirmed_link(run: &mut Run, shard: &Shard) -> Performed {
     let mut proxy = Endpoint::start(run, shard)?;
     let client = proxy.connect()?;
     stall(&mut run.cluster, &shard.replicas);
-    proxy.expect(
+    proxy.check_reply(
         run,
         &client,
         &format!("SET {} 1", shard.key("unconfirmed")),
@@ -43,7 +43,7 @@ pub(super) fn lose_unconfirmed_link(run: &mut Run, shard: &Shard) -> Performed {
     )?;
     run.cluster.send(shard.primary, "CLIENT KILL TYPE normal");
     proxy.advance(run, SHORT_STALL)?;
-    proxy.expect(run, &client, "WAIT 1 20", "0")?;
+    proxy.check_reply(run, &client, "WAIT 1 20", "0")?;
     proxy.stop(run)
 }
 
@@ -54,7 +54,7 @@ pub(super) fn migrate_behind_proxy(run: &mut Run, shard: &Shard) -> Performed {
     };
     change_owner(run, shard, |run, proxy| {
         let (client, marker) = (proxy.connect()?, shard.key("marker"));
-        proxy.expect(run, &client, &format!("KEYS {marker}"), &marker)?;
+        proxy.check_reply(run, &client, &format!("KEYS {marker}"), &marker)?;
         let late = run.draw.pick(&[shard.primary, target]);
         run.cluster.world.network_mut().cut(proxy.0.host, late);
         send(&client, &format!("KEYS {marker}"));
@@ -74,7 +74,7 @@ pub(super) fn flush_behind_proxy(run: &mut Run, shard: &Shard) -> Performed {
     let mut proxy = Endpoint::start(run, shard)?;
     let (admin, guest) = (proxy.connect()?, proxy.connect()?);
     for host in run.cluster.hosts() {
-        expect(
+        check_reply(
             &mut run.cluster,
             host,
             "ACL SETUSER guest on nopass ~*marker* +@read +@connection",
@@ -82,9 +82,9 @@ pub(super) fn flush_behind_proxy(run: &mut Run, shard: &Shard) -> Performed {
         )?;
     }
     let read = format!("GET {}", shard.key("marker"));
-    proxy.expect(run, &admin, &read, "1")?;
+    proxy.check_reply(run, &admin, &read, "1")?;
     for (command, reply) in [("AUTH guest any", "OK"), ("READONLY", "OK"), (&read, "1")] {
-        proxy.expect(run, &guest, command, reply)?;
+        proxy.check_reply(run, &guest, command, reply)?;
     }
     for command in ["FLUSHALL", &format!("M{read} x y z")] {
         let refusal = proxy.call(run, &guest, command)?;
@@ -94,7 +94,7 @@ pub(super) fn flush_behind_proxy(run: &mut Run, shard: &Shard) -> Performed {
         );
     }
     run.cluster.ledger.release(!0);
-    proxy.expect(run, &admin, "FLUSHALL", "OK")?;
+    proxy.check_reply(run, &admin, "FLUSHALL", "OK")?;
     let world = &run.cluster.world;
     let has_keys = |host| {
         world
@@ -159,10 +159,10 @@ fn change_owner(
         proxy.connect()?,
         proxy.connect()?,
     ];
-    proxy.expect(run, &writer, &format!("SET {key} 0"), "OK")?;
-    proxy.expect(run, &writer, &format!("EVAL {SCRIPT} 1 {key}"), "1")?;
+    proxy.check_reply(run, &writer, &format!("SET {key} 0"), "OK")?;
+    proxy.check_reply(run, &writer, &format!("EVAL {SCRIPT} 1 {key}"), "1")?;
     let sha = proxy.call(run, &writer, &format!("SCRIPT LOAD {SCRIPT}"))?;
-    proxy.expect(run, &watcher, &format!("WATCH {key}"), "OK")?;
+    proxy.check_reply(run, &watcher, &format!("WATCH {key}"), "OK")?;
     proxy.call(run, &subscriber, &format!("SSUBSCRIBE {key}"))?;
     for command in ["HELLO 3", "CLIENT TRACKING ON", &format!("GET {key}")] {
         proxy.call(run, &tracker, command)?;
@@ -174,7 +174,7 @@ fn change_owner(
     // The script is refused at first, and the next write must not overtake it.
     run.cluster.send_all(&run.cluster.hosts(), "SCRIPT FLUSH");
     send(&writer, &format!("EVALSHA {sha} 1 {key}"));
-    proxy.expect(run, &writer, &format!("INCR {key}"), "2")?;
+    proxy.check_reply(run, &writer, &format!("INCR {key}"), "2")?;
     proxy.receive(run, &writer)?;
     proxy.call(run, &writer, &format!("SPUBLISH {key} news"))?;
     for (command, reply) in [
@@ -182,7 +182,7 @@ fn change_owner(
         (&format!("SET {key} 0"), "QUEUED"),
         ("EXEC", "nil"),
     ] {
-        proxy.expect(run, &watcher, command, reply)?;
+        proxy.check_reply(run, &watcher, command, reply)?;
     }
     for (client, kind) in [(tracker, "invalidate"), (subscriber, "smessage")] {
         let push = proxy.receive(run, &client)?;
@@ -244,7 +244,7 @@ impl Endpoint {
         self.receive(run, client)
     }
 
-    fn expect(
+    fn check_reply(
         &mut self,
         run: &mut Run,
         client: &Client,

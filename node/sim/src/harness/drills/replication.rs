@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use shoal_simnet::HostId;
 
-use super::shard::{Performed, SHORT_STALL, Shard, expect, stall, stores, text};
+use super::shard::{Performed, SHORT_STALL, Shard, check_reply, stall, stores, text};
 use crate::consistency::check_convergence;
 use crate::harness::cluster::{Cluster, FAILOVER_MARGIN, TIMEOUT};
 use crate::harness::run::Run;
@@ -92,7 +92,7 @@ pub(super) fn lose_good_replicas(run: &mut Run, shard: &Shard) -> Performed {
     {
         return Ok(false);
     }
-    expect(
+    check_reply(
         cluster,
         primary,
         "CONFIG SET min-replicas-to-write 1 min-replicas-max-lag 1",
@@ -100,13 +100,13 @@ pub(super) fn lose_good_replicas(run: &mut Run, shard: &Shard) -> Performed {
     )?;
     stall(cluster, &shard.replicas);
     run.advance(Duration::from_millis(3100))?;
-    expect(
+    check_reply(
         &mut run.cluster,
         primary,
         &format!("DEL {}", shard.key("absent")),
         "NOREPLICAS",
     )?;
-    expect(
+    check_reply(
         &mut run.cluster,
         primary,
         "CONFIG SET min-replicas-to-write 0",
@@ -121,7 +121,7 @@ pub(super) fn read_stream_slowly(run: &mut Run, shard: &Shard) -> Performed {
     if shard.replicas.is_empty() || cluster.setup.is_synchronous() {
         return Ok(false);
     }
-    expect(
+    check_reply(
         cluster,
         primary,
         "CONFIG SET repl-backlog-size 16kb repl-lag-patience 300",
@@ -228,7 +228,7 @@ pub(super) fn stall_sync_member(run: &mut Run, shard: &Shard) -> Performed {
         run.advance_until(FAILOVER_MARGIN, |it| {
             is_member(it).then(|| format!("the sync set keeps {stalled}"))
         })?;
-        expect(&mut run.cluster, primary, &format!("DEL {key}"), "1")?;
+        check_reply(&mut run.cluster, primary, &format!("DEL {key}"), "1")?;
         run.cluster.world.resume_replication(stalled)?;
         run.advance_until(TIMEOUT, |it| {
             (!is_member(it)).then(|| format!("{stalled} does not rejoin the sync set"))

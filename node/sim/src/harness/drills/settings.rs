@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use super::shard::{Performed, SHORT_STALL, Shard, expect, text};
+use super::shard::{Performed, SHORT_STALL, Shard, check_reply, text};
 use crate::disk::Loss;
 use crate::harness::cluster::TIMEOUT;
 use crate::harness::run::Run;
@@ -42,7 +42,7 @@ pub(super) fn edit_concurrently(run: &mut Run, _: &Shard) -> Performed {
             passwords.extend(result.ok().map(|_| password));
             for password in &passwords {
                 hosts.iter().try_for_each(|it| {
-                    expect(cluster, *it, &format!("AUTH shared {password}"), "OK")
+                    check_reply(cluster, *it, &format!("AUTH shared {password}"), "OK")
                 })?;
             }
         }
@@ -62,7 +62,7 @@ pub(super) fn revoke_password(run: &mut Run, shard: &Shard) -> Performed {
         return Ok(false);
     };
     let login = ["AUTH", "revoked", "password"];
-    expect(cluster, primary, "ACL SETUSER revoked on >password", "OK")?;
+    check_reply(cluster, primary, "ACL SETUSER revoked on >password", "OK")?;
     let hosts = cluster.hosts().into_iter();
     let sessions = Vec::from_iter(
         hosts.filter_map(|it| open_session(&mut cluster.world, it, &[login.join(" ")])),

@@ -150,7 +150,7 @@ pub(super) fn ask(cluster: &mut Cluster, host: HostId, command: &str) -> Result<
 }
 
 /// Checks the first word of the reply to a command.
-pub(super) fn expect(
+pub(super) fn check_reply(
     cluster: &mut Cluster,
     host: HostId,
     command: &str,

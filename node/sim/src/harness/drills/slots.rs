@@ -4,7 +4,8 @@ use shoal_simnet::HostId;
 use shoal_slots::{Slot, SlotSet};
 
 use super::shard::{
-    Blocked, KEY_PREFIX, Performed, SHORT_STALL, Shard, ask, expect, replicas_of, stall, stores,
+    Blocked, KEY_PREFIX, Performed, SHORT_STALL, Shard, ask, check_reply, replicas_of, stall,
+    stores,
 };
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::harness::recovery::recover;
@@ -130,7 +131,7 @@ pub(super) fn migrate_key_by_key(run: &mut Run, _: &Shard) -> Performed {
         (target, format!("GET {other}"), "2"),
     ];
     for (host, command, reply) in steps {
-        expect(cluster, host, &command, reply)?;
+        check_reply(cluster, host, &command, reply)?;
     }
     await_sole_owner(run, slot, target)
 }
