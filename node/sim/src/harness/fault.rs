@@ -175,7 +175,7 @@ impl Fault {
             }
             Self::LimitDisk => {
                 let files = world.files(host);
-                let used: usize = files.iter().map(|it| it.1).sum();
+                let used = world.disk_used(host);
                 let data = files.iter().filter(|it| !it.0.ends_with(".reserve"));
                 let room = draw.below(2 * data.map(|it| it.1 as u32).sum::<u32>() + 2000) as usize;
                 world.limit_disk(host, Some(used + room));

@@ -31,7 +31,7 @@ pub(super) fn check_full_disks(run: &mut Run) -> Result<(), SimError> {
     };
     cluster.record(victim, "check: full disks in one shard");
     for host in &full {
-        let used = cluster.world.files(*host).iter().map(|it| it.1).sum();
+        let used = cluster.world.disk_used(*host);
         cluster.world.limit_disk(*host, Some(used));
     }
     cluster.send(victim, &format!("SET {own} value"));

@@ -76,6 +76,11 @@ impl World {
         node.map(|node| node.disk.files()).unwrap_or_default()
     }
 
+    /// Returns the total length of the [`Self::files`].
+    pub(crate) fn disk_used(&self, host: HostId) -> usize {
+        self.files(host).iter().map(|it| it.1).sum()
+    }
+
     pub(crate) fn file(&self, host: HostId, path: &str) -> Option<&[u8]> {
         self.node(host)?.disk.file(path)
     }

@@ -38,7 +38,7 @@ pub(super) fn roll_primary_back(run: &mut Run, shard: &Shard) -> Performed {
         }
         let obstacle = run.draw.below(3);
         for replica in &shard.replicas {
-            let used = cluster.world.files(*replica).iter().map(|it| it.1).sum();
+            let used = cluster.world.disk_used(*replica);
             match obstacle {
                 0 => cluster.world.suspend_replication(*replica),
                 1 => cluster.world.limit_disk(*replica, Some(used)),
