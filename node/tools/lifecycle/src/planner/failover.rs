@@ -128,9 +128,10 @@ None if failover.recovery.is_some() => failover.warnings.push(format!("{}. Until
                 replicas.max_by_key(|it| (fits(it), !it.avoids_failover, it.offset()))
             }
         };
-        // A recovery gives up the replicas that are down in any case.
-        let must_compare = self.force != Force::None && self.recovery.is_none();
-        if let Some(node) = chosen.filter(|_| is_stopped(&primary) && must_compare) {
+        // A recovery gives up the replicas that are down, unless the survivor has no copy at all.
+        let must_compare = |it: &&Node| self.recovery.is_none() || data(it) == (false, 0);
+        let is_forced = is_stopped(&primary) && self.force != Force::None;
+        if let Some(node) = chosen.filter(|it| is_forced && must_compare(it)) {
             check_compared(cluster, node)?;
         }
         match (chosen, is_stopped(&primary)) {
