@@ -55,6 +55,8 @@ pub(super) fn break_after_faults(run: &mut Run) -> Result<(), SimError> {
 fn is_dispensable(cluster: &mut Cluster, host: HostId) -> bool {
     let mut others = cluster.shard_of(host);
     others.retain(|it| *it != host);
+    let is_unplaced =
+        others.is_empty() && cluster.is_member(host) && !cluster.world.owns_slots(host);
     let is_stopping = |it| {
         cluster
             .world
@@ -63,8 +65,9 @@ fn is_dispensable(cluster: &mut Cluster, host: HostId) -> bool {
     };
     !cluster.hosts().into_iter().any(is_stopping)
         && may_lose_nodes(cluster, &[host])
-        && others.len() > usize::from(cluster.setup.is_synchronous())
-        && others.into_iter().any(|it| is_copy(cluster, it))
+        && (is_unplaced
+            || others.len() > usize::from(cluster.setup.is_synchronous())
+                && others.into_iter().any(|it| is_copy(cluster, it)))
 }
 
 fn is_copy(cluster: &mut Cluster, host: HostId) -> bool {
