@@ -71,7 +71,8 @@ impl Watch {
                 self.update_quarantine(cx);
             }
             Input::Response(id, response) => {
-                if self.record(cx, *id, response) == Some(true) {
+                let has_news = self.record(cx, *id, response) == Some(true);
+                if has_news {
                     self.update_quarantine(cx);
                 }
             }

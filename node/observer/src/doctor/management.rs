@@ -55,7 +55,8 @@ pub(super) fn refusals(cluster: &ClusterView, _: Instant, findings: &mut Finding
         let advice = if reason.contains("is fetching version") && !cluster.shares_settings() {
             "No responding member has the shared settings that the voters name. Start a member that \
              has nodes.conf.settings. If those files were deleted, restart one node without \
-             cluster-managed, and then with it. The nodes then use the users in their own files"
+             cluster-managed, remove any dead members, and once the others serve, restart it with \
+             that option. The nodes then use the users in their own files"
         } else {
             "A managed node serves clients once it has found its cluster and applied the shared \
              settings. If this persists, read its server log, and check that it can reach the \

@@ -452,16 +452,16 @@ fn nodes_that_all_restart_together_open_with_their_users() {
 }
 
 #[test]
-fn damaged_file_stops_the_start_and_names_the_remedy() {
+fn damaged_file_is_fetched_again() {
     let mut world = shared(11);
     let host = world.hosts()[3];
+    assert_eq!(set_user(&mut world, host, "app on >secret"), "OK");
     world.crash(host, Loss::Nothing);
     world.truncate_file(host, FILE, 60);
-    let error = world.restart(host).unwrap_err().to_string();
-    assert!(
-        error.contains("nodes.conf.settings: the file is damaged"),
-        "{error}"
-    );
+    world.restart(host).unwrap();
+    run(&mut world, 1000);
+    await_open(&mut world, host);
+    assert!(accepts(&mut world, host, "app", "secret"));
 }
 
 #[test]
