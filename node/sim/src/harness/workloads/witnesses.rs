@@ -168,8 +168,14 @@ impl Write {
         let (ledger, bit) = (&cluster.ledger, self.witness.bit);
         self.holders[0].extend(cluster.hosts_where(|it, _| ledger.in_memory(it) & bit != 0));
         self.holders[1].extend(cluster.hosts_where(|it, _| ledger.on_disk(it) & bit != 0));
-        // Within one tick, a machine can store the key, acknowledge it, and be stopped or reset.
-        let emptied = cluster.hosts_where(|_, it| it.emptied > self.sent);
+        // Within one tick, a machine can store the key, acknowledge it, and be stopped or reset,
+        // or its shard can migrate the key.
+        let has_moved = self.holders[0]
+            .iter()
+            .any(|it| !self.shard.contains(it) && claims(&cluster.world, *it, self.witness.slot));
+        let emptied = cluster.hosts_where(|host, it| {
+            it.emptied > self.sent || has_moved && self.shard.contains(&host)
+        });
         self.holders.iter_mut().for_each(|it| it.extend(&emptied));
         while let Some(reply) = self.session.poll_reply(&mut cluster.world) {
             if self.is_acknowledged {
