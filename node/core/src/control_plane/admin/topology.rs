@@ -106,7 +106,14 @@ impl<'a> Topology<'a> {
         });
         out.array(shards.len());
         for nodes in &mut shards {
-            nodes.sort_by_key(|node| (node.is_replica(), node.id));
+            // Clients take the first primary. A replaced one can still be listed, and not be flagged FAIL.
+            nodes.sort_by_key(|node| {
+                (
+                    node.is_replica(),
+                    self.gossip.slot_count_of(&node.id) == 0,
+                    node.id,
+                )
+            });
             out.map(2);
             out.bulk(b"slots");
             self.write_shard_slots(out, nodes);
