@@ -119,6 +119,9 @@ impl PositionReader {
     /// Handles an annotation without its line terminator.
     pub(super) fn handle_annotation(&mut self, line: &[u8]) {
         let text = str::from_utf8(line).unwrap_or_default();
+        // Damage that overwrites a line terminator turns the next commands into a part of this line.
+        self.is_edited |=
+            line.contains(&0) || line.starts_with(b"#REPL") && !text.starts_with(POSITION);
         let Some(fields) = text.strip_prefix(POSITION) else {
             if let Some(Ok(offset)) = text.strip_prefix(SETTLED).map(str::parse) {
                 self.ancestry.settled = offset;
@@ -214,5 +217,24 @@ impl PositionReader {
         let History { replid, mut offset } = self.last.reached()?;
         offset.0 = offset.0.saturating_add(self.tail_len);
         Some(History { replid, offset })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn overwritten_annotation_ends_the_claim_but_a_comment_does_not() {
+        for (line, is_intact) in [
+            (&b"#TS:1\0\0 7"[..], false),
+            (b"#REPLggL:9 7", false),
+            (b"#REPL:9\xff 7", false),
+            (b"# note", true),
+        ] {
+            let mut reader = PositionReader::default();
+            reader.handle_annotation(line);
+            assert_eq!(reader.is_intact(), is_intact, "{line:?}");
+        }
     }
 }
