@@ -40,7 +40,9 @@ pub(super) fn lost(cluster: &ClusterView, secrets_differ: bool) -> Option<Findin
         let advice = "Correct the secret, and check again. Do not force a failover meanwhile";
         return Some(finding(Level::Error, &missing, title, advice));
     }
-    let remedy = match has_voters {
+    // An interrupted recovery has turned voter mode off already.
+    let is_reset = super::responsive(cluster).any(|(_, it)| it.has_reset_voters);
+    let remedy = match has_voters || is_reset {
         true => reset_voters(cluster, &down),
         false => take_over(cluster, &down),
     };

@@ -121,8 +121,10 @@ pub(super) fn after_reset(cluster: &ClusterView, findings: &mut Findings) {
     {
         finding.advice = format!(
             "The voters have been reset. Never restart a node that was down at that time, because \
-             it can revert acknowledged writes: remove or replace it, and wipe its data and \
-             nodes.conf. Advice to restart applies only to nodes that failed later. {}",
+             it can revert acknowledged writes: wipe its data and nodes.conf. To finish the \
+             recovery, run: shoal failover {} --reset-voters. Advice to restart applies only to \
+             nodes that failed later. {}",
+            super::member_address(cluster),
             finding.advice
         );
     }

@@ -425,6 +425,7 @@ fn advice_after_a_reset_of_the_voters_forbids_restarting_the_lost_nodes() {
     servers.run(Duration::from_secs(2));
     let advice = servers.expect(Level::Warning, "Marked as failed");
     assert!(advice.contains("Never restart"), "{advice}");
+    assert!(advice.contains("--reset-voters"), "{advice}");
 }
 
 #[test]
