@@ -154,8 +154,8 @@ impl Barrier {
         views.next_back().or(self.released_view.as_ref())
     }
 
-    /// Marks the cluster as down in every withheld view but the latest. The data plane executes
-    /// commands between two messages, and must not serve slots that a later view takes away.
+    /// Marks the cluster as down in every withheld view. The caller must send a new one. The data plane
+    /// executes commands between two messages, and must not serve slots that a later view takes away.
     pub(super) fn mark_outdated_views_down(&mut self) {
         let withheld = self.to_data.range_mut(self.released_len()..);
         let views = withheld.filter_map(|(_, message)| match message {
@@ -163,7 +163,7 @@ impl Barrier {
             ToData::Topology(topology) => topology.view.as_mut(),
             _ => None,
         });
-        for view in views.rev().skip(1) {
+        for view in views {
             *view = Arc::new(view.to_down());
         }
     }

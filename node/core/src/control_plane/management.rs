@@ -31,6 +31,8 @@ pub(super) struct Management {
     pub(super) heartbeat: Option<Instant>,
     /// The last `heartbeat` that has become overdue.
     overdue_heartbeat: Option<Instant>,
+    /// The time until which a primary refuses keys after a suspension.
+    pub(super) down_until: Option<Instant>,
     reported: Option<Arc<NodeFacts>>,
     /// The manager's ID of each pending write. The coordinator bounds their number.
     writes: BTreeMap<RequestId, u64>,
@@ -112,6 +114,32 @@ impl ControlPlane {
         {
             management.overdue_heartbeat = management.heartbeat;
             self.barrier.request_save(true);
+        }
+    }
+
+    /// Keeps a primary down after a suspension in which it was silent, because it has probably been
+    /// replaced. It learns of that once its peers have reconnected, which can take a node timeout.
+    pub(super) fn stay_down_if_silent(&mut self) {
+        let gossip = self.coordinator.gossip();
+        let timeout = gossip.config().node_timeout;
+        if let Some(management) = &mut self.management
+            && management
+                .heartbeat
+                .is_some_and(|at| self.now.instant.since(at) > timeout)
+            && !gossip.myself().replicas.is_empty()
+        {
+            management.down_until = Some(self.now.instant + timeout * 5 / 4);
+        }
+    }
+
+    /// Ends the effect of [`Self::stay_down_if_silent`] when it is due.
+    pub(super) fn resume_if_due(&mut self) {
+        let now = self.now.instant;
+        if let Some(management) = &mut self.management
+            && management.down_until.take_if(|at| *at <= now).is_some()
+        {
+            self.views.changed(now, self.coordinator.gossip());
+            self.send_view();
         }
     }
 

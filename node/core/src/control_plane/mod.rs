@@ -415,6 +415,7 @@ impl ControlPlane {
         self.now = now;
         self.report(Input::Timeout);
         self.test_disk_if_silent();
+        self.resume_if_due();
         if self
             .save_retry
             .handle_timeout(now.instant, &mut self.barrier)
@@ -523,6 +524,7 @@ impl ControlPlane {
     fn finish_save(&mut self, generation: Generation) {
         if self.save_retry.finish_save(generation, &mut self.barrier) {
             self.notice("This node is no longer suspended".into());
+            self.stay_down_if_silent();
             // Replace the view with which the node was suspended.
             self.views
                 .changed(self.now.instant, self.coordinator.gossip());
@@ -881,8 +883,14 @@ impl ControlPlane {
         self.shard.report(gossip, has_new_view, &mut self.barrier);
         if has_new_view {
             self.history.record_suspects(self.now, gossip);
-            let view = Arc::new(gossip.view());
+            let mut view = Arc::new(gossip.view());
             if let Some(management) = &mut self.management {
+                management
+                    .down_until
+                    .take_if(|_| gossip.myself().is_replica());
+                if management.down_until.is_some() {
+                    view = Arc::new(view.to_down());
+                }
                 management.view = Some(Arc::clone(&view));
             }
             self.barrier.send_to_data(ToData::View(view));

@@ -66,6 +66,15 @@ fn primary_with_a_hung_disk_is_replaced() {
         let client = world.connect(primary).unwrap();
         world.send(client, b"GET n\r\n");
         assert!(!world.read(client).starts_with('$'), "a stale read");
+        world.advance_ms(12_000);
+        world.resume_disk(primary).unwrap();
+        let client = world.connect(primary).unwrap();
+        for _ in 0..80 {
+            world.send(client, b"INCR n\r\n");
+            world.advance_ms(100);
+            assert!(!world.read(client).starts_with(':'), "a lost write");
+        }
+        assert!(!world.is_primary(primary));
     }
 }
 
@@ -77,6 +86,21 @@ fn primary_with_a_blocked_client_port_is_replaced() {
         world.network_mut().block_port(primary, 7000);
         world.wait_for(14_000, |it| it.owner_of(b"n") != Some(primary));
         assert_taken_over(&mut world, primary, last);
+    }
+}
+
+#[test]
+fn cluster_shards_lists_the_owner_before_a_replaced_primary() {
+    let (mut world, shard) = recommended("");
+    for _ in 0..2 {
+        let old = world.owner_of(b"n").unwrap();
+        let old_id = kill(&mut world, old).to_string();
+        assert_taken_over(&mut world, old, 0);
+        let new = world.owner_of(b"n").unwrap();
+        let reply = text(&mut world, new, &["CLUSTER", "SHARDS"]);
+        assert!(reply.find(id(&world, new).as_str()).unwrap() < reply.find(&old_id).unwrap());
+        world.restart_all(&shard);
+        world.advance_ms(12_000);
     }
 }
 
