@@ -115,10 +115,19 @@ impl Broken {
 
     /// Starts a spare, and checks that each shard gets its copies on working machines.
     fn check_redundancy(&self, run: &mut Run) -> Result<(), SimError> {
-        let spare = run.cluster.add_machine();
-        self.defect.sustain(&mut run.cluster, self.host)?;
-        run.cluster.record(spare, "check: redundancy with a spare");
-        run.cluster.start(spare)?;
+        let shards = run
+            .cluster
+            .world
+            .newest_record()
+            .map_or(0, |it| it.shards().len());
+        let needed = shards * target::copies(&run.cluster, &run.operator);
+        // An operator's rebalance can have given slots to nodes without replicas.
+        for _ in 0..=needed.saturating_sub(run.cluster.hosts().len()) {
+            let spare = run.cluster.add_machine();
+            self.defect.sustain(&mut run.cluster, self.host)?;
+            run.cluster.record(spare, "check: redundancy with a spare");
+            run.cluster.start(spare)?;
+        }
         let deadline = run.cluster.world.now() + time_limit(&run.cluster);
         while let Some(primary) = self.find_short_shard(run) {
             ensure!(
