@@ -129,12 +129,13 @@ pub(crate) fn handle_report(
 ///
 /// - The entry reports a peer as PFAIL.
 /// - This node has already flagged that peer FAIL.
-/// - That peer is still unresponsive.
+/// - That peer is still unresponsive, or is quarantined.
 pub(crate) fn has_missed_fail(nodes: &NodeTable, cx: &Context, entry: &GossipEntry) -> bool {
     let is_silent = |peer: &Peer| {
         let silence = peer.silence(cx.now.instant);
         let long = silence.is_some_and(|silence| silence > cx.config.node_timeout);
-        long || rosters::unanswered_ping_time(nodes, cx, peer).is_some()
+        long || cx.quarantined == Some(peer.id)
+            || rosters::unanswered_ping_time(nodes, cx, peer).is_some()
     };
     let failed = || nodes.get(&entry.node).filter(|peer| peer.is_failed());
     entry.flags.contains(NodeFlags::PFAIL) && failed().is_some_and(is_silent)

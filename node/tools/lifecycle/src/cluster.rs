@@ -359,9 +359,10 @@ impl Cluster {
         self.unsettled(false).or_else(|| {
             let root = self.node(self.root)?;
             let flags_root = |it: &&Node| it.status.view.get(&root.id).is_some_and(|it| it.is_down);
-            if self.voters().filter(flags_root).count() * 2 > self.voters().count() {
+            // A voter that has just been added does not know of a quarantine yet.
+            if self.voters().filter(flags_root).count() * 2 >= self.voters().count().max(3) {
                 return Some(format!(
-                    "Most voters report that {} has failed",
+                    "Several voters report that {} has failed",
                     root.name()
                 ));
             }
