@@ -64,6 +64,12 @@ pub(crate) fn follow(plane: &mut DataPlane, host: &str, port: u16) {
         Some(old) => old.ranking_offset,
         None => is_electable.then(|| plane.persistence.provenance.settled()),
     };
+    // A primary that is replaced within its shard has a copy too, unless it has lost its files.
+    link.has_loaded_copy = old.is_none()
+        && is_electable
+        && plane.env.config.append_only().enabled
+        && !plane.replication.lineage.is_foreign
+        && plane.persistence.provenance.latest().is_some();
     if let Some(until) = last_up_at {
         link.link.set_down_since(until);
     }

@@ -105,6 +105,23 @@ fn cluster_shards_lists_the_owner_before_a_replaced_primary() {
 }
 
 #[test]
+fn voter_that_has_missed_the_start_of_a_quarantine_flags_the_member_fail() {
+    let (mut world, [_, blocked, _]) = recommended("");
+    let old = id(&world, blocked);
+    world.network_mut().block_port(blocked, 7000);
+    world.advance_ms(15_000);
+    start(&mut world, [3]);
+    world.advance_ms(40_000);
+    let gossip = world.gossip(HostId(3)).unwrap();
+    assert!(
+        gossip.is_voter(&gossip.my_id()) && !gossip.is_voter(&old),
+        "{}",
+        world.log()
+    );
+    assert!(gossip.node(&old).unwrap().is_failed(), "{}", world.log());
+}
+
+#[test]
 fn client_ports_that_are_all_blocked_cause_no_failover() {
     let (mut world, shard) = recommended("");
     shard
@@ -239,6 +256,35 @@ fn two_of_three_machines_serve_after_a_power_cut() {
         world.crash_all(&shard, Loss::Unsynced);
         world.restart_all(&shard[1..]);
         assert_taken_over(&mut world, shard[0], writes);
+    }
+}
+
+#[test]
+fn former_primary_of_a_shard_without_keys_stands_only_if_it_has_its_files() {
+    for has_files in [true, false] {
+        let (mut world, [former, successor, other]) = recommended("");
+        assert_eq!(
+            text(
+                &mut world,
+                other,
+                &["CONFIG", "SET", "cluster-replica-no-failover", "yes"]
+            ),
+            "OK"
+        );
+        increment(&mut world).unwrap();
+        assert_eq!(text(&mut world, former, &["DEL", "n"]), "1");
+        world.kill(former);
+        world.lose_files(former, |it| !has_files && !it.starts_with("nodes.conf"));
+        world.advance_ms(8000);
+        world.kill(successor);
+        world.restart(former).unwrap();
+        world.advance_ms(15_000);
+        assert_eq!(
+            increment(&mut world).is_some(),
+            has_files,
+            "{}",
+            world.log()
+        );
     }
 }
 
