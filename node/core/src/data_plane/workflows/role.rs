@@ -69,7 +69,11 @@ pub(crate) fn follow(plane: &mut DataPlane, host: &str, port: u16) {
         && is_electable
         && plane.env.config.append_only().enabled
         && !plane.replication.lineage.is_foreign
-        && plane.persistence.provenance.latest().is_some();
+        && plane
+            .persistence
+            .provenance
+            .latest()
+            .is_some_and(|it| it.offset.0 > 0);
     if let Some(until) = last_up_at {
         link.link.set_down_since(until);
     }
