@@ -25,7 +25,7 @@ const REPLY_STEPS: u32 = 5;
 /// Ends the random faults, and breaks a machine as soon as the others could do without it.
 pub(super) fn break_after_faults(run: &mut Run) -> Result<(), SimError> {
     run.nemesis.cancel_repairs();
-    let any = run.draw.pick(&run.cluster.hosts());
+    let mut any = run.draw.pick(&run.cluster.hosts());
     let (prefers_primary, deadline) = (!run.draw.one_in(3), run.cluster.world.now() + TIMEOUT);
     let host = loop {
         let cluster = &mut run.cluster;
@@ -36,6 +36,10 @@ pub(super) fn break_after_faults(run: &mut Run) -> Result<(), SimError> {
             .unwrap_or(any);
         if is_dispensable(cluster, host) {
             break host;
+        }
+        // An operator's rebalance can have given slots to a node without replicas.
+        if cluster.shard_of(host).len() < target::copies(cluster, &run.operator) {
+            any = run.draw.pick(&cluster.hosts());
         }
         ensure!(
             cluster.world.now() < deadline,
