@@ -20,6 +20,8 @@ use crate::output::{Id, Output};
 use crate::service::Input;
 
 const PURPOSE: &str = "health check";
+/// The number of node timeouts without a write after which a broken primary gives way to any replica.
+const SERVING_TIMEOUTS: u32 = 6;
 
 #[derive(Default)]
 pub(super) struct Watch {
@@ -203,7 +205,7 @@ impl Watch {
         }
     }
 
-    /// Returns whether the shard of a member can serve without it. A primary that still has its data must
+    /// Returns whether the shard of a member can serve without it. A primary that still serves must
     /// not give way to an outdated replica.
     fn is_dispensable(&self, cx: &Context, id: NodeId) -> bool {
         let Some((_, node)) = cx.facts.view.find(&id) else {
@@ -215,6 +217,8 @@ impl Watch {
             .as_ref()
             .is_some_and(|it| it.shards().contains_key(&id));
         let advanced_at = self.members.get(&id).and_then(|it| it.advanced_at);
+        let patience = cx.config.cluster_node_timeout() * SERVING_TIMEOUTS;
+        let advanced_at = advanced_at.filter(|at| cx.now.since(*at) < patience);
         let is_current = |replica| {
             let followed_at = self.members.get(&replica).map(|it| it.advanced_at);
             // Only the voters check all replicas, and only their reports count.

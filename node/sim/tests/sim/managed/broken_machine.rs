@@ -151,7 +151,7 @@ fn primary_in_a_crash_loop_is_replaced_and_later_trusted_again() {
 }
 
 #[test]
-fn primary_in_a_crash_loop_does_not_give_way_to_an_outdated_replica() {
+fn primary_in_a_crash_loop_gives_way_to_an_outdated_replica_only_if_it_cannot_serve() {
     let (mut world, [primary, one, other]) = recommended("");
     for replica in [one, other] {
         world.suspend_replication(replica);
@@ -163,6 +163,11 @@ fn primary_in_a_crash_loop_does_not_give_way_to_an_outdated_replica() {
     }
     world.advance_ms(6000);
     assert!(increment(&mut world) > last, "{}", world.log());
+    for _ in 0..40 {
+        world.reboot(primary);
+        world.advance_ms(1100);
+    }
+    assert_taken_over(&mut world, primary, 0);
 }
 
 fn flags_a_member(world: &World, host: HostId) -> bool {
