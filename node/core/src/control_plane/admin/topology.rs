@@ -106,7 +106,7 @@ impl<'a> Topology<'a> {
         });
         out.array(shards.len());
         for nodes in &mut shards {
-            // Clients take the first primary. A replaced one can still be listed, and not be flagged FAIL.
+            // Clients take the first primary. A replaced one need not be flagged FAIL.
             nodes.sort_by_key(|node| {
                 (
                     node.is_replica(),

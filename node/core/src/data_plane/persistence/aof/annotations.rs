@@ -120,8 +120,10 @@ impl PositionReader {
     pub(super) fn handle_annotation(&mut self, line: &[u8]) {
         let text = str::from_utf8(line).unwrap_or_default();
         // Damage that overwrites a line terminator turns the next commands into a part of this line.
-        self.is_edited |=
-            line.contains(&0) || line.starts_with(b"#REPL") && !text.starts_with(POSITION);
+        // A node writes only annotations with names in capital letters.
+        let mut name = line.iter().skip(1).take_while(|it| **it != b':');
+        self.is_edited |= self.distance > 0
+            && (!name.all(u8::is_ascii_uppercase) || text.is_empty() || line.contains(&0));
         let Some(fields) = text.strip_prefix(POSITION) else {
             if let Some(Ok(offset)) = text.strip_prefix(SETTLED).map(str::parse) {
                 self.ancestry.settled = offset;
@@ -225,14 +227,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn overwritten_annotation_ends_the_claim_but_a_comment_does_not() {
+    fn overwritten_annotation_ends_the_claim_but_an_unknown_one_does_not() {
         for (line, is_intact) in [
             (&b"#TS:1\0\0 7"[..], false),
             (b"#REPLggL:9 7", false),
+            (b"#RggPL:9 7", false),
             (b"#REPL:9\xff 7", false),
-            (b"# note", true),
+            (b"#LATER:1", true),
         ] {
             let mut reader = PositionReader::default();
+            reader.handle_annotation(b"#REPL:0 7");
             reader.handle_annotation(line);
             assert_eq!(reader.is_intact(), is_intact, "{line:?}");
         }
