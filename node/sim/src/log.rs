@@ -83,6 +83,19 @@ impl EventLog {
         recorded.map(core::mem::take).unwrap_or_default()
     }
 
+    /// Calls [`Self::digest`], but without the size of the Lua heap in a reply to `INFO`. Lua hashes
+    /// some table keys by their addresses, so that size differs between runs.
+    pub(crate) fn digest_output(&mut self, bytes: &[u8]) {
+        const VARYING: [&str; 3] = ["used_memory_lua", "used_memory_vm_", "$"];
+        match str::from_utf8(bytes) {
+            Ok(text) if text.contains("used_memory_lua:") => text
+                .lines()
+                .filter(|line| !VARYING.iter().any(|it| line.starts_with(it)))
+                .for_each(|line| self.digest(line.as_bytes())),
+            _ => self.digest(bytes),
+        }
+    }
+
     /// Counts an event, and mixes its `bytes` into the fingerprint (the hash of the run). No log
     /// line is stored, so this suits binary events such as packets.
     pub(crate) fn digest(&mut self, bytes: &[u8]) {

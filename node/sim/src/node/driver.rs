@@ -125,7 +125,7 @@ impl Driver<'_, '_> {
     }
 
     pub(super) fn send(&mut self, conn: ConnId, bytes: Bytes) {
-        self.world.log.digest(&bytes);
+        self.world.log.digest_output(&bytes);
         let now = self.world.true_now;
         self.world.network.send(now, conn, self.host, bytes);
     }

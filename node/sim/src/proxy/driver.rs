@@ -251,7 +251,7 @@ impl Driver {
             true => transfer_size(count, draw),
             false => count,
         });
-        world.log_mut().digest(&bytes);
+        world.log_mut().digest_output(&bytes);
         match &socket.peer {
             _ if bytes.is_empty() => {}
             Peer::Client(pipe) if pipe.borrow().is_closed => self.proxy.handle_closed(now, id),
