@@ -6,7 +6,6 @@ use shoal_simnet::HostId;
 
 use super::cluster::{Cluster, TAGS, TIMEOUT};
 use super::defect::Defect;
-use super::drills::KEY_PREFIX;
 use super::fault::repair_all;
 use super::recovery::time_limit;
 use super::run::Run;
@@ -16,6 +15,8 @@ use super::tool::open_session;
 use crate::node::{BUS_PORT, CLIENT_PORT};
 use crate::world::SimError;
 
+/// The start of the keys that this check and the drills write.
+pub(super) const KEY_PREFIX: &str = "drill-";
 /// The time for which all writes must succeed. A stalled disk stops them only after two seconds.
 const STABLE_TIME: Duration = Duration::from_secs(4);
 const STEP: Duration = Duration::from_millis(50);

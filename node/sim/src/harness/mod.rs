@@ -11,11 +11,13 @@
 //! presets                       the public types
 //! plan                          executes and minimizes a run
 //! procedures drills             incidents that take several steps, and those after the recovery
+//! liveness                      the check in which a machine stays broken
 //! recovery full_disks           the operator's work after the last fault, and a last check
 //! run                           the loop that advances a run by one tick
 //! nemesis                       starts the incidents that are due, and repairs faults
 //! schedule                      draws the incidents
 //! operation fault target        commands, faults, and the autopilot's target
+//! defect                        the ways in which a machine stays broken
 //! workloads operator            the clients with their checks, and the operator's wishes
 //! checks safety survival tool   checks of the nodes, and the limits of faults
 //! records                       the check of the voters' decisions

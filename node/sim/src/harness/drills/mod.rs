@@ -30,8 +30,7 @@ use super::setup::Persistence;
 use crate::consistency::check_convergence;
 use crate::contents::Contents;
 use crate::world::SimError;
-pub(super) use shard::KEY_PREFIX;
-use shard::{Performed, Shard};
+use shard::{KEY_PREFIX, Performed, Shard};
 
 type Drill = (&'static str, fn(&mut Run, &Shard) -> Performed);
 

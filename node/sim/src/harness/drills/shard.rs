@@ -7,10 +7,10 @@ use shoal_simnet::HostId;
 use shoal_slots::{Slot, UnixMillis};
 
 use crate::harness::cluster::{Cluster, FAILOVER_MARGIN, TAGS, TIMEOUT};
+pub(super) use crate::harness::liveness::KEY_PREFIX;
 use crate::harness::run::Run;
 use crate::world::{Session, SimError, World};
 
-pub(crate) const KEY_PREFIX: &str = "drill-";
 /// A delay of replication that is shorter than every timeout.
 pub(super) const SHORT_STALL: Duration = Duration::from_millis(80);
 
