@@ -61,6 +61,6 @@ fn damaged_node_waits_for_its_cluster_and_then_rejoins_in_the_same_process() {
     fs::rename(node.file("appendonlydir"), node.file("unused")).unwrap();
     std::os::unix::fs::symlink("appendonlydir.damaged-1", node.file("appendonlydir")).unwrap();
     node.restart_without_waiting();
-    node.wait_for_exit();
-    assert!(node.file("appendonlydir").is_symlink());
+    let status = wait_long("the exit", || node.process.try_wait().unwrap());
+    assert!(!status.success() && node.file("appendonlydir").is_symlink());
 }

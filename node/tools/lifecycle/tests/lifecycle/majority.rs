@@ -140,8 +140,15 @@ fn synchronous_survivor_without_its_data_needs_unclean() {
         .lose_files(A, |it| !it.starts_with("nodes.conf"));
     start(&mut harness, [A]);
     pass(&mut harness, 8);
-    let result = harness.run(&RECOVER, |_, _| true).result.unwrap();
-    assert!(result.unwrap_err().to_string().contains("--unclean"));
+    let named = Goal::Failover {
+        shards: Shards::To(member(A)),
+        force: Force::ResetVoters,
+        unclean: false,
+    };
+    for (goal, reason) in [(RECOVER, "cannot be compared"), (named, "--unclean")] {
+        let error = harness.run(&goal, |_, _| true).result.unwrap().unwrap_err();
+        assert!(error.to_string().contains(reason), "{error}");
+    }
     assert!(
         harness
             .command(A, "CLUSTER INFO")
