@@ -184,7 +184,7 @@ fn nodes_that_are_all_damaged_keep_their_files_for_the_operator() {
 #[ignore = "slow"]
 fn damaged_primary_keeps_its_files_until_a_replica_has_taken_over() {
     for damage in [append_zeros, World::remove_nodes_conf] {
-        let (mut world, [host, heir, _]) = counted("cluster-replica-no-failover yes\n");
+        let (mut world, [host, replica, _]) = counted("cluster-replica-no-failover yes\n");
         restart_with(&mut world, host, damage);
         pass(&mut world, Duration::from_secs(60));
         assert!(!has_file(&world, host, "damaged") && !has_file(&world, host, "forgotten"));
@@ -199,7 +199,7 @@ fn damaged_primary_keeps_its_files_until_a_replica_has_taken_over() {
         assert_eq!(
             text(
                 &mut world,
-                heir,
+                replica,
                 &["CONFIG", "SET", "cluster-replica-no-failover", "no"]
             ),
             "OK"

@@ -92,8 +92,8 @@ impl Recovery {
         for node in cluster.members().filter(|node| !self.is_lost(node)) {
             slots.subtract(&cluster.primary_of(node).slots);
         }
-        let heir = (cluster.primaries()).min_by_key(|it| (it.slots.is_empty(), it.slots.len()));
-        match heir.map(Node::name) {
+        let target = (cluster.primaries()).min_by_key(|it| (it.slots.is_empty(), it.slots.len()));
+        match target.map(Node::name) {
             Some(node) if self.gives_up_shards && !slots.is_empty() => {
                 Next::Step(Step::AssignSlots { slots, node })
             }
