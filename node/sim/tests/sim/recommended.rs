@@ -2,21 +2,15 @@
 
 use shoal_sim::RecommendedRun;
 
-use crate::seeds::{minimizing, run_seeds, seeds};
+use crate::seeds::{seeds, sweep};
 
 #[test]
 fn recommended_runs_pass() {
-    run_seeds(seeds(12), |seed| {
-        minimizing(RecommendedRun::from_seed(seed), RecommendedRun::run)
-    });
+    sweep(seeds(12), RecommendedRun::from_seed, RecommendedRun::run);
 }
 
 #[test]
 fn one_broken_machine_needs_no_operator() {
-    run_seeds(seeds(100), |seed| {
-        minimizing(
-            RecommendedRun::from_seed(seed).with_broken_machine(),
-            RecommendedRun::run,
-        )
-    });
+    let draw = |seed| RecommendedRun::from_seed(seed).with_broken_machine();
+    sweep(seeds(100), draw, RecommendedRun::run);
 }

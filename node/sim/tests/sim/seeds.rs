@@ -64,6 +64,35 @@ pub fn run_seeds(seeds: impl IntoIterator<Item = u64>, run: impl Fn(u64) -> Outc
     totals
 }
 
+/// Runs all `seeds`, and then panics with a list of those that have failed. Prints the log and the
+/// fewest faults of a failure only if it is replayed, so that one does not delay a long search.
+pub fn sweep<R: Minimize>(
+    seeds: std::ops::Range<u64>,
+    draw: impl Fn(u64) -> R,
+    execute: impl Fn(&R) -> Outcome,
+) {
+    let is_replay = seeds.end - seeds.start == 1;
+    let mut failed = Vec::new();
+    for seed in seeds.clone() {
+        let run = draw(seed);
+        let outcome = execute(&run);
+        if let Err(error) = &outcome.result {
+            println!("seed {seed}: {error}");
+            if is_replay {
+                println!("{}", outcome.log);
+                print_minimized(&run);
+            }
+            failed.push(seed);
+        }
+    }
+    println!("ran seeds {seeds:?}");
+    assert!(
+        failed.is_empty(),
+        "failed seeds: {failed:?}\n{}",
+        replay_hint("<n>")
+    );
+}
+
 /// Returns the command that repeats the current test with one seed. It selects the whole workspace,
 /// because Cargo would build a single package again, with other features.
 pub fn replay_hint(seed: &str) -> String {
