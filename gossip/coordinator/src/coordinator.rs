@@ -56,6 +56,10 @@ pub struct Coordinator {
     has_lost_data: bool,
     /// Whether the last manual failover was requested with `TAKEOVER`.
     is_takeover: bool,
+    /// Whether a manual failover has ended, and [`Output::ResumeWrites`] waits for its revocation.
+    awaits_revocation: bool,
+    /// Whether a replica has requested votes since this primary paused its writes for it.
+    has_candidate: bool,
     /// The last argument of [`Self::refuse_failover`].
     refuses_failover: bool,
     pub(crate) options: Options,
@@ -103,6 +107,8 @@ impl Coordinator {
             is_outside_sync_set: false,
             has_lost_data: false,
             is_takeover: false,
+            awaits_revocation: false,
+            has_candidate: false,
             refuses_failover: false,
             options,
             data: DataStatus {
@@ -157,6 +163,11 @@ impl Coordinator {
     /// Otherwise the packet was skipped.
     pub fn handle(&mut self, now: Now, input: Input<'_>) -> Result<(), PacketError> {
         self.now = now;
+        // A process that was suspended can get other inputs before its timeout. Its primary may have
+        // resumed writes by then, so those inputs must not complete a manual failover.
+        if self.manual.is_active() && self.gossip.my_role() == Role::Replica {
+            self.manual.handle_timeout(now);
+        }
         match input {
             Input::Packet { link, packet } => return self.gossip.handle_packet(now, link, packet),
             Input::Link { link, change } => self.gossip.handle_link(now, link, change),
@@ -333,7 +344,10 @@ impl Coordinator {
                     // action runs. An action may resume paused writes, and this node must already
                     // be a replica by then so that it does not accept them.
                     self.follow_primary();
-                    if self.outputs.is_empty() && !self.dispatch_action() && !self.advance_voters()
+                    if self.outputs.is_empty()
+                        && !self.dispatch_action()
+                        && !self.advance_voters()
+                        && !self.resume_if_revoked()
                     {
                         return None;
                     }
@@ -559,6 +573,17 @@ impl Coordinator {
             return true;
         }
         self.gossip.has_output() || !self.outputs.is_empty()
+    }
+
+    /// Resumes writes once no replica can complete the manual failover that has paused them. Returns
+    /// `false` if that produced no output.
+    fn resume_if_revoked(&mut self) -> bool {
+        if !self.awaits_revocation || self.voters().is_some_and(Voters::is_revoking_failover) {
+            return false;
+        }
+        self.awaits_revocation = false;
+        self.outputs.push_back(Output::ResumeWrites);
+        true
     }
 
     /// Withdraws from the election in voter mode unless this replica can win it. Returns whether it
@@ -824,6 +849,8 @@ impl EventHandler for Handler<'_> {
         let node = &mut *self.0;
         node.election
             .competing_request_received(request.current_epoch);
+        node.has_candidate |= node.gossip.is_paused()
+            && failover_context::pause(&node.gossip, &request.from).from_my_replica;
         if node.is_stuck() {
             return;
         }
@@ -943,6 +970,7 @@ impl ManualHandler for Handler<'_> {
     }
 
     fn pause_writes(&mut self, until: Instant) {
+        self.0.awaits_revocation = false;
         self.0.outputs.push_back(Output::PauseWrites { until });
     }
 
@@ -956,13 +984,27 @@ impl ManualHandler for Handler<'_> {
     }
 
     fn resume_writes(&mut self) {
-        self.0.gossip.set_paused(false);
-        self.0.outputs.push_back(Output::ResumeWrites);
+        let node = &mut *self.0;
+        // A replica that has seen the final offset may have proposed its promotion, and a proposal
+        // has no time limit.
+        let may_be_replaced = node.gossip.is_paused() && node.has_voters();
+        if let Some(voters) = node.voters.as_mut().filter(|_| may_be_replaced) {
+            voters.revoke_failover();
+        }
+        node.gossip.set_paused(false);
+        // Without voters, nothing can revoke an election. The pause then lasts until its own, later
+        // deadline, so that the result can arrive.
+        if core::mem::take(&mut node.has_candidate) && node.gossip.my_role() == Role::Primary {
+            return;
+        }
+        node.awaits_revocation = true;
+        node.resume_if_revoked();
     }
 
     fn ended(&mut self, how: ManualEnd) {
         if how == ManualEnd::TimedOut {
             self.0.notify(Notice::ManualTimedOut);
+            self.0.poll_election();
         }
     }
 }

@@ -65,7 +65,8 @@ pub enum Output {
         /// When to resume writes if no [`Output::ResumeWrites`] has arrived by then.
         until: Instant,
     },
-    /// Resume the paused writes.
+    /// Resume the paused writes. This output is omitted if a replica may have won an election whose
+    /// result has not arrived, so the driver must also observe the deadline of the pause.
     ResumeWrites,
     /// A manual failover is waiting for this replica to catch up. Report
     /// [`Input::Data`](crate::Input::Data) as soon as the replication offset reaches this value.

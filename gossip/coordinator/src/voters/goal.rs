@@ -76,7 +76,7 @@ impl Goal {
     /// Returns whether a shard may be unavailable until this goal is reached, so that writes of
     /// registers must wait.
     pub(super) const fn precedes_writes(&self) -> bool {
-        self.is_promotion() || matches!(self, Self::Sync { .. })
+        self.is_promotion() || matches!(self, Self::Sync { .. } | Self::Fence(_))
     }
 
     /// Returns whether the requester deletes data after a failure. The failure can then be reported

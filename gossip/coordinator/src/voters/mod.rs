@@ -205,6 +205,16 @@ impl Voters {
         self.proposer.withdraw_promotion();
     }
 
+    /// Invalidates every promotion that a replica of this primary has proposed so far.
+    pub(crate) fn revoke_failover(&mut self) {
+        self.proposer.set_fence(self.rng.next_u64());
+    }
+
+    /// Returns whether the voters have yet to decide on the last [`Self::revoke_failover`].
+    pub(crate) fn is_revoking_failover(&self) -> bool {
+        self.proposer.has_own_fence()
+    }
+
     /// Returns whether a proposal of this node may still give it slots. Until that is decided, the
     /// node must keep its data.
     pub(crate) fn may_receive_slots(&self) -> bool {

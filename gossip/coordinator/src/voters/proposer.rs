@@ -55,6 +55,10 @@ impl Request {
         Ok(step)
     }
 
+    const fn is_own_fence(&self) -> bool {
+        self.id.is_none() && matches!(self.goal, Goal::Fence(_))
+    }
+
     fn is_expired(&self, now: Instant) -> bool {
         self.deadline.is_some_and(|deadline| deadline <= now)
     }
@@ -133,6 +137,16 @@ impl Proposer {
     pub(super) fn withdraw_promotion(&mut self) {
         let is_promotion = |it: &Request| matches!(it.goal, Goal::Promote(_));
         self.requests.retain(|it| !is_promotion(it));
+    }
+
+    /// Queues a fence of the coordinator itself, in place of an earlier one.
+    pub(super) fn set_fence(&mut self, nonce: u64) {
+        self.requests.retain(|it| !it.is_own_fence());
+        self.push_front(Goal::Fence(nonce));
+    }
+
+    pub(super) fn has_own_fence(&self) -> bool {
+        self.requests.iter().any(Request::is_own_fence)
     }
 
     /// Replaces or withdraws this node's promotion as the newest copy. Returns whether it is new.

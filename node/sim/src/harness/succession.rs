@@ -67,12 +67,6 @@ struct Node {
 impl Succession {
     /// Follows the requests for failovers in a node's log.
     pub(super) fn read_log(&mut self, host: HostId, line: &str) {
-        // A former primary that has not learned of its successor resumes its writes then.
-        if line == "Manual failover timed out."
-            && let Some(node) = self.nodes.get_mut(host.0 as usize)
-        {
-            node.stale_from = node.stale_from.and(Some(Duration::ZERO));
-        }
         let is_planned = match line {
             "Manual failover user request accepted."
             | "Forced failover primary request accepted." => true,

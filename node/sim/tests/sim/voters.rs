@@ -6,6 +6,7 @@ mod failover;
 mod fault_runs;
 mod forgotten;
 mod lagging;
+mod planned;
 mod reset;
 mod standalone;
 
