@@ -196,8 +196,9 @@ fn restore_position(plane: &mut DataPlane, position: ReplPosition) {
             if plane.clients.management.is_some() && plane.replication.sync.is_none() {
                 let (own, primary) = (&plane.persistence.provenance, &plane.replication.primary);
                 fresh.ranking_offset = own.has_led(primary).then(|| own.settled());
-                fresh.has_loaded_copy =
-                    plane.env.config.append_only().enabled && !own.has_led(primary);
+                // A primary that has lost its files begins a history at offset 0.
+                fresh.has_loaded_copy = plane.env.config.append_only().enabled
+                    && (!own.has_led(primary) || history.offset.0 > 0);
             }
             if let Some(node) = upstream.node() {
                 fresh.set_node(node);

@@ -266,7 +266,8 @@ fn two_of_three_machines_serve_after_a_power_cut() {
 
 #[test]
 fn former_primary_of_a_shard_without_keys_stands_only_if_it_has_its_files() {
-    for has_files in [true, false] {
+    for (has_files, restarts_again) in [(true, false), (true, true), (false, false), (false, true)]
+    {
         let (mut world, [former, successor, other]) = recommended("");
         assert_eq!(
             text(
@@ -283,6 +284,11 @@ fn former_primary_of_a_shard_without_keys_stands_only_if_it_has_its_files() {
         world.advance_ms(8000);
         world.kill(successor);
         world.restart(former).unwrap();
+        if restarts_again {
+            world.wait_for(5000, |it| !it.is_primary(former));
+            world.advance_ms(100);
+            world.reboot(former);
+        }
         world.advance_ms(15_000);
         assert_eq!(
             increment(&mut world).is_some(),
