@@ -2,7 +2,9 @@
 
 use core::time::Duration;
 
-use super::shard::{Performed, Shard, check_reply, stall, stores};
+use shoal_simnet::HostId;
+
+use super::shard::{Performed, Shard, check_reply, replicas_of, stall, stores};
 use crate::disk::Loss;
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::harness::machine::is_primary;
@@ -10,7 +12,9 @@ use crate::harness::operator::members;
 use crate::harness::recovery::reach_target;
 use crate::harness::run::Run;
 use crate::harness::setup::Persistence;
+use crate::harness::survival::may_lose_nodes;
 use crate::harness::{set_aside, target};
+use crate::world::SimError;
 
 /// The time within which the autopilot begins an urgent goal.
 const REACTION_TIME: Duration = Duration::from_secs(4);
@@ -45,7 +49,7 @@ pub(super) fn drain_node(run: &mut Run, shard: &Shard) -> Performed {
 }
 
 /// A dead node stays a member for the grace period, and is then replaced. If it returns, it saves
-/// its keys before it joins again.
+/// its keys before it joins again, also if its former shard has no replica then.
 pub(super) fn replace_dead_node(run: &mut Run, shard: &Shard) -> Performed {
     let dead = run.draw.pick(&run.cluster.shard_of(shard.primary));
     let is_suitable = is_at_target(run) && !shard.successors(&run.cluster.world).is_empty();
@@ -76,6 +80,9 @@ pub(super) fn replace_dead_node(run: &mut Run, shard: &Shard) -> Performed {
         run.cluster.switch_off(dead);
         return Ok(true);
     }
+    if run.draw.one_in(2) {
+        stop_last_replica(run, shard)?;
+    }
     run.cluster.start(dead)?;
     run.cluster
         .world
@@ -97,6 +104,55 @@ pub(super) fn replace_dead_node(run: &mut Run, shard: &Shard) -> Performed {
         "{dead} has rejoined without saving its keys"
     );
     Ok(true)
+}
+
+/// Leaves an asynchronous shard of two nodes without its replica, until the recovery.
+fn stop_last_replica(run: &mut Run, shard: &Shard) -> Result<(), SimError> {
+    reach_target(run)?;
+    let cluster = &mut run.cluster;
+    let owner = cluster.world.owner_of_slot(shard.slot);
+    if let Some(&[replica]) = owner.map(|it| replicas_of(&cluster.world, it)).as_deref()
+        && !cluster.setup.is_synchronous()
+        && may_lose_nodes(cluster, &[replica])
+    {
+        cluster.crash(replica, Loss::Nothing);
+    }
+    Ok(())
+}
+
+/// Voters can be replaced one after another, as soon as each new node is ready.
+pub(super) fn replace_voters(run: &mut Run, _: &Shard) -> Performed {
+    // A vote does not move early into a zone that has one.
+    let has_zones = run.cluster.setup.management.is_some_and(|it| it.zones > 0);
+    if !is_at_target(run) || has_zones || target::copies(&run.cluster, &run.operator) < 2 {
+        return Ok(false);
+    }
+    let (hosts, world) = (run.cluster.shuffled(&mut run.draw), &run.cluster.world);
+    let votes = |host: &HostId| {
+        world
+            .gossip(*host)
+            .is_some_and(|it| it.is_voter(&it.my_id()))
+    };
+    for old in Vec::from_iter(hosts.into_iter().filter(votes).take(2)) {
+        run.cluster.switch_off(old);
+        let new = run.cluster.add_machine();
+        run.cluster.start(new)?;
+        run.advance_until(TIMEOUT, |it| {
+            (!is_ready(it, new))
+                .then(|| format!("{new} is not ready{}", target::describe(&mut it.world)))
+        })?;
+    }
+    reach_target(run).map(|()| true)
+}
+
+/// Returns whether a node would pass `shoal ping --cluster`.
+fn is_ready(cluster: &mut Cluster, host: HostId) -> bool {
+    let [state] = cluster.world.peek_replication_info(host, ["sync_state"]);
+    let world = &cluster.world;
+    cluster.is_member(host)
+        && (world.manager_field(host, "cluster_awaits_autopilot")).is_none()
+        && world.is_in_sync(host)
+        && state.is_none_or(|it| it == "member" || it == "ok")
 }
 
 /// A replica replaces a primary whose disk is full.

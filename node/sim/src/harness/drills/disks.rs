@@ -205,6 +205,36 @@ pub(super) fn outgrow_aof(run: &mut Run, shard: &Shard) -> Performed {
     Ok(true)
 }
 
+/// The last write before a rewrite reaches the disk in the usual time, although the rewrite is slow.
+pub(super) fn rewrite_slowly(run: &mut Run, shard: &Shard) -> Performed {
+    let (cluster, primary) = (&mut run.cluster, shard.primary);
+    let is_complete = checks::has_complete_aof(&mut cluster.world, primary);
+    let Some(delay) = cluster.setup.sync_delay().filter(|_| is_complete) else {
+        return Ok(false);
+    };
+    let Some(witness) = cluster.ledger.add(0, shard.tag) else {
+        return Ok(false);
+    };
+    let data = cluster.world.data(primary);
+    let keys = data.map_or(0, |it| it.keyspace().total_keys()) as u128;
+    let slow = (delay.as_micros() * 2 / (keys + 1)).to_string();
+    let option = ask(cluster, primary, "CONFIG GET rdb-key-save-delay")?;
+    cluster.send(primary, &format!("CONFIG SET rdb-key-save-delay {slow}"));
+    cluster.ask_key(&format!("SET {0} {0}", witness.key))?;
+    cluster.send(primary, "BGREWRITEAOF");
+    run.advance_until(delay, |it| {
+        (it.ledger.on_disk(primary) & witness.bit == 0)
+            .then(|| format!("{primary} has not synced {}", witness.key))
+    })?;
+    run.cluster.send(primary, &format!("CONFIG SET {option}"));
+    run.cluster.ask_key(&format!("DEL {}", witness.key))?;
+    run.advance_until(SAVE_TIME, |it| {
+        (!checks::has_complete_aof(&mut it.world, primary))
+            .then(|| format!("the rewrite of {primary} does not end"))
+    })?;
+    Ok(true)
+}
+
 /// A write during a snapshot counts toward the next save point, on all nodes of the shard.
 pub(super) fn reach_save_point(run: &mut Run, shard: &Shard) -> Performed {
     let cluster = &mut run.cluster;

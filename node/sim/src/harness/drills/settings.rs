@@ -51,6 +51,33 @@ pub(super) fn edit_concurrently(run: &mut Run, _: &Shard) -> Performed {
     Ok(true)
 }
 
+/// A deleted user loses its connections even on a node that sees only the user's re-creation.
+pub(super) fn recreate_user(run: &mut Run, _: &Shard) -> Performed {
+    let (hosts, cluster) = (run.cluster.shuffled(&mut run.draw), &mut run.cluster);
+    let (Some(_), &[slow, first, second, ..]) = (cluster.setup.management, &hosts[..]) else {
+        return Ok(false);
+    };
+    check_reply(cluster, first, "ACL SETUSER recreated reset on >old", "OK")?;
+    let Some(session) = open_session(&mut cluster.world, slow, &["AUTH recreated old".into()])
+    else {
+        return Ok(false);
+    };
+    cluster.world.suspend_data_plane(slow);
+    for (host, command) in [
+        (first, "ACL DELUSER recreated"),
+        (second, "ACL SETUSER recreated on >new"),
+    ] {
+        run.operator.send(&mut cluster.world, host, command);
+        cluster.run_for(SHORT_STALL)?;
+    }
+    cluster.world.resume_data_plane(slow)?;
+    run.advance_until(TIMEOUT, |it| {
+        (session.is_open(&it.world)).then(|| format!("a deleted user stays connected to {slow}"))
+    })?;
+    session.disconnect(&mut run.cluster.world);
+    Ok(true)
+}
+
 /// Deleting a user closes its connections, and a node that was down never accepts it again.
 pub(super) fn revoke_password(run: &mut Run, shard: &Shard) -> Performed {
     let (cluster, primary) = (&mut run.cluster, shard.primary);
