@@ -120,6 +120,15 @@ impl Broken {
 
     /// Starts a spare, and checks that each shard gets its copies on working machines.
     fn check_redundancy(&self, run: &mut Run) -> Result<(), SimError> {
+        // An operator's rebalance that is still running would give slots to the spare.
+        let deadline = run.cluster.world.now() + time_limit(&run.cluster);
+        while run.operator.has_tool() {
+            ensure!(
+                run.cluster.world.now() < deadline,
+                "a lifecycle command does not end"
+            );
+            self.find_refusal(run)?;
+        }
         let shards = run
             .cluster
             .world
