@@ -332,7 +332,7 @@ impl Cluster {
         self.memory.sample(&mut self.world, &self.machines)?;
         self.follow_evictions();
         self.follow_succession();
-        (self.ledger).check(&self.world, self.setup.persistence != Persistence::None)
+        self.ledger.check(&self.world, &self.setup)
     }
 
     /// Excuses the writes that a failover or a restart may have lost since the last call.

@@ -15,6 +15,7 @@ use shoal_simnet::HostId;
 use shoal_slots::{ReplOffset, Slot, SlotSet, UnixMillis};
 
 use super::cluster::slot_in;
+use super::setup::{Persistence, Setup};
 use crate::world::{SimError, World};
 use files::Files;
 
@@ -167,8 +168,9 @@ impl Ledger {
         self.undo(set);
     }
 
-    /// Checks the changes since the last call. Files count as saved only if `is_persistent`.
-    pub(super) fn check(&mut self, world: &World, is_persistent: bool) -> Result<(), SimError> {
+    /// Checks the changes since the last call.
+    pub(super) fn check(&mut self, world: &World, setup: &Setup) -> Result<(), SimError> {
+        let is_persistent = setup.persistence != Persistence::None;
         let excused = self.read(world, false);
         let (held, on_disk) = self.totals();
         let lost = (self.replicated | self.acknowledged) & !held & !excused.copies;
@@ -178,7 +180,12 @@ impl Ledger {
             lost.count_ones(),
             self.first_key(lost)
         );
-        let unsaved = self.saved & !on_disk & !excused.files;
+        let mut unsaved = self.saved & !on_disk & !excused.files;
+        // A replica that leaves can have synced a write before the others have to.
+        if let (Persistence::Aof("everysec"), Some(delay)) = (setup.persistence, setup.sync_delay())
+        {
+            unsaved &= !self.acknowledged_since(world.elapsed().saturating_sub(delay));
+        }
         ensure!(
             unsaved == 0,
             "the last file with {} saved keys is gone, such as {}",
