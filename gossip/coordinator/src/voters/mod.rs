@@ -26,7 +26,7 @@ use core::time::Duration;
 use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use shoal_gossip::nodes_conf::{RecordVarError, parse_record_state};
-use shoal_gossip::{Authority, Gossip, SlotOwner};
+use shoal_gossip::{Authority, Gossip, Peer, SlotOwner};
 use shoal_record::{Agreement, DecodeError, Message, Output, Phase, Record, State, Status, Token};
 use shoal_slots::{Instant, NodeId, Now, SlotSet, SyncOptions};
 
@@ -164,6 +164,7 @@ impl Voters {
         self.newest_copy.handle_message(now, from, message);
         if let Ok(message) = Message::decode(message)
             && self.is_compatible(gossip, from, &message)
+            && !is_disruptive(gossip, from, &message)
         {
             self.missed_commits
                 .handle_message(&mut self.agreement, from, &message);
@@ -353,4 +354,12 @@ impl Voters {
             self.events.push_back(VoterEvent::AuthorityChanged);
         }
     }
+}
+
+/// Returns whether `message` is a rejection by a voter that is flagged FAIL.
+///
+/// A voter in a crash loop begins a new term with each process. Its rejection needs no fsync, and so
+/// would end every election of the others before their votes arrive.
+fn is_disruptive(gossip: &Gossip, from: NodeId, message: &Message) -> bool {
+    matches!(message, Message::Reject { .. }) && gossip.node(&from).is_some_and(Peer::is_failed)
 }

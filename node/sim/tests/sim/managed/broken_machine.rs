@@ -150,6 +150,31 @@ fn primary_in_a_crash_loop_is_replaced_and_later_trusted_again() {
     }
 }
 
+/// If a synchronous primary is also the voters' leader, each of its processes begins a new term.
+#[test]
+fn voter_in_a_fast_crash_loop_delays_no_election() {
+    for uptime in [150, 170, 190] {
+        let (mut world, mut hosts) = recommended(SYNCHRONOUS);
+        let voters = world.control(hosts[0]).unwrap().voters().unwrap();
+        let leader = voters.agreement().record().unwrap().leader();
+        hosts.sort_by_key(|it| world.id_of(*it) != leader);
+        let [primary, one, other] = hosts;
+        world.cmd(primary, "CLUSTER FAILOVER");
+        world.advance_ms(2000);
+        assert!(world.is_primary(primary));
+        let (deadline, mut failed_at) = (world.elapsed() + OUTAGE_MAX, None);
+        while !world.is_primary(one) && !world.is_primary(other) {
+            world.reboot(primary);
+            world.advance_ms(uptime);
+            assert!(world.elapsed() < deadline, "{}", world.log());
+            let mut failed = world.view(one).failed_ids();
+            failed_at = failed_at.or(failed.next().map(|_| world.elapsed()));
+        }
+        let delay = world.elapsed() - failed_at.unwrap();
+        assert!(delay.as_millis() < 200, "{delay:?}\n{}", world.log());
+    }
+}
+
 #[test]
 fn primary_in_a_crash_loop_gives_way_to_an_outdated_replica_only_if_it_cannot_serve() {
     let (mut world, [primary, one, other]) = recommended("");
