@@ -62,15 +62,14 @@ impl Context {
     /// [`Input::Response`] follows. The calls of a channel are answered in order.
     pub(crate) fn call(&mut self, channel: Channel, call: Call) -> Id {
         // A node keeps its connections when it rejoins under a new ID, which only a new login shows.
+        // The view may still list the former ID, but without its address.
         let view = &self.facts.view;
-        if self
-            .links
-            .node_of(channel)
-            .is_some_and(|id| view.find(&id).is_none())
-            && view
-                .nodes()
-                .iter()
-                .any(|it| self.target_of(it.id) == Some(channel.target))
+        let is_gone = |id| {
+            view.find(&id)
+                .is_none_or(|it| self.address_of(it.1).is_none())
+        };
+        let is_at_target = |it: &ViewNode| self.target_of(it.id) == Some(channel.target);
+        if self.links.node_of(channel).is_some_and(is_gone) && view.nodes().iter().any(is_at_target)
         {
             self.disconnect(channel);
         }
