@@ -19,6 +19,7 @@ use crate::failover_context;
 use crate::input::{Command, CommandError, DataStatus, Input, Options, Reply};
 use crate::member_event::MemberEvent;
 use crate::output::{Notice, Output};
+use crate::pause_notice::PauseNotice;
 use crate::slot_report::SlotReport;
 use crate::voters::Voters;
 
@@ -60,6 +61,7 @@ pub struct Coordinator {
     awaits_revocation: bool,
     /// Whether a replica has requested votes since this primary paused its writes for it.
     has_candidate: bool,
+    pause_notice: PauseNotice,
     /// The last argument of [`Self::refuse_failover`].
     refuses_failover: bool,
     pub(crate) options: Options,
@@ -109,6 +111,7 @@ impl Coordinator {
             is_takeover: false,
             awaits_revocation: false,
             has_candidate: false,
+            pause_notice: PauseNotice::default(),
             refuses_failover: false,
             options,
             data: DataStatus {
@@ -168,6 +171,7 @@ impl Coordinator {
         if self.manual.is_active() && self.gossip.my_role() == Role::Replica {
             self.manual.handle_timeout(now);
         }
+        self.pause_notice.in_packet = None;
         match input {
             Input::Packet { link, packet } => return self.gossip.handle_packet(now, link, packet),
             Input::Link { link, change } => self.gossip.handle_link(now, link, change),
@@ -475,6 +479,18 @@ impl Coordinator {
         }
     }
 
+    /// Lets a manual failover wait for the offset at which the primary has paused its writes.
+    fn await_paused_offset(&mut self, offset: ReplOffset) {
+        let Some(primary) = self.gossip.my_primary().map(|primary| primary.id) else {
+            return;
+        };
+        self.manual.primary_paused(primary, offset);
+        self.report_progress();
+        if !self.manual.may_start() {
+            self.outputs.push_back(Output::AwaitOffset(offset));
+        }
+    }
+
     /// Emits [`Output::Replicate`] if the primary or its address changed and the address is known.
     fn follow_primary(&mut self) {
         if self.gossip.my_role() == Role::Primary {
@@ -554,7 +570,7 @@ impl Coordinator {
         let Some(voters) = &mut self.voters else {
             return false;
         };
-        if voters.advance(self.now, &mut self.gossip) {
+        if voters.advance(self.now, &mut self.gossip, self.pause_notice.version()) {
             let epoch = self.gossip.config_epoch();
             self.notify(Notice::Elected { epoch });
             self.finish_promotion(epoch);
@@ -818,8 +834,16 @@ impl EventHandler for Handler<'_> {
     }
 
     fn record_status(&mut self, from: NodeId, status: Option<Bytes>) {
-        if let Some(voters) = &mut self.0.voters {
-            voters.handle_heartbeat(from, status.as_deref());
+        let node = &mut *self.0;
+        let voters = node.voters.as_mut();
+        let version = voters.and_then(|it| it.handle_heartbeat(from, status.as_deref()));
+        if let Some((offset, version)) = node.pause_notice.in_packet.take().zip(version) {
+            // A forced failover does not depend on the pause.
+            let is_forced = node.manual.may_start() && node.pause_notice.version().is_none();
+            if node.manual.is_active() && !is_forced {
+                node.pause_notice.record(offset, version);
+            }
+            node.await_paused_offset(offset);
         }
     }
 
@@ -890,14 +914,9 @@ impl EventHandler for Handler<'_> {
     }
 
     fn primary_paused(&mut self, offset: ReplOffset) {
-        let node = &mut *self.0;
-        let Some(primary) = node.gossip.my_primary().map(|primary| primary.id) else {
-            return;
-        };
-        node.manual.primary_paused(primary, offset);
-        node.report_progress();
-        if !node.manual.may_start() {
-            node.outputs.push_back(Output::AwaitOffset(offset));
+        match self.0.has_voters() {
+            true => self.0.pause_notice.in_packet = Some(offset),
+            false => self.0.await_paused_offset(offset),
         }
     }
 
@@ -1002,6 +1021,7 @@ impl ManualHandler for Handler<'_> {
     }
 
     fn ended(&mut self, how: ManualEnd) {
+        self.0.pause_notice = PauseNotice::default();
         if how == ManualEnd::TimedOut {
             self.0.notify(Notice::ManualTimedOut);
             self.0.poll_election();

@@ -13,6 +13,7 @@ mod failover_context;
 mod input;
 mod member_event;
 mod output;
+mod pause_notice;
 mod slot_report;
 mod voters;
 

@@ -187,10 +187,11 @@ impl Voters {
         })
     }
 
-    pub(crate) fn handle_heartbeat(&mut self, from: NodeId, status: Option<&[u8]>) {
-        if let Ok(status) = status.map(Status::decode).transpose() {
-            self.agreement.handle_heartbeat(from, status);
-        }
+    /// Handles the status in a heartbeat, and returns the version of the sender's record.
+    pub(crate) fn handle_heartbeat(&mut self, from: NodeId, status: Option<&[u8]>) -> Option<u64> {
+        let status = status.map(Status::decode).transpose().ok()?;
+        self.agreement.handle_heartbeat(from, status);
+        Some(status?.position?.version)
     }
 
     pub(crate) fn forget(&mut self, node: &NodeId) {
@@ -243,7 +244,14 @@ impl Voters {
     }
 
     /// Performs all pending work. Returns `true` if a committed record has promoted this node.
-    pub(crate) fn advance(&mut self, now: Now, gossip: &mut Gossip) -> bool {
+    ///
+    /// `paused_in` is the [`Context::paused_in`] of a planned failover.
+    pub(crate) fn advance(
+        &mut self,
+        now: Now,
+        gossip: &mut Gossip,
+        paused_in: Option<u64>,
+    ) -> bool {
         let mut is_promoted = false;
         let has_majority = gossip.reaches_majority();
         if core::mem::replace(&mut self.had_majority, has_majority) != has_majority {
@@ -271,6 +279,7 @@ impl Voters {
             let mut cx = Context {
                 may_have_missed_commit: self.may_have_missed_slots()
                     && self.agreement.has_abandoned_proposal(),
+                paused_in,
                 now: now.instant,
                 gossip,
                 agreement: &mut self.agreement,

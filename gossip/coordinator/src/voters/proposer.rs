@@ -45,6 +45,12 @@ impl Request {
             }
             result => result?,
         };
+        if let (Goal::Promote(primary), Step::Propose(_)) = (&self.goal, &step)
+            && let Some((record, paused_in)) = cx.agreement.record().zip(cx.paused_in)
+            && record.version_of(Key::Shard(*primary)) > paused_in
+        {
+            return Ok(Step::Wait);
+        }
         if step == Step::Done
             && self.goal.needs_commit()
             && cx.agreement.is_bound()
@@ -83,6 +89,8 @@ pub(super) struct Proposer {
 pub(super) struct Context<'a> {
     /// Whether the proposal that was undecided when this node abandoned its record may have applied.
     pub(super) may_have_missed_commit: bool,
+    /// In a planned failover, the latest record version in which the primary is known to be paused.
+    pub(super) paused_in: Option<u64>,
     pub(super) now: Instant,
     pub(super) gossip: &'a Gossip,
     pub(super) agreement: &'a mut Agreement,

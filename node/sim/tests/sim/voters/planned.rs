@@ -115,3 +115,55 @@ fn replica_that_is_frozen_during_its_election_loses_no_write() {
         assert!(final_value(&mut world).contains("new"), "{}", world.log());
     }
 }
+
+/// Delays the packets from A to D, so that A's last PAUSED packets arrive after it has resumed.
+fn time_out_with_a_late_notice(world: &mut World) {
+    start_lagging(world);
+    world.advance_ms(TIMEOUT_MS - 500);
+    world
+        .network_mut()
+        .slow_down(A, D, Duration::from_millis(400));
+    world.advance_ms(510);
+    world.resume_replication(D).unwrap();
+    world.advance_ms(90);
+    ok(world, A, "SET b new");
+    world.suspend_replication(D);
+}
+
+#[test]
+fn retry_that_receives_the_offset_of_an_earlier_pause_loses_no_write() {
+    let mut world = shards(true);
+    time_out_with_a_late_notice(&mut world);
+    ok(&mut world, D, "CLUSTER FAILOVER");
+    world.advance_ms(1000);
+    world.network_mut().heal();
+    world.resume_replication(D).unwrap();
+    assert!(final_value(&mut world).contains("new"), "{}", world.log());
+}
+
+#[test]
+fn replica_with_a_longer_timeout_than_its_primary_loses_no_write() {
+    let mut world = shards(true);
+    ok(
+        &mut world,
+        D,
+        "CONFIG SET cluster-manual-failover-timeout 20000",
+    );
+    time_out_with_a_late_notice(&mut world);
+    world.advance_ms(1000);
+    world.network_mut().heal();
+    world.resume_replication(D).unwrap();
+    assert!(final_value(&mut world).contains("new"), "{}", world.log());
+}
+
+#[test]
+fn retry_succeeds_while_the_primary_revokes_the_first_attempt() {
+    for pause in [0, 2, 5, 10, 50] {
+        let mut world = shards(true);
+        start_lagging(&mut world);
+        world.advance_ms(TIMEOUT_MS + pause);
+        world.resume_replication(D).unwrap();
+        ok(&mut world, D, "CLUSTER FAILOVER");
+        world.wait_for(1000, |it| it.is_primary(D));
+    }
+}
