@@ -222,7 +222,7 @@ impl DataPlane {
             // the control plane has reported the role.
             plane.outbox.send_to_control(ToControl::Starting);
         } else {
-            plane.persistence.aof.find(false, &mut plane.outbox);
+            plane.persistence.aof.find(&mut plane.outbox);
         }
         plane
     }

@@ -125,8 +125,7 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
             plane.telemetry.slot_stats.clear_lost_slots(&plane.env.view);
             guard::handle_view(plane);
             if plane.persistence.loading.role_known() {
-                let is_managed = plane.clients.management.is_some();
-                plane.persistence.aof.find(is_managed, &mut plane.outbox);
+                plane.persistence.aof.find(&mut plane.outbox);
             }
         }
         ToData::BecomePrimary => become_primary(plane),

@@ -457,6 +457,21 @@ fn missing_file_listed_in_manifest_is_fatal() {
 }
 
 #[test]
+fn aof_without_a_manifest_is_fatal_unless_it_has_no_writes() {
+    for has_writes in [true, false] {
+        let (mut rig, [client]) = fresh("").with_clients();
+        if has_writes {
+            ask(&mut rig, client, "SET a 1");
+        }
+        let mut disk = MemoryDisk::default();
+        for name in ["1.base.rdb", "1.incr.aof"] {
+            disk.put(&aof_path(name), file(&rig, name));
+        }
+        assert_eq!(fatal(&start("", disk)), has_writes);
+    }
+}
+
+#[test]
 fn invalid_aof_manifest_is_fatal() {
     let mut rig = fresh("");
     rig.disk

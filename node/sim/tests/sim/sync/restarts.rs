@@ -158,20 +158,20 @@ fn shutdown_at_any_moment_of_startup_keeps_the_incarnation() {
 
 #[test]
 fn missing_file_loses_the_incarnation() {
-    for (conf, suffix) in [
+    for (conf, part) in [
         (RDB, ".rdb"),
         (RDB, ".incarnation"),
-        (EVERYSEC, ".manifest"),
+        (EVERYSEC, "appendonlydir"),
     ] {
         let stop = |world: &mut World| {
             clean_shutdown(world);
-            world.remove_file(B, &file(world, suffix).0);
+            world.lose_files(B, |it| it.contains(part));
         };
-        assert!(!keeps_incarnation(conf, stop), "{suffix}");
+        assert!(!keeps_incarnation(conf, stop), "{part}");
     }
     let stop = |world: &mut World| {
         power_loss(world);
-        world.remove_file(B, &file(world, ".manifest").0);
+        world.lose_files(B, |it| it.contains("appendonlydir"));
     };
     assert!(!keeps_incarnation(ALWAYS, stop));
 }

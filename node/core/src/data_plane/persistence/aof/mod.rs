@@ -656,9 +656,8 @@ impl Aof {
     }
 
     /// Reads the manifest at startup, and loads the AOF if it is enabled.
-    pub(crate) fn find(&mut self, is_managed: bool, outbox: &mut Outbox) {
-        let mut start = AofLoad::begin(Reason::Start, &self.files, outbox);
-        start.needs_manifest = is_managed;
+    pub(crate) fn find(&mut self, outbox: &mut Outbox) {
+        let start = AofLoad::begin(Reason::Start, &self.files, outbox);
         self.start = Some(Box::new(start));
     }
 

@@ -61,8 +61,6 @@ pub(super) struct AofLoad {
     torn: Option<(TruncatedAof, Duration)>,
     /// The number of commands that failed to replay.
     unapplied: u64,
-    /// Whether files without a manifest fail the start. Redis starts empty, and overwrites them.
-    pub(super) needs_manifest: bool,
     /// Whether a failure of the current step is due to a corrupt or missing file.
     is_damaged: bool,
 }
@@ -82,7 +80,6 @@ impl AofLoad {
             at: 0,
             torn: None,
             unapplied: 0,
-            needs_manifest: false,
             is_damaged: false,
         }
     }
@@ -137,9 +134,7 @@ impl AofLoad {
             (StartStep::Truncate, result) => self.truncated(result, files, outbox),
             (StartStep::OldFile, Ok(_)) => self.upgrade_legacy_aof(files, outbox),
             (StartStep::MovedFile, Ok(_)) => self.measure(0, files, outbox),
-            (StartStep::OldFile, Err(_))
-                if missing && self.needs_manifest && files.manifest().is_empty() =>
-            {
+            (StartStep::OldFile, Err(_)) if missing && files.manifest().is_empty() => {
                 let path = files.working_path(files.names().directory());
                 submit(DiskOperation::List { path }, StartStep::Unlisted, outbox);
                 Ok(Progress::Waits)
