@@ -31,6 +31,7 @@ pub(super) struct Machine {
     /// The last time at which the node has stopped, dropped all its keys, or changed its shard.
     pub(super) emptied: Duration,
     has_keys: bool,
+    is_running: bool,
     /// The last time at which the node was suspended or could reach a majority of its voters.
     pub(super) had_majority: Duration,
     /// The last time at which the node was suspended or could not reach such a majority.
@@ -66,7 +67,10 @@ impl Machine {
         let has_keys = world
             .data(host)
             .is_some_and(|it| it.keyspace().total_keys() > 0);
-        if core::mem::replace(&mut self.has_keys, has_keys) && !has_keys {
+        // A process can receive its first keys and stop between two observations.
+        let has_stopped =
+            core::mem::replace(&mut self.is_running, world.is_running(host)) && !self.is_running;
+        if core::mem::replace(&mut self.has_keys, has_keys) && !has_keys || has_stopped {
             self.emptied = world.elapsed();
         }
         let resyncs = world.full_resyncs(host);

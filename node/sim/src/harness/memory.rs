@@ -98,7 +98,8 @@ impl Memory {
             }
             ensure!(
                 now < *self.exceeded.entry(host).or_insert(now) + RELIEF_TIME,
-                "{host} stays above its budget, with {resident:?} of {budget:?} bytes"
+                "{host} stays above its budget, with {resident:?} of {budget:?} bytes: {:?}",
+                world.inspect(host, &["INFO", "memory"])
             );
         }
         Ok(())

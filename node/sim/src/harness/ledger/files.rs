@@ -41,7 +41,9 @@ impl Files {
         if known != self.version {
             self.snapshots = 0;
             for (path, _) in world.files(host) {
-                if path.ends_with(".rdb") && !path.contains("temp-") && !path.contains('/') {
+                // A node that repairs itself also renames the files that are sound.
+                let is_rdb = path.ends_with(".rdb") || path.contains(".rdb.damaged-");
+                if is_rdb && !path.contains("temp-") && !path.contains('/') {
                     let bytes = world.durable_file(host, &path);
                     self.snapshots |= bytes.and_then(|it| self.parse(it)).unwrap_or(0);
                 }

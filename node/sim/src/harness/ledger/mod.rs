@@ -184,7 +184,8 @@ impl Ledger {
         // A replica that leaves can have synced a write before the others have to.
         if let (Persistence::Aof("everysec"), Some(delay)) = (setup.persistence, setup.sync_delay())
         {
-            unsaved &= !self.acknowledged_since(world.elapsed().saturating_sub(delay));
+            let recent = self.acknowledged_since(world.elapsed().saturating_sub(delay));
+            unsaved &= !(recent & self.acknowledged);
         }
         ensure!(
             unsaved == 0,
