@@ -71,13 +71,17 @@ impl Symptoms {
         self.failures > 0 && self.is_unreachable
     }
 
+    pub(super) const fn is_blocked(&self) -> bool {
+        self.is_unreachable && self.failures >= FAILURES_MAX
+    }
+
     /// Describes the member's defect. A crash loop has ended once a process has lasted twice as long
     /// as any before it.
     pub(super) fn defect(&self, now: Instant) -> Option<&'static str> {
         if self.restarts >= RESTARTS_MAX && now.since(self.restarted_at) < self.longest_run * 2 {
             return Some("keeps restarting");
         }
-        (self.is_unreachable && self.failures >= FAILURES_MAX)
+        self.is_blocked()
             .then_some("accepts no connections on its client port")
     }
 }

@@ -172,8 +172,11 @@ impl Watch {
 
     fn update_quarantine(&mut self, cx: &mut Context) {
         let peers = self.members.iter().filter(|it| *it.0 != cx.my_id());
+        // A blocked port counts before the restarts of another member, which may have ended.
+        let has_blocked = peers.clone().any(|it| it.1.symptoms.is_blocked());
         let mut broken = peers
             .clone()
+            .filter(|it| !has_blocked || it.1.symptoms.is_blocked())
             .filter_map(|(id, it)| Some((*id, it.symptoms.defect(cx.now)?)));
         // Several broken members have a common cause, which may be this node.
         let is_alone = |id| {

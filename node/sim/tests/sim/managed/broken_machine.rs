@@ -90,6 +90,18 @@ fn primary_with_a_blocked_client_port_is_replaced() {
 }
 
 #[test]
+fn earlier_restarts_of_a_replica_delay_no_quarantine_of_its_primary() {
+    let (mut world, [primary, restarted, _]) = recommended("");
+    for _ in 0..3 {
+        world.advance_ms(25_000);
+        world.reboot(restarted);
+    }
+    world.advance_ms(3000);
+    world.network_mut().block_port(primary, 7000);
+    world.wait_for(20_000, |it| it.owner_of(b"n") != Some(primary));
+}
+
+#[test]
 fn cluster_shards_lists_the_owner_before_a_replaced_primary() {
     let (mut world, shard) = recommended("");
     for _ in 0..2 {
