@@ -7,6 +7,9 @@ use shoal_slots::Instant;
 /// The number of failed connections in a row that show a blocked port. The cluster bus flags a node
 /// that has stopped before that many checks have passed.
 const FAILURES_MAX: u32 = 4;
+/// The number of checks in a row without a reply that show withheld replies. The cluster bus flags a
+/// node that is busy for so long.
+const UNANSWERED_MAX: u32 = 12;
 /// The number of restarts in a row that show a crash loop.
 const RESTARTS_MAX: u32 = 3;
 /// The number of node timeouts after which a restart no longer continues a row.
@@ -28,6 +31,8 @@ pub(super) struct Symptoms {
     /// The number of failed connections since a process last replied twice.
     failures: u32,
     is_unreachable: bool,
+    /// The number of checks in a row that have connected, but got no reply.
+    unanswered: u32,
     restarts: u32,
     restarted_at: Instant,
     /// The longest time between two of the `restarts`.
@@ -37,6 +42,10 @@ pub(super) struct Symptoms {
 impl Symptoms {
     pub(super) fn record(&mut self, now: Instant, outcome: Outcome<'_>, node_timeout: Duration) {
         self.is_unreachable = matches!(outcome, Outcome::NoConnection);
+        self.unanswered = match outcome {
+            Outcome::NoReply => self.unanswered.saturating_add(1),
+            _ => 0,
+        };
         let Outcome::Reply(run_id) = outcome else {
             // Only the first check after a port is blocked still has a connection.
             let counts = self.is_unreachable || self.failures == 0;
@@ -63,7 +72,7 @@ impl Symptoms {
     /// Drops the failures of a member that the cluster bus has flagged, so that it counts as healthy
     /// as soon as it returns.
     pub(super) const fn excuse_failures(&mut self) {
-        self.failures = 0;
+        (self.failures, self.unanswered) = (0, 0);
     }
 
     /// Returns whether the last check could not connect, although the cluster bus reaches the member.
@@ -75,11 +84,20 @@ impl Symptoms {
         self.is_unreachable && self.failures >= FAILURES_MAX
     }
 
+    /// Returns whether the member withholds its replies, as one with `appendfsync always` does while
+    /// its disk hangs.
+    pub(super) const fn withholds_replies(&self) -> bool {
+        self.unanswered >= UNANSWERED_MAX
+    }
+
     /// Describes the member's defect. A crash loop has ended once a process has lasted twice as long
     /// as any before it.
     pub(super) fn defect(&self, now: Instant) -> Option<&'static str> {
         if self.restarts >= RESTARTS_MAX && now.since(self.restarted_at) < self.longest_run * 2 {
             return Some("keeps restarting");
+        }
+        if self.withholds_replies() {
+            return Some("answers no command");
         }
         self.is_blocked()
             .then_some("accepts no connections on its client port")
@@ -111,6 +129,11 @@ mod tests {
     fn blocked_port_is_a_defect_but_a_busy_node_is_not() {
         assert_eq!(verdicts("a.----a-"), "    !!  ");
         assert_eq!(verdicts("a........-a").trim(), "");
+    }
+
+    #[test]
+    fn twelve_checks_without_a_reply_are_a_defect_until_the_next_reply() {
+        assert_eq!(verdicts("a.............a"), "            !! ");
     }
 
     #[test]

@@ -219,7 +219,12 @@ impl Watch {
             .record
             .as_ref()
             .is_some_and(|it| it.shards().contains_key(&id));
-        let advanced_at = self.members.get(&id).and_then(|it| it.advanced_at);
+        let member = self.members.get(&id);
+        // Such a primary may be paused on purpose, and detects a hung disk by itself.
+        if owns_slots && member.is_some_and(|it| it.symptoms.withholds_replies()) {
+            return false;
+        }
+        let advanced_at = member.and_then(|it| it.advanced_at);
         let patience = cx.config.cluster_node_timeout() * SERVING_TIMEOUTS;
         let advanced_at = advanced_at.filter(|at| cx.now.since(*at) < patience);
         let is_current = |replica| {

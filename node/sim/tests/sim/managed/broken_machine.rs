@@ -252,6 +252,31 @@ fn spare_joins_a_shard_whose_replica_has_a_hung_disk() {
 }
 
 #[test]
+fn spare_replaces_a_hung_replica_that_was_outside_the_sync_set() {
+    let (mut world, [_, hung, _]) = recommended(SYNCHRONOUS);
+    share(&mut world, "cluster-autopilot-grace", "4");
+    world.suspend_replication(hung);
+    (0..20).for_each(|_| _ = increment(&mut world));
+    world.resume_replication(hung).unwrap();
+    world.suspend_disk(hung);
+    increment(&mut world).unwrap();
+    start(&mut world, [3]);
+    world.wait_for(60_000, |it| keys(it, HostId(3)) == 1);
+}
+
+#[test]
+fn replicas_that_all_withhold_replies_cost_an_asynchronous_primary_no_writes() {
+    let (mut world, [_, one, other]) = recommended("appendfsync always\n");
+    world.suspend_disk(one);
+    world.suspend_disk(other);
+    assert!(
+        (0..200).all(|_| increment(&mut world).is_some()),
+        "{}",
+        world.log()
+    );
+}
+
+#[test]
 fn replacement_of_a_member_without_a_vote_is_not_ready_while_it_is_empty() {
     let (mut world, _) = recommended("");
     share(&mut world, "cluster-autopilot-replicas", "3");
