@@ -424,7 +424,7 @@ fn check_unlisted(result: DiskResult, files: &Files, outbox: &mut Outbox) -> Out
         Ok(DiskDone::Length { len: 0 }) | Err(_) => Ok(Progress::Loaded),
         Ok(_) => Err(format!(
             "Fatal error: the AOF manifest {} is missing, but its directory has AOF files. Restore \
-             the manifest, or move the directory away",
+             or write the manifest, or move the directory away to start empty",
             files.path(&files.names().manifest())
         )),
     }
