@@ -9,6 +9,7 @@ use bytes::Bytes;
 use shoal_gossip::nodes_conf::NodesConfText;
 use shoal_gossip::wire::{Dialect, PacketError, SentinelStatus};
 use shoal_gossip::{Bump, EventHandler, Gossip, LinkId, Peer, UnresolvedAddress, VoteRequest};
+use shoal_record::Key;
 use shoal_replication::{
     Election, ElectionError, ElectionHandler, ElectionStatus, ManualEnd, ManualFailover,
     ManualHandler, ManualKind, Migration, PrimaryLink, VoteError, Voter, VoterAction,
@@ -625,11 +626,30 @@ impl Coordinator {
         is_possible
     }
 
+    /// Ends a planned failover whose primary has failed since its pause, so that it does not hold back
+    /// the ordinary election.
+    fn abort_outdated_failover(&mut self) {
+        let (Some(paused_in), Some(primary)) =
+            (self.pause_notice.version(), self.gossip.my_primary())
+        else {
+            return;
+        };
+        let (primary, has_failed) = (primary.id, primary.is_failed() || self.is_shard_vacant());
+        if let Some(voters) = self.voters.as_mut().filter(|_| has_failed)
+            && let Some(record) = voters.agreement().record()
+            && record.version_of(Key::Shard(primary)) > paused_in
+        {
+            voters.withdraw_promotion();
+            self.manual.end(ManualEnd::Aborted);
+        }
+    }
+
     pub(crate) fn poll_election(&mut self) {
         self.is_outside_sync_set = self.sync().is_some_and(|it| it.excludes(&self.gossip));
         if self.gossip.my_primary().is_none() {
             return;
         }
+        self.abort_outdated_failover();
         if self.has_voters() && !self.may_propose_promotion() || self.is_stuck() {
             return;
         }

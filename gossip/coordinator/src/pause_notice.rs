@@ -4,7 +4,7 @@ use shoal_slots::ReplOffset;
 
 /// A replica's evidence that its primary has paused writes, in a cluster with voters.
 ///
-/// A primary changes its entry in the record before it resumes writes. The evidence therefore holds
+/// A primary that gives up the failover changes its entry in the record. The evidence therefore holds
 /// until that entry is newer than the record which the primary had while it was paused. No clock is
 /// involved, so a delayed packet or a different timeout cannot promote a replica that lacks writes.
 #[derive(Clone, Debug, Default)]

@@ -167,3 +167,19 @@ fn retry_succeeds_while_the_primary_revokes_the_first_attempt() {
         world.wait_for(1000, |it| it.is_primary(D));
     }
 }
+
+#[test]
+fn revoked_failover_delays_no_automatic_one() {
+    let mut world = shards(true);
+    ok(
+        &mut world,
+        D,
+        "CONFIG SET cluster-manual-failover-timeout 60000",
+    );
+    start_lagging(&mut world);
+    world.advance_ms(TIMEOUT_MS + 500);
+    world.resume_replication(D).unwrap();
+    world.advance_ms(200);
+    assert!(!world.is_primary(D));
+    world.kill_and_await_promotion(A, D);
+}
