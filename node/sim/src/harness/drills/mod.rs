@@ -90,6 +90,7 @@ const MANAGED: &[Drill] = drills![
     autopilot::hold_autopilot,
     autopilot::replace_dead_node,
     autopilot::replace_voters,
+    autopilot::replace_voters,
     majority::lose_majority,
     damage::damage_file,
     damage::damage_file,
