@@ -329,7 +329,9 @@ impl Cluster {
             self.totals.outcome.promoted += u64::from(machine.observe(&self.world, host));
         }
         self.count_moves();
-        self.memory.sample(&mut self.world, &self.machines)?;
+        for host in self.memory.sample(&mut self.world, &self.machines)? {
+            self.tolerate(host, KnownFailure::ReplicaExceedsDataLimit);
+        }
         self.follow_evictions();
         self.follow_succession();
         self.ledger.check(&self.world, &self.setup)

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use shoal_simnet::HostId;
 
-use super::machine::Machine;
+use super::machine::{Machine, is_primary};
 use crate::world::{SimError, World};
 
 /// The interval at which the real driver samples its allocator.
@@ -76,15 +76,15 @@ impl Memory {
     }
 
     /// Samples the allocators if that is due, and checks that each node whose keys fit keeps to
-    /// its budget.
+    /// its budget. Returns the replicas that do not, because they exceed their own data limit.
     pub(super) fn sample(
         &mut self,
         world: &mut World,
         machines: &[Machine],
-    ) -> Result<(), SimError> {
-        let now = world.elapsed();
+    ) -> Result<Vec<HostId>, SimError> {
+        let (now, mut overfull) = (world.elapsed(), Vec::new());
         if self.limits.is_none() || now < self.next_sample {
-            return Ok(());
+            return Ok(overfull);
         }
         self.next_sample = now + SAMPLE_INTERVAL;
         for (host, machine) in (0..).map(HostId).zip(machines) {
@@ -96,12 +96,20 @@ impl Memory {
                 self.exceeded.remove(&host);
                 continue;
             }
+            if now < *self.exceeded.entry(host).or_insert(now) + RELIEF_TIME {
+                continue;
+            }
+            let limit = world.info_field(host, "memory", "maxmemory_effective");
+            let limit = limit.and_then(|it| it.parse::<u64>().ok());
+            let used = self.usage(world, host).map(|it| it.0);
             ensure!(
-                now < *self.exceeded.entry(host).or_insert(now) + RELIEF_TIME,
+                !is_primary(world, host) && limit.is_some() && used > limit,
                 "{host} stays above its budget, with {resident:?} of {budget:?} bytes: {:?}",
                 world.inspect(host, &["INFO", "memory"])
             );
+            self.exceeded.remove(&host);
+            overfull.push(host);
         }
-        Ok(())
+        Ok(overfull)
     }
 }
