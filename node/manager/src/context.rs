@@ -61,7 +61,13 @@ impl Context {
     /// Sends commands on a channel, and connects and logs in first if necessary. Exactly one
     /// [`Input::Response`] follows. The calls of a channel are answered in order.
     pub(crate) fn call(&mut self, channel: Channel, call: Call) -> Id {
-        // A node keeps its connections when it rejoins under a new ID, which only a new login shows.
+        self.disconnect_if_rejoined(channel);
+        (self.links).call(self.now, channel, call, &mut self.outbox)
+    }
+
+    /// Closes the connection of a channel if its peer has a new node ID. A node keeps its
+    /// connections when it rejoins, and only a new login shows that ID.
+    pub(crate) fn disconnect_if_rejoined(&mut self, channel: Channel) {
         // The view may still list the former ID, but without its address.
         let view = &self.facts.view;
         let is_gone = |id| {
@@ -73,7 +79,6 @@ impl Context {
         {
             self.disconnect(channel);
         }
-        (self.links).call(self.now, channel, call, &mut self.outbox)
     }
 
     /// Closes the connection of a channel. Its pending calls fail.

@@ -157,6 +157,7 @@ impl<T> Runner<T> {
         if !request.holds_lock() {
             let purpose = self.purpose;
             let channel = Channel { purpose, target };
+            cx.disconnect_if_rejoined(channel);
             // A new connection could reach a restarted process, or another member at that address.
             let is_pinned = (self.surveyed_at).is_some_and(|at| cx.now.since(at) < PINNED_FOR);
             if is_pinned && !cx.links.is_open(channel) {

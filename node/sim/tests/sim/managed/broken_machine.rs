@@ -522,13 +522,17 @@ fn node_that_rejoins_without_a_restart_confirms_settings_under_its_new_id() {
 
 #[test]
 fn autopilot_surveys_a_node_that_rejoins_while_its_former_id_is_still_listed() {
-    let mut world = piloted(4, 4, "cluster-autopilot-shards 1");
+    let mut world = piloted(4, 4, "cluster-autopilot-replicas 3");
     let (shard, world) = (shards(&world).remove(0), &mut world);
     let is_voter = |it: &&HostId| world.view(**it).is_voter(&id(world, **it));
     let host = *shard.iter().find(|it| !is_voter(it)).unwrap();
     let old = id(world, host);
     assert_eq!(text(world, host, &["CLUSTER", "RESET", "HARD"]), "OK");
+    // The former ID stays until the node has its data again.
+    world.suspend_replication(host);
     let meet = ["CLUSTER", "MEET", &host.to_string(), "7000"];
     assert_eq!(text(world, shard[0], &meet), "OK");
+    world.wait_for(10_000, |it| it.view(shard[0]).failed_ids().count() == 1);
+    world.resume_replication(host).unwrap();
     await_target(world, |it| sizes(it) == [4] && !is_listed(it, old));
 }
