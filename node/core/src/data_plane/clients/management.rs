@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use shoal_acl::{NodeLogin, Policy, User};
-use shoal_slots::{Instant, Now};
+use shoal_slots::{Instant, NodeId, Now};
 
 use super::lock_tokens::LockTokens;
 use super::node_logins::NodeLogins;
@@ -24,6 +24,8 @@ pub(crate) struct Management {
     /// The `LOADING` error that all clients but nodes get, if there is one.
     pub(crate) refusal: Option<String>,
     pub(crate) facts: Option<Arc<NodeFacts>>,
+    /// The member that this node's manager has quarantined.
+    pub(crate) quarantined: Option<NodeId>,
     pub(crate) settings: SharedSettings,
     /// The user of the connections that have [`Flags::NODE`].
     pub(crate) node_user: Arc<User>,
@@ -39,6 +41,7 @@ impl Management {
         Self {
             refusal: Some(loading_error("the node is starting")),
             facts: None,
+            quarantined: None,
             settings: SharedSettings::default(),
             node_user: Arc::new(user),
             logins: NodeLogins::default(),

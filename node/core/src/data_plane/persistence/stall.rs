@@ -4,7 +4,7 @@
 //! it then falls silent on the cluster bus after a node timeout, and is failed over.
 
 use shoal_replication::{Primary, ReplicaInfo, ReplicaStage};
-use shoal_slots::ReplOffset;
+use shoal_slots::{NodeId, ReplOffset};
 
 use crate::data_plane::base::{LogLevel, Outbox};
 use crate::disk::DiskTicket;
@@ -19,10 +19,14 @@ pub(crate) struct Stall {
 
 impl Stall {
     /// Returns whether the disk has stalled on writes that a possible successor has stored.
+    ///
+    /// The `quarantined` member counts as running, because its quarantine ends as soon as the
+    /// majority or its shard needs it.
     pub(crate) fn should_give_way(
         &mut self,
         primary: &Primary,
         facts: &NodeFacts,
+        quarantined: Option<NodeId>,
         outbox: &mut Outbox,
     ) -> bool {
         let ticket = outbox.disk_watch.oldest();
@@ -38,15 +42,15 @@ impl Stall {
         };
         let is_successor = |replica: ReplicaInfo<'_>| {
             let node = replica.node_id.and_then(|id| facts.view.find(&id));
-            node.is_some_and(|(_, it)| !it.suspected && !it.failing)
+            node.is_some_and(|(_, it)| !it.suspected && !it.failing || quarantined == Some(it.id))
                 && replica.stage == ReplicaStage::Online
                 && !primary.declines_failover(replica.key)
                 && replica.fsynced >= Some(offset)
         };
+        let is_running = |id: &NodeId| facts.online_voters.contains(id) || quarantined == Some(*id);
         let other_voters = facts
-            .online_voters
-            .iter()
-            .filter(|it| **it != facts.view.me().id);
+            .voters()
+            .filter(|id| *id != facts.view.me().id && is_running(id));
         let gives_way = other_voters.count() * 2 > facts.voters().count()
             && primary.replicas().any(is_successor);
         if gives_way && !core::mem::replace(&mut self.has_warned, true) {

@@ -297,13 +297,11 @@ fn cron(plane: &mut DataPlane) {
         StatusReporter::of(plane).report_if_changed();
         guard::age_writes(plane);
         let (primary, stall) = (&plane.replication.primary, &mut plane.persistence.stall);
-        let facts = plane
-            .clients
-            .management
-            .as_ref()
-            .and_then(|it| it.facts.as_ref());
-        let gives_way =
-            facts.is_some_and(|it| stall.should_give_way(primary, it, &mut plane.outbox));
+        let management = plane.clients.management.as_ref();
+        let facts = management.and_then(|it| Some((it.facts.as_ref()?, it.quarantined)));
+        let gives_way = facts.is_some_and(|(facts, quarantined)| {
+            stall.should_give_way(primary, facts, quarantined, &mut plane.outbox)
+        });
         if !gives_way {
             plane.outbox.send_to_control(ToControl::Heartbeat);
         }

@@ -102,6 +102,19 @@ fn earlier_restarts_of_a_replica_delay_no_quarantine_of_its_primary() {
 }
 
 #[test]
+fn earlier_restarts_of_a_replica_delay_no_failover_from_a_hung_disk() {
+    let (mut world, [primary, restarted, _]) = recommended("");
+    for _ in 0..3 {
+        world.advance_ms(25_000);
+        world.reboot(restarted);
+    }
+    world.wait_for(10_000, |it| flags_a_member(it, primary));
+    let last = (0..20).filter_map(|_| increment(&mut world)).max().unwrap();
+    world.suspend_disk(primary);
+    assert_taken_over(&mut world, primary, last);
+}
+
+#[test]
 fn cluster_shards_lists_the_owner_before_a_replaced_primary() {
     let (mut world, shard) = recommended("");
     for _ in 0..2 {
