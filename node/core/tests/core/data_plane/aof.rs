@@ -505,23 +505,23 @@ fn single_file_aof_is_upgraded_to_base_file() {
 
 #[test]
 fn disk_error_during_first_start_does_not_prevent_next_start() {
-    let mut steps = 0;
-    loop {
+    let mut failed = Vec::new();
+    for step in 0..100 {
         let mut disk = MemoryDisk::default();
-        disk.fail_after(steps, full());
+        disk.fail_after(step, full());
         let first = start("", disk);
         if !fatal(&first) && first.disk.file(&aof_path("manifest")).is_some() {
-            break;
+            continue;
         }
         let restarted = start("", first.disk.clone());
-        assert!(!fatal(&restarted), "step {steps}: {:?}", restarted.events);
+        assert!(!fatal(&restarted), "step {step}: {:?}", restarted.events);
         assert!(
             restarted.disk.file(&aof_path("manifest")).is_some(),
-            "step {steps}"
+            "step {step}"
         );
-        steps += 1;
+        failed.push(step);
     }
-    assert!(steps > 10, "{steps}");
+    assert!(failed.len() > 10 && !failed.contains(&99), "{failed:?}");
 }
 
 /// Applies to `appendfsync always`.
