@@ -20,8 +20,8 @@ pub(crate) struct Stall {
 impl Stall {
     /// Returns whether the disk has stalled on writes that a possible successor has stored.
     ///
-    /// The `quarantined` member counts as running, because its quarantine ends as soon as the
-    /// majority or its shard needs it.
+    /// The `quarantined` member counts as running if it has stored those writes, because its
+    /// quarantine ends as soon as the majority or its shard needs it.
     pub(crate) fn should_give_way(
         &mut self,
         primary: &Primary,
@@ -40,12 +40,16 @@ impl Stall {
         let Some((_, offset)) = self.oldest.filter(|_| is_stalled) else {
             return false;
         };
+        let has_stored = |replica: &ReplicaInfo<'_>| {
+            replica.stage == ReplicaStage::Online && replica.fsynced >= Some(offset)
+        };
+        let quarantined = quarantined
+            .filter(|id| (primary.replicas()).any(|it| it.node_id == Some(*id) && has_stored(&it)));
         let is_successor = |replica: ReplicaInfo<'_>| {
             let node = replica.node_id.and_then(|id| facts.view.find(&id));
             node.is_some_and(|(_, it)| !it.suspected && !it.failing || quarantined == Some(it.id))
-                && replica.stage == ReplicaStage::Online
+                && has_stored(&replica)
                 && !primary.declines_failover(replica.key)
-                && replica.fsynced >= Some(offset)
         };
         let is_running = |id: &NodeId| facts.online_voters.contains(id) || quarantined == Some(*id);
         let other_voters = facts

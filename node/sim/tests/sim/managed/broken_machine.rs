@@ -328,6 +328,18 @@ fn primary_with_a_hung_disk_stays_if_the_majority_needs_its_vote() {
 }
 
 #[test]
+fn primary_with_a_hung_disk_stays_if_a_quarantined_voter_has_died() {
+    let (mut world, [primary, dead, _]) = recommended("");
+    world.network_mut().block_port(dead, 7000);
+    world.wait_for(15_000, |it| flags_a_member(it, primary));
+    world.kill(dead);
+    (0..10).for_each(|_| _ = increment(&mut world));
+    world.suspend_disk(primary);
+    (0..100).for_each(|_| _ = increment(&mut world));
+    assert!(world.is_healthy(), "{}", world.log());
+}
+
+#[test]
 fn two_of_three_machines_serve_after_a_power_cut() {
     for (lines, writes) in [("", 0), ("", 3), (SYNCHRONOUS, 3)] {
         let (mut world, shard) = recommended(lines);
