@@ -7,8 +7,8 @@ use shoal_slots::Instant;
 /// The number of failed connections in a row that show a blocked port. The cluster bus flags a node
 /// that has stopped before that many checks have passed.
 const FAILURES_MAX: u32 = 4;
-/// The number of checks in a row without a reply that show withheld replies. The cluster bus flags a
-/// node that is busy for so long.
+/// The number of checks in a row without a reply that show withheld replies. A node that is busy for
+/// so long either replies with an error, or is flagged on the cluster bus.
 const UNANSWERED_MAX: u32 = 12;
 /// The number of restarts in a row that show a crash loop.
 const RESTARTS_MAX: u32 = 3;
@@ -22,6 +22,8 @@ pub(super) enum Outcome<'a> {
     Reply(&'a str),
     /// The member has accepted the connection, but is busy or starting.
     NoReply,
+    /// The member has replied with an error, such as `BUSY`.
+    Error,
     NoConnection,
 }
 
@@ -80,7 +82,7 @@ impl Symptoms {
         self.failures > 0 && self.is_unreachable
     }
 
-    pub(super) const fn is_blocked(&self) -> bool {
+    const fn is_blocked(&self) -> bool {
         self.is_unreachable && self.failures >= FAILURES_MAX
     }
 
@@ -90,10 +92,23 @@ impl Symptoms {
         self.unanswered >= UNANSWERED_MAX
     }
 
-    /// Describes the member's defect. A crash loop has ended once a process has lasted twice as long
-    /// as any before it.
+    /// A crash loop has ended once a process has lasted twice as long as any before it.
+    fn keeps_restarting(&self, now: Instant) -> bool {
+        self.restarts >= RESTARTS_MAX && now.since(self.restarted_at) < self.longest_run * 2
+    }
+
+    /// Orders the defects: a blocked port, then restarts, which may have ended, and then withheld
+    /// replies, which stop no shard.
+    pub(super) fn severity(&self, now: Instant) -> u8 {
+        match self.is_blocked() {
+            true => 2,
+            false => self.keeps_restarting(now).into(),
+        }
+    }
+
+    /// Describes the member's defect.
     pub(super) fn defect(&self, now: Instant) -> Option<&'static str> {
-        if self.restarts >= RESTARTS_MAX && now.since(self.restarted_at) < self.longest_run * 2 {
+        if self.keeps_restarting(now) {
             return Some("keeps restarting");
         }
         if self.withholds_replies() {
@@ -108,14 +123,15 @@ impl Symptoms {
 mod tests {
     use super::*;
 
-    /// Checks twice per node timeout. A letter is a run ID, `-` no connection and `.` no reply. The
-    /// result has `!` for each check that finds a defect.
+    /// Checks twice per node timeout. A letter is a run ID, `-` no connection, `.` no reply and `?`
+    /// an error. The result has `!` for each check that finds a defect.
     fn verdicts(checks: &str) -> String {
         let (mut symptoms, mut now) = (Symptoms::default(), Instant::ORIGIN);
         let verdict = |check| {
             let outcome = match check {
                 "-" => Outcome::NoConnection,
                 "." => Outcome::NoReply,
+                "?" => Outcome::Error,
                 id => Outcome::Reply(id),
             };
             now += Duration::from_secs(1);
@@ -134,6 +150,7 @@ mod tests {
     #[test]
     fn twelve_checks_without_a_reply_are_a_defect_until_the_next_reply() {
         assert_eq!(verdicts("a.............a"), "            !! ");
+        assert_eq!(verdicts("a?????????????a").trim(), "");
     }
 
     #[test]

@@ -146,7 +146,8 @@ impl Watch {
         let outcome = match (field("run_id"), response) {
             (Some(run_id), _) => Outcome::Reply(run_id),
             (_, Err(CallError::NotConnected(_))) => Outcome::NoConnection,
-            _ => Outcome::NoReply,
+            (_, Err(CallError::Unreachable(_))) => Outcome::NoReply,
+            _ => Outcome::Error,
         };
         if let Some(limits) = field(LIMITS_ACTING_MS) {
             let is_failing = Info::subfield(limits, "disk").is_some();
@@ -172,11 +173,10 @@ impl Watch {
 
     fn update_quarantine(&mut self, cx: &mut Context) {
         let peers = self.members.iter().filter(|it| *it.0 != cx.my_id());
-        // A blocked port counts before the restarts of another member, which may have ended.
-        let has_blocked = peers.clone().any(|it| it.1.symptoms.is_blocked());
+        let worst = peers.clone().map(|it| it.1.symptoms.severity(cx.now)).max();
         let mut broken = peers
             .clone()
-            .filter(|it| !has_blocked || it.1.symptoms.is_blocked())
+            .filter(|it| Some(it.1.symptoms.severity(cx.now)) == worst)
             .filter_map(|(id, it)| Some((*id, it.symptoms.defect(cx.now)?)));
         // Several broken members have a common cause, which may be this node.
         let is_alone = |id| {
