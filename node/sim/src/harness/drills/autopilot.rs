@@ -18,8 +18,6 @@ use crate::world::SimError;
 
 /// The time within which the autopilot begins an urgent goal.
 const REACTION_TIME: Duration = Duration::from_secs(4);
-/// The time within which a new node is ready. It is half the grace period of the recommended runs.
-const REPLACEMENT_TIME: Duration = Duration::from_secs(30);
 
 /// A node leaves only while its shard keeps enough copies. A replica without data is no copy.
 pub(super) fn drain_node(run: &mut Run, shard: &Shard) -> Performed {
@@ -139,7 +137,7 @@ pub(super) fn replace_voters(run: &mut Run, _: &Shard) -> Performed {
         run.cluster.switch_off(old);
         let new = run.cluster.add_machine();
         run.cluster.start(new)?;
-        run.advance_until(REPLACEMENT_TIME, |it| {
+        run.advance_until(TIMEOUT, |it| {
             (!is_ready(it, new))
                 .then(|| format!("{new} is not ready{}", target::describe(&mut it.world)))
         })?;
