@@ -29,6 +29,12 @@ fn check_peak(server: &Server, before: usize, operation: &str) {
     assert!(extra <= EXTRA_MAX, "{operation} needs {extra} bytes more");
 }
 
+fn wait_for_full_resync(replica: &Server) {
+    wait_for_long("the full resync", || {
+        replica.text(&["INFO"]).contains("master_link_status:up")
+    });
+}
+
 /// Returns 1 MiB of letters that compress to about half.
 fn letters(seed: usize) -> String {
     let mut state = seed as u64;
@@ -86,9 +92,7 @@ fn check(name: &str, build: impl FnOnce(&mut Client)) {
     replica
         .client()
         .wait_for_reply(&["CLUSTER", "REPLICATE", &id], "OK");
-    wait_for_long("the full resync", || {
-        replica.text(&["INFO"]).contains("master_link_status:up")
-    });
+    wait_for_full_resync(&replica);
     check_peak(&replica, 0, &format!("a full resync with {name}"));
     assert_eq!(digest(&replica), expected);
 }
@@ -176,7 +180,7 @@ fn replica_makes_no_needless_copy_of_a_string() {
     let (mut client, port) = (primary.client().long_timeout(), primary.port.to_string());
     let replicate = || {
         replica.ok(&["REPLICAOF", "127.0.0.1", &port]);
-        replica.wait_for_text(&["INFO"], "master_link_status:up");
+        wait_for_full_resync(&replica);
     };
     replicate();
     let before = settle(&replica);
