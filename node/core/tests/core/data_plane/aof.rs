@@ -467,7 +467,12 @@ fn aof_without_a_manifest_is_fatal_unless_it_has_no_writes() {
         for name in ["1.base.rdb", "1.incr.aof"] {
             disk.put(&aof_path(name), file(&rig, name));
         }
-        assert_eq!(fatal(&start("", disk)), has_writes);
+        assert_eq!(fatal(&start("", disk.clone())), has_writes);
+        for step in (0..10).filter(|_| has_writes) {
+            let mut disk = disk.clone();
+            disk.fail_after(step, full());
+            assert!(fatal(&start("", disk)), "an error in step {step}");
+        }
     }
 }
 

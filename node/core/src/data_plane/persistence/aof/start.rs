@@ -421,7 +421,12 @@ fn check_unlisted(result: DiskResult, files: &Files, outbox: &mut Outbox) -> Out
             );
             Ok(Progress::Waits)
         }
-        Ok(DiskDone::Length { len: 0 }) | Err(_) => Ok(Progress::Loaded),
+        Ok(DiskDone::Length { len: 0 }) => Ok(Progress::Loaded),
+        Err(error) if error.kind == DiskErrorKind::NotFound => Ok(Progress::Loaded),
+        Err(error) => Err(format!(
+            "Fatal error: can't check for AOF files in {}: {error}",
+            files.working_path(files.names().directory())
+        )),
         Ok(_) => Err(format!(
             "Fatal error: the AOF manifest {} is missing, but its directory has AOF files. Restore \
              or write the manifest, or move the directory away to start empty",
