@@ -18,6 +18,8 @@ use crate::world::SimError;
 
 /// The time within which the autopilot begins an urgent goal.
 const REACTION_TIME: Duration = Duration::from_secs(4);
+/// The time within which a new node gets a dead voter's vote. The recommended grace period is longer.
+const VOTE_MOVE_TIME: Duration = Duration::from_secs(30);
 
 /// A node leaves only while its shard keeps enough copies. A replica without data is no copy.
 pub(super) fn drain_node(run: &mut Run, shard: &Shard) -> Performed {
@@ -134,9 +136,14 @@ pub(super) fn replace_voters(run: &mut Run, _: &Shard) -> Performed {
             .is_some_and(|it| it.is_voter(&it.my_id()))
     };
     for old in Vec::from_iter(hosts.into_iter().filter(votes).take(2)) {
+        let id = run.cluster.world.id_of(old);
         run.cluster.switch_off(old);
         let new = run.cluster.add_machine();
         run.cluster.start(new)?;
+        run.advance_until(VOTE_MOVE_TIME, |Cluster { world, .. }| {
+            let votes = world.newest_record()?.voters().contains_key(&id?);
+            votes.then(|| format!("the dead {old} keeps its vote{}", target::describe(world)))
+        })?;
         run.advance_until(TIMEOUT, |it| {
             (!is_ready(it, new))
                 .then(|| format!("{new} is not ready{}", target::describe(&mut it.world)))
