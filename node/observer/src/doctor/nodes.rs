@@ -32,9 +32,10 @@ pub(super) fn flagged(cluster: &ClusterView, _: Instant, findings: &mut Findings
         };
         let replacement = by_autopilot(
             cluster,
-            "A node that runs is quarantined if it keeps restarting or its client port is blocked. \
-             The autopilot removes them after cluster-autopilot-grace, once other nodes have taken \
-             their places. If it lacks a node for that, start one",
+            "A node that still runs is quarantined, because it keeps restarting, its client port is \
+             blocked, or its disk hangs. Repair that first. The autopilot removes failed nodes after \
+             cluster-autopilot-grace, once other nodes have taken their places. If it lacks a node \
+             for that, start one",
             format!("To replace a node instead, run: shoal replace {seed} {address} NEW{removal}"),
         );
         findings.push(finding(
