@@ -7,6 +7,7 @@
 //! new slot map ([`ToData::View`]) before the reply ([`ToData::AdminReply`]). The data plane
 //! therefore already routes by the new map when the client receives `OK`.
 
+use core::time::Duration;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -27,6 +28,14 @@ pub use crate::topology::{ShardPlace, Topology};
 /// An ID that matches a request to its response. The data plane allocates it.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct Ticket(pub u64);
+
+/// A time within which the data plane sends a heartbeat, even with `hz 1`.
+pub(crate) const HEARTBEAT_INTERVAL_MAX: Duration = Duration::from_millis(1500);
+
+/// Returns for how long a plane can do nothing before its node may be replaced.
+pub(crate) fn silence_limit(node_timeout: Duration) -> Duration {
+    node_timeout.max(HEARTBEAT_INTERVAL_MAX)
+}
 
 /// A message from the control plane to the data plane.
 #[derive(Clone, Debug)]
@@ -153,6 +162,8 @@ pub enum ToData {
     Sentinel(Box<SentinelReport>),
     /// A message that the data plane passes on to the manager.
     Manager(ToManager),
+    /// The response to [`ToControl::Thawed`], with its time. It follows the current view.
+    ThawHandled(Instant),
 }
 
 /// A message from the data plane to the control plane.
@@ -255,6 +266,9 @@ pub enum ToControl {
     /// Shows that the data plane is responsive. Sent on each cron tick. If no heartbeat arrives for
     /// `cluster-node-timeout`, the control plane stops responding on the cluster bus.
     Heartbeat,
+    /// The data plane of a managed node has continued at this time, after it had not run for a node
+    /// timeout. Its view may be outdated, so it pauses writes until [`ToData::ThawHandled`].
+    Thawed(Instant),
     /// Asks the control plane to verify that the replication link leads to this replica's primary.
     /// The control plane pings the primary on the cluster bus. If the primary answers, the control
     /// plane replies with [`ToData::PrimaryConfirmed`].

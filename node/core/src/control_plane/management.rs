@@ -1,6 +1,5 @@
 //! The control plane's part of `cluster-managed`: it reports facts, and writes registers.
 
-use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -13,10 +12,7 @@ use shoal_slots::{ClusterView, Instant, NodeId};
 use super::ControlPlane;
 use super::admin::voter_health;
 use crate::management::{NodeFacts, RegisterWrite, ToManager};
-use crate::messages::ToData;
-
-/// A time within which the data plane sends a heartbeat, even with `hz 1`.
-const HEARTBEAT_INTERVAL_MAX: Duration = Duration::from_millis(1500);
+use crate::messages::{ToData, silence_limit};
 
 /// The state that exists only on a managed node.
 #[derive(Debug, Default)]
@@ -31,7 +27,7 @@ pub(super) struct Management {
     pub(super) heartbeat: Option<Instant>,
     /// The last `heartbeat` that has become overdue.
     overdue_heartbeat: Option<Instant>,
-    /// The time until which a primary refuses keys after a suspension.
+    /// The time until which a primary refuses keys, because it may have been replaced.
     pub(super) down_until: Option<Instant>,
     reported: Option<Arc<NodeFacts>>,
     /// The manager's ID of each pending write. The coordinator bounds their number.
@@ -105,7 +101,7 @@ impl ControlPlane {
     /// suspended by the time that it is replaced, and so serves no stale reads.
     pub(super) fn test_disk_if_silent(&mut self) {
         let gossip = self.coordinator.gossip();
-        let timeout = gossip.config().node_timeout.max(HEARTBEAT_INTERVAL_MAX);
+        let timeout = silence_limit(gossip.config().node_timeout);
         let is_overdue = |at| self.now.instant.since(at) > timeout;
         if let Some(management) = &mut self.management
             && management.heartbeat.is_some_and(is_overdue)
@@ -117,22 +113,50 @@ impl ControlPlane {
         }
     }
 
-    /// Keeps a primary down after a suspension in which it was silent, because it has probably been
-    /// replaced. It learns of that once its peers have reconnected, which can take a node timeout.
+    /// Keeps a primary down after a suspension in which it was silent.
     pub(super) fn stay_down_if_silent(&mut self) {
-        let gossip = self.coordinator.gossip();
-        let timeout = gossip.config().node_timeout;
-        if let Some(management) = &mut self.management
-            && management
-                .heartbeat
-                .is_some_and(|at| self.now.instant.since(at) > timeout)
-            && !gossip.myself().replicas.is_empty()
-        {
-            management.down_until = Some(self.now.instant + timeout * 5 / 4);
+        let timeout = self.gossip().config().node_timeout;
+        let heartbeat = self.management.as_ref().and_then(|it| it.heartbeat);
+        if heartbeat.is_some_and(|at| self.now.instant.since(at) > timeout) {
+            self.stay_down();
         }
     }
 
-    /// Ends the effect of [`Self::stay_down_if_silent`] when it is due.
+    /// Handles the first call after a freeze, in which the process has not run for a node timeout.
+    pub(super) fn handle_thaw(&mut self) {
+        self.save_retry.restart_watch();
+        // A synchronous primary that has been replaced can acknowledge nothing.
+        if (self.coordinator.sync_view()).is_none_or(|it| it.shard.is_none()) {
+            self.stay_down();
+        }
+    }
+
+    /// Keeps a primary down that has probably been replaced. It learns of that once its peers have
+    /// reconnected, which can take a node timeout.
+    fn stay_down(&mut self) {
+        let (gossip, now) = (self.coordinator.gossip(), self.now.instant);
+        let me = gossip.myself();
+        // A primary that has just been promoted may not know yet that its shard follows it.
+        let has_successor = !me.replicas.is_empty()
+            || gossip
+                .nodes()
+                .any(|it| it.shard == me.shard && it.id != me.id);
+        if has_successor
+            && self.may_act_as_primary()
+            && let Some(management) = &mut self.management
+        {
+            management.down_until = Some(now + gossip.config().node_timeout * 5 / 4);
+            self.views.changed(now, gossip);
+            self.send_view();
+        }
+    }
+
+    /// Returns whether this node is a primary, or may yet learn that an earlier proposal made it one.
+    pub(super) fn may_act_as_primary(&self) -> bool {
+        self.gossip().myself().is_primary() || self.coordinator.may_receive_slots()
+    }
+
+    /// Ends the effect of [`Self::stay_down`] when it is due.
     pub(super) fn resume_if_due(&mut self) {
         let now = self.now.instant;
         if let Some(management) = &mut self.management

@@ -39,11 +39,13 @@ use shoal_gossip::nodes_conf::{NodesConf, NodesConfError};
 use shoal_gossip::wire::PacketError;
 use shoal_gossip::{Gossip, LinkChange, LinkId, RestoreError, Transmit};
 use shoal_replication::{ElectionError, ManualKind, PrimaryLink};
-use shoal_slots::{ClusterAuth, ClusterState, Instant, NodeId, Now, SlotSet};
+use shoal_slots::{ClusterAuth, ClusterState, Instant, NodeId, Now, Role, SlotSet};
 
 use crate::data_plane::LogLevel;
 use crate::managed_options::{UNEXPANDED, unexpanded_secrets};
-use crate::messages::{PrimaryLinkStatus, ReplicationStatus, Ticket, ToControl, ToData};
+use crate::messages::{
+    PrimaryLinkStatus, ReplicationStatus, Ticket, ToControl, ToData, silence_limit,
+};
 use barrier::Barrier;
 pub use event::{ControlEvent, ControlEventHandler, Generation, Save};
 use history::EventHistory;
@@ -264,7 +266,7 @@ impl ControlPlane {
         link: LinkId,
         packet: &[u8],
     ) -> Result<(), PacketError> {
-        self.now = now;
+        self.set_time(now);
         let result = self.coordinator.handle(now, Input::Packet { link, packet });
         self.finish_call();
         result
@@ -272,14 +274,14 @@ impl ControlPlane {
 
     /// Handles a state change of a cluster bus link.
     pub fn handle_link(&mut self, now: Now, link: LinkId, change: LinkChange) {
-        self.now = now;
+        self.set_time(now);
         self.report(Input::Link { link, change });
         self.finish_call();
     }
 
     /// Handles a message from the data plane.
     pub fn handle_data(&mut self, now: Now, message: ToControl) {
-        self.now = now;
+        self.set_time(now);
         if self.save_retry.intercept(&message, &mut self.barrier) {
             return;
         }
@@ -349,6 +351,7 @@ impl ControlPlane {
                 self.primary_probe.start_former(ticket, primary);
             }
             ToControl::DetachFromPrimary(ticket) => self.detach_from_primary(ticket),
+            ToControl::Thawed(at) => self.send_to_data(ToData::ThawHandled(at)),
             ToControl::Register(write) => self.write_register(&write),
             ToControl::ManagerInfo(text) => {
                 if let Some(management) = &mut self.management {
@@ -398,7 +401,7 @@ impl ControlPlane {
         lookup: &Lookup,
         found: Result<&[IpAddr], &str>,
     ) {
-        self.now = now;
+        self.set_time(now);
         match &lookup.meet {
             Some(meet) => self.finish_meet(lookup.host(), meet, found),
             None => {
@@ -412,7 +415,7 @@ impl ControlPlane {
 
     /// Handles the deadline from [`Self::poll_timeout`]. Early or repeated calls are harmless.
     pub fn handle_timeout(&mut self, now: Now) {
-        self.now = now;
+        self.set_time(now);
         self.report(Input::Timeout);
         self.test_disk_if_silent();
         self.resume_if_due();
@@ -433,7 +436,7 @@ impl ControlPlane {
 
     /// Confirms that a [`ControlEvent::Save`] has completed, including any requested fsync.
     pub fn saved(&mut self, now: Now, generation: Generation) {
-        self.now = now;
+        self.set_time(now);
         self.finish_save(generation);
         self.finish_call();
     }
@@ -441,7 +444,7 @@ impl ControlPlane {
     /// Reports that a [`ControlEvent::Save`] failed. This causes [`ControlEvent::Fatal`], unless
     /// only `CLUSTER SAVECONFIG` needed the save, or `cluster-config-save-behavior` is `best-effort`.
     pub fn save_failed(&mut self, now: Now, generation: Generation, reason: &str) {
-        self.now = now;
+        self.set_time(now);
         // Answering `CLUSTER SAVECONFIG` releases all earlier output, so no earlier change may be
         // unsaved.
         let is_answered = self.barrier.has_released_all_before(generation)
@@ -518,6 +521,15 @@ impl ControlPlane {
             text,
             fsync: true,
         })
+    }
+
+    fn set_time(&mut self, now: Now) {
+        let gap = now
+            .instant
+            .since(core::mem::replace(&mut self.now, now).instant);
+        if self.management.is_some() && gap > silence_limit(self.gossip().config().node_timeout) {
+            self.handle_thaw();
+        }
     }
 
     /// Releases the output that waits for the save `generation`, and ends a suspension if possible.
@@ -884,11 +896,10 @@ impl ControlPlane {
         if has_new_view {
             self.history.record_suspects(self.now, gossip);
             let mut view = Arc::new(gossip.view());
+            let may_serve = self.may_act_as_primary();
             if let Some(management) = &mut self.management {
-                management
-                    .down_until
-                    .take_if(|_| gossip.myself().is_replica());
-                if management.down_until.is_some() {
+                management.down_until.take_if(|_| !may_serve);
+                if management.down_until.is_some() && view.my_role() == Role::Primary {
                     view = Arc::new(view.to_down());
                 }
                 management.view = Some(Arc::clone(&view));

@@ -48,6 +48,11 @@ impl SaveRetry {
         self.overdue_at = is_waiting.then(|| self.overdue_at.unwrap_or(now + timeout));
     }
 
+    /// Gives the current save its full time limit again, because the whole process has been frozen.
+    pub(super) const fn restart_watch(&mut self) {
+        self.overdue_at = None;
+    }
+
     /// Requests another save if one is due. Returns `true` if an overdue save suspends the node.
     pub(super) fn handle_timeout(&mut self, now: Instant, barrier: &mut Barrier) -> bool {
         if self.due.take_if(|due| *due <= now).is_some() {

@@ -8,8 +8,10 @@ use crate::DataEvent;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, ClientInput, SlowPath};
 use crate::data_plane::execution::{Inline, PreparedInputs, process_inputs};
-use crate::data_plane::services::{reconcile_clients, update_slow_path};
-use crate::data_plane::workflows::{PendingWork, catch_up, find_pending_work, next_timer};
+use crate::data_plane::services::reconcile_clients;
+use crate::data_plane::workflows::{
+    PendingWork, begin_call, catch_up, find_pending_work, next_timer,
+};
 
 impl DataPlane {
     /// Returns `true` if an I/O thread may execute commands itself now, by calling
@@ -42,8 +44,7 @@ impl DataPlane {
         let dirty = self.persistence.dirty;
         // Do not use `run_call` here. It would perform deferred work, which only the data thread
         // may do.
-        self.outbox.now = now;
-        update_slow_path(self);
+        begin_call(self, now);
         self.telemetry.begin_iteration();
         self.executor.inline = Inline::Running;
         process_inputs(self, buffer, inputs);

@@ -3,6 +3,7 @@
 //! A pause has several independent causes, and lasts while any of them applies:
 //! - `CLIENT PAUSE`;
 //! - `CLUSTER FAILOVER`, `FAILOVER` or a shutdown;
+//! - a cluster view that may be outdated, because the node has not run for a node timeout;
 //! - flow control, for a replica, a migration or memory;
 //! - too much AOF or snapshot data waiting to be written.
 //!
@@ -48,6 +49,8 @@ pub(crate) struct Pause {
     failover: Option<Instant>,
     handover: bool,
     shutdown: bool,
+    /// The time of the last thaw, until the control plane has handled it.
+    thaw: Option<Instant>,
     disk: bool,
     slowdown: Option<Slowdown>,
     /// The client whose write preceded the slowdown. It resumes last, or its pipeline would starve
@@ -110,6 +113,20 @@ impl Pause {
         self.shutdown = false;
     }
 
+    /// Pauses writes because the data plane has continued at `at` after a freeze.
+    pub(crate) const fn by_thaw(&mut self, at: Instant) {
+        self.thaw = Some(at);
+    }
+
+    /// Ends the pause of the thaw at `at`, unless another thaw has followed it.
+    pub(crate) fn end_by_thaw(&mut self, at: Instant) {
+        self.thaw.take_if(|last| *last == at);
+    }
+
+    pub(crate) const fn thawed_at(&self) -> Option<Instant> {
+        self.thaw
+    }
+
     /// Sets whether writes are paused because the disk cannot keep up with the AOF.
     pub(crate) const fn by_disk(&mut self, slow: bool) {
         self.disk = slow;
@@ -162,7 +179,7 @@ impl Pause {
     pub(crate) const fn stops_eviction(&self) -> bool {
         let lags = matches!(self.slowdown, Some(Slowdown::Replica | Slowdown::Migration));
         let waits = self.shutdown || self.snapshot || self.disk || lags;
-        self.client.is_some() || self.for_failover() || waits
+        self.client.is_some() || self.for_failover() || self.thaw.is_some() || waits
     }
 
     /// Returns the active pause that `INFO` reports. A pause of all commands takes precedence over

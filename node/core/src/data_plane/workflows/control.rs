@@ -182,6 +182,10 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
             plane.pause.end_by_failover();
             pause_changed(plane);
         }
+        ToData::ThawHandled(at) => {
+            plane.pause.end_by_thaw(at);
+            pause_changed(plane);
+        }
         ToData::AwaitOffset(offset) => {
             if let Some(upstream) = &mut plane.replication.upstream {
                 upstream.await_offset(offset);

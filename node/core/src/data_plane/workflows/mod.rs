@@ -28,7 +28,9 @@ pub(crate) use link::{apply_delayed, apply_link_input, close_primary_link};
 pub(crate) use load::reload_snapshot;
 pub(crate) use migrations::advance_key_migrations;
 pub(crate) use options::{concerns_control, configure_components, load_settings, options_changed};
-pub(crate) use pending_work::{PendingWork, catch_up, find_pending_work, run_call, run_timed_call};
+pub(crate) use pending_work::{
+    PendingWork, begin_call, catch_up, find_pending_work, run_call, run_timed_call,
+};
 pub(crate) use role::{become_primary, follow};
 pub(crate) use schedule::Schedule;
 pub(crate) use shutdown::{

@@ -21,6 +21,7 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::base::DataEvent;
 use crate::data_plane::execution::{run_pending, serve_ready};
 use crate::data_plane::services::{flow_control, reconcile_clients, update_slow_path};
+use crate::messages::{HEARTBEAT_INTERVAL_MAX, ToControl, silence_limit};
 
 /// Capacity, in bytes, that a scratch buffer may keep between calls.
 const SCRATCH_CAPACITY_MAX: usize = 256 * 1024;
@@ -218,10 +219,34 @@ pub(crate) fn run_call(plane: &mut DataPlane, now: Now, work: impl FnOnce(&mut D
     {
         catch_up(plane, now);
     }
-    plane.outbox.now = now;
-    update_slow_path(plane);
+    begin_call(plane, now);
     work(plane);
     finish_call(plane);
+}
+
+/// Records the time of a call that may execute commands.
+#[inline]
+pub(crate) fn begin_call(plane: &mut DataPlane, now: Now) {
+    plane.outbox.now = now;
+    if now.instant.since(plane.schedule.next_cron) > HEARTBEAT_INTERVAL_MAX {
+        pause_if_thawed(plane);
+    }
+    update_slow_path(plane);
+}
+
+/// Pauses the writes of a managed node that has not run for a node timeout, because it may have been
+/// replaced. The input of its clients would otherwise overtake that news.
+#[cold]
+fn pause_if_thawed(plane: &mut DataPlane) {
+    let (now, due) = (plane.outbox.now.instant, plane.schedule.next_cron);
+    let ran_at = plane.pause.thawed_at().map_or(due, |at| at.max(due));
+    let gap = now.since(ran_at) + plane.env.settings.cron_period;
+    if plane.clients.management.is_some()
+        && gap > silence_limit(plane.env.config.cluster_node_timeout())
+    {
+        plane.pause.by_thaw(now);
+        plane.outbox.send_to_control(ToControl::Thawed(now));
+    }
 }
 
 /// Performs the work that an I/O thread has deferred.

@@ -17,6 +17,7 @@ mod damage;
 mod durability;
 mod full;
 mod memory;
+mod thaw;
 
 mod races;
 
