@@ -29,13 +29,9 @@ pub use crate::topology::{ShardPlace, Topology};
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct Ticket(pub u64);
 
-/// A time within which the data plane sends a heartbeat, even with `hz 1`.
+/// A time within which the data plane sends a heartbeat, even with `hz 1`. A plane that has not run
+/// for longer has been *frozen*, and its next call is a *thaw*.
 pub(crate) const HEARTBEAT_INTERVAL_MAX: Duration = Duration::from_millis(1500);
-
-/// Returns for how long a plane can do nothing before its node may be replaced.
-pub(crate) fn silence_limit(node_timeout: Duration) -> Duration {
-    node_timeout.max(HEARTBEAT_INTERVAL_MAX)
-}
 
 /// A message from the control plane to the data plane.
 #[derive(Clone, Debug)]
@@ -266,9 +262,15 @@ pub enum ToControl {
     /// Shows that the data plane is responsive. Sent on each cron tick. If no heartbeat arrives for
     /// `cluster-node-timeout`, the control plane stops responding on the cluster bus.
     Heartbeat,
-    /// The data plane of a managed node has continued at this time, after it had not run for a node
-    /// timeout. Its view may be outdated, so it pauses writes until [`ToData::ThawHandled`].
-    Thawed(Instant),
+    /// The data plane of a managed node has continued after a freeze or a long command. Its view may
+    /// be outdated, so it pauses writes until [`ToData::ThawHandled`].
+    #[non_exhaustive]
+    Thawed {
+        /// The time at which the data plane continued.
+        at: Instant,
+        /// For how long its cron tick was overdue.
+        gap: Duration,
+    },
     /// Asks the control plane to verify that the replication link leads to this replica's primary.
     /// The control plane pings the primary on the cluster bus. If the primary answers, the control
     /// plane replies with [`ToData::PrimaryConfirmed`].

@@ -1,18 +1,24 @@
 //! The control plane's part of `cluster-managed`: it reports facts, and writes registers.
 
+use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use shoal_config::info_fields::CLUSTER_MANUAL_CHANGES;
 use shoal_coordinator::RequestId;
 use shoal_coordinator::shoal_record::{Outcome, Phase, Record};
+use shoal_gossip::Gossip;
 use shoal_gossip::wire::ClusterTag;
 use shoal_slots::{ClusterView, Instant, NodeId};
 
 use super::ControlPlane;
 use super::admin::voter_health;
+use crate::data_plane::LogLevel;
 use crate::management::{NodeFacts, RegisterWrite, ToManager};
-use crate::messages::{ToData, silence_limit};
+use crate::messages::{HEARTBEAT_INTERVAL_MAX, ToData};
+
+/// The time for which a thawed node must run before its peers have certainly heard from it.
+const RECOVERY_TIME: Duration = Duration::from_secs(1);
 
 /// The state that exists only on a managed node.
 #[derive(Debug, Default)]
@@ -29,12 +35,19 @@ pub(super) struct Management {
     overdue_heartbeat: Option<Instant>,
     /// The time until which a primary refuses keys, because it may have been replaced.
     pub(super) down_until: Option<Instant>,
+    /// The start and the end of the last series of freezes.
+    frozen: Option<(Instant, Instant)>,
     reported: Option<Arc<NodeFacts>>,
     /// The manager's ID of each pending write. The coordinator bounds their number.
     writes: BTreeMap<RequestId, u64>,
 }
 
 impl Management {
+    /// Returns whether this node must refuse keys, because it may have been replaced.
+    pub(super) fn keeps_down(&self, gossip: &Gossip) -> bool {
+        self.down_until.is_some() && gossip.myself().is_primary()
+    }
+
     /// Returns the lines that a managed node adds to `CLUSTER INFO`.
     pub(super) fn info_lines(&self) -> String {
         let count = self.manual_changes;
@@ -101,7 +114,7 @@ impl ControlPlane {
     /// suspended by the time that it is replaced, and so serves no stale reads.
     pub(super) fn test_disk_if_silent(&mut self) {
         let gossip = self.coordinator.gossip();
-        let timeout = silence_limit(gossip.config().node_timeout);
+        let timeout = gossip.config().node_timeout.max(HEARTBEAT_INTERVAL_MAX);
         let is_overdue = |at| self.now.instant.since(at) > timeout;
         if let Some(management) = &mut self.management
             && management.heartbeat.is_some_and(is_overdue)
@@ -122,9 +135,31 @@ impl ControlPlane {
         }
     }
 
-    /// Handles the first call after a freeze, in which the process has not run for a node timeout.
-    pub(super) fn handle_thaw(&mut self) {
+    /// Handles the first call after a freeze of the process, which last ran at `ran_at`.
+    pub(super) fn handle_thaw(&mut self, ran_at: Instant) {
+        let Some(management) = &mut self.management else {
+            return;
+        };
+        let (now, last) = (self.now.instant, management.frozen);
+        let series = last.filter(|(_, end)| ran_at.since(*end) < RECOVERY_TIME);
+        let start = series.map_or(ran_at, |(start, _)| start);
+        management.frozen = Some((start, now));
         self.save_retry.restart_watch();
+        if now.since(start) > self.gossip().config().node_timeout {
+            self.stay_down_if_asynchronous();
+        }
+    }
+
+    /// Handles the end of a `gap` in which the data plane has not run, as in a long command.
+    pub(super) fn handle_data_thaw(&mut self, at: Instant, gap: Duration) {
+        // The node falls silent after one node timeout, and is replaced up to another one later.
+        if gap > self.gossip().config().node_timeout * 3 / 2 {
+            self.stay_down_if_asynchronous();
+        }
+        self.send_to_data(ToData::ThawHandled(at));
+    }
+
+    fn stay_down_if_asynchronous(&mut self) {
         // A synchronous primary that has been replaced can acknowledge nothing.
         if (self.coordinator.sync_view()).is_none_or(|it| it.shard.is_none()) {
             self.stay_down();
@@ -145,9 +180,15 @@ impl ControlPlane {
             && self.may_act_as_primary()
             && let Some(management) = &mut self.management
         {
-            management.down_until = Some(now + gossip.config().node_timeout * 5 / 4);
+            let until = now + gossip.config().node_timeout * 5 / 4;
+            let is_new = management.down_until.replace(until).is_none();
             self.views.changed(now, gossip);
             self.send_view();
+            if is_new {
+                let text = "This node has been silent for a node timeout, and may have been replaced. \
+                            As a primary, it replies CLUSTERDOWN for up to 1.25 node timeouts";
+                self.log(LogLevel::Warning, text.into());
+            }
         }
     }
 

@@ -39,12 +39,12 @@ use shoal_gossip::nodes_conf::{NodesConf, NodesConfError};
 use shoal_gossip::wire::PacketError;
 use shoal_gossip::{Gossip, LinkChange, LinkId, RestoreError, Transmit};
 use shoal_replication::{ElectionError, ManualKind, PrimaryLink};
-use shoal_slots::{ClusterAuth, ClusterState, Instant, NodeId, Now, Role, SlotSet};
+use shoal_slots::{ClusterAuth, ClusterState, Instant, NodeId, Now, SlotSet};
 
 use crate::data_plane::LogLevel;
 use crate::managed_options::{UNEXPANDED, unexpanded_secrets};
 use crate::messages::{
-    PrimaryLinkStatus, ReplicationStatus, Ticket, ToControl, ToData, silence_limit,
+    HEARTBEAT_INTERVAL_MAX, PrimaryLinkStatus, ReplicationStatus, Ticket, ToControl, ToData,
 };
 use barrier::Barrier;
 pub use event::{ControlEvent, ControlEventHandler, Generation, Save};
@@ -252,7 +252,10 @@ impl ControlPlane {
     /// Returns the cluster state as this node sees it.
     #[must_use]
     pub fn state(&self) -> ClusterState {
-        self.gossip().state()
+        match &self.management {
+            Some(management) if management.keeps_down(self.gossip()) => ClusterState::Fail,
+            _ => self.gossip().state(),
+        }
     }
 
     /// Handles a complete packet received on `link`.
@@ -351,7 +354,7 @@ impl ControlPlane {
                 self.primary_probe.start_former(ticket, primary);
             }
             ToControl::DetachFromPrimary(ticket) => self.detach_from_primary(ticket),
-            ToControl::Thawed(at) => self.send_to_data(ToData::ThawHandled(at)),
+            ToControl::Thawed { at, gap } => self.handle_data_thaw(at, gap),
             ToControl::Register(write) => self.write_register(&write),
             ToControl::ManagerInfo(text) => {
                 if let Some(management) = &mut self.management {
@@ -524,11 +527,9 @@ impl ControlPlane {
     }
 
     fn set_time(&mut self, now: Now) {
-        let gap = now
-            .instant
-            .since(core::mem::replace(&mut self.now, now).instant);
-        if self.management.is_some() && gap > silence_limit(self.gossip().config().node_timeout) {
-            self.handle_thaw();
+        let before = core::mem::replace(&mut self.now, now).instant;
+        if now.instant.since(before) > HEARTBEAT_INTERVAL_MAX {
+            self.handle_thaw(before);
         }
     }
 
@@ -899,7 +900,7 @@ impl ControlPlane {
             let may_serve = self.may_act_as_primary();
             if let Some(management) = &mut self.management {
                 management.down_until.take_if(|_| !may_serve);
-                if management.down_until.is_some() && view.my_role() == Role::Primary {
+                if management.keeps_down(gossip) {
                     view = Arc::new(view.to_down());
                 }
                 management.view = Some(Arc::clone(&view));

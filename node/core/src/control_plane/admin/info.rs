@@ -13,20 +13,25 @@ use super::{CommandResult, voters};
 /// Writes the reply to `CLUSTER INFO`, which ends with the manager's lines.
 pub(super) fn write_info(
     coordinator: &Coordinator,
+    state: ClusterState,
     managed: &str,
     out: &mut ReplyWriter<'_>,
 ) -> CommandResult {
     let mut text = String::new();
-    let _ = write_fields(coordinator, &mut text);
+    let _ = write_fields(coordinator, state, &mut text);
     text.push_str(managed);
     out.verbatim(b"txt", text.as_bytes());
     Ok(())
 }
 
-fn write_fields(coordinator: &Coordinator, text: &mut String) -> std::fmt::Result {
+fn write_fields(
+    coordinator: &Coordinator,
+    state: ClusterState,
+    text: &mut String,
+) -> std::fmt::Result {
     let gossip = coordinator.gossip();
     let slots = gossip.slot_counts();
-    let state = match gossip.state() {
+    let state = match state {
         ClusterState::Ok => "ok",
         ClusterState::Fail => "fail",
     };

@@ -221,7 +221,8 @@ impl ControlPlane {
             ClusterRequest::Replicas(node) => return self.topology(call).write_replicas(node, out),
             ClusterRequest::Info => {
                 let managed = self.management.as_ref().map(|it| it.info_lines());
-                return info::write_info(&self.coordinator, &managed.unwrap_or_default(), out);
+                let managed = managed.unwrap_or_default();
+                return info::write_info(&self.coordinator, self.state(), &managed, out);
             }
             ClusterRequest::Slots => return self.topology(call).write_slots(out),
             ClusterRequest::Shards => return self.topology(call).write_shards(out),

@@ -3,7 +3,7 @@
 //! A pause has several independent causes, and lasts while any of them applies:
 //! - `CLIENT PAUSE`;
 //! - `CLUSTER FAILOVER`, `FAILOVER` or a shutdown;
-//! - a cluster view that may be outdated, because the node has not run for a node timeout;
+//! - a cluster view that may be outdated, because the node has been frozen;
 //! - flow control, for a replica, a migration or memory;
 //! - too much AOF or snapshot data waiting to be written.
 //!
@@ -49,8 +49,7 @@ pub(crate) struct Pause {
     failover: Option<Instant>,
     handover: bool,
     shutdown: bool,
-    /// The time of the last thaw, until the control plane has handled it.
-    thaw: Option<Instant>,
+    thaw: bool,
     disk: bool,
     slowdown: Option<Slowdown>,
     /// The client whose write preceded the slowdown. It resumes last, or its pipeline would starve
@@ -113,17 +112,12 @@ impl Pause {
         self.shutdown = false;
     }
 
-    /// Pauses writes because the data plane has continued at `at` after a freeze.
-    pub(crate) const fn by_thaw(&mut self, at: Instant) {
-        self.thaw = Some(at);
+    /// Sets whether writes wait for a view from after the last freeze.
+    pub(crate) const fn by_thaw(&mut self, on: bool) {
+        self.thaw = on;
     }
 
-    /// Ends the pause of the thaw at `at`, unless another thaw has followed it.
-    pub(crate) fn end_by_thaw(&mut self, at: Instant) {
-        self.thaw.take_if(|last| *last == at);
-    }
-
-    pub(crate) const fn thawed_at(&self) -> Option<Instant> {
+    pub(crate) const fn for_thaw(&self) -> bool {
         self.thaw
     }
 
@@ -179,7 +173,7 @@ impl Pause {
     pub(crate) const fn stops_eviction(&self) -> bool {
         let lags = matches!(self.slowdown, Some(Slowdown::Replica | Slowdown::Migration));
         let waits = self.shutdown || self.snapshot || self.disk || lags;
-        self.client.is_some() || self.for_failover() || self.thaw.is_some() || waits
+        self.client.is_some() || self.for_failover() || self.thaw || waits
     }
 
     /// Returns the active pause that `INFO` reports. A pause of all commands takes precedence over
@@ -199,6 +193,7 @@ impl Pause {
             .map(|until| status(FAILOVER, PauseKind::Writes, Some(until)));
         // `max_by_key` returns the last of equal elements, so later rows take precedence.
         let without_deadline = [
+            (self.thaw, FAILOVER),
             (self.snapshot, "snapshot_buffer"),
             (self.disk, "aof_backlog"),
             (self.slowdown == Some(Slowdown::Replica), "replica_lag"),

@@ -118,7 +118,7 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
             let migrations = &mut plane.resharding.slot_migrations;
             migrations.handle_view(plane.outbox.now, &plane.env.view);
             advance_slot_migrations(plane);
-            if plane.resharding.slot_migrations.pauses_writes() {
+            if plane.resharding.slot_migrations.pauses_writes() || plane.pause.for_thaw() {
                 // Delayed writes must fail instead of waiting if the cluster is now down.
                 plane.pause.release(&mut plane.clients, &plane.outbox);
             }
@@ -182,8 +182,9 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
             plane.pause.end_by_failover();
             pause_changed(plane);
         }
-        ToData::ThawHandled(at) => {
-            plane.pause.end_by_thaw(at);
+        ToData::ThawHandled(at) if at < plane.schedule.thawed_at => {}
+        ToData::ThawHandled(_) => {
+            plane.pause.by_thaw(false);
             pause_changed(plane);
         }
         ToData::AwaitOffset(offset) => {

@@ -21,7 +21,7 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::base::DataEvent;
 use crate::data_plane::execution::{run_pending, serve_ready};
 use crate::data_plane::services::{flow_control, reconcile_clients, update_slow_path};
-use crate::messages::{HEARTBEAT_INTERVAL_MAX, ToControl, silence_limit};
+use crate::messages::{HEARTBEAT_INTERVAL_MAX, ToControl};
 
 /// Capacity, in bytes, that a scratch buffer may keep between calls.
 const SCRATCH_CAPACITY_MAX: usize = 256 * 1024;
@@ -234,18 +234,16 @@ pub(crate) fn begin_call(plane: &mut DataPlane, now: Now) {
     update_slow_path(plane);
 }
 
-/// Pauses the writes of a managed node that has not run for a node timeout, because it may have been
-/// replaced. The input of its clients would otherwise overtake that news.
+/// Pauses the writes of a managed node that has been frozen, because it may have been replaced. The
+/// input of its clients would otherwise overtake that news.
 #[cold]
 fn pause_if_thawed(plane: &mut DataPlane) {
-    let (now, due) = (plane.outbox.now.instant, plane.schedule.next_cron);
-    let ran_at = plane.pause.thawed_at().map_or(due, |at| at.max(due));
-    let gap = now.since(ran_at) + plane.env.settings.cron_period;
-    if plane.clients.management.is_some()
-        && gap > silence_limit(plane.env.config.cluster_node_timeout())
-    {
-        plane.pause.by_thaw(now);
-        plane.outbox.send_to_control(ToControl::Thawed(now));
+    let (at, schedule) = (plane.outbox.now.instant, &mut plane.schedule);
+    let gap = at.since(schedule.next_cron.max(schedule.thawed_at));
+    if gap > HEARTBEAT_INTERVAL_MAX && plane.clients.management.is_some() {
+        schedule.thawed_at = at;
+        plane.pause.by_thaw(true);
+        plane.outbox.send_to_control(ToControl::Thawed { at, gap });
     }
 }
 

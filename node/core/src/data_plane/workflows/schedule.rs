@@ -11,6 +11,8 @@ pub(crate) struct Schedule {
     /// Work that an I/O thread has left for the data thread after executing commands itself.
     pub(crate) deferred: PendingWork,
     pub(crate) next_cron: Instant,
+    /// The time of the first call after the last freeze.
+    pub(crate) thawed_at: Instant,
     /// The last result of `poll_timeout`. The driver calls `handle_timeout` by that time.
     pub(crate) polled_timeout: Cell<Option<Instant>>,
     /// Whether `poll_timeout` may now return an earlier time. Set after output is written to a
@@ -27,6 +29,7 @@ impl Schedule {
         Self {
             deferred: PendingWork::None,
             next_cron: now,
+            thawed_at: now,
             polled_timeout: Cell::new(Some(now)),
             timeout_changed: false,
             timers_ended: None,

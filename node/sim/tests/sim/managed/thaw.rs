@@ -5,18 +5,19 @@ use core::time::Duration;
 use shoal_sim::{HostId, World};
 
 use super::broken_machine::{increment, recommended};
+use super::text;
 use crate::support::{OK, WorldExt};
 
 fn has_logged(world: &World, text: &str) -> bool {
     world.log().to_string().contains(text)
 }
 
-/// Freezes `host` until another node has acknowledged a write, with a write in its input.
+/// Stops `host` by `freeze` until another node has acknowledged a write, with a write in its input.
 /// Checks that the node acknowledges none as long as the other one stays the primary.
 #[track_caller]
-fn assert_no_write_after_thaw(world: &mut World, host: HostId) {
+fn assert_no_write_after_thaw(world: &mut World, host: HostId, freeze: fn(&mut World, HostId)) {
     let client = world.client(host);
-    world.suspend_process(host);
+    freeze(world, host);
     world.send(client, b"SET late 1\r\n");
     world.advance_ms(14_000);
     world.wait_for(10_000, |it| it.owner_of(b"n") != Some(host));
@@ -39,8 +40,10 @@ fn assert_no_write_after_thaw(world: &mut World, host: HostId) {
 
 #[test]
 fn replaced_primary_acknowledges_no_write() {
-    let (mut world, [primary, ..]) = recommended("");
-    assert_no_write_after_thaw(&mut world, primary);
+    for freeze in [World::suspend_process, World::suspend_data_plane] {
+        let (mut world, [primary, ..]) = recommended("");
+        assert_no_write_after_thaw(&mut world, primary, freeze);
+    }
 }
 
 #[test]
@@ -54,7 +57,7 @@ fn replica_that_is_frozen_during_its_promotion_acknowledges_no_write() {
             world.advance(Duration::from_micros(20));
         }
         world.advance(delay);
-        assert_no_write_after_thaw(&mut world, replica);
+        assert_no_write_after_thaw(&mut world, replica, World::suspend_process);
     }
 }
 
@@ -69,4 +72,42 @@ fn primary_that_was_not_replaced_serves_again() {
         world.advance_ms(outage_ms);
         assert_eq!(increment(&mut world), Some(last + 1), "{}", world.log());
     }
+}
+
+#[test]
+fn postponed_write_fails_if_the_disk_hangs_after_the_thaw() {
+    let (mut world, [primary, ..]) = recommended("");
+    let client = world.client(primary);
+    world.suspend_process(primary);
+    world.suspend_disk(primary);
+    world.send(client, b"SET late 1\r\n");
+    world.advance_ms(8000);
+    world.resume_process(primary).unwrap();
+    world.advance_ms(7000);
+    assert!(world.read(client).starts_with("-CLUSTERDOWN"));
+}
+
+#[test]
+fn long_command_that_causes_no_failover_causes_no_error() {
+    let (mut world, [primary, ..]) = recommended("");
+    let client = world.client(primary);
+    world.suspend_data_plane(primary);
+    world.send(client, b"SET late 1\r\n");
+    world.advance_ms(6000);
+    world.resume_data_plane(primary).unwrap();
+    world.advance_ms(100);
+    assert_eq!(world.read(client), OK);
+}
+
+#[test]
+fn freezes_in_quick_succession_count_together() {
+    let (mut world, hosts) = recommended("");
+    for state in ["cluster_state:ok", "cluster_state:fail"] {
+        hosts.iter().for_each(|it| world.suspend_process(*it));
+        world.advance_ms(3000);
+        (hosts.iter()).for_each(|it| world.resume_process(*it).unwrap());
+        world.advance_ms(2);
+        assert!(text(&mut world, hosts[0], &["CLUSTER", "INFO"]).contains(state));
+    }
+    assert_eq!(increment(&mut world), None);
 }
