@@ -158,7 +158,7 @@ pub enum ToData {
     Sentinel(Box<SentinelReport>),
     /// A message that the data plane passes on to the manager.
     Manager(ToManager),
-    /// The response to [`ToControl::Thawed`], with its time. It follows the current view.
+    /// The response to [`ToControl::Thawed`], with its time. Sent after the current view.
     ThawHandled(Instant),
 }
 

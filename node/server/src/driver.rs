@@ -164,8 +164,9 @@ impl<P: Plane> Driver<P> {
     ) {
         let mut batch = Vec::with_capacity(MESSAGES_PER_POLL);
         while queue.recv_many(&mut batch, MESSAGES_PER_POLL).await > 0 {
-            let now = self.clock.now();
             for message in batch.drain(..) {
+                // A message can resume a client whose command takes long.
+                let now = self.clock.now();
                 self.call(|plane| handle(plane, now, message));
             }
         }

@@ -17,7 +17,7 @@ use crate::data_plane::LogLevel;
 use crate::management::{NodeFacts, RegisterWrite, ToManager};
 use crate::messages::{HEARTBEAT_INTERVAL_MAX, ToData};
 
-/// The time for which a thawed node must run before its peers have certainly heard from it.
+/// Freezes that are less than this far apart count as one, because no packet may leave between them.
 const RECOVERY_TIME: Duration = Duration::from_secs(1);
 
 /// The state that exists only on a managed node.
@@ -152,7 +152,8 @@ impl ControlPlane {
 
     /// Handles the end of a `gap` in which the data plane has not run, as in a long command.
     pub(super) fn handle_data_thaw(&mut self, at: Instant, gap: Duration) {
-        // The node falls silent after one node timeout, and is replaced up to another one later.
+        // The node falls silent after one node timeout. Its peers wait for another one, which
+        // begins up to half a timeout earlier, with its last packet.
         if gap > self.gossip().config().node_timeout * 3 / 2 {
             self.stay_down_if_asynchronous();
         }
@@ -166,7 +167,7 @@ impl ControlPlane {
         }
     }
 
-    /// Keeps a primary down that has probably been replaced. It learns of that once its peers have
+    /// Keeps a primary down that may have been replaced. It learns of that once its peers have
     /// reconnected, which can take a node timeout.
     fn stay_down(&mut self) {
         let (gossip, now) = (self.coordinator.gossip(), self.now.instant);
@@ -185,8 +186,8 @@ impl ControlPlane {
             self.views.changed(now, gossip);
             self.send_view();
             if is_new {
-                let text = "This node has been silent for a node timeout, and may have been replaced. \
-                            As a primary, it replies CLUSTERDOWN for up to 1.25 node timeouts";
+                let text = "This node was frozen or blocked, and may have been replaced. While it is a \
+                            primary, it replies CLUSTERDOWN for up to 1.25 node timeouts";
                 self.log(LogLevel::Warning, text.into());
             }
         }

@@ -477,6 +477,7 @@ impl ControlPlane {
             self.views.deadline(),
             self.barrier.next_request(),
             self.save_retry.deadline(),
+            self.management.as_ref().and_then(|it| it.down_until),
         ];
         timeouts.into_iter().flatten().min()
     }

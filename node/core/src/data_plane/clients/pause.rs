@@ -49,7 +49,8 @@ pub(crate) struct Pause {
     failover: Option<Instant>,
     handover: bool,
     shutdown: bool,
-    thaw: bool,
+    /// The thaw after which the control plane must send a view before writes resume.
+    thaw: Option<Instant>,
     disk: bool,
     slowdown: Option<Slowdown>,
     /// The client whose write preceded the slowdown. It resumes last, or its pipeline would starve
@@ -112,13 +113,17 @@ impl Pause {
         self.shutdown = false;
     }
 
-    /// Sets whether writes wait for a view from after the last freeze.
-    pub(crate) const fn by_thaw(&mut self, on: bool) {
-        self.thaw = on;
+    /// Pauses writes until the control plane has handled the thaw at `at`.
+    pub(crate) const fn by_thaw(&mut self, at: Instant) {
+        self.thaw = Some(at);
+    }
+
+    pub(crate) fn end_by_thaw(&mut self, handled: Instant) {
+        self.thaw.take_if(|at| *at <= handled);
     }
 
     pub(crate) const fn for_thaw(&self) -> bool {
-        self.thaw
+        self.thaw.is_some()
     }
 
     /// Sets whether writes are paused because the disk cannot keep up with the AOF.
@@ -173,7 +178,7 @@ impl Pause {
     pub(crate) const fn stops_eviction(&self) -> bool {
         let lags = matches!(self.slowdown, Some(Slowdown::Replica | Slowdown::Migration));
         let waits = self.shutdown || self.snapshot || self.disk || lags;
-        self.client.is_some() || self.for_failover() || self.thaw || waits
+        self.client.is_some() || self.for_failover() || self.for_thaw() || waits
     }
 
     /// Returns the active pause that `INFO` reports. A pause of all commands takes precedence over
@@ -193,7 +198,7 @@ impl Pause {
             .map(|until| status(FAILOVER, PauseKind::Writes, Some(until)));
         // `max_by_key` returns the last of equal elements, so later rows take precedence.
         let without_deadline = [
-            (self.thaw, FAILOVER),
+            (self.for_thaw(), "outdated_view"),
             (self.snapshot, "snapshot_buffer"),
             (self.disk, "aof_backlog"),
             (self.slowdown == Some(Slowdown::Replica), "replica_lag"),

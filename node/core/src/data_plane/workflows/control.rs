@@ -182,9 +182,8 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
             plane.pause.end_by_failover();
             pause_changed(plane);
         }
-        ToData::ThawHandled(at) if at < plane.schedule.thawed_at => {}
-        ToData::ThawHandled(_) => {
-            plane.pause.by_thaw(false);
+        ToData::ThawHandled(at) => {
+            plane.pause.end_by_thaw(at);
             pause_changed(plane);
         }
         ToData::AwaitOffset(offset) => {

@@ -224,7 +224,7 @@ pub(crate) fn run_call(plane: &mut DataPlane, now: Now, work: impl FnOnce(&mut D
     finish_call(plane);
 }
 
-/// Records the time of a call that may execute commands.
+/// Records the time of a call that may execute commands, and pauses writes after a freeze.
 #[inline]
 pub(crate) fn begin_call(plane: &mut DataPlane, now: Now) {
     plane.outbox.now = now;
@@ -234,17 +234,22 @@ pub(crate) fn begin_call(plane: &mut DataPlane, now: Now) {
     update_slow_path(plane);
 }
 
-/// Pauses the writes of a managed node that has been frozen, because it may have been replaced. The
-/// input of its clients would otherwise overtake that news.
+/// Pauses the writes of a managed node that has been frozen, because it may have been replaced.
+/// Otherwise they would run before the new view arrives.
 #[cold]
 fn pause_if_thawed(plane: &mut DataPlane) {
     let (at, schedule) = (plane.outbox.now.instant, &mut plane.schedule);
-    let gap = at.since(schedule.next_cron.max(schedule.thawed_at));
-    if gap > HEARTBEAT_INTERVAL_MAX && plane.clients.management.is_some() {
-        schedule.thawed_at = at;
-        plane.pause.by_thaw(true);
-        plane.outbox.send_to_control(ToControl::Thawed { at, gap });
+    let is_new = at.since(schedule.thawed_at) > HEARTBEAT_INTERVAL_MAX;
+    if !is_new || plane.clients.management.is_none() {
+        return;
     }
+    schedule.thawed_at = at;
+    let gap = at.since(schedule.next_cron);
+    // If every slow read extended the pause, a series of them would starve the writes.
+    if !plane.pause.for_thaw() || gap > plane.env.config.cluster_node_timeout() {
+        plane.pause.by_thaw(at);
+    }
+    plane.outbox.send_to_control(ToControl::Thawed { at, gap });
 }
 
 /// Performs the work that an I/O thread has deferred.

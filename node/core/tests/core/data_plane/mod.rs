@@ -65,6 +65,7 @@ mod shared_settings;
 mod shutdown;
 mod slow_replica;
 mod standby;
+mod thaw;
 mod threads;
 mod timing;
 mod tracking;

@@ -12,7 +12,7 @@ const REMOTE: &str = "10.0.0.9:50000";
 const FULL: &str = "-ERR max number of clients reached\r\n";
 
 /// Returns a managed node that serves clients.
-fn managed(lines: &str) -> Rig {
+pub(super) fn managed(lines: &str) -> Rig {
     let conf = format!(
         "cluster-name orders\ncluster-auth require\ncluster-auth-secret {SECRET}\n\
          cluster-managed yes\n{lines}"
