@@ -17,7 +17,7 @@ fn write_after(rig: &mut Rig, client: ClientId, seconds: u64) -> (ToData, u64) {
         ToControl::Thawed { at, gap, .. } => Some((ToData::ThawHandled(at), gap.as_secs())),
         _ => None,
     });
-    thaw.unwrap()
+    thaw.expect("the data plane reports the thaw")
 }
 
 #[test]
