@@ -1,8 +1,14 @@
 //! The memory that saving, loading and migrating one large value needs beyond the value.
 
-use crate::harness::{Client, Server, serve_all_slots, wait_for_long};
+use std::time::Duration;
+
+use shoal_testkit::wait_up_to;
+
+use crate::harness::{Client, Server, serve_all_slots};
 
 const MIB: usize = 1 << 20;
+/// The limit for one pass over a value. A debug build that shares its cores handles about 2 MB/s.
+const TIMEOUT: Duration = Duration::from_secs(600);
 const EXTRA_MAX: usize = 16 * MIB;
 const OPTIONS: [&str; 8] = [
     "--repl-diskless-sync-delay",
@@ -30,7 +36,7 @@ fn check_peak(server: &Server, before: usize, operation: &str) {
 }
 
 fn wait_for_full_resync(replica: &Server) {
-    wait_for_long("the full resync", || {
+    wait_up_to(TIMEOUT, "the full resync", || {
         replica.text(&["INFO"]).contains("master_link_status:up")
     });
 }
@@ -48,10 +54,15 @@ fn letters(seed: usize) -> String {
 /// Saves, loads, migrates and replicates the value that `build` stores at `key`.
 fn check(name: &str, build: impl FnOnce(&mut Client)) {
     let (mut source, target) = (Server::start(&OPTIONS), Server::start(&OPTIONS));
-    let mut client = source.client().long_timeout();
+    let mut client = source.client().with_timeout(TIMEOUT);
     serve_all_slots(&mut client);
     build(&mut client);
-    let digest = |server: &Server| server.client().long_timeout().text(&["DEBUG", "DIGEST"]);
+    let digest = |server: &Server| {
+        server
+            .client()
+            .with_timeout(TIMEOUT)
+            .text(&["DEBUG", "DIGEST"])
+    };
     let expected = digest(&source);
 
     let before = settle(&source);
@@ -80,7 +91,7 @@ fn check(name: &str, build: impl FnOnce(&mut Client)) {
         "NODE",
         &id,
     ]);
-    wait_for_long("the migration", || {
+    wait_up_to(TIMEOUT, "the migration", || {
         source.text(&["TYPE", "key"]).contains("MOVED")
     });
     check_peak(&source, before, &format!("sending {name}"));
@@ -177,7 +188,10 @@ fn flat_array_of_100_mb_needs_at_most_16_mib_more() {
 #[ignore = "slow"]
 fn replica_makes_no_needless_copy_of_a_string() {
     let [primary, replica] = [(); 2].map(|()| Server::start(&OPTIONS[..4]));
-    let (mut client, port) = (primary.client().long_timeout(), primary.port.to_string());
+    let (mut client, port) = (
+        primary.client().with_timeout(TIMEOUT),
+        primary.port.to_string(),
+    );
     let replicate = || {
         replica.ok(&["REPLICAOF", "127.0.0.1", &port]);
         wait_for_full_resync(&replica);

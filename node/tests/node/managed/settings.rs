@@ -115,7 +115,8 @@ fn idle_cluster_replaces_no_file() {
         let expected = pings().map(|it| it + count);
         wait_long("further heartbeats", || pings() >= expected);
     };
-    await_pings(6);
+    // The founding and the edit can cause saves for about another second.
+    await_pings(30);
     let before = Vec::from_iter(nodes.iter().map(file_stamps));
     await_pings(20);
     assert_eq!(Vec::from_iter(nodes.iter().map(file_stamps)), before);
