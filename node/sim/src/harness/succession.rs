@@ -34,6 +34,8 @@ pub(super) struct Succession {
     nodes: Vec<Node>,
     /// The slots that have changed their shard, and when.
     moves: Vec<(Duration, SlotSet)>,
+    /// The slots that have ever left a node that stayed a primary.
+    exported: SlotSet,
     /// The time and the [`World::views`] of the last observation.
     observed: (Duration, u64),
     /// The pairs of a primary and another one that claims some of its slots in a newer epoch.
@@ -101,7 +103,7 @@ impl Succession {
             // A conflict that has just ended has lasted for a part of this tick.
             rollbacks.extend(self.follow_conflicts(world, machines, setup, before));
             for index in 0..machines.len() {
-                self.follow_role(world, machines, index, &mut rollbacks);
+                self.follow_role(world, machines, setup, index, &mut rollbacks);
             }
             self.find_conflicts();
         }
@@ -181,6 +183,7 @@ impl Succession {
         &mut self,
         world: &World,
         machines: &[Machine],
+        setup: &Setup,
         index: usize,
         rollbacks: &mut Vec<Rollback>,
     ) {
@@ -195,6 +198,9 @@ impl Succession {
         }
         let mut slots = gossip.slots_of(&me.id);
         let gained = slots.difference(&node.slots);
+        if me.is_primary() {
+            self.exported.union_with(&node.slots.difference(&slots));
+        }
         let primary = me
             .primary
             .and_then(|id| machines.iter().position(|it| it.id == Some(id)));
@@ -209,7 +215,16 @@ impl Succession {
         }
         if !core::mem::take(&mut node.is_planned) {
             let since = node.current_at;
-            former.inspect(|it| slots.union_with(&self.nodes[*it].slots));
+            if let Some(former) = former.map(|it| &self.nodes[it]) {
+                // A target can fail before it learns of its takeover. It has waited for every replica
+                // that was connected a node timeout earlier.
+                let unseen = gained
+                    .difference(&former.slots)
+                    .intersection(&self.exported);
+                let failed_at = former.stopped_at.unwrap_or(former.current_at);
+                (self.moves).push((failed_at.saturating_sub(setup.node_timeout()), unseen));
+                slots.union_with(&former.slots);
+            }
             for other in self
                 .nodes
                 .iter_mut()
