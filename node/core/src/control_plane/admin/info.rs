@@ -88,6 +88,10 @@ fn write_fields(
     if !unsharded.is_empty() {
         write!(text, "cluster_unsharded_databases:{unsharded}\r\n")?;
     }
+    let layout = gossip.database_layout();
+    if layout.version > 0 {
+        write!(text, "cluster_databases_layout:{layout}\r\n")?;
+    }
     // `cluster_failover_last_refusal` is not in Redis. It comes last, so that it does not disturb
     // existing parsers, and appears only while this node's primary is flagged FAIL or has resigned.
     let wanted = gossip
