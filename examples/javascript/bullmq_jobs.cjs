@@ -3,8 +3,8 @@
 // usage: node bullmq_jobs.cjs [URL | PROXY_PORT] [-]           npm install bullmq ioredis
 //
 // BullMQ's scripts use several keys of a queue. With the URL of an unsharded database, such as
-// redis://127.0.0.1:6380/1, it needs no other setting. With a port, this program uses database 0,
-// where a prefix with a hash tag puts all keys in one slot. With `-`, it runs one round for each
+// the default redis://127.0.0.1:6380, it needs no other setting. With a port, this program adds a
+// prefix with a hash tag, which a sharded database 0 needs. With `-`, it runs one round for each
 // line of its input, which has the first of 20 numbers.
 //
 // A primary's crash can lose the jobs that no replica has received yet.
@@ -12,7 +12,7 @@
 const { createInterface } = require("node:readline");
 const { Queue, QueueEvents, Worker } = require("bullmq");
 
-const target = process.argv[2] ?? "6380";
+const target = process.argv[2] ?? "redis://127.0.0.1:6380";
 const options = /^\d+$/.test(target)
   ? { connection: { host: "127.0.0.1", port: Number(target) }, prefix: "{jobs}" }
   : { connection: { url: target } };

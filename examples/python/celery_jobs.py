@@ -3,8 +3,8 @@
 usage: python celery_jobs.py [URL | PROXY_PORT] [-]           pip install celery redis
 
 Celery's transactions span its queues and its bookkeeping keys. With the URL of an unsharded
-database, such as redis://127.0.0.1:6380/1, it needs no other setting. With a port, this program
-uses database 0, where a prefix with a hash tag puts all keys in one slot. rounds.py explains `-`.
+database, such as the default redis://127.0.0.1:6380, it needs no other setting. With a port, this
+program adds a prefix with a hash tag, which a sharded database 0 needs. rounds.py explains `-`.
 
 A primary's crash can lose the jobs that no replica has received yet.
 """

@@ -3,8 +3,8 @@
 usage: python django_cache.py [URL | PROXY_PORT] [-]           pip install django redis
 
 `set_many` sends a transaction with keys of several slots. That works in an unsharded database, such
-as redis://127.0.0.1:6380/1, which is limited to one shard. To spread the cache over all shards, use
-database 0 and `proxy-transactions split`. rounds.py explains `-`.
+as the default redis://127.0.0.1:6380, which is limited to one shard. To spread the cache over all
+shards, shard the database, and use `proxy-transactions split`. rounds.py explains `-`.
 
 A primary's crash can undo the writes and deletions that no replica has received yet.
 """

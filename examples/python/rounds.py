@@ -8,7 +8,7 @@ has the first of 20 numbers. That leaves time to try a failover.
 import sys
 from collections.abc import Iterator
 
-TARGET = sys.argv[1] if len(sys.argv) > 1 else "6380"
+TARGET = sys.argv[1] if len(sys.argv) > 1 else "redis://127.0.0.1:6380"
 IS_PORT = TARGET.isdigit()
 URL = f"redis://127.0.0.1:{TARGET}" if IS_PORT else TARGET
 

@@ -2,8 +2,8 @@
 
 usage: python rq_jobs.py [URL | PROXY_PORT] [-]           pip install rq
 
-RQ's transactions have keys without a common hash tag, so it needs the URL of an unsharded database,
-such as redis://127.0.0.1:6380/1. With a port, this program uses database 0, which works only on one
+RQ's transactions have keys without a common hash tag, so it needs an unsharded database, such as
+the default redis://127.0.0.1:6380 of a recommended cluster. A sharded database works only on one
 shard with `cluster-allow-cross-slot-keys yes`. rounds.py explains `-`.
 
 A primary's crash can lose the jobs that no replica has received yet.

@@ -3,7 +3,7 @@
 # usage: ruby sidekiq_jobs.rb [URL] [-]           apt install ruby-sidekiq
 #
 # Sidekiq's transactions and pops have keys without a common hash tag, so it needs the URL of an
-# unsharded database. The default is redis://127.0.0.1:6380/1. With `-`, the program runs one round
+# unsharded database. The default is redis://127.0.0.1:6380. With `-`, the program runs one round
 # for each line of its input, which has the first of 20 numbers.
 #
 # A primary's crash can lose the jobs that no replica has received yet.
@@ -30,7 +30,7 @@ def add_up_squares(numbers)
 end
 
 if $PROGRAM_NAME == __FILE__
-  ENV["REDIS_URL"] = ARGV.fetch(0, "redis://127.0.0.1:6380/1")
+  ENV["REDIS_URL"] = ARGV.fetch(0, "redis://127.0.0.1:6380")
   $stdout.sync = true
   worker = spawn("sidekiq", "-r", File.expand_path(__FILE__), "-q", "even", "-q", "odd", in: File::NULL, out: :err)
   begin
