@@ -167,7 +167,7 @@ pub(crate) const SHARD_COUNT: Format<Option<u16>> = Format {
 
 pub(crate) const DATABASE_NUMBERS: Format<DatabaseSet> = Format {
     validate: |value| {
-        let reason = "argument must be database numbers from 1 to 255, such as 1-7,9";
+        let reason = "argument must be database numbers from 0 to 255, such as 1-7,9";
         check_syntax::<DatabaseSet>(value, reason)
     },
     ..format(Kind::Text(Check::Any), |value| {

@@ -85,6 +85,10 @@ pub enum TlsAuthClients {
 }
 
 impl Config {
+    /// The `cluster-databases` that `cluster-start-unsharded` implies.
+    #[doc(hidden)]
+    pub const UNSHARDED_START_DATABASES: u32 = 16;
+
     /// Returns the number of databases: `cluster-databases` in cluster mode, otherwise `databases`.
     #[must_use]
     pub fn databases(&self) -> u32 {

@@ -370,15 +370,17 @@ impl Loader<'_> {
             let is_arbiter = self.config.read(options::CLUSTER_ARBITER);
             let count = if is_arbiter { 1 } else { databases.into() };
             self.config.put(Id::CLUSTER_DATABASES, Value::Number(count));
-        } else if cluster && databases > 1 {
-            // Warn only if the operator has changed `databases`. Redis also warns when cluster mode
-            // overrides the default of 16, but Shoal does not.
-            if !self.config.has_default(Id::DATABASES) {
-                self.warnings.push(format!(
-                    "WARNING: Changing databases number from {databases} to 1 since we are in cluster mode"
-                ));
-            }
-            self.config.put(Id::DATABASES, Value::Number(1));
+        }
+        let has_stated_count = !self.config.has_default(Id::CLUSTER_DATABASES);
+        let ignores_databases = cluster && self.config.sentinel_port() == 0;
+        // This does not depend on `cluster-managed`, because the keys outlive self-management.
+        if ignores_databases
+            && !has_stated_count
+            && self.config.read(options::CLUSTER_START_UNSHARDED)
+            && !self.config.read(options::CLUSTER_ARBITER)
+        {
+            let count = Value::Number(Config::UNSHARDED_START_DATABASES.into());
+            self.config.put(Id::CLUSTER_DATABASES, count);
         }
         let unsharded = self.config.read(options::CLUSTER_UNSHARDED_DATABASES);
         if let Some(last) = unsharded.iter().last()
@@ -390,7 +392,7 @@ impl Loader<'_> {
                 return Err(FatalError::Whole { reason });
             }
             // CONFIG REWRITE writes such a file on a node that has too few databases.
-            if !self.config.has_default(Id::CLUSTER_DATABASES) {
+            if has_stated_count {
                 self.warnings.push(format!(
                     "WARNING: Raising cluster-databases to {} because of cluster-unsharded-databases",
                     last + 1
@@ -398,6 +400,18 @@ impl Loader<'_> {
             }
             let count = Value::Number(last as i128 + 1);
             self.config.put(Id::CLUSTER_DATABASES, count);
+        }
+        if ignores_databases {
+            let count = self.config.databases();
+            // Redis also warns when cluster mode overrides the default of 16. The value 1 is the
+            // one that CONFIG REWRITE has left in older files.
+            if databases != count && databases > 1 && !self.config.has_default(Id::DATABASES) {
+                self.warnings.push(format!(
+                    "WARNING: Changing databases number from {databases} to {count} since we are in cluster mode"
+                ));
+            }
+            // Some clients refuse to select a database beyond the reply to `CONFIG GET databases`.
+            self.config.put(Id::DATABASES, Value::Number(count.into()));
         }
         let hz = i128::from(self.config.hz()).clamp(HZ_BOUNDS.0, HZ_BOUNDS.1);
         self.config.put(Id::HZ, Value::Number(hz));

@@ -39,7 +39,9 @@ pub(crate) fn rewrite(
 fn rewrite_option(config: &Config, spec: &Definition, rewriter: &mut Rewriter) {
     let name = spec.name.as_bytes();
     let value = config.raw(spec.id);
-    let changed = !config.has_default(spec.id);
+    // The packaged file has `cluster-start-unsharded`. A copy in the file that includes it would
+    // prevent a downgrade, and its one lasting effect is written as `cluster-databases`.
+    let changed = !config.has_default(spec.id) && spec.id != Id::CLUSTER_START_UNSHARDED;
     rewriter.processed.insert(name.to_vec());
     match (spec.kind, value) {
         // Write no line for an unset text option, for `replicaof` on a primary, or for the default

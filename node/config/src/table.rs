@@ -264,9 +264,9 @@ options! {
     /// node retries, and stops serving while a vote, an epoch or another change that must be
     /// durable is unsaved.
     (CLUSTER_CONFIG_SAVE_BEHAVIOR: &str, "cluster-config-save-behavior", "", SAVE_BEHAVIORS, "sync", LENIENT),
-    /// Number of databases in cluster mode, as in Valkey 9. Use the same number on every node. An
-    /// empty database takes about 800 kB, and a node refuses to start if the databases do not fit
-    /// in memory. With 1, `SELECT` and `MOVE` are refused as in Redis.
+    /// Number of databases in cluster mode, as in Valkey 9. Use the same number on every node. A
+    /// sharded database takes about 800 kB once it is used, and a node refuses to start if that
+    /// could exceed its memory. With 1, `SELECT` and `MOVE` are refused as in Redis.
     (CLUSTER_DATABASES: u32, "cluster-databases", "", int(1, INT_MAX), "1", IMMUTABLE | HIDDEN),
     /// Fixed delay in milliseconds before a replica of a failed primary requests votes. `0` means
     /// 500 or a quarter of the node timeout, whichever is less.
@@ -363,7 +363,11 @@ options! {
     /// Valkey. Adds a small cost to each command. The values `cpu`, `net` and `mem` of Redis 8 are
     /// stored as `yes`, with a warning.
     (CLUSTER_SLOT_STATS_ENABLED: bool, "cluster-slot-stats-enabled", "", BOOL, "no", MUTABLE),
-    /// Databases that each live in one slot, such as `1-15`. Needs `cluster-managed`. The
+    /// Whether a new cluster starts like one server: with one shard, and 16 unsharded databases.
+    /// Needs `cluster-founders`. An existing cluster keeps its layout and its growth. In any
+    /// cluster, the option raises `cluster-databases` from 1 to 16.
+    (CLUSTER_START_UNSHARDED: bool, "cluster-start-unsharded", "", BOOL, "no", IMMUTABLE),
+    /// Databases that each live in one slot, such as `0-15`. Needs `cluster-managed`. The
     /// configuration file only seeds this cluster-wide option, and then implies enough
     /// `cluster-databases`; change it with `CLUSTER CONFIG-SET`.
     (CLUSTER_UNSHARDED_DATABASES: shoal_slots::DatabaseSet, "cluster-unsharded-databases", "", DATABASE_NUMBERS, "", IMMUTABLE),
@@ -384,7 +388,7 @@ options! {
     /// Whether the process detaches from its terminal and runs in the background.
     (DAEMONIZE: bool, "daemonize", "", BOOL, "no", IMMUTABLE) => daemonize,
     /// Number of databases outside cluster mode, or with `sentinel-port`. Otherwise,
-    /// `cluster-databases` applies.
+    /// `cluster-databases` applies, and this option reports its value.
     (DATABASES: u32, "databases", "", int(1, INT_MAX), "16", IMMUTABLE),
     /// Name of the RDB snapshot file, inside `dir`.
     (DBFILENAME: String, "dbfilename", "", text(Check::FileName), "dump.rdb", PROTECTED) => dbfilename,

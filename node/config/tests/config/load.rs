@@ -146,6 +146,30 @@ fn cluster_mode_has_one_database_unless_cluster_databases_is_set() {
 }
 
 #[test]
+fn unsharded_start_implies_databases_that_a_rewritten_file_keeps_without_it() {
+    for (line, count) in [
+        ("", 16),
+        ("databases 1", 16),
+        ("cluster-databases 4", 4),
+        ("cluster-unsharded-databases 1-3", 16),
+        ("cluster-unsharded-databases 20", 21),
+        ("cluster-arbiter yes", 1),
+        ("cluster-start-unsharded no", 1),
+        ("sentinel-port 26379\ndatabases 2", 2),
+    ] {
+        let mut text = format!("cluster-enabled yes\ncluster-start-unsharded yes\n{line}");
+        for _ in 0..2 {
+            let (mut config, warnings) = load(&text).unwrap();
+            assert_eq!((config.databases(), warnings), (count, vec![]), "{text}");
+            assert_eq!(config.read(options::DATABASES), count, "{text}");
+            config.set_working_dir(b"/");
+            text = String::from_utf8(config.rewrite(b"", None)).unwrap();
+            assert!(!text.contains("cluster-start-unsharded"));
+        }
+    }
+}
+
+#[test]
 fn unimplemented_options_are_stored_with_warning() {
     let (config, warnings) = load("io-threads-do-reads yes\nactiverehashing yes").unwrap();
     assert!(config.read(options::IO_THREADS_DO_READS));
