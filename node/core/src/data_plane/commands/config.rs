@@ -234,6 +234,7 @@ pub(crate) fn resetstat(plane: &mut DataPlane, _: &Call<'_>) -> Outcome {
     plane.dataset.expiry.reset();
     plane.dataset.defrag.reset_stats();
     plane.telemetry.slot_stats.reset();
+    plane.telemetry.sharding.reset(plane.outbox.now.instant);
     plane.resharding.slot_migrations.reset_stats();
     if let Some(sync) = &mut plane.replication.sync {
         sync.reset_stats();

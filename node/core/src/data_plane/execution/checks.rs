@@ -21,7 +21,7 @@ use super::run::{run_blocking, run_on_keyspace, run_server_command};
 use super::scripts::eval::admit_directly;
 use super::shared_settings::checked_as;
 use super::sync_checks::Verdict;
-use super::{Admission, Holds, KnownKeys, SyncChecks, serve_ready};
+use super::{Admission, Holds, KnownKeys, SyncChecks, only_key, serve_ready, sharding};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, Flow, MAY_WRITE, OwnedRequest, Request, SlowPath};
 use crate::data_plane::clients::acl::Permissions;
@@ -227,7 +227,7 @@ pub(super) fn check_and_run(
             None => {}
         }
     }
-    if admit_directly(plane, caller, spec, args, attempt.asking) {
+    if admit_directly(plane, client, caller, spec, args, attempt.asking) {
         return run_server_command(plane, client, spec, spec.flags, args);
     }
     // EXEC inherits the flags of its queued commands, and a script may declare its own.
@@ -324,6 +324,9 @@ pub(super) fn check_and_run(
     let is_monitored = attempt.again.is_none() && !is_management_traffic(caller, spec);
     if is_monitored {
         feed_monitors(plane, CommandSource::Client(client), false, spec, args);
+    }
+    if slot.is_some() && only_key(spec).is_none() && attempt.again.is_none() {
+        sharding::note_command(plane, caller, plane.clients.db_of(client), spec, args);
     }
     let counted = plane.telemetry.slot_stats.is_on().then(|| {
         let unsent = plane.clients.get(client).map_or(0, Session::unsent);

@@ -19,7 +19,7 @@ use super::checks::{finish_command, recheck_queued};
 use super::monitor::{CommandSource, feed_monitors};
 use super::operation::suspend_operation;
 use super::run::{run_nested_server_command, run_on_keyspace};
-use super::{KnownKeys, Recorder, serve_ready};
+use super::{KnownKeys, Recorder, serve_ready, sharding};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, ClientId, Flow};
 use crate::data_plane::clients::acl::Permissions;
@@ -51,6 +51,7 @@ pub(crate) fn exec(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let Some(mut transaction) = session.transaction.take() else {
         return Flow::Stop;
     };
+    sharding::note_transaction(plane, client, &transaction);
     let expired = transaction.watches_expired_key(&plane.keyspace, call.now.unix());
     let watched_keys = &mut plane.registry.watched_keys;
     watched_keys.forget(client, &mut transaction, &mut plane.keyspace);

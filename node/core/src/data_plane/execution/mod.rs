@@ -29,6 +29,7 @@ mod recorder;
 mod replicated;
 mod run;
 pub(crate) mod scripts;
+mod sharding;
 mod shared_settings;
 pub(crate) mod slot_deletion;
 mod slots_cache;
@@ -345,6 +346,9 @@ fn execute_fast(
     if plane.env.settings.cluster_enabled {
         let replica_reads = reads && caller.reads_from_replicas();
         keys.slot = Some(resolved.plain_slot(&plane.env.view, db, args, replica_reads)?);
+        if key.is_none() {
+            sharding::note_command(plane, caller, db, spec, args);
+        }
     }
     plane.telemetry.stats.commands += 1;
     let unconfirmed = plane.replication.unconfirmed_commands();

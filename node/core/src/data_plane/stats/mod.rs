@@ -2,6 +2,7 @@
 
 pub(crate) mod hot_keys;
 pub(crate) mod limits;
+pub(crate) mod sharding;
 pub(crate) mod slot_stats;
 pub(crate) mod timing;
 
@@ -13,6 +14,7 @@ use shoal_slots::Instant;
 use super::base::Env;
 use hot_keys::{HotKeyOptions, HotKeys, Totals};
 use limits::Limits;
+use sharding::ShardingStats;
 use slot_stats::SlotStats;
 use timing::{Iterations, Timing};
 
@@ -23,6 +25,7 @@ pub(crate) struct Telemetry {
     pub(crate) slot_stats: SlotStats,
     pub(crate) hot_keys: HotKeys,
     pub(crate) limits: Limits,
+    pub(crate) sharding: ShardingStats,
 }
 
 impl Telemetry {
@@ -33,6 +36,7 @@ impl Telemetry {
             slot_stats: SlotStats::default(),
             hot_keys: HotKeys::new(HotKeyOptions::of(config), now),
             limits: Limits::default(),
+            sharding: ShardingStats::new(now),
         }
     }
 

@@ -61,6 +61,7 @@ mod script_snapshots;
 mod scripts;
 mod sentinel;
 mod sentinel_access;
+mod sharding;
 mod shared_settings;
 mod shutdown;
 mod slow_replica;

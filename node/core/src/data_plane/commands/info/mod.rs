@@ -13,6 +13,10 @@ pub(crate) mod tls;
 
 use core::time::Duration;
 
+use shoal_acl::{Databases, User};
+use shoal_keyspace::command::resolve;
+use shoal_resp::Args;
+
 use super::mode::Mode;
 use crate::data_plane::base::{Call, Lines, Outcome, PeerInfo, Reply, is_word};
 use crate::data_plane::clients::Flags;
@@ -37,6 +41,7 @@ struct Caller<'a> {
     flags: Flags,
     mode: Mode,
     peer: &'a PeerInfo,
+    user: Option<&'a User>,
 }
 
 #[rustfmt::skip]
@@ -55,6 +60,7 @@ static SECTIONS: &[Section] = &[
     ("Latencystats", Group::All, |plane, _| stats::latencystats(&plane.telemetry.timing, &plane.env.settings)),
     ("Cluster", Group::Default, |plane, caller| server::cluster(plane, caller.mode)),
     ("Keyspace", Group::Default, |plane, _| server::keyspace(&plane.keyspace, &plane.env.settings)),
+    ("Sharding", Group::None, sharding),
     ("Debug", Group::None, |plane, _| stats::debug(&plane.telemetry.timing)),
 ];
 
@@ -81,6 +87,7 @@ pub(crate) fn info(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         flags,
         mode: Mode::of(flags, &plane.env.settings),
         peer: session.map_or(&unknown, |session| &session.info.peer),
+        user: session.map(|session| &*session.user),
     };
     let sections = match caller.mode {
         Mode::Sentinel => SENTINEL_SECTIONS,
@@ -92,6 +99,18 @@ pub(crate) fn info(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         }
     }
     Ok(Reply::Text(text))
+}
+
+/// Shows the names of keys only to a user who may list and read all keys of their database.
+fn sharding(plane: &DataPlane, caller: &Caller<'_>) -> Lines {
+    let words: [&[u8]; 2] = [b"SCAN", b"0"];
+    let (args, count) = (Args::from_slices(&words), plane.env.settings.databases);
+    let shows_keys = |selected| {
+        let databases = Databases { selected, count };
+        (caller.user.zip(resolve(args).ok()))
+            .is_some_and(|(user, scan)| user.may_read_all_keys_in(databases, scan, args))
+    };
+    (plane.telemetry.sharding).info(plane.outbox.now.instant, shows_keys)
 }
 
 fn push_section(text: &mut String, name: &str, lines: Lines) {

@@ -7,9 +7,10 @@ use smallvec::SmallVec;
 
 use super::busy::{Suspended, begin_script};
 use super::host::{Restrictions, State};
+use super::reach::Reach;
 use super::{NO_SCRIPTING, Running, Sha, sha_of};
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{Call, Flow, parse_i64};
+use crate::data_plane::base::{Call, ClientId, Flow, parse_i64};
 use crate::data_plane::clients::Flags;
 use crate::data_plane::dataset::evict::EvictResult;
 use crate::data_plane::replication::sync::RUNS_SCRIPT;
@@ -24,6 +25,7 @@ const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
 #[inline]
 pub(crate) fn admit_directly(
     plane: &mut DataPlane,
+    client: ClientId,
     caller: Flags,
     spec: &CommandSpec,
     args: Args<'_>,
@@ -34,13 +36,23 @@ pub(crate) fn admit_directly(
         || caller.intersects(Flags::SLOW_PATH)
         || !plane.slow_path.is_empty()
         || plane.replication.sync.is_some()
-        || view.uses_databases()
     {
         return false;
+    }
+    let mut of_database = None;
+    if view.uses_databases() {
+        let db = plane.clients.db_of(client);
+        if view.databases().closed.contains(db) {
+            return false;
+        }
+        of_database = view.databases().unsharded.slot_of(db);
     }
     scripts.clear_current_sha();
     scripts.set_asking(asking);
     parse_numkeys(args, "").is_ok_and(|count| {
+        if let Some(slot) = of_database {
+            return view.serves_unconditionally(slot);
+        }
         let keys = (3..3 + count).filter_map(|index| args.get(index));
         count == 0
             || !plane.env.settings.cluster_enabled
@@ -182,6 +194,8 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
         restrictions.slot =
             (keys.first()).map(|key| unsharded.unwrap_or_else(|| last_slot.of_key(key)));
     }
+    let mut state = State::new(call.client, restrictions, saved_db);
+    state.reach = Reach::begin(plane, call, (saved_flags, saved_db), &restrictions, keys);
     let run = Run {
         keys,
         argv,
@@ -201,7 +215,7 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
         plane,
         execution,
         Suspended {
-            state: State::new(call.client, restrictions, saved_db),
+            state,
             saved_flags,
             saved_db,
             opens_unit: !call.client.is_replay() && !plane.replication.stream.is_open(),

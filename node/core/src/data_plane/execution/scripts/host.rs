@@ -16,6 +16,7 @@ use shoal_resp::{Args, ReplyWriter, Version};
 use shoal_script::{HostCall, LogLevel, Refused, ScriptFlags, ScriptHost, Tick};
 use shoal_slots::{RouteRequest, Slot};
 
+use super::reach::Reach;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, MAY_WRITE, Request, SlowPath};
 use crate::data_plane::clients::acl::Permissions;
@@ -99,10 +100,11 @@ pub(crate) struct State {
     /// The number of ticks (100,000 Lua instructions each) that the script has run so far.
     ticks: u32,
     pub(super) restart: Restart,
+    pub(super) reach: Reach,
 }
 
 impl State {
-    pub(crate) const fn new(client: ClientId, restrictions: Restrictions, db: usize) -> Self {
+    pub(crate) fn new(client: ClientId, restrictions: Restrictions, db: usize) -> Self {
         Self {
             client,
             restrictions,
@@ -110,6 +112,7 @@ impl State {
             wrote: false,
             ticks: 0,
             restart: Restart::Impossible,
+            reach: Reach::default(),
         }
     }
 }
@@ -239,11 +242,23 @@ impl<'a> Host<'a> {
             &*self.plane.env.view,
             &mut self.plane.executor.scripts.last_slot,
         );
+        let (db, layout) = (self.state.db, view.databases());
+        let needs_routing = || {
+            let has_target = Attributes::TARGET_DATABASE_ARG | Attributes::TARGET_DATABASE_OPTION;
+            spec.key_specs.is_empty()
+                || !matches!(spec.handler, Handler::Keyspace(_))
+                || attributes(spec).intersects(has_target)
+                || layout.closed.contains(db)
+        };
         let mut slot = match only_key(spec) {
-            _ if view.uses_databases() => None,
+            _ if view.uses_databases() && needs_routing() => None,
+            _ if layout.unsharded.contains(db) => {
+                (layout.unsharded.slot_of(db)).filter(|it| view.serves_unconditionally(*it))
+            }
             Some(index) => last.fast_path_slot(view, args.get(index).into_iter()),
             None => last.fast_path_slot(view, spec.keys(args).map(|position| position.key)),
         };
+        (self.state.reach).note_call(self.plane, (db, slot), spec, args);
         if slot.is_none() {
             slot = self.route_fully(spec, args)?;
         }

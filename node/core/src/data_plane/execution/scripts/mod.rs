@@ -10,6 +10,7 @@ pub(crate) mod functions;
 pub(crate) mod host;
 mod last_slot;
 pub(crate) mod manage;
+mod reach;
 pub(crate) mod replay;
 
 use shoal_config::{Config, REDIS_VERSION, options};
