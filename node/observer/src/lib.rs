@@ -21,6 +21,7 @@ pub mod reply;
 mod request;
 mod schedule;
 mod settings;
+mod sharding;
 mod shell;
 mod status;
 #[cfg(test)]
@@ -47,6 +48,8 @@ pub use migration::{Migration, Migrations};
 pub use observer::Observer;
 pub use request::{CLIENT_NAME, Request, Response};
 pub use settings::{Difference, Settings};
+#[doc(hidden)]
+pub use sharding::CountedUse;
 #[doc(hidden)]
 pub use shell::shell_word;
 pub use status::{Snapshot, Status};

@@ -123,7 +123,7 @@ impl Query {
             Self::Events(since) => format!("CLUSTER EVENTS {since}"),
             Self::Nodes => "CLUSTER NODES".into(),
             Self::State => "CLUSTER INFO".into(),
-            Self::Info => format!("INFO {} cpu tls proxy", SECTIONS.join(" ")),
+            Self::Info => format!("INFO {} cpu tls proxy sharding", SECTIONS.join(" ")),
             Self::Migrations => "CLUSTER GETSLOTMIGRATIONS".into(),
             Self::Voters => "CLUSTER VOTERS".into(),
             Self::Settings => format!(

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use shoal_resp::Frame;
+use shoal_slots::DatabaseSet;
 
 use super::recovery::CopyStatus;
 use crate::Info;
@@ -10,6 +11,7 @@ use crate::management::printable;
 use crate::reply::field;
 use crate::request::{HEALTH_CHECKS, Query};
 use crate::settings::Checksum;
+use crate::sharding::CountedUse;
 
 /// The certificates whose expiry `INFO tls` reports, as they appear in its field names.
 const CERTIFICATES: [&str; 3] = ["server", "client", "ca"];
@@ -21,6 +23,12 @@ pub(crate) struct Inspection {
     pub(super) zone: Option<String>,
     /// Whether the node has a key that its `maxmemory-policy` allows it to evict.
     pub(super) can_evict: bool,
+    /// Whether writes to one database can evict keys without a TTL from another.
+    pub(super) evicts_across_databases: bool,
+    /// The databases that have keys.
+    pub(super) databases: DatabaseSet,
+    pub(super) unsharded: DatabaseSet,
+    pub(super) uses: Vec<CountedUse>,
     pub(super) copy: CopyStatus,
     pub(super) has_import_lease: bool,
     pub(super) is_aof_stalled: bool,
@@ -56,6 +64,10 @@ impl Inspection {
         self.outcomes.insert(query, outcome);
         match query {
             Query::Info => self.record_info(&reply.into()),
+            Query::State => {
+                let info = text(reply.as_bytes().unwrap_or_default());
+                self.unsharded = DatabaseSet::from_cluster_info(&info);
+            }
             Query::Libraries => {
                 let library = |row| {
                     let code = Checksum::of(field(row, "library_code")?.as_bytes()?);
@@ -95,6 +107,16 @@ impl Inspection {
         let policy = info.get("maxmemory_policy").unwrap_or_default();
         self.can_evict = (policy.starts_with("allkeys") && has_any("keys"))
             || (policy.starts_with("volatile") && has_any("expires"));
+        let has_permanent_keys = |(name, value): (&str, &str)| {
+            name.starts_with("db")
+                && Info::subfield(value, "keys") != Info::subfield(value, "expires")
+        };
+        self.evicts_across_databases = policy.starts_with("allkeys")
+            && info.memory_limit() > Some(0)
+            && info.databases().count() > 1
+            && info.fields().any(has_permanent_keys);
+        self.databases = info.databases().map(|(db, _)| db as usize).collect();
+        self.uses = CountedUse::parse_all(info);
         let reports_expiry = info.get("tls_server_cert_serial").is_some();
         self.certificates = reports_expiry.then(|| certificate_lifetimes(info).collect());
     }

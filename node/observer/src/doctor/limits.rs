@@ -2,6 +2,7 @@
 
 use shoal_slots::Instant;
 
+use super::sharding::mind_unsharded;
 use super::{Findings, finding, responsive};
 use crate::cluster_view::ClusterView;
 use crate::info::Info;
@@ -31,6 +32,10 @@ pub(super) fn acting(cluster: &ClusterView, _: Instant, findings: &mut Findings)
             let millis = Info::subfield(&info.acting_limits, name).and_then(|it| it.parse().ok());
             if let seconds @ SECONDS_MIN.. = millis.unwrap_or(0_u64) / 1000 {
                 let text = format!("{} has {effect} for {seconds} s", cluster.address(id));
+                let remedy = match remedy.contains("add a shard") {
+                    true => mind_unsharded(cluster, id, remedy),
+                    false => remedy.into(),
+                };
                 findings.push(finding(level, &[id], text, remedy));
             }
         }

@@ -18,6 +18,7 @@ pub(crate) mod recovery;
 mod secret;
 mod set_aside;
 mod settings;
+mod sharding;
 mod shards;
 mod slots;
 mod strays;
@@ -68,6 +69,8 @@ const CLUSTER_RULES: &[Rule] = &[
     sync::eviction,
     sync::same_zone,
     sync::open_slots,
+    sharding::scripts,
+    sharding::eviction,
     strays::unknown_replicas,
     management::cluster_ids,
     management::unmanaged_members,

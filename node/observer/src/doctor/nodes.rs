@@ -4,6 +4,7 @@ use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Instant, NodeId};
 
 use super::advice::{by_autopilot, set_options};
+use super::sharding::mind_unsharded;
 use super::{Findings, cli, finding, member_address, names, responsive};
 use crate::cluster_view::ClusterView;
 use crate::member::{SUSPENDED, is};
@@ -164,7 +165,8 @@ pub(super) fn memory(cluster: &ClusterView, _: Instant, findings: &mut Findings)
             &[id],
             format!("{} uses {percent}% of {limit}{cause}", cluster.address(id)),
             format!(
-                "The node {effect}. Delete keys, add a shard, or run: {}",
+                "The node {effect}. {}, or run: {}",
+                mind_unsharded(cluster, id, "Delete keys, add a shard"),
                 set_options(cluster, option)
             ),
         ));

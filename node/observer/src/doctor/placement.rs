@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use shoal_slots::{Instant, NodeId};
 
 use super::advice::by_autopilot;
+use super::sharding::mind_unsharded;
 use super::{Findings, finding, member_address, names, responsive};
 use crate::cluster_view::ClusterView;
 use crate::message::Level;
@@ -194,19 +195,20 @@ pub(super) fn uneven_shards(cluster: &ClusterView, _: Instant, findings: &mut Fi
     };
     let [most, least] = [spread.most, spread.least]
         .map(|(amount, id)| format!("{} has {} {unit}", cluster.address(id), amount >> shift));
+    let advice = by_autopilot(
+        cluster,
+        "The autopilot evens out the quantity that cluster-autopilot-balance names, once all \
+         members are healthy. It can undo a manual rebalance",
+        format!(
+            "Unless this is intended, run: shoal rebalance {}{option}",
+            member_address(cluster)
+        ),
+    );
     findings.push(finding(
         Level::Note,
         &[spread.most.1, spread.least.1],
         format!("Shards are uneven: {most}, and {least}"),
-        by_autopilot(
-            cluster,
-            "The autopilot evens out the quantity that cluster-autopilot-balance names, once all \
-             members are healthy. It can undo a manual rebalance",
-            format!(
-                "Unless this is intended, run: shoal rebalance {}{option}",
-                member_address(cluster)
-            ),
-        ),
+        mind_unsharded(cluster, spread.most.1, &advice),
     ));
 }
 

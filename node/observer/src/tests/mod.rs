@@ -5,6 +5,7 @@ mod doctor;
 mod limits;
 mod management;
 pub(crate) mod replies;
+mod sharding;
 mod standalone;
 mod sync;
 mod times;
