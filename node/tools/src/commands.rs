@@ -45,6 +45,10 @@ const SUBCOMMANDS: &[Subcommand] = subcommands! {
         simulate::Options::command, simulate::main;
     "create" "HOST:PORT...", "Form a cluster from running nodes",
         create::Options::command, create::main;
+    "shard" "NODE [--shards N]", "Let a database spread over shards",
+        lifecycle::Shard::command, lifecycle::shard;
+    "unshard" "NODE", "Keep a database on one shard",
+        lifecycle::Unshard::command, lifecycle::unshard;
     "add-shard" "NODE PRIMARY [REPLICA...]", "Add a shard",
         lifecycle::AddShard::command, lifecycle::add_shard;
     "add-replica" "NODE NEW", "Add a replica where it is needed most",

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args, Parser, ValueEnum};
 use shoal_lifecycle::{
-    Action, Config, Error, Force, Goal, Measure, NodeRef, Operation, Plan, Shards, Step,
+    Action, Config, DatabaseSet, Error, Force, Goal, Measure, NodeRef, Operation, Plan, Shards,
+    Step,
 };
 
 use crate::console::{Console, ConsoleOptions, PlanStep};
@@ -36,6 +37,73 @@ struct Common {
     console: ConsoleOptions,
     #[command(flatten)]
     login: Login,
+}
+
+/// The options of `shard` and `unshard`, which give no data to a node and remove none.
+#[derive(Clone, Debug, Args)]
+struct Conversion {
+    /// Any member.
+    node: Endpoint,
+    /// The databases to convert, such as 0,2-5.
+    #[arg(long, value_name = "LIST", default_value = "0", value_parser = parse_databases)]
+    databases: DatabaseSet,
+    /// Give up if a node does not connect, agree or convert its keys within this time.
+    #[arg(long, value_name = "SECONDS", default_value_t = 600)]
+    timeout: u32,
+    #[command(flatten)]
+    console: ConsoleOptions,
+    #[command(flatten)]
+    login: Login,
+}
+
+impl Conversion {
+    fn reach(self, goal: Goal, state: &str, sequel: &str) -> ExitCode {
+        let common = Common {
+            timeout: self.timeout,
+            allow_eviction: false,
+            allow_differences: false,
+            require_member: false,
+            console: self.console,
+            login: self.login,
+        };
+        let state = match self.databases.iter().count() {
+            1 => format!("database {} is {state}", self.databases),
+            _ => format!("databases {} are {state}", self.databases),
+        };
+        let done = |_: &Plan| format!("The {state}{sequel}");
+        reach(&self.node, &common, goal, done, &state)
+    }
+}
+
+fn parse_databases(text: &str) -> Result<DatabaseSet, String> {
+    match text.parse::<DatabaseSet>() {
+        Ok(set) if set.is_empty() => Err("expected at least one database".into()),
+        parsed => parsed.map_err(|error| error.to_string()),
+    }
+}
+
+/// Shard databases with their keys, so that they can spread over several shards. The cluster must
+/// still have one shard.
+#[derive(Clone, Debug, Parser)]
+#[command(name = "shoal shard", bin_name = "shoal shard", version)]
+pub(crate) struct Shard {
+    /// Then have the autopilot keep this number of shards (cluster-autopilot-shards).
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000))]
+    shards: Option<u16>,
+    /// Continue although the nodes have counted requests that sharding breaks.
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    conversion: Conversion,
+}
+
+/// Unshard databases with their keys, so that a request can use any keys together. The cluster must
+/// have one shard.
+#[derive(Clone, Debug, Parser)]
+#[command(name = "shoal unshard", bin_name = "shoal unshard", version)]
+pub(crate) struct Unshard {
+    #[command(flatten)]
+    conversion: Conversion,
 }
 
 /// Add a shard of empty nodes to a cluster. Run 'shoal rebalance' afterwards to give it slots.
@@ -172,6 +240,29 @@ pub(crate) struct Replace {
     force: bool,
     #[command(flatten)]
     common: Common,
+}
+
+pub(crate) fn shard() -> ExitCode {
+    let Shard {
+        shards,
+        force,
+        conversion,
+    } = options();
+    let goal = Goal::Shard {
+        databases: conversion.databases,
+        shards,
+        force,
+    };
+    let sequel = shards.filter(|it| *it > 1).map(|it| {
+        format!(". The autopilot forms {it} shards, as far as the cluster has the nodes")
+    });
+    conversion.reach(goal, "sharded", &sequel.unwrap_or_default())
+}
+
+pub(crate) fn unshard() -> ExitCode {
+    let Unshard { conversion } = options();
+    let goal = Goal::Unshard(conversion.databases);
+    conversion.reach(goal, "unsharded", "")
 }
 
 pub(crate) fn add_shard() -> ExitCode {
@@ -382,6 +473,8 @@ const fn command_of(goal: &Goal) -> &'static str {
         Goal::RemoveReplica(_) => "remove-replica",
         Goal::Replace { .. } => "replace",
         Goal::Failover { .. } => "failover",
+        Goal::Shard { .. } => "shard",
+        Goal::Unshard(_) => "unshard",
         _ => "rebalance",
     }
 }
@@ -439,6 +532,7 @@ fn describe(step: &Step) -> PlanStep {
         } => described.with("source", source).with("node", target),
         Step::AssignSlots { slots, node } => described.with("slots", slots).with("node", node),
         Step::CloseSlot { slot, node } => described.with("slots", slot).with("node", node),
+        Step::Shard(databases) | Step::Unshard(databases) => described.with("databases", databases),
         Step::Join(node)
         | Step::AwaitSync(node)
         | Step::Promote(node)

@@ -4,14 +4,14 @@ use core::net::IpAddr;
 use std::collections::BTreeMap;
 
 use shoal_observer::{SyncState, VoterHealth, VoterMode};
-use shoal_slots::{Address, NodeId, Slot, SlotSet};
+use shoal_slots::{Address, DatabaseSet, NodeId, Slot, SlotSet};
 
 use crate::error::{Error, refuse};
 use crate::goal::{NodeRef, PREFIX_LEN_MIN};
 use crate::memory::Memory;
 use crate::placement::{Location, failure_domains, is_loopback};
 use crate::status::{Peer, Status};
-use crate::step::Name;
+use crate::step::{Name, name_databases};
 
 /// The nodes of a cluster, as [`Operation::survey`](crate::Operation::survey) found them.
 #[derive(Clone, Debug)]
@@ -345,6 +345,26 @@ impl Cluster {
         })
     }
 
+    /// Returns the consequences of a second shard for the unsharded databases, if the cluster has
+    /// such databases and one shard.
+    #[must_use]
+    pub fn first_split_warning(&self) -> Option<String> {
+        let unsharded = self.unsharded();
+        (self.shard_count() == 1 && !unsharded.is_empty()).then(|| {
+            format!(
+                "With several shards, the unsharded {} will stay on one shard{}. Cluster-aware \
+                 clients then cannot use such a database, and must connect to the proxy as plain \
+                 clients. 'shoal shard' converts a database only while the cluster has one shard",
+                name_databases(&unsharded),
+                if unsharded.iter().count() > 1 {
+                    " each"
+                } else {
+                    ""
+                }
+            )
+        })
+    }
+
     /// Returns the value of `min-sync-replicas`, or `None` if synchronous replication is off.
     #[must_use]
     pub fn min_sync_replicas(&self) -> Option<usize> {
@@ -372,6 +392,14 @@ impl Cluster {
                 "Waiting for {root} to reach {node} on the cluster bus"
             ))
         })
+    }
+
+    pub(crate) fn shard_count(&self) -> usize {
+        self.members().filter(|it| !it.slots.is_empty()).count()
+    }
+
+    pub(crate) fn unsharded(&self) -> DatabaseSet {
+        (self.node(self.root)).map_or_else(DatabaseSet::default, |it| it.status.unsharded)
     }
 
     pub(crate) fn node_mut(&mut self, id: NodeId) -> Option<&mut Node> {

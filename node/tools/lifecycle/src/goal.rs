@@ -3,7 +3,7 @@
 use core::fmt;
 use core::time::Duration;
 
-use shoal_slots::{Address, NodeId, SlotSet};
+use shoal_slots::{Address, DatabaseSet, NodeId, SlotSet};
 
 use crate::create::Blueprint;
 use crate::error::{Error, refuse};
@@ -72,6 +72,19 @@ pub enum Goal {
     /// The nodes of the blueprint are in one cluster, which serves all slots. If some of them
     /// already form a cluster, the others become its replicas.
     Create(Blueprint),
+    /// These databases are sharded, and have kept their keys. Converting one needs a managed Shoal
+    /// cluster with one shard, whose members are all running.
+    Shard {
+        /// The databases.
+        databases: DatabaseSet,
+        /// The new value of `cluster-autopilot-shards`. The operation does not wait for the shards.
+        shards: Option<u16>,
+        /// Whether use that sharding would break is a warning, instead of a reason to refuse.
+        force: bool,
+    },
+    /// These databases are unsharded, under the conditions of [`Self::Shard`]. Before a conversion,
+    /// `cluster-autopilot-shards auto` becomes 1.
+    Unshard(DatabaseSet),
 }
 
 /// The shards of a [`Goal::Failover`].
@@ -123,6 +136,7 @@ impl Goal {
     pub(crate) const fn member(&self) -> Option<&NodeRef> {
         match self {
             Self::AddShard { .. } | Self::Rebalance(_) | Self::Create(_) => None,
+            Self::Shard { .. } | Self::Unshard(_) => None,
             Self::Failover { shards, .. } => match shards {
                 Shards::From(member) | Shards::To(member) => Some(member),
                 Shards::Stopped => None,

@@ -22,6 +22,7 @@ mod status;
 mod steer;
 mod step;
 mod survey;
+mod usage;
 mod weights;
 
 pub use change::{Change, Failure};
@@ -34,5 +35,5 @@ pub use memory::Memory;
 pub use operation::{Action, Operation};
 pub use placement::failure_domains;
 pub use shoal_resp::Frame;
-pub use shoal_slots::{Address, Instant, NodeId, Slot, SlotSet};
+pub use shoal_slots::{Address, DatabaseSet, Instant, NodeId, Slot, SlotSet};
 pub use step::{Name, Plan, Step};

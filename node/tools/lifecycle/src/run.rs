@@ -22,6 +22,7 @@ use crate::memory;
 use crate::planner::{Next, Planner, Prediction};
 use crate::step::Step;
 use crate::survey::Surveyor;
+use crate::usage;
 use crate::weights::Weights;
 
 /// The number of steps in a row that may fail before the operation fails.
@@ -124,6 +125,8 @@ impl Run<'_> {
                         report.check()?;
                     }
                     plan.warnings.extend(report.warnings());
+                    let counted = usage::check(self.io, &cluster, goal, &plan.steps).await?;
+                    plan.warnings.splice(..0, counted);
                     self.expects_eviction = plan.expects_eviction;
                     self.expects_empty_slots = plan.steps.iter().any(drops_keys);
                     self.io.perform(Effect::Confirm(plan)).await;
@@ -217,6 +220,10 @@ impl Run<'_> {
                     wait.pause(format!("Waiting for a replication link ({error})"))
                         .await?;
                 }
+                Err(error) if error.is_reply_with("TRYAGAIN") && awaits_conversions(step) => {
+                    wait.pause(format!("Waiting to try again ({error})"))
+                        .await?;
+                }
                 Err(error) if failures + 1 == ATTEMPTS => return Err(error),
                 Err(error) => {
                     failures += 1;
@@ -240,6 +247,8 @@ impl Run<'_> {
         listed: &[&Node],
         steps: &[Step],
     ) -> Result<(), Error> {
+        // Applications have kept running while the plan awaited its confirmation.
+        usage::check(self.io, cluster, self.goal, steps).await?;
         // A node may have restarted with its old options since the plan was made.
         if self.refuses_differences() {
             let of_step = |step| fitness::handovers(cluster, self.goal, step);
@@ -326,6 +335,14 @@ const fn gives_data(step: &Step) -> bool {
     matches!(
         step,
         Step::Migrate { .. } | Step::Replicate { .. } | Step::Promote(_)
+    )
+}
+
+/// Returns `true` if nodes refuse `step` for as long as they convert a database.
+const fn awaits_conversions(step: &Step) -> bool {
+    matches!(
+        step,
+        Step::Migrate { .. } | Step::Shard(_) | Step::Unshard(_)
     )
 }
 

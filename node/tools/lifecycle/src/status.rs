@@ -11,17 +11,18 @@ use shoal_gossip::wire::NodeFlags;
 use shoal_observer::reply::{Topology, text_of};
 use shoal_observer::{CopyStatus, Info, Migration, SyncStatus, Voters};
 use shoal_resp::Frame;
-use shoal_slots::{Address, NodeId, Slot, SlotSet};
+use shoal_slots::{Address, DatabaseSet, NodeId, Slot, SlotSet};
 
 use crate::error::Error;
 use crate::io::{Request, printable};
 use crate::memory::Memory;
+use crate::step::slot_of;
 
 pub(crate) const REPLICA_MIGRATION: &str = "cluster-allow-replica-migration";
 /// The options that a survey reads, with one command per line. A server ignores those that it lacks.
 /// It closes the connection instead of replying `NOAUTH` if a command has more than ten words.
 const OPTIONS: [&str; 3] = [
-    REPLICA_MIGRATION,
+    "cluster-allow-replica-migration cluster-autopilot cluster-autopilot-shards",
     "cluster-auth cluster-name min-sync-replicas sentinel-port sync-replication tls-cluster",
     "appendfsync appendonly cluster-allow-cross-slot-keys no-appendfsync-on-rewrite save \
      sync-eligible sync-promote-newest-copy",
@@ -82,6 +83,9 @@ pub(crate) struct Status {
     pub(crate) keys: u64,
     /// The databases that have keys.
     pub(crate) databases: Vec<u32>,
+    pub(crate) unsharded: DatabaseSet,
+    /// Whether the node is moving the keys of a converted database to their new slots.
+    pub(crate) is_placing_keys: bool,
     pub(crate) function_libraries: u64,
     pub(crate) memory: Memory,
     pub(crate) is_valkey: bool,
@@ -168,6 +172,8 @@ impl Status {
             zone: info.get("availability_zone").unwrap_or_default().into(),
             keys: info.key_count(),
             databases: info.databases().map(|(db, _)| db).collect(),
+            unsharded: (cluster.number("cluster_unsharded_databases")).unwrap_or_default(),
+            is_placing_keys: info.get("cluster_placing_keys").is_some(),
             function_libraries: info.number("number_of_libraries").unwrap_or(0),
             memory: Memory::parse(&info),
             is_valkey: info.get("server_name") == Some("valkey"),
@@ -210,6 +216,15 @@ impl Status {
     /// Returns the slots that have an owner in the node's view.
     pub(crate) fn known_slots(&self) -> SlotSet {
         (self.view.values()).fold(SlotSet::new(), |all, peer| all.union(&peer.slots()))
+    }
+
+    /// Returns `true` if `slot` has all keys of an unsharded database.
+    pub(crate) fn is_database_slot(&self, slot: Slot) -> bool {
+        (self.unsharded.iter()).any(|db| self.unsharded.slot_of(db) == Some(slot))
+    }
+
+    pub(crate) fn is_open(&self, slot: Slot) -> bool {
+        self.open_slots.iter().any(|it| slot_of(*it) == slot)
     }
 
     pub(crate) fn option(&self, name: &str) -> Option<&str> {

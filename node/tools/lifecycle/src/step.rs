@@ -4,7 +4,7 @@ use core::fmt;
 
 use shoal_gossip::nodes_conf::OpenSlot;
 use shoal_observer::{SyncState, Voters};
-use shoal_slots::{Address, NodeId, Slot, SlotSet};
+use shoal_slots::{Address, DatabaseSet, NodeId, Slot, SlotSet};
 
 use crate::cluster::{Cluster, Node, State};
 use crate::status::REPLICA_MIGRATION;
@@ -126,6 +126,10 @@ pub enum Step {
     },
     /// Makes this replica an empty primary without slots.
     Detach(Name),
+    /// Gives each key of these unsharded databases the slot of its name.
+    Shard(DatabaseSet),
+    /// Gives all keys of each of these sharded databases one slot.
+    Unshard(DatabaseSet),
 }
 
 impl Step {
@@ -154,6 +158,8 @@ impl Step {
             Self::AddSlots { .. } => "add-slots",
             Self::SetOption { .. } => "set-option",
             Self::Detach(_) => "detach",
+            Self::Shard(_) => "shard",
+            Self::Unshard(_) => "unshard",
         }
     }
 
@@ -215,6 +221,9 @@ impl Step {
             Self::SetOption { name, value } => {
                 status.options.insert((*name).into(), value.clone());
             }
+            Self::Shard(databases) | Self::Unshard(databases) => {
+                status.unsharded = status.unsharded.symmetric_difference(databases);
+            }
             Self::Detach(name) if name.id == id => node.primary = None,
             Self::Reset(name) if name.id == id => {
                 (node.state, node.primary) = (State::Detached, None);
@@ -229,6 +238,12 @@ pub(crate) const fn slot_of(open: OpenSlot) -> Slot {
     match open {
         OpenSlot::Migrating { slot, .. } | OpenSlot::Importing { slot, .. } => slot,
     }
+}
+
+/// Returns a text such as `database 0` or `databases 1-15`.
+pub(crate) fn name_databases(set: &DatabaseSet) -> String {
+    let plural = if set.iter().count() == 1 { "" } else { "s" };
+    format!("database{plural} {set}")
 }
 
 /// Predicts a failover to `replica`.
@@ -311,6 +326,8 @@ impl fmt::Display for Step {
             Self::AddSlots { slots, node } => write!(f, "Assign slots {slots} to {node}"),
             Self::SetOption { name, value } => write!(f, "Set {name} to {value} in the cluster"),
             Self::Detach(node) => write!(f, "Take {node} out of its shard, which deletes its data"),
+            Self::Shard(set) => write!(f, "Shard {}, keeping the keys", name_databases(set)),
+            Self::Unshard(set) => write!(f, "Unshard {}, keeping the keys", name_databases(set)),
         }
     }
 }

@@ -27,8 +27,13 @@ impl Executor<'_> {
             let counters = [("slots_done", done), ("slots_total", slots.len())];
             let counters = counters.map(|(name, count)| (name, count as u64)).into();
             self.io.perform(Effect::Progress(text, counters)).await;
-            self.set_slot(target, slot, "IMPORTING", source).await?;
-            self.set_slot(source, slot, "MIGRATING", target).await?;
+            for (node, how, peer) in [(target, "IMPORTING", source), (source, "MIGRATING", target)]
+            {
+                // An earlier release can have opened a database's slot, which nodes now refuse.
+                if !(node.status.is_open(slot) && node.status.is_database_slot(slot)) {
+                    self.set_slot(node, slot, how, peer).await?;
+                }
+            }
             // The source deletes any keys that remain when it loses the slot.
             while self.move_some_keys(slot, source, target).await? {}
             // The target goes first, so that it accepts the clients that the source redirects.

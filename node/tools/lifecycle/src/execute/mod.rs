@@ -131,6 +131,12 @@ impl Executor<'_> {
             Step::SetOption { name, value } => {
                 return self.propose("CLUSTER CONFIG-SET", &[name, value]).await;
             }
+            // The list depends on the survey, so `TRYAGAIN` needs a new one instead of a repetition.
+            Step::Shard(databases) | Step::Unshard(databases) => {
+                let list = self.cluster.unsharded().symmetric_difference(databases);
+                let args = ["cluster-unsharded-databases", &list.to_string(), "KEEPKEYS"];
+                self.to_root().slow().with_args("CLUSTER CONFIG-SET", args)
+            }
             Step::Migrate {
                 slots,
                 source,
@@ -148,6 +154,11 @@ impl Executor<'_> {
             }
         };
         self.io.query(request).await.map(drop)
+    }
+
+    fn to_root(&self) -> Request {
+        let root = self.cluster.node(self.cluster.root);
+        Request::to(&root.expect("the root of a survey has replied").address)
     }
 
     fn node(&self, name: &Name) -> &Node {
@@ -290,9 +301,7 @@ impl Executor<'_> {
     /// Sends a command that changes the cluster record to a member that stays, and repeats it while
     /// the voters cannot decide yet.
     async fn propose(&self, command: &'static str, args: &[&str]) -> Result<(), Error> {
-        let root = self.cluster.node(self.cluster.root);
-        let root = root.expect("the root of a survey has replied");
-        let request = Request::to(&root.address).with_args(command, args);
+        let request = self.to_root().with_args(command, args);
         let mut wait = Wait::new(self.io, self.config.timeout);
         loop {
             match self.io.query(request.clone().slow()).await {

@@ -1,6 +1,7 @@
 //! Chooses the next step toward a goal, as a pure function of the cluster's state.
 
 mod balance;
+mod convert;
 mod failover;
 mod join;
 mod lost;
@@ -15,7 +16,7 @@ mod warnings;
 
 use std::collections::BTreeSet;
 
-use shoal_slots::{Address, NodeId, SlotSet};
+use shoal_slots::{Address, DatabaseSet, NodeId, SlotSet};
 
 use crate::cluster::{Cluster, Node, State};
 use crate::create::Creation;
@@ -111,6 +112,8 @@ pub(crate) enum Planner {
     Failover(Failover),
     RemoveReplica(Option<NodeId>),
     Create(Creation),
+    Shard(DatabaseSet, Option<u16>),
+    Unshard(DatabaseSet),
 }
 
 impl Planner {
@@ -164,6 +167,10 @@ impl Planner {
                 Self::RemoveReplica(id)
             }
             Goal::Create(blueprint) => Self::Create(Creation::new(&blueprint, cluster)?),
+            Goal::Shard {
+                databases, shards, ..
+            } => Self::Shard(databases, shards),
+            Goal::Unshard(databases) => Self::Unshard(databases),
         })
     }
 
@@ -196,6 +203,8 @@ impl Planner {
             Self::Failover(failover) => failover.next(cluster),
             Self::RemoveReplica(id) => remove_replica::next(cluster, *id),
             Self::Create(creation) => creation.next(cluster),
+            Self::Shard(databases, shards) => convert::shard(cluster, databases, *shards),
+            Self::Unshard(databases) => convert::unshard(cluster, databases),
         }
     }
 
@@ -218,6 +227,7 @@ impl Planner {
         if let Self::Create(creation) = self {
             plan.notes.clone_from(&creation.notes);
         }
+        let first_split = cluster.first_split_warning();
         cluster.is_predicted = true;
         loop {
             if plan.steps.len() > STEPS_MAX {
@@ -233,6 +243,7 @@ impl Planner {
                 }
                 Next::Wait(text) => return Ok(Prediction::Wait(text)),
             };
+            slots::check_method(&cluster, &step)?;
             plan.warnings.extend(warnings::of(&cluster, &step));
             handovers.extend(fitness::handovers(&cluster, goal, &step));
             if let Some(Shortage { text, evicts }) = memory::predict(&step, sizes, &mut cluster) {
@@ -254,6 +265,12 @@ impl Planner {
             ));
         }
         plan.warnings.extend(remarks);
+        plan.warnings.extend(match self {
+            _ if plan.steps.is_empty() => None,
+            Self::Shard(..) | Self::Unshard(_) => cluster.first_split_warning(),
+            Self::AddShard { .. } => first_split,
+            _ => first_split.filter(|_| cluster.shard_count() > 1),
+        });
         if goal.resets_voters() {
             plan.warnings.extend(warnings::after_reset(&cluster));
         }

@@ -18,8 +18,38 @@ pub(super) fn prepare(cluster: &Cluster) -> Result<Next, Error> {
     if !unowned.is_empty() {
         refuse!("Slots {unowned} have no owner. Assign them first, with CLUSTER ADDSLOTSRANGE");
     }
+    first!(await_placement(cluster.primaries()));
     first!(finish_atomic(cluster));
     Ok(finish_key_by_key(cluster))
+}
+
+/// Waits until `nodes` have moved the keys of a converted database to their new slots.
+pub(super) fn await_placement<'a>(mut nodes: impl Iterator<Item = &'a Node>) -> Next {
+    let text = |it: &Node| format!("Waiting for {} to give its keys their new slots", it.name());
+    let busy = nodes.find(|it| it.status.is_placing_keys);
+    busy.map(text).map_or(Next::Done, Next::Wait)
+}
+
+/// Fails if `step` would begin to move an unsharded database key by key, which the nodes refuse.
+pub(super) fn check_method(cluster: &Cluster, step: &Step) -> Result<(), Error> {
+    if let Step::Migrate {
+        slots,
+        source,
+        is_atomic: false,
+        ..
+    } = step
+        && let Some(Node { status, .. }) = cluster.node(source.id)
+        && let Some(db) = status.unsharded.iter().find(|db| {
+            let slot = status.unsharded.slot_of(*db);
+            slot.is_some_and(|it| slots.contains(it) && !status.is_open(it))
+        })
+    {
+        refuse!(
+            "The unsharded database {db} can move only atomically. Allow this user to run CLUSTER \
+             MIGRATESLOTS and CLUSTER GETSLOTMIGRATIONS"
+        );
+    }
+    Ok(())
 }
 
 /// Moves `slots` to the shard of `to`, one owner at a time.

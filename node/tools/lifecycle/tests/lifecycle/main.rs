@@ -16,6 +16,7 @@ mod memory;
 mod races;
 mod refusals;
 mod removal;
+mod sharding;
 mod steer;
 mod sync;
 mod voters;

@@ -1,0 +1,134 @@
+//! Checks a conversion of databases against the use that the nodes have counted.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use shoal_observer::{CountedUse, Info};
+use shoal_slots::DatabaseSet;
+
+use crate::cluster::Cluster;
+use crate::error::{Error, refuse};
+use crate::goal::Goal;
+use crate::io::{Io, Request, printable};
+use crate::step::Step;
+
+/// The number of examples that a plan shows per database and kind of use.
+const EXAMPLES_MAX: usize = 3;
+
+/// Returns the warnings for the conversions among `steps`. Fails if a node cannot convert the
+/// databases, or if the goal does not accept that counted use breaks.
+pub(crate) async fn check(
+    io: &Io,
+    cluster: &Cluster,
+    goal: &Goal,
+    steps: &[Step],
+) -> Result<Vec<String>, Error> {
+    let mut warnings = Vec::new();
+    for step in steps {
+        match step {
+            Step::Shard(databases) => {
+                let usage = Usage::collect(io, cluster, databases).await?;
+                warnings.extend(usage.describe());
+                if !usage.counts.is_empty() && !matches!(goal, Goal::Shard { force: true, .. }) {
+                    refuse!(
+                        "{}\nChange the applications and run CONFIG RESETSTAT on all nodes, or add \
+                         --force",
+                        warnings.join("\n")
+                    );
+                }
+            }
+            // The nodes would refuse these cases too, but only after the plan's first step.
+            Step::Unshard(databases) => {
+                Usage::collect(io, cluster, databases).await?;
+                check_exists(io, cluster, databases.iter().last().unwrap_or(0)).await?;
+            }
+            _ => {}
+        }
+    }
+    Ok(warnings)
+}
+
+async fn check_exists(io: &Io, cluster: &Cluster, db: usize) -> Result<(), Error> {
+    for node in cluster.up().filter(|it| db > 0 && !it.is_arbiter()) {
+        match io.query_in(db as u32, Request::to(&node.address)).await {
+            Err(error @ Error::Reply { .. }) => {
+                refuse!("Cannot select database {db} ({error}). Check cluster-databases")
+            }
+            result => drop(result?),
+        }
+    }
+    Ok(())
+}
+
+/// The counts of all members. Replicas serve reads, and may have been the primary.
+#[derive(Default)]
+struct Usage {
+    /// The seconds for which the nodes have counted.
+    periods: BTreeSet<u64>,
+    counts: BTreeMap<(usize, String), Vec<CountedUse>>,
+}
+
+impl Usage {
+    async fn collect(io: &Io, cluster: &Cluster, databases: &DatabaseSet) -> Result<Self, Error> {
+        let requests = (cluster.up()).map(|it| Request::to(&it.address).with("INFO sharding"));
+        let requests = requests.collect();
+        let (responses, mut usage) = (io.exchange(requests).await, Self::default());
+        for (node, replies) in cluster.up().zip(responses) {
+            let info = Info::from(&replies?.remove(0)?);
+            let Some(seconds) = info.number("sharding_counted_seconds") else {
+                refuse!(
+                    "{} cannot convert a database with keys. Upgrade it",
+                    node.name()
+                );
+            };
+            if !node.is_arbiter() {
+                usage.periods.insert(seconds);
+            }
+            let all = CountedUse::parse_all(&info).into_iter();
+            for counted in all.filter(|it| databases.contains(it.db)) {
+                let key = (counted.db, printable(counted.kind.as_bytes()));
+                usage.counts.entry(key).or_default().push(counted);
+            }
+        }
+        Ok(usage)
+    }
+
+    fn describe(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for ((db, kind), counts) in &self.counts {
+            let total = counts
+                .iter()
+                .map(|it| it.count)
+                .fold(0, u64::saturating_add);
+            let idle = counts.iter().map(|it| it.idle_seconds).min();
+            let examples = counts.iter().flat_map(|it| &it.examples);
+            let examples = BTreeSet::from_iter(examples.map(|it| printable(it.as_bytes())));
+            lines.push(format!(
+                "Sharding database {db} breaks {} ({total} counted, the last {} ago), such as: {}",
+                kind.replace('_', " "),
+                period(idle),
+                Vec::from_iter(examples.into_iter().take(EXAMPLES_MAX)).join("; ")
+            ));
+        }
+        let ends = [self.periods.first(), self.periods.last()];
+        let mut ends = ends.map(|it| period(it.copied())).to_vec();
+        ends.dedup();
+        let subject = match lines.is_empty() {
+            true => "No use was counted that sharding would break, but the counts",
+            false => "The counts",
+        };
+        lines.push(format!(
+            "{subject} cover only the last {}, since each node's start or CONFIG RESETSTAT",
+            ends.join(" to ")
+        ));
+        lines
+    }
+}
+
+fn period(seconds: Option<u64>) -> String {
+    match seconds.unwrap_or(0) {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds @ 120..7200 => format!("{} minutes", seconds / 60),
+        seconds @ 7200..172_800 => format!("{} hours", seconds / 3600),
+        seconds => format!("{} days", seconds / 86_400),
+    }
+}
