@@ -5,7 +5,7 @@ use core::str::FromStr;
 
 use crate::slot::Slot;
 
-/// A set of the database numbers from 1 to 255. Its text has numbers and ranges, as in `1-7,9`.
+/// A set of the database numbers from 0 to 255. Its text has numbers and ranges, as in `1-7,9`.
 ///
 /// ```
 /// use shoal_slots::{DatabaseSet, Slot};
@@ -20,7 +20,7 @@ pub struct DatabaseSet([u64; 4]);
 
 /// A text is not a [`DatabaseSet`] or a [`DatabaseLayout`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
-#[error("expected database numbers from 1 to 255, such as 1-7,9")]
+#[error("expected database numbers from 0 to 255, such as 1-7,9")]
 #[non_exhaustive]
 pub struct ParseDatabasesError;
 
@@ -41,7 +41,7 @@ impl DatabaseSet {
     /// Returns the numbers in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = usize> + use<> {
         let set = *self;
-        (1..=u8::MAX.into()).filter(move |db| set.contains(*db))
+        (0..=u8::MAX.into()).filter(move |db| set.contains(*db))
     }
 
     /// Returns the databases that are in exactly one of the two sets.
@@ -52,11 +52,12 @@ impl DatabaseSet {
         Self(words)
     }
 
-    /// Returns [`Slot::of_database`] if the set has `db`.
+    /// Returns the slot of all keys of `db`, if the set has `db`. That is slot 32 for database 0,
+    /// and [`Slot::of_database`] for the others.
     #[inline]
     #[must_use]
     pub fn slot_of(&self, db: usize) -> Option<Slot> {
-        self.contains(db).then(|| Slot::of_database(db))?
+        self.contains(db).then(|| Slot::of_unsharded(db as u8))
     }
 
     /// Returns the slot of a key in the database `db`, if the databases of this set are unsharded.
@@ -75,6 +76,19 @@ impl DatabaseSet {
     }
 }
 
+impl FromIterator<usize> for DatabaseSet {
+    /// Skips the numbers above 255, because those databases cannot be unsharded.
+    fn from_iter<I: IntoIterator<Item = usize>>(numbers: I) -> Self {
+        let mut set = Self::default();
+        for db in numbers {
+            if let Some(word) = set.0.get_mut(db / 64) {
+                *word |= 1 << (db % 64);
+            }
+        }
+        set
+    }
+}
+
 impl FromStr for DatabaseSet {
     type Err = ParseDatabasesError;
 
@@ -83,7 +97,7 @@ impl FromStr for DatabaseSet {
         let mut set = Self::default();
         for range in text.split([',', ' ']).filter(|it| !it.is_empty()) {
             let (first, last) = range.split_once('-').unwrap_or((range, range));
-            let (Ok(first @ 1..), Ok(last)) = (first.parse::<u8>(), last.parse::<u8>()) else {
+            let (Ok(first), Ok(last)) = (first.parse::<u8>(), last.parse::<u8>()) else {
                 return Err(ParseDatabasesError);
             };
             if first > last {
@@ -99,7 +113,7 @@ impl fmt::Display for DatabaseSet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut separator = "";
         for db in self.iter() {
-            match (self.contains(db - 1), self.contains(db + 1)) {
+            match (self.contains(db.wrapping_sub(1)), self.contains(db + 1)) {
                 (false, _) => write!(f, "{separator}{db}")?,
                 (true, false) => write!(f, "-{db}")?,
                 (true, true) => {}
@@ -124,7 +138,7 @@ impl fmt::Debug for DatabaseSet {
 pub struct DatabaseLayout {
     /// Grows with each change. A layout with version 0 is local to its node.
     pub version: u64,
-    /// The databases whose keys all belong to [`Slot::of_database`].
+    /// The databases whose keys all belong to [one slot](DatabaseSet::slot_of).
     pub unsharded: DatabaseSet,
     /// Whether `unsharded` was chosen, and is not merely the default.
     pub is_chosen: bool,
@@ -175,10 +189,10 @@ mod tests {
 
     #[test]
     fn set_is_written_as_its_shortest_list_of_ranges() {
-        for (text, expected) in [("", ""), ("3 1,2", "1-3"), ("9,63-64,255", "9,63-64,255")] {
+        for (text, expected) in [("", ""), ("3 0,1,2", "0-3"), ("9,63-64,255", "9,63-64,255")] {
             assert_eq!(text.parse::<DatabaseSet>().unwrap().to_string(), expected);
         }
-        for text in ["0", "0-3", "256", "3-1", "1-", "-1", "1-2-3", "all"] {
+        for text in ["0-256", "256", "3-1", "1-", "-1", "1-2-3", "all"] {
             assert_eq!(text.parse::<DatabaseSet>(), Err(ParseDatabasesError));
         }
     }
@@ -196,6 +210,7 @@ mod tests {
         let slot = |db| Slot::of_database(db).map(Slot::get);
         let expected = [None, Some(8224), Some(4128), Some(12320), Some(16352), None];
         assert_eq!([0, 1, 2, 3, 255, 256].map(slot), expected);
+        assert_eq!(DatabaseSet::from_iter([0, 256]).slot_of(0), Slot::new(32));
         for shards in 2..=15 {
             let mut counts = alloc::vec![0; shards];
             for slot in (1..=15).filter_map(Slot::of_database) {

@@ -40,6 +40,7 @@ impl Slot {
 
     /// Returns the slot of all keys of the database `db` while that is
     /// [unsharded](crate::DatabaseSet), or `None` unless `db` is from 1 to 255.
+    /// [`DatabaseSet::slot_of`](crate::DatabaseSet::slot_of) also covers database 0.
     ///
     /// The slot is 64 times the number with its eight bits reversed, plus 32. Each further database
     /// thus halves the largest gap, and none is at the edge of an even division of the slots.
@@ -47,9 +48,14 @@ impl Slot {
     #[must_use]
     pub const fn of_database(db: usize) -> Option<Self> {
         match db {
-            1..=255 => Some(Self((db as u8).reverse_bits() as u16 * 64 + 32)),
+            1..=255 => Some(Self::of_unsharded(db as u8)),
             _ => None,
         }
+    }
+
+    #[inline]
+    pub(crate) const fn of_unsharded(db: u8) -> Self {
+        Self(db.reverse_bits() as u16 * 64 + 32)
     }
 
     /// Returns the slot shared by all keys that match a glob pattern, or `None` if the keys can be

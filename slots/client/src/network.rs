@@ -7,7 +7,7 @@ use core::time::Duration;
 
 use foldhash::fast::FixedState;
 use shoal_resp::Frame;
-use shoal_slots::{Address, Instant, RedirectKind, Slot};
+use shoal_slots::{Address, DatabaseSet, Instant, RedirectKind};
 
 use crate::assembly::Outcome;
 use crate::connection::{Origin, Role};
@@ -247,7 +247,8 @@ impl Network {
                 && request.target.slot().is_some_and(|it| it != redirect.slot)
                     != self.discovery.database_slot.is_some()
             {
-                let slot = Slot::of_database(self.config.database as usize);
+                let db = self.config.database as usize;
+                let slot = DatabaseSet::from_iter([db]).slot_of(db);
                 self.discovery.database_slot = slot.filter(|it| *it == redirect.slot);
             }
             let hops = pending.redirection.as_ref().map_or(0, |last| last.hops) + 1;
