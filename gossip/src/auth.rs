@@ -81,6 +81,11 @@ impl LinkAuth {
         self.authenticated
     }
 
+    /// Returns whether the peer has sent its nonce with a valid MAC, and has received no reply.
+    pub(crate) const fn awaits_nonce(&self) -> bool {
+        self.received > 0 && self.sent == 0
+    }
+
     /// Returns the flag of [`Self::take_resend`] without clearing it.
     pub(crate) const fn must_resend(&self) -> bool {
         self.must_resend

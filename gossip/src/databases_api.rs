@@ -111,7 +111,12 @@ fn replace(cluster: &mut Cluster, layout: DatabaseLayout) {
 
 /// Returns whether the sender of `header` can join the cluster.
 pub(crate) fn admits(cluster: &Cluster, header: &Header) -> bool {
-    header.mflags.contains(MessageFlags::UNSHARDED_DATABASES) || !cluster.needs_database_support()
+    let layout = &cluster.databases;
+    let needed = match layout.unsharded.contains(0) || layout.closed.contains(0) {
+        true => MessageFlags::UNSHARDED_DATABASE_ZERO,
+        false => MessageFlags::UNSHARDED_DATABASES,
+    };
+    header.mflags.contains(needed) || !cluster.needs_database_support()
 }
 
 pub(crate) fn extension(cluster: &Cluster) -> Option<Extension> {

@@ -391,6 +391,11 @@ impl LinkTable {
         }
     }
 
+    /// Returns whether the other side of a link cannot authenticate until this node sends a packet.
+    pub(crate) fn awaits_nonce(&self, id: LinkId) -> bool {
+        self.links.get(&id).is_some_and(|it| it.auth.awaits_nonce())
+    }
+
     /// Returns whether this node must resend the link's first packet, now with a MAC that includes
     /// the peer's nonce.
     ///

@@ -58,8 +58,10 @@ impl Sender {
             return false;
         }
         let links = cluster.links.ids().filter(|link| link.is_inbound());
-        let known = links.filter(|link| cluster.links.peer_of(*link).is_some());
-        for link in known.collect::<Vec<_>>() {
+        let waiting = links.filter(|link| {
+            cluster.links.peer_of(*link).is_some() || cluster.links.awaits_nonce(*link)
+        });
+        for link in waiting.collect::<Vec<_>>() {
             self.heartbeat(cluster, kind::PONG, link);
         }
         let pending = cluster.links.ids().filter(|link| !link.is_inbound());
@@ -298,7 +300,7 @@ fn header(cluster: &Cluster, mut mflags: MessageFlags) -> Header {
     mflags.set(MessageFlags::PAUSED, paused);
     mflags.set(MessageFlags::READ_LEASES, cluster.record.supports_leases());
     mflags.set(
-        MessageFlags::UNSHARDED_DATABASES,
+        MessageFlags::UNSHARDED_DATABASES | MessageFlags::UNSHARDED_DATABASE_ZERO,
         cluster.record.supports_leases(),
     );
     let mut abilities = Capabilities::empty();

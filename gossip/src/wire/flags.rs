@@ -85,6 +85,8 @@ bitflags! {
         const FORCE_ACK = 2;
         /// The sender supports heartbeat extensions, and the header's extension count is valid.
         const EXT_DATA = 4;
+        /// The sender supports an unsharded database 0. Only Shoal sets this bit.
+        const UNSHARDED_DATABASE_ZERO = 32;
         /// The sender supports unsharded databases. Only Shoal sets this bit.
         const UNSHARDED_DATABASES = 64;
         /// The sender can decode a record with read leases. Only Shoal sets this bit, which is here

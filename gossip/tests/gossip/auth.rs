@@ -295,3 +295,19 @@ fn replayed_or_forged_packets_change_no_state() {
         prop_assert_eq!(gossip.nodes().map(|node| node.id).collect::<Vec<_>>(), known.clone());
     });
 }
+
+#[test]
+fn node_that_resumes_sending_supplies_the_nonce_that_a_new_link_awaits() {
+    let mut cluster = Cluster::unconnected(7, 0, Faults::default());
+    cluster.transport = Transport::Stream;
+    for _ in 0..2 {
+        cluster.add_node(with(ClusterAuth::Require, &["s"]));
+    }
+    cluster.call(1, |gossip, _| gossip.set_silent(true));
+    cluster.meet(0, 1);
+    cluster.run_for(T / 5);
+    assert!(!cluster.knows_all(0));
+    cluster.call(1, |gossip, _| gossip.set_silent(false));
+    cluster.run_for(T / 10);
+    assert!(cluster.knows_all(0));
+}

@@ -31,6 +31,9 @@ fn node_without_support_is_refused_only_while_a_database_is_unsharded_or_closed(
         ("2/1/", old, true),
         ("1/-/1", old, true),
         ("2/1/", new, false),
+        ("2/0-1/", new, true),
+        ("3/1/0", new, true),
+        ("2/0-1/", new | MessageFlags::UNSHARDED_DATABASE_ZERO, false),
         ("4//", old, false),
     ] {
         let mut cluster = Cluster::unconnected(1, 1, Faults::default());
