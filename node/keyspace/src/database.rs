@@ -10,7 +10,12 @@ use crate::table::{Cells, Position, Table, TableCursor};
 
 #[derive(Debug)]
 pub(crate) struct Database {
+    /// The allocated tables: none, one or all. All tables of a cluster take 800 kB, and an unsharded
+    /// database needs only one.
     tables: Box<[Table]>,
+    /// The index of the first allocated table.
+    first: usize,
+    table_count: usize,
     key_counts: KeyCounts,
     /// Memory usage of the entries, in bytes.
     entry_bytes: usize,
@@ -24,7 +29,17 @@ pub(crate) struct Database {
 impl Database {
     pub(crate) fn new(tables: usize) -> Self {
         Self {
-            tables: (0..tables).map(|_| Table::default()).collect(),
+            tables: empty_tables(tables),
+            ..Self::unallocated(tables)
+        }
+    }
+
+    /// Creates a database that allocates its tables when they get keys.
+    pub(crate) fn unallocated(tables: usize) -> Self {
+        Self {
+            tables: Box::default(),
+            first: 0,
+            table_count: tables,
             key_counts: KeyCounts::new(tables),
             entry_bytes: 0,
             table_bytes: 0,
@@ -59,9 +74,31 @@ impl Database {
         self.table_bytes + size_of_val::<[Table]>(&self.tables)
     }
 
+    /// Returns the table at `index`, unless it is not allocated.
     #[inline]
     pub(crate) fn table(&self, index: usize) -> Option<&Table> {
-        self.tables.get(index)
+        self.tables.get(index.wrapping_sub(self.first))
+    }
+
+    /// Returns the allocated tables with their indexes.
+    pub(crate) fn tables(&self) -> impl Iterator<Item = (usize, &Table)> {
+        (self.first..).zip(&self.tables)
+    }
+
+    /// Allocates the missing table at `index`, and all others if it is the second one.
+    #[cold]
+    fn allocate(&mut self, index: usize) {
+        match &mut *self.tables {
+            [] => (self.tables, self.first) = (empty_tables(1), index),
+            [only] => {
+                let mut all = empty_tables(self.table_count);
+                if let Some(place) = all.get_mut(self.first) {
+                    core::mem::swap(place, only);
+                }
+                (self.tables, self.first) = (all, 0);
+            }
+            _ => {}
+        }
     }
 
     pub(crate) fn entries(&self) -> impl Iterator<Item = &Entry> {
@@ -69,7 +106,7 @@ impl Database {
         let tables = core::iter::from_fn(move || {
             let index = self.next_occupied(next)?;
             next = index + 1;
-            self.tables.get(index)
+            self.table(index)
         });
         tables.flat_map(Table::iter)
     }
@@ -82,10 +119,10 @@ impl Database {
     /// Returns the index of the first table at or after `index` that has an entry matching
     /// `filter`.
     pub(crate) fn next_with(&self, index: usize, filter: KeyFilter) -> Option<usize> {
-        let mut index = index;
+        let mut index = index.max(self.first);
         loop {
             index = self.key_counts.skip_empty(index, filter)?;
-            if self.tables.get(index)?.count(filter) > 0 {
+            if self.table(index)?.count(filter) > 0 {
                 return Some(index);
             }
             index += 1;
@@ -100,7 +137,10 @@ impl Database {
     }
 
     pub(crate) fn insert(&mut self, table: usize, hash: u64, entry: Entry, hasher: &KeyHasher) {
-        let Some(target) = self.tables.get_mut(table) else {
+        if self.table(table).is_none() {
+            self.allocate(table);
+        }
+        let Some(target) = self.tables.get_mut(table.wrapping_sub(self.first)) else {
             return;
         };
         self.key_counts.change(table, 1, entry.has_expiry().into());
@@ -113,9 +153,12 @@ impl Database {
         }
     }
 
-    /// Reserves capacity for `keys` keys, if the database has a single, empty table.
-    pub(crate) fn reserve(&mut self, keys: usize) {
-        if let [table] = &mut *self.tables {
+    /// Reserves capacity for `keys` keys in the table at `index`, if that is empty.
+    pub(crate) fn reserve(&mut self, index: usize, keys: usize) {
+        if self.table(index).is_none() {
+            self.allocate(index);
+        }
+        if let Some(table) = self.tables.get_mut(index.wrapping_sub(self.first)) {
             let before = table.bytes();
             table.reserve(keys);
             self.table_bytes = self.table_bytes + table.bytes() - before;
@@ -123,7 +166,7 @@ impl Database {
     }
 
     pub(crate) fn remove(&mut self, table: usize, position: Position) -> Option<Entry> {
-        let target = self.tables.get_mut(table)?;
+        let target = self.tables.get_mut(table.wrapping_sub(self.first))?;
         let before = target.bytes();
         let entry = target.remove_at(position)?;
         self.table_bytes = self.table_bytes + target.bytes() - before;
@@ -144,7 +187,7 @@ impl Database {
         position: Position,
         change: impl FnOnce(&mut Entry) -> R,
     ) -> Option<R> {
-        let target = self.tables.get_mut(table)?;
+        let target = self.tables.get_mut(table.wrapping_sub(self.first))?;
         let (memory, expiring) = (target.entry_bytes(), target.expiring());
         let timed = target.timed();
         let result = target.edit(position, change)?;
@@ -163,7 +206,7 @@ impl Database {
     /// Removes and returns the hash table at `index` in constant time, and leaves an empty table in
     /// its place.
     pub(crate) fn detach(&mut self, index: usize) -> Table {
-        let Some(target) = self.tables.get_mut(index) else {
+        let Some(target) = self.tables.get_mut(index.wrapping_sub(self.first)) else {
             return Table::default();
         };
         let table = core::mem::take(target);
@@ -194,7 +237,7 @@ impl Database {
         mover: &mut Mover<'_>,
         visit: impl FnMut(&mut Entry, &mut Mover<'_>) -> bool,
     ) -> bool {
-        let table = self.tables.get_mut(index);
+        let table = self.tables.get_mut(index.wrapping_sub(self.first));
         table.is_none_or(|table| table.defragment(at, mover, visit))
     }
 
@@ -209,4 +252,8 @@ impl Database {
         }
         self.average_ttl = self.average_ttl / 50 * 49 + average / 50;
     }
+}
+
+fn empty_tables(count: usize) -> Box<[Table]> {
+    (0..count).map(|_| Table::default()).collect()
 }

@@ -37,10 +37,27 @@ impl Deref for Databases {
 impl Databases {
     /// Creates `databases` databases with `tables` tables each.
     pub(crate) fn new(databases: u16, tables: usize) -> Self {
+        let create = |db| match db > 0 && tables > 1 {
+            true => Database::unallocated(tables),
+            false => Database::new(tables),
+        };
         Self {
-            all: (0..databases).map(|_| Database::new(tables)).collect(),
+            all: (0..databases).map(create).collect(),
             snapshot: None,
             marks: Marks::default(),
+        }
+    }
+
+    /// Looks up a key in one table.
+    #[inline]
+    pub(crate) fn locate(&self, db: usize, table: usize, hash: u64, key: &[u8]) -> Location {
+        let entries = self.all.get(db).and_then(|db| db.table(table));
+        let position = entries.and_then(|entries| entries.find(hash, key));
+        Location {
+            db,
+            table,
+            hash,
+            position,
         }
     }
 
@@ -63,10 +80,10 @@ impl Databases {
         }
     }
 
-    /// Reserves capacity for `keys` keys in a database.
-    pub(crate) fn reserve(&mut self, db: usize, keys: usize) {
+    /// Reserves capacity for `keys` keys in an empty table.
+    pub(crate) fn reserve(&mut self, db: usize, table: usize, keys: usize) {
         if let Some(db) = self.all.get_mut(db) {
-            db.reserve(keys);
+            db.reserve(table, keys);
         }
     }
 

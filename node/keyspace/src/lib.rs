@@ -35,6 +35,7 @@ mod lazy_free;
 mod long_double;
 mod numbers;
 mod options;
+mod placement;
 mod rdb;
 mod signals;
 mod snapshot;

@@ -11,6 +11,7 @@ use crate::hidden::{DatabaseView, ExcludedSlots};
 use crate::key_counts::KeyFilter;
 use crate::lazy_free::LazyFreeQueue;
 use crate::options::Options;
+use crate::placement::{KeyMover, Placement, former_table};
 use crate::signals::Signals;
 use crate::table::{END, Table};
 use crate::value::Value;
@@ -26,6 +27,7 @@ pub(crate) struct Tables {
     cluster: bool,
     /// The databases that use only one of those tables.
     unsharded: DatabaseSet,
+    placement: Placement,
     hasher: KeyHasher,
     hidden: ExcludedSlots,
     lazy_free_queue: LazyFreeQueue,
@@ -39,6 +41,7 @@ impl Tables {
             databases,
             cluster,
             unsharded: DatabaseSet::default(),
+            placement: Placement::default(),
             hasher,
             hidden: ExcludedSlots::default(),
             lazy_free_queue: LazyFreeQueue::default(),
@@ -121,20 +124,26 @@ impl Tables {
         } else {
             0
         };
-        self.locate_in(access.db, table, hash, key)
+        let location = self.locate_in(access.db, table, hash, key);
+        if !location.exists() && self.unplaced().contains(access.db) {
+            return self
+                .locate_unplaced(access.db, hash, key)
+                .unwrap_or(location);
+        }
+        location
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn locate_unplaced(&self, db: usize, hash: u64, key: &[u8]) -> Option<Location> {
+        let table = former_table(&self.unsharded, db, key);
+        Some(self.locate_in(db, table, hash, key)).filter(Location::exists)
     }
 
     /// Looks up a key whose table and hash are known.
     #[inline]
     pub(crate) fn locate_in(&self, db: usize, table: usize, hash: u64, key: &[u8]) -> Location {
-        let entries = self.databases.get(db).and_then(|db| db.table(table));
-        let position = entries.and_then(|entries| entries.find(hash, key));
-        Location {
-            db,
-            table,
-            hash,
-            position,
-        }
+        self.databases.locate(db, table, hash, key)
     }
 
     #[inline(always)]
@@ -248,6 +257,7 @@ impl Tables {
         max: usize,
         deleted: &mut dyn FnMut(&[u8]),
     ) -> usize {
+        self.place_all_keys();
         let snapshot_limit = self.databases.snapshot_batch_limit();
         // Every call can scan from the start, because the table merges the segments that earlier
         // calls have emptied. At most one empty segment per bit of the directory's depth remains.
@@ -276,6 +286,7 @@ impl Tables {
         if !self.cluster {
             return 0;
         }
+        self.place_all_keys();
         let mut dropped = 0;
         for db in 0..self.databases.len() {
             for slot in slots.iter() {
@@ -302,11 +313,13 @@ impl Tables {
         let exist = a < self.databases.len() && b < self.databases.len();
         if exist && a != b {
             self.signal_all(signals, |db, _| db == a || db == b);
+            self.place_all_keys();
             self.databases.swap(a, b);
             let [of_a, of_b] = [a, b].map(|db| self.unsharded.slot_of(db));
             if of_a != of_b {
-                self.place_keys(a, of_b);
-                self.place_keys(b, of_a);
+                let (_, mut mover) = self.for_placement();
+                mover.move_all(a);
+                mover.move_all(b);
             }
             self.signal_all(signals, |db, _| db == a || db == b);
         }
@@ -318,6 +331,7 @@ impl Tables {
         if !self.cluster || slots == *self.hidden.slots() {
             return false;
         }
+        self.place_all_keys();
         let revealed = self.hidden.slots().difference(&slots);
         // Clients must not keep cached values of keys that disappear.
         let concealed = slots.difference(self.hidden.slots());
@@ -332,38 +346,47 @@ impl Tables {
         true
     }
 
-    /// Replaces the unsharded databases, and moves the keys of the changed ones to their new slots.
+    /// Replaces the unsharded databases. The keys of the changed ones remain to be placed.
     pub(crate) fn set_unsharded(&mut self, signals: &mut Signals, unsharded: DatabaseSet) {
-        if !self.cluster {
+        if !self.cluster || unsharded == self.unsharded {
             return;
         }
         let old = core::mem::replace(&mut self.unsharded, unsharded);
         self.hidden = core::mem::take(&mut self.hidden).with_unsharded(unsharded);
         signals.mute(self.hidden.clone());
-        for db in old.symmetric_difference(&unsharded).iter() {
-            self.place_keys(db, old.slot_of(db));
+        let has_keys = |db: &usize| self.databases.get(*db).is_some_and(|it| it.len() > 0);
+        let changed = old.symmetric_difference(&unsharded);
+        self.placement.add(changed.iter().filter(has_keys));
+        if !self.hidden.slots().is_empty() {
+            self.place_all_keys();
         }
     }
 
-    /// Moves the keys of `db` to their slots. They are all in `old`, or else in those of their names.
-    fn place_keys(&mut self, db: usize, old: Option<Slot>) {
-        let entries = self
-            .databases
-            .get(db)
-            .into_iter()
-            .flat_map(|it| it.entries());
-        for key in Vec::from_iter(entries.map(|entry| entry.key().to_vec())) {
-            let (slot, hash) = (
-                old.unwrap_or_else(|| Slot::of_key(&key)),
-                self.hasher.hash(&key),
-            );
-            let source = self.locate_in(db, slot.index(), hash, &key);
-            if let Some(entry) = self.databases.remove(source) {
-                let target = self.locate(Access::plain(db, UnixMillis(0)), &key);
-                self.databases
-                    .insert(target, entry.rekeyed(&key), &self.hasher);
-            }
+    /// Returns the databases whose keys may still be in their former slots.
+    #[inline]
+    pub(crate) const fn unplaced(&self) -> &DatabaseSet {
+        self.placement.pending()
+    }
+
+    pub(crate) fn place_keys(&mut self, budget: usize) {
+        let (placement, mover) = self.for_placement();
+        placement.advance(mover, budget);
+    }
+
+    /// Must precede any change that relies on a table having exactly the keys of its slot.
+    pub(crate) fn place_all_keys(&mut self) {
+        while !self.unplaced().is_empty() {
+            self.place_keys(usize::MAX);
         }
+    }
+
+    const fn for_placement(&mut self) -> (&mut Placement, KeyMover<'_>) {
+        let mover = KeyMover {
+            databases: &mut self.databases,
+            hasher: &self.hasher,
+            unsharded: &self.unsharded,
+        };
+        (&mut self.placement, mover)
     }
 
     /// Replaces all keys with those of `other`, which must have the same hasher. A snapshot in

@@ -38,8 +38,7 @@ impl Keyspace {
 
     fn count(&self, db: usize, database: &Database) -> Result<Totals, String> {
         let mut totals = Totals::default();
-        let tables = (0..).map_while(|index| database.table(index));
-        for (index, table) in tables.enumerate() {
+        for (index, table) in database.tables() {
             let before = (totals.keys, totals.expiring);
             totals.memory += size_of::<Table>() + table.bytes();
             for entry in table.iter() {
@@ -52,10 +51,8 @@ impl Keyspace {
                         "key {key} has a snapshot mark, but no snapshot is in progress"
                     ));
                 }
-                let found = table.find(self.hasher().hash(entry.key()), entry.key());
-                let slot = || self.unsharded_databases().slot_of_key(db, entry.key());
-                let misplaced = self.is_cluster() && slot().index() != index;
-                if found.is_none() || misplaced {
+                let found = self.tables.get(db, entry.key());
+                if !found.is_some_and(|it| core::ptr::eq(it, entry)) {
                     let key = entry.key().escape_ascii();
                     return Err(format!(
                         "key {key} is in table {index}, but a lookup does not find it"

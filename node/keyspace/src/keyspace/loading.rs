@@ -34,7 +34,11 @@ impl Keyspace {
     /// untrusted, so the reservation is capped.
     pub fn reserve_keys(&mut self, db: usize, keys: u64) {
         let keys = usize::try_from(keys).unwrap_or(usize::MAX);
-        self.tables.for_maintenance().0.reserve(db, keys);
+        let slot = self.unsharded_databases().slot_of(db);
+        if slot.is_some() || !self.is_cluster() {
+            let table = slot.map_or(0, shoal_slots::Slot::index);
+            self.tables.for_maintenance().0.reserve(db, table, keys);
+        }
     }
 
     /// Inserts a key from an RDB file or a full resync. A replica keeps expired keys, because it

@@ -86,7 +86,7 @@ impl KeyspaceConfig {
         Self { extensions, ..self }
     }
 
-    /// Returns the bytes that [`Keyspace::new`] allocates for empty tables.
+    /// Returns the bytes that empty tables take once all databases are in use.
     #[must_use]
     pub fn table_memory(&self) -> u64 {
         (self.tables() * size_of::<Table>()) as u64 * u64::from(self.databases.max(1))
@@ -207,7 +207,7 @@ impl Keyspace {
         self.tables.is_cluster()
     }
 
-    /// Returns the databases whose keys all belong to [`Slot::of_database`].
+    /// Returns the databases whose keys all belong to [one slot](DatabaseSet::slot_of).
     #[inline]
     #[must_use]
     pub const fn unsharded_databases(&self) -> &DatabaseSet {
@@ -218,7 +218,37 @@ impl Keyspace {
     /// cluster mode. The keys of the changed databases move to their new slots, which takes time
     /// proportional to their number.
     pub fn set_unsharded_databases(&mut self, unsharded: DatabaseSet) {
+        self.begin_placing_keys(unsharded);
+        self.place_all_keys();
+    }
+
+    /// Like [`Self::set_unsharded_databases`], but leaves the keys to [`Self::place_keys`].
+    ///
+    /// Commands work meanwhile. Methods that count, list or export the keys of a slot see only the
+    /// keys that have moved, and methods that delete or hide a slot first move all keys.
+    #[doc(hidden)]
+    pub fn begin_placing_keys(&mut self, unsharded: DatabaseSet) {
         self.tables.set_unsharded(&mut self.signals, unsharded);
+    }
+
+    /// Returns whether some keys may still be in their former slots.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn is_placing_keys(&self) -> bool {
+        !self.tables.unplaced().is_empty()
+    }
+
+    /// Moves about `budget` keys to their new slots.
+    #[doc(hidden)]
+    pub fn place_keys(&mut self, budget: usize) {
+        self.tables.place_keys(budget);
+    }
+
+    /// Moves all remaining keys to their new slots.
+    #[doc(hidden)]
+    pub fn place_all_keys(&mut self) {
+        self.tables.place_all_keys();
     }
 
     /// Returns the number of databases.

@@ -15,6 +15,7 @@ mod large_collections;
 mod lists;
 mod model;
 mod newer;
+mod placement;
 mod prefetch;
 mod propagation;
 mod random_choice;

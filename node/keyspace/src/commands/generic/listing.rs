@@ -13,6 +13,8 @@ use shoal_commands::Glob;
 
 /// The number of entries by which prefetching runs ahead in `KEYS`.
 const PREFETCH_DISTANCE: usize = 16;
+/// The number of unplaced keys that one `SCAN` moves.
+const PLACED_PER_SCAN: usize = 1024;
 
 /// Implements `KEYS pattern`.
 pub(crate) fn keys(ctx: &mut Ctx<'_>) {
@@ -52,15 +54,25 @@ pub(crate) fn keys(ctx: &mut Ctx<'_>) {
 }
 
 /// Implements `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`.
-///
-/// In cluster mode, each slot has its own hash table, so the cursor has two parts. The upper bits
-/// select the table. The lower bits hold the position in that table, which is a bit-reversed prefix
-/// of the key hash.
 pub(crate) fn scan(ctx: &mut Ctx<'_>) -> Outcome {
     let cursor = Cursor::parse(ctx.arg(1))?.0;
     let options = ScanOptions::parse(ctx.args.slice(2..), Scanned::Keys)?;
-    let mut table = (cursor >> POSITION_BITS) as usize;
-    let mut position = reverse_cursor_bits(cursor & (END - 1));
+    let tables = &mut ctx.keyspace.tables;
+    let format = match tables.unsharded().slot_of(ctx.db) {
+        Some(slot) => CursorFormat::Unsharded(slot.index()),
+        None if tables.is_cluster() => CursorFormat::Sharded,
+        None => CursorFormat::Standalone,
+    };
+    // A key could move behind the cursor, so the scan starts once all keys are placed. It does some
+    // of that work, because nothing else runs during a script that scans.
+    if tables.unplaced().contains(ctx.db) {
+        tables.place_keys(options.count.max(PLACED_PER_SCAN));
+        ctx.reply.array(2);
+        ctx.reply.bulk(CursorFormat::RESTART);
+        ctx.reply.array(0);
+        return Ok(());
+    }
+    let (mut table, mut position) = format.decode(cursor);
     let (mut found, mut expired) = (Vec::new(), Vec::new());
     let mut examined = 0;
     let mut next = 0;
@@ -75,7 +87,7 @@ pub(crate) fn scan(ctx: &mut Ctx<'_>) -> Outcome {
             break;
         };
         if examined >= options.count {
-            next = ((table as u64) << POSITION_BITS) | reverse_cursor_bits(position);
+            next = format.encode(table, position);
             break;
         }
         position = entries.scan(position, &mut |entry| {
@@ -104,6 +116,46 @@ pub(crate) fn scan(ctx: &mut Ctx<'_>) -> Outcome {
         ctx.reply.bulk(&key);
     }
     Ok(())
+}
+
+/// The meaning of a cursor of `SCAN`.
+///
+/// The upper bits select a table. The lower bits hold the position in that table, which is a
+/// bit-reversed prefix of the key hash. An unsharded database omits its table, to keep its cursors
+/// small. In a cluster, the lowest bit tells those cursors from the ones of table 0.
+#[derive(Clone, Copy)]
+enum CursorFormat {
+    Standalone,
+    Sharded,
+    /// Has the index of the only table.
+    Unsharded(usize),
+}
+
+impl CursorFormat {
+    /// A cursor at the start of a cluster's database that, unlike 0, does not end a scan.
+    const RESTART: &[u8] = b"1";
+
+    fn encode(self, table: usize, position: u64) -> u64 {
+        let reversed = reverse_cursor_bits(position);
+        match self {
+            Self::Unsharded(_) => (reversed << 1 | 1) % END,
+            Self::Sharded if table == 0 => (reversed << 1) % END,
+            Self::Sharded | Self::Standalone => (table as u64) << POSITION_BITS | reversed,
+        }
+    }
+
+    /// Returns the table and the position. A cursor from before the database was sharded or
+    /// unsharded restarts the scan.
+    fn decode(self, cursor: u64) -> (usize, u64) {
+        let (table, low) = ((cursor >> POSITION_BITS) as usize, cursor % END);
+        let (table, reversed) = match (self, table, low % 2) {
+            (Self::Standalone, ..) | (Self::Sharded, 1.., _) => (table, low),
+            (Self::Sharded, 0, 0) => (0, low >> 1),
+            (Self::Unsharded(only), 0, 1) => (only, low >> 1),
+            _ => (0, 0),
+        };
+        (table, reverse_cursor_bits(reversed))
+    }
 }
 
 /// Implements `RANDOMKEY`.
