@@ -7,6 +7,9 @@
 //! 3. All members report that they have closed the databases, and that those are still empty.
 //! 4. The register gets the new setting, or else the old one, and the databases open.
 //!
+//! With `KEEPKEYS`, a member may have keys if its shard owns all slots, and no member may be moving a
+//! slot. A node that has closed a database starts no migration, so that stays true until step 4.
+//!
 //! Each write is a compare-and-set. Any node can therefore reopen the databases with the old setting
 //! if the node that has closed them does not continue.
 
@@ -28,6 +31,7 @@ use crate::service::{Input, Service};
 
 const OPTION: &str = "cluster-unsharded-databases";
 const REGISTER: &str = "databases";
+const KEEP_KEYS: &[u8] = b"KEEPKEYS";
 const ABANDONED: &str = "the node that began to change it has not finished";
 const OVERTAKEN: &str = "TRYAGAIN Another change of cluster-unsharded-databases came first";
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -161,6 +165,10 @@ fn is_changing(cx: &Context) -> bool {
     layout.version > 0 && !layout.closed.is_empty()
 }
 
+fn keeps_keys(command: &ManagerCommand) -> bool {
+    matches!(&command.args[..], [_, _, word] if word.eq_ignore_ascii_case(KEEP_KEYS))
+}
+
 impl Service for Databases {
     fn handle(&mut self, cx: &mut Context, input: &Input) {
         if let Input::Command(command) = input {
@@ -173,7 +181,8 @@ impl Service for Databases {
 
     fn accepts(&self, command: &ManagerCommand) -> bool {
         command.name == "cluster|config-set"
-            && matches!(&command.args[..], [name, _] if name.eq_ignore_ascii_case(OPTION.as_bytes()))
+            && (command.args.len() == 2 || keeps_keys(command))
+            && command.args[0].eq_ignore_ascii_case(OPTION.as_bytes())
     }
 
     fn timeout(&self) -> Option<Instant> {
@@ -217,6 +226,10 @@ impl Change {
         unsharded.symmetric_difference(self.wanted.as_ref().unwrap_or(unsharded))
     }
 
+    fn keeps_keys(&self) -> bool {
+        self.command.as_ref().is_some_and(keeps_keys)
+    }
+
     /// Handles an input. Returns the result once the change has ended.
     fn handle(&mut self, cx: &mut Context, input: &Input) -> Option<Result<(), String>> {
         match input {
@@ -255,12 +268,13 @@ impl Change {
             ..Survey::default()
         };
         let (view, set) = (cx.facts.view.clone(), self.affected().to_string());
+        let mut request: Vec<&[u8]> = vec![b"CLUSTER", b"MANAGER", b"DATABASES", set.as_bytes()];
+        request.extend((self.keeps_keys() && !set.is_empty()).then_some(KEEP_KEYS));
         for node in view.nodes() {
             let Some(target) = cx.target_of(node.id) else {
                 self.survey.problem = Some(format!("node {} has no address", node.id));
                 continue;
             };
-            let request: [&[u8]; 4] = [b"CLUSTER", b"MANAGER", b"DATABASES", set.as_bytes()];
             let (purpose, call) = (REGISTER, Call::new(CALL_TIMEOUT).with(&request));
             let id = cx.call(Channel { purpose, target }, call);
             self.survey.calls.insert(id, node.id);
@@ -302,10 +316,12 @@ impl Change {
         }
         if *keys > 0 {
             self.survey.is_refused = true;
-            return Err(format!(
-                "has {keys} keys in the databases {}",
-                self.affected()
-            ));
+            let advice = match self.keeps_keys() {
+                true => ", and runs an earlier release",
+                false => ". To keep them, use shoal shard or shoal unshard",
+            };
+            let set = self.affected();
+            return Err(format!("has {keys} keys in the databases {set}{advice}"));
         }
         let is_same = *self.survey.digest.get_or_insert(*digest) == *digest;
         match is_same && *members == self.survey.members {

@@ -116,5 +116,5 @@ context! { &mut ModuleContext { outbox clients; env: config names } }
 context! { &mut ReplicationContext { replication clients outbox keyspace env slow_path; telemetry: stats; persistence: lost_data } }
 context! { &mut ServerContext { clients; env: rng; executor: scripts } }
 context! { &mut SlotContext { clients keyspace; env: view settings } }
-context! { &mut SlotMigrationContext { resharding clients outbox env sentinel; replication: sync; persistence: lost_data } }
+context! { &mut SlotMigrationContext { resharding keyspace clients outbox env sentinel; replication: sync; persistence: lost_data } }
 context! { &mut SubscriptionContext { clients outbox; registry: pubsub } }

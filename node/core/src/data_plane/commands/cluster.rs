@@ -23,6 +23,7 @@ use crate::data_plane::dataset::dialect::REFUSAL;
 use crate::data_plane::replication::sync::NOT_PROMOTED;
 use crate::data_plane::resharding::slot_changes::{SlotReplicator, keys_in_named_slot};
 use crate::data_plane::sentinel::standalone::check_slot_move;
+use crate::data_plane::services::conversion;
 use crate::messages::{ToControl, VoterRequest};
 
 /// The parts of the data plane for commands that read the keys of a slot, or that set a
@@ -49,6 +50,7 @@ pub(crate) fn keyslot(cx: SlotContext<'_>, call: &Call<'_>) -> Flow {
 pub(crate) fn countkeysinslot(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
     call.arg_i64(2).ok_or(NOT_AN_INTEGER)?;
     let slot = call.arg_slot(2).ok_or("ERR Invalid slot")?;
+    conversion::check_placed(cx.keyspace)?;
     let db = cx.clients.db_of(call.client);
     Ok(Reply::count(cx.keyspace.count_keys_of(db, slot)))
 }
@@ -59,6 +61,7 @@ pub(crate) fn getkeysinslot(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
     let (Some(slot), Ok(count)) = (call.arg_slot(2), usize::try_from(count)) else {
         return Err("ERR Invalid slot or number of keys".into());
     };
+    conversion::check_placed(cx.keyspace)?;
     let db = cx.clients.db_of(call.client);
     let flags = cx.clients.flags_of(call.client);
     // Refuse to list a migrating slot's keys if the slot also has keys in other databases, unless
@@ -191,12 +194,16 @@ pub(crate) fn forward(
 ) -> Outcome {
     let mut request = parse(call.args.slice(2..))?;
     if let Some(slot) = slot_to_set(&request).filter(|_| !plane.is_replica()) {
+        if !call.arg_is(3, "STABLE") {
+            conversion::check_none(&plane.env.view, &plane.keyspace)?;
+        }
         if call.arg_is(3, "MIGRATING") || call.arg_is(3, "IMPORTING") {
             check_slot_move(plane.sentinel.as_deref())?;
             // `MIGRATE` skips expired keys, which the follower may still renew.
             if plane.env.settings.standby {
                 return Err("STANDBY A standby moves slots only with CLUSTER MIGRATESLOTS".into());
             }
+            conversion::check_may_open(plane, slot)?;
         }
         // Such a primary may have lost the slot's keys, and would take the slot for empty.
         if plane

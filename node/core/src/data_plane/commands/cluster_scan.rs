@@ -6,12 +6,13 @@
 //! fingerprint ignores the position and restarts the slot.
 
 use shoal_keyspace::{Keyspace, glob_matches};
-use shoal_slots::Slot;
+use shoal_slots::{DatabaseSet, Slot};
 
 use super::cluster::SlotContext;
 use crate::data_plane::base::{
     Call, Flow, INVALID_SLOT, NO_CLUSTER, NOT_AN_INTEGER, Outcome, ReplyWriterExt, SYNTAX, is_word,
 };
+use crate::data_plane::services::conversion;
 
 /// The number of keys to examine per call if the `COUNT` option is absent.
 const COUNT: usize = 10;
@@ -69,21 +70,27 @@ impl<'a> Options<'a> {
     }
 }
 
+/// The bit of a fingerprint that marks the cursors of an unsharded database.
+const UNSHARDED: u16 = 2;
+
 /// `CLUSTERSCAN cursor [MATCH pattern] [COUNT count] [TYPE type] [SLOT slot]`.
 pub(crate) fn clusterscan(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
     if !cx.settings.cluster_enabled {
         return Err(NO_CLUSTER.into());
     }
     let options = Options::parse(call)?;
-    let seed_fingerprint = seed_fingerprint(cx.keyspace);
+    conversion::check_placed(cx.keyspace)?;
     let cursor = call.arg(1).unwrap_or_default();
-    let of_database = (cx.keyspace.unsharded_databases()).slot_of(cx.clients.db_of(call.client));
+    let db = cx.clients.db_of(call.client);
+    let of_database = (cx.keyspace.unsharded_databases()).slot_of(db);
+    let seed_fingerprint = seed_fingerprint(cx.keyspace, of_database.is_some());
     let of_pattern = of_database.or_else(|| options.pattern.and_then(Slot::of_pattern));
     let only = options.slot.or(of_pattern);
     let nothing_fits = of_pattern.is_some() && of_pattern != only;
-    let (next, found) = if cursor == b"0" && nothing_fits {
+    let is_start = cursor == b"0" || is_of_other_layout(cursor, db, of_database);
+    let (next, found) = if is_start && nothing_fits {
         (None, Vec::new())
-    } else if cursor == b"0" {
+    } else if is_start {
         let first = only.or_else(|| Slot::new(0));
         (first.map(|slot| (slot, 0)), Vec::new())
     } else {
@@ -105,7 +112,8 @@ pub(crate) fn clusterscan(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
     let next = next.map_or_else(
         || "0".to_owned(),
         |(slot, position)| {
-            let seed_fingerprint = if position == 0 { 0 } else { seed_fingerprint };
+            let is_implied = position == 0 && of_database.is_none();
+            let seed_fingerprint = if is_implied { 0 } else { seed_fingerprint };
             format!(
                 "{seed_fingerprint}-{{{}}}-{position}",
                 slot.tag().escape_ascii()
@@ -164,21 +172,38 @@ fn scan(
 
 /// Returns a nonzero fingerprint of this node's hash seed. The seed determines the order in which
 /// keys are scanned, so a cursor position is valid only on nodes with the same fingerprint.
-fn seed_fingerprint(keyspace: &Keyspace) -> u16 {
-    keyspace.hash_key(b"").hash() as u16 | 1
+fn seed_fingerprint(keyspace: &Keyspace, is_unsharded: bool) -> u16 {
+    let layout = if is_unsharded { UNSHARDED } else { 0 };
+    keyspace.hash_key(b"").hash() as u16 & !UNSHARDED | layout | 1
+}
+
+/// Returns whether a cursor is from before `db` was sharded or unsharded, so that it may have passed
+/// slots that have received keys since. `of_database` is the slot of `db`, if that is unsharded.
+fn is_of_other_layout(cursor: &[u8], db: usize, of_database: Option<Slot>) -> bool {
+    let Some((fingerprint, slot, _)) = split_cursor(cursor) else {
+        return false;
+    };
+    let is_home = DatabaseSet::from_iter([db]).slot_of(db) == Some(slot);
+    match of_database {
+        Some(_) => !is_home,
+        None => is_home && fingerprint & u64::from(UNSHARDED) != 0,
+    }
 }
 
 /// Returns the slot of a cursor and its position within that slot. If the cursor was issued by a
 /// node with a different hash seed, the position is 0, which restarts the slot.
 fn parse_cursor(cursor: &[u8], seed_fingerprint: u16) -> Option<(Slot, u64)> {
+    let (fingerprint, slot, position) = split_cursor(cursor)?;
+    let is_own_cursor = fingerprint == u64::from(seed_fingerprint);
+    Some((slot, if is_own_cursor { position } else { 0 }))
+}
+
+/// Returns the fingerprint, the slot and the position of a cursor.
+fn split_cursor(cursor: &[u8]) -> Option<(u64, Slot, u64)> {
     let text = core::str::from_utf8(cursor).ok()?;
     let (fingerprint, rest) = text.split_once('-')?;
     let (tag, position) = rest.rsplit_once('-')?;
     tag.strip_prefix('{')?.strip_suffix('}')?;
     let position: u64 = position.parse().ok()?;
-    let is_own_cursor = fingerprint.parse::<u64>().ok()? == u64::from(seed_fingerprint);
-    Some((
-        Slot::of_key(cursor),
-        if is_own_cursor { position } else { 0 },
-    ))
+    Some((fingerprint.parse().ok()?, Slot::of_key(cursor), position))
 }

@@ -14,6 +14,7 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, Flow, NOT_AN_INTEGER, Outcome, Reply, ReplyWriterExt, SYNTAX};
 use crate::data_plane::clients::Flags;
 use crate::data_plane::clients::management::NOT_MANAGED;
+use crate::data_plane::services::conversion;
 
 /// Passes a subcommand to the manager.
 pub(crate) fn forward(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
@@ -76,8 +77,9 @@ pub(crate) fn request(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     }
 }
 
-/// `CLUSTER MANAGER DATABASES set`: returns the layout of the databases, the number of members, a hash
-/// of the members and their slots, and the number of keys in `set`.
+/// `CLUSTER MANAGER DATABASES set [KEEPKEYS]`: returns the layout of the databases, the number of
+/// members, a hash of the members and their slots, and the number of keys in `set` that prevent a
+/// change. An earlier release ignores `KEEPKEYS`, and so reports all of its keys.
 fn databases(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let set: DatabaseSet = call.arg_lossy(3).parse().map_err(|_| SYNTAX)?;
     let (view, count) = (&plane.env.view, plane.env.settings.databases);
@@ -89,6 +91,10 @@ fn databases(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         return Err(format!(
             "ERR cluster-databases is only {count}. Raise it on all nodes"
         ));
+    }
+    let mut keys = set.iter().map(|db| plane.keyspace.db_size(db)).sum();
+    if call.arg_is(4, "KEEPKEYS") {
+        conversion::check_possible(plane, core::mem::take(&mut keys))?;
     }
     let hash = |node: &ViewNode| Crc64::of(node.id.as_bytes());
     let owners = Slot::all().map(|slot| view.owner(slot).map(|it| it.id));
@@ -106,11 +112,7 @@ fn databases(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     reply.bulk(view.databases().to_string().as_bytes());
     reply.count(view.nodes().len());
     reply.integer(digest.cast_signed());
-    reply.count(
-        set.iter()
-            .map(|db| plane.keyspace.db_size(db))
-            .sum::<usize>(),
-    );
+    reply.count(keys);
     Flow::Next.into()
 }
 

@@ -14,6 +14,7 @@ use crate::data_plane::resharding::key_migration::{
 use crate::data_plane::resharding::slot_migration::{ExportRequest, SlotMigrator, check_import};
 use crate::data_plane::sentinel::Sentinel;
 use crate::data_plane::sentinel::standalone::check_slot_move;
+use crate::data_plane::services::conversion;
 use crate::data_plane::services::{import_spares_keys, propagate_background_effects};
 use crate::data_plane::workflows::advance_key_migrations;
 
@@ -87,6 +88,7 @@ pub(crate) fn migrate(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 /// use.
 pub(crate) struct SlotMigrationContext<'a> {
     pub(crate) resharding: &'a mut Resharding,
+    pub(crate) keyspace: &'a shoal_keyspace::Keyspace,
     pub(crate) clients: &'a mut Clients,
     pub(crate) outbox: &'a mut Outbox,
     pub(crate) env: &'a mut Env,
@@ -104,6 +106,7 @@ pub(crate) fn migrateslots(cx: SlotMigrationContext<'_>, call: &Call<'_>) -> Out
         config.tls_cluster(),
     );
     let requests = ExportRequest::parse(call.args.slice(2..), view, &exporting, tls, rng)?;
+    conversion::check_none(view, cx.keyspace)?;
     // A primary without a promotion may have lost keys, which the target would then lack as well.
     if cx.sync.as_ref().is_some_and(|sync| !sync.is_leading()) {
         return Err(NOT_PROMOTED.into());
@@ -174,6 +177,7 @@ pub(crate) fn syncslots(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         return Err("ERR The target is waiting for a replica to take over".into());
     }
     let importing = plane.resharding.slot_migrations.importing();
+    conversion::check_none(&plane.env.view, &plane.keyspace)?;
     check_import(&plan, &importing, &plane.env.view, &plane.keyspace)?;
     let mut records = plane.resharding.slot_migrations.journal().records().iter();
     if records.any(|record| record.id == plan.id) {

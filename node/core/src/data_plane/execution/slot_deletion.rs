@@ -5,7 +5,7 @@
 
 use shoal_keyspace::command::{Handler, lookup};
 use shoal_resp::Args;
-use shoal_slots::{Slot, SlotSet};
+use shoal_slots::{DatabaseSet, Slot, SlotSet};
 
 use super::run_without_reply;
 use crate::data_plane::DataPlane;
@@ -54,12 +54,15 @@ pub(crate) fn replay_slot_deletion(
     if !plane.env.settings.cluster_enabled {
         return Err(NO_CLUSTER.into());
     }
-    let dropped = if is_subcommand {
-        plane.keyspace.drop_slots([slot_at(args, 2)?])
-    } else {
-        plane.keyspace.drop_slots(parse_ranges(args)?.iter())
+    let slots = match is_subcommand {
+        true => SlotSet::from_iter([slot_at(args, 2)?]),
+        false => parse_ranges(args)?,
     };
-    plane.persistence.dirty += dropped as u64;
+    // The command is from a server without unsharded databases, even if an AOF has outlived it.
+    let unsharded = *plane.keyspace.unsharded_databases();
+    plane.keyspace.begin_placing_keys(DatabaseSet::default());
+    plane.persistence.dirty += plane.keyspace.drop_slots(slots.iter()) as u64;
+    plane.keyspace.begin_placing_keys(unsharded);
     Ok(())
 }
 
@@ -71,6 +74,7 @@ fn delete_keys(plane: &mut DataPlane, call: &Call<'_>, slot: Slot, name: &[u8]) 
     let Handler::Keyspace(run) = spec.handler else {
         unreachable!("DEL and UNLINK are keyspace commands");
     };
+    plane.keyspace.place_all_keys();
     for db in 0..plane.env.settings.databases {
         let keys = plane.keyspace.keys_of(db, slot, usize::MAX);
         for keys in keys.chunks(KEYS_PER_COMMAND) {

@@ -3,6 +3,7 @@
 //! They cannot re-enter the data plane: no command or workflow runs during a call to one.
 
 pub(crate) mod budget;
+pub(crate) mod conversion;
 mod expiry;
 pub(crate) mod flow_control;
 pub(crate) mod guard;

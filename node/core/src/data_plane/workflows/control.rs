@@ -27,8 +27,7 @@ pub(super) fn apply_control(plane: &mut DataPlane, message: ToData) {
     poll_shutdown(plane);
 }
 
-/// Applies the unsharded databases of a new view. They have keys only if this replica has received
-/// those before the view, or if it has loaded an outdated file.
+/// Applies the unsharded databases of a new view.
 fn place_databases(plane: &mut DataPlane) {
     let unsharded = plane.env.view.databases().unsharded;
     if plane
@@ -40,7 +39,7 @@ fn place_databases(plane: &mut DataPlane) {
         plane.env.config.set_unsharded_databases(unsharded);
     }
     if *plane.keyspace.unsharded_databases() != unsharded {
-        plane.keyspace.set_unsharded_databases(unsharded);
+        plane.keyspace.begin_placing_keys(unsharded);
         // The RDB file may have keys that were deleted for this change. After a crash, they would
         // return in the slots of other shards.
         if plane.persistence.has_used_rdb_file
@@ -67,6 +66,10 @@ fn place_databases(plane: &mut DataPlane) {
                 transaction.forget_slots();
             }
         }
+    }
+    // Keys can stay in their former slots only while it makes no difference who owns them.
+    if plane.keyspace.is_placing_keys() && !plane.env.view.my_slots().is_full() {
+        plane.keyspace.place_all_keys();
     }
 }
 

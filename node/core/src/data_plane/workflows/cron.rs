@@ -31,8 +31,8 @@ use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::resharding::slot_changes::SlotReplicator;
 use crate::data_plane::resharding::slot_migration::SlotMigrator;
 use crate::data_plane::services::{
-    StateChecks, budget, evict_keys, expire_import_lease, expire_keys, guard, memory_usage, resync,
-    run_slow_expiry, scheduler, unblock, update_slow_path,
+    StateChecks, budget, conversion, evict_keys, expire_import_lease, expire_keys, guard,
+    memory_usage, resync, run_slow_expiry, scheduler, unblock, update_slow_path,
 };
 use crate::data_plane::stats::limits::Limit;
 use crate::messages::ToControl;
@@ -140,6 +140,7 @@ timers! { |plane, now|
             evict_keys(plane);
         }
     },
+    Gated: conversion::is_due(&plane.keyspace).then_some(now) => conversion::advance(&mut plane.keyspace),
     Gated: plane.dataset.defrag.due() => plane.dataset.defrag.advance(&mut plane.keyspace, &mut plane.telemetry.timing, plane.outbox.now),
     Always: plane.persistence.snapshots.due(&plane.replication.primary, &plane.env.settings.saving) => scheduler::advance_snapshot(plane),
     Always: plane.persistence.snapshots.transfer.due(&plane.replication.primary, now) => {

@@ -301,6 +301,7 @@ pub(super) fn begin_service(plane: &mut DataPlane, loader: Option<Box<RdbLoader>
     }
     plane.persistence.dirty = 0;
     if plane.env.settings.cluster_enabled {
+        plane.keyspace.place_all_keys();
         let slots = Box::new(slots_with_keys(&plane.keyspace));
         if !slots.is_empty() && loader.is_none_or(|it| it.metadata.is_from_cluster) {
             plane.outbox.send_to_control(ToControl::LoadedMemberData);

@@ -43,6 +43,7 @@ pub(super) fn drop_slots(plane: &mut DataPlane, slots: &SlotSet) {
     if plane.persistence.loading.is_starting() {
         return;
     }
+    plane.keyspace.place_all_keys();
     let slots = SlotMigrator::of(plane).delete_journaled(slots);
     let slots = guard::check_lost_slots(plane, slots);
     delete_slots(plane, &slots);

@@ -155,6 +155,9 @@ pub(super) fn cluster(plane: &DataPlane, mode: Mode) -> Lines {
             "slot_imports": plane.resharding.slot_migrations.import_summary(&plane.keyspace),
         },
     };
+    if plane.keyspace.is_placing_keys() {
+        lines.extend(lines! { "cluster_placing_keys": 1 });
+    }
     if plane.env.settings.has_sentinel_port {
         lines.extend(lines! { "sentinel_port": plane.env.config.sentinel_port() });
     }
