@@ -68,7 +68,7 @@ const VARIABLES: [(&str, &str, &str); 7] = [
     ),
     (
         "XDG_STATE_HOME",
-        "databases",
+        "replace",
         "The directory under which an import or a restore saves its progress, by default \
          ~/.local/state.",
     ),
@@ -80,7 +80,7 @@ const VARIABLES: [(&str, &str, &str); 7] = [
 ];
 
 /// Each example's arguments, and its purpose.
-const EXAMPLES: [(&str, &str); 22] = [
+const EXAMPLES: [(&str, &str); 24] = [
     (
         "/etc/shoal/6379.conf --loglevel verbose",
         "Run a server, and override one option.",
@@ -94,6 +94,11 @@ const EXAMPLES: [(&str, &str); 22] = [
         "create db1:7000 db2:7000 db3:7000",
         "Form a cluster of three primaries.",
     ),
+    (
+        "shard db1:7000 --shards 3",
+        "Spread database 0 over three shards.",
+    ),
+    ("unshard db1:7000", "Keep database 0 on one shard."),
     (
         "add-shard db1:7000 db4:7000 db5:7000",
         "Add a primary and its replica.",
