@@ -79,6 +79,9 @@ pub struct Options {
     /// Whether a cluster keyspace allows `SWAPDB`, and `SORT` patterns that refer to other slots.
     /// Enable this only if the cluster has a single shard.
     pub single_shard: bool,
+    /// Whether the cursors of `HSCAN`, `SSCAN` and `ZSCAN` identify the hash seed, so that a scan
+    /// starts again in a keyspace that orders the members differently.
+    pub checks_cursors: bool,
     /// Has no effect. Kept for compatibility.
     pub rules: Rules,
 }
@@ -115,6 +118,7 @@ impl Default for Options {
             skip_checksums: false,
             version_check: VersionCheck::Strict,
             single_shard: false,
+            checks_cursors: false,
             rules: Rules::ALL,
         }
     }

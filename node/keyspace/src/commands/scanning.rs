@@ -4,6 +4,7 @@ use shoal_rdb::listpack::Element;
 use shoal_resp::{Args, ReplyWriter};
 
 use super::{bulk_item, is_word};
+use crate::Keyspace;
 use crate::entry::Entry;
 use crate::error_reply::ErrorReply;
 use crate::numbers::parse_int;
@@ -43,6 +44,61 @@ impl Cursor {
         } else {
             value
         }))
+    }
+}
+
+/// A step of `HSCAN`, `SSCAN` or `ZSCAN`, whose previous step may have run on another node.
+///
+/// A position is meaningful only with the hash seed that produced it. From its lowest bit, a checked
+/// cursor therefore has a fingerprint of that seed, the number of restarts, and the position.
+pub(crate) struct MemberScan {
+    /// The position at which this step begins.
+    pub(crate) start: Cursor,
+    /// `None` if cursors are bare positions.
+    fingerprint: Option<u64>,
+    restarts: u64,
+}
+
+impl MemberScan {
+    /// These leave 33 bits for the position in a JavaScript number.
+    const FINGERPRINT_BITS: u32 = 17;
+    const RESTART_BITS: u32 = 3;
+
+    pub(crate) fn resume(keyspace: &Keyspace, arg: &[u8]) -> Result<Self, ErrorReply> {
+        let (mut start, mut restarts) = (Cursor::parse(arg)?, 0);
+        let fingerprint = (keyspace.options().checks_cursors)
+            .then(|| keyspace.hasher().hash(b"") % (1 << Self::FINGERPRINT_BITS));
+        if let Some(own) = fingerprint.filter(|_| start.0 != 0) {
+            let is_foreign = start.0 % (1 << Self::FINGERPRINT_BITS) != own;
+            let rest = start.0 >> Self::FINGERPRINT_BITS;
+            restarts = rest % (1 << Self::RESTART_BITS) + u64::from(is_foreign);
+            start.0 = if is_foreign {
+                0
+            } else {
+                rest >> Self::RESTART_BITS
+            };
+        }
+        Ok(Self {
+            start,
+            fingerprint,
+            restarts,
+        })
+    }
+
+    /// Returns the client's cursor for the position `next`. Fails after too many restarts, because a
+    /// client that spreads its reads over replicas would never finish.
+    pub(crate) fn cursor(&self, next: Cursor) -> Result<Cursor, ErrorReply> {
+        let Some(fingerprint) = self.fingerprint.filter(|_| next.0 != 0) else {
+            return Ok(next);
+        };
+        if self.restarts >= 1 << Self::RESTART_BITS {
+            return Err(ErrorReply::Text(
+                "ERR The scan has changed its node too often. Start it again on one node, or give \
+                 all nodes the same hash-seed",
+            ));
+        }
+        let rest = next.0 << Self::RESTART_BITS | self.restarts;
+        Ok(Cursor(rest << Self::FINGERPRINT_BITS | fingerprint))
     }
 }
 

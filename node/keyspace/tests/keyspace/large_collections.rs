@@ -1,6 +1,6 @@
 //! Scanning of large sets and hashes during modification, and their incremental freeing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::common::Node;
 use shoal_keyspace::{Keyspace, KeyspaceConfig};
@@ -100,5 +100,39 @@ fn large_collections_are_freed_in_bounded_steps() {
             steps += 1;
         }
         assert!(steps > 40, "{remove} after {add}: {steps} steps");
+    }
+}
+
+#[test]
+fn scan_that_changes_its_node_returns_every_member_or_an_error() {
+    for (scan, add, width) in [
+        ("SSCAN", "SADD c #", 1),
+        ("HSCAN", "HSET c # v", 2),
+        ("ZSCAN", "ZADD c 1 #", 2),
+    ] {
+        let mut nodes = [3, 4].map(|seed| {
+            let mut config = KeyspaceConfig::standalone(1);
+            config.options.checks_cursors = true;
+            let mut node = Node::new(Keyspace::new(config, seed));
+            for n in 0..1000 {
+                node.send(&add.replace('#', &format!("m{n}")), NOW);
+            }
+            node
+        });
+        let (mut cursor, mut seen) = ("0".to_owned(), BTreeSet::new());
+        while seen.is_empty() || cursor != "0" {
+            let node = &mut nodes[usize::from(seen.len() > 500)];
+            let (next, found) = page(node, &format!("{scan} c {cursor}"), width);
+            assert!(next.parse::<u64>().unwrap() < 1 << 53);
+            seen.extend(found);
+            cursor = next;
+        }
+        assert_eq!(seen.len(), 1000, "{scan}");
+
+        for step in 0..8 {
+            cursor = page(&mut nodes[step % 2], &format!("{scan} c {cursor}"), width).0;
+        }
+        let reply = nodes[0].send(&format!("{scan} c {cursor}"), NOW);
+        assert!(reply.starts_with("-ERR The scan has changed"), "{reply}");
     }
 }

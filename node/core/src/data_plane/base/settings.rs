@@ -208,6 +208,9 @@ pub(crate) fn tune_keyspace(config: &Config, options: &mut Options) {
         _ => VersionCheck::Strict,
     };
     options.single_shard = config.sentinel_port() != 0;
+    // With a common seed, the bare cursors also work on the nodes of earlier releases.
+    options.checks_cursors =
+        config.cluster_enabled() && config.read_bytes(options::HASH_SEED).is_none();
     options.lazy_expire = config.read(options::LAZYFREE_LAZY_EXPIRE);
     options.lazy_server_del = config.read(options::LAZYFREE_LAZY_SERVER_DEL);
     options.string_len_max = size(config.proto_max_bulk_len());

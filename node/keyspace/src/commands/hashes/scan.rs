@@ -2,7 +2,7 @@
 
 use super::hash_of;
 use crate::commands::Outcome;
-use crate::commands::scanning::{Cursor, ScanOptions, Scanned, reply_page, scan_table};
+use crate::commands::scanning::{Cursor, MemberScan, ScanOptions, Scanned, reply_page, scan_table};
 use crate::ctx::Ctx;
 use crate::encodings::hash::{HashRef, field_of};
 use shoal_rdb::listpack::Element;
@@ -10,7 +10,7 @@ use shoal_slots::UnixMillis;
 
 /// Implements `HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]`.
 pub(crate) fn hscan(ctx: &mut Ctx<'_>) -> Outcome {
-    let cursor = Cursor::parse(ctx.arg(2))?;
+    let scan = MemberScan::resume(ctx.keyspace, ctx.arg(2))?;
     let (access, key) = (ctx.access(), ctx.arg(1));
     let Some(entry) = ctx.keyspace.read(access, key, ctx.effects) else {
         reply_page(&mut ctx.reply, Cursor::END, &[]);
@@ -22,11 +22,11 @@ pub(crate) fn hscan(ctx: &mut Ctx<'_>) -> Outcome {
     let (next, found) = page(
         hash,
         access.now_for_fields(),
-        cursor,
+        scan.start,
         &options,
         &mut skipped,
     );
-    reply_page(&mut ctx.reply, next, &found);
+    reply_page(&mut ctx.reply, scan.cursor(next)?, &found);
     if !skipped.is_empty() {
         ctx.note_field_read(key, Some(skipped));
     }

@@ -1,7 +1,7 @@
 //! The SSCAN command.
 
 use crate::commands::Outcome;
-use crate::commands::scanning::{Cursor, ScanOptions, Scanned, reply_page, scan_table};
+use crate::commands::scanning::{Cursor, MemberScan, ScanOptions, Scanned, reply_page, scan_table};
 use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::set::{Set, SetRef};
@@ -10,7 +10,7 @@ use shoal_rdb::listpack::Element;
 
 /// Implements `SSCAN key cursor [MATCH pattern] [COUNT count]`.
 pub(crate) fn sscan(ctx: &mut Ctx<'_>) -> Outcome {
-    let cursor = Cursor::parse(ctx.arg(2))?;
+    let scan = MemberScan::resume(ctx.keyspace, ctx.arg(2))?;
     let (access, key) = (ctx.access(), ctx.arg(1));
     let Some(entry) = ctx.keyspace.read(access, key, ctx.effects) else {
         reply_page(&mut ctx.reply, Cursor::END, &[]);
@@ -18,8 +18,8 @@ pub(crate) fn sscan(ctx: &mut Ctx<'_>) -> Outcome {
     };
     let set = Set::view(entry).ok_or(ErrorReply::WrongType)?;
     let options = ScanOptions::parse(ctx.args.slice(3..), Scanned::Set)?;
-    let (next, found) = page(set, cursor, &options);
-    reply_page(&mut ctx.reply, next, &found);
+    let (next, found) = page(set, scan.start, &options);
+    reply_page(&mut ctx.reply, scan.cursor(next)?, &found);
     Ok(())
 }
 

@@ -3,7 +3,7 @@
 use shoal_rdb::listpack::Element;
 
 use super::zset_at;
-use crate::commands::scanning::{Cursor, ScanOptions, Scanned};
+use crate::commands::scanning::{Cursor, MemberScan, ScanOptions, Scanned};
 use crate::commands::{Outcome, bulk_item};
 use crate::ctx::Ctx;
 use crate::encodings::zset::{END, Zset, ZsetRef, ZsetTree};
@@ -11,7 +11,7 @@ use shoal_resp::ReplyWriter;
 
 /// Implements `ZSCAN key cursor [MATCH pattern] [COUNT count] [NOSCORES]`.
 pub(crate) fn zscan(ctx: &mut Ctx<'_>) -> Outcome {
-    let cursor = Cursor::parse(ctx.arg(2))?.0;
+    let scan = MemberScan::resume(ctx.keyspace, ctx.arg(2))?;
     let location = ctx.locate_for_read::<Zset>(ctx.arg(1))?;
     let Some(zset) = zset_at(ctx.keyspace, location) else {
         ctx.reply.array(2);
@@ -39,7 +39,8 @@ pub(crate) fn zscan(ctx: &mut Ctx<'_>) -> Outcome {
             }
         }
         ZsetRef::Tree(tree) => {
-            let (next, found) = scan_tree(tree, cursor, &options);
+            let (next, found) = scan_tree(tree, scan.start.0, &options);
+            let next = scan.cursor(Cursor(next))?.0;
             reply_page(&mut ctx.reply, next, &found, &options);
         }
     }
