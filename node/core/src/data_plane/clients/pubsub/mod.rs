@@ -142,15 +142,24 @@ impl PubSub {
     }
 
     /// Delivers a message to the matching subscribers on this node.
+    ///
+    /// Subscribers with one of the flags `except` are skipped.
     pub(crate) fn deliver(
         &self,
         topic: Topic,
         channel: &[u8],
         message: &[u8],
+        except: Flags,
         clients: &mut Clients,
         outbox: &mut Outbox,
     ) -> Delivered {
         let mut delivered = Delivered::default();
+        let mut push = |client, message: &mut Message<'_>| {
+            if !except.is_empty() && clients.flags_of(client).intersects(except) {
+                return None;
+            }
+            clients.push_message(client, outbox, message)
+        };
         let word: &[u8] = if topic == Topic::Shard {
             b"smessage"
         } else {
@@ -160,7 +169,7 @@ impl PubSub {
         let parts = [word, channel, message];
         let mut shared = Message::new(&parts);
         for &client in listeners.into_iter().flat_map(BTreeMap::values) {
-            if let Some(len) = clients.push_message(client, outbox, &mut shared) {
+            if let Some(len) = push(client, &mut shared) {
                 delivered.receivers += 1;
                 delivered.bytes += len as u64;
             }
@@ -173,7 +182,7 @@ impl PubSub {
                 let parts = [b"pmessage", &pattern[..], channel, message];
                 let mut shared = Message::new(&parts);
                 for &client in listeners.values() {
-                    let sent = clients.push_message(client, outbox, &mut shared);
+                    let sent = push(client, &mut shared);
                     delivered.receivers += i64::from(sent.is_some());
                 }
             }

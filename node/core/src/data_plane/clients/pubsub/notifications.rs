@@ -4,7 +4,7 @@ use shoal_keyspace::KeyEvent;
 
 use super::{PubSub, Topic};
 use crate::data_plane::base::{Notifications, Outbox};
-use crate::data_plane::clients::Clients;
+use crate::data_plane::clients::{Clients, Flags};
 
 impl Notifications {
     /// Publishes a keyspace notification to the subscribers on this node. As in Redis, it is not
@@ -17,14 +17,18 @@ impl Notifications {
         outbox: &mut Outbox,
     ) {
         let KeyEvent { name, db, key, .. } = event;
+        let mut deliver = |channel: &[u8], message: &[u8]| {
+            let except = Flags::empty();
+            pubsub.deliver(Topic::Channel, channel, message, except, clients, outbox);
+        };
         if self.by_key {
             let mut channel = format!("__keyspace@{db}__:").into_bytes();
             channel.extend_from_slice(key);
-            pubsub.deliver(Topic::Channel, &channel, name.as_bytes(), clients, outbox);
+            deliver(&channel, name.as_bytes());
         }
         if self.by_event {
             let channel = format!("__keyevent@{db}__:{name}");
-            pubsub.deliver(Topic::Channel, channel.as_bytes(), key, clients, outbox);
+            deliver(channel.as_bytes(), key);
         }
     }
 }
