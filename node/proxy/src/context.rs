@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
-use rand_core::SeedableRng;
+use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg32;
 use shoal_slots::{Instant, SlotSet};
 
@@ -26,6 +26,9 @@ pub(crate) struct Context {
     pub(crate) config: Config,
     pub(crate) now: Instant,
     pub(crate) random: Pcg32,
+    /// The number after which client IDs start. It is random, so that the proxies behind a load
+    /// balancer give out different IDs, and small enough for a JavaScript number.
+    pub(crate) id_base: u64,
     pub(crate) classes: Vec<Class>,
     pub(crate) topology: Topology,
     pub(crate) discovery: Discovery,
@@ -65,10 +68,12 @@ pub(crate) enum Errand {
 
 impl Context {
     pub(crate) fn new(config: Config, now: Instant, seed: u64) -> Self {
+        let mut random = Pcg32::seed_from_u64(seed);
         Self {
             config,
             now,
-            random: Pcg32::seed_from_u64(seed),
+            id_base: random.next_u64() % (1 << 52),
+            random,
             classes: Class::table(),
             topology: Topology::new(),
             discovery: Discovery::new(now),
@@ -139,6 +144,11 @@ impl Context {
         let id = (self.links).open(self.now, (node, address), (owner, lane), &mut self.outbox);
         self.links.get_mut(id)?.handshake.opened = self.next_stamp();
         Some(id)
+    }
+
+    /// Returns whether commands should [no longer wait](Topology::is_lost) for the shard of `node`.
+    pub(crate) fn is_lost(&self, node: NodeIndex) -> bool {
+        (self.topology).is_lost(node, self.now, self.config.hold_timeout)
     }
 
     pub(crate) fn cache_script(&mut self, body: &[u8]) {

@@ -20,7 +20,7 @@ pub struct Stats {
     pub commands: u64,
     /// The total of requests that had to be sent again.
     pub retries: u64,
-    /// The total of requests that failed because the hold timeout had passed.
+    /// The total of requests that failed because the hold timeout had passed, or their shard was down.
     pub hold_timeouts: u64,
     /// The total of clients that were closed because the outcome of a command was unknown.
     pub unknown_outcomes: u64,

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use shoal_resp::{BytesMut, Decoder, Frame, Limits};
-use shoal_slots::{Address, Instant};
+use shoal_slots::{Address, Instant, Rejection};
 
 use super::Topology;
 use super::report::Report;
@@ -308,7 +308,15 @@ impl Connection {
             // Only Shoal knows CLIENT ORDERED, and the user may lack the permission for CLUSTER INFO.
             let left = query.commands.saturating_sub(query.replies.len());
             let error = query.replies.last().and_then(Frame::as_error);
+            // A script can start between two commands. Its error must not pass for a cluster without
+            // unsharded databases.
+            let is_temporary = |it: &[u8]| {
+                it.starts_with(b"BUSY ") || (self.is_shoal && Rejection::parse(it).is_some())
+            };
             match (left, error) {
+                (_, Some(error)) if is_temporary(error) => {
+                    return Err(String::from_utf8_lossy(error).into_owned());
+                }
                 (2, _) if !error.is_some_and(|it| it.starts_with(b"DENIED")) => {
                     self.is_shoal = error.is_none();
                 }

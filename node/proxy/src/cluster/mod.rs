@@ -5,4 +5,4 @@ mod report;
 mod topology;
 
 pub(crate) use discovery::Discovery;
-pub(crate) use topology::{NodeIndex, Topology};
+pub(crate) use topology::{NodeIndex, Shard, Topology};

@@ -28,6 +28,8 @@ pub(crate) struct ReportedNode {
     pub(crate) id: Option<NodeId>,
     pub(crate) address: Address,
     pub(crate) has_failed: bool,
+    /// Whether all nodes of its shard have failed.
+    pub(crate) has_shard_failed: bool,
     /// For a primary, the replicas that should serve this proxy's reads.
     pub(crate) readers: Vec<Address>,
 }
@@ -68,7 +70,9 @@ impl Report {
                     .filter_map(address)
                     .collect(),
             );
-            for node in shard.primary.iter().chain(&shard.replicas) {
+            let members = shard.primary.iter().chain(&shard.replicas);
+            let has_shard_failed = members.clone().all(|it| it.health == Health::Failed);
+            for node in members {
                 if let Some(id) = node.id {
                     second_primaries.remove(&id);
                 }
@@ -77,6 +81,7 @@ impl Report {
                     id: node.id,
                     address,
                     has_failed: node.health == Health::Failed,
+                    has_shard_failed,
                     readers,
                 }));
             }

@@ -35,6 +35,8 @@ struct Node {
     is_alive: bool,
     /// The time since which the reports list the node as failed.
     failed_at: Option<Instant>,
+    /// Whether the last report lists no working node that could take over from this one.
+    has_shard_failed: bool,
     /// No new link is opened before this time, because the last one failed.
     down_until: Instant,
     readers: Vec<NodeIndex>,
@@ -44,7 +46,7 @@ struct Node {
 #[derive(Clone, Copy)]
 pub(crate) struct Shard {
     pub(crate) primary: NodeIndex,
-    /// The lowest slot, by which a request can follow the shard through a failover.
+    /// A slot by which a request can follow the shard through a failover.
     pub(crate) slot: Slot,
 }
 
@@ -95,6 +97,7 @@ impl Topology {
         for node in self.nodes.values_mut() {
             let id = node.id.as_ref();
             node.is_alive = id.is_some_and(|it| report.second_primaries.contains(it));
+            node.has_shard_failed = false;
         }
         // A failed node may be listed at the address of its successor.
         let (failed, alive): (Vec<_>, _) = report.nodes.into_iter().partition(|it| it.has_failed);
@@ -108,6 +111,8 @@ impl Topology {
             if let Some(node) = self.nodes.get_mut(&index) {
                 (node.id, node.is_alive, node.readers) =
                     (reported.id, !reported.has_failed, readers);
+                node.has_shard_failed =
+                    reported.has_shard_failed && report.second_primaries.is_empty();
             }
         }
         for node in self.nodes.values_mut() {
@@ -188,6 +193,7 @@ impl Topology {
             id: None,
             is_alive: false,
             failed_at: None,
+            has_shard_failed: false,
             down_until: Instant::ORIGIN,
             readers: Vec::new(),
         };
@@ -263,6 +269,15 @@ impl Topology {
         &self.shards
     }
 
+    /// Returns the shards that can have keys of `database`, or of any database for `None`. The shard
+    /// of an unsharded database comes with that database's slot.
+    pub(crate) fn shards_of(&self, database: Option<usize>) -> Vec<Shard> {
+        match database.and_then(|it| self.unsharded.slot_of(it)) {
+            Some(slot) => Vec::from_iter(self.home(slot).map(|primary| Shard { primary, slot })),
+            None => self.shards.clone(),
+        }
+    }
+
     pub(crate) fn alive_nodes(&self) -> impl Iterator<Item = (NodeIndex, &Address)> {
         let alive = self.nodes.iter().filter(|(_, node)| node.is_alive);
         alive.map(|(index, node)| (*index, &node.address))
@@ -288,6 +303,15 @@ impl Topology {
 
     pub(crate) fn failed_at(&self, index: NodeIndex) -> Option<Instant> {
         self.nodes.get(&index)?.failed_at
+    }
+
+    /// Returns whether a primary has failed, and no failover is to be expected: it has no working
+    /// replica, or none has taken over within `timeout`.
+    pub(crate) fn is_lost(&self, index: NodeIndex, now: Instant, timeout: Duration) -> bool {
+        let is_lost = |node: &Node| {
+            (node.failed_at).is_some_and(|at| node.has_shard_failed || now >= at + timeout)
+        };
+        self.nodes.get(&index).is_some_and(is_lost) && !self.is_gone(index)
     }
 
     /// Returns whether a node has failed or left, and owns no slots.

@@ -4,7 +4,7 @@ use rand_core::Rng;
 use shoal_resp::Args;
 
 use super::confirm::{Confirm, map_hash, start_over};
-use super::{Finish, Next, keys};
+use super::{Finish, Next, keys, scripts};
 use crate::context::Context;
 use crate::exchange::{Exchange, Target, Traits};
 use crate::merge::{Merge, merge_info};
@@ -19,6 +19,9 @@ pub(crate) fn plan(
 ) -> Next {
     if merge == Merge::Libraries && (cx.topology.shares_settings || cx.topology.awaits_settings) {
         return keys::edit(cx, exchange, request);
+    }
+    if matches!(merge, Merge::ScriptLoad | Merge::ScriptFlush) {
+        return scripts::change(cx, exchange, request, merge == Merge::ScriptLoad);
     }
     let is_local = request.covers_database() || merge == Merge::ScriptExists;
     let only_slot = exchange.router.database_slot(cx).filter(|_| is_local);
@@ -87,13 +90,7 @@ pub(crate) fn finish(
     let (version, original) = (exchange.router.version(), &exchange.job.original);
     let mut reply = merge.apply(&replies, version, cx.random.next_u32() as usize);
     match merge {
-        Merge::ScriptFlush if !replies.iter().all(|it| wire::is_error(it)) => cx.scripts.flush(),
         _ if wire::is_error(&reply) => return Next::conclude(exchange, &reply),
-        Merge::ScriptLoad => {
-            wire::with_args(original, |args| {
-                cx.cache_script(args.last().unwrap_or_default())
-            });
-        }
         Merge::Info => {
             let frames = replies.iter().filter_map(|it| wire::decode(it));
             let texts =

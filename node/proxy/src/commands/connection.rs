@@ -85,7 +85,7 @@ impl Connection {
         let is_trusted = !cx.config.protected_mode || peer.ip().to_canonical().is_loopback();
         cx.counters().connections += 1;
         Self {
-            number: cx.counters().connections,
+            number: cx.id_base + cx.counters().connections,
             peer,
             connected_at: cx.now,
             labels: Default::default(),

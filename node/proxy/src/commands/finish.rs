@@ -82,6 +82,10 @@ pub(crate) enum Finish {
     /// Contains the hash of the slot map at the start, if it must be confirmed.
     Broadcast(Merge, Option<u64>),
     Scan(Cursor),
+    ScriptSearch,
+    ScriptChange {
+        is_load: bool,
+    },
     Wait(Wait),
     Subscribe(Topics),
     Unsubscribe(Topics),
@@ -99,6 +103,8 @@ impl Finish {
             Self::WatchedExec => Mode::Chain,
             Self::Batch(batch) => batch.mode(),
             Self::Anonymous | Self::Setting(_) | Self::TrackingOn(_) => Mode::Verification,
+            // The client must not be closed because a node that it does not need refuses its login.
+            Self::ScriptSearch | Self::ScriptChange { .. } => Mode::Verification,
             Self::Subscribe(_) | Self::Again { .. } | Self::Confirm(_) => Mode::HoldingPushes,
             Self::Unsubscribe(_) | Self::Wait(_) | Self::Ping(_) => Mode::PassingPushes,
             _ => Mode::Merged,

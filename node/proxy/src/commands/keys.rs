@@ -9,13 +9,11 @@ use super::{Finish, Next, answer, refuse, replan};
 use crate::Order;
 use crate::class::Class;
 use crate::context::Context;
-use crate::exchange::{Blocking, Exchange, FIRST_SLOT, Target, Traits};
+use crate::exchange::{Blocking, CROSS_SLOT, Exchange, FIRST_SLOT, Target, Traits};
 use crate::merge::{Layout, Split};
 use crate::request::Request;
 use crate::wire;
 
-pub(super) const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot. Use a \
-    hash tag, or an unsharded database (cluster-unsharded-databases)";
 const TOO_LARGE: &str = "OOM The parts of the command exceed a third of proxy-maxmemory";
 const NOT_SHARED: &str = "ERR This cluster has no shared settings yet, so nothing was changed. Run \
     shoal doctor for the reason";
@@ -110,7 +108,9 @@ pub(crate) fn plan(cx: &mut Context, exchange: &mut Exchange, request: Request<'
     if request.class == Class::Script {
         script = request.note_script(cx);
         traits |= Traits::SCRIPT;
-        exchange.router.note_script(cx);
+        exchange.job.has_script = true;
+    } else if request.class == Class::Split {
+        traits |= Traits::DIVISIBLE;
     } else if request.class == Class::Blocking
         && let Some(blocking) = Blocking::of(request, cx.now)
     {

@@ -13,6 +13,7 @@ pub(crate) mod keys;
 pub(crate) mod ping;
 mod pubsub;
 pub(crate) mod scan;
+pub(crate) mod scripts;
 mod topics;
 mod tracking;
 mod transaction;

@@ -2,23 +2,23 @@
 //!
 //! One node, the session's *home*, delivers all channels and patterns. It is the owner of the home
 //! slot, where `PUBLISH` goes too, because the cluster bus can lose messages from other nodes. Keyspace
-//! notifications stay on the node that emits them, so they need all primaries, the *notifiers*. A
-//! shard channel needs the owner of its slot.
+//! notifications stay on the node that emits them, so they need all primaries of their database, the
+//! *notifiers*. A shard channel needs the owner of its slot.
 //!
 //! The links use RESP3, in which messages are distinct from replies. The proxy writes the
 //! confirmations itself, because each node knows only some of the subscriptions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_resp::{ReplyWriter, Version};
 use shoal_slots::Slot;
 
 use super::confirm::start_over;
-use super::topics::{Kind, Topics};
+use super::topics::{Kind, Scope, Topics};
 use super::{Finish, Next};
 use crate::cluster::NodeIndex;
 use crate::context::Context;
-use crate::exchange::{Abort, Exchange, FIRST_SLOT, Job, Target, Traits};
+use crate::exchange::{Abort, Exchange, FIRST_SLOT, Job, SHARD_LOST, Target, Traits};
 use crate::id::LinkId;
 use crate::request::Request;
 use crate::scanner::Scanner;
@@ -39,11 +39,16 @@ pub(crate) struct Subscriptions {
     home: Option<(NodeIndex, usize)>,
     /// Whether the home has confirmed a subscription.
     is_at_home: bool,
-    notifiers: Vec<NodeIndex>,
-    /// Whether a subscription that needs the notifiers is confirmed.
-    is_notified: bool,
+    notifiers: BTreeMap<Scope, Notifiers>,
     /// The links that have confirmed a subscription.
     links: Vec<LinkId>,
+}
+
+/// The nodes that deliver the keyspace notifications of one [`Scope`].
+struct Notifiers {
+    nodes: Vec<NodeIndex>,
+    /// Whether all of them have confirmed a subscription.
+    is_confirmed: bool,
 }
 
 impl Subscriptions {
@@ -72,13 +77,11 @@ impl Subscriptions {
             let database = exchange.router.database();
             self.home = home_of(cx, database).map(|node| (node, database));
         }
-        if !self.is_notified {
-            let is_notified = names.iter().any(|name| kind.is_notified(name));
-            self.notifiers = if is_notified {
-                primaries(cx)
-            } else {
-                Vec::new()
-            };
+        for scope in names.iter().filter_map(|name| kind.scope(name)) {
+            self.notifiers.entry(scope).or_insert_with(|| Notifiers {
+                nodes: primaries(cx, scope),
+                is_confirmed: false,
+            });
         }
         self.send(&mut exchange.job, &topics, |name, _| {
             Some((Target::Slot(Slot::of_key(name)), TRAITS))
@@ -113,16 +116,17 @@ impl Subscriptions {
         } else if let Some((home, _)) = self.home {
             let to = |node| (Target::Node(node), TRAITS | Traits::OPTIONAL);
             send(names.clone().collect(), to(home));
-            for node in self.notifiers.iter().filter(|it| **it != home) {
-                send(
-                    names
-                        .clone()
-                        .filter(|it| topics.kind.is_notified(it))
-                        .collect(),
-                    to(*node),
-                );
+            let nodes = self.notifiers.values().flat_map(|it| &it.nodes);
+            for node in BTreeSet::from_iter(nodes.copied().filter(|it| *it != home)) {
+                let is_needed = |name: &&[u8]| self.is_notifier(node, topics.kind, name);
+                send(names.clone().filter(is_needed).collect(), to(node));
             }
         }
+    }
+
+    fn is_notifier(&self, node: NodeIndex, kind: Kind, name: &[u8]) -> bool {
+        let notifiers = kind.scope(name).and_then(|it| self.notifiers.get(&it));
+        notifiers.is_some_and(|it| it.nodes.contains(&node))
     }
 
     pub(crate) fn finish_subscribe(
@@ -133,7 +137,9 @@ impl Subscriptions {
     ) -> Next {
         let (parts, kind) = (&exchange.job.parts, topics.kind);
         let failed = parts.iter().position(|it| wire::is_error(&it.reply));
-        let is_notified = topics.names.iter().any(|name| kind.is_notified(name));
+        let has_lost_shard = parts.iter().any(|it| {
+            it.reply.is_empty() && matches!(it.target, Target::Node(node) if cx.is_lost(node))
+        });
         let is_complete = !parts.is_empty()
             && parts
                 .iter()
@@ -143,19 +149,20 @@ impl Subscriptions {
                     .any(|(it, name)| has_moved(cx, name, it.link)),
                 _ => !self.has_home_moved(cx),
             }
-            && (!is_notified || self.notifiers == primaries(cx));
+            && (self.notifiers.iter()).all(|(scope, it)| it.nodes == primaries(cx, *scope));
         if failed.is_some() || !is_complete {
             // A node may keep these subscriptions, but their messages are dropped from now on.
             let added = topics.names.iter().zip(&topics.added).filter(|it| *it.1);
             added.for_each(|(name, _)| self.remove(kind, name));
             self.tidy();
             self.drop_unsubscribed_messages(exchange);
-            let Some(index) = failed else {
-                return start_over(cx, exchange);
+            return match failed {
+                Some(index) => Next::forward(exchange, index),
+                None if has_lost_shard => Next::conclude(exchange, &wire::error(SHARD_LOST)),
+                None => start_over(cx, exchange),
             };
-            return Next::forward(exchange, index);
         }
-        self.is_notified |= is_notified;
+        (self.notifiers.values_mut()).for_each(|it| it.is_confirmed = true);
         self.is_at_home |= kind != Kind::Shard;
         for (part, name) in parts.iter().zip(topics.names.iter().cycle()) {
             if !self.links.contains(&part.link) {
@@ -235,15 +242,12 @@ impl Subscriptions {
 
     /// Forgets the nodes that the remaining subscriptions do not need.
     fn tidy(&mut self) {
-        let needs_notifiers = |kind: Kind| {
-            self.names[kind as usize]
-                .keys()
-                .any(|it| kind.is_notified(it))
-        };
-        self.is_notified = self.is_notified
-            && [Kind::Channel, Kind::Pattern]
-                .into_iter()
-                .any(needs_notifiers);
+        self.notifiers.retain(|scope, notifiers| {
+            let is_needed = |kind: Kind| {
+                (self.names[kind as usize].keys()).any(|it| kind.scope(it) == Some(*scope))
+            };
+            notifiers.is_confirmed && [Kind::Channel, Kind::Pattern].into_iter().any(is_needed)
+        });
         if self.count(Kind::Channel) == 0 {
             (self.home, self.is_at_home) = (None, false);
         }
@@ -294,7 +298,7 @@ impl Subscriptions {
         };
         match kind {
             Kind::Shard => [id, LinkId::NONE].contains(shard_link),
-            _ if Kind::Channel.is_notified(channel) => self.notifiers.contains(&link.node),
+            _ if Kind::Channel.is_notified(channel) => self.is_notifier(link.node, kind, name),
             _ => self.home.is_some_and(|it| it.0 == link.node),
         }
     }
@@ -319,7 +323,8 @@ impl Subscriptions {
         {
             return Err(Abort("its messages are now published on another node"));
         }
-        match self.is_notified && self.notifiers != primaries(cx) {
+        let mut confirmed = self.notifiers.iter().filter(|it| it.1.is_confirmed);
+        match confirmed.any(|(scope, it)| it.nodes != primaries(cx, *scope)) {
             true => Err(Abort(
                 "it may have missed keyspace notifications of a new primary",
             )),
@@ -384,8 +389,9 @@ fn has_moved(cx: &Context, name: &[u8], link: LinkId) -> bool {
     cx.links.get(link).is_some_and(|it| Some(it.node) != owner)
 }
 
-fn primaries(cx: &Context) -> Vec<NodeIndex> {
-    let mut primaries = Vec::from_iter(cx.topology.shards().iter().map(|it| it.primary));
+fn primaries(cx: &Context, scope: Scope) -> Vec<NodeIndex> {
+    let shards = cx.topology.shards_of(scope.map(usize::from));
+    let mut primaries = Vec::from_iter(shards.iter().map(|it| it.primary));
     primaries.sort_unstable();
     primaries
 }

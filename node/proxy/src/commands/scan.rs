@@ -1,7 +1,5 @@
 //! `SCAN` over all shards.
 
-use shoal_slots::Slot;
-
 use super::confirm::{Confirm, start_over};
 use super::{Finish, Next, refuse, replan};
 use crate::context::Context;
@@ -14,23 +12,22 @@ const BAD_CURSOR: &str = "ERR The node's cursor is invalid or too large for the 
 
 pub(crate) fn plan(cx: &Context, exchange: &mut Exchange, request: Request<'_>) -> Next {
     let text = str::from_utf8(request.args.get(1).unwrap_or_default());
-    let cursor = match text.ok().and_then(|it| it.parse().ok()) {
-        Some(0) if cx.topology.is_shoal => Slot::new(0).map(|slot| Cursor::Slot {
-            slot,
-            fingerprint: 0,
-            position: 0,
-        }),
-        number => number.and_then(Cursor::unpack),
-    };
     let slot = exchange.router.database_slot(cx);
-    match cursor.map(|it| slot.map_or(it, |slot| it.with_slot(slot))) {
+    let number = text.ok().and_then(|it| it.parse().ok());
+    let cursor = match number.and_then(Cursor::unpack) {
+        _ if number == Some(0) && cx.topology.is_shoal => Cursor::first_slot(slot),
+        // The database has been converted since the previous step.
+        Some(cursor) if !cursor.suits(slot.is_some()) => Cursor::first_slot(slot),
+        cursor => cursor.map(|it| slot.map_or(it, |slot| it.with_slot(slot))),
+    };
+    match cursor {
         Some(cursor) => scan_from(cx, exchange, request, cursor),
         None => refuse(exchange, "ERR invalid cursor"),
     }
 }
 
 fn scan_from(cx: &Context, exchange: &mut Exchange, request: Request<'_>, cursor: Cursor) -> Next {
-    let (shards, map) = (cx.topology.shards(), cx.topology.identity());
+    let (shards, map) = (exchange.router.shards(cx), cx.topology.identity());
     let (name, slot, needs_run_id) = match cursor {
         Cursor::Slot { slot, .. } => ("CLUSTERSCAN", Some(slot), false),
         Cursor::Shard {
@@ -75,9 +72,11 @@ pub(crate) fn finish(cx: &mut Context, exchange: &mut Exchange, cursor: Cursor) 
     let next = match cursor {
         Cursor::Slot { .. } if text == b"0" => Some(0),
         Cursor::Slot { .. } => {
-            let next = match exchange.router.database_slot(cx) {
-                Some(_) => Cursor::parse_slot(text).and_then(Cursor::without_slot),
-                None => Cursor::parse_slot(text),
+            // If the node disagrees about the database, the next step could misread the cursor.
+            let is_unsharded = exchange.router.database_slot(cx).is_some();
+            let next = match Cursor::parse_slot(text).filter(|it| it.suits(is_unsharded)) {
+                Some(next) if is_unsharded => next.without_slot(),
+                next => next,
             };
             let next = next.and_then(Cursor::pack);
             // Unlike SCAN, CLUSTERSCAN also refuses an unknown type name.
@@ -103,7 +102,7 @@ pub(crate) fn finish(cx: &mut Context, exchange: &mut Exchange, cursor: Cursor) 
                 return restart(cx, exchange);
             }
             match str::from_utf8(text).ok().and_then(|it| it.parse().ok()) {
-                Some(0) if index + 1 >= cx.topology.shards().len() => Some(0),
+                Some(0) if index + 1 >= exchange.router.shards(cx).len() => Some(0),
                 Some(position) => Cursor::Shard {
                     index: index + usize::from(position == 0),
                     check: check_at(position),

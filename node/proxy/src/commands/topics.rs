@@ -2,6 +2,11 @@
 
 use crate::request::Request;
 
+const PREFIXES: [&[u8]; 2] = [b"__keyspace@", b"__keyevent@"];
+
+/// One database that can be unsharded, or `None` for any database.
+pub(super) type Scope = Option<u8>;
+
 /// The names in a subscription command.
 pub(crate) struct Topics {
     pub(crate) command: &'static str,
@@ -38,6 +43,16 @@ impl Kind {
         }
     }
 
+    /// Returns the databases whose keyspace notifications a subscription to `name` can receive.
+    pub(super) fn scope(self, name: &[u8]) -> Option<Scope> {
+        let database = || {
+            let rest = PREFIXES.iter().find_map(|it| name.strip_prefix(*it))?;
+            let end = rest.iter().position(|byte| *byte == b'_')?;
+            str::from_utf8(&rest[..end]).ok()?.parse().ok()
+        };
+        self.is_notified(name).then(database)
+    }
+
     /// Returns whether a subscription to `name` can receive keyspace notifications.
     pub(super) fn is_notified(self, name: &[u8]) -> bool {
         let literal = name.split(|byte| b"*?[\\".contains(byte)).next();
@@ -45,6 +60,6 @@ impl Kind {
         let matches = |prefix: &&[u8]| {
             name.starts_with(prefix) || literal.is_some_and(|it| prefix.starts_with(it))
         };
-        self != Self::Shard && [&b"__keyspace@"[..], b"__keyevent@"].iter().any(matches)
+        self != Self::Shard && PREFIXES.iter().any(matches)
     }
 }

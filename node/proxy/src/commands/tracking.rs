@@ -56,7 +56,7 @@ impl Tracking {
         mode.allowed.set(Traits::CACHING_NO, has("OPTOUT"));
         exchange.router.push_tracking(cx, request.bytes);
         if mode.is_broadcast {
-            for shard in cx.topology.shards() {
+            for shard in exchange.router.shards(cx) {
                 exchange
                     .job
                     .push(&[], Target::Slot(shard.slot), Traits::PROBE);
@@ -123,10 +123,10 @@ impl Tracking {
         answer(exchange, wire::OK)
     }
 
-    /// In broadcast mode, opens links to the primaries that have none.
+    /// In broadcast mode, opens links to the database's primaries that have none.
     pub(crate) fn reach_all_primaries(self, cx: &mut Context, exchange: &mut Exchange) {
         if self.is_broadcast && exchange.job.mode != Mode::Verification {
-            for shard in cx.topology.shards().to_vec() {
+            for shard in exchange.router.shards(cx) {
                 let _ = exchange.router.route_to(cx, shard.primary, Traits::PRIVATE);
             }
         }

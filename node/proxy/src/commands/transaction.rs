@@ -5,15 +5,15 @@ use shoal_commands::{Attributes, CommandFlags};
 use shoal_slots::Slot;
 
 use super::batch::{Batch, Piece};
-use super::keys::{CROSS_SLOT, Slots};
+use super::keys::Slots;
 use super::{Finish, Next, answer, not_forwarded, refuse};
 use crate::class::Class;
 use crate::cluster::NodeIndex;
 use crate::context::Context;
-use crate::exchange::{Exchange, Target, Traits};
+use crate::exchange::{CROSS_SLOT, Exchange, Target, Traits};
 use crate::id::LinkId;
 use crate::link::Expect;
-use crate::merge::Layout;
+use crate::merge::{Layout, Merge};
 use crate::rejection::ABORTED;
 use crate::request::Request;
 use crate::scripts::Sha;
@@ -155,6 +155,9 @@ impl Transactions {
             Class::Broadcast(merge) if merge.covers_keys() => {
                 of_database.is_none() || !request.covers_database()
             }
+            Class::Broadcast(Merge::ScriptExists | Merge::ScriptLoad) if of_database.is_some() => {
+                false
+            }
             Class::Cluster | Class::Refused => return Err(not_forwarded(request)),
             _ => {
                 let title = request.title();
@@ -272,9 +275,7 @@ impl Transactions {
                     .ask = ask;
             }
         }
-        if !piece.scripts.is_empty() {
-            exchange.router.note_script(cx);
-        }
+        exchange.job.has_script |= !piece.scripts.is_empty();
         piece.request.extend(wire::command(&[b"EXEC"]));
         let part = exchange
             .job

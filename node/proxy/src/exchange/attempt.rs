@@ -42,6 +42,7 @@ impl Attempt {
             (part.request, job.requests) = (0..request.len(), request);
         }
         exchange.router.lane = match cx.topology.delays_replies {
+            _ if job.has_script && exchange.router.database_slot(cx).is_some() => Lane::Scripts,
             true => job.lane(),
             false => Lane::General,
         };

@@ -19,7 +19,7 @@ pub(crate) const WINDOW_MAX: usize = 1024;
 const REQUESTS_MAX: usize = 256 << 10;
 /// The largest request that a shared link carries. A node closes a connection that exceeds its
 /// limits, and the lowest possible limit is 1 MiB.
-const SHARED_MAX: usize = 512 << 10;
+pub(crate) const SHARED_MAX: usize = 512 << 10;
 /// The maximum size of [`Job::early_replies`].
 pub(super) const EARLY_REPLIES_MAX: usize = 32 << 10;
 
@@ -71,6 +71,8 @@ bitflags! {
         /// The part only checks a login or a permission. If the nodes share their users, a replica
         /// may do that when no primary does, so that tools can find the nodes of a failed cluster.
         const ACCESS_CHECK = 1 << 16;
+        /// The command would be split by slot if its database were sharded.
+        const DIVISIBLE = 1 << 17;
     }
 }
 
@@ -204,6 +206,7 @@ pub(crate) struct Job {
     pub(crate) is_oversized: bool,
     /// Whether the slot map has been refreshed since the command arrived.
     pub(crate) has_fresh_map: bool,
+    pub(crate) has_script: bool,
 }
 
 impl Job {

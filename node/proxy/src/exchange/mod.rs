@@ -22,8 +22,9 @@ use shoal_resp::{ReplyWriter, Version};
 
 pub(crate) use blocking::Blocking;
 pub(crate) use hold::LONGEST_PAUSE;
-pub(crate) use job::{Job, Mode, Target, Traits};
-pub(crate) use retry::UNREACHABLE;
+pub(crate) use job::{Job, Mode, SHARED_MAX, Target, Traits};
+pub(crate) use replies::CROSS_SLOT;
+pub(crate) use retry::{SHARD_LOST, UNREACHABLE};
 pub(crate) use router::{FIRST_SLOT, Router};
 pub(crate) use written::Wanted;
 

@@ -1,6 +1,6 @@
 //! Decides what a reply, or the loss of its link, says about the execution of a part.
 
-use super::job::{EARLY_REPLIES_MAX, Ordering, Part, State, Target, Traits};
+use super::job::{EARLY_REPLIES_MAX, Mode, Ordering, Part, State, Target, Traits};
 use super::{Exchange, Replies};
 use crate::cluster::NodeIndex;
 use crate::context::Context;
@@ -8,6 +8,9 @@ use crate::id::LinkId;
 use crate::link::{Expect, PartRef};
 use crate::rejection::{ABORTED, Rejection};
 use crate::wire;
+
+pub(crate) const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot. Use a \
+    hash tag, or an unsharded database (shoal unshard)";
 
 impl Exchange {
     /// Handles a piece of a reply that is not an error of the node.
@@ -119,6 +122,9 @@ impl Exchange {
             return;
         }
         part.reply = explain(part, error);
+        if self.router.database_slot(cx).is_none() {
+            name_remedy(&mut part.reply);
+        }
         job.buffered += part.reply.len();
         if part.ordering == Ordering::Bracketed {
             part.state = State::Doubtful;
@@ -173,6 +179,14 @@ impl Exchange {
         } else if Rejection::parse(error).is_some() {
             self.retry(cx, index, &error.clone());
         } else {
+            // The database has become sharded. The session can still split a command that is alone.
+            if part.is(Traits::DIVISIBLE)
+                && self.job.parts.len() == 1
+                && wire::has_code(error, "CROSSSLOT")
+            {
+                self.job.original = self.job.requests.clone();
+                self.job.mode = Mode::Merged;
+            }
             self.accept(cx, index);
         }
     }
@@ -262,6 +276,14 @@ impl Exchange {
 fn may_move(part: &Part, start: &[u8]) -> bool {
     let is_short = start.starts_with(b"$") && start.iter().take(8).any(|it| *it == b'\r');
     part.traits.contains(Traits::POOLED | Traits::REPEATABLE) && !is_short
+}
+
+/// Completes a node's `CROSSSLOT`. With one shard, the proxy leaves that check to the node.
+fn name_remedy(error: &mut Vec<u8>) {
+    let reason = shoal_slots::Rejection::reason(wire::error_text(error));
+    if let Some(rest @ [b'.', ..]) = CROSS_SLOT.as_bytes().strip_prefix(reason) {
+        *error = [b"-", wire::error_text(error), rest, b"\r\n"].concat();
+    }
 }
 
 fn is_skipped(reply: &[u8]) -> bool {

@@ -17,6 +17,8 @@ const IMMEDIATE_TRIES: u8 = 4;
 
 pub(crate) const UNREACHABLE: &str =
     "CLUSTERDOWN The proxy found no node for this command within proxy-hold-timeout";
+pub(crate) const SHARD_LOST: &str =
+    "CLUSTERDOWN The primary for this command has failed, and no replica has taken over";
 const LINK_LIMIT: &str = "CLUSTERDOWN The proxy has reached its limit of connections to nodes. \
     Raise its limit of open files (ulimit -n)";
 
@@ -153,13 +155,26 @@ impl Exchange {
                 link.handshake.waiters.push(self.router.client);
             }
             let since = link.handshake.pending_since().unwrap_or(link.heard_at);
+            let node = link.node;
             cx.links.set_paused(id, false, &mut cx.outbox);
-            if cx.now < since + SLOW_HANDSHAKE {
+            // A node stays flagged for a while after it has returned, so it still gets a short time.
+            let patience = if cx.is_lost(node) {
+                LONGEST_PAUSE
+            } else {
+                SLOW_HANDSHAKE
+            };
+            if cx.now < since + patience {
                 return self.sleep(cx, LONGEST_PAUSE);
             }
         }
+        // Replies are in order, so each wait would also stop the client's commands for other shards.
+        let is_lost = |slot| cx.topology.owner(slot).is_some_and(|it| cx.is_lost(it));
         if part.is(Traits::OPTIONAL) {
             self.complete(index, &[]);
+        } else if matches!(part.target, Target::Slot(slot) if is_lost(slot)) {
+            cx.discovery.request_elsewhere();
+            cx.counters().hold_timeouts += 1;
+            self.complete(index, &wire::error(SHARD_LOST));
         } else {
             // The node of an earlier ASK may be gone. `tries` wraps, because it also selects the
             // next primary for a part that any node can answer.

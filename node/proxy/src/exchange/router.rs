@@ -7,7 +7,7 @@ use shoal_slots::Slot;
 
 use super::job::{Part, Target, Traits};
 use super::screening::Screening;
-use crate::cluster::NodeIndex;
+use crate::cluster::{NodeIndex, Shard};
 use crate::context::Context;
 use crate::id::{ClientId, LinkId, PoolId};
 use crate::link::{Lane, Owner, Permission};
@@ -142,11 +142,9 @@ impl Router {
         self.database_slot(cx).unwrap_or(FIRST_SLOT)
     }
 
-    /// Keeps the scripts of an unsharded database off shared links. Its other clients expect `BUSY`
-    /// during a long script, which a node sends only on other links.
-    #[inline]
-    pub(crate) fn note_script(&mut self, cx: &Context) {
-        self.prefers_private |= self.database_slot(cx).is_some();
+    /// Returns the shards that can have keys of the client's database.
+    pub(crate) fn shards(&self, cx: &Context) -> Vec<Shard> {
+        cx.topology.shards_of(Some(self.membership.database))
     }
 
     /// Notes that a part for `slot` goes to `node`, while the session watches keys.

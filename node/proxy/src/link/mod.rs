@@ -43,6 +43,9 @@ pub(crate) enum Lane {
     #[default]
     General,
     Reads,
+    /// Jobs with a script in an unsharded database. Its other clients expect `BUSY` during a long
+    /// script, which a node sends only on other links.
+    Scripts,
     Writes,
 }
 

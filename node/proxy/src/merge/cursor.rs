@@ -14,6 +14,8 @@ const CHECK_BITS: u32 = 12;
 /// A cursor of Shoal's `SCAN` has a slot above this many bits, of which the highest are mostly 0.
 /// It fits only if it is *folded*: the slot moves to the lowest bits.
 const IN_SLOT_BITS: u32 = 38;
+/// The bit of a fingerprint that is set in an unsharded database. In earlier releases, it is random.
+const UNSHARDED: u64 = 2;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Cursor {
@@ -32,6 +34,23 @@ pub(crate) enum Cursor {
 }
 
 impl Cursor {
+    /// Returns the start of a scan that goes slot by slot. `only` is the slot of an unsharded database.
+    pub(crate) fn first_slot(only: Option<Slot>) -> Option<Self> {
+        Some(Self::Slot {
+            slot: only.or(Slot::new(0))?,
+            fingerprint: if only.is_some() { UNSHARDED } else { 0 },
+            position: 0,
+        })
+    }
+
+    /// Returns whether the cursor can be used in a database that is unsharded, or sharded.
+    pub(crate) const fn suits(self, is_unsharded: bool) -> bool {
+        match self {
+            Self::Slot { fingerprint, .. } => (fingerprint & UNSHARDED != 0) == is_unsharded,
+            Self::Shard { .. } => true,
+        }
+    }
+
     /// Returns the start of a scan that goes shard by shard.
     pub(crate) fn first_shard(map_identity: u64) -> Self {
         Self::Shard {

@@ -7,7 +7,7 @@ use super::Session;
 use crate::class::Class;
 use crate::commands::{
     Access, Connection, Finish, Next, TOO_LARGE, Tracking, Transactions, answer, broadcast,
-    clients, confirm, keys, not_forwarded, ping, refuse, scan, wait,
+    clients, confirm, keys, not_forwarded, ping, refuse, scan, scripts, wait,
 };
 use crate::context::{Context, Errand};
 use crate::exchange::{Abort, LONGEST_PAUSE, Replies, Target, Traits, UNREACHABLE};
@@ -35,6 +35,16 @@ impl Session {
         }
         let request = Request::new(cx, args, bytes);
         self.connection.last_command = request.as_ref().ok().map(|it| it.command);
+        if let Ok(request) = request
+            && self.access() == Access::Granted
+            && let Some(next) = self.search.precede(cx, &mut self.exchange, request)
+        {
+            if self.exchange.replies == Replies::Skipping {
+                self.exchange.replies = Replies::SkipNext;
+            }
+            self.follow(next);
+            return false;
+        }
         let next = match request {
             Ok(request) if self.access() != Access::Granted => self.plan_before_login(cx, request),
             Ok(request) if self.exchange.trail.is_some() => self.plan_audited(cx, request),
@@ -209,7 +219,7 @@ impl Session {
         if job.is_oversized
             && !matches!(
                 finish,
-                Finish::Setting(_) | Finish::WatchedExec | Finish::Batch(_)
+                Finish::Setting(_) | Finish::WatchedExec | Finish::Batch(_) | Finish::ScriptSearch
             )
         {
             return Next::conclude(exchange, &wire::error(TOO_LARGE));
@@ -275,6 +285,8 @@ impl Session {
             }
             Finish::Broadcast(merge, map) => broadcast::finish(cx, exchange, merge, map),
             Finish::Scan(cursor) => scan::finish(cx, exchange, cursor),
+            Finish::ScriptSearch => self.search.finish(cx, exchange),
+            Finish::ScriptChange { is_load } => scripts::finish_change(cx, exchange, is_load),
             Finish::Wait(state) => wait::finish(cx, exchange, state),
             Finish::Subscribe(topics) => {
                 (subscriptions.get_or_insert_default()).finish_subscribe(cx, exchange, topics)

@@ -13,6 +13,7 @@ use core::time::Duration;
 use shoal_slots::Instant;
 
 use crate::cluster::NodeIndex;
+use crate::commands::scripts::Search;
 use crate::commands::{Access, Connection, Finish, Subscriptions, Tracking, Transactions};
 use crate::context::Context;
 use crate::exchange::{Abort, Exchange, Mode, Router};
@@ -36,6 +37,7 @@ pub(crate) struct Session {
     /// Set while the client has subscriptions, or is changing them.
     subscriptions: Option<Box<Subscriptions>>,
     tracking: Tracking,
+    search: Search,
     /// The last output, after which the client is closed. No further command is read.
     farewell: Option<Vec<u8>>,
     /// Set once the session has ended. The connection closes by this time.
@@ -45,10 +47,11 @@ pub(crate) struct Session {
 impl Session {
     pub(crate) fn new(cx: &mut Context, id: ClientId, peer: SocketAddr) -> Self {
         let connection = Connection::new(cx, peer);
+        let choice = cx.counters().connections as usize;
         let is_remote = connection.access == Access::Unscreened;
         Self {
             exchange: Exchange::new(
-                Router::new(cx, id, connection.number as usize, is_remote),
+                Router::new(cx, id, choice, is_remote),
                 cx.config.audit.is_some(),
             ),
             finish: None,
@@ -56,6 +59,7 @@ impl Session {
             transactions: Transactions::default(),
             subscriptions: None,
             tracking: Tracking::default(),
+            search: Search::default(),
             farewell: None,
             closes_at: None,
         }
@@ -110,7 +114,9 @@ impl Session {
                     break;
                 }
             }
-            if let Some(finish) = self.finish.take() {
+            // The exchange itself ends a pipeline whose only command must be split after all.
+            let whole = || (!self.exchange.job.is_pipeline()).then(|| Box::new(Finish::Whole));
+            if let Some(finish) = self.finish.take().or_else(whole) {
                 self.exchange.job.mode = Mode::Pipeline;
                 let next = self.finish(cx, *finish);
                 self.follow(next);

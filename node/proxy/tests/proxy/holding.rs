@@ -145,3 +145,36 @@ fn first_transaction_on_an_idle_link_needs_no_hold_time() {
         },
     );
 }
+
+#[test]
+fn failed_shard_without_a_replica_does_not_hold_up_the_commands_for_others() {
+    for (state, millis) in [(State::Down, 0), (State::Frozen, 200)] {
+        on_both(|mut net| {
+            let client = net.client();
+            (net.cluster.nodes[1].state, net.cluster.nodes[1].has_failed) = (state, true);
+            net.advance(3000);
+            net.send(client, "GET b; SET a 1");
+            assert_eq!(net.wait(client, millis), "-CLUSTERDOWN; OK");
+            net.send(client, "PSUBSCRIBE *");
+            assert_eq!(net.wait(client, millis), "-CLUSTERDOWN");
+            // The node serves again before its flag is cleared.
+            net.cluster.nodes[1].state = State::Up;
+            net.advance(200);
+            assert_eq!(net.call(client, "GET b"), "b");
+        });
+    }
+}
+
+#[test]
+fn wait_for_a_replica_to_take_over_counts_from_the_failure() {
+    on_both(|mut net| {
+        let client = net.client();
+        net.cluster.add_replica(1);
+        (net.cluster.nodes[1].state, net.cluster.nodes[1].has_failed) = (State::Down, true);
+        net.advance(1000);
+        net.send(client, "GET b");
+        assert_eq!(net.wait(client, 900), "");
+        assert_eq!(net.wait(client, 500), "-CLUSTERDOWN");
+        assert_eq!(net.call(client, "GET b; SET a 1"), "-CLUSTERDOWN; OK");
+    });
+}

@@ -14,7 +14,9 @@ mod links;
 mod logins;
 mod order;
 mod repetition;
+mod script_cache;
 mod scripts;
+mod unsharded;
 mod watch;
 
 use harness::{Cluster, Driver};

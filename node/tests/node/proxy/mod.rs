@@ -11,6 +11,7 @@ mod maintenance;
 mod order;
 mod recipes;
 mod resharding;
+mod several;
 mod tools;
 mod unsharded;
 

@@ -37,8 +37,9 @@ fn proxy_for(nodes: &[Node], set: &str) -> ProxyProcess {
 fn counts(nodes: &[Node], db: &str, slot: &str) -> Vec<[u64; 2]> {
     let count = |node: &Node| {
         let mut client = select(node.port, db);
-        let in_slot = client.number(&["CLUSTER", "COUNTKEYSINSLOT", slot]);
-        [in_slot, client.number(&["DBSIZE"])]
+        // A node refuses both commands until it has learned that a change is complete.
+        [&["CLUSTER", "COUNTKEYSINSLOT", slot][..], &["DBSIZE"]]
+            .map(|command| wait_long("a count", || client.text(command).parse::<u64>().ok()))
     };
     let mut counts = Vec::from_iter(nodes.iter().map(count));
     counts.sort_unstable();
@@ -101,7 +102,7 @@ fn unsharded_database_behaves_like_one_of_a_standalone_server() {
         ],
     );
     let refusal = select(proxy.port, "0").text(&words("RENAME a b"));
-    assert_contains!(refusal, "cluster-unsharded-databases");
+    assert_contains!(refusal, "shoal unshard");
 
     // A shard channel has a slot of its own, but must not make the proxy split the transaction.
     let splitting = ProxyProcess::start(&nodes[0].address(), &["--proxy-transactions", "split"]);
@@ -124,7 +125,7 @@ fn setting_changes_only_for_empty_databases_and_survives_restarts() {
     client.ok(&words("MSET a 1 b 2 c 3"));
     assert_contains!(change(&nodes[0], "1-2"), "keys in the databases");
     assert_contains!(change(&nodes[0], "4"), "cluster-databases is only 4");
-    assert_contains!(change(&nodes[0], "0"), "-ERR Invalid");
+    assert_contains!(change(&nodes[0], "256"), "-ERR Invalid");
     check(&mut client, &[("MGET a b c", "1 2 3"), ("FLUSHDB", "OK")]);
 
     let mut subscriber = select(proxy.port, "1");
@@ -148,7 +149,7 @@ fn setting_changes_only_for_empty_databases_and_survives_restarts() {
 
     client.ok(&["FLUSHDB"]);
     assert_eq!(change(&nodes[0], ""), "OK");
-    client.wait_for_reply(&words("MSET a 1 b 2 c 3"), "OK");
+    client.ok(&words("MSET a 1 b 2 c 3"));
     assert_eq!(counts(&nodes, "1", SLOTS[0]), [[0, 1]; 3]);
     for node in &nodes {
         let file = || std::fs::read_to_string(node.file("nodes.conf")).unwrap();
@@ -252,10 +253,13 @@ fn long_script_makes_its_database_busy_until_it_is_killed() {
             ("INCR a", "-BUSY"),
             ("INCR b", "-BUSY"),
             ("EXEC", "-EXECABORT Transaction discarded because of: BUSY"),
-            ("FUNCTION KILL", "-BUSY"),
-            ("SCRIPT KILL", "OK"),
         ],
     );
+    // This command skips a node that takes more than a second to accept a new link.
+    wait_long("the busy node to answer", || {
+        other.text(&words("FUNCTION KILL")).starts_with("-BUSY")
+    });
+    other.wait_for_reply(&words("SCRIPT KILL"), "OK");
     assert_contains!(text_of(&runner.receive()), "killed");
     other.wait_for_reply(&["PING"], "PONG");
 }
@@ -282,29 +286,22 @@ fn command_that_needs_memory_is_refused_when_it_is_queued() {
 
 #[test]
 #[ignore = "slow"]
-fn commands_without_keys_wait_for_a_key_by_key_migration() {
+fn key_by_key_migration_is_refused_and_the_database_keeps_serving() {
     let nodes = three_shards(&[SEEDED]);
-    proxy_for(&nodes, "1-3");
-    let proxy = ProxyProcess::start(&nodes[0].address(), &["--proxy-hold-timeout", "1000"]);
+    let proxy = proxy_for(&nodes, "1-3");
     let mut client = select(proxy.port, "1");
     client.wait_for_reply(&words("MSET a 1 b 2"), "OK");
-    let has_keys = |node: &&Node| select(node.port, "1").number(&["DBSIZE"]) > 0;
+    let has_keys = |node: &&Node| select(node.port, "1").text(&["DBSIZE"]) == "2";
     let source = nodes.iter().find(has_keys).unwrap();
     let target = nodes.iter().find(|it| !has_keys(it)).unwrap();
-    target.ok(&["CLUSTER", "SETSLOT", SLOTS[0], "IMPORTING", &source.id()]);
-    source.ok(&["CLUSTER", "SETSLOT", SLOTS[0], "MIGRATING", &target.id()]);
-    let migrate = |key| format!("MIGRATE 127.0.0.1 {} {key} 1 10000", target.port);
-    select(source.port, "1").ok(&words(&migrate("a")));
-    check(&mut client, &[("GET a", "1"), ("GET b", "2")]);
-    check(
-        &mut client,
-        &[("DBSIZE", "-TRYAGAIN"), ("SCAN 0", "-TRYAGAIN")],
-    );
-    select(source.port, "1").ok(&words(&migrate("b")));
-    for node in [target, source] {
-        node.ok(&["CLUSTER", "SETSLOT", SLOTS[0], "NODE", &target.id()]);
+    for (node, state, peer) in [(target, "IMPORTING", source), (source, "MIGRATING", target)] {
+        let reply = wait_long("the node to open the database", || {
+            let reply = node.text(&["CLUSTER", "SETSLOT", SLOTS[0], state, &peer.id()]);
+            Some(reply).filter(|it| !it.starts_with("-TRYAGAIN"))
+        });
+        assert_contains!(reply, "cannot move key by key");
     }
-    client.wait_for_reply(&["DBSIZE"], "2");
+    check(&mut client, &[("SET c 3", "OK"), ("DBSIZE", "3")]);
 }
 
 #[test]

@@ -51,6 +51,7 @@ pub(crate) struct Node {
     pub(crate) has_failed: bool,
     /// The node in whose shard `CLUSTER SHARDS` lists this one, as a second primary.
     successor: Option<usize>,
+    replica_of: Option<usize>,
     /// Whether `default` needs no password, whatever [`Cluster::passwords`] contains.
     pub(crate) is_open: bool,
     /// The number of restarts, which is the run ID.
@@ -82,6 +83,8 @@ impl Node {
 pub(crate) struct Cluster {
     pub(crate) nodes: Vec<Node>,
     pub(crate) knows_ordered: bool,
+    /// The unsharded databases in `CLUSTER INFO`. The nodes still check the slots of the keys' names.
+    pub(crate) unsharded: &'static str,
     /// The password of each user. Without an entry, `default` needs none.
     pub(crate) passwords: BTreeMap<&'static str, &'static str>,
     /// The user as which the proxy's TLS certificate logs in each new link.
@@ -103,6 +106,7 @@ impl Cluster {
         let mut cluster = Self {
             nodes: (0..shards).map(|_| Node::default()).collect(),
             knows_ordered,
+            unsharded: "",
             passwords: BTreeMap::new(),
             certificate_user: None,
             received: Vec::new(),
@@ -140,6 +144,14 @@ impl Cluster {
         self.owners.insert(slot, node);
     }
 
+    /// Adds a replica of `primary`.
+    pub(crate) fn add_replica(&mut self, primary: usize) {
+        self.nodes.push(Node {
+            replica_of: Some(primary),
+            ..Node::default()
+        });
+    }
+
     /// Marks a node as failed, and gives its slots to a new node.
     pub(crate) fn replace(&mut self, node: usize) {
         self.nodes[node].has_failed = true;
@@ -168,7 +180,8 @@ impl Cluster {
         let bounds = BTreeSet::from_iter(self.owners.keys().copied().chain([SLOT_COUNT]));
         let ranges = Vec::from_iter(self.owners.iter().zip(bounds.into_iter().skip(1)));
         let mut out = ReplyWriter::new(out, Version::Resp2);
-        let shards = (0..self.nodes.len()).filter(|it| self.nodes[*it].successor.is_none());
+        let leader = |it: &usize| self.nodes[*it].successor.or(self.nodes[*it].replica_of);
+        let shards = (0..self.nodes.len()).filter(|it| leader(it).is_none());
         out.array(shards.clone().count());
         for index in shards {
             let own = ranges.iter().filter(|((_, owner), _)| **owner == index);
@@ -180,9 +193,9 @@ impl Cluster {
                 out.integer((end - 1).into());
             }
             out.bulk(b"nodes");
-            let former = (0..index).filter(|it| self.nodes[*it].successor == Some(index));
-            out.array(1 + former.clone().count());
-            for member in [index].into_iter().chain(former) {
+            let others = (0..self.nodes.len()).filter(|it| leader(it) == Some(index));
+            out.array(1 + others.clone().count());
+            for member in [index].into_iter().chain(others) {
                 self.write_node(member, &mut out);
             }
         }
@@ -196,7 +209,8 @@ impl Cluster {
         } else {
             "online"
         };
-        let fields = ["id", &id, "endpoint", &address.host, "role", "master"];
+        let role = self.nodes[index].replica_of.map_or("master", |_| "replica");
+        let fields = ["id", &id, "endpoint", &address.host, "role", role];
         for word in fields.into_iter().chain(["health", health, "port"]) {
             out.bulk(word.as_bytes());
         }

@@ -148,6 +148,11 @@ impl Link {
         let words = Vec::from_iter(command.split(' '));
         match words[..] {
             ["CLUSTER", "SHARDS"] => return cluster.write_shards(&mut self.output),
+            ["CLUSTER", "INFO"] => {
+                let text = format!("cluster_unsharded_databases:{}\r\n", cluster.unsharded);
+                return self.reply().bulk(text.as_bytes());
+            }
+            ["SCRIPT", "SHOW", _] => return self.reply().error("NOSCRIPT"),
             ["CLIENT", "ORDERED", _] if !cluster.knows_ordered => {
                 return self.reply().error("ERR unknown subcommand 'ORDERED'");
             }
