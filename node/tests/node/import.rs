@@ -1,6 +1,7 @@
 //! `shoal import` from Redis and Valkey servers, from a cluster and from an RDB file.
 
 mod connecting;
+mod databases;
 mod follow;
 pub(crate) mod follower;
 mod interruptions;

@@ -6,6 +6,7 @@ mod archive;
 mod archiver;
 mod command;
 mod connection;
+mod database_map;
 mod error;
 mod event;
 mod format;
@@ -25,6 +26,7 @@ pub use action::{Action, ConnectionId, MemoryStore, Request, RequestId, Response
 pub use archiver::ArchiveConfig;
 #[doc(hidden)]
 pub use command::{removed_slots, rewrite_idempotent_add};
+pub use database_map::DatabaseMap;
 pub use error::Error;
 pub use event::{Event, Flush, Listing, Plan, ReadEvent, Status};
 pub use mark::{Mark, TrackId};

@@ -1,6 +1,6 @@
 //! `shoal restore --until`: writes the keys as they were at a point in time.
 
-use shoal_archive::{Error, Event, Plan, RestoreConfig, Task};
+use shoal_archive::{DatabaseMap, Error, Event, Plan, RestoreConfig, Task};
 
 use super::session::{Session, show};
 use super::time::{Until, timestamp};
@@ -15,6 +15,7 @@ const INCOMPLETE: &str =
 pub(crate) struct Scope<'a> {
     pub(crate) until: Until,
     pub(crate) patterns: &'a [String],
+    pub(crate) databases: DatabaseMap,
     pub(crate) replace: bool,
     pub(crate) keep: bool,
 }
@@ -23,6 +24,7 @@ pub(crate) async fn run(session: &Session<'_>, scope: &Scope<'_>) -> Result<Stri
     let (console, mut config) = (session.console, RestoreConfig::new(session.node.clone()));
     config.extensions = extensions().clone();
     config.patterns = scope.patterns.iter().map(|it| it.clone().into()).collect();
+    config.databases = scope.databases.clone();
     (config.until, config.replace) = (scope.until.0, scope.replace);
     let mut driver = session.start(Task::restore, config);
     let plan = loop {

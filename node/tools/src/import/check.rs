@@ -11,7 +11,7 @@ use super::cut_over_record::CutOverRecord;
 use super::entry::{Databases, EXTENDED_STREAM_UNSUPPORTED, is_extended_stream, read_payload};
 use super::functions;
 use super::modules::TargetTypes;
-use super::plan::check_fit;
+use super::plan::{TargetDatabases, check_fit};
 use super::report::{CopyErrors, bar};
 use super::source::{Batch, KeyError, Source, describe_dump_error};
 use super::target::{Target, connect};
@@ -133,7 +133,8 @@ pub(super) async fn obstacles(
     target: &mut Target,
 ) -> Result<Vec<String>, String> {
     let databases = options.conflicts.databases.unwrap_or(Databases::Same);
-    let fit = check_fit(databases, &source.databases(), target.databases().await?);
+    let available = TargetDatabases::of(target, &options.conflicts).await?;
+    let fit = check_fit(databases, &source.databases(), &available);
     let mut obstacles = Vec::from_iter(fit.err());
     obstacles.extend(source.check_databases_known(databases).err());
     if !options.follow.enabled {

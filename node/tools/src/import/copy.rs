@@ -80,7 +80,7 @@ impl Import {
     ) -> Result<ProgressBar, String> {
         source.check_databases_known(self.databases)?;
         let databases = source.databases();
-        check_fit(self.databases, &databases, self.target_databases)?;
+        check_fit(self.databases, &databases, &self.target_databases)?;
         if self.databases == Databases::Merge && databases.len() > 1 {
             self.names.get_or_insert_default();
         }
@@ -210,7 +210,8 @@ impl Import {
         };
         let mut replies = Vec::with_capacity(entries.len() * width);
         for run in entries.chunk_by(|one, other| database(one) == database(other)) {
-            self.target.select(database(&run[0])).await?;
+            let mapped = self.target_databases.target_of(database(&run[0]))?;
+            self.target.select(mapped).await?;
             let done = replies.len();
             let request =
                 |index: usize| request(done + index, &databases.name(&run[index / width]));

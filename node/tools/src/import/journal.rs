@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::ValueEnum;
+use shoal_archive::DatabaseMap;
 
 use super::entry::Databases;
 use super::source::Position;
@@ -17,6 +18,9 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct Journal {
     path: PathBuf,
     pub(super) rules: SavedOptions,
+    /// The progress applies only to a run with this `--map-database`. The value follows the options,
+    /// where it makes the file invalid for a release without that flag.
+    pub(super) map: DatabaseMap,
     pub(super) copied: u64,
     pub(super) position: Option<Position>,
     written: Option<Instant>,
@@ -58,9 +62,10 @@ impl Journal {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(format!("{}: {error}", path.display())),
         };
-        let journal = parse(&text).map(|(rules, copied, position)| Self {
+        let journal = parse(&text).map(|(rules, map, copied, position)| Self {
             path: path.to_owned(),
             rules,
+            map,
             copied,
             position: Some(position),
             written: None,
@@ -71,10 +76,11 @@ impl Journal {
         })
     }
 
-    pub(super) fn new(path: &Path, rules: SavedOptions) -> Self {
+    pub(super) fn new(path: &Path, rules: SavedOptions, map: DatabaseMap) -> Self {
         Self {
             path: path.to_owned(),
             rules,
+            map,
             copied: 0,
             position: None,
             written: None,
@@ -104,7 +110,9 @@ impl Journal {
         let SavedOptions { databases, keep } = self.rules;
         let databases = databases.to_possible_value();
         let databases = databases.as_ref().map_or("", |value| value.get_name());
-        writeln!(file, "{databases} {keep}\n{}\n{position}", self.copied).map_err(with_context)?;
+        let options = format!("{databases} {keep} {}", self.map);
+        writeln!(file, "{}\n{}\n{position}", options.trim_end(), self.copied)
+            .map_err(with_context)?;
         file.sync_all().map_err(with_context)?;
         std::fs::rename(&temp_path, &self.path).map_err(with_context)?;
         self.written = Some(Instant::now());
@@ -112,15 +120,18 @@ impl Journal {
     }
 }
 
-fn parse(text: &str) -> Option<(SavedOptions, u64, Position)> {
+fn parse(text: &str) -> Option<(SavedOptions, DatabaseMap, u64, Position)> {
     let mut lines = text.lines();
-    let (databases, keep) = lines.next()?.split_once(' ')?;
+    let mut words = lines.next()?.splitn(3, ' ');
+    let (databases, keep) = (words.next()?, words.next()?);
+    let map = words.next().map(str::parse).transpose().ok()?;
     let rules = SavedOptions {
         databases: Databases::from_str(databases, false).ok()?,
         keep: keep.parse().ok()?,
     };
     Some((
         rules,
+        map.unwrap_or_default(),
         lines.next()?.parse().ok()?,
         lines.next()?.parse().ok()?,
     ))
@@ -139,11 +150,12 @@ mod tests {
             databases: Databases::Prefix,
             keep: true,
         };
-        let mut journal = Journal::new(&path, rules);
+        let mut journal = Journal::new(&path, rules, "0:1,1:0".parse().unwrap());
         journal.copied = 7;
         journal.record(Position::End).unwrap();
         let read = Journal::read(&path).unwrap().unwrap();
         assert_eq!((read.rules, read.copied), (rules, 7));
+        assert_eq!(read.map, journal.map);
         assert_eq!(read.position, Some(Position::End));
         std::fs::write(&path, "prefix true\n").unwrap();
         let refused = Journal::read(&path).err().unwrap();

@@ -35,6 +35,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Args, Parser};
+use shoal_archive::DatabaseMap;
 
 use crate::console::{Console, ConsoleOptions};
 use crate::remote::{Endpoint, Login, SourceLogin};
@@ -44,7 +45,7 @@ use deletions::CopiedKeys;
 use entry::Databases;
 use journal::Journal;
 use names::MergedNames;
-use plan::{Existing, plan};
+use plan::{Existing, TargetDatabases, plan};
 use report::CopyErrors;
 use sentinels::{SentinelOptions, Sentinels};
 use source::{Position, Seed, Source};
@@ -96,12 +97,27 @@ struct Conflicts {
     /// How to import databases other than 0. Prompts if omitted and the cluster has too few.
     #[arg(long)]
     databases: Option<Databases>,
+    /// Copy the keys of database FROM into database TO, as in 0:1. May be repeated.
+    #[arg(long, value_name = "FROM:TO")]
+    map_database: Vec<String>,
     /// Overwrite keys and function libraries that already exist in the cluster.
     #[arg(long, conflicts_with = "keep")]
     replace: bool,
     /// Keep keys and function libraries that already exist in the cluster.
     #[arg(long)]
     keep: bool,
+}
+
+impl Conflicts {
+    fn database_map(&self) -> Result<DatabaseMap, String> {
+        match &self.map_database[..] {
+            [] => Ok(DatabaseMap::default()),
+            pairs => pairs
+                .join(",")
+                .parse()
+                .map_err(|error| format!("--map-database: {error}")),
+        }
+    }
 }
 
 /// The options for replicating the source.
@@ -219,9 +235,9 @@ impl Import {
         source: &Source,
         mut target: Target,
     ) -> Result<Self, String> {
-        let target_databases = target.databases().await?;
+        let target_databases = TargetDatabases::of(&mut target, conflicts).await?;
         let (journal, existing) =
-            plan(conflicts, &state, source, &mut target, target_databases).await?;
+            plan(conflicts, &state, source, &mut target, &target_databases).await?;
         Ok(Self {
             target,
             target_databases,
@@ -294,7 +310,7 @@ struct PassStats {
 
 struct Import {
     target: Target,
-    target_databases: u32,
+    target_databases: TargetDatabases,
     databases: Databases,
     journal: Journal,
     existing: Existing,

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use clap::ValueEnum;
 use indicatif::HumanCount;
+use shoal_archive::DatabaseMap;
 
 use super::Conflicts;
 use super::entry::Databases;
@@ -23,6 +24,24 @@ pub(super) enum Existing {
     Fail,
 }
 
+/// The number of databases in the target, and the value of `--map-database`.
+pub(super) struct TargetDatabases {
+    count: u32,
+    map: DatabaseMap,
+}
+
+impl TargetDatabases {
+    pub(super) async fn of(target: &mut Target, options: &Conflicts) -> Result<Self, String> {
+        let (map, count) = (options.database_map()?, target.databases().await?);
+        Ok(Self { count, map })
+    }
+
+    /// Returns the database that receives the source's database `db`, whether or not it exists.
+    pub(super) fn target_of(&self, db: u32) -> Result<u32, String> {
+        self.map.target_of(db).map_err(|error| error.to_string())
+    }
+}
+
 /// Decides whether to resume from the state file at `path`, and how to handle keys that already
 /// exist in the target.
 ///
@@ -33,12 +52,13 @@ pub(super) async fn plan(
     path: &Path,
     source: &Source,
     target: &mut Target,
-    target_databases: u32,
+    target_databases: &TargetDatabases,
 ) -> Result<(Journal, Existing), String> {
     let (keys, databases) = (target.count().await?, source.databases());
     let earlier = Journal::read(path)?.filter(|journal| {
         let chosen = journal.rules.databases;
         (keys > 0 || journal.position != Some(Position::Done))
+            && journal.map == target_databases.map
             && options.databases.is_none_or(|option| option == chosen)
             && check_fit(chosen, &databases, target_databases).is_ok()
     });
@@ -69,46 +89,57 @@ pub(super) async fn plan(
         }
         None => {
             let databases = choose(options.databases, &databases, target_databases)?;
-            Journal::new(path, SavedOptions { databases, keep })
+            Journal::new(
+                path,
+                SavedOptions { databases, keep },
+                target_databases.map.clone(),
+            )
         }
     };
     Ok((journal, existing))
 }
 
-/// Fails if the import keeps database numbers (`--databases same`) and the source has keys in a
-/// database that the target lacks. `available` is the target's number of databases.
+/// Fails if the source has keys for a database that the target lacks, or if `--map-database` would
+/// combine two databases.
 pub(super) fn check_fit(
     chosen: Databases,
     databases: &[(u32, u64)],
-    available: u32,
+    available: &TargetDatabases,
 ) -> Result<(), String> {
-    match databases
-        .iter()
-        .find(|(database, _)| *database >= available)
-    {
-        Some((database, _)) if chosen == Databases::Same => Err(format!(
-            "The cluster has {}, but the source has keys in database {database}. Restart the nodes \
-             with a higher cluster-databases (without cluster mode: databases), or choose another \
-             --databases mode",
-            plural(available.into(), "database", "databases")
-        )),
-        _ => Ok(()),
+    // The other modes put all keys in database 0, which is then mapped.
+    let databases = if chosen == Databases::Same {
+        databases
+    } else {
+        &[(0, 0)]
+    };
+    for &(database, _) in databases {
+        let (place, option) = match available.target_of(database)? {
+            to if to < available.count => continue,
+            to if to == database => (format!("in database {to}"), "--databases mode"),
+            to => (format!("for database {to}"), "--map-database"),
+        };
+        return Err(format!(
+            "The cluster has {}, but the source has keys {place}. Restart the nodes with a higher \
+             cluster-databases (without cluster mode: databases), or choose another {option}",
+            plural(available.count.into(), "database", "databases")
+        ));
     }
+    Ok(())
 }
 
 /// Decides how to import databases other than 0. The first rule that applies wins:
 ///
 /// 1. Use `requested`, the value of `--databases`.
-/// 2. Keep the database numbers if the target has enough databases.
+/// 2. Keep the database numbers if the target has enough databases, or any are mapped.
 /// 3. Prompt the user.
 fn choose(
     requested: Option<Databases>,
     databases: &[(u32, u64)],
-    available: u32,
+    available: &TargetDatabases,
 ) -> Result<Databases, String> {
     let chosen = requested.unwrap_or(Databases::Same);
     let fit = check_fit(chosen, databases, available);
-    if requested.is_some() || fit.is_ok() {
+    if requested.is_some() || fit.is_ok() || available.map != DatabaseMap::default() {
         return fit.map(|()| chosen);
     }
     let others: Vec<String> = databases
@@ -121,7 +152,7 @@ fn choose(
          merge   copy all keys into database 0; if names collide, the lowest database wins\n  \
          prefix  copy all keys into database 0, renaming key 'a' of database 3 to 'db3:a'\n  \
          skip    copy only database 0",
-        available - 1,
+        available.count - 1,
         others.join(", ")
     );
     if !stdin().is_terminal() {

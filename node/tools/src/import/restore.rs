@@ -64,10 +64,10 @@ struct ArchiveOptions {
     #[arg(conflicts_with_all = ["follow", "promote", "databases", "users", "options", "save"])]
     patterns: Vec<String>,
     /// Keep a standby current. Its nodes need the option 'standby yes'.
-    #[arg(long, conflicts_with_all = ["replace", "keep"])]
+    #[arg(long, conflicts_with_all = ["replace", "keep", "map_database"])]
     follow: bool,
     /// Apply the rest of the archive to a standby, and open it for writes.
-    #[arg(long, conflicts_with_all = ["replace", "keep"])]
+    #[arg(long, conflicts_with_all = ["replace", "keep", "map_database"])]
     promote: bool,
     /// With --promote, take the standby as it is, without reading the archive.
     #[arg(long, requires = "promote", conflicts_with_all = ["until", "follow"])]
@@ -86,6 +86,7 @@ pub(crate) fn main() -> ExitCode {
                 let scope = archive::restore::Scope {
                     until,
                     patterns: &mode.patterns,
+                    databases: options.conflicts.database_map()?,
                     replace,
                     keep,
                 };

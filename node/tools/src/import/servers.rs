@@ -169,12 +169,13 @@ impl Servers {
         &self.nodes[0].0
     }
 
-    /// Returns whether every key has the same primary as in `earlier`.
+    /// Returns whether every key has the same slot and primary as in `earlier`.
     pub(super) fn has_layout_of(&self, earlier: &Self) -> bool {
         if self.slots.covered() == 0 {
             return self.first_node() == earlier.first_node();
         }
-        Slot::all().all(|slot| self.slots.primary(slot) == earlier.slots.primary(slot))
+        self.unsharded == earlier.unsharded
+            && Slot::all().all(|slot| self.slots.primary(slot) == earlier.slots.primary(slot))
     }
 
     /// Returns the sum of the source servers' `evicted_keys` counters, as read by [`Self::open`].
@@ -361,7 +362,10 @@ impl SourceDatabase {
                 other => {
                     let mut errors = other.iter().filter_map(Frame::as_error);
                     let error = String::from_utf8_lossy(errors.next().unwrap_or_default());
-                    return Err(format!("{}: {error}", self.node));
+                    return Err(format!(
+                        "{}: {error}. Run the same command to resume the import",
+                        self.node
+                    ));
                 }
             };
             match convert_payload(payload, [VERSION, VERSION_WITH_FIELD_TTLS]) {

@@ -3,6 +3,8 @@
 use shoal_keyspace::Extensions;
 use shoal_slots::{Address, UnixMillis};
 
+use crate::database_map::DatabaseMap;
+
 /// The settings of [`Task::restore`](crate::Task::restore).
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -16,6 +18,8 @@ pub struct RestoreConfig {
     /// Glob patterns, of which a key must match one. Default: none, which restores all keys and the
     /// function libraries.
     pub patterns: Vec<Vec<u8>>,
+    /// The databases that get other numbers in the target. Default: none.
+    pub databases: DatabaseMap,
     /// Whether to overwrite keys and libraries that the target has. Default: `false`.
     pub replace: bool,
     /// The number of bytes of keys and writes to execute in memory at a time. Default: 32 MiB.
@@ -31,6 +35,7 @@ impl RestoreConfig {
             extensions: Extensions::default(),
             until: None,
             patterns: Vec::new(),
+            databases: DatabaseMap::default(),
             replace: false,
             partition_len: 32 << 20,
         }

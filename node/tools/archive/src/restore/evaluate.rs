@@ -164,7 +164,7 @@ impl<'a> Evaluator<'a> {
                 } else if !slots.contains(slot) {
                     continue;
                 } else if is_key && !usage.written.contains(key) {
-                    self.add_key(record);
+                    self.add_key(record)?;
                 } else if usage.combined.contains(key) {
                     record.write(&mut partitions[slot.index() % count].tail);
                 } else if self.matches(key) {
@@ -205,7 +205,7 @@ impl<'a> Evaluator<'a> {
                 let mut records = Records::new(Spool::NAME, &dumped);
                 while let Some(record) = records.next()? {
                     if slots.contains(slot_of(mark.unsharded, db, record.arg(1))) {
-                        self.add_key(record);
+                        self.add_key(record)?;
                     }
                 }
                 self.keys.spill().await?;
@@ -214,7 +214,7 @@ impl<'a> Evaluator<'a> {
         Ok(())
     }
 
-    fn add_key(&mut self, record: Record<'_>) {
+    fn add_key(&mut self, mut record: Record<'_>) -> Result<()> {
         let key = record.arg(1);
         if !self.matches(key)
             || self
@@ -222,19 +222,21 @@ impl<'a> Evaluator<'a> {
                 .as_mut()
                 .is_some_and(|it| !it.insert((record.db, key.into())))
         {
-            return;
+            return Ok(());
         }
         match number(record.args, 2) {
             Some(expiry @ 1..) if expiry < self.io.unix().0 => {
                 self.plan.expired += u64::from(expiry >= self.plan.time.0);
             }
             _ => {
+                record.db = self.config.databases.target_of(record.db)?;
                 record.write(&mut self.keys.tail);
                 self.plan.keys += 1;
                 self.plan.bytes += (key.len() + record.arg(3).len()) as u64;
                 self.db_max = self.db_max.max(record.db);
             }
         }
+        Ok(())
     }
 
     fn matches(&self, key: &[u8]) -> bool {

@@ -222,3 +222,23 @@ fn damaged_index_does_not_affect_the_times_after_the_next_snapshot() {
         rig.store.objects.insert(name, data);
     }
 }
+
+#[test]
+fn databases_are_mapped_after_the_replay_unless_two_would_collide() {
+    let mut rig = Rig::new(start(1, 0, ""), start(2, 2, ""));
+    on(
+        &mut rig.source,
+        FIRST,
+        "SET b 1; COPY b b DB 2; INCR b; SWAPDB 1 2",
+    );
+    rig.checkpoint();
+    for refused in ["0:1", "0:3"] {
+        let result = rig.restore_with(|it| it.databases = refused.parse().unwrap());
+        assert!(matches!(result, Err(Error::Unsuitable(_))), "{refused}");
+        assert!(contents(&mut rig.target).is_empty());
+    }
+    rig.restore_with(|it| it.databases = "0:1,1:2".parse().unwrap())
+        .unwrap();
+    on(&mut rig.source, FIRST, "SWAPDB 1 2; SWAPDB 0 1");
+    assert_eq!(contents(&mut rig.target), contents(&mut rig.source));
+}

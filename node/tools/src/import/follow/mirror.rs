@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
+use shoal_archive::DatabaseMap;
 use shoal_client::{Destination, Request};
 use shoal_resp::Frame;
 use shoal_slots::{Rejection, SlotMap, SlotSet};
@@ -17,7 +18,7 @@ use super::import_mode::{EnabledNodes, IMPORT_SOURCE, ImportMode};
 use super::slots::Slots;
 use crate::import::functions;
 use crate::import::scan::parse_scan_reply;
-use crate::import::servers::{members, slots_of};
+use crate::import::servers::members;
 use crate::import::target::Target;
 use crate::remote::{Access, Address, Failure, text_of};
 
@@ -30,6 +31,8 @@ const EXPIRY_TOLERANCE_MS: i64 = 2000;
 
 pub(super) struct Mirror {
     target: Target,
+    /// The value of `--map-database`. All methods take and return the source's database numbers.
+    pub(super) databases: DatabaseMap,
     import_mode: ImportMode,
     /// The slot map and the primaries' replication IDs at the start. A failover or restart changes
     /// them, and may have lost writes that were already acknowledged.
@@ -63,6 +66,7 @@ impl Mirror {
             target,
             map,
             replids: Vec::new(),
+            databases: DatabaseMap::default(),
         };
         mirror.replids = mirror.read_replids().await?;
         mirror.flush(None, None).await?;
@@ -150,13 +154,9 @@ impl Mirror {
     ) -> Result<TargetScan, Stop> {
         let mut parts = Vec::new();
         for db in self.databases(db).await? {
-            for primary in self.map.primaries().map(Address::from) {
-                // Any database but 0 may be unsharded in one of the clusters.
-                if (db != 0 && !slots.is_empty()) || slots_of(&self.map, &primary).intersects(slots)
-                {
-                    parts.push((db, primary));
-                }
-            }
+            // The database may be unsharded in one of the clusters, so any primary can have its keys.
+            let primaries = self.map.primaries().filter(|_| !slots.is_empty());
+            parts.extend(primaries.map(|it| (db, it.into())));
         }
         let cursor = "0".into();
         Ok(TargetScan { parts, cursor })
@@ -202,7 +202,16 @@ impl Mirror {
 
     /// Returns a database index and a key count for each database of each primary.
     pub(super) async fn counts(&mut self) -> Result<Vec<(u32, u64)>, Stop> {
-        self.target.counts().await.map_err(lost)
+        let mut counts = self.target.counts().await.map_err(lost)?;
+        for (db, _) in &mut counts {
+            *db = self.databases.source_of(*db).ok_or_else(|| {
+                format!(
+                    "The cluster has keys in database {db}, which the import does not use. Stop \
+                     its other clients, then run the command again with --flush"
+                )
+            })?;
+        }
+        Ok(counts)
     }
 
     /// Fails if the cluster may have lost a write or a key since [`Self::open`].
@@ -266,6 +275,7 @@ impl Mirror {
     }
 
     async fn select(&mut self, db: u32) -> Result<(), Stop> {
+        let db = self.databases.target_of(db).map_err(|it| it.to_string())?;
         self.target.select(db).await.map_err(lost)
     }
 

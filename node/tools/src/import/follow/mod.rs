@@ -29,6 +29,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use shoal_archive::DatabaseMap;
 use shoal_platform::clock::unix_micros;
 use shoal_resp::Frame;
 use shoal_slots::Slot;
@@ -119,6 +120,7 @@ pub(super) async fn run(
             Some(Databases::Skip) => Scope::OnlyDb0,
             _ => Scope::All(target.databases().await?),
         },
+        databases: options.conflicts.database_map()?,
         source: access.clone(),
         source_nodes: [vec![seed.clone()], members(servers.slots())].concat(),
         sentinels,
@@ -201,6 +203,7 @@ struct Follower<'a> {
     /// The client name with which this import claims the target.
     name: String,
     scope: Scope,
+    databases: DatabaseMap,
     source: Access,
     /// The known nodes of the source, starting with the one to query. Never empty.
     source_nodes: Vec<Address>,
@@ -260,7 +263,8 @@ impl Follower<'_> {
             }
         }
         let seed = self.target_nodes[0].clone();
-        let mirror = Mirror::open(&self.target, seed, &self.name, &mut self.enabled).await?;
+        let mut mirror = Mirror::open(&self.target, seed, &self.name, &mut self.enabled).await?;
+        mirror.databases = self.databases.clone();
         self.record.remove();
         self.target_nodes = mirror.members();
         Ok((source, mirror))

@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
 use std::ops::AddAssign;
 
 use bytes::Bytes;
+use shoal_archive::DatabaseMap;
 use shoal_capture::{MigrationEvent, Position, ReplId};
 use shoal_slots::{Slot, SlotSet};
 
@@ -82,6 +83,8 @@ pub(super) enum ReplayError {
          higher cluster-databases, or add --databases skip"
     )]
     NoSuchDatabase(u32),
+    #[error("{0}, and add --flush")]
+    Collision(#[from] shoal_archive::Error),
     #[error(
         "The source replicates scripts instead of their writes. Set lua-replicate-commands yes on \
          the source, then run the command again with --flush"
@@ -119,6 +122,7 @@ impl AddAssign for Counters {
 pub(super) struct Replay {
     slots: Slots,
     scope: Scope,
+    pub(super) databases: DatabaseMap,
     /// The replication ID and the offset up to which the stream is handled. `None` until the
     /// snapshot is complete.
     position: Option<(ReplId, u64)>,
@@ -139,6 +143,7 @@ impl Replay {
         Self {
             slots,
             scope,
+            databases: DatabaseMap::default(),
             position: None,
             stale: HashSet::new(),
             wanted: BTreeSet::new(),
@@ -412,7 +417,9 @@ impl Replay {
         let slot = Slot::of_key(name);
         match self.scope {
             _ if !self.slots.follows(db, name) => Ok(None),
-            Scope::All(count) if db >= count => Err(ReplayError::NoSuchDatabase(db)),
+            Scope::All(count) if self.databases.target_of(db)? >= count => {
+                Err(ReplayError::NoSuchDatabase(db))
+            }
             scope => Ok(scope.includes(db).then_some(slot)),
         }
     }

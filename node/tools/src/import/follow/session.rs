@@ -63,7 +63,7 @@ impl<'a, 'b> Session<'a, 'b> {
         let clock = Clock::start();
         let quiet_period = Duration::from_millis(follower.options.follow.quiet_period.into());
         let mut session = Self {
-            shards: Shards::new(feed, follower.source.clone(), follower.scope, source),
+            shards: Shards::new(feed, follower, source),
             follower,
             mirror,
             batch: Batch::default(),

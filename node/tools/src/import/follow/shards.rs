@@ -4,7 +4,7 @@
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
-use shoal_archive::{Mark, ReadEvent, TrackId};
+use shoal_archive::{DatabaseMap, Mark, ReadEvent, TrackId};
 use shoal_slots::{DatabaseSet, SlotSet};
 use tokio::time::{Instant, timeout};
 
@@ -14,7 +14,7 @@ use super::inbox::Event;
 use super::replay::{Replay, Scope};
 use super::shard::Shard;
 use super::slots::Slots;
-use super::{RETRY_TIMEOUT, Stop};
+use super::{Follower, RETRY_TIMEOUT, Stop};
 use crate::import::servers::{Servers, slots_of};
 use crate::remote::{Access, Address};
 
@@ -27,6 +27,7 @@ pub(super) struct Shards {
     feed: Feed,
     access: Access,
     scope: Scope,
+    databases: DatabaseMap,
     pub(super) is_cluster: bool,
     unsharded: DatabaseSet,
     /// The number of slots that the source served at the start.
@@ -38,12 +39,13 @@ pub(super) struct Shards {
 }
 
 impl Shards {
-    pub(super) fn new(feed: Feed, access: Access, scope: Scope, source: &Servers) -> Self {
+    pub(super) fn new(feed: Feed, follower: &Follower<'_>, source: &Servers) -> Self {
         let mut shards = Self {
             list: Vec::new(),
             feed,
-            access,
-            scope,
+            access: follower.source.clone(),
+            scope: follower.scope,
+            databases: follower.databases.clone(),
             is_cluster: source.slots().covered() > 0,
             unsharded: source.unsharded,
             slot_count: 0,
@@ -202,7 +204,8 @@ impl Shards {
     }
 
     fn add(&mut self, track: Option<TrackId>, primary: Address, slots: SlotSet) {
-        let replay = Replay::new(Slots::new(slots, self.unsharded), self.scope);
+        let mut replay = Replay::new(Slots::new(slots, self.unsharded), self.scope);
+        replay.databases = self.databases.clone();
         let mut shard = Shard::new(&self.access, track, primary, replay);
         if !self.is_cluster {
             shard.inbox.confirmed = u64::MAX;
