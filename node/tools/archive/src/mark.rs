@@ -9,6 +9,19 @@ use shoal_slots::{DatabaseSet, NodeId, ReplId, Slot, SlotSet, UnixMillis};
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct TrackId(pub(crate) u64);
 
+impl TrackId {
+    /// Returns an ID whose lowest 16 bits store the version of the source's database layout.
+    pub(crate) const fn new(random: u64, layout_version: u64) -> Self {
+        Self(random & !0xffff | layout_version & 0xffff)
+    }
+
+    /// Returns whether the track has begun with this version of the layout. 0 stands for a source
+    /// that reports none.
+    pub(crate) const fn has_layout(self, version: u64) -> bool {
+        version == 0 || self.0 as u16 == version as u16
+    }
+}
+
 /// States that between `asked` and `time`, a primary served `slots` with the data at `offset`.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]

@@ -6,7 +6,7 @@ use shoal_gossip::nodes_conf::{NodeLine, OpenSlot};
 use shoal_observer::Info;
 use shoal_resp::Frame;
 use shoal_slots::topology::{Shard, TopologyNode, parse_nodes, parse_slots};
-use shoal_slots::{Address, DatabaseSet, Host, NodeId, SlotSet, UnixMillis};
+use shoal_slots::{Address, DatabaseLayout, DatabaseSet, Host, NodeId, SlotSet, UnixMillis};
 
 use crate::connection::{Connection, text};
 use crate::error::Result;
@@ -102,6 +102,13 @@ impl Probe {
         self.cluster
             .get("cluster_state")
             .is_none_or(|it| it == "ok")
+    }
+
+    /// Returns the layout that the cluster has agreed on, or else the default.
+    pub(crate) fn layout(&self) -> DatabaseLayout {
+        self.cluster
+            .number("cluster_databases_layout")
+            .unwrap_or_default()
     }
 
     /// Returns the address of a replica's primary.

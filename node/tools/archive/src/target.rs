@@ -195,8 +195,10 @@ impl Target {
         }
     }
 
-    /// Fails if a primary has changed its role, history or slots, and so may have lost writes.
+    /// Fails if a primary has changed its role, history or slots, and so may have lost writes, or
+    /// if keys may have changed slots.
     pub(crate) async fn check_unchanged(&mut self) -> Result<()> {
+        let layout = self.primaries[0].probe.layout();
         for Primary {
             connection,
             replid,
@@ -205,12 +207,15 @@ impl Target {
         } in &mut self.primaries
         {
             let probe = Probe::take(connection, self.unsharded.is_some()).await?;
+            let has_same_layout = probe.layout() == layout && layout.closed.is_empty();
             if !probe.is_serving()
                 || probe
                     .mark
                     .is_none_or(|it| it.replid != *replid || it.slots != *slots)
             {
                 return Err(connection.unavailable("the node's role or slots have changed"));
+            } else if !has_same_layout {
+                return Err(connection.unavailable("the unsharded databases are changing"));
             }
         }
         Ok(())

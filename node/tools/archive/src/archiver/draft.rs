@@ -18,6 +18,8 @@ pub(super) struct Draft {
     pub(super) index: Index,
     /// The committed marks that can stand for a time that is not settled.
     recent: Vec<Rc<Point>>,
+    /// The incomplete successor of the newest cut, after a change of the unsharded databases.
+    converted: Cut,
 }
 
 impl Draft {
@@ -25,6 +27,7 @@ impl Draft {
         let mut draft = Self {
             index: head.clone(),
             recent: head.points.clone(),
+            converted: Cut::default(),
         };
         draft.begin();
         draft
@@ -75,11 +78,14 @@ impl Draft {
         needs: u64,
     ) -> Rc<Index> {
         let index = &mut self.index;
-        index.latest.advance(&mut index.points);
+        index
+            .latest
+            .advance_or_replace(&mut self.converted, &mut index.points);
         let points = index
             .points
             .iter()
             .chain(index.latest.points())
+            .chain(self.converted.points())
             .map(|it| it.snapshot);
         let snapshots = points.chain(index.tracks.iter().map(|it| it.snapshot));
         index.needs = snapshots.fold(needs, |needs, it| needs.min(it.keys.index));

@@ -94,6 +94,35 @@ impl Cut {
         }
     }
 
+    /// Like [`Self::advance`], but never mixes two settings of the unsharded databases, under which
+    /// a key could be in no part. Points with another setting wait in `next` until that is complete.
+    pub(crate) fn advance_or_replace(&mut self, next: &mut Self, points: &mut [Rc<Point>]) {
+        points.sort_by_key(|it| (it.mark.time, it.track));
+        let with = |unsharded| {
+            Vec::from_iter(
+                points
+                    .iter()
+                    .filter(|it| it.mark.unsharded == unsharded)
+                    .cloned(),
+            )
+        };
+        let oldest = self.points().min_by_key(|it| it.mark.time);
+        let Some(current) = oldest.or(points.last()).map(|it| it.mark.unsharded) else {
+            return;
+        };
+        self.advance(&mut with(current));
+        if let Some(newest) = points.iter().rfind(|it| it.mark.unsharded != current) {
+            let unsharded = newest.mark.unsharded;
+            next.parts.retain(|it| it.point.mark.unsharded == unsharded);
+            next.advance(&mut with(unsharded));
+        }
+        next.parts
+            .retain(|it| Some(it.point.mark.asked) > self.time());
+        if next.missing() <= self.missing() {
+            *self = core::mem::take(next);
+        }
+    }
+
     fn insert(&mut self, mut slots: SlotSet, point: &Rc<Point>, importer: Option<Rc<Point>>) {
         for part in &mut self.parts {
             match point.replaces(&part.point) {

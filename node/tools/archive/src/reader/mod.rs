@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use shoal_capture::Position;
-use shoal_observer::Info;
 use shoal_replication::Primary;
 use shoal_slots::{Address, DatabaseSet, Instant, NodeId, ReplId, UnixMillis};
 
@@ -383,6 +382,11 @@ impl Reader {
 
     fn handle_mark(&mut self, mark: Mark, answer: &Answer, flow: Flow) {
         let (now, id) = (self.shared.io.now(), mark.node);
+        let layout = answer.probe.layout();
+        // A promoted replica can have writes from after a conversion before it knows the result.
+        if !layout.closed.is_empty() {
+            return;
+        }
         // The two halves of a slot that is split between nodes should be close in time.
         for (_, target) in mark.migrating.iter().filter(|_| !answer.is_extra) {
             if let Some(target) = self.peers.get_mut(target) {
@@ -394,14 +398,15 @@ impl Reader {
         };
         if let Some(stream) = &peer.stream {
             let has_other_id = stream.position().is_some_and(|it| it.replid != mark.replid);
-            if stream.unsharded != mark.unsharded {
+            // Only the version shows a conversion there and back.
+            if (stream.unsharded, stream.layout_version) != (mark.unsharded, layout.version) {
                 peer.disconnect(&mut self.shared, "the unsharded databases have changed");
             } else if has_other_id && stream.accepted < Some(answer.asked) {
                 peer.disconnect(&mut self.shared, "the replication ID has changed");
             }
         }
         if peer.stream.is_none() && peer.retry_at <= now && flow == Flow::Open {
-            let track = self.track_for(&mark, &answer.probe.replication);
+            let track = self.track_for(&mark, &answer.probe);
             // A track must not fork, so take it from a former primary.
             for other in self
                 .peers
@@ -415,6 +420,7 @@ impl Reader {
                 &self.config.capture,
                 track,
                 mark.unsharded,
+                layout.version,
             );
         }
         let is_accepted = peer.stream.as_ref().is_some_and(|it| it.accepted.is_some());
@@ -427,14 +433,15 @@ impl Reader {
     }
 
     /// Returns a track that the node's history includes.
-    fn track_for(&self, mark: &Mark, info: &Info) -> Option<TrackId> {
-        let found = self.shared.tracks.iter().find(|(_, track)| {
+    fn track_for(&self, mark: &Mark, probe: &Probe) -> Option<TrackId> {
+        let (info, version) = (&probe.replication, probe.layout().version);
+        let found = self.shared.tracks.iter().find(|(id, track)| {
             let Position { replid, offset, .. } = track.position;
             let is_inherited = info.number("master_replid2") == Some(replid)
                 && info.number("second_repl_offset") > Some(offset.0)
                 && !mark.slots.is_empty();
             let is_own = replid == mark.replid && track.detached.is_some();
-            track.unsharded == mark.unsharded && (is_own || is_inherited)
+            track.unsharded == mark.unsharded && id.has_layout(version) && (is_own || is_inherited)
         });
         found.map(|(id, _)| *id)
     }

@@ -70,6 +70,7 @@ pub(super) struct Stream {
     /// The time of the reply to `PSYNC`.
     pub(super) accepted: Option<Instant>,
     pub(super) unsharded: Option<DatabaseSet>,
+    pub(super) layout_version: u64,
 }
 
 impl Stream {
@@ -102,6 +103,7 @@ impl Peer {
         config: &Config,
         track: Option<TrackId>,
         unsharded: Option<DatabaseSet>,
+        layout_version: u64,
     ) {
         let from = track
             .and_then(|it| shared.tracks.get_mut(&it))
@@ -116,6 +118,7 @@ impl Peer {
             track,
             accepted: None,
             unsharded,
+            layout_version,
         });
     }
 
@@ -158,7 +161,9 @@ impl Peer {
         };
         let change = stream.link.poll(may_read)?;
         if let Some(Change::FullResync) = change
-            && let Some(refused) = stream.track.replace(TrackId(shared.io.random()))
+            && let Some(refused) = stream
+                .track
+                .replace(TrackId::new(shared.io.random(), stream.layout_version))
         {
             shared.end(refused);
         }

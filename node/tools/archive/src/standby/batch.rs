@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use shoal_resp::{Args, Frame, write_args, write_command};
-use shoal_slots::Slot;
+use shoal_slots::{DatabaseSet, Slot};
 
 use super::marker::{self, Marker};
 use crate::command::{highest_db, is, number, rewrite_idempotent_add};
@@ -21,14 +21,15 @@ repeat
     end
 until #keys < 1000";
 /// Deletes the keys of the selected database, except for the list `KEYS[1]`.
-const STANDALONE_FLUSH_SCRIPT: &[u8] = b"\
+const WHOLE_FLUSH_SCRIPT: &[u8] = b"\
 local marker = redis.call('LRANGE', KEYS[1], 0, 2)
 redis.call('FLUSHDB', 'ASYNC')
 redis.call('RPUSH', KEYS[1], unpack(marker))";
 
 pub(super) struct Batch {
     archive_name: Vec<u8>,
-    is_cluster: bool,
+    /// `None` for a standalone server.
+    unsharded: Option<DatabaseSet>,
     /// The markers that the standby has. A slot with `None` must be emptied before any write.
     pub(super) stored: BTreeMap<Slot, Option<Marker>>,
     transactions: BTreeMap<Slot, Transaction>,
@@ -45,10 +46,10 @@ struct Transaction {
 }
 
 impl Batch {
-    pub(super) const fn new(archive_name: Vec<u8>, is_cluster: bool) -> Self {
+    pub(super) const fn new(archive_name: Vec<u8>, unsharded: Option<DatabaseSet>) -> Self {
         Self {
             archive_name,
-            is_cluster,
+            unsharded,
             stored: BTreeMap::new(),
             transactions: BTreeMap::new(),
             len: 0,
@@ -65,13 +66,18 @@ impl Batch {
             let mut transaction = Transaction::default();
             transaction.add(0, &[b"MULTI"]);
             if self.stored.entry(slot).or_default().is_none() {
-                match self.is_cluster {
-                    true => {
+                match self.unsharded {
+                    Some(set) => {
+                        // `FLUSHSLOT` would block the node while it deletes a database key by key.
+                        if let Some(db) = set.iter().find(|db| set.slot_of(*db) == Some(slot)) {
+                            transaction.add(db as u32, &[b"FLUSHDB", b"ASYNC"]);
+                        }
                         transaction.add(0, &[b"CLUSTER", b"FLUSHSLOT", slot.to_string().as_bytes()])
                     }
-                    false => transaction.add(0, &[b"FLUSHALL", b"ASYNC"]),
+                    None => transaction.add(0, &[b"FLUSHALL", b"ASYNC"]),
                 }
-                transaction.add(0, &[b"RPUSH", &marker::key(slot), &self.archive_name]);
+                let db = marker::database(self.unsharded, slot);
+                transaction.add(db, &[b"RPUSH", &marker::key(slot), &self.archive_name]);
             }
             transaction
         })
@@ -100,9 +106,9 @@ impl Batch {
 
     /// Empties a slot in one database, apart from its marker.
     pub(super) fn flush_db(&mut self, slot: Slot, db: u32) {
-        let (key, is_cluster) = (marker::key(slot), self.is_cluster);
+        let (key, unsharded) = (marker::key(slot), self.unsharded);
         let transaction = self.transaction(slot);
-        if is_cluster {
+        if unsharded.is_some_and(|it| !it.contains(db as usize)) {
             transaction.add(
                 db,
                 &[
@@ -113,8 +119,8 @@ impl Batch {
                     &key,
                 ],
             );
-        } else if db == 0 {
-            transaction.add(0, &[b"EVAL", STANDALONE_FLUSH_SCRIPT, b"1", &key]);
+        } else if db == marker::database(unsharded, slot) {
+            transaction.add(db, &[b"EVAL", WHOLE_FLUSH_SCRIPT, b"1", &key]);
         } else {
             transaction.add(db, &[b"FLUSHDB", b"ASYNC"]);
         }
@@ -144,21 +150,25 @@ impl Batch {
                 marker::key(slot),
                 self.stored.insert(slot, Some(new)).flatten(),
             );
-            transaction.add(0, &[b"RPUSH", &key, &value]);
+            let db = marker::database(self.unsharded, slot);
+            transaction.add(db, &[b"RPUSH", &key, &value]);
             if let Some(old) = &old {
-                transaction.add(0, &[b"LREM", &key, b"1", &encode(old)]);
+                transaction.add(db, &[b"LREM", &key, b"1", &encode(old)]);
             }
             let output = &mut outputs[target.owner(slot)];
             output.extend_from_slice(&transaction.bytes);
             write_command(output, &[b"EXEC"]);
-            sent.push((slot, transaction.commands, old.is_some()));
+            if db != 0 {
+                write_command(output, &[b"SELECT", b"0"]);
+            }
+            sent.push((slot, db, transaction.commands, old.is_some()));
         }
         self.len = 0;
         for (primary, output) in target.primaries.iter().zip(outputs) {
             primary.connection.send(output);
         }
         let (mut result, mut failed) = (Ok(()), Vec::new());
-        for (slot, commands, had_marker) in sent {
+        for (slot, db, commands, had_marker) in sent {
             let (connection, mut reply) = (target.connection_for(slot), Frame::Null);
             for _ in 0..=commands {
                 reply = connection.reply().await?;
@@ -179,6 +189,9 @@ impl Batch {
                 let error = Error::of_reply(&connection.address, error);
                 result = Err(Error::Replay(format!("a write in slot {slot} on {error}")));
                 failed.push(slot);
+            }
+            if db != 0 {
+                connection.success().await?;
             }
         }
         for slot in failed {

@@ -4,7 +4,8 @@ use shoal_commands::Catalog;
 use shoal_slots::{SLOT_COUNT, Slot, SlotSet, UnixMillis};
 
 use super::batch::Batch;
-use super::marker::{self, Marker};
+use super::layout;
+use super::marker::{self, Inventory, Marker};
 use crate::archive::Archive;
 use crate::command::{Effect, highest_db, replay_error, spans_slots};
 use crate::error::{Error, Result};
@@ -28,6 +29,8 @@ pub(super) struct Follower<'a> {
     archive: &'a Archive,
     catalog: Catalog,
     pub(super) target: Target,
+    /// The slots that can have a marker.
+    pub(super) usable: SlotSet,
     batch: Batch,
     /// The progress of each slot, which is ahead of the stored marker while the slot is idle. Here,
     /// `applied` is the time of the slot itself.
@@ -46,10 +49,12 @@ impl<'a> Follower<'a> {
         mut target: Target,
         head: &Index,
     ) -> Result<Self> {
-        let (found, name) = (
-            marker::read_all(&mut target).await?,
-            marker::archive_name(head.archive),
-        );
+        layout::check_placed(&mut target).await?;
+        let Inventory {
+            markers: found,
+            occupied,
+        } = marker::read_all(&mut target).await?;
+        let name = marker::archive_name(head.archive);
         if found
             .iter()
             .any(|it| it.archive.as_ref().is_some_and(|it| *it != name))
@@ -65,10 +70,16 @@ impl<'a> Follower<'a> {
                     .into(),
             ));
         }
-        let mut batch = Batch::new(name, target.unsharded.is_some());
+        check_not_ahead(found.iter().filter_map(|it| it.marker.as_ref()), head)?;
+        let mut batch = Batch::new(name, target.unsharded);
+        // A conversion leaves keys in slots that have no marker.
+        batch
+            .stored
+            .extend(occupied.iter().map(|slot| (slot, None)));
         let mut progress = vec![None; SLOT_COUNT.into()];
-        let applied = marker::applied(&found, &target);
-        for found in found {
+        let usable = marker::usable_slots(&mut target).await?;
+        let applied = marker::applied(&found, &target, &usable);
+        for found in found.iter().filter(|it| !it.is_stray) {
             batch.stored.insert(found.slot, found.marker);
             progress[found.slot.index()] = found.marker;
         }
@@ -77,6 +88,7 @@ impl<'a> Follower<'a> {
             archive,
             catalog,
             target,
+            usable,
             batch,
             progress,
             applied,
@@ -87,26 +99,10 @@ impl<'a> Follower<'a> {
     /// Applies the newest state of each slot. Unless `is_final`, a slot that the source is moving
     /// key by key keeps its state, because neither shard has all its keys.
     pub(super) async fn advance(&mut self, head: &Index, is_final: bool) -> Result<()> {
-        let mut markers = self.batch.stored.values().flatten();
-        if markers.any(|it| it.place.index > head.number) {
-            return Err(Error::Unsuitable(
-                "The standby has newer data than this copy of the archive. Check the location"
-                    .into(),
-            ));
-        }
-        let fits = |part: &&Part| match self.target.unsharded {
-            Some(_) => part.point.mark.unsharded == self.target.unsharded,
-            None => part.slots.is_full(),
-        };
-        if let Some(part) = head.latest.parts.iter().find(|it| !fits(it)) {
-            let needed = match part.point.mark.unsharded {
-                Some(set) => format!("a cluster with cluster-unsharded-databases \"{set}\""),
-                None => "a standalone server".into(),
-            };
-            return Err(Error::Unsuitable(format!(
-                "The standby must be {needed}, like its source"
-            )));
-        }
+        check_not_ahead(self.batch.stored.values().flatten(), head)?;
+        // An operator may have converted the standby since the last call.
+        self.target.check_unchanged().await?;
+        layout::align(&mut self.target, &head.latest).await?;
         let mut applied = head.latest.time();
         for part in &head.latest.parts {
             if is_final || part.importer.is_none() {
@@ -136,7 +132,8 @@ impl<'a> Follower<'a> {
     /// Stores the time in one marker of each shard, for a promotion that cannot read the archive.
     async fn store_applied(&mut self) -> Result<()> {
         let primaries = self.target.primaries.iter();
-        for slot in Vec::from_iter(primaries.filter_map(|it| it.slots.first())) {
+        let firsts = primaries.filter_map(|it| it.slots.intersection(&self.usable).first());
+        for slot in Vec::from_iter(firsts) {
             if let Some(mut marker) = self.progress[slot.index()] {
                 marker.applied = self.applied;
                 self.batch.touch(slot);
@@ -185,7 +182,7 @@ impl<'a> Follower<'a> {
         // After a restart, a used slot without a marker would be rebuilt.
         let used = head
             .track(point.track)
-            .map(|it| it.used.intersection(slots));
+            .map(|it| it.used.intersection(slots).intersection(&self.usable));
         for slot in used.iter().flatten() {
             self.batch.stored.entry(slot).or_default();
         }
@@ -312,6 +309,15 @@ impl<'a> Follower<'a> {
         for range in slots.ranges() {
             self.progress[range.start().index()..=range.end().index()].fill(Some(marker));
         }
+    }
+}
+
+fn check_not_ahead<'m>(mut markers: impl Iterator<Item = &'m Marker>, head: &Index) -> Result<()> {
+    match markers.any(|it| it.place.index > head.number) {
+        true => Err(Error::Unsuitable(
+            "The standby has newer data than this copy of the archive. Check the location".into(),
+        )),
+        false => Ok(()),
     }
 }
 

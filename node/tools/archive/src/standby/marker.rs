@@ -3,14 +3,19 @@
 //! A marker is a list of the archive's name and one [`Marker`]. Each transaction appends the new
 //! value and removes the one that the follower expects. If the slot was in another state, the list
 //! therefore keeps a wrong shape, and the slot is rebuilt.
+//!
+//! The conversion of a database moves its markers like any keys. They are then *strays*, which still
+//! identify the archive, but store no slot's progress.
 
+use shoal_observer::Info;
 use shoal_resp::{Frame, write_command};
-use shoal_slots::{Slot, UnixMillis};
+use shoal_slots::{DatabaseSet, Slot, SlotSet, UnixMillis};
 
 use crate::command::OWN_KEY_PREFIX;
-use crate::error::Result;
+use crate::connection::Connection;
+use crate::error::{Error, Result};
 use crate::format::{decode, struct_codec};
-use crate::mark::{FIRST_SLOT, TrackId};
+use crate::mark::{FIRST_SLOT, TrackId, slot_of};
 use crate::replay::Place;
 use crate::target::{Primary, Target};
 
@@ -30,10 +35,45 @@ struct_codec!(Marker: track, place, snapshot, applied);
 
 /// A marker key that the standby has.
 pub(super) struct Found {
+    pub(super) db: u32,
+    pub(super) key: Vec<u8>,
+    /// The slot that contains the key.
     pub(super) slot: Slot,
+    pub(super) is_stray: bool,
     pub(super) archive: Option<Vec<u8>>,
     /// `None` if the list has a wrong shape.
     pub(super) marker: Option<Marker>,
+}
+
+/// The content of a standby.
+#[derive(Default)]
+pub(super) struct Inventory {
+    pub(super) markers: Vec<Found>,
+    /// The slots that have any key, with or without a marker.
+    pub(super) occupied: SlotSet,
+}
+
+/// Returns the database of a slot's marker: the lowest one that can have a key in the slot.
+pub(super) fn database(unsharded: Option<DatabaseSet>, slot: Slot) -> u32 {
+    let unsharded = unsharded.unwrap_or_default();
+    let is_elsewhere = |db: &usize| unsharded.slot_of(*db).is_some_and(|it| it != slot);
+    (0..).take_while(is_elsewhere).count() as u32
+}
+
+/// Returns the slots that can have keys. Those are few if all databases are unsharded.
+pub(super) async fn usable_slots(target: &mut Target) -> Result<SlotSet> {
+    // No unsharded database has the first slot.
+    match target
+        .check_database(database(target.unsharded, FIRST_SLOT))
+        .await
+    {
+        Err(Error::Unsuitable(_)) => {
+            target.select(0).await?;
+            let set = target.unsharded.unwrap_or_default();
+            Ok(set.iter().filter_map(|db| set.slot_of(db)).collect())
+        }
+        result => result.map(|()| SlotSet::full()),
+    }
 }
 
 pub(super) fn key(slot: Slot) -> Vec<u8> {
@@ -44,26 +84,86 @@ pub(super) fn archive_name(id: u64) -> Vec<u8> {
     format!("{ARCHIVE_PREFIX}{id:016x}").into()
 }
 
-pub(super) async fn read_all(target: &mut Target) -> Result<Vec<Found>> {
-    let mut found = Vec::new();
+pub(super) async fn read_all(target: &mut Target) -> Result<Inventory> {
+    let mut all = Inventory::default();
     for primary in &mut target.primaries {
-        let slots = match target.unsharded {
-            Some(_) => candidates(primary).await?,
-            None => vec![FIRST_SLOT],
+        let Some(unsharded) = target.unsharded else {
+            all.read_markers(&mut primary.connection, None, 0, vec![key(FIRST_SLOT)])
+                .await?;
+            continue;
         };
-        let mut commands = Vec::new();
-        for slot in &slots {
-            write_command(&mut commands, &[b"LRANGE", &key(*slot), b"0", b"2"]);
+        let info = Info::from(&primary.connection.query("INFO keyspace").await?);
+        for (db, len) in info.databases() {
+            primary.connection.query(&format!("SELECT {db}")).await?;
+            all.read_database(primary, unsharded, db, len).await?;
         }
-        primary.connection.send(commands);
-        for slot in slots {
-            let list = primary.connection.success().await?;
-            let items = Vec::from_iter(
-                list.as_items()
-                    .into_iter()
-                    .flatten()
-                    .filter_map(Frame::as_bytes),
+        primary.connection.query("SELECT 0").await?;
+    }
+    target.check_unchanged().await?;
+    Ok(all)
+}
+
+impl Inventory {
+    /// Adds the selected database `db`, which has `len` keys.
+    async fn read_database(
+        &mut self,
+        Primary {
+            connection, slots, ..
+        }: &mut Primary,
+        unsharded: DatabaseSet,
+        db: u32,
+        len: u64,
+    ) -> Result<()> {
+        let slot = |key: &[u8]| unsharded.slot_of_key(db as usize, key);
+        let (is_small, mut names) = (len <= slots.len() as u64, Vec::new());
+        if is_small {
+            let keys = connection.query("KEYS *").await?;
+            for name in strings(&keys).filter(|it| slots.contains(slot(it))) {
+                self.occupied.insert(slot(name));
+                if name.starts_with(OWN_KEY_PREFIX.as_bytes()) && name == key(Slot::of_key(name)) {
+                    names.push(name.to_vec());
+                }
+            }
+        } else {
+            names.extend(Slot::all().map(key).filter(|it| slots.contains(slot(it))));
+        }
+        let mut unknown = SlotSet::from_iter(names.iter().map(|it| slot(it)));
+        self.read_markers(connection, Some(unsharded), db, names)
+            .await?;
+        unknown.subtract(&self.occupied);
+        let mut commands = Vec::new();
+        for slot in &unknown {
+            let slot = slot.to_string();
+            write_command(
+                &mut commands,
+                &[b"CLUSTER", b"COUNTKEYSINSLOT", slot.as_bytes()],
             );
+        }
+        connection.send(commands);
+        for slot in &unknown {
+            if connection.success().await?.as_integer() > Some(0) {
+                self.occupied.insert(slot);
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds those of the markers `keys` that the selected database `db` has.
+    async fn read_markers(
+        &mut self,
+        connection: &mut Connection,
+        unsharded: Option<DatabaseSet>,
+        db: u32,
+        keys: Vec<Vec<u8>>,
+    ) -> Result<()> {
+        let mut commands = Vec::new();
+        for key in &keys {
+            write_command(&mut commands, &[b"LRANGE", key, b"0", b"2"]);
+        }
+        connection.send(commands);
+        for key in keys {
+            let list = connection.success().await?;
+            let items = Vec::from_iter(strings(&list));
             if let [first, rest @ ..] = &items[..] {
                 let archive = first
                     .starts_with(ARCHIVE_PREFIX.as_bytes())
@@ -72,55 +172,52 @@ pub(super) async fn read_all(target: &mut Target) -> Result<Vec<Found>> {
                     [only] if archive.is_some() => decode(only),
                     _ => None,
                 };
-                found.push(Found {
+                let slot = slot_of(unsharded, db, &key);
+                let is_stray = slot != Slot::of_key(&key) || db != database(unsharded, slot);
+                self.occupied.insert(slot);
+                self.markers.push(Found {
+                    db,
+                    key,
                     slot,
+                    is_stray,
                     archive,
                     marker,
                 });
             }
         }
+        Ok(())
     }
-    target.check_unchanged().await?;
-    Ok(found)
+}
+
+fn strings(reply: &Frame) -> impl Iterator<Item = &[u8]> {
+    reply
+        .as_items()
+        .into_iter()
+        .flatten()
+        .filter_map(Frame::as_bytes)
 }
 
 /// Returns the time that all slots have reached. A failover or a restart can take one shard back, so
 /// a marker counts only for its own shard.
-pub(super) fn applied(found: &[Found], target: &Target) -> Option<UnixMillis> {
-    let times = target.primaries.iter().map(|primary| {
+pub(super) fn applied(found: &[Found], target: &Target, usable: &SlotSet) -> Option<UnixMillis> {
+    let primaries = target
+        .primaries
+        .iter()
+        .filter(|it| it.slots.intersects(usable));
+    let times = primaries.map(|primary| {
         let own = found.iter().filter(|it| primary.slots.contains(it.slot));
         own.filter_map(|it| it.marker?.applied).max()
     });
     times.min()?
 }
 
-/// Returns the slots of a primary that may have a marker.
-async fn candidates(primary: &mut Primary) -> Result<Vec<Slot>> {
-    let Primary {
-        connection, slots, ..
-    } = primary;
-    if connection.query("DBSIZE").await?.as_integer() > Some(slots.len() as i64) {
-        return Ok(slots.iter().collect());
-    }
-    let keys = connection
-        .query(&format!("KEYS {OWN_KEY_PREFIX}*}}"))
-        .await?;
-    let keys = keys
-        .as_items()
-        .into_iter()
-        .flatten()
-        .filter_map(Frame::as_bytes);
-    Ok(keys
-        .map(Slot::of_key)
-        .filter(|it| slots.contains(*it))
-        .collect())
-}
-
 /// Records that the keys of a slot correspond to no place in the archive.
 pub(super) async fn invalidate(target: &mut Target, slot: Slot) -> Result<()> {
+    let db = database(target.unsharded, slot);
     let connection = target.connection_for(slot);
-    connection
-        .call(&[b"RPUSH", &key(slot), b"invalid"])
-        .await
-        .map(drop)
+    if db != 0 {
+        connection.query(&format!("SELECT {db}")).await?;
+    }
+    connection.call(&[b"RPUSH", &key(slot), b"invalid"]).await?;
+    connection.query("SELECT 0").await.map(drop)
 }

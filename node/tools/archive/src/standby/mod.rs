@@ -3,6 +3,7 @@
 mod batch;
 mod fence;
 mod follower;
+mod layout;
 mod marker;
 
 use core::convert::Infallible;
@@ -15,12 +16,12 @@ use shoal_resp::write_command;
 use shoal_slots::{Address, UnixMillis};
 
 use crate::archive::Archive;
-use crate::connection::text;
+use crate::connection::{Connection, text};
 use crate::error::{Error, Result};
 use crate::event::Event;
 use crate::format::Index;
 use crate::io::Io;
-use crate::mark::FIRST_SLOT;
+use crate::mark::{FIRST_SLOT, slot_of};
 use crate::probe;
 use crate::restore::{Evaluator, Keys, Loader, RestoreConfig};
 use crate::store::{RETRY_TIMEOUT, Store};
@@ -114,9 +115,12 @@ impl Decision {
         [&marker::key(FIRST_SLOT)[..], b":promoted"].concat()
     }
 
+    fn connection(target: &mut Target) -> &mut Connection {
+        target.connection_for(slot_of(target.unsharded, 0, &Self::key()))
+    }
+
     async fn read(target: &mut Target) -> Result<Option<Self>> {
-        let value = target
-            .connection_for(FIRST_SLOT)
+        let value = Self::connection(target)
             .call(&[b"GET", &Self::key()])
             .await?;
         Ok((!value.is_null()).then(|| Self(text(&value).parse().ok().map(UnixMillis))))
@@ -124,8 +128,7 @@ impl Decision {
 
     async fn write(self, target: &mut Target) -> Result<()> {
         let value = self.0.map(|it| it.0.to_string()).unwrap_or_default();
-        target
-            .connection_for(FIRST_SLOT)
+        Self::connection(target)
             .call(&[b"SET", &Self::key(), value.as_bytes()])
             .await?;
         target.await_replicas().await
@@ -184,21 +187,25 @@ impl Standby {
         };
         *decision = Some(decided);
         self.switch_off(&mut target).await?;
-        let markers = marker::read_all(&mut target).await?;
+        let markers = marker::read_all(&mut target).await?.markers;
         for primary in &mut target.primaries {
             primary.connection.query("CLIENT IMPORT-SOURCE OFF").await?;
             let own = Vec::from_iter(markers.iter().filter(|it| primary.slots.contains(it.slot)));
-            let mut commands = Vec::new();
-            own.iter()
-                .for_each(|it| write_command(&mut commands, &[b"DEL", &marker::key(it.slot)]));
-            primary.connection.send(commands);
-            for _ in own {
-                primary.connection.success().await?;
+            let connection = &mut primary.connection;
+            for own in own.chunk_by(|one, other| one.db == other.db) {
+                connection.query(&format!("SELECT {}", own[0].db)).await?;
+                let mut commands = Vec::new();
+                own.iter()
+                    .for_each(|it| write_command(&mut commands, &[b"DEL", &it.key]));
+                connection.send(commands);
+                for _ in own {
+                    connection.success().await?;
+                }
             }
+            connection.query("SELECT 0").await?;
         }
         target.await_replicas().await?;
-        target
-            .connection_for(FIRST_SLOT)
+        Decision::connection(&mut target)
             .call(&[b"DEL", &Decision::key()])
             .await?;
         self.io.emit(Event::Promoted(decided.0));
@@ -214,8 +221,9 @@ impl Standby {
             ..
         } = self;
         if config.force {
-            let markers = marker::read_all(&mut target).await?;
-            let applied = marker::applied(&markers, &target);
+            let markers = marker::read_all(&mut target).await?.markers;
+            let usable = marker::usable_slots(&mut target).await?;
+            let applied = marker::applied(&markers, &target, &usable);
             return Ok((target, applied));
         }
         let head = archive.head().await?;
@@ -234,7 +242,7 @@ impl Standby {
         for part in &head.latest.parts {
             if let Some(importer) = &part.importer {
                 target.keep_alive(moved.add(importer, &part.slots)).await?;
-                for slot in &part.slots {
+                for slot in &part.slots.intersection(&follower.usable) {
                     marker::invalidate(&mut target, slot).await?;
                 }
             }

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use shoal_archive::{Error, Event, StandbyConfig, Task, UnixMillis};
 use shoal_resp::Frame;
-use shoal_sim::{HostId, Options, Slot, World};
+use shoal_sim::{HostId, Slot, World};
 
 use crate::support::*;
 
-fn following(mut source: World, target: World) -> Rig {
+pub(crate) fn following(mut source: World, target: World) -> Rig {
     call(&mut source, "SET a 1");
     call(&mut source, "SET b 1");
     let mut rig = Rig::new(source, target);
@@ -17,7 +17,7 @@ fn following(mut source: World, target: World) -> Rig {
     rig
 }
 
-fn promote(rig: &mut Rig, force: bool) -> Result<Option<UnixMillis>, Error> {
+pub(crate) fn promote(rig: &mut Rig, force: bool) -> Result<Option<UnixMillis>, Error> {
     let mut config = StandbyConfig::new(node());
     config.force = force;
     rig.spawn(|seed| Task::promote(config, seed));
@@ -53,7 +53,7 @@ fn follower_that_is_killed_inside_a_large_snapshot_continues_there() {
     let mut rig = Rig::new(source, start(1, 1, STANDBY));
     let keys = |rig: &Rig| rig.target.data(FIRST).unwrap().keyspace().total_keys();
     // The node has room for only the first batch.
-    on(&mut rig.target, FIRST, "CONFIG SET maxmemory 15mb");
+    on(&mut rig.target, FIRST, "CONFIG SET maxmemory 13mb");
     rig.start_follower();
     rig.run(10);
     assert!((1..20).contains(&keys(&rig)), "{}", keys(&rig));
@@ -194,7 +194,7 @@ fn standby_accepts_the_trim_that_redis_replicates() {
 
 #[test]
 fn unsharded_database_reaches_a_managed_standby_which_is_then_promoted() {
-    let mut rig = following(managed(""), managed(STANDBY));
+    let mut rig = following(managed("1-2", ""), managed("1-2", STANDBY));
     let owner = rig
         .source
         .owner_of(&Slot::of_database(1).unwrap().tag())
@@ -213,25 +213,6 @@ fn unsharded_database_reaches_a_managed_standby_which_is_then_promoted() {
         Frame::Integer(7)
     );
     rig.assert_restores_the_present();
-}
-
-fn managed(conf: &str) -> World {
-    let founders = [0, 1, 2].map(|it| HostId(it).to_string()).join(" ");
-    let conf = format!(
-        "{conf}save \"\"\ncluster-managed yes\ncluster-auth-secret 0123456789abcdef0123456789abcdef\n\
-         cluster-seeds {founders}\ncluster-founders {founders}\ncluster-unsharded-databases 1-2\n\
-         cluster-name test\ncluster-auth require\ncluster-autopilot yes\n"
-    );
-    let mut world = World::new(
-        1,
-        Options {
-            nodes: 3,
-            conf,
-            ..Default::default()
-        },
-    );
-    world.run_for(Duration::from_secs(20)).unwrap();
-    world
 }
 
 #[test]

@@ -36,6 +36,26 @@ pub(crate) fn start(nodes: u32, shards: u16, conf: &str) -> World {
     world
 }
 
+/// Starts a managed cluster of three nodes.
+pub(crate) fn managed(unsharded: &str, conf: &str) -> World {
+    let founders = [0, 1, 2].map(|it| HostId(it).to_string()).join(" ");
+    let conf = format!(
+        "{CONF}cluster-managed yes\ncluster-auth-secret 0123456789abcdef0123456789abcdef\n\
+         cluster-seeds {founders}\ncluster-founders {founders}\ncluster-unsharded-databases {unsharded:?}\n\
+         cluster-name test\ncluster-auth require\ncluster-autopilot yes\n{conf}"
+    );
+    let mut world = World::new(
+        1,
+        Options {
+            nodes: 3,
+            conf,
+            ..Default::default()
+        },
+    );
+    world.run_for(Duration::from_secs(20)).unwrap();
+    world
+}
+
 pub(crate) fn node() -> Address {
     ArchiveProcess::address(FIRST)
 }
@@ -138,7 +158,7 @@ pub(crate) fn contents(world: &mut World) -> BTreeMap<String, [u8; 20]> {
             }
         }
     }
-    all.retain(|key, _| !key.starts_with("0/shoal:standby:"));
+    all.retain(|key, _| !key.contains("/shoal:standby:"));
     all
 }
 
