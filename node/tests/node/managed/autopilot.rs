@@ -8,9 +8,9 @@ use shoal_slots::SLOT_COUNT;
 
 use super::SECRET;
 use crate::harness::cluster::{Line, Node, View};
-use crate::harness::load::{ClusterClient, Kept, Load, Report, keys_in};
+use crate::harness::load::{ClusterClient, Kept, Load, Outcome, Report, keys_in};
 use crate::harness::netns::Host;
-use crate::harness::{free_port, shoal, wait_up_to};
+use crate::harness::{free_port, shoal, text_of, wait_up_to};
 
 const LOGIN: [&str; 2] = ["app", "app-password"];
 const FIRST_NODES: usize = 6;
@@ -158,7 +158,7 @@ fn finish(load: Load) {
     let temporary = [
         "-LOADING",
         "-TRYAGAIN",
-        "-NOREPLICAS",
+        "-NOSYNCREPLICAS",
         "-too many redirections",
     ];
     unexpected_errors.retain(|error| !temporary.iter().any(|it| error.starts_with(it)));
@@ -206,7 +206,14 @@ fn run(lines: &str, copies: usize, kept: Kept) {
     let seeds = deployment.nodes.iter().map(Node::address).collect();
     let mut client = ClusterClient::new(seeds).with_login(LOGIN);
     for key in keys_in("growth", 0..=SLOT_COUNT - 1, 200) {
-        assert_ne!(client.text(&["GET", &key]), "(nil)", "{key}");
+        // The autopilot may still be moving a role.
+        let value = wait_up_to(LAYOUT_TIMEOUT, "a read", || {
+            match client.ask(&key, &["GET", &key]) {
+                Outcome::Reply(value, _) => Some(text_of(&value)),
+                Outcome::Refused(_) | Outcome::Lost => None,
+            }
+        });
+        assert_ne!(value, "(nil)", "{key}");
     }
 }
 
