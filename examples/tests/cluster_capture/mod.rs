@@ -36,12 +36,16 @@ struct Node {
 
 impl Node {
     fn shoal() -> Self {
-        let (port, home) = (free_port(), tempfile::tempdir().unwrap());
+        Self::shoal_with(free_port(), "")
+    }
+
+    fn shoal_with(port: u16, more: &str) -> Self {
+        let home = tempfile::tempdir().unwrap();
         let options = OPTIONS
             .map(|(name, value)| format!("{name} {value}\n"))
             .concat();
         let config = format!(
-            "{options}port {port}\ndir {:?}\nlogfile log.txt",
+            "{options}{more}port {port}\ndir {:?}\nlogfile log.txt",
             home.path()
         );
         let server = shoal_server::Builder::parse(config)
@@ -342,4 +346,32 @@ fn copy_has_the_module_values_of_the_snapshot_and_later_writes_to_them() {
         example.ask("BF.CARD filter"),
         format!("{:?}", Frame::Integer(2))
     );
+}
+
+#[test]
+fn copy_follows_the_conversion_of_an_unsharded_database_0() {
+    let ports = [(); 3].map(|()| free_port());
+    let names = ports.map(|port| format!("127.0.0.1:{port}")).join(" ");
+    let managed = format!(
+        "cluster-managed yes\ncluster-name test\ncluster-auth require\n\
+         cluster-auth-secret 0123456789abcdef0123456789abcdef\ncluster-autopilot yes\n\
+         cluster-seeds {names}\ncluster-founders {names}\ncluster-autopilot-shards 1\n\
+         cluster-unsharded-databases 0-1\n"
+    );
+    let nodes = ports.map(|port| Node::shoal_with(port, &managed));
+    let node = wait_for_long("a primary", || {
+        nodes.iter().find(|it| {
+            let reply = it.client().try_ask(&["MSET", "a", "first", "b", "second"]);
+            reply.is_some_and(|it| it.as_error().is_none())
+        })
+    });
+    let mut example = Example::start(node);
+    let mut wait_for = |line, part: &str| wait_for_long(line, || example.ask(line).contains(part));
+    wait_for("MGET a b", "second");
+    node.wait_for(
+        "CLUSTER CONFIG-SET cluster-unsharded-databases 1 KEEPKEYS",
+        "OK",
+    );
+    wait_for("MGET a b", "CROSSSLOT");
+    wait_for("GET b", "second");
 }

@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 
 use shoal_commands::CommandFlags;
 use shoal_resp::{Args, Frame};
-use shoal_slots::{Slot, SlotMap};
+use shoal_slots::SlotMap;
 
 use data::EXTENSIONS;
 use query::fetch_slots;
@@ -93,7 +93,10 @@ fn read(shards: &mut [Shard], map: &SlotMap, line: &str) -> Result<Frame> {
         .find(args)
         .filter(|it| it.flags.contains(CommandFlags::READONLY));
     let command = command.ok_or("ERR not a read command")?;
-    let mut slots = command.keys(args).map(|it| Slot::of_key(it.key));
+    let unsharded = shards.first().map(|it| it.unsharded).unwrap_or_default();
+    let mut slots = command
+        .keys(args)
+        .map(|it| unsharded.slot_of_key(0, it.key));
     let Some(slot) = slots.next() else {
         let replies = shards.iter_mut().map(|shard| shard.data.call(0, &words));
         return Ok(Frame::array(replies.collect::<Result<Vec<_>, _>>()?));
@@ -104,7 +107,7 @@ fn read(shards: &mut [Shard], map: &SlotMap, line: &str) -> Result<Frame> {
     let owner = shards
         .iter_mut()
         .find(|it| it.nodes.first() == map.primary(slot));
-    let owner = owner.filter(|shard| shard.complete.contains(slot));
+    let owner = owner.filter(|shard| shard.unsharded == unsharded && shard.complete.contains(slot));
     let owner = owner.ok_or("TRYAGAIN the copy lacks this slot")?;
     Ok(owner.data.call(0, &words)?)
 }

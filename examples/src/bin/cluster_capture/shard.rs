@@ -20,7 +20,7 @@ pub(crate) struct Shard {
     /// The slots of which `data` has all keys.
     pub(crate) complete: SlotSet,
     /// The databases whose keys all have the slot of their number.
-    unsharded: DatabaseSet,
+    pub(crate) unsharded: DatabaseSet,
     link: Option<(TcpStream, Capture)>,
     position: Option<Position>,
     /// Slots that the primary owns, and the offset at which the stream has delivered their keys.
@@ -39,6 +39,14 @@ impl Shard {
     /// Connects to the primary if necessary, and queries its slots.
     pub(crate) fn refresh(&mut self, now: Instant) -> Result<()> {
         let primary = &self.nodes[0];
+        let info = ask(primary, &[b"CLUSTER", b"INFO"])?;
+        let info = str::from_utf8(info.as_bytes().unwrap_or_default())?;
+        let unsharded = DatabaseSet::from_cluster_info(info);
+        // The stream does not show where the keys have changed slots, so start from a snapshot.
+        if self.unsharded != unsharded {
+            (self.unsharded, self.complete) = (unsharded, SlotSet::new());
+            (self.link, self.position, self.claim) = (None, None, None);
+        }
         if self.link.is_none() {
             let (socket, mut config) = (connect(primary)?, Config::default());
             socket.set_nonblocking(true)?;
@@ -46,9 +54,6 @@ impl Shard {
             self.link = Some((socket, Capture::new(config, self.position, now)));
         }
         if self.claim.is_none() {
-            let info = ask(primary, &[b"CLUSTER", b"INFO"])?;
-            let info = str::from_utf8(info.as_bytes().unwrap_or_default())?;
-            self.unsharded = DatabaseSet::from_cluster_info(info);
             let map = fetch_slots(primary)?;
             let owned = map.ranges().filter(|(_, owner)| *owner == primary);
             let slots = owned.map(|(range, _)| range).collect();
