@@ -22,6 +22,8 @@ use crate::service::Input;
 pub(crate) struct Shared {
     /// The ID of this node's cluster, once that has reached the disk.
     pub(crate) cluster_id: Option<String>,
+    /// Whether this node has applied shared settings since it started.
+    pub(crate) has_settings: bool,
 }
 
 /// The surroundings of the services.

@@ -4,7 +4,8 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 
 use shoal_autopilot::{Decision, Goal, Layout, Timers, decide};
-use shoal_lifecycle::{Action, Cluster, Config, Error, Failure, Operation};
+use shoal_core::LogLevel;
+use shoal_lifecycle::{Action, Change, Cluster, Config, Error, Failure, Operation};
 use shoal_slots::{Instant, NodeId};
 
 use super::drain;
@@ -193,8 +194,16 @@ impl Leader {
             return;
         };
         match (action, decision) {
-            (_, Some(Decision::Goal(goal))) => {
+            (Action::Surveyed(cluster), Some(Decision::Goal(goal))) => {
                 report.begin(cx, &goal);
+                if let [Change::MoveSlots { .. }] = goal.changes()
+                    && let Some(text) = cluster.first_split_warning()
+                {
+                    cx.log(
+                        LogLevel::Notice,
+                        format!("Autopilot adds a second shard. {text}"),
+                    );
+                }
                 runner.operation().handle_changes(goal.changes().to_vec());
                 *current = Some(goal);
             }
@@ -263,6 +272,11 @@ impl Leader {
         let mut policy = facts::policy(&cx.config);
         // The leader may be an arbiter, which lacks the options for clients.
         policy.is_unsharded |= cluster.needs_one_shard();
+        // The file of a cluster that has started unsharded has `auto`, which nobody has chosen.
+        if !cx.shared.has_settings && cx.facts.view.databases().unsharded.contains(0) {
+            let owners = cluster.nodes().iter().filter(|it| !it.slots.is_empty());
+            policy.shards = policy.shards.or(Some(owners.count().max(1)));
+        }
         self.timers.observe(cx.now, &layout, &policy);
         decide(&layout, &policy, &self.timers)
     }

@@ -29,6 +29,18 @@ pub(super) fn is_leader(cx: &Context) -> bool {
     cx.facts.has_majority() && cx.facts.online_voters.iter().min() == Some(&cx.my_id())
 }
 
+/// Returns the number of slots that have an owner in the record.
+pub(super) fn assigned_slots(cx: &Context) -> usize {
+    let shards = cx.facts.record.iter().flat_map(|it| it.shards());
+    shards.map(|it| it.1.slots.len()).sum()
+}
+
+/// Returns whether this node has an option that works only with one shard.
+pub(super) fn needs_one_shard(cx: &Context) -> bool {
+    cx.config.read(options::SENTINEL_PORT) != 0
+        || cx.config.read(options::CLUSTER_ALLOW_CROSS_SLOT_KEYS)
+}
+
 pub(super) const fn is_down(node: &ViewNode) -> bool {
     node.failing || node.suspected || !node.has_address()
 }

@@ -3,25 +3,26 @@
 //! The online voter with the lowest ID makes it while the register `cluster` marks the cluster as
 //! new. All progress is in the cluster, so another voter can continue at any point.
 
+use core::fmt::Display;
 use core::time::Duration;
 
 use shoal_autopilot::membership::{Answer, Obstacle, Silence, Standing};
 use shoal_config::options;
 use shoal_core::LogLevel;
 use shoal_lifecycle::{Action, Address, Blueprint, Config, Goal, Operation};
-use shoal_record::Record;
 use shoal_slots::{Instant, Slot};
 
 use super::PAUSE_MIN;
 use super::facts::{self, REGISTER};
 use super::notice::Notice;
 use super::probe::Probe;
+use super::unsharded::{Step, UnshardedStart};
 use crate::context::Context;
 use crate::output::Id;
 use crate::runner::{Runner, own_address};
 use crate::service::Input;
 
-pub(super) const AWAITS_SETTINGS: &str = "the new cluster has no shared settings yet";
+const AWAITS_SETTINGS: &str = "the new cluster has no shared settings yet";
 
 /// The wait for seeds that have not joined ends when no node has joined for this long.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -34,11 +35,11 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The purpose of the operation's channels.
 const PURPOSE: &str = "first layout";
 
-#[derive(Default)]
 pub(super) struct FirstLayout {
     /// `None` unless this node has to make the layout.
     work: Option<Work>,
     notice: Notice,
+    unsharded: Option<UnshardedStart>,
 }
 
 struct Work {
@@ -52,17 +53,41 @@ enum Phase {
     Pausing(Instant),
     /// Asks the seeds, to find out whether all of them have joined.
     Gathering(Probe),
+    Preparing(Step),
     Creating(Runner),
     /// Waits for the write that marks the layout as complete.
     Finishing(Id),
 }
 
 impl FirstLayout {
+    pub(super) fn new(cx: &Context) -> Self {
+        Self {
+            work: None,
+            notice: Notice::default(),
+            unsharded: UnshardedStart::new(&cx.config),
+        }
+    }
+
+    /// Returns the reason why a new cluster refuses clients.
+    pub(super) fn refusal(&self, cx: &Context) -> Option<&str> {
+        // A client could otherwise change the users of one node, and so prevent the first document.
+        if awaits_settings(cx) {
+            return Some(AWAITS_SETTINGS);
+        }
+        self.unsharded_start(cx)?.missing_databases(cx)?;
+        self.detail(cx)
+    }
+
+    /// Returns `cluster-start-unsharded` while it applies, which is until a key could exist.
+    fn unsharded_start(&self, cx: &Context) -> Option<UnshardedStart> {
+        (self.unsharded).filter(|_| is_new(cx) && facts::assigned_slots(cx) == 0)
+    }
+
     pub(super) fn timeout(&self) -> Option<Instant> {
         match &self.work.as_ref()?.phase {
             Phase::Pausing(until) => Some(*until),
             Phase::Creating(runner) => runner.timeout(),
-            Phase::Gathering(_) | Phase::Finishing(_) => None,
+            Phase::Gathering(_) | Phase::Preparing(_) | Phase::Finishing(_) => None,
         }
     }
 
@@ -76,12 +101,15 @@ impl FirstLayout {
     }
 
     pub(super) fn handle(&mut self, cx: &mut Context, input: &Input) {
-        if !is_new(cx) || awaits_settings(cx) || !facts::is_leader(cx) {
+        // The file of an arbiter may have other options than the shared settings.
+        let has_settings = cx.shared.has_settings && !awaits_settings(cx);
+        if !is_new(cx) || !has_settings || !facts::is_leader(cx) {
             if let Some(Phase::Creating(mut runner)) = self.work.take().map(|it| it.phase) {
                 runner.stop(cx);
             }
             return self.notice.set(cx, None);
         }
+        let unsharded = self.unsharded_start(cx);
         let work = self.work.get_or_insert(Work {
             phase: Phase::Pausing(cx.now),
             started: cx.now,
@@ -92,7 +120,7 @@ impl FirstLayout {
         {
             work.growth = (members, cx.now);
         }
-        while let Some(phase) = work.advance(cx, input, &mut self.notice) {
+        while let Some(phase) = work.advance(cx, input, unsharded, &mut self.notice) {
             work.phase = phase;
         }
     }
@@ -100,7 +128,13 @@ impl FirstLayout {
 
 impl Work {
     /// Returns the next phase, if the current one has ended.
-    fn advance(&mut self, cx: &mut Context, input: &Input, notice: &mut Notice) -> Option<Phase> {
+    fn advance(
+        &mut self,
+        cx: &mut Context,
+        input: &Input,
+        unsharded: Option<UnshardedStart>,
+        notice: &mut Notice,
+    ) -> Option<Phase> {
         match &mut self.phase {
             Phase::Pausing(until) if *until > cx.now => None,
             Phase::Pausing(_) if is_covered(cx) => finish(cx),
@@ -110,8 +144,15 @@ impl Work {
                 let is_late = cx.now.since(self.growth.1) >= JOIN_TIMEOUT
                     || cx.now.since(self.started) >= GATHER_TIMEOUT;
                 let is_due = is_late || !answers.iter().any(|it| may_still_join(cx, it));
+                if is_due && let Some(step) = unsharded.and_then(|it| it.next_step(cx)) {
+                    return Some(Phase::Preparing(step));
+                }
                 let runner = is_due.then(|| create(cx)).flatten();
                 Some(runner.map_or(Phase::Pausing(cx.now + PAUSE_MIN), Phase::Creating))
+            }
+            Phase::Preparing(step) => {
+                let result = step.handle(cx, input)?;
+                Some(end_attempt(cx, notice, result.err()))
             }
             // The operation would go on to wait for the replicas, and keep the lock meanwhile.
             Phase::Creating(runner) if is_covered(cx) => {
@@ -129,12 +170,7 @@ impl Work {
                         _ => {}
                     }
                 };
-                let obstacle = result.err().map(|error| {
-                    Obstacle::fault(format!("the first layout is incomplete: {error}"))
-                });
-                let pause = obstacle.as_ref().map_or(Duration::ZERO, |_| RETRY_DELAY);
-                notice.set_now(cx, obstacle);
-                Some(Phase::Pausing(cx.now + pause))
+                Some(end_attempt(cx, notice, result.err()))
             }
             Phase::Finishing(write) => matches!(input, Input::Written(id, _) if id == write)
                 .then(|| Phase::Pausing(cx.now + PAUSE_MIN)),
@@ -142,8 +178,15 @@ impl Work {
     }
 }
 
+fn end_attempt(cx: &mut Context, notice: &mut Notice, error: Option<impl Display>) -> Phase {
+    let obstacle = error.map(|it| Obstacle::fault(format!("the first layout is incomplete: {it}")));
+    let pause = obstacle.as_ref().map_or(Duration::ZERO, |_| RETRY_DELAY);
+    notice.set_now(cx, obstacle);
+    Phase::Pausing(cx.now + pause)
+}
+
 /// Returns whether the cluster is new, and the register `settings` does not exist yet.
-pub(super) fn awaits_settings(cx: &Context) -> bool {
+fn awaits_settings(cx: &Context) -> bool {
     is_new(cx) && (cx.facts.register("settings")).is_none_or(|it| it.value.is_none())
 }
 
@@ -166,13 +209,7 @@ fn is_new(cx: &Context) -> bool {
 
 /// Returns whether all slots have owners. Roles are assigned first, so the layout is then complete.
 fn is_covered(cx: &Context) -> bool {
-    let shards = cx
-        .facts
-        .record
-        .as_deref()
-        .into_iter()
-        .flat_map(Record::shards);
-    shards.map(|it| it.1.slots.len()).sum::<usize>() == Slot::all().count()
+    facts::assigned_slots(cx) == Slot::all().count()
 }
 
 fn may_still_join(cx: &Context, answer: &Answer) -> bool {
@@ -194,14 +231,12 @@ fn create(cx: &Context) -> Option<Runner> {
     let mut addresses = Vec::from_iter(running.filter_map(|it| cx.address_of(it)));
     addresses.sort();
     let address = |it: &core::net::SocketAddr| Address::new(it.ip().to_string(), it.port());
-    let has_one_shard = cx.config.read(options::SENTINEL_PORT) != 0
-        || cx.config.read(options::CLUSTER_ALLOW_CROSS_SLOT_KEYS);
     let shards = cx.config.read(options::CLUSTER_AUTOPILOT_SHARDS);
 
     let mut blueprint = Blueprint::default();
     blueprint.nodes = addresses.iter().map(address).collect();
     blueprint.replicas = Some(target_replicas(cx));
-    blueprint.shards_max = Some(if has_one_shard {
+    blueprint.shards_max = Some(if facts::needs_one_shard(cx) {
         1
     } else {
         shards.unwrap_or(u16::MAX)

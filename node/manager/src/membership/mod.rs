@@ -9,6 +9,7 @@ mod probe;
 mod repair;
 mod requests;
 mod superseded;
+mod unsharded;
 
 use core::time::Duration;
 
@@ -104,8 +105,7 @@ impl Service for MembershipService {
                 .unwrap_or("it is looking for its cluster");
             return Some(detail.into());
         }
-        // A client could otherwise change the users of one node, and so prevent the first document.
-        layout::awaits_settings(cx).then(|| layout::AWAITS_SETTINGS.into())
+        driver.layout.refusal(cx).map(Into::into)
     }
 }
 
@@ -153,7 +153,7 @@ impl Driver {
             save_fails_at: None,
             search_ends_at: Some(cx.now + cx.config.cluster_node_timeout()),
             notice: Notice::default(),
-            layout: FirstLayout::default(),
+            layout: FirstLayout::new(cx),
         }
     }
 

@@ -223,6 +223,7 @@ impl Driver {
                 if result != Applied::Failed {
                     let version = edition.revision().version();
                     self.applied = Some(edition.clone());
+                    cx.shared.has_settings = true;
                     let text = format!("Applied version {version} of the shared settings");
                     cx.log(LogLevel::Notice, text);
                     if let Some(offered) = self.machine.offered(&edition) {

@@ -1,13 +1,16 @@
 //! The requests with which a manager exports, edits and applies the document of shared settings.
 
+use std::collections::BTreeSet;
+
 use shoal_acl::audit::Event;
 use shoal_acl::{Catalog, Databases, Policy};
-use shoal_config::{Config, Update};
+use shoal_config::{Config, SetContext, Update, options};
 use shoal_keyspace::command::{Attributes, attributes, find_by_full_name};
 use shoal_resp::{Args, ReplyWriter, Version};
 use shoal_settings::document::{
     Document, EditError, EditHost, EditReply, Libraries, LibraryEdit, Remarks,
 };
+use shoal_slots::Slot;
 
 use super::config::answer_set;
 use crate::data_plane::DataPlane;
@@ -30,7 +33,20 @@ pub(super) fn export(plane: &mut DataPlane, _: &Call<'_>) -> Outcome {
         return Err(LOADING.into());
     }
     let libraries = functions::sources_by_name(&plane.dataset.functions.libraries);
-    let document = Document::export(plane.registry.access.users(), &plane.env.config, libraries);
+    let (mut config, view) = (plane.env.config.clone(), &plane.env.view);
+    // A cluster that has started unsharded has its number of shards only in the shared settings. If
+    // it shares its files anew, their `auto` must not split it.
+    if (plane.clients.management.as_ref()).is_some_and(|it| it.settings.options.is_none())
+        && config.read(options::CLUSTER_START_UNSHARDED)
+        && config.read(options::CLUSTER_AUTOPILOT_SHARDS).is_none()
+        && view.databases().unsharded.contains(0)
+    {
+        let owners = BTreeSet::from_iter(Slot::all().filter_map(|it| Some(view.owner(it)?.id)));
+        let count = owners.len().max(1).to_string();
+        let shards = (&b"cluster-autopilot-shards"[..], count.as_bytes());
+        (config.update(&[shards], SetContext::default())).map_err(|it| it.to_string())?;
+    }
+    let document = Document::export(plane.registry.access.users(), &config, libraries);
     Ok(Reply::Bulk(document.map_err(|it| it.to_string())?.encode()))
 }
 

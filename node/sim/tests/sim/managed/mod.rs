@@ -4,6 +4,7 @@ mod login;
 mod turning_off;
 
 mod founding;
+mod unsharded_start;
 
 // document
 
@@ -13,6 +14,7 @@ mod lock;
 
 mod autopilot;
 mod broken_machine;
+mod conversion;
 mod damage;
 mod durability;
 mod full;
