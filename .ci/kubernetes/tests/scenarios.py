@@ -28,7 +28,8 @@ def check_secret(release: Release, valid: str, revoked: str) -> None:
 def synchronous(release: Release) -> None:
     release.login["password"] = "first"
     release.install(
-        f"syncReplication.enabled=true,auth.password=first,auth.clusterSecret={OLD_SECRET}"
+        f"syncReplication.enabled=true,auth.password=first,auth.clusterSecret={OLD_SECRET},"
+        "autopilot.shards=auto"
     )
     release.wait_for_layout(6, 2)
     pods = release.pod_ids()
@@ -78,7 +79,8 @@ def synchronous(release: Release) -> None:
 def limits(release: Release) -> None:
     release.install(
         "nodes=4,resources.limits.memory=128Mi,hook.patienceSeconds=15,preStopSeconds=2,"
-        "networkPolicy.enabled=true,serviceAccount.create=true,backup.enabled=true"
+        "networkPolicy.enabled=true,serviceAccount.create=true,backup.enabled=true,"
+        "autopilot.shards=auto"
     )
     release.login["password"] = base64.b64decode(release.get("secret shoal")["data"]["password"])
     release.wait_for_layout(4, 2)
@@ -125,6 +127,7 @@ def secrets(release: Release) -> None:
     release.login["password"] = "first"
     release.install("nodes=3,auth.existingSecret=first,preStopSeconds=2")
     release.wait_for_layout(3, 1)
+    assert "cluster_unsharded_databases:0-15" in release.query("CLUSTER INFO")
     with release.writing("name another Secret after an interrupted attempt"):
         # The state after a hook whose upgrade was never applied, and after a restart.
         call = "exec shoal-0 -- shoal call :6379 --yes CONFIG SET cluster-auth-other-secret"

@@ -13,8 +13,10 @@ nodes: 6
 founders: true
 
 autopilot:
-  # A number, or auto to add a shard whenever enough pods are surplus.
-  shards: auto
+  # If this is empty, a new cluster has one shard and behaves like one server, and an installed
+  # cluster keeps its setting. With a number above 1, a new cluster has a sharded database 0. With
+  # auto, all its databases are sharded, and it adds a shard whenever enough pods are surplus.
+  shards: ""
   # Replicas per shard.
   replicas: 1
   # Seconds until a failed node is given up.

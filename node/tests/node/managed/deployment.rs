@@ -208,6 +208,7 @@ fn chart_generates_secrets_unless_the_cluster_has_them() {
 fn chart_with_tls_forms_shards_grows_with_new_pods_and_is_backed_up() {
     let values =
         format!("{EVERYTHING},tls.requireClientCertificate=true,backup.keep=1,autopilot.grace=2");
+    let values = values + ",autopilot.shards=auto";
     let (mut release, network, authority) = (
         Release::render(&values),
         Namespaces::new(10),
@@ -334,6 +335,53 @@ fn chart_with_one_shard_keeps_its_data_when_the_primary_returns_empty() {
     // The next pod of a rolling restart may stop now, so the new node must have the old one's vote.
     let (_, page) = pods[index].get("/metrics");
     assert_contains!(page, "\nredis_cluster_voters_reachable 3\n");
+}
+
+#[test]
+#[ignore = "needs root, helm, PyYAML and redis-cli"]
+fn chart_starts_unsharded_and_its_hook_keeps_the_clusters_number_of_shards() {
+    let (release, network) = (Release::render("nodes=3"), Namespaces::new(3));
+    let mut pods = Vec::from_iter((0..3).map(|it| release.node(it, network.host(it))));
+    publish(&pods, &[]);
+    pods.iter_mut().for_each(Pod::start);
+    pods.iter().for_each(Pod::wait_until_ready);
+    let node = &pods[0].container;
+    let password = &node.environment["CLIENT_PASSWORD"];
+    let cli =
+        |command: &str| redis_cli(node, &format!("--no-auth-warning -a {password} {command}"));
+    assert_contains!(cli("cluster info"), "cluster_unsharded_databases:0-15");
+
+    let script = include_str!("../../../packaging/helm/shoal/files/change.sh");
+    node.write("/change.sh", script);
+    let hook = format!(
+        "export {{INSTALLED,WANTED}}_{{SECRET=$SHOAL_CLUSTER_SECRET,PASSWORD=same}}; \
+         NAME=orders-shoal DOMAIN={SEEDS} PATIENCE=90 /change.sh"
+    );
+    for (installed, wanted, shards) in [
+        ("nodes=4", "nodes=3", "1"),
+        ("nodes=3", "nodes=3,autopilot.shards=auto", "auto"),
+        // Earlier versions of the chart had `auto` as the default.
+        ("nodes=3,autopilot.shards=auto", "nodes=3", "auto"),
+        ("nodes=4", "nodes=3", "auto"),
+        ("nodes=3", "nodes=4,autopilot.shards=2", "2"),
+        ("nodes=4", "nodes=3", "1"),
+    ] {
+        for (directory, values) in [("installed", installed), ("wanted", wanted)] {
+            let release = Release::render(values);
+            for (name, content) in release.object("ConfigMap")["data"].as_object().unwrap() {
+                node.write(&format!("/{directory}/{name}"), text(content));
+            }
+        }
+        expect_success(node.run(&["bash", "-c", &hook]));
+        let reply = cli("config get cluster-autopilot-shards");
+        assert_eq!(reply.lines().last(), Some(shards), "{installed}: {wanted}");
+    }
+
+    // A pod of an earlier image gets the new files if it restarts during an upgrade.
+    node.write("/old/shoal", "#!/bin/sh\n[ $1 = --help ] || cat $1 -\n");
+    let start = ["sh", "-c", "PATH=/old:$PATH /etc/shoal/start.sh"];
+    let options = expect_success(node.run(&start));
+    assert!(options.contains("requirepass") && !options.contains("cluster-start-unsharded"));
 }
 
 /// Starts three nodes, and returns them with the pod of `role`, which is not started yet.

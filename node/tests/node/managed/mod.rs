@@ -4,6 +4,8 @@ mod login;
 
 mod founding;
 
+pub(crate) mod recommended;
+
 mod rights;
 
 mod settings;

@@ -16,6 +16,7 @@ use crate::harness::cluster::{AGREEMENT_TIMEOUT, Cluster, Node, run_to_end, wait
 use crate::harness::javascript::javascript;
 use crate::harness::{Process, expect_success, free_port, python, require, run, run_shoal, tool};
 use crate::managed::founded;
+use crate::managed::recommended::Recommended;
 
 /// The slot of the unsharded database 1.
 const SLOT: u16 = 8224;
@@ -68,9 +69,9 @@ struct Application {
 }
 
 impl Application {
-    fn start(mut command: Command, port: u16, database: u8) -> Self {
+    fn start(mut command: Command, port: u16, path: &str) -> Self {
         let log = NamedTempFile::new().unwrap();
-        let url = format!("redis://app:app-secret@127.0.0.1:{port}/{database}");
+        let url = format!("redis://app:app-secret@127.0.0.1:{port}{path}");
         command.args([&url, "-"]);
         command.stderr(log.reopen().unwrap()).process_group(0);
         let mut process = Process::piped(&mut command);
@@ -165,7 +166,7 @@ fn check_on_unsharded_database(command: Command, blocked_clients: u64) {
     nodes[primary].wait_for_migration();
     assert_eq!(shard_of_slot(&cluster, SLOT).0, source);
 
-    let mut application = Application::start(command, port, 1);
+    let mut application = Application::start(command, port, "/1");
     application.check_round();
 
     let address = nodes[source].address();
@@ -207,6 +208,35 @@ fn check_on_unsharded_database(command: Command, blocked_clients: u64) {
 }
 
 #[test]
+#[ignore = "needs Ruby with sidekiq, Node.js with bullmq, and Python with rq, celery and django"]
+fn applications_use_the_default_url_of_a_recommended_cluster_while_it_grows() {
+    let commands = [
+        sidekiq_example(),
+        bullmq_example(),
+        python_example("rq", "python/rq_jobs.py"),
+        python_example("redis, celery", "python/celery_jobs.py"),
+        python_example("redis, django", "python/django_cache.py"),
+    ];
+    let mut cluster = Recommended::found(ALL_NAMES);
+    let port = cluster.proxies[0];
+    let exchanges = [
+        ("CONFIG GET databases", "databases 16"),
+        ("SELECT 15", "OK"),
+    ];
+    check(&mut connect(port).long_timeout(), &exchanges);
+    let mut applications = commands.map(|it| Application::start(it, port, ""));
+    applications.iter_mut().for_each(Application::check_round);
+
+    cluster.double();
+    cluster.share("cluster-autopilot-shards", "3");
+    wait_long("three shards", || cluster.has_settled_at("3"));
+    applications.iter_mut().for_each(Application::check_round);
+    for node in &cluster.nodes {
+        assert_eq!(node.text(&["ACL", "LOG"]), "");
+    }
+}
+
+#[test]
 #[ignore = "needs Ruby with sidekiq"]
 fn sidekiq_on_unsharded_database_survives_rebalance_and_failovers() {
     check_on_unsharded_database(sidekiq_example(), 1);
@@ -241,7 +271,7 @@ fn django_cache_on_unsharded_database_survives_rebalance_and_failovers() {
 fn django_cache_with_split_transactions_spreads_over_all_shards() {
     let command = python_example("redis, django", "python/django_cache.py");
     let (cluster, port) = managed_cluster(&["proxy-transactions split"], ALL_NAMES);
-    let mut application = Application::start(command, port, 0);
+    let mut application = Application::start(command, port, "/0");
     // The second round deletes the entries of the first.
     application.check_round();
     application.check_round();

@@ -140,16 +140,20 @@ count_shards() {
     call CLUSTER INFO | field cluster_size
 }
 
-# Prints the number of the current shards that the new values keep.
-kept_shards() {
-    local shards replicas
-    shards=$(value wanted cluster-autopilot-shards)
+# Prints the number of shards for which the new values have enough pods.
+possible_shards() {
+    local replicas
     replicas=$(value wanted cluster-autopilot-replicas)
     if [ "$(value wanted sync-replication)" = yes ] && [ "$replicas" -le "$(value wanted min-sync-replicas)" ]; then
         replicas=$(($(value wanted min-sync-replicas) + 1))
     fi
-    [ "$shards" != auto ] || shards=$((nodes / (replicas + 1)))
-    { echo "$shards" && count_shards; } | sort -n | sed -n 1p
+    echo $((nodes / (replicas + 1)))
+}
+
+# Prints the installed or wanted cluster-autopilot-shards, or the cluster's if the values have none.
+target_shards() {
+    value "$1" cluster-autopilot-shards | grep . ||
+        call CONFIG GET cluster-autopilot-shards | sed -n 's/^ *2) //p' | grep .
 }
 
 wait_for_shards() {
@@ -171,14 +175,19 @@ surplus_pods() {
 }
 
 change_layout() {
-    local shards pods
-    shards=$(kept_shards)
+    local target limit shards pods
+    former_target=$(target_shards installed)
+    target=$(target_shards wanted)
+    limit=$(possible_shards)
+    [ "$target" = auto ] || { limit=$((target < limit ? target : limit)) && target=$limit; }
+    shards=$(count_shards)
+    shards=$((shards < limit ? shards : limit))
     # The autopilot would check a merge against limits that are about to fall.
     ! $lowers_memory || [ "$shards" -eq "$(count_shards)" ] ||
         fail "Lower the memory and the number of shards in separate upgrades"
     pods=$(surplus_pods)
     [ -z "$pods" ] || shoal --help | grep '^ *shoal drain ' >/dev/null || fail "This image cannot drain pods. Upgrade it first"
-    trap 'set_shards "$(value installed cluster-autopilot-shards)" || true; set_options installed' EXIT
+    trap 'set_shards "$former_target" || true; set_options installed' EXIT
     # A repeated upgrade stops this Job, which must not undo the work of the next one.
     trap 'trap - EXIT; exit 1' TERM
     # A fixed number also keeps the nodes that become free from forming another shard.
@@ -192,7 +201,7 @@ change_layout() {
         # The autopilot drains at most 24 nodes at a time.
         xargs --max-args 24 shoal drain "$node" "${tls[@]}" --yes --timeout "$PATIENCE" <<<"$pods"
     done
-    set_shards "$(value wanted cluster-autopilot-shards)"
+    set_shards "$target"
     trap - EXIT
 }
 
@@ -242,7 +251,8 @@ for name in "${options[@]}"; do
 done
 changes_layout=false lowers_memory=false changes_secret=false changes_password=false
 if [[ $(value installed nodes) -gt $nodes || ${changed[*]} = *replica* ]] ||
-    exists "$NAME-$nodes.$DOMAIN" || differs cluster-autopilot-shards; then
+    exists "$NAME-$nodes.$DOMAIN" ||
+    { [ -n "$(value wanted cluster-autopilot-shards)" ] && differs cluster-autopilot-shards; }; then
     changes_layout=true
 fi
 installed_capacity=$(capacity installed)

@@ -13,7 +13,15 @@ if [ -z "${ZONE:-}" ]; then
     echo "This pod has no label topology.kubernetes.io/zone. Its failure domain is $NODE_NAME" >&2
 fi
 
+# An earlier image cannot parse this recommended option, and it would overrule an explicit auto.
+unsharded=
+if shoal --help 2>&1 | grep -q '^ *shoal shard ' &&
+    ! grep -Eiq '^ *cluster-(start-unsharded |autopilot-shards +"?auto)' /etc/shoal/shoal.conf; then
+    unsharded='cluster-start-unsharded yes'
+fi
+
 exec shoal /etc/shoal/shoal.conf "$@" --availability-zone "${ZONE:-$NODE_NAME}" - <<END
+$unsharded
 $(option cluster-auth-secret "$SHOAL_CLUSTER_SECRET")
 $(option requirepass "$CLIENT_PASSWORD")
 $(option sentinel-requirepass "${SENTINEL_PASSWORD:-}")

@@ -128,7 +128,7 @@ checksum/secret: {{ omit (include "shoal.credentials" . | fromJson) "previous-pa
 
 {{/* Fails for the combinations of values that values.schema.json cannot express. */}}
 {{- define "shoal.validate" -}}
-{{- $shards := ternary 1 (int .Values.autopilot.shards) (eq (toString .Values.autopilot.shards) "auto") -}}
+{{- $shards := int .Values.autopilot.shards | default 1 -}}
 {{- $replicas := int (include "shoal.replicas" .) -}}
 {{- $needed := mul $shards (add1 $replicas) -}}
 {{- if lt (int64 .Values.nodes) $needed -}}

@@ -20,6 +20,8 @@ data:
   shoal.conf: |
     {{- /* The options of node/packaging/recommended.conf. A chart cannot read files outside it. */}}
     {{- .Files.Get "files/recommended.conf" | trim | nindent 4 }}
+    {{- /* start.sh adds cluster-start-unsharded, but not always, so the databases must not rely on it. */}}
+    cluster-databases 16
     protected-mode no
     dir /data
     maxmemory {{ .Values.maxmemory | default (ternary "768mb" "0" (empty $limit)) }}
@@ -28,7 +30,9 @@ data:
     {{- if .Values.founders }}
     cluster-founders{{ range until 3 }} {{ $name }}-{{ . }}.{{ $domain }}:6379{{ end }}
     {{- end }}
-    cluster-autopilot-shards {{ ternary 1 .Values.autopilot.shards .Values.sentinel.enabled }}
+    {{- with ternary 1 .Values.autopilot.shards .Values.sentinel.enabled }}
+    cluster-autopilot-shards {{ . }}
+    {{- end }}
     cluster-autopilot-replicas {{ include "shoal.replicas" . }}
     cluster-autopilot-grace {{ int .Values.autopilot.grace }}
     cluster-autopilot-balance {{ .Values.autopilot.balance }}

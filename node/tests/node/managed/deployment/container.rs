@@ -64,6 +64,8 @@ impl Container {
             ("/opt/bin/entrypoint.sh", entrypoint),
             ("/opt/bin/shoal", ""),
             ("/dev/null", ""),
+            // Debian's /usr/bin/awk links to this path.
+            ("/etc/alternatives/awk", "#!/bin/sh\nexec mawk \"$@\"\n"),
             ("/etc/nsswitch.conf", "hosts: files\n"),
             ("/etc/host.conf", "multi on\n"),
         ] {

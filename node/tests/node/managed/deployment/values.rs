@@ -25,6 +25,7 @@ fn chart_restarts_its_pods_only_for_values_that_need_it() {
     assert_eq!(render("nodes=6").objects, installed.objects);
     for (values, restarts) in [
         ("nodes=8,autopilot.shards=4,auth.previousPassword=a", false),
+        ("autopilot.shards=auto", false),
         // As after `--reuse-values` on a release of the first version of the chart.
         (
             "hook=null,service=null,serviceAccount=null,networkPolicy=null,preStopSeconds=null",
@@ -165,7 +166,9 @@ fn chart_has_the_recommended_options() {
     let file = read("packaging/recommended.conf");
     let options = file
         .split_inclusive('\n')
-        .filter(|it| !it.starts_with(['#', '\n']));
+        .filter(|it| !it.starts_with(['#', '\n']))
+        // start.sh adds this option.
+        .filter(|it| *it != "cluster-start-unsharded yes\n");
     let release = Release::render("syncReplication.enabled=true");
     let rendered = text(&release.object("ConfigMap")["data"]["shoal.conf"]);
     let options = String::from_iter(options);
