@@ -3,9 +3,10 @@
 use std::io::Write;
 use std::net::TcpStream;
 
+use super::recommended::Recommended;
 use super::{SECRET, founded, serving_node};
 use crate::harness::cluster::{Node, wait_long};
-use crate::harness::{Server, expect_success, run_shoal_with, words};
+use crate::harness::{Server, expect_failure, expect_success, run_shoal_with, words};
 
 fn run(line: &str) -> (bool, String) {
     run_shoal_with(&words(line), &[("SHOAL_CLUSTER_SECRET", SECRET)])
@@ -117,4 +118,24 @@ fn doctor_names_the_pod_with_a_wrong_secret_before_its_lost_majority() {
         });
         assert!(!report.contains("--reset-voters"), "{report}");
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn script_that_leaves_its_slot_prevents_sharding_and_is_cured_by_unsharding() {
+    let cluster = Recommended::found("");
+    let node = cluster.nodes.iter().find(|it| !it.is_replica()).unwrap();
+    let script = || node.text(&words("EVAL return(redis.call('INCR','b')) 1 a"));
+    let shard = |options| run(&format!("shard {} {options}", node.address()));
+    assert_eq!(script(), "1");
+    advice(node, "No problems found");
+    expect_failure(shard("--yes"), "such as: incr \"b\"");
+    expect_failure(shard("--databases ,"), "at least one database");
+    let output = expect_success(shard("--yes --force"));
+    assert_contains!(output, "databases 1-15 will stay on one shard");
+    assert_contains!(expect_success(shard("--yes")), "Nothing to do");
+    assert_eq!(script(), "2");
+    follow(&advice(node, "shoal unshard"));
+    assert_eq!(script(), "3");
+    advice(node, "No problems found");
 }

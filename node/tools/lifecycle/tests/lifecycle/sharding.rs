@@ -161,3 +161,16 @@ fn plan_that_moves_an_unsharded_database_key_by_key_is_refused() {
         "database 1 can move only atomically",
     );
 }
+
+#[test]
+fn autopilot_forms_the_stated_shards_and_logs_the_unsharded_databases() {
+    let conf = "cluster-autopilot yes\ncluster-autopilot-shards 1\ncluster-autopilot-replicas 0\n\
+                cluster-autopilot-grace 1";
+    let mut harness = unsharded(6, conf);
+    harness.reach(&shard(Some(2), false));
+    let line = "Autopilot adds a second shard. With several shards, the unsharded database 1";
+    harness.wait_until(|it| it.world.log().to_string().contains(line));
+    harness.wait_until(|it| it.world.owner_of(b"a") != it.world.owner_of(b"b"));
+    harness.advance(Duration::from_secs(5));
+    harness.writer.verify(&mut harness.world);
+}
