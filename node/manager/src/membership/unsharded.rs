@@ -45,7 +45,8 @@ impl UnshardedStart {
         if facts::needs_one_shard(cx) {
             return None;
         }
-        let count = match cx.config.has_default(OptionId::CLUSTER_DATABASES) {
+        let is_arbiter = cx.config.read(options::CLUSTER_ARBITER);
+        let count = match is_arbiter && cx.config.has_default(OptionId::CLUSTER_DATABASES) {
             // An arbiter does not have the databases that the option implies.
             true => Config::UNSHARDED_START_DATABASES,
             false => cx.config.databases(),

@@ -62,6 +62,7 @@ fn new_cluster_follows_the_other_options() {
         ("cluster-autopilot-shards 1", "0-15", 1),
         ("cluster-autopilot-shards 2", "1-15", 2),
         ("cluster-databases 4", "0-3", 1),
+        ("cluster-databases 1", "0", 1),
         ("cluster-unsharded-databases 0,20", "0,20", 1),
         ("sentinel-port 26379", "", 1),
         ("cluster-allow-cross-slot-keys yes", "", 1),
