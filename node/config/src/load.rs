@@ -103,6 +103,8 @@ struct Loader<'a> {
     /// Whether a `save` line has been loaded. The first `save` line replaces the default snapshot
     /// conditions, and later lines add to them.
     save_seen: bool,
+    /// Whether a line sets `cluster-databases`, even to its default.
+    has_stated_count: bool,
 }
 
 pub(crate) fn load(
@@ -116,6 +118,7 @@ pub(crate) fn load(
         host,
         warnings: Vec::new(),
         save_seen: false,
+        has_stated_count: false,
     };
     loader.run(OpenFile::new(path.unwrap_or_default(), text)?)?;
     loader.finish()?;
@@ -223,6 +226,7 @@ impl Loader<'_> {
             value = Value::Text(Some(self.host.change_dir(path)?));
         }
         self.save_seen |= spec.id == Id::SAVE;
+        self.has_stated_count |= spec.id == Id::CLUSTER_DATABASES;
         self.config.put(spec.id, value);
         Ok(())
     }
@@ -371,7 +375,8 @@ impl Loader<'_> {
             let count = if is_arbiter { 1 } else { databases.into() };
             self.config.put(Id::CLUSTER_DATABASES, Value::Number(count));
         }
-        let has_stated_count = !self.config.has_default(Id::CLUSTER_DATABASES);
+        let has_stated_count =
+            self.has_stated_count || !self.config.has_default(Id::CLUSTER_DATABASES);
         let ignores_databases = cluster && self.config.sentinel_port() == 0;
         // This does not depend on `cluster-managed`, because the keys outlive self-management.
         if ignores_databases

@@ -155,6 +155,7 @@ fn unsharded_start_implies_databases_that_a_rewritten_file_keeps_without_it() {
         ("cluster-unsharded-databases 20", 21),
         ("cluster-arbiter yes", 1),
         ("cluster-start-unsharded no", 1),
+        ("cluster-databases 1", 1),
         ("sentinel-port 26379\ndatabases 2", 2),
     ] {
         let mut text = format!("cluster-enabled yes\ncluster-start-unsharded yes\n{line}");
