@@ -79,8 +79,11 @@ pub(crate) fn finish(cx: &mut Context, exchange: &mut Exchange, cursor: Cursor) 
                 next => next,
             };
             let next = next.and_then(Cursor::pack);
-            // Unlike SCAN, CLUSTERSCAN also refuses an unknown type name.
-            let needs_scan = wire::has_code(reply, "NOPERM") || reply.starts_with(b"-ERR unknown ");
+            // Unlike SCAN, CLUSTERSCAN also refuses an unknown type name, and keys that have yet to
+            // move after a conversion.
+            let needs_scan = wire::has_code(reply, "NOPERM")
+                || wire::has_code(reply, "TRYAGAIN")
+                || reply.starts_with(b"-ERR unknown ");
             if needs_scan || (next.is_none() && !wire::is_error(reply)) {
                 return restart(cx, exchange);
             }

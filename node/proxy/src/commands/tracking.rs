@@ -123,10 +123,10 @@ impl Tracking {
         answer(exchange, wire::OK)
     }
 
-    /// In broadcast mode, opens links to the database's primaries that have none.
+    /// In broadcast mode, opens links to the primaries that have none. Tracking covers all databases.
     pub(crate) fn reach_all_primaries(self, cx: &mut Context, exchange: &mut Exchange) {
         if self.is_broadcast && exchange.job.mode != Mode::Verification {
-            for shard in exchange.router.shards(cx) {
+            for shard in cx.topology.shards().to_vec() {
                 let _ = exchange.router.route_to(cx, shard.primary, Traits::PRIVATE);
             }
         }

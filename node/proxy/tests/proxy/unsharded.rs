@@ -36,6 +36,23 @@ fn database_does_not_depend_on_other_shards() {
 }
 
 #[test]
+fn broadcast_tracking_covers_the_shards_of_other_databases() {
+    let mut net = start(3);
+    let client = net.connect();
+    net.call(client, "HELLO 3; CLIENT TRACKING ON BCAST");
+    net.advance(1500);
+    assert_eq!(net.cluster.count_received("CLIENT TRACKING"), 3);
+}
+
+#[test]
+fn scan_continues_while_the_node_places_keys() {
+    let mut net = start(1);
+    let client = net.connect();
+    net.cluster.nodes[0].always("CLUSTERSCAN", Fault::reject("TRYAGAIN A database is"));
+    assert!(net.call(client, "SCAN 0").ends_with("[0/0]]"));
+}
+
+#[test]
 fn scripts_share_one_link_that_other_commands_do_not_use() {
     let mut net = start(1);
     for _ in 0..10 {
