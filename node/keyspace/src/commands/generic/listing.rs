@@ -1,6 +1,7 @@
 //! The KEYS, SCAN and RANDOMKEY commands.
 
 use crate::access::is_expired;
+use crate::blocking::Blocking;
 use crate::commands::Outcome;
 use crate::commands::scanning::{Cursor, ScanOptions, Scanned};
 use crate::ctx::Ctx;
@@ -13,7 +14,7 @@ use shoal_commands::Glob;
 
 /// The number of entries by which prefetching runs ahead in `KEYS`.
 const PREFETCH_DISTANCE: usize = 16;
-/// The number of unplaced keys that one `SCAN` moves.
+/// The number of unplaced keys that one `SCAN` of a script moves.
 const PLACED_PER_SCAN: usize = 1024;
 
 /// Implements `KEYS pattern`.
@@ -63,10 +64,12 @@ pub(crate) fn scan(ctx: &mut Ctx<'_>) -> Outcome {
         None if tables.is_cluster() => CursorFormat::Sharded,
         None => CursorFormat::Standalone,
     };
-    // A key could move behind the cursor, so the scan starts once all keys are placed. It does some
-    // of that work, because nothing else runs during a script that scans.
+    // A key could move behind the cursor, so the scan starts once all keys are placed. A script must
+    // do that work itself, because nothing else runs meanwhile.
     if tables.unplaced().contains(ctx.db) {
-        tables.place_keys(options.count.max(PLACED_PER_SCAN));
+        if matches!(ctx.blocking, Blocking::Scripted) {
+            tables.place_keys(options.count.max(PLACED_PER_SCAN));
+        }
         ctx.reply.array(2);
         ctx.reply.bulk(CursorFormat::RESTART);
         ctx.reply.array(0);
