@@ -58,6 +58,15 @@ pub struct KeyHashing {
 }
 
 impl KeyHashing {
+    /// Returns a copy that computes no slots, for the keys of an unsharded database.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub const fn without_slots(mut self) -> Self {
+        self.cluster = false;
+        self
+    }
+
     /// Computes the slot and the hash of `key`.
     #[inline(always)]
     #[must_use]

@@ -64,12 +64,13 @@ impl Batch {
         names: &Names,
         keyspace: &Keyspace,
     ) {
-        self.parse(
-            parser,
-            input,
-            &names.extensions,
-            names.are_default().then(|| keyspace.key_hashing()).as_ref(),
-        );
+        // After a `SELECT` of a sharded database, the rest of this batch takes the slow path.
+        let hashing = match keyspace.unsharded_databases().contains(db) {
+            true => keyspace.key_hashing().without_slots(),
+            false => keyspace.key_hashing(),
+        };
+        let hashing = names.are_default().then_some(&hashing);
+        self.parse(parser, input, &names.extensions, hashing);
         self.prefetch_pipeline(input, db, keyspace);
     }
 
