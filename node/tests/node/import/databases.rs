@@ -137,6 +137,9 @@ fn import_and_backup_are_exact_while_databases_are_converted() {
     follower.cut_over();
     assert_identical(&[source.port], &[target.port], 200);
 
+    // A restore sends relative TTLs, so expiry times would differ by milliseconds.
+    let persist = "for _, k in ipairs(redis.call('KEYS', '*')) do redis.call('PERSIST', k) end";
+    source.ok(&["EVAL", &format!("{persist} return {{ok = 'OK'}}"), "0"]);
     let (backup, address) = (source.file("backup"), source.address());
     let backup = backup.to_str().unwrap();
     let set_delay = |micros| {
