@@ -157,6 +157,8 @@ pub(crate) fn keys_by_slot(
             } else if keyspace.count_keys_of(db, slot) > 0 && seen.insert(slot) {
                 for key in keyspace.keys_of(db, slot, missing) {
                     let stored = Stored::read(keyspace, db, &key);
+                    // After a conversion, a key is listed in its former slot until it is placed.
+                    let slot = keyspace.unsharded_databases().slot_of_key(db, &key);
                     all.entry(slot).or_default().insert((db, key), stored);
                     missing -= 1;
                 }

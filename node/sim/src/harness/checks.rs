@@ -103,6 +103,33 @@ pub(super) fn check_shards(cluster: &Cluster) -> Result<(), SimError> {
     Ok(())
 }
 
+/// Checks that each member of a recovered cluster lists all its keys, in the slots of the layout.
+pub(super) fn check_slots(cluster: &Cluster) -> Result<(), SimError> {
+    for host in cluster.hosts_where(|it, _| cluster.layout.version > 0 && cluster.is_member(it)) {
+        let Some(keyspace) = cluster.world.data(host).map(|it| it.keyspace()) else {
+            continue;
+        };
+        for db in (0..keyspace.database_count()).filter(|it| keyspace.db_size(*it) > 0) {
+            let mut count = 0;
+            for slot in Slot::all().filter(|it| keyspace.count_keys_of(db, *it) > 0) {
+                for key in keyspace.keys_of(db, slot, usize::MAX) {
+                    count += 1;
+                    ensure!(
+                        cluster.layout.unsharded.slot_of_key(db, &key) == slot,
+                        "{host} has {} of database {db} in slot {slot}",
+                        key.escape_ascii()
+                    );
+                }
+            }
+            ensure!(
+                count >= keyspace.db_size(db),
+                "{host} lists only {count} keys of database {db}"
+            );
+        }
+    }
+    Ok(())
+}
+
 /// Checks that a removed node accepts no write. The rules of Redis allow it to, and they apply
 /// without voters, and to a node that has no evidence of voters.
 pub(super) fn check_serves_nothing(

@@ -6,9 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_resp::Frame;
 use shoal_simnet::HostId;
-use shoal_slots::{NodeId, ShardId, Slot, SlotSet, UnixMillis};
+use shoal_slots::{DatabaseLayout, DatabaseSet, NodeId, ShardId, Slot, SlotSet, UnixMillis};
 
 use super::known::KnownFailure;
+use super::layout::{Place, Stage};
 use super::ledger::Ledger;
 use super::losses::Losses;
 use super::machine::{Machine, moving_slots};
@@ -33,11 +34,6 @@ pub(super) const INCARNATION_FILE: &str = "nodes.conf.incarnation";
 /// The name under which operations on a disconnected replica are counted.
 pub(super) const UNSYNCHRONIZED: &str = "cluster: uses an unsynchronized replica";
 
-/// Returns the slot of a key in database 0 or in an unsharded database.
-pub(super) fn slot_in(db: usize, key: &str) -> Slot {
-    Slot::of_database(db).unwrap_or_else(|| Slot::of_key(key.as_bytes()))
-}
-
 pub(super) struct Cluster {
     pub(super) world: World,
     pub(super) setup: Setup,
@@ -57,8 +53,14 @@ pub(super) struct Cluster {
     pub(super) last_loss: Duration,
     /// Whether nodes may have left their shards, or the cluster.
     pub(super) has_changed_members: bool,
-    /// The groups of slots that workloads write to, and that the operator migrates.
-    pub(super) busy_slots: Vec<Vec<Slot>>,
+    /// The groups of places that workloads write to, and whose slots the operator migrates.
+    pub(super) busy: Vec<Vec<Place>>,
+    /// The newest layout of the databases that any node has had.
+    pub(super) layout: DatabaseLayout,
+    /// The version of the layout when the operator last began a conversion.
+    pub(super) converted_from: Option<u64>,
+    /// The times at which a database with keys was converted.
+    pub(super) conversions: Vec<UnixMillis>,
     /// The last atomic migration that the operator has started.
     pub(super) migration: Option<Migration>,
     /// The time since which a listing of all keys must be complete, or `Duration::MAX`. A key-by-key
@@ -128,7 +130,10 @@ impl Cluster {
             removed: None,
             last_loss: Duration::ZERO,
             has_changed_members: false,
-            busy_slots: Vec::new(),
+            busy: Vec::new(),
+            layout: DatabaseLayout::default(),
+            converted_from: None,
+            conversions: Vec::new(),
             migration: None,
             listable_since: Duration::ZERO,
             focus: HostId(0),
@@ -156,7 +161,7 @@ impl Cluster {
             world.start_empty();
             world.form_cluster(setup.shards)?;
         } else {
-            world.start_with_spare_shards(setup.shards, setup.spares)?;
+            world.start_with_spare_shards(setup.shards, setup.spares, DatabaseSet::default())?;
             world.run_until(TIMEOUT, World::is_fully_healthy)?;
         }
         hosts.sort_by_key(|host| Some(*host) != setup.arbiter);
@@ -328,6 +333,7 @@ impl Cluster {
             machine.lag.poll(&mut self.world, host, self.setup.lag)?;
             self.totals.outcome.promoted += u64::from(machine.observe(&self.world, host));
         }
+        self.follow_layout();
         self.count_moves();
         for host in self.memory.sample(&mut self.world, &self.machines)? {
             self.tolerate(host, KnownFailure::ReplicaExceedsDataLimit);
@@ -335,6 +341,67 @@ impl Cluster {
         self.follow_evictions();
         self.follow_succession();
         self.ledger.check(&self.world, &self.setup)
+    }
+
+    /// Adopts a newer layout, and counts the databases that it converts with their keys.
+    fn follow_layout(&mut self) {
+        let layout = self.world.newest_layout();
+        if layout.version <= self.layout.version {
+            return;
+        }
+        self.note(HostId(0), format_args!("> the layout is {layout}"));
+        let old = core::mem::replace(&mut self.layout, layout);
+        self.losses.unsharded = layout.unsharded;
+        self.ledger.set_unsharded(layout.unsharded);
+        for db in old.unsharded.symmetric_difference(&layout.unsharded).iter() {
+            let has_keys = |host| {
+                self.world
+                    .data(host)
+                    .is_some_and(|it| it.keyspace().db_size(db) > 0)
+            };
+            if self.hosts().into_iter().any(has_keys) {
+                let verb = if old.unsharded.contains(db) {
+                    "shards"
+                } else {
+                    "unshards"
+                };
+                self.count(&format!("conversion: {verb} database {db} with keys"));
+                self.conversions.push(self.unix_time());
+                self.succession.note_conversion();
+            }
+        }
+    }
+
+    /// Returns how far the members have got with the newest layout.
+    pub(super) fn layout_stage(&self) -> Stage {
+        let members = self.hosts_where(|it, _| self.is_member(it));
+        Stage::of(&self.world, &members, &self.layout)
+    }
+
+    /// Returns the stage of the last conversion that the operator has begun.
+    pub(super) fn conversion_stage(&self) -> Stage {
+        match self.converted_from == Some(self.layout.version) {
+            true => Stage::Checking,
+            false => self.layout_stage(),
+        }
+    }
+
+    /// Returns the slot that a place has now.
+    pub(super) fn slot_of(&self, place: Place) -> Slot {
+        place.slot(&self.layout.unsharded)
+    }
+
+    pub(super) fn owner_of(&self, db: usize, key: &str) -> Option<HostId> {
+        self.world.owner_of_slot(self.slot_of(Place::of(db, key)))
+    }
+
+    /// Returns a database and a hash tag for each third of the slots, as far as keys can be there.
+    pub(super) fn probes(&self) -> [(usize, &'static str); 3] {
+        let [last, first, middle] = TAGS;
+        match self.layout.unsharded.contains(0) && self.setup.has_unsharded() {
+            true => [(3, last), (0, first), (1, middle)],
+            false => TAGS.map(|tag| (0, tag)),
+        }
     }
 
     /// Excuses the writes that a failover or a restart may have lost since the last call.
@@ -451,10 +518,11 @@ impl Cluster {
         if core::mem::replace(views, self.world.views()) == *views && !owners.is_empty() {
             return;
         }
-        for slot in self.busy_slots.iter().flatten() {
-            let owner = self.world.owner_of_slot(*slot);
+        for place in self.busy.iter().flatten() {
+            let slot = place.slot(&self.layout.unsharded);
+            let owner = self.world.owner_of_slot(slot);
             if let Some(shard) = owner.and_then(|it| self.machines[it.0 as usize].shard) {
-                let has_moved = owners.insert(*slot, shard).is_some_and(|old| old != shard);
+                let has_moved = owners.insert(slot, shard).is_some_and(|old| old != shard);
                 self.totals.outcome.moved += u64::from(has_moved);
             }
         }
@@ -475,10 +543,9 @@ impl Cluster {
         self.world.note(host, format_args!("{text}"));
     }
 
-    /// Lets the operator migrate each of `slots` on its own.
-    pub(super) fn add_busy_slots(&mut self, slots: impl IntoIterator<Item = Slot>) {
-        let groups = slots.into_iter().map(|slot| vec![slot]);
-        self.busy_slots.extend(groups);
+    /// Lets the operator migrate the slot of each of `places` on its own.
+    pub(super) fn add_busy(&mut self, places: impl IntoIterator<Item = Place>) {
+        self.busy.extend(places.into_iter().map(|it| vec![it]));
     }
 
     /// Delays the next `round_trips` between the planes of `host`.
@@ -633,10 +700,10 @@ impl Cluster {
         self.migration.as_ref()?.step(&mut self.world)
     }
 
-    /// Waits until the slots of [`TAGS`] accept writes, which failovers and atomic migrations pause.
+    /// Waits until the [`Self::probes`] accept writes, which failovers and atomic migrations pause.
     pub(super) fn await_writes(&mut self) -> Result<(), SimError> {
-        let delete = |key| self.ask_key(&format!("DEL {key}")).map(drop);
-        TAGS.into_iter().try_for_each(delete)
+        let mut probes = self.probes().into_iter();
+        probes.try_for_each(|(db, key)| self.ask_key_in(db, &format!("DEL {key}")).map(drop))
     }
 
     /// Calls [`Self::ask_owner`] for each shard that has slots.
@@ -654,10 +721,10 @@ impl Cluster {
         self.ask_key_in(0, command)
     }
 
-    /// Like [`Self::ask_key`], in database 0 or in an unsharded database.
+    /// Like [`Self::ask_key`], in any database.
     pub(super) fn ask_key_in(&mut self, db: usize, command: &str) -> Result<Frame, SimError> {
         let words = Vec::from_iter(command.split(' '));
-        self.ask_owner_until(db, slot_in(db, words[1]), &words, |_| false)
+        self.ask_owner_until(db, self.slot_of(Place::of(db, words[1])), &words, |_| false)
     }
 
     /// Repeats an idempotent command at the owner of `slot` until it succeeds.

@@ -11,7 +11,7 @@ use super::survival::{may_crash, may_lose_data, may_remove};
 use crate::disk::{DiskFault, Loss};
 use crate::draw::Draw;
 use crate::node::{EXACT, Jump};
-use crate::world::SimError;
+use crate::world::{SimError, World};
 
 /// A number above those of all machines, including the ones that are added later.
 const HOSTS_MAX: u32 = 36;
@@ -38,6 +38,8 @@ pub(super) enum Fault {
     /// Gives a disk a capacity that its next files may exceed.
     LimitDisk,
     SlowDisks,
+    /// Starts a slow snapshot on each node of a shard. They place no keys until it ends.
+    SlowSnapshots,
     StallDisk,
     StallReplication,
     ResetReplication,
@@ -59,7 +61,7 @@ impl Fault {
     pub(super) fn note(self, cluster: &mut Cluster, victim: HostId, end: Duration) {
         use Fault::*;
         let hosts = match self {
-            ResetReplication | DisturbProxy => return,
+            SlowSnapshots | ResetReplication | DisturbProxy => return,
             Partition | CutLink | DegradeNetwork | SlowDisks => cluster.hosts(),
             _ => vec![victim],
         };
@@ -87,7 +89,7 @@ impl Fault {
         draw: &mut Draw,
     ) -> Result<Vec<HostId>, SimError> {
         let mut victims = match self {
-            Self::CrashShard | Self::RestartShard => cluster.shard_of(host),
+            Self::CrashShard | Self::RestartShard | Self::SlowSnapshots => cluster.shard_of(host),
             Self::PowerLoss if draw.one_in(2) => cluster.hosts(),
             Self::StallReplication | Self::ResetReplication => vec![cluster.replica_near(host)],
             Self::Crash | Self::Wipe | Self::Destroy | Self::StallProcess | Self::Partition
@@ -183,6 +185,10 @@ impl Fault {
             Self::SlowDisks => {
                 world.set_disk_delay(Duration::from_millis((500 + draw.below(4500)).into()))
             }
+            Self::SlowSnapshots => {
+                set_key_delay(world, host, "20000");
+                cluster.send(host, cluster.setup.snapshot_command());
+            }
             Self::StallDisk => world.suspend_disk(host),
             Self::StallReplication => world.suspend_replication(host),
             Self::ResetReplication => world.reset_replication_link(host)?,
@@ -230,6 +236,7 @@ impl Fault {
                 retry_snapshot(cluster, host);
             }
             Self::SlowDisks => world.set_disk_delay(cluster.setup.options.disk_delay),
+            Self::SlowSnapshots => set_key_delay(world, host, "0"),
             Self::StallDisk => world.resume_disk(host)?,
             Self::StallReplication => world.resume_replication(host)?,
             Self::StallProcess => world.resume_process(host)?,
@@ -273,10 +280,17 @@ pub(super) fn repair_all(cluster: &mut Cluster) -> Result<(), SimError> {
         world.resume_replication(host)?;
         world.set_disk_fault(host, None);
         world.limit_disk(host, None);
+        if cluster.totals.get("fault: SlowSnapshots") > 0 {
+            set_key_delay(world, host, "0");
+        }
         cluster.start(host)?;
         retry_snapshot(cluster, host);
     }
     Ok(())
+}
+
+fn set_key_delay(world: &mut World, host: HostId, micros: &str) {
+    world.inspect(host, &["CONFIG", "SET", "rdb-key-save-delay", micros]);
 }
 
 /// After a failed snapshot, a node refuses writes and replicas until one succeeds.

@@ -16,17 +16,20 @@ pub(super) fn check_full_disks(run: &mut Run) -> Result<(), SimError> {
     let full = cluster.shard_of(victim);
     let keys = Vec::from_iter((0..64).map(|it| format!("disk:{it}")));
     let key_of = |host| {
-        keys.iter()
-            .find(|it| cluster.world.owner_of(it.as_bytes()) == Some(host))
+        let mut all = cluster
+            .probes()
+            .into_iter()
+            .flat_map(|(db, _)| keys.iter().map(move |key| (db, &**key)));
+        all.find(|(db, key)| cluster.owner_of(*db, key) == Some(host))
     };
     let others = cluster.hosts_where(|it, _| !full.contains(&it)).into_iter();
     let mut others = Vec::from_iter(others.filter_map(|it| Some((it, key_of(it)?))));
     let own = key_of(victim);
     // An operator may have left a synchronous shard without a replica.
     others.retain(|(host, key)| {
-        refusal(&mut cluster.world, *host, key).is_ok_and(|it| it.is_empty())
+        refusal(&mut cluster.world, *host, *key).is_ok_and(|it| it.is_empty())
     });
-    let (Some(own), Some((first, _))) = (own, others.first()) else {
+    let (Some((db, own)), Some((first, _))) = (own, others.first()) else {
         return Ok(());
     };
     cluster.record(victim, "check: full disks in one shard");
@@ -34,14 +37,17 @@ pub(super) fn check_full_disks(run: &mut Run) -> Result<(), SimError> {
         let used = cluster.world.disk_used(*host);
         cluster.world.limit_disk(*host, Some(used));
     }
-    cluster.send(victim, &format!("SET {own} value"));
+    cluster.world.send_commands(
+        victim,
+        &[&["SELECT", &db.to_string()], &["SET", own, "value"]],
+    );
     cluster.send_all(&full, "BGSAVE");
     for round in 0..6 {
         cluster.send(*first, &format!("ACL SETUSER disk{round}"));
         cluster.send(*first, "CLUSTER BUMPEPOCH");
         cluster.world.run_for(cluster.setup.node_timeout() / 2)?;
         for (host, key) in &others {
-            let refusal = refusal(&mut cluster.world, *host, key)?;
+            let refusal = refusal(&mut cluster.world, *host, *key)?;
             ensure!(
                 refusal.is_empty(),
                 "the full disks of {full:?} stop {host}: {refusal}"
@@ -53,8 +59,8 @@ pub(super) fn check_full_disks(run: &mut Run) -> Result<(), SimError> {
 
 /// Returns the error with which `host` refuses a write, or an empty string. A redirection counts as
 /// served, because the autopilot may move slots.
-fn refusal(world: &mut World, host: HostId, key: &str) -> Result<String, SimError> {
-    let reply = world.ask(host, &["DEL", key])?;
+fn refusal(world: &mut World, host: HostId, (db, key): (usize, &str)) -> Result<String, SimError> {
+    let reply = world.ask_in(host, db, &["DEL", key])?;
     let error = reply.as_error().filter(|it| !it.starts_with(b"MOVED"));
     Ok(String::from_utf8_lossy(error.unwrap_or_default()).into())
 }

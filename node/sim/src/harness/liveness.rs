@@ -4,16 +4,16 @@ use core::time::Duration;
 
 use shoal_simnet::HostId;
 
-use super::cluster::{Cluster, TAGS, TIMEOUT};
+use super::cluster::{Cluster, TIMEOUT};
 use super::defect::Defect;
 use super::fault::repair_all;
+use super::layout::CLOSED_MAX;
 use super::recovery::time_limit;
 use super::run::Run;
 use super::survival::may_lose_nodes;
 use super::target;
-use super::tool::open_session;
 use crate::node::{BUS_PORT, CLIENT_PORT};
-use crate::world::SimError;
+use crate::world::{Session, SimError};
 
 /// The start of the keys that this check and the drills write.
 pub(super) const KEY_PREFIX: &str = "drill-";
@@ -104,6 +104,11 @@ impl Broken {
             Some(format!("{loading} is loading"))
         })?;
         let mut stable_since = run.cluster.world.now();
+        // The machine can be the one that has closed a database, or can delay the survey.
+        let is_converting = run.operator.problem().is_some()
+            && run.cluster.converted_from.is_some()
+            || !run.cluster.layout.closed.is_empty();
+        let limit = limit + CLOSED_MAX * is_converting.into();
         let deadline = stable_since + limit;
         while run.cluster.world.now() < stable_since + STABLE_TIME {
             if let Some(refusal) = broken.find_refusal(run)? {
@@ -163,7 +168,9 @@ impl Broken {
         );
         // The node's own connections carry the cluster bus in both directions.
         let is_usable = matches!(self.defect, Defect::Wiped | Defect::BlockedPort(BUS_PORT));
-        let owners = TAGS.map(|tag| cluster.world.owner_of(tag.as_bytes()).unwrap_or(self.host));
+        let owners = cluster
+            .probes()
+            .map(|(db, tag)| cluster.owner_of(db, tag).unwrap_or(self.host));
         owners.into_iter().find(|primary| {
             let mut copies = cluster.shard_of(*primary);
             copies.retain(|it| (*it != self.host || is_usable) && is_copy(cluster, *it));
@@ -171,22 +178,15 @@ impl Broken {
         })
     }
 
-    /// Writes to each shard that has one of the hash tags, and describes a failure.
+    /// Writes to each shard that has one of the probes, and describes a failure.
     fn find_refusal(&self, run: &mut Run) -> Result<Option<String>, SimError> {
         // A session bypasses the network.
         let is_reachable =
             |it: &HostId| *it != self.host || self.defect != Defect::BlockedPort(CLIENT_PORT);
-        let sessions = TAGS.map(|tag| {
-            let owner = run
-                .cluster
-                .world
-                .owner_of(tag.as_bytes())
-                .filter(is_reachable)?;
-            open_session(
-                &mut run.cluster.world,
-                owner,
-                &[format!("INCR {KEY_PREFIX}alive{{{tag}}}")],
-            )
+        let sessions = run.cluster.probes().map(|(db, tag)| {
+            let owner = run.cluster.owner_of(db, tag).filter(is_reachable)?;
+            let key = format!("{KEY_PREFIX}alive{{{tag}}}");
+            Session::open_in(&mut run.cluster.world, owner, db, &[&["INCR", &key]])
         });
         for _ in 0..REPLY_STEPS {
             run.advance(STEP)?;

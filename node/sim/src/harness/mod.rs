@@ -26,7 +26,7 @@
 //! succession memory             the events that may lose writes, and the memory limits
 //! machine ledger migration      other parts of that knowledge
 //! losses known                  the lost writes and the failures that a run tolerates
-//! setup generator lag           the inputs
+//! setup generator lag layout    the inputs, and the slots of keys
 //! ```
 
 /// Returns [`SimError::Wrong`](crate::SimError::Wrong) with a formatted text from the enclosing
@@ -48,6 +48,7 @@ mod full_disks;
 mod generator;
 mod known;
 mod lag;
+mod layout;
 mod ledger;
 mod liveness;
 mod losses;

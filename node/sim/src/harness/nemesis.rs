@@ -10,6 +10,7 @@ use shoal_slots::Instant;
 use super::checks::{check_copies, check_shards};
 use super::cluster::Cluster;
 use super::fault::Fault;
+use super::layout::{CLOSED_MAX, Stage};
 use super::migration::Step;
 use super::operator::Operator;
 use super::schedule::{Entry, Incident, Procedure, Role, Trigger};
@@ -51,7 +52,12 @@ impl Nemesis {
 
     /// Returns whether the next incident is aimed at a step that can be shorter than a tick.
     pub(super) fn needs_every_event(&self) -> bool {
-        (self.entries.front()).is_some_and(|it| matches!(it.trigger, Some(Trigger::Migration(_))))
+        (self.entries.front()).is_some_and(|it| {
+            matches!(
+                it.trigger,
+                Some(Trigger::Migration(_) | Trigger::Conversion(_))
+            )
+        })
     }
 
     pub(super) fn repair_later(&mut self, due: Instant, fault: Fault, host: HostId) {
@@ -104,6 +110,16 @@ impl Nemesis {
         }
         // The ledger must see what the nodes have done so far, before a fault excuses it.
         cluster.run_for(Duration::ZERO)?;
+        if let Some(Trigger::Conversion(_)) = entry.trigger {
+            let kind = match entry.incident {
+                Incident::Fault(_) => "fault",
+                _ => "operation",
+            };
+            cluster.count(&format!(
+                "conversion: {kind} at {:?}",
+                cluster.conversion_stage()
+            ));
+        }
         let host = self.choose_host(cluster, &entry);
         self.restart_wait(cluster);
         let mut draw = Draw::new(entry.seed.into());
@@ -175,10 +191,24 @@ impl Nemesis {
                         cluster.migration.is_none() || cluster.migration_step() >= Some(step);
                     is_reached || now > since + timeout * 3 / 2
                 }
+                Some(Trigger::Conversion(stage)) => {
+                    cluster.conversion_stage() >= stage || now > since + timeout * 2
+                }
+                Some(Trigger::Open) => {
+                    let is_open = self.repairs.is_empty()
+                        && operator.problem().is_none()
+                        && cluster.hosts().into_iter().all(|it| cluster.is_member(it))
+                        && cluster.layout_stage() == Stage::Finished;
+                    is_open || now > since + CLOSED_MAX + timeout * 4
+                }
                 Some(trigger) => {
+                    let patience = match (trigger, cluster.setup.management) {
+                        (Trigger::Importing, Some(it)) => it.grace + timeout * 8,
+                        _ => timeout * 3 / 2,
+                    };
                     let mut hosts = cluster.hosts().into_iter();
                     self.triggered = hosts.find(|it| is_in_state(cluster, *it, trigger));
-                    self.triggered.is_some() || now > since + timeout * 3 / 2
+                    self.triggered.is_some() || now > since + patience
                 }
             };
         has_fired && now >= *self.due.get_or_insert(now + entry.pause)
@@ -205,6 +235,7 @@ fn is_in_state(cluster: &Cluster, host: HostId, trigger: Trigger) -> bool {
         match trigger {
             Trigger::Loading => status.loading,
             Trigger::Empty => status.loading && data.keyspace().total_keys() < 4,
+            Trigger::Importing => !data.keyspace().hidden_slots().is_empty(),
             Trigger::Lagging => cluster.machine(host).lag.is_active(),
             _ => matches!(status.link, PrimaryLinkStatus::Down { .. }),
         }

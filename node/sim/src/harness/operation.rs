@@ -2,7 +2,7 @@
 
 use shoal_lifecycle::{Address, Goal, Measure, NodeRef};
 use shoal_simnet::HostId;
-use shoal_slots::{SLOT_COUNT, Slot, SlotSet};
+use shoal_slots::{DatabaseSet, SLOT_COUNT, Slot, SlotSet};
 
 use super::cluster::{Cluster, UNSYNCHRONIZED};
 use super::machine::{Machine, is_primary, primary_id};
@@ -43,7 +43,15 @@ pub(super) enum Operation {
     /// Changes the autopilot's numbers of shards and replicas, and its measure of balance.
     Retarget,
     Lock,
+    /// States that the cluster needs two shards, and starts the nodes for that.
+    Split,
+    /// Pauses the autopilot, and starts a node, which thus remains a primary without slots.
+    AddSpare,
+    /// Shards or unshards databases with `KEEPKEYS`, whatever the number of shards.
+    Convert,
     // The remaining operations are lifecycle commands.
+    /// `shoal shard` or `shoal unshard`.
+    ShardOrUnshard,
     Rebalance,
     MoveSlots,
     Promote,
@@ -157,6 +165,43 @@ impl Operation {
                 let options = operator.policy.options(' ');
                 (member, format!("CLUSTER CONFIG-SET {options}"))
             }
+            Self::Split => {
+                operator.state_shards(2);
+                let setup = &cluster.setup;
+                let copies = 1 + operator
+                    .policy
+                    .replicas
+                    .max(2 * usize::from(setup.is_synchronous()));
+                for _ in cluster.hosts().len()..2 * copies {
+                    add_node(cluster, host)?;
+                }
+                (
+                    member,
+                    "CLUSTER CONFIG-SET cluster-autopilot-shards 2".into(),
+                )
+            }
+            Self::AddSpare => {
+                add_node(cluster, host)?;
+                operator.has_changed_options = true;
+                (member, "CLUSTER CONFIG-SET cluster-autopilot no".into())
+            }
+            Self::Convert => {
+                let changed = begin_conversion(cluster, draw);
+                let list = cluster
+                    .layout
+                    .unsharded
+                    .symmetric_difference(&changed)
+                    .to_string();
+                let words = [
+                    "CLUSTER",
+                    "CONFIG-SET",
+                    "cluster-unsharded-databases",
+                    &list,
+                    "KEEPKEYS",
+                ];
+                operator.send_words(&mut cluster.world, host, &words);
+                return Some(());
+            }
             Self::Lock => {
                 let time = cluster.setup.management?.grace * draw.below(200) / 100;
                 operator.take_lock(&mut cluster.world, member, time);
@@ -170,6 +215,14 @@ impl Operation {
                 cluster.has_changed_members = true;
                 // The operator confirms a plan that only warns, as it does if no node can evict.
                 cluster.memory.may_overflow |= !cluster.setup.evicts;
+                match goal {
+                    Goal::Shard {
+                        shards: Some(count),
+                        ..
+                    } => operator.state_shards(count.into()),
+                    Goal::Unshard(_) => operator.state_shards(1),
+                    _ => {}
+                }
                 operator.start_tool(member, goal);
                 return Some(());
             }
@@ -200,6 +253,17 @@ impl Operation {
         let members = cluster.hosts_where(is_counted).len();
         let replica = cluster.replica_near(host);
         Some(match self {
+            Self::ShardOrUnshard => {
+                let databases = begin_conversion(cluster, draw);
+                match cluster.layout.unsharded.contains(databases.iter().next()?) {
+                    true => Goal::Shard {
+                        databases,
+                        shards: (members >= 4 && draw.one_in(4)).then_some(2),
+                        force: true,
+                    },
+                    false => Goal::Unshard(databases),
+                }
+            }
             Self::Rebalance => {
                 Goal::Rebalance(draw.pick(&[Measure::Slots, Measure::Slots, Measure::Memory]))
             }
@@ -236,6 +300,14 @@ impl Operation {
     }
 }
 
+/// Returns one of the convertible databases, or all of them.
+fn begin_conversion(cluster: &mut Cluster, draw: &mut Draw) -> DatabaseSet {
+    cluster.converted_from = Some(cluster.layout.version);
+    let all = cluster.setup.convertible;
+    let one = DatabaseSet::from_iter([draw.pick(&Vec::from_iter(all.iter()))]);
+    draw.pick(&[one, all, all])
+}
+
 /// Returns a running node that is in no cluster: `preferred`, another one, or a new one.
 fn add_node(cluster: &mut Cluster, preferred: HostId) -> Option<HostId> {
     let is_free = |host| cluster.world.is_running(host) && !cluster.is_removed(host);
@@ -270,13 +342,21 @@ fn migrate(cluster: &mut Cluster, primary: HostId, is_merge: bool, draw: &mut Dr
     let slots = match is_merge {
         true => world.gossip(primary)?.slots_of(&world.id_of(primary)?),
         false => {
-            let index = draw.below(cluster.busy_slots.len().max(1) as u32);
-            SlotSet::from_iter(cluster.busy_slots.get(index as usize)?.iter().copied())
+            let index = draw.below(cluster.busy.len().max(1) as u32);
+            SlotSet::from_iter(
+                cluster
+                    .busy
+                    .get(index as usize)?
+                    .iter()
+                    .map(|it| cluster.slot_of(*it)),
+            )
         }
     };
     let source = world.owner_of_slot(slots.first()?)?;
     let takes_slots = |host| {
-        world.owns_slots(host) || cluster.setup.spares > 0 && cluster.setup.arbiter.is_none()
+        world.owns_slots(host)
+            || cluster.setup.spares > 0 && cluster.setup.arbiter.is_none()
+            || cluster.totals.get("operation: AddSpare") > 0 && cluster.is_member(host)
     };
     let target = cluster.pick(draw, |it| {
         it != source && is_primary(world, it) && takes_slots(it)

@@ -47,6 +47,11 @@ impl Operator {
         self.drains.get(&id) == Some(&true)
     }
 
+    /// Changes the wanted number of shards. The recovery states it, unless a command does so earlier.
+    pub(super) const fn state_shards(&mut self, shards: usize) {
+        (self.policy.shards, self.has_changed_options) = (Some(shards), true);
+    }
+
     pub(super) const fn has_tool(&self) -> bool {
         self.tool.is_some()
     }
@@ -62,8 +67,16 @@ impl Operator {
 
     /// Sends a command, and keeps its connection open until the reply arrives.
     pub(super) fn send(&mut self, world: &mut World, host: HostId, command: &str) {
-        let words = Vec::from_iter(command.split_whitespace());
-        self.commands.push(Command::send(world, host, &words));
+        self.send_words(world, host, &Vec::from_iter(command.split_whitespace()));
+    }
+
+    pub(super) fn send_words(&mut self, world: &mut World, host: HostId, words: &[&str]) {
+        self.commands.push(Command::send(world, host, words));
+    }
+
+    /// Repeats a command until it succeeds.
+    pub(super) fn insist(&mut self, command: String) {
+        self.duties.push_back((command, None));
     }
 
     /// Holds the topology lock for `time`, unless the operator already does.

@@ -115,10 +115,26 @@ impl Plan {
     fn simulate(&self, run: &mut Run, schedule: &[Entry]) -> Result<(), SimError> {
         let (early, late): (Vec<Entry>, _) = schedule.iter().partition(|it| it.is_early);
         run.cluster.form(&mut run.draw)?;
-        if self.setup.management.is_some() {
+        if let Some(management) = self.setup.management {
             run.is_stopped = true;
             perform(run, early)?;
             recovery::recover(run)?;
+            let (found, wanted) = (run.cluster.layout.unsharded, self.setup.unsharded);
+            ensure!(
+                found == wanted,
+                "the unsharded databases are '{found}', and not '{wanted}'"
+            );
+            if let Some(shards) = self.setup.stated_shards {
+                run.operator.state_shards(shards);
+                // A short grace period spares the run the quiet minute before the split.
+                for grace in [1, management.grace.as_secs()] {
+                    run.operator.insist(format!(
+                        "CLUSTER CONFIG-SET cluster-autopilot-grace {grace}"
+                    ));
+                    recovery::recover(run)?;
+                    recovery::reach_target(run)?;
+                }
+            }
             run.is_stopped = false;
         }
         checks::measure_baseline(&mut run.cluster)?;

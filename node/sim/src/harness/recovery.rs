@@ -9,6 +9,7 @@ use shoal_slots::SlotSet;
 use super::cluster::{Cluster, TIMEOUT};
 use super::fault::repair_all;
 use super::known::KnownFailure;
+use super::layout::Stage;
 use super::machine::{is_primary, primary_id};
 use super::run::Run;
 use super::setup::Caution;
@@ -28,6 +29,7 @@ pub(super) fn verify(run: &mut Run) -> Result<(), SimError> {
     (run.workloads.iter_mut()).for_each(|it| it.stop(&mut run.cluster));
     recover(run)?;
     checks::check_shards(&run.cluster)?;
+    checks::check_slots(&run.cluster)?;
     if run.cluster.memory.may_overflow {
         // The last checks write keys.
         run.cluster.memory.enlarge(&mut run.cluster.world);
@@ -168,6 +170,10 @@ pub(super) fn find_problem(run: &mut Run) -> Option<String> {
     let cluster = &mut run.cluster;
     if let Some(problem) = run.operator.problem() {
         return Some(problem);
+    }
+    let (layout, stage) = (cluster.layout, cluster.layout_stage());
+    if stage != Stage::Finished || cluster.setup.has_unsharded() && !layout.is_chosen {
+        return Some(format!("the layout {layout} is at the stage {stage:?}"));
     }
     if cluster.setup.caution == Caution::Survival {
         return target::find_problem(cluster, &run.operator);

@@ -6,6 +6,7 @@
 use core::time::Duration;
 
 use super::fault::Fault;
+use super::layout::Stage;
 use super::migration::Step;
 use super::operation::Operation;
 use crate::draw::Draw;
@@ -65,6 +66,12 @@ pub(super) enum Trigger {
     Lagging,
     /// The last atomic migration is in this step, or beyond it.
     Migration(Step),
+    /// The last conversion is at this stage, or beyond it.
+    Conversion(Stage),
+    /// All nodes run, and no database is closed.
+    Open,
+    /// A node has the first keys of an atomic migration, which may be the autopilot's.
+    Importing,
 }
 
 /// The node of an incident, relative to the run's focus.

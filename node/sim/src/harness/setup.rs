@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use shoal_core::Extensions;
 use shoal_simnet::HostId;
-use shoal_slots::SyncMode;
+use shoal_slots::{DatabaseSet, SyncMode};
 
 use crate::draw::Draw;
 use crate::node::config::MANAGED;
@@ -81,8 +81,15 @@ pub(super) struct Setup {
     /// Whether nodes set data aside. Otherwise the operator accepts any loss after a fault.
     pub(super) sets_aside: bool,
     pub(super) databases: u32,
-    /// Whether the databases 1 to 3 are unsharded at the start. `databases` does not count them.
-    pub(super) has_unsharded: bool,
+    /// The databases that are unsharded at the start. Unless there are none, 1 to 3 are among them,
+    /// which `databases` does not count.
+    pub(super) unsharded: DatabaseSet,
+    /// The databases that the operator converts with their keys.
+    pub(super) convertible: DatabaseSet,
+    /// Whether the operator instead converts database 3 whenever it is empty.
+    pub(super) converts_empty: bool,
+    /// The number of shards that the operator states once the cluster is founded.
+    pub(super) stated_shards: Option<usize>,
     /// A further database, which a client flushes.
     pub(super) scratch_db: Option<u32>,
     /// Whether every timed command ends its client's turn.
@@ -274,9 +281,20 @@ impl Setup {
         self.node_timeout() * 4 + Duration::from_secs(3)
     }
 
-    /// Returns the number of all databases.
+    pub(super) fn has_unsharded(&self) -> bool {
+        !self.unsharded.is_empty()
+    }
+
+    /// Returns whether a database is unsharded throughout the run.
+    pub(super) fn stays_unsharded(&self, db: usize) -> bool {
+        self.unsharded.contains(db)
+            && !self.convertible.contains(db)
+            && !(self.converts_empty && db == 3)
+    }
+
+    /// Returns the number of the databases that clients use.
     pub(super) fn database_count(&self) -> u32 {
-        let used = if self.has_unsharded {
+        let used = if self.has_unsharded() {
             4
         } else {
             self.databases

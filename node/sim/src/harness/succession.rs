@@ -82,6 +82,13 @@ impl Succession {
         }
     }
 
+    /// Records that the keys of the earlier migrations may now be in any slot.
+    pub(super) fn note_conversion(&mut self) {
+        for (_, slots) in self.moves.iter_mut().filter(|it| !it.1.is_empty()) {
+            *slots = SlotSet::full();
+        }
+    }
+
     /// Returns the rollbacks that have become possible since the last call.
     pub(super) fn observe(
         &mut self,

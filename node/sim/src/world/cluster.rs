@@ -7,7 +7,7 @@ use shoal_core::shoal_coordinator::shoal_record::Phase;
 use shoal_gossip::nodes_conf::{LineForm, NodeLine, NodesConf};
 use shoal_gossip::wire::{Dialect, IpText, NodeFlags};
 use shoal_simnet::HostId;
-use shoal_slots::{Epoch, NodeId, SLOT_COUNT, ShardId, Slot, SlotSet};
+use shoal_slots::{DatabaseSet, Epoch, NodeId, SLOT_COUNT, ShardId, Slot, SlotSet};
 
 use super::{Options, SimError, World};
 
@@ -35,15 +35,16 @@ impl World {
     /// # Errors
     /// Returns [`SimError::CannotStart`] if a node fails to start.
     pub fn start_preconfigured(&mut self, shards: u16) -> Result<(), SimError> {
-        self.start_with_spare_shards(shards, 0)
+        self.start_with_spare_shards(shards, 0, DatabaseSet::default())
     }
 
     /// Like [`Self::start_preconfigured`], but the primaries are followed by `spares` primaries
-    /// without slots, which get replicas too.
+    /// without slots, which get replicas too, and databases can be unsharded.
     pub(crate) fn start_with_spare_shards(
         &mut self,
         shards: u16,
         spares: u16,
+        unsharded: DatabaseSet,
     ) -> Result<(), SimError> {
         self.shards = shards.max(1);
         let lines = lines(self, u32::from(shards.max(1)), spares.into());
@@ -56,7 +57,13 @@ impl World {
             last_vote_epoch: Epoch(0),
             has_foreign_data: false,
         };
-        texts.push(vars.to_string());
+        texts.push(match unsharded.is_empty() {
+            true => vars.to_string(),
+            false => format!(
+                "{} databaseLayout 1/{unsharded}/\n",
+                vars.to_string().trim_end()
+            ),
+        });
         for ((node, mut line), own) in self.nodes.iter_mut().zip(lines).zip(0..) {
             line.flags.insert(NodeFlags::MYSELF);
             let for_others = core::mem::replace(&mut texts[own], text_of(&line));

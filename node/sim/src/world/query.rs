@@ -2,7 +2,7 @@
 
 use shoal_core::{ControlPlane, DataPlane, PrimaryLinkStatus};
 use shoal_simnet::HostId;
-use shoal_slots::{ClusterState, NodeId, SLOT_COUNT, Slot};
+use shoal_slots::{ClusterState, DatabaseLayout, NodeId, SLOT_COUNT, Slot};
 
 use super::World;
 
@@ -46,10 +46,20 @@ impl World {
         Some(self.gossip(host)?.my_id())
     }
 
-    /// Returns the running node that claims the key's slot with the greatest config epoch.
+    /// Returns the running node that claims the slot of a key in database 0 with the greatest config
+    /// epoch.
     #[must_use]
     pub fn owner_of(&self, key: &[u8]) -> Option<HostId> {
-        self.owner_of_slot(Slot::of_key(key))
+        self.owner_of_slot(self.newest_layout().unsharded.slot_of_key(0, key))
+    }
+
+    /// Returns the newest layout of the databases that a running node has.
+    pub(crate) fn newest_layout(&self) -> DatabaseLayout {
+        let nodes = self.running_hosts().filter_map(|it| self.gossip(it));
+        let newest = nodes
+            .map(|it| it.database_layout())
+            .max_by_key(|it| it.version);
+        newest.copied().unwrap_or_default()
     }
 
     /// Returns the running node that claims `slot` with the greatest config epoch.

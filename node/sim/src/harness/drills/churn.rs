@@ -2,12 +2,13 @@
 
 use core::time::Duration;
 
-use shoal_slots::{Slot, SlotSet};
+use shoal_slots::SlotSet;
 
 use super::shard::{KEY_PREFIX, Performed, Shard, ask, check_reply};
 use super::slots::await_sole_owner;
 use crate::contents::Contents;
 use crate::harness::cluster::Cluster;
+use crate::harness::layout::Place;
 use crate::harness::run::Run;
 use crate::world::SimError;
 
@@ -54,7 +55,7 @@ pub(super) fn write_during_resync(run: &mut Run, shard: &Shard) -> Performed {
     if shard.replicas.is_empty() || run.cluster.setup.is_synchronous() {
         return Ok(false);
     }
-    churn(run, shard, &[shard.tag], |cluster| {
+    churn(run, shard, &[(0, shard.tag)], |cluster| {
         cluster.send(shard.primary, "DEBUG CHANGE-REPL-ID");
         cluster.send(shard.primary, "CLIENT KILL TYPE replica");
     })?;
@@ -66,16 +67,17 @@ pub(super) fn write_during_migration(run: &mut Run, shard: &Shard) -> Performed 
     let Some(target) = shard.migration_target(run) else {
         return Ok(false);
     };
-    let (tags, slots) = ([shard.tag, TWIN_TAG], SlotSet::from_iter([shard.slot]));
+    // If database 0 is unsharded, only the keys of another database stay.
+    let twin = (run.cluster.probes()[2].0, TWIN_TAG);
+    let (tags, slots) = ([(0, shard.tag), twin], SlotSet::from_iter([shard.slot]));
     churn(run, shard, &tags, |it| {
         _ = it.migrate(shard.primary, target, &slots)
     })?;
     await_sole_owner(run, shard.slot, target)?;
-    let [moved, twin] = tags.map(|tag| {
-        let world = &mut run.cluster.world;
-        let owner = world.owner_of(tag.as_bytes()).unwrap_or(target);
-        let mut contents = Contents::read(world, owner);
-        KEYS.map(|name| contents.keys.remove(&(0, key(name, tag).into_bytes())))
+    let [moved, twin] = tags.map(|(db, tag)| {
+        let owner = run.cluster.owner_of(db, tag).unwrap_or(target);
+        let mut contents = Contents::read(&mut run.cluster.world, owner);
+        KEYS.map(|name| contents.keys.remove(&(db, key(name, tag).into_bytes())))
     });
     ensure!(moved == twin, "{KEYS:?} are {moved:?}, and not {twin:?}");
     Ok(true)
@@ -85,7 +87,7 @@ pub(super) fn write_during_migration(run: &mut Run, shard: &Shard) -> Performed 
 fn churn(
     run: &mut Run,
     shard: &Shard,
-    tags: &[&str],
+    tags: &[(usize, &str)],
     begin: impl FnOnce(&mut Cluster),
 ) -> Result<(), SimError> {
     let cluster = &mut run.cluster;
@@ -123,9 +125,10 @@ fn churn(
     )
 }
 
-/// Executes a command once for each hash tag. `/` stands for a space within an argument.
-fn write(cluster: &mut Cluster, tags: &[&str], command: &str) -> Result<(), SimError> {
-    for tag in tags {
+/// Executes a command once for each database and hash tag.
+/// `/` stands for a space within an argument.
+fn write(cluster: &mut Cluster, tags: &[(usize, &str)], command: &str) -> Result<(), SimError> {
+    for &(db, tag) in tags {
         let expand = |word: &str| {
             word.strip_prefix('@')
                 .map_or_else(|| word.replace('/', " "), |it| key(it, tag))
@@ -133,7 +136,7 @@ fn write(cluster: &mut Cluster, tags: &[&str], command: &str) -> Result<(), SimE
         let words = Vec::from_iter(command.split(' ').map(expand));
         let words = Vec::from_iter(words.iter().map(String::as_str));
         let is_final = |error: &[u8]| error.starts_with(b"ERR") || error.starts_with(b"WRONGTYPE");
-        cluster.ask_owner_until(0, Slot::of_key(tag.as_bytes()), &words, is_final)?;
+        cluster.ask_owner_until(db, cluster.slot_of(Place::of(db, tag)), &words, is_final)?;
     }
     Ok(())
 }

@@ -7,6 +7,7 @@ mod autopilot;
 mod churn;
 mod clients;
 mod damage;
+mod databases;
 mod disks;
 mod failovers;
 mod last_copies;
@@ -95,6 +96,7 @@ const MANAGED: &[Drill] = drills![
     damage::damage_file,
     damage::damage_file,
 ];
+const DATABASES: &[Drill] = drills![databases::convert, databases::open_unsharded_slot];
 const LIVENESS: &[Drill] = drills![liveness::leave_machine_broken];
 /// The drills that take data from the clients, and so come last.
 const LOSSY: &[Drill] = drills![
@@ -109,6 +111,9 @@ const LOSSY: &[Drill] = drills![
 /// Performs some of the drills, and the checks that must come last.
 pub(super) fn perform_some(run: &mut Run) -> Result<(), SimError> {
     run.cluster.memory.enlarge(&mut run.cluster.world);
+    if run.cluster.layout.version > 0 && run.draw.one_in(2) {
+        perform_harmless(run, DATABASES, 1)?;
+    }
     perform_harmless(run, QUICK, 2)?;
     let drills = match run.cluster.setup.management {
         Some(_) if run.cluster.setup.has_aof() => {

@@ -21,8 +21,11 @@ pub(super) fn reconnect(run: &mut Run, shard: &Shard) -> Performed {
     };
     let resyncs = cluster.world.full_resyncs(replica);
     // The stream continues in the database that it has selected.
-    let db = usize::from(cluster.setup.database_count() > 1 && !cluster.setup.has_unsharded);
-    let write = ["INCR", &shard.key("missed")];
+    let key = shard.key("missed");
+    let db = usize::from(
+        cluster.setup.database_count() > 1 && cluster.owner_of(1, &key) == Some(shard.primary),
+    );
+    let write = ["INCR", &key];
     cluster.world.ask_in(shard.primary, db, &write)?;
     cluster.run_for(SHORT_STALL)?;
     cluster.world.reset_replication_link(replica)?;

@@ -7,6 +7,7 @@ use shoal_simnet::HostId;
 use shoal_slots::{Slot, UnixMillis};
 
 use crate::harness::cluster::{Cluster, FAILOVER_MARGIN, TAGS, TIMEOUT};
+use crate::harness::layout::Place;
 pub(super) use crate::harness::liveness::KEY_PREFIX;
 use crate::harness::run::Run;
 use crate::world::{Session, SimError, World};
@@ -28,7 +29,7 @@ impl Shard {
     /// Writes the key `marker` to a random shard. Returns `None` if the cluster is changing.
     pub(super) fn draw(run: &mut Run) -> Result<Option<Self>, SimError> {
         let (tag, cluster) = (run.draw.pick(&TAGS), &mut run.cluster);
-        let slot = Slot::of_key(tag.as_bytes());
+        let slot = cluster.slot_of(Place::of(0, tag));
         cluster.ask_key(&format!("SET {KEY_PREFIX}marker{{{tag}}} 1"))?;
         cluster
             .world

@@ -12,9 +12,8 @@ mod files;
 use core::time::Duration;
 
 use shoal_simnet::HostId;
-use shoal_slots::{ReplOffset, Slot, SlotSet, UnixMillis};
+use shoal_slots::{DatabaseSet, ReplOffset, Slot, SlotSet, UnixMillis};
 
-use super::cluster::slot_in;
 use super::setup::{Persistence, Setup};
 use crate::world::{SimError, World};
 use files::Files;
@@ -38,6 +37,7 @@ pub(super) struct Witness {
 #[derive(Default)]
 pub(super) struct Ledger {
     keys: Vec<Witness>,
+    unsharded: DatabaseSet,
     machines: Vec<Copies>,
     /// The witnesses that every replica has acknowledged.
     pub(super) replicated: Set,
@@ -74,11 +74,19 @@ struct Excused {
 }
 
 impl Ledger {
-    /// Returns a new witness in database 0 or in an unsharded database, unless there are too many.
+    /// Gives the witnesses the slots of a new layout.
+    pub(super) fn set_unsharded(&mut self, unsharded: DatabaseSet) {
+        self.unsharded = unsharded;
+        for Witness { db, key, slot, .. } in &mut self.keys {
+            *slot = unsharded.slot_of_key(*db, key.as_bytes());
+        }
+    }
+
+    /// Returns a new witness, unless there are too many.
     pub(super) fn add(&mut self, db: usize, tag: &str) -> Option<Witness> {
         let bit = Set::checked_shl(1, self.keys.len() as u32)?;
         let key = format!("{PREFIX}{:03}{{{tag}}}", self.keys.len());
-        let slot = slot_in(db, &key);
+        let slot = self.unsharded.slot_of_key(db, key.as_bytes());
         self.keys.push(Witness {
             db,
             key,

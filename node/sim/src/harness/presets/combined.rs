@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use shoal_simnet::HostId;
 use shoal_slots::SyncMode;
 
+use super::conversions::{draw_conversions, draw_convertible};
 use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
 use crate::harness::drills;
@@ -31,8 +32,8 @@ const GRACE: Duration = Duration::from_secs(1);
 /// replication, and with no persistence, snapshots or an AOF. Memory may be finite, one node may be
 /// smaller than the others, and the keys may be concentrated in a few hash tags. The clients are a
 /// subset of those of the other runs, including the clients of proxies. Most faults and operations
-/// follow the success of the previous one within a node timeout. Half of the managed clusters have
-/// unsharded databases, and an operator may change that setting while a client writes.
+/// follow the success of the previous one within a node timeout. Most managed clusters have
+/// unsharded databases, and an operator may convert databases while clients write to them.
 ///
 /// Besides the checks of its clients, the run checks that:
 ///
@@ -42,7 +43,7 @@ const GRACE: Duration = Duration::from_secs(1);
 /// - With persistence, such a write always has a file once it has had one.
 /// - Without a fault, no node sets data aside.
 /// - No plan of the autopilot or of a lifecycle command fills a primary, or makes it evict keys.
-/// - Every key of an unsharded database is in the slot of that database.
+/// - Every key is in the slot that the last layout of the databases gives it.
 /// - Each slot that is restored from a continuous archive has a state of the second before the
 ///   requested time. Each slot of a standby has a state from the time applied on.
 /// - The cluster recovers, with the operator's help where the manual asks for that. The autopilot
@@ -105,15 +106,23 @@ impl CombinedRun {
         if self.seed % 2 == 1 {
             setup.options.conf += "audit-log audit.log\naudit-commands \"+@all -@read\"\n";
         }
-        if setup.management.is_some() && Draw::new(self.seed ^ 0xDA7A_BA5E).one_in(2) {
-            setup.has_unsharded = true;
-            setup.set("cluster-unsharded-databases", "1-3");
+        let layouts = &mut Draw::new(self.seed ^ 0xDA7A_BA5E);
+        if setup.management.is_some() && !layouts.one_in(3) {
+            setup.unsharded = (layouts.pick(&[0, 1, 1])..=3).collect();
+            setup.set("cluster-unsharded-databases", setup.unsharded);
         }
         if draw.one_in(4) {
             setup.scratch_db = Some(setup.database_count());
             setup.set("cluster-databases", setup.database_count());
         }
-        let has_proxies = draw.one_in(if setup.has_unsharded { 2 } else { 4 });
+        if let Some(management) = setup.management.as_mut().filter(|_| layouts.below(5) < 2) {
+            management.policy.shards = Some(1);
+            setup.set("cluster-autopilot-shards", 1);
+            setup.convertible = draw_convertible(&setup, sizes, layouts);
+        } else if setup.has_unsharded() && sizes.is_none_or(|it| it.is_shared) {
+            setup.converts_empty = layouts.one_in(2);
+        }
+        let has_proxies = draw.one_in(if setup.has_unsharded() { 2 } else { 4 });
         combine(self.seed, setup, sizes, has_proxies, draw)
     }
 }
@@ -243,7 +252,14 @@ pub(super) fn draw_schedule(setup: &Setup, draw: &mut Draw) -> Vec<Entry> {
         ..mix.entry(SnapshotAll, draw)
     });
     let mut schedule = Vec::from_iter(first);
-    for mut entry in mix.draw(3 + draw.below(6), draw) {
+    let mut count = 3 + draw.below(6);
+    if !setup.convertible.is_empty() {
+        // The other incidents often add a shard, which prevents conversions.
+        schedule.extend(draw_conversions(setup, draw));
+        mix.incidents.extend(incidents![Convert]);
+        count /= 2;
+    }
+    for mut entry in mix.draw(count, draw) {
         // A handover is at risk only if a replica lags behind at that moment.
         let is_handover = matches!(
             entry.incident,
@@ -283,7 +299,7 @@ fn start_workloads(
     has_proxies: bool,
 ) -> Result<Workloads, SimError> {
     let is_managed = cluster.setup.management.is_some();
-    let has_unsharded = cluster.setup.has_unsharded;
+    let has_unsharded = cluster.setup.has_unsharded();
     // A managed cluster has formed on a fast network.
     cluster.world.network_mut().faults_mut().delay_max = cluster.setup.network_delay;
     let is_idle = !has_proxies && draw.one_in(5);
@@ -356,6 +372,7 @@ fn start_workloads(
         ("random commands", has_commands),
         ("proxies", has_proxies),
         ("unsharded databases", has_unsharded),
+        ("unsharded database 0", setup.unsharded.contains(0)),
         ("managed with proxies", is_managed && has_proxies),
     ];
     for (name, is_used) in features {

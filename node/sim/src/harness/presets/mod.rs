@@ -2,6 +2,7 @@
 
 mod combined;
 mod commands;
+mod conversions;
 mod disks;
 mod growth;
 mod managed;

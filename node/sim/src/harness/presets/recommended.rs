@@ -5,6 +5,7 @@ use core::time::Duration;
 use shoal_config::Config;
 
 use super::combined::{combine, draw_schedule, draw_sizes};
+use super::conversions::draw_convertible;
 use super::*;
 use crate::harness::setup::SEED_NAME;
 use crate::harness::workloads::{PROXY_USER, Sizes, Tally, Witnesses};
@@ -35,12 +36,27 @@ const TIMERS: [&str; 13] = [
 /// and most runs have proxies and an archive. The faults, the other clients and the checks are those
 /// of a [`CombinedRun`].
 ///
-/// The run sets only addresses, zones and sizes, and divides all timeouts by ten. Its nodes also
-/// accept clients without a password, and the `DEBUG` command that forces a full resync.
+/// A quarter of the seeds each convert databases, state a number of shards after the founding, and
+/// add the line `cluster-autopilot-shards 2` to the file.
+///
+/// Otherwise, the run sets only addresses, zones and sizes, and divides all timeouts by ten. Its nodes
+/// also accept clients without a password, and the `DEBUG` command that forces a full resync.
 #[derive(Clone, Debug)]
 pub struct RecommendedRun {
     seed: u64,
     is_unattended: bool,
+}
+
+/// The way in which a cluster gets further shards, besides the random operations.
+#[derive(Clone, Copy, Eq, PartialEq)]
+enum Growth {
+    Unplanned,
+    /// The operator converts databases first.
+    Converted,
+    /// The operator states a number once the cluster is founded. All databases stay unsharded.
+    Stated,
+    /// The file states a number, so that database 0 starts sharded.
+    Configured,
 }
 
 impl RecommendedRun {
@@ -72,8 +88,19 @@ impl RecommendedRun {
 
     pub(super) fn plan(&self) -> Plan {
         let draw = &mut Draw::new(self.seed ^ 0x2EC0_33E0);
-        let setup = draw_setup(draw, &shipped_file(self.seed % 2 == 1));
+        let (is_synchronous, growth) = (self.seed % 2 == 1, self.growth());
+        let mut setup = draw_setup(draw, &self.file(), growth);
+        setup.stated_shards = (growth == Growth::Stated).then(|| {
+            if is_synchronous {
+                2
+            } else {
+                draw.pick(&[2, 3])
+            }
+        });
         if self.is_unattended {
+            if growth == Growth::Converted {
+                setup.convertible = draw_convertible(&setup, None, draw);
+            }
             return unattended(self.seed, setup, draw);
         }
         let sizes = Sizes {
@@ -82,7 +109,23 @@ impl RecommendedRun {
             has_small_node: false,
             ..draw_sizes(draw)
         };
+        if growth == Growth::Converted {
+            setup.convertible = draw_convertible(&setup, Some(sizes), draw);
+        }
         combine(self.seed, setup, Some(sizes), true, draw)
+    }
+
+    fn file(&self) -> String {
+        let mut file = shipped_file(self.seed % 2 == 1);
+        if self.growth() == Growth::Configured {
+            file += "cluster-autopilot-shards 2\n";
+        }
+        file
+    }
+
+    const fn growth(&self) -> Growth {
+        use Growth::*;
+        [Unplanned, Converted, Stated, Configured][(self.seed / 2 % 4) as usize]
     }
 }
 
@@ -125,12 +168,15 @@ fn shipped_file(is_synchronous: bool) -> String {
 }
 
 /// Describes the cluster that `file` configures.
-fn draw_setup(draw: &mut Draw, file: &str) -> Setup {
+fn draw_setup(draw: &mut Draw, file: &str, growth: Growth) -> Setup {
     // If the file is invalid, the nodes report that when they start.
     let config = parse(file).unwrap_or_default();
     let number = |name| value(&config, name).parse::<u64>().ok();
     let scaled = |name| number(name).unwrap_or(0) / SPEEDUP;
-    let nodes = draw.pick(&[3, 3, 4, 6]);
+    let nodes = match growth {
+        Growth::Stated | Growth::Configured => 6,
+        _ => draw.pick(&[3, 3, 3, 4]),
+    };
     let mut setup = Setup::draw(draw, (1, nodes));
     (setup.caution, setup.tick) = (Caution::Proof, Duration::from_millis(10));
     // The first line restores a default that other simulated nodes change.
@@ -140,6 +186,7 @@ fn draw_setup(draw: &mut Draw, file: &str) -> Setup {
         .into_iter()
         .for_each(|name| setup.set(name, scaled(name)));
     setup.options.node_timeout = Duration::from_millis(scaled("cluster-node-timeout"));
+    setup.unsharded = (usize::from(growth == Growth::Configured)..16).collect();
     let sync = config.sync_options();
     (setup.mode, setup.min_sync_replicas) = (sync.mode, sync.min_replicas.into());
     setup.persistence = Persistence::Aof(match &*value(&config, "appendfsync") {
@@ -150,7 +197,7 @@ fn draw_setup(draw: &mut Draw, file: &str) -> Setup {
         zones: draw.pick(&[0, 0, 3]),
         has_hostnames: draw.one_in(3),
         policy: Policy {
-            shards: number("cluster-autopilot-shards").map(|it| it as usize),
+            shards: Some(number("cluster-autopilot-shards").unwrap_or(1) as usize),
             replicas: number("cluster-autopilot-replicas").unwrap_or(0) as usize,
             balance: "slots",
         },
@@ -177,7 +224,7 @@ mod tests {
         for seed in 0..8 {
             let setup = RecommendedRun::from_seed(seed).plan().setup;
             assert_eq!(setup.is_synchronous(), seed % 2 == 1);
-            let shipped = parse(&shipped_file(setup.is_synchronous())).unwrap();
+            let shipped = parse(&RecommendedRun::from_seed(seed).file()).unwrap();
             let simulated = config(setup.node_timeout(), &setup.options.conf).unwrap();
             // `*` omits hidden options.
             let listed = simulated

@@ -35,7 +35,8 @@ pub(super) fn reshard(task: &mut Task<'_>) -> Result<(), SimError> {
     // Like `redis-cli`, do not reshard while any slot is still in an unfinished migration.
     let mut is_ready = fix_open_slots(task)?;
     for _ in 0..=task.draw.below(3) {
-        let slot = task.draw.pick(&task.run.cluster.busy_slots.concat());
+        let cluster = &task.run.cluster;
+        let slot = cluster.slot_of(task.draw.pick(&cluster.busy.concat()));
         let from = task.pick(|world, host| owns(world, host, slot));
         let to = task.pick(|world, host| world.owns_slots(host) && !owns(world, host, slot));
         if let Some((from, to)) = from.zip(to).filter(|_| is_ready) {

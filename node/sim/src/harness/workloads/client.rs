@@ -12,6 +12,7 @@ use shoal_slots::{Instant, Slot};
 use super::{Args, decode, encode, split};
 use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
+use crate::harness::layout::Place;
 use crate::harness::losses::Period;
 use crate::proxy::Pipe;
 use crate::world::{Connection, SimError, World};
@@ -60,7 +61,8 @@ pub(super) enum Progress {
 }
 
 pub(super) struct Client {
-    pub(super) slot: Slot,
+    /// The slot of the keys while their database is sharded.
+    pub(super) hashed: Slot,
     pub(super) reads_replicas: bool,
     /// The index of the proxy that the next connection goes to, instead of a node.
     pub(super) proxy: Option<usize>,
@@ -98,7 +100,7 @@ struct Link {
 impl Client {
     pub(super) fn new(tag: &str, think_millis: u32) -> Self {
         Self {
-            slot: Slot::of_key(tag.as_bytes()),
+            hashed: Slot::of_key(tag.as_bytes()),
             reads_replicas: false,
             proxy: None,
             db: 0,
@@ -108,6 +110,13 @@ impl Client {
             due: Instant::ORIGIN,
             sent: Duration::ZERO,
             is_out_of_memory: false,
+        }
+    }
+
+    pub(super) const fn place(&self) -> Place {
+        Place {
+            db: self.db as usize,
+            hashed: self.hashed,
         }
     }
 
@@ -174,11 +183,12 @@ impl Client {
 
     /// Connects to any node that serves the slot according to its own view, however outdated.
     fn connect_to_node(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Option<Connection> {
+        let slot = cluster.slot_of(self.place());
         let world = &mut cluster.world;
         let mut hosts = world.hosts();
         hosts.retain(|host| {
             world.gossip(*host).is_some_and(|gossip| {
-                let (me, owner) = (gossip.myself(), gossip.slot_owner(self.slot));
+                let (me, owner) = (gossip.myself(), gossip.slot_owner(slot));
                 match self.reads_replicas {
                     true => owner.is_some() && owner == me.primary,
                     false => owner == Some(me.id),
@@ -189,9 +199,9 @@ impl Client {
         // like a lost write.
         let is_contested = cluster
             .losses
-            .may_have_undone(self.slot, [world.elapsed(); 2]);
+            .may_have_undone(self.place(), [world.elapsed(); 2]);
         if !is_contested && !cluster.setup.is_synchronous() && !self.reads_replicas {
-            hosts.retain(|host| world.id_of(*host) == world.newest_owner(self.slot));
+            hosts.retain(|host| world.id_of(*host) == world.newest_owner(slot));
         }
         if hosts.is_empty() {
             return None;

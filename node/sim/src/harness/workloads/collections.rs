@@ -41,7 +41,7 @@ impl Collections {
     pub(crate) fn new(cluster: &mut Cluster, draw: &mut Draw) -> Self {
         let tag = draw.pick(&TAGS);
         let client = Client::new(tag, 600);
-        cluster.add_busy_slots([client.slot; 3]);
+        cluster.add_busy([client.place(); 3]);
         Self {
             tag,
             client,
@@ -87,15 +87,15 @@ impl Collections {
     }
 
     fn check_lengths(&self, cluster: &Cluster, lengths: &[Frame]) -> Result<i64, SimError> {
-        let (slot, length) = (self.client.slot, lengths[0].as_integer().unwrap_or(-1));
+        let (place, length) = (self.client.place(), lengths[0].as_integer().unwrap_or(-1));
         let is_whole = lengths.iter().all(|it| *it == lengths[0]) && length <= self.sent as i64;
         ensure!(
-            is_whole || cluster.losses.may_have_evicted(slot, Duration::ZERO),
+            is_whole || cluster.losses.may_have_evicted(place, Duration::ZERO),
             "after {} elements, the large values have the lengths {lengths:?}",
             self.sent
         );
         let mut missing = self.acknowledged.iter().filter(|it| it.1 > length);
-        let lost = missing.find(|it| !cluster.losses.excuses_volatile(slot, it.0));
+        let lost = missing.find(|it| !cluster.losses.excuses_volatile(place, it.0));
         ensure!(
             lost.is_none(),
             "the large values have {length} elements, and have lost {lost:?}"
@@ -107,7 +107,10 @@ impl Collections {
         let keyspace = |host| cluster.world.data(host).map(|it| it.keyspace());
         let mut all = cluster.world.running_hosts().filter_map(keyspace);
         keyspace(self.client.host).is_some_and(|it| it.snapshot_progress().is_some())
-            || all.any(|it| it.hidden_slots().contains(self.client.slot))
+            || all.any(|it| {
+                it.hidden_slots()
+                    .contains(cluster.slot_of(self.client.place()))
+            })
     }
 }
 
@@ -136,7 +139,7 @@ impl Workload for Collections {
                     self.check_lengths(cluster, &results[results.len() - TYPES.len()..])?;
                 let mut repeated = self.acknowledged.iter().filter(|it| it.1 == length);
                 ensure!(
-                    repeated.all(|it| cluster.losses.excuses_volatile(self.client.slot, it.0)),
+                    repeated.all(|it| cluster.losses.excuses_volatile(self.client.place(), it.0)),
                     "the large values have lost their element {length}"
                 );
                 self.acknowledged

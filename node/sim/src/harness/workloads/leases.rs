@@ -64,7 +64,7 @@ impl Workload for Leases {
                 let previous = core::mem::replace(&mut self.renewed, period);
                 let is_excused = cluster
                     .losses
-                    .excuses_volatile(self.client.slot, [previous[0], period[1]]);
+                    .excuses_volatile(self.client.place(), [previous[0], period[1]]);
                 let idle = period[0].saturating_sub(previous[1]).as_millis() as u64;
                 self.is_waiting = false;
                 for ((ttl, deadline), reply) in leases.zip(replies) {

@@ -8,6 +8,7 @@ use super::Workload;
 use crate::clients::{LOGIN, List, Workload as Kind};
 use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
+use crate::harness::layout::Place;
 use crate::harness::losses::ANY_TIME;
 use crate::world::SimError;
 
@@ -54,7 +55,9 @@ impl Lists {
 
     fn register(cluster: &mut Cluster, is_strict: bool) -> Self {
         let lists = cluster.world.clients.appenders.lists.iter();
-        cluster.busy_slots.extend(lists.map(|it| vec![it.slot()]));
+        cluster
+            .busy
+            .extend(lists.map(|it| vec![Place::of_slot(it.slot())]));
         Self { is_strict }
     }
 }
@@ -69,11 +72,11 @@ impl Workload for Lists {
         // A lost write is the worse fault, so a stale read of one list must not hide it in another.
         let mut anomaly = Ok(());
         for index in 0..cluster.world.clients.appenders.lists.len() {
-            let slot = cluster.world.clients.appenders.lists[index].slot();
-            let is_checked = self.is_strict || !cluster.losses.excuses(slot, ANY_TIME);
-            if !cluster.abandoned.contains(slot) {
+            let place = Place::of_slot(cluster.world.clients.appenders.lists[index].slot());
+            let is_checked = self.is_strict || !cluster.losses.excuses(place, ANY_TIME);
+            if !cluster.abandoned.contains(cluster.slot_of(place)) {
                 let mut lost = cluster.world.find_lost_entries(index)?;
-                lost.retain(|it| self.is_strict || !cluster.losses.excuses(slot, it.1));
+                lost.retain(|it| self.is_strict || !cluster.losses.excuses(place, it.1));
                 ensure!(
                     lost.is_empty(),
                     "list {index} lost the acknowledged entries {lost:?}"

@@ -27,9 +27,10 @@ use core::str::FromStr;
 
 use bytes::BytesMut;
 use shoal_resp::{Decoder, Frame};
-use shoal_slots::{Slot, SlotSet};
+use shoal_slots::SlotSet;
 
 use super::cluster::{Cluster, TAGS};
+use super::layout::Place;
 use super::losses::ANY_TIME;
 use crate::draw::Draw;
 use crate::world::SimError;
@@ -96,7 +97,7 @@ pub(super) fn random_commands(
     draw: &mut Draw,
     is_alone: bool,
 ) -> Result<Workloads, SimError> {
-    cluster.add_busy_slots(TAGS.map(|tag| Slot::of_key(tag.as_bytes())));
+    cluster.add_busy(TAGS.map(|tag| Place::of(0, tag)));
     let [first, second, shared] = TAGS;
     if cluster.setup.has_ballast {
         for number in 0..8 {

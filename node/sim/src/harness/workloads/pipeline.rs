@@ -48,17 +48,17 @@ impl Pipeline {
     fn check(&mut self, reply: &Frame, sent: Duration, cluster: &Cluster) -> Result<(), SimError> {
         let (host, last) = (self.client.host, self.counter);
         if let Frame::Integer(counter) = *reply {
-            let (slot, since) = (
-                self.client.slot,
+            let (place, since) = (
+                self.client.place(),
                 core::mem::replace(&mut self.counted, sent),
             );
             let is_valid = if self.is_counter_current {
-                counter == last + 1 || cluster.losses.may_have_evicted(slot, since)
+                counter == last + 1 || cluster.losses.may_have_evicted(place, since)
             } else {
                 counter > last
                     || cluster
                         .losses
-                        .excuses(slot, [since, cluster.world.elapsed()])
+                        .excuses(place, [since, cluster.world.elapsed()])
             };
             ensure!(
                 is_valid,

@@ -65,7 +65,7 @@ impl Workload for Queue {
                 Progress::Replied(replies) if !replies[0].is_null() => {
                     let job = job_in(&replies[0])?;
                     let period = worker.period(&cluster.world);
-                    let is_excused = |it| cluster.losses.excuses(worker.slot, it);
+                    let is_excused = |it| cluster.losses.excuses(worker.place(), it);
                     ensure!(
                         self.delivered.insert(job, period).is_none_or(is_excused)
                             || is_excused(period),
@@ -94,7 +94,7 @@ impl Workload for Queue {
         let pushes = self.acknowledged.iter().filter(|it| !all.contains(it.0));
         let moves = self.delivered.iter().filter(|it| !taken.contains(it.0));
         let mut lost = Vec::from_iter(pushes.chain(moves));
-        lost.retain(|it| !cluster.losses.excuses(self.producer.slot, *it.1));
+        lost.retain(|it| !cluster.losses.excuses(self.producer.place(), *it.1));
         ensure!(lost.is_empty(), "writes of the jobs {lost:?} are lost");
         Ok(())
     }

@@ -14,6 +14,7 @@ use crate::clients::{Kind, slot_of};
 use crate::consistency::number_in;
 use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
+use crate::harness::layout::Place;
 use crate::harness::machine::moving_slots;
 use crate::world::{SimError, World};
 
@@ -58,9 +59,11 @@ impl Workload for Resharded {
             let before = self.seen.insert(me.id, (me.primary, slots.clone()));
             if let Some((Some(primary), _)) = before.filter(|_| {
                 leads
-                    && slots
-                        .iter()
-                        .any(|it| cluster.losses.excuses(it, [world.elapsed(); 2]))
+                    && slots.iter().any(|it| {
+                        cluster
+                            .losses
+                            .excuses(Place::of_slot(it), [world.elapsed(); 2])
+                    })
             }) {
                 lost.union_with(&slots);
                 if let Some((_, former)) = self.seen.get(&primary) {

@@ -7,7 +7,7 @@ use shoal_resp::Frame;
 use super::client::{Client, Progress};
 use super::{Workload, number, split, transaction};
 use crate::draw::Draw;
-use crate::harness::cluster::{Cluster, TAGS, slot_in};
+use crate::harness::cluster::{Cluster, TAGS};
 use crate::harness::losses::Period;
 use crate::world::SimError;
 
@@ -37,11 +37,11 @@ impl Tally {
     pub(crate) fn new(cluster: &mut Cluster, draw: &mut Draw) -> Self {
         let (tag, db) = (
             draw.pick(&TAGS),
-            cluster.setup.has_unsharded && draw.one_in(2),
+            cluster.setup.has_unsharded() && draw.one_in(2),
         );
         let mut client = Client::new(tag, 200);
-        (client.db, client.slot) = (db.into(), slot_in(db.into(), tag));
-        cluster.add_busy_slots([client.slot; 5]);
+        client.db = db.into();
+        cluster.add_busy([client.place(); 5]);
         Self {
             tag,
             client,
@@ -70,18 +70,18 @@ impl Tally {
 
     /// Checks the value that the counter had after `sent` transactions.
     fn check(&self, cluster: &Cluster, count: i64, sent: i64) -> Result<(), SimError> {
-        let (losses, slot) = (&cluster.losses, self.client.slot);
+        let (losses, place) = (&cluster.losses, self.client.place());
         let lost = self
             .acknowledged
             .iter()
-            .find(|it| it.1 > count && !losses.excuses(slot, it.0));
+            .find(|it| it.1 > count && !losses.excuses(place, it.0));
         ensure!(
             lost.is_none(),
             "the tally is {count}, and has lost the increment {lost:?}"
         );
         let (period, last) = self.acknowledged.last().copied().unwrap_or_default();
         ensure!(
-            count <= last + sent - self.answered || losses.excuses(slot, period),
+            count <= last + sent - self.answered || losses.excuses(place, period),
             "the tally has jumped from {last} to {count}"
         );
         Ok(())
@@ -101,14 +101,14 @@ impl Tally {
             )));
         };
         let (period, flags) = (self.client.period(&cluster.world), 1 - created + deleted);
-        if !cluster.losses.may_have_undone(self.client.slot, period) {
+        if !cluster.losses.may_have_undone(self.client.place(), period) {
             self.check(cluster, count - 1, self.sent - 1)?;
         }
         ensure!(
             flags == i64::from(count > 1)
                 || cluster
                     .losses
-                    .may_have_evicted(self.client.slot, Duration::ZERO),
+                    .may_have_evicted(self.client.place(), Duration::ZERO),
             "at the tally {count}, {flags} keys exist in place of one"
         );
         self.acknowledged.push((period, count));
@@ -123,7 +123,11 @@ impl Workload for Tally {
         let is_moving = world
             .running_hosts()
             .filter_map(|it| world.data(it))
-            .any(|it| it.keyspace().hidden_slots().contains(self.client.slot));
+            .any(|it| {
+                it.keyspace()
+                    .hidden_slots()
+                    .contains(cluster.slot_of(self.client.place()))
+            });
         if core::mem::replace(&mut self.incidents, incidents) != incidents || is_moving {
             self.burst_ends = world.elapsed() + BURST;
         }

@@ -5,17 +5,18 @@ use std::collections::VecDeque;
 
 use shoal_resp::Frame;
 use shoal_simnet::HostId;
-use shoal_slots::{DatabaseLayout, Slot, UnixMillis};
+use shoal_slots::{DatabaseLayout, DatabaseSet, Slot, UnixMillis};
 
 use super::client::{Client, Progress};
 use super::{Workload, describe, split, transaction};
 use crate::draw::Draw;
 use crate::harness::cluster::{Cluster, TIMEOUT};
+use crate::harness::layout::Place;
 use crate::harness::losses::{ANY_TIME, Period};
 use crate::harness::tool::Command;
 use crate::world::SimError;
 
-/// The last of the unsharded databases. No other workload uses it.
+/// A database that starts unsharded. No other workload uses it.
 const DB: usize = 3;
 /// Writes two keys that it has not declared.
 const SCRIPT: &str = "redis.call('SET',ARGV[1],1);return(redis.call('SET',ARGV[2],1))";
@@ -28,15 +29,15 @@ pub(crate) struct Unsharded {
     /// The keys to delete, and whether each must exist.
     keys: VecDeque<(String, bool)>,
     call: Call,
-    /// The newest layout that any node has had.
+    /// The cluster's layout at the last observation.
     layout: DatabaseLayout,
-    /// The time of the next change of the setting, if the operator changes it.
+    /// The time of the next change of the setting, if the operator changes it without `KEEPKEYS`.
     next_change: Option<Duration>,
     change: Option<Command>,
-    /// The slot and the period of the last acknowledged write.
-    written: (Slot, Period),
-    /// The observations that only the loss of a write can explain, with its slot and period.
-    suspicions: Vec<(String, (Slot, Period))>,
+    /// The period of the last acknowledged write.
+    written: Period,
+    /// The observations that only the loss of a write can explain, with its place and period.
+    suspicions: Vec<(String, (Place, Period))>,
 }
 
 #[derive(Clone, Copy)]
@@ -55,18 +56,18 @@ fn is_on_wrong_node(reply: &Frame) -> bool {
 impl Unsharded {
     /// Uses a proxy, if the run has one by now.
     pub(crate) fn new(cluster: &mut Cluster, draw: &mut Draw) -> Self {
-        cluster.add_busy_slots(Slot::of_database(DB));
+        cluster.add_busy([Place::of(DB, "")]);
         let mut client = Client::new("", draw.pick(&[20, 150]));
         client.db = DB as u32;
         client.proxy = cluster.proxies.len().checked_sub(1);
         Self {
-            written: (client.slot, ANY_TIME),
+            written: ANY_TIME,
             client,
             writes: 0,
             keys: VecDeque::new(),
             call: Call::Write,
-            layout: DatabaseLayout::default(),
-            next_change: draw.one_in(2).then_some(Duration::ZERO),
+            layout: cluster.layout,
+            next_change: cluster.setup.converts_empty.then_some(Duration::ZERO),
             change: None,
             suspicions: Vec::new(),
         }
@@ -79,8 +80,9 @@ impl Unsharded {
     fn send(&mut self, cluster: &mut Cluster, draw: &mut Draw) {
         let [one, other] = ["x", "y"].map(|it| format!("{it}{}", self.writes));
         let first = self.keys.front().map_or(&one, |it| &it.0);
-        let slot = self.slot_of(DB, first.as_bytes());
-        if core::mem::replace(&mut self.client.slot, slot) != slot && self.client.proxy.is_none() {
+        let slot = cluster.slot_of(self.client.place());
+        self.client.hashed = Slot::of_key(first.as_bytes());
+        if cluster.slot_of(self.client.place()) != slot && self.client.proxy.is_none() {
             return self.client.disconnect(&mut cluster.world);
         }
         let commands = if let Some((key, must_exist)) = self.keys.front_mut() {
@@ -123,23 +125,25 @@ impl Unsharded {
             }
             _ if has_failed && cluster.memory.limits.is_some() => {}
             // The database may have become sharded.
-            Call::Write if has_failed && self.next_change.is_some() => {}
+            Call::Write if has_failed && !cluster.setup.stays_unsharded(DB) => {}
             _ if has_failed => {
                 let text = format!("{host} has replied {replies:?} in database {DB}");
                 return Err(SimError::Wrong(text));
             }
             Call::Write => {
                 self.keys.iter_mut().for_each(|it| it.1 = true);
-                self.written = (self.client.slot, self.client.period(&cluster.world));
+                self.written = self.client.period(&cluster.world);
                 cluster.count("unsharded: acknowledged write");
             }
             Call::Delete { must_exist } => {
                 let key = self.keys.pop_front().unwrap_or_default().0;
                 if must_exist && replies != [Frame::Integer(1)] {
                     // A replaced primary may also have received the deletion.
-                    let period = [self.written.1[0], cluster.world.elapsed()];
-                    self.suspicions
-                        .push((format!("DEL has not found {key}"), (self.written.0, period)));
+                    let period = [self.written[0], cluster.world.elapsed()];
+                    self.suspicions.push((
+                        format!("DEL has not found {key}"),
+                        (Place::of(DB, &key), period),
+                    ));
                 }
             }
         }
@@ -157,10 +161,18 @@ impl Unsharded {
         let primary = gossip.myself().primary.unwrap_or(gossip.my_id());
         for db in (1..=DB).filter(|db| keyspace.db_size(*db) > 0) {
             for slot in Slot::all().filter(|it| keyspace.count_keys_of(db, *it) > 0) {
-                let is_foreign = !cluster.losses.excuses(slot, ANY_TIME)
-                    && gossip.slot_owner(slot) != Some(primary);
+                let is_foreign = gossip.slot_owner(slot) != Some(primary);
+                let is_excused = |key: &[u8]| {
+                    cluster.losses.excuses(
+                        Place {
+                            db,
+                            hashed: Slot::of_key(key),
+                        },
+                        ANY_TIME,
+                    )
+                };
                 let mut keys = keyspace.keys_of(db, slot, usize::MAX).into_iter();
-                if let Some(key) = keys.find(|it| is_foreign || self.slot_of(db, it) != slot) {
+                if let Some(key) = keys.find(|it| is_foreign && !is_excused(it)) {
                     let key = key.escape_ascii();
                     return Some(format!("{host} has {key} of database {db} in slot {slot}"));
                 }
@@ -170,8 +182,8 @@ impl Unsharded {
             gossip.slot_owner(self.slot_of(DB, key)) == Some(primary)
                 && !keyspace.contains(DB, key, UnixMillis(0))
         };
-        let is_excused = cluster.losses.excuses(self.written.0, self.written.1);
-        let mut keys = self.keys.iter().filter(|it| it.1 && !is_excused);
+        let is_excused = |key| cluster.losses.excuses(Place::of(DB, key), self.written);
+        let mut keys = self.keys.iter().filter(|it| it.1 && !is_excused(&it.0));
         let (key, _) = keys.find(|it| is_missing(it.0.as_bytes()))?;
         Some(format!("{host} lacks {key} of database {DB}"))
     }
@@ -192,11 +204,11 @@ impl Workload for Unsharded {
             && let Some(host) = cluster.pick(draw, |it| cluster.is_member(it))
         {
             self.next_change = Some(now + Duration::from_millis(draw.below(1500).into()));
-            let value = if self.layout.unsharded.contains(DB) {
-                "1-2"
-            } else {
-                "1-3"
-            };
+            let value = &self
+                .layout
+                .unsharded
+                .symmetric_difference(&DatabaseSet::from_iter([DB]))
+                .to_string();
             let words = [
                 "CLUSTER",
                 "CONFIG-SET",
@@ -208,27 +220,23 @@ impl Workload for Unsharded {
         Ok(())
     }
 
-    /// Follows the layout, which must not change while the database has a key.
+    /// Follows the layout, which only `KEEPKEYS` may change while the database has a key.
     fn watch(&mut self, cluster: &mut Cluster) -> Result<(), SimError> {
         let world = &mut cluster.world;
         if let Some(change) = self.change.take_if(|it| it.poll(world).is_some()) {
             change.close(world);
         }
-        let nodes = world.running_hosts().filter_map(|it| world.gossip(it));
-        let newest = nodes
-            .map(|it| *it.database_layout())
-            .max_by_key(|it| it.version);
-        let Some(layout) = newest.filter(|it| it.version > self.layout.version) else {
-            return Ok(());
-        };
-        cluster.note(HostId(0), format_args!("> the layout is {layout}"));
+        let layout = cluster.layout;
         let old = core::mem::replace(&mut self.layout, layout);
+        if old == layout || !cluster.setup.converts_empty {
+            return Ok(());
+        }
         if old.is_chosen && old.unsharded != layout.unsharded {
             cluster.count("unsharded: setting changed");
             if let Some((key, _)) = self.keys.iter().find(|it| it.1) {
                 self.suspicions.push((
                     format!("the layout has become {layout} despite {key}"),
-                    self.written,
+                    (Place::of(DB, key), self.written),
                 ));
             }
         } else if old.is_chosen && layout.closed.is_empty() {
@@ -255,8 +263,8 @@ impl Workload for Unsharded {
             ensure!(cluster.world.now() < deadline, "{problem}");
             cluster.run_for(Duration::from_millis(500))?;
         }
-        for (text, (slot, period)) in &self.suspicions {
-            ensure!(cluster.losses.excuses(*slot, *period), "{text}");
+        for (text, (place, period)) in &self.suspicions {
+            ensure!(cluster.losses.excuses(*place, *period), "{text}");
         }
         Ok(())
     }

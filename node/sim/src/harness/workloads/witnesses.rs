@@ -10,8 +10,9 @@ use shoal_slots::Instant;
 
 use super::Workload;
 use crate::draw::Draw;
-use crate::harness::cluster::{Cluster, TIMEOUT, UNSYNCHRONIZED, slot_in};
+use crate::harness::cluster::{Cluster, TIMEOUT, UNSYNCHRONIZED};
 use crate::harness::known::KnownFailure;
+use crate::harness::layout::Place;
 use crate::harness::ledger::{Set, Witness};
 use crate::harness::machine::claims;
 use crate::harness::set_aside;
@@ -76,9 +77,9 @@ impl Witnesses {
         is_idle: bool,
     ) -> Result<Self, SimError> {
         let tags = (0..draw.pick(&[3, 6, INITIAL])).map(|_| format!("t{}", draw.below(1000)));
-        let databases = [0, cluster.setup.has_unsharded.into(), 0];
+        let databases = [0, cluster.setup.has_unsharded().into(), 0];
         let tags = Vec::from_iter(databases.into_iter().cycle().zip(tags));
-        cluster.add_busy_slots(tags.iter().take(3).map(|(db, tag)| slot_in(*db, tag)));
+        cluster.add_busy(tags.iter().take(3).map(|(db, tag)| Place::of(*db, tag)));
         let think = cluster.setup.node_timeout() * draw.pick(&[2, 4, 10]) / 5;
         let mut workload = Self {
             tags,
@@ -165,6 +166,7 @@ impl Witnesses {
 impl Write {
     /// Protects the witness according to the replies so far. Returns whether the write has ended.
     fn poll(&mut self, cluster: &mut Cluster) -> Result<bool, SimError> {
+        self.witness.slot = cluster.slot_of(self.place());
         let (ledger, bit) = (&cluster.ledger, self.witness.bit);
         self.holders[0].extend(cluster.hosts_where(|it, _| ledger.in_memory(it) & bit != 0));
         self.holders[1].extend(cluster.hosts_where(|it, _| ledger.on_disk(it) & bit != 0));
@@ -196,10 +198,14 @@ impl Write {
             || cluster.world.elapsed() > self.sent + REPLY_TIMEOUT)
     }
 
+    fn place(&self) -> Place {
+        Place::of(self.witness.db, &self.witness.key)
+    }
+
     fn is_excused(&self, cluster: &Cluster) -> bool {
         cluster
             .losses
-            .excuses(self.witness.slot, [self.sent, cluster.world.elapsed()])
+            .excuses(self.place(), [self.sent, cluster.world.elapsed()])
     }
 
     fn acknowledge(&mut self, cluster: &mut Cluster) -> Result<(), SimError> {
@@ -357,12 +363,12 @@ fn check_owners(cluster: &mut Cluster) -> Result<(), SimError> {
         }
         let missing = lacking & ledger.select(|slot| claims(world, host, slot));
         // Without synchronous replication, a former primary can serve a stale read.
-        let is_current = |slot| {
+        let is_current = |slot, place| {
             world.is_served_by(slot, host)
-                && !cluster.losses.may_have_undone(slot, [world.elapsed(); 2])
+                && !cluster.losses.may_have_undone(place, [world.elapsed(); 2])
         };
         if let Some(Witness { db, key, slot, .. }) = ledger.witnesses(missing).first()
-            && (cluster.setup.is_synchronous() || is_current(*slot))
+            && (cluster.setup.is_synchronous() || is_current(*slot, Place::of(*db, key)))
         {
             let replies =
                 world.send_commands(host, &[&["SELECT", &db.to_string()], &["EXISTS", key]]);
@@ -398,8 +404,13 @@ fn limit_memory(cluster: &mut Cluster, draw: &mut Draw, memory: Sizes) -> Result
     };
     let (largest, fullest) =
         (cluster.hosts().into_iter().map(|it| (size(it), it)).max()).ok_or(SimError::TimedOut)?;
+    // A further database gets its slot tables once it is sharded, and has keys.
+    let others = 1..cluster.setup.database_count() as usize;
+    let sharded = others
+        .filter(|it| !cluster.setup.stays_unsharded(*it))
+        .count() as u64;
     let large = match memory.is_shared {
-        true => largest + SHARED_ROOM,
+        true => largest + SHARED_ROOM + sharded * cluster.memory.tables,
         false => OVERHEAD + largest * 100 / memory.percent,
     };
     let small = match memory.has_small_node {

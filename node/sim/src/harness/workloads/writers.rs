@@ -6,6 +6,7 @@ use super::Workload;
 use crate::clients::{ClientOptions, slot_of};
 use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
+use crate::harness::layout::Place;
 use crate::world::SimError;
 
 /// Starts and stops the clients. Other workloads check their history, and must come after this one.
@@ -27,7 +28,7 @@ impl Writers {
             confirm: false,
             flush_every,
         });
-        cluster.add_busy_slots((0..writers).map(slot_of));
+        cluster.add_busy((0..writers).map(slot_of).map(Place::of_slot));
         Self
     }
 }

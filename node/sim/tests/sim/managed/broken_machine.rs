@@ -254,6 +254,8 @@ fn primary_with_a_full_disk_is_replaced_even_after_a_manual_change() {
 #[test]
 fn spare_joins_a_shard_whose_replica_has_a_hung_disk() {
     let (mut world, [primary, hung, _]) = recommended("cluster-autopilot-replicas 2\n");
+    // The spare waits for the other nodes of a second shard.
+    share(&mut world, "cluster-autopilot-shards", "2");
     start(&mut world, [3]);
     world.advance_ms(5000);
     assert!(world.is_primary(HostId(3)));

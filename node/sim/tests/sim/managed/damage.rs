@@ -66,7 +66,10 @@ fn await_rejoined(world: &mut World, host: HostId) {
         world.gossip(host).is_some_and(|it| {
             let voters = it.authority().voters();
             !it.myself().is_primary() && voters.is_some_and(|all| all.contains(&it.my_id()))
-        }) && world.is_in_sync(host)
+        }) && world
+            .data(host)
+            .is_some_and(|it| it.view().my_primary().is_some())
+            && world.is_in_sync(host)
             && field(world, host, "cluster_refusing_clients").is_none()
     });
     let owner = world.owner_of(b"n").unwrap();

@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use shoal_archive::{ArchiveConfig, Error, Event, Listing, MemoryStore, RestoreConfig, Task};
 use shoal_simnet::HostId;
-use shoal_slots::{Instant, UnixMillis};
+use shoal_slots::{DatabaseSet, Instant, UnixMillis};
 
 use super::Workload;
 use crate::archive::ArchiveProcess;
@@ -50,8 +50,7 @@ impl Archived {
         config.snapshot_interval = Duration::from_secs(draw.pick(&[3, 3600]));
         config.keep_for = draw.one_in(4).then_some(Duration::from_secs(4));
         config.segment_len = draw.pick(&[500, 1 << 20]);
-        // A standby needs the same unsharded databases, which the operator keeps changing.
-        let has_standby = !cluster.setup.has_unsharded && !draw.one_in(3);
+        let has_standby = !draw.one_in(3);
         let mut workload = Self {
             standby: has_standby
                 .then(|| Standby::new(cluster, &mut draw))
@@ -253,10 +252,14 @@ impl Workload for Archived {
         self.ended = UnixMillis(end.0 + 1000);
 
         let shards = self.draw.pick(&[1, 2, 3]);
+        let unsharded = self
+            .draw
+            .pick(&[DatabaseSet::default(), cluster.setup.unsharded]);
         let mut target = create(
             cluster,
             &mut self.draw,
             (shards.into(), shards),
+            unsharded,
             "import-mode yes\n",
         )?;
         let mut list = ArchiveProcess::new(Task::list(), 0);
@@ -280,6 +283,19 @@ impl Workload for Archived {
         let latest = self.draw.one_in(3).then_some(latest);
         for time in random.into_iter().chain(edge).chain(latest) {
             self.check_restore(cluster, &mut target, &listing, time)?;
+        }
+        if !cluster.conversions.is_empty() {
+            // A conversion causes a gap, so restore the nearest seconds that are listed.
+            let second = self.draw.pick(&cluster.conversions).secs();
+            for (first, step, side) in [(0, -1, "before"), (1, 1, "after")] {
+                let mut times = (first..20).map(|it| UnixMillis((second + it * step) * 1000));
+                if let Some(time) =
+                    times.find(|time| listing.periods.iter().any(|it| it.contains(time)))
+                {
+                    self.check_restore(cluster, &mut target, &listing, time)?;
+                    cluster.count(&format!("archive: restore {side} a conversion"));
+                }
+            }
         }
         if let Some(standby) = self.standby.take() {
             standby.promote(&mut self.store, &mut self.states, end, &mut self.draw)?;

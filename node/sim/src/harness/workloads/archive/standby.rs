@@ -4,13 +4,14 @@ use core::time::Duration;
 
 use shoal_archive::{Error, Event, MemoryStore, StandbyConfig, Task};
 use shoal_simnet::HostId;
-use shoal_slots::{Instant, UnixMillis};
+use shoal_slots::{DatabaseSet, Instant, UnixMillis};
 
 use super::states::States;
 use super::target::{create, finish, spawn};
 use crate::archive::ArchiveProcess;
 use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
+use crate::node::config::MANAGED;
 use crate::world::{SimError, World};
 
 /// The time for which a replica misses writes before its takeover, and for which the nodes may
@@ -31,8 +32,18 @@ impl Standby {
     pub(super) fn new(cluster: &Cluster, draw: &mut Draw) -> Result<Self, SimError> {
         let mut config = StandbyConfig::new(ArchiveProcess::address(HostId(0)));
         config.extensions = cluster.setup.extensions.clone();
+        let setup = &cluster.setup;
+        let world = if setup.converts_empty || !setup.convertible.is_empty() {
+            // The follower converts only a managed standby with one shard.
+            let conf = format!("{MANAGED}cluster-autopilot no\nstandby yes\n");
+            let mut world = create(cluster, draw, (3, 1), DatabaseSet::default(), &conf)?;
+            world.add_voters(&world.hosts())?;
+            world
+        } else {
+            create(cluster, draw, (3, 2), setup.unsharded, "standby yes\n")?
+        };
         Ok(Self {
-            world: create(cluster, draw, (3, 2), "standby yes\n")?,
+            world,
             config,
             follower: None,
             lagging: None,
@@ -69,6 +80,9 @@ impl Standby {
         if let Some(time) = applied.filter(|_| self.settled_at <= now && draw.one_in(2)) {
             states.check(&self.world, time..=UnixMillis(i64::MAX), |_| true)?;
             cluster.count("archive: standby checked");
+            if cluster.conversions.first().is_some_and(|it| *it < time) {
+                cluster.count("archive: standby checked after a conversion");
+            }
         }
         // Most crashes interrupt a transfer.
         let odds = if self
@@ -104,7 +118,9 @@ impl Standby {
             world.suspend_replication(self.lagging?);
             return None;
         } else {
-            let slot = draw.pick(&cluster.busy_slots.concat());
+            let slot = draw
+                .pick(&cluster.busy.concat())
+                .slot(&world.newest_layout().unsharded);
             let source = world.owner_of_slot(slot)?;
             let target = world
                 .hosts()

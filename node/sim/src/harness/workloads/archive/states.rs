@@ -18,6 +18,8 @@ pub(super) struct States {
     samples: Vec<Sample>,
     /// The slots in which any node has had a key.
     slots: BTreeSet<Slot>,
+    /// The databases and names of those keys.
+    names: BTreeSet<(usize, Vec<u8>)>,
 }
 
 /// The data of one node at one moment.
@@ -81,6 +83,11 @@ impl States {
     fn read(&mut self, keyspace: &Keyspace) -> BTreeMap<Slot, Keys> {
         let all = keys_by_slot(keyspace, self.slots.iter().copied());
         self.slots.extend(all.keys());
+        for name in all.values().flat_map(Keys::keys) {
+            if !self.names.contains(name) {
+                self.names.insert(name.clone());
+            }
+        }
         all
     }
 
@@ -116,28 +123,42 @@ impl States {
             .iter()
             .filter(|it| it.view.state() == ClusterState::Ok);
         let serving = BTreeSet::from_iter(serving.map(|it| it.host));
-        let found_in = |slot, unsharded: DatabaseSet| {
-            let keys = found
-                .iter()
-                .filter(|((db, key), _)| unsharded.slot_of_key(*db, key) == slot);
-            Keys::from_iter(keys.map(|(key, stored)| (key.clone(), stored.clone())))
+        // The keys of a slot have one state only as far as no conversion separates them.
+        let mut layouts: Vec<DatabaseSet> = Vec::new();
+        for sample in &samples {
+            let unsharded = sample.view.databases().unsharded;
+            if !layouts.contains(&unsharded) {
+                layouts.push(unsharded);
+            }
+        }
+        let slots_of = |(db, key): &(usize, Vec<u8>)| {
+            Vec::from_iter(layouts.iter().map(|it| it.slot_of_key(*db, key)))
         };
-        for &slot in &self.slots {
+        let mut groups =
+            BTreeMap::from_iter(self.names.iter().map(|it| (slots_of(it), Keys::new())));
+        for (name, stored) in &found {
+            groups
+                .entry(slots_of(name))
+                .or_default()
+                .insert(name.clone(), stored.clone());
+        }
+        for (slots, actual) in groups {
+            let slot_in = |sample: &Sample| {
+                let unsharded = sample.view.databases().unsharded;
+                slots[layouts.iter().position(|it| *it == unsharded).unwrap_or(0)]
+            };
             let keys_of = |sample: &Sample| {
-                let mut keys = sample.keys.get(&slot).cloned().unwrap_or_default();
-                keys.retain(|key, _| is_wanted(&key.1));
-                keys
+                let all = sample.keys.get(&slot_in(sample)).into_iter().flatten();
+                let own = all.filter(|(name, _)| is_wanted(&name.1) && slots_of(name) == slots);
+                Keys::from_iter(own.map(|(name, stored)| (name.clone(), stored.clone())))
             };
             let mut closest = None;
             let mut owners = samples
                 .iter()
                 .rev()
-                .filter(|it| it.view.is_mine(slot) && serving.contains(&it.host));
+                .filter(|it| it.view.is_mine(slot_in(it)) && serving.contains(&it.host));
             let is_known = owners.any(|owner| {
-                let (actual, own) = (
-                    found_in(slot, owner.view.databases().unsharded),
-                    keys_of(owner),
-                );
+                let (slot, own) = (slot_in(owner), keys_of(owner));
                 let distance = actual
                     .iter()
                     .filter(|it| own.get(it.0) != Some(it.1))
@@ -160,7 +181,7 @@ impl States {
             });
             ensure!(
                 is_known,
-                "slot {slot} is restored to no state of {period:?}. The closest differs: {closest:?}"
+                "slot {slots:?} is restored to no state of {period:?}. The closest differs: {closest:?}"
             );
         }
         Ok(found.len() as u64)

@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use shoal_archive::{Error, MemoryStore, Task};
+use shoal_slots::DatabaseSet;
 
 use crate::archive::ArchiveProcess;
 use crate::draw::Draw;
@@ -14,9 +15,16 @@ pub(super) fn create(
     source: &Cluster,
     draw: &mut Draw,
     (nodes, shards): (u32, u16),
+    unsharded: DatabaseSet,
     conf: &str,
 ) -> Result<World, SimError> {
-    let databases = source.setup.database_count();
+    let databases = source
+        .setup
+        .unsharded
+        .iter()
+        .fold(source.setup.database_count() as usize, |count, db| {
+            count.max(db + 1)
+        });
     let conf = format!("{conf}save \"\"\ncluster-databases {databases}\n");
     let options = Options {
         nodes,
@@ -28,7 +36,7 @@ pub(super) fn create(
         world.set_extensions(host, source.setup.extensions.clone());
     }
     world.allow_epoch_conflicts();
-    world.start_preconfigured(shards)?;
+    world.start_with_spare_shards(shards, 0, unsharded)?;
     world.run_until(TIMEOUT, World::is_fully_healthy)?;
     Ok(world)
 }

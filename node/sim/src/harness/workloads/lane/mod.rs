@@ -228,10 +228,10 @@ impl Lane {
     /// Returns whether an eviction can have changed the state since the model adopted it. A rollback
     /// can bring back the effect of any earlier one.
     fn may_have_evicted(&self, cluster: &Cluster) -> bool {
-        let (losses, slot) = (&cluster.losses, self.writer.slot);
-        let is_undone = losses.may_have_undone(slot, [self.read_at, Duration::MAX]);
+        let (losses, place) = (&cluster.losses, self.writer.place());
+        let is_undone = losses.may_have_undone(place, [self.read_at, Duration::MAX]);
         losses.may_have_evicted(
-            slot,
+            place,
             if is_undone {
                 Duration::ZERO
             } else {
@@ -247,7 +247,7 @@ impl Lane {
             ends.sort_unstable();
             let (parent, period) = self.origins[ends[1]];
             let has_effect = self.states[parent] != self.states[ends[1]];
-            if has_effect && !cluster.losses.excuses_volatile(self.writer.slot, period) {
+            if has_effect && !cluster.losses.excuses_volatile(self.writer.place(), period) {
                 return false;
             }
             ends[1] = parent;
@@ -258,7 +258,9 @@ impl Lane {
     /// Returns whether no client may see an operation that does not survive.
     fn is_linearizable(&self, cluster: &Cluster) -> bool {
         cluster.setup.is_synchronous()
-            && !cluster.losses.excuses_volatile(self.writer.slot, ANY_TIME)
+            && !cluster
+                .losses
+                .excuses_volatile(self.writer.place(), ANY_TIME)
     }
 
     /// Returns the operations after which the lane had the state of `dump`. Fails if there is none.
@@ -300,7 +302,9 @@ impl Lane {
                 reader.call(&mut cluster.world, &[dump]);
             }
             Progress::Replied(_)
-                if cluster.losses.may_have_evicted(reader.slot, Duration::ZERO) => {}
+                if cluster
+                    .losses
+                    .may_have_evicted(reader.place(), Duration::ZERO) => {}
             Progress::Replied(replies) => {
                 let matching = self.find_operations(&replies[0], &format!("replica {host}"))?;
                 let floor = self.reader_floor;
@@ -370,7 +374,10 @@ impl Workload for Lane {
 
     fn verify(&mut self, cluster: &mut Cluster, _: &mut Draw) -> Result<(), SimError> {
         let command = self.model.dump_command();
-        let dump = cluster.ask_owner(self.writer.slot, &command.each_ref().map(String::as_str))?;
+        let dump = cluster.ask_owner(
+            cluster.slot_of(self.writer.place()),
+            &command.each_ref().map(String::as_str),
+        )?;
         self.resume_from(cluster, &dump)?;
         if self.is_linearizable(cluster) {
             for causes in &self.observed {

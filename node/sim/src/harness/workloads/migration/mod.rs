@@ -14,6 +14,7 @@ use super::Workload;
 use crate::consistency::check_convergence;
 use crate::draw::Draw;
 use crate::harness::cluster::{Cluster, TIMEOUT};
+use crate::harness::layout::Place;
 use crate::harness::migration::{is_final, newest_state};
 use crate::harness::tool::open_session;
 use crate::world::{SimError, World};
@@ -62,7 +63,9 @@ impl Migrated {
             pipeline(world, source, &["CONFIG SET rdb-key-save-delay 100".into()])?;
         }
         world.run_until(TIMEOUT, World::replicas_caught_up)?;
-        cluster.busy_slots.push(migrating_slots().into());
+        cluster
+            .busy
+            .push(migrating_slots().map(Place::of_slot).into());
         // Start at a random phase of the nodes' timers.
         cluster.run_for(Duration::from_millis(draw.below(1000).into()))?;
         migrate(cluster, source, HostId(1))?;

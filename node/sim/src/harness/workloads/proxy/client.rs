@@ -220,7 +220,7 @@ impl Pipeline<'_> {
             message: None,
         };
         match self.draw.below(10) {
-            5 if self.rules.db != 0 => {
+            5 if self.rules.is_unsharded => {
                 let script = [UNDECLARED, &script].concat();
                 self.add_words(append(entries, None), ["EVAL", &script, "0", &key, &value]);
             }
@@ -238,7 +238,7 @@ impl Pipeline<'_> {
                 if self.draw.one_in(2) {
                     entries.push(((list + TAGS.len()) % LISTS, self.session.stamp()));
                 }
-                if (self.rules.splits || self.rules.db != 0) && self.draw.one_in(2) {
+                if (self.rules.splits || self.rules.is_unsharded) && self.draw.one_in(2) {
                     entries.push(((list + 1) % LISTS, self.session.stamp()));
                 }
                 self.add(Request::Prepare, "MULTI");
@@ -274,7 +274,7 @@ impl Pipeline<'_> {
             0..6 => self.add(Request::Push(stamp), &format!("RPUSH {QUEUE} {}", stamp.0)),
             6..12 => {
                 let timeout = self.draw.pick(&["0.01", "0.05", "0.4"]);
-                let keys = if self.rules.db == 0 {
+                let keys = if !self.rules.is_unsharded {
                     &[QUEUE][..]
                 } else {
                     &["empty", QUEUE]

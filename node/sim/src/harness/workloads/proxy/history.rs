@@ -8,7 +8,7 @@ use shoal_resp::Frame;
 use super::request::{COUNTER, LISTS, QUEUE, Request, Stamp, Storage, list_key};
 use super::{Cluster, Rules, SimError, TAGS};
 use crate::LogHistory;
-use crate::harness::cluster::slot_in;
+use crate::harness::layout::Place;
 use crate::harness::losses::{ANY_TIME, Period};
 use crate::harness::workloads::number;
 use crate::world::World;
@@ -62,6 +62,10 @@ pub(super) struct History {
     pub(super) map_changed_at: Option<Duration>,
     /// The last time at which a proxy has closed a connection to a node.
     pub(super) link_closed_at: Option<Duration>,
+    /// The time until which a proxy may take a database that has been sharded for an unsharded one.
+    pub(super) outdated_until: Duration,
+    /// Whether a client has got `CROSSSLOT` for that reason.
+    pub(super) has_wrong_refusal: bool,
     /// The start of the check that pauses a primary, while it runs.
     pub(super) paused_at: Option<Duration>,
     /// How often each check has applied.
@@ -219,7 +223,7 @@ impl History {
                     entries.contains(stamp)
                         || cluster
                             .losses
-                            .excuses(slot_in(self.rules.db, &key), *period),
+                            .excuses(Place::of(self.rules.db, &key), *period),
                     "{key} has lost the write of {stamp:?} in {period:?}"
                 );
             }
@@ -257,9 +261,9 @@ impl History {
             "the writes of {applied:?} have executed, but were answered with errors"
         );
         for (keys, text) in &self.suspicions {
-            let mut slots = keys.iter().map(|it| slot_in(self.rules.db, it));
+            let mut places = keys.iter().map(|it| Place::of(self.rules.db, it));
             ensure!(
-                slots.any(|it| cluster.losses.excuses(it, ANY_TIME)),
+                places.any(|it| cluster.losses.excuses(it, ANY_TIME)),
                 "{text}"
             );
         }

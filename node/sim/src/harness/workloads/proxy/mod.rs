@@ -15,7 +15,9 @@ use shoal_slots::UnixMillis;
 
 use super::{Workload, split};
 use crate::draw::Draw;
-use crate::harness::cluster::{Cluster, TAGS, slot_in};
+use crate::harness::cluster::{Cluster, TAGS};
+use crate::harness::known::KnownFailure;
+use crate::harness::layout::Place;
 use crate::node::CLIENT_PORT;
 use crate::proxy::ProxyHost;
 use crate::world::SimError;
@@ -23,7 +25,7 @@ use client::{Client, Role};
 use history::History;
 use mirror::Mirror;
 use request::{LISTS, Request, Storage, list_key, mark_key};
-use session::Session;
+use session::{MAP_DELAY, Session};
 
 /// The line of redis.conf for the user as which some clients log in.
 pub(crate) const PROXY_USER: &str = "user app on >secret ~* &* +@all\n";
@@ -46,8 +48,10 @@ struct Rules {
     may_be_full: bool,
     /// Whether the nodes know `CLIENT ORDERED` and `CLIENT PROXY`.
     has_ordered: bool,
-    /// The database of all keys. It is unsharded unless it is 0.
+    /// The database of all keys.
     db: usize,
+    /// Whether that database is unsharded throughout the run.
+    is_unsharded: bool,
     /// Whether the proxies have `proxy-transactions split`.
     splits: bool,
     /// The type of the counter, and of the second list of each hash tag.
@@ -93,16 +97,23 @@ impl Proxied {
         draw: &mut Draw,
         has_outages: bool,
     ) -> Result<Self, SimError> {
+        let odds = if cluster.setup.unsharded.contains(0) || cluster.setup.convertible.contains(0) {
+            [0, 0, 0, 2]
+        } else {
+            [0, 2, 2, 2]
+        };
+        let db = if cluster.setup.has_unsharded() {
+            draw.pick(&odds)
+        } else {
+            0
+        };
         let rules = Rules {
             is_synchronous: cluster.setup.is_synchronous(),
             has_outages,
             may_be_full: cluster.memory.limits.is_some(),
             has_ordered: !draw.one_in(4),
-            db: if cluster.setup.has_unsharded && !draw.one_in(4) {
-                2
-            } else {
-                0
-            },
+            db,
+            is_unsharded: cluster.setup.stays_unsharded(db),
             splits: draw.one_in(2),
             storage: match cluster.setup.extensions.commands().lookup(b"JSON.SET") {
                 Some(_) => Storage::Json,
@@ -110,7 +121,7 @@ impl Proxied {
             },
             phase: Phase::Faults,
         };
-        cluster.add_busy_slots(TAGS.map(|tag| slot_in(rules.db, tag)));
+        cluster.add_busy(TAGS.map(|tag| Place::of(rules.db, tag)));
         for key in history::static_keys() {
             cluster.ask_key_in(rules.db, &format!("SET {key} 1"))?;
         }
@@ -143,7 +154,9 @@ impl Proxied {
             config.hold_timeout = cluster.setup.node_timeout() / 4;
         }
         // Only Shoal nodes have unsharded databases.
-        let hides_ordered = !self.history.rules.has_ordered && !cluster.setup.has_unsharded;
+        let hides_ordered = !self.history.rules.has_ordered
+            && !cluster.setup.has_unsharded()
+            && cluster.setup.convertible.is_empty();
         let proxy = ProxyHost::new(world, config, hides_ordered);
         let (config, seed) = (proxy.config(), &proxy.config().seeds[0]);
         let place = if config.is_inside_node { "in" } else { "for" };
@@ -232,7 +245,7 @@ impl Proxied {
             return Ok(());
         };
         let key = mark_key(session.stamp());
-        let Some(owner) = cluster.world.owner_of_slot(slot_in(db, &key)) else {
+        let Some(owner) = cluster.owner_of(db, &key) else {
             return Ok(());
         };
         let has_key = |cluster: &Cluster| {
@@ -281,8 +294,8 @@ impl Proxied {
             (cluster.proxies.iter_mut()).for_each(|it| it.skip_time(Duration::from_secs(1)));
         }
         // JSON lists and unsharded databases have further scripts.
-        let limit = match (self.history.rules.storage, self.history.rules.db) {
-            (Storage::BuiltIn, 0) => IDLE_MEMORY_MAX,
+        let limit = match (self.history.rules.storage, self.history.rules.is_unsharded) {
+            (Storage::BuiltIn, false) => IDLE_MEMORY_MAX,
             _ => 2 * IDLE_MEMORY_MAX,
         };
         for proxy in &cluster.proxies {
@@ -304,6 +317,15 @@ impl Workload for Proxied {
 
     fn watch(&mut self, cluster: &mut Cluster) -> Result<(), SimError> {
         self.history.observe_maps(&cluster.world);
+        let (history, now) = (&mut self.history, cluster.world.elapsed());
+        if !history.rules.is_unsharded && cluster.layout.unsharded.contains(history.rules.db)
+            || now < history.outdated_until && !cluster.is_undisturbed()
+        {
+            history.outdated_until = now + MAP_DELAY * 2;
+        }
+        if core::mem::take(&mut history.has_wrong_refusal) {
+            cluster.tolerate(HostId(0), KnownFailure::ProxyKeepsOldLayout);
+        }
         // A drain can end after the recovery, and take away the node of a proxy.
         let has_left = |proxy: &ProxyHost| {
             HostId::from_ip(&proxy.config().seeds[0].host)

@@ -14,7 +14,8 @@ use shoal_slots::UnixMillis;
 use super::history::{History, Message, stamps, static_keys};
 use super::request::{LISTS, Request, Stamp, list_key, mark_key, tag_of};
 use super::{SimError, TAGS};
-use crate::harness::cluster::{Cluster, slot_in};
+use crate::harness::cluster::Cluster;
+use crate::harness::layout::Place;
 use crate::harness::workloads::{Args, decode, describe, encode, number};
 use crate::proxy::{Pipe, ProxyHost};
 use crate::world::World;
@@ -39,7 +40,7 @@ const TIMEOUT_CODES: [&str; 8] = [
 const REDIRECTION_CODES: [&str; 3] = ["ASK", "MOVED", "SKIPPED"];
 
 /// The time within which a proxy that can reach the nodes has their slot map.
-const MAP_DELAY: Duration = Duration::from_millis(1500);
+pub(super) const MAP_DELAY: Duration = Duration::from_millis(1500);
 
 /// A key that the connection has written, and that `WAIT` must cover.
 struct Mark {
@@ -96,7 +97,7 @@ impl Session {
         history.connections += 1;
         Some(Self {
             proxy: proxy.host,
-            is_strict: proxy.config().order == Order::Strict || history.rules.db != 0,
+            is_strict: proxy.config().order == Order::Strict || history.rules.is_unsharded,
             idle_timeout: proxy.config().idle_timeout,
             last_sent: now,
             was_idle: false,
@@ -169,7 +170,7 @@ impl Session {
             cluster.setup.evicts
                 && cluster
                     .losses
-                    .may_have_evicted(slot_in(db, &it.key), it.sent)
+                    .may_have_evicted(Place::of(db, &it.key), it.sent)
         };
         self.marks.retain(|_, it| !is_evictable(it));
         let world = &cluster.world;
@@ -368,7 +369,7 @@ impl Session {
                 let error = String::from_utf8_lossy(error);
                 let proxy = self.proxy;
                 world.note(proxy, format_args!("client {number}: {request:?}: {error}"));
-                self.handle_error(&request, &error, history)
+                self.handle_error(&request, &error, sent, history)
             }
             error if error != own_error => false,
             _ => self.handle_result(&request, reply, [sent, world.elapsed()], history)?,
@@ -378,14 +379,20 @@ impl Session {
     }
 
     /// Returns whether the error is allowed.
-    fn handle_error(&mut self, request: &Request, error: &str, history: &mut History) -> bool {
+    fn handle_error(
+        &mut self,
+        request: &Request,
+        error: &str,
+        sent: Duration,
+        history: &mut History,
+    ) -> bool {
         match request {
             Request::Append { entries, .. } if error.starts_with("PARTIAL") => {
                 history.count("proxy: partial transaction");
                 let is_split = entries
                     .iter()
                     .any(|it| tag_of(it.0) != tag_of(entries[0].0));
-                return is_split && history.rules.db == 0 && history.rules.allows_failures();
+                return is_split && !history.rules.is_unsharded && history.rules.allows_failures();
             }
             _ => history.note_refused(request),
         }
@@ -402,6 +409,10 @@ impl Session {
         }
         let cause = error.trim_start_matches("EXECABORT Transaction discarded because of: ");
         let code = cause.split(' ').next().unwrap_or_default();
+        if code == "CROSSSLOT" && sent < history.outdated_until {
+            history.has_wrong_refusal = true;
+            return true;
+        }
         let is_full = history.rules.may_be_full && code == "OOM";
         let is_expected =
             is_full || TIMEOUT_CODES.contains(&code) || error.starts_with(SCRIPT_REFUSED);
@@ -436,9 +447,9 @@ impl Session {
                     .iter()
                     .any(|it| tag_of(it.0) != tag_of(entries[0].0))
                 {
-                    history.count(match history.rules.db {
-                        0 => "proxy: split transaction",
-                        _ => "proxy: transaction in an unsharded database",
+                    history.count(match history.rules.is_unsharded {
+                        false => "proxy: split transaction",
+                        true => "proxy: transaction in an unsharded database",
                     });
                 }
                 for &(list, stamp) in entries {
