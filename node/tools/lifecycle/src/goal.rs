@@ -83,7 +83,7 @@ pub enum Goal {
         force: bool,
     },
     /// These databases are unsharded, under the conditions of [`Self::Shard`]. Before a conversion,
-    /// `cluster-autopilot-shards auto` becomes 1.
+    /// `cluster-autopilot-shards` becomes 1.
     Unshard(DatabaseSet),
 }
 

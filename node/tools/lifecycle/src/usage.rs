@@ -22,6 +22,9 @@ pub(crate) async fn check(
     goal: &Goal,
     steps: &[Step],
 ) -> Result<Vec<String>, Error> {
+    if let Goal::Shard { databases, .. } | Goal::Unshard(databases) = goal {
+        check_exists(io, cluster, databases.iter().last().unwrap_or(0)).await?;
+    }
     let mut warnings = Vec::new();
     for step in steps {
         match step {
@@ -36,10 +39,9 @@ pub(crate) async fn check(
                     );
                 }
             }
-            // The nodes would refuse these cases too, but only after the plan's first step.
+            // The nodes would refuse an earlier release too, but only after the plan's first step.
             Step::Unshard(databases) => {
                 Usage::collect(io, cluster, databases).await?;
-                check_exists(io, cluster, databases.iter().last().unwrap_or(0)).await?;
             }
             _ => {}
         }

@@ -43,12 +43,10 @@ pub(super) fn unshard(cluster: &Cluster, databases: &DatabaseSet) -> Result<Next
     }
     check_convertible(cluster)?;
     // This comes first, so that no interruption leaves a cluster that the next node would split.
-    Ok(
-        match option(cluster, SHARDS)?.eq_ignore_ascii_case("auto") {
-            true => set_shards("1".into()),
-            false => Next::Step(Step::Unshard(pending)),
-        },
-    )
+    Ok(match option(cluster, SHARDS)? {
+        "1" => Next::Step(Step::Unshard(pending)),
+        _ => set_shards("1".into()),
+    })
 }
 
 const fn set_shards(value: String) -> Next {
@@ -91,7 +89,8 @@ fn check_convertible(cluster: &Cluster) -> Result<(), Error> {
     if let shards @ 2.. = cluster.shard_count() {
         refuse!(
             "A database can be converted only while the cluster has one shard, and it has {shards}. \
-             First set {SHARDS} to 1, or without the autopilot, use shoal remove-shard"
+             First set {SHARDS} to 1, or without the autopilot, use shoal remove-shard. For an \
+             empty database, CLUSTER CONFIG-SET cluster-unsharded-databases suffices"
         );
     }
     if let Some(node) = (cluster.up()).find(|it| it.is_migrating() || it.has_open_slots()) {

@@ -89,6 +89,7 @@ fn interrupted_conversions_keep_the_keys_and_never_allow_an_early_split() {
     for (goal, halfway, end) in [
         (Goal::Unshard(set("0-1")), "/1", "0-1/1"),
         (shard(Some(3), false), "1/1", "1/3"),
+        (Goal::Unshard(set("0")), "1/1", "0-1/1"),
     ] {
         assert_eq!(harness.run(&goal, |_, _| false).result, None);
         assert_eq!(state(&mut harness, A), halfway);
@@ -125,6 +126,12 @@ fn use_counted_on_any_node_needs_force() {
 fn conversion_that_cannot_complete_changes_nothing() {
     let mut harness = one_shard(3, "");
     harness.assert_refused(&Goal::Unshard(set("0,3")), "Cannot select database 3");
+    let missing = Goal::Shard {
+        databases: set("3"),
+        shards: None,
+        force: false,
+    };
+    harness.assert_refused(&missing, "Cannot select database 3");
     harness.assert_refused(&shard(Some(2), false), "The autopilot is off");
     harness.kill(C);
     harness.assert_refused(&Goal::Unshard(set("0")), "is down");
