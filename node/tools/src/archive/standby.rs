@@ -68,7 +68,10 @@ pub(crate) async fn promote(session: &Session<'_>, force: bool) -> Result<String
     let mut steps = vec![PlanStep::new("fence", "Stop the follower")];
     let mut warnings = vec!["Later writes to the source do not reach a promoted standby".into()];
     match force {
-        true => warnings.push("A slot that is being loaded or rebuilt stays incomplete".into()),
+        true => warnings.push(
+            "A slot that is being loaded or rebuilt stays incomplete, and can be a whole database"
+                .into(),
+        ),
         false => steps.push(PlanStep::new("apply", format!("Apply the rest of {store}"))),
     }
     steps.push(PlanStep::new(

@@ -224,7 +224,10 @@ impl Standby {
             let markers = marker::read_all(&mut target).await?.markers;
             let usable = marker::usable_slots(&mut target).await?;
             let applied = marker::applied(&markers, &target, &usable);
-            return Ok((target, applied));
+            // A rebuild has deleted keys that the standby had at that time.
+            let mut places = markers.iter().filter_map(|it| Some(it.marker?.place));
+            let is_rebuilding = places.any(|it| it.is_in_snapshot());
+            return Ok((target, applied.filter(|_| !is_rebuilding)));
         }
         let head = archive.head().await?;
         let time = head

@@ -119,6 +119,29 @@ fn large_standby_drops_deleted_keys_from_slots_without_a_marker() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn forced_promotion_during_a_rebuild_reports_no_time() {
+    let mut rig = following(one_shard("0-2", ""), one_shard("0-2", STANDBY));
+    write(
+        &mut rig.source,
+        r#"EVAL "for i = 1, 17000 do redis.call('SET', i, 1) end" 0"#,
+    );
+    rig.assert_standby_catches_up();
+    rig.kill_writer();
+    convert(&mut rig.source, "0-1");
+    rig.checkpoint();
+    rig.start_follower();
+    let is_rebuilding = (0..20_000).any(|_| {
+        rig.run(1);
+        let primary = rig.target.owner_of(b"1").unwrap();
+        (10..10_000).contains(&rig.target.data(primary).unwrap().keyspace().db_size(0))
+    });
+    assert!(is_rebuilding);
+    rig.kill_writer();
+    assert_eq!(promote(&mut rig, true).unwrap(), None);
+}
+
+#[test]
 fn conversion_there_and_back_is_noticed_with_or_without_a_restart_of_the_archiver() {
     let mut rig = following(one_shard("1", ""), one_shard("1", STANDBY));
     for restarts in [false, true] {
