@@ -18,8 +18,11 @@ fail() {
 
 # Prints an option or a fact of the release. The arguments are installed or wanted, and the name.
 value() {
+    local files=("/$1"/*.conf)
+    # That line of release.conf is only for earlier charts.
+    [ "$2" != cluster-autopilot-shards ] || files=("/$1/shoal.conf")
     printf '%s\n' 'sync-replication no' 'min-sync-replicas 1' |
-        cat - "/$1"/*.conf | awk -v name="$2" '$1 == name { value = $2 } END { print value }' | tr -d '"'
+        cat - "${files[@]}" | awk -v name="$2" '$1 == name { value = $2 } END { print value }' | tr -d '"'
 }
 
 differs() {
@@ -179,7 +182,11 @@ change_layout() {
     former_target=$(target_shards installed)
     target=$(target_shards wanted)
     limit=$(possible_shards)
-    [ "$target" = auto ] || { limit=$((target < limit ? target : limit)) && target=$limit; }
+    if [ "$target" != auto ]; then
+        [ "$target" -le "$limit" ] || echo "Lowering cluster-autopilot-shards from $target to $limit"
+        limit=$((target < limit ? target : limit))
+        target=$limit
+    fi
     shards=$(count_shards)
     shards=$((shards < limit ? shards : limit))
     # The autopilot would check a merge against limits that are about to fall.

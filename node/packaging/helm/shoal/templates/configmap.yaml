@@ -17,6 +17,8 @@ data:
     memory-limit {{ ternary $limit (int64 $limit) (kindIs "string" $limit) }}
     secret {{ include "shoal.secretName" . }}
     certificates {{ quote .Values.tls.existingSecret }}
+    # After a rollback, the hook of an earlier chart compares this line with its default.
+    cluster-autopilot-shards auto
   shoal.conf: |
     {{- /* The options of node/packaging/recommended.conf. A chart cannot read files outside it. */}}
     {{- .Files.Get "files/recommended.conf" | trim | nindent 4 }}
