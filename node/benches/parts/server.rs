@@ -54,6 +54,15 @@ impl Server {
         Self::start_with(program, options, &[])
     }
 
+    /// Like [`Self::start_alone`], on a port that other servers must know in advance.
+    pub(crate) fn start_on(program: Program, port: u16, options: &[&str]) -> Self {
+        let (mut command, home) = (program.command(), tempfile::tempdir());
+        command.args(options).args(["--port", &port.to_string()]);
+        command.args(["--logfile", "log.txt", "--bind", "127.0.0.1"]);
+        let server = shoal_testkit::Server::spawn(command, port, home.expect("a directory"));
+        Self { program, server }
+    }
+
     /// Starts the program as a Sentinel whose configuration file contains `conf`.
     pub(crate) fn start_sentinel(program: Program, conf: &str) -> Self {
         let files = [("sentinel.conf", conf.as_bytes())];
