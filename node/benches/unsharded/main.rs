@@ -61,19 +61,23 @@ fn main() -> ExitCode {
     })
 }
 
-/// Founds a cluster. Returns its nodes, the primary first, and the port of a proxy.
-fn found(nodes: usize, options: &[&str]) -> Result<(Vec<Server>, u16)> {
-    let ports = Vec::from_iter((0..nodes).map(|_| [free_port(), free_port()]));
+/// Founds a cluster of three nodes, of which `copies` have data, and the others are arbiters. Returns
+/// the nodes, the primary first, and the port of a proxy.
+fn found(copies: usize, options: &[&str]) -> Result<(Vec<Server>, u16)> {
+    let ports = Vec::from_iter((0..3).map(|_| [free_port(), free_port()]));
     let names = Vec::from_iter(ports.iter().map(|it| format!("127.0.0.1:{}", it[0]))).join(" ");
-    let mut servers = Vec::from_iter(ports.iter().map(|[port, proxy]| {
+    let mut servers = Vec::from_iter(ports.iter().enumerate().map(|(index, [port, proxy])| {
+        let is_arbiter = if index < copies { "no" } else { "yes" };
         let own = format!(
             "--cluster-name bench --cluster-auth-secret {SECRET} --cluster-founders {names} \
-             --cluster-seeds {names} --proxy-port {proxy}"
+             --cluster-seeds {names} --proxy-port {proxy} --cluster-arbiter {is_arbiter} \
+             --cluster-autopilot-replicas {}",
+            copies - 1
         );
         let args = [&[RECOMMENDED], &Vec::from_iter(own.split(' '))[..], options].concat();
         Server::start_on(Program::Shoal, *port, &args)
     }));
-    for server in &servers {
+    for server in &servers[..copies] {
         server.wait_until("the first layout", |admin| {
             let is_up = text_of(&admin.ask(&["CLUSTER", "INFO"])?).contains("cluster_state:ok");
             let is_served = admin.ask(&["GET", "key"])?.as_error().is_none();
@@ -81,7 +85,7 @@ fn found(nodes: usize, options: &[&str]) -> Result<(Vec<Server>, u16)> {
         })?;
     }
     let role = |it: &Server| it.connect().ok()?.info("replication", "role").ok();
-    servers.sort_by_key(role);
+    servers[..copies].sort_by_key(role);
     Ok((servers, ports[0][1]))
 }
 
@@ -105,29 +109,30 @@ fn await_snapshots(server: &Server) -> Result<()> {
     })
 }
 
-/// Measures one node without an AOF, whose rewrites would hide the difference.
+/// Measures one node without replicas or an AOF, whose cost would hide the difference.
 fn cost(is_cluster: bool, keys: u32) -> Result<Vec<f64>> {
     let options = ["--appendonly", "no", "--save", "", "--maxmemory-rss", "4gb"];
-    let server = match is_cluster {
-        true => found(1, &options)?.0.remove(0),
-        false => Server::start_standalone(Program::Shoal, &options)?,
+    let servers = match is_cluster {
+        true => found(1, &options)?.0,
+        false => vec![Server::start_standalone(Program::Shoal, &options)?],
     };
+    let server = &servers[0];
     let (mut admin, mut values) = (server.connect()?, Vec::new());
     let probe = || Prober::start(server.port());
 
     let prober = probe()?;
-    values.push(for_keys(&server, "SET", keys, &["0123456789abcdef"])?);
+    values.push(for_keys(server, "SET", keys, &["0123456789abcdef"])?);
     values.push(prober.stop()?.per_mille(1000));
-    values.push(for_keys(&server, "GET", keys, &[])?);
+    values.push(for_keys(server, "GET", keys, &[])?);
     values.push(server.resident_bytes()? as f64 / MIB);
 
     let prober = probe()?;
     admin.run_all(&[&["BGSAVE"]])?;
-    await_snapshots(&server)?;
+    await_snapshots(server)?;
     values.push(prober.stop()?.per_mille(1000));
 
     let prober = probe()?;
-    for_keys(&server, "PEXPIRE", keys / 5, &["500"])?;
+    for_keys(server, "PEXPIRE", keys / 5, &["500"])?;
     server.wait_for_keys(keys - keys / 5)?;
     values.push(prober.stop()?.per_mille(1000));
 
@@ -135,7 +140,7 @@ fn cost(is_cluster: bool, keys: u32) -> Result<Vec<f64>> {
     let limit = admin.info("memory", "used_memory")?;
     admin.run_all(&[&["CONFIG", "SET", "maxmemory-policy", "allkeys-lru"]])?;
     admin.run_all(&[&["CONFIG", "SET", "maxmemory", &limit]])?;
-    for_keys(&server, "SET", keys / 5, &["0123456789abcdef"])?;
+    for_keys(server, "SET", keys / 5, &["0123456789abcdef"])?;
     values.push(prober.stop()?.per_mille(1000));
     Ok(values)
 }
