@@ -1,5 +1,8 @@
 //! Drills of subscribers.
 
+use shoal_simnet::HostId;
+use shoal_slots::Slot;
+
 use super::shard::{Performed, SHORT_STALL, Shard, check_reply, text};
 use crate::harness::run::Run;
 use crate::harness::tool::open_session;
@@ -7,11 +10,9 @@ use crate::world::SimError;
 
 /// A message reaches each node once, and that of a shard channel each node of the shard.
 pub(super) fn publish(run: &mut Run, shard: &Shard) -> Performed {
-    let (cluster, channel) = (&mut run.cluster, shard.key("channel"));
-    for (prefix, hosts) in [
-        ("", cluster.hosts()),
-        ("S", cluster.shard_of(shard.primary)),
-    ] {
+    let (channel, primary) = channel_of(run, shard)?;
+    let cluster = &mut run.cluster;
+    for (prefix, hosts) in [("", cluster.hosts()), ("S", cluster.shard_of(primary))] {
         let subscribe = [format!("{prefix}SUBSCRIBE {channel}")];
         let sessions = Vec::from_iter(
             hosts
@@ -20,7 +21,7 @@ pub(super) fn publish(run: &mut Run, shard: &Shard) -> Performed {
         );
         check_reply(
             cluster,
-            shard.primary,
+            primary,
             &format!("{prefix}PUBLISH {channel} news"),
             "1",
         )?;
@@ -40,7 +41,8 @@ pub(super) fn publish(run: &mut Run, shard: &Shard) -> Performed {
 
 /// A subscriber that does not read is closed at its own limit, or at that of all clients.
 pub(super) fn stall_subscriber(run: &mut Run, shard: &Shard) -> Performed {
-    let (cluster, primary, channel) = (&mut run.cluster, shard.primary, shard.key("channel"));
+    let (channel, primary) = channel_of(run, shard)?;
+    let cluster = &mut run.cluster;
     let [name, limit, usual] = run.draw.pick(&[
         [
             "client-output-buffer-limit",
@@ -73,4 +75,14 @@ pub(super) fn stall_subscriber(run: &mut Run, shard: &Shard) -> Performed {
         .world
         .ask(primary, &["CONFIG", "SET", name, usual])?;
     Ok(true)
+}
+
+/// Returns a shard channel and its primary. It has the slot of its name even in an unsharded database.
+fn channel_of(run: &Run, shard: &Shard) -> Result<(String, HostId), SimError> {
+    let channel = shard.key("channel");
+    let owner = run
+        .cluster
+        .world
+        .owner_of_slot(Slot::of_key(channel.as_bytes()));
+    Ok((channel, owner.ok_or(SimError::TimedOut)?))
 }
