@@ -350,7 +350,9 @@ mod tests {
                 let Some(config) = load(&line) else {
                     continue;
                 };
-                let text = config.rewrite(b"", None);
+                // This option is kept in the file that has it, but never appended.
+                let is_kept = spec.id == Id::CLUSTER_START_UNSHARDED;
+                let text = config.rewrite(if is_kept { &line } else { b"" }, None);
                 let shown = || format!("{}: {}", line.escape_ascii(), text.escape_ascii());
                 let again = load(&text).unwrap_or_else(|| panic!("{}", shown()));
                 assert_eq!(again.raw(spec.id), config.raw(spec.id), "{}", shown());

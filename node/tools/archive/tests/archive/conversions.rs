@@ -121,23 +121,25 @@ fn large_standby_drops_deleted_keys_from_slots_without_a_marker() {
 #[test]
 #[ignore = "slow"]
 fn forced_promotion_during_a_rebuild_reports_no_time() {
-    let mut rig = following(one_shard("0-2", ""), one_shard("0-2", STANDBY));
-    write(
-        &mut rig.source,
-        r#"EVAL "for i = 1, 17000 do redis.call('SET', i, 1) end" 0"#,
-    );
+    let source = one_shard("0-2", "rdbcompression no\n");
+    let mut rig = following(source, one_shard("0-2", STANDBY));
     rig.assert_standby_catches_up();
     rig.kill_writer();
+    write(
+        &mut rig.source,
+        r#"EVAL "for i = 1, 300 do redis.call('SETRANGE', i, 100000, 1) end" 0"#,
+    );
     convert(&mut rig.source, "0-1");
     rig.checkpoint();
+    // The standby has no room for the last batch of these keys.
+    write(&mut rig.target, "CONFIG SET maxmemory 20mb");
     rig.start_follower();
-    let is_rebuilding = (0..20_000).any(|_| {
-        rig.run(1);
-        let primary = rig.target.owner_of(b"1").unwrap();
-        (10..10_000).contains(&rig.target.data(primary).unwrap().keyspace().db_size(0))
-    });
-    assert!(is_rebuilding);
+    rig.run(3000);
     rig.kill_writer();
+    let primary = rig.target.owner_of(b"1").unwrap();
+    let keys = rig.target.data(primary).unwrap().keyspace().db_size(0);
+    assert!((10..300).contains(&keys), "{keys}");
+    write(&mut rig.target, "CONFIG SET maxmemory 0");
     assert_eq!(promote(&mut rig, true).unwrap(), None);
 }
 
