@@ -41,7 +41,11 @@ pub(super) fn plan(
     let mut skipped = BTreeMap::<&str, Vec<&str>>::new();
     for (name, value) in &backup.options {
         let differing = (0..nodes.len()).filter(|it| nodes[*it].options.get(name) != Some(value));
-        let is_meaningless = !is_cluster && name.starts_with("cluster-");
+        let is_meaningless = match is_cluster {
+            // `databases` only repeats that option.
+            true => name == "databases" && backup.option("cluster-databases").is_some(),
+            false => name.starts_with("cluster-"),
+        };
         // `--users` applies the passwords.
         let is_login = ["masterauth", "masteruser", "requirepass"].contains(&name.as_str());
         if is_node_local(name) || is_meaningless || is_login || differing.clone().count() == 0 {
