@@ -295,9 +295,11 @@ fn managed_node_with_a_full_disk_saves_shared_settings_and_restarts() {
     let reserve = disk.path.join("nodes.conf.reserve");
     let reserved = || fs::metadata(&reserve).unwrap().len() as usize;
     let pattern = format!("~{}", "k".repeat(reserved() - (64 << 10)));
-    others[0]
-        .client()
-        .text(&["ACL", "SETUSER", "large", &pattern]);
+    crate::harness::wait_for_long("the voters to accept the edit", || {
+        let edit = ["ACL", "SETUSER", "large", &pattern];
+        let reply = others[0].client().text(&edit);
+        !reply.starts_with("-TRYAGAIN") && !reply.starts_with("-CLUSTERDOWN")
+    });
     wait_for_reply(&server, &["ACL", "USERS"], "large");
     assert!(reserved() > 128 << 10, "{}", reserved());
 }
