@@ -205,7 +205,7 @@ pub(super) fn check_memory(cluster: &mut Cluster) -> Result<(), SimError> {
             let info = Info::read(cluster, host, &sections)?;
             let nonzero = IDLE_FIELDS.into_iter().find(|name| info.number(name) > 0);
             let memory = info.memory();
-            if memory <= limit && nonzero.is_none() {
+            if memory <= limit + tables_on_demand(cluster, host) && nonzero.is_none() {
                 break;
             }
             ensure!(
@@ -217,6 +217,17 @@ pub(super) fn check_memory(cluster: &mut Cluster) -> Result<(), SimError> {
         }
     }
     Ok(())
+}
+
+/// Returns the bytes of the empty slot tables that the baseline lacks, because a database other than
+/// 0 allocates them at its first use.
+fn tables_on_demand(cluster: &Cluster, host: HostId) -> u64 {
+    let per_database = shoal_core::shoal_keyspace::KeyspaceConfig::cluster().table_memory();
+    cluster.world.data(host).map_or(0, |data| {
+        let keyspace = data.keyspace();
+        let is_allocated = |db: &usize| keyspace.table_memory(*db) as u64 >= per_database;
+        (1..keyspace.database_count()).filter(is_allocated).count() as u64 * per_database
+    })
 }
 
 /// A reply to `INFO`.
