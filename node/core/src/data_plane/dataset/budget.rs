@@ -18,7 +18,7 @@ use shoal_config::{Config, options};
 use shoal_slots::{Instant, ReplOffset};
 
 use super::defrag::Urgency;
-use crate::data_plane::base::{MemoryGauge, MemoryStats, Pacer};
+use crate::data_plane::base::{Capacity, MemoryGauge, MemoryStats, Pacer, Pool};
 
 const DATA_PERCENT: u64 = 85;
 /// The part of the data's share that is left to the program and its threads.
@@ -56,11 +56,13 @@ pub(crate) struct Account {
     /// All input so far. Input can raise resident memory although `total` stays the same, because
     /// a new value may not fit into the space of the one that it replaces.
     pub(crate) input: u64,
+    pub(crate) can_evict: bool,
 }
 
 /// The budget, and the node's position within it.
 #[derive(Default)]
 pub(crate) struct Budget {
+    pub(crate) pool: Pool,
     gauge: Option<Box<dyn MemoryGauge + Send>>,
     container: Option<u64>,
     /// The budget in bytes, or zero for none.
@@ -101,12 +103,14 @@ impl Budget {
         let size = size.unwrap_or(0);
         if size != self.size {
             *self = Self {
+                pool: core::mem::take(&mut self.pool),
                 gauge: self.gauge.take(),
                 container: self.container,
                 size,
                 ..Self::default()
             };
             self.keyspace_max = self.data_limit().unwrap_or(0);
+            self.pool.resize(None);
         }
     }
 
@@ -188,10 +192,21 @@ impl Budget {
         let stats = is_stale.then(|| self.measure(account, now)).flatten();
         // The first copies of an upload may use the space that is left for buffers.
         let copies = (account.uploads * account.copies).saturating_sub(self.size / 16);
-        let taken = account.backlog + account.uploads + copies;
+        let taken = account.backlog + (account.uploads + copies).max(self.pool.claimed());
         self.keyspace_max = self.data_limit().unwrap_or(0).saturating_sub(taken);
         self.watched = None;
+        self.pool.resize(Some(self.capacity(account)));
         stats
+    }
+
+    fn capacity(&self, account: Account) -> Capacity {
+        let (limit, data) = (self.usual_data_limit(), account.keyspace + account.backlog);
+        let evictable = data.min(limit).saturating_sub(limit / 4);
+        Capacity {
+            base: self.share(PRESSURE_PERCENT - DATA_PERCENT),
+            unused: limit.saturating_sub(data),
+            evictable: if account.can_evict { evictable } else { 0 },
+        }
     }
 
     /// Returns the bytes by which resident memory can grow without pressure.

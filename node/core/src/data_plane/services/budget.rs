@@ -6,7 +6,7 @@ use shoal_slots::ReplOffset;
 use super::maxmemory::{check_limits, may_evict};
 use super::{memory_usage, update_slow_path};
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{ClientId, LogLevel, MemoryStats};
+use crate::data_plane::base::{ClientId, Consumer, LogLevel, MemoryStats};
 use crate::data_plane::clients::Consumers;
 use crate::data_plane::dataset::budget::Account;
 use crate::data_plane::stats::limits::Limit;
@@ -40,6 +40,7 @@ pub(crate) fn check_budget(plane: &mut DataPlane, is_forced: bool) {
 
 #[inline(never)]
 fn apply_budget(plane: &mut DataPlane, is_forced: bool) {
+    count_consumers(plane);
     limit_uploads(plane);
     let (account, now) = (account(plane), plane.outbox.now.instant);
     let budget = &mut plane.dataset.budget;
@@ -67,6 +68,20 @@ fn apply_budget(plane: &mut DataPlane, is_forced: bool) {
     }
 }
 
+/// Tells the pool what each consumer holds.
+fn count_consumers(plane: &mut DataPlane) {
+    let usage = memory_usage(plane);
+    let migration = plane.resharding.slot_migrations.memory();
+    let pool = &mut plane.dataset.budget.pool;
+    pool.set(Consumer::Input, plane.clients.memory.uploads());
+    pool.set(Consumer::Output, plane.clients.memory.buffers());
+    pool.set(Consumer::Snapshot, usage.snapshot - migration);
+    pool.set(Consumer::Replicas, usage.surplus);
+    pool.set(Consumer::Aof, usage.aof);
+    pool.set(Consumer::Migration, migration);
+    pool.set(Consumer::Command, 0);
+}
+
 fn account(plane: &DataPlane) -> Account {
     let (usage, stats) = (memory_usage(plane), &plane.telemetry.stats);
     let (backlog, clients) = (plane.replication.primary.backlog(), &plane.clients.memory);
@@ -77,6 +92,7 @@ fn account(plane: &DataPlane) -> Account {
         uploads: clients.uploads(),
         copies: copies(plane),
         input: stats.net_input + stats.repl_input,
+        can_evict: can_evict(plane),
     }
 }
 

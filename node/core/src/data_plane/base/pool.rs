@@ -1,0 +1,180 @@
+//! The *pool*: the part of the memory budget that the program, the keys and the replication backlog
+//! do not use. Everything else that can grow is a [`Consumer`] of it.
+//!
+//! A consumer may hold three quarters of what the others leave, so that each always finds some
+//! room. One that has none waits, shrinks or refuses. As the last resort, it can
+//! [claim](Pool::claim) memory from the keys.
+
+/// A kind of memory that the [`Pool`] accounts for.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Consumer {
+    Input,
+    Output,
+    Proxy,
+    Snapshot,
+    Replicas,
+    Aof,
+    Migration,
+    Bus,
+    Tracking,
+    Scripts,
+    /// The temporary memory of the running command.
+    Command,
+}
+
+impl Consumer {
+    pub(crate) const ALL: [Self; 11] = [
+        Self::Input,
+        Self::Output,
+        Self::Proxy,
+        Self::Snapshot,
+        Self::Replicas,
+        Self::Aof,
+        Self::Migration,
+        Self::Bus,
+        Self::Tracking,
+        Self::Scripts,
+        Self::Command,
+    ];
+}
+
+/// The size of a [`Pool`], in bytes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Capacity {
+    /// The part that remains when the keys have reached the data limit.
+    pub(crate) base: u64,
+    /// The part of the data limit that the keys do not use.
+    pub(crate) unused: u64,
+    /// What eviction could add to `unused`.
+    pub(crate) evictable: u64,
+}
+
+/// The memory that each [`Consumer`] holds and may hold, in bytes.
+#[derive(Debug, Default)]
+pub(crate) struct Pool {
+    /// `None` without a budget.
+    capacity: Option<Capacity>,
+    held: [u64; Consumer::ALL.len()],
+    total: u64,
+    /// The parts of the data limit that are set aside for claims, oldest first.
+    loans: Vec<(Consumer, u64)>,
+}
+
+impl Pool {
+    pub(crate) const fn resize(&mut self, capacity: Option<Capacity>) {
+        self.capacity = capacity;
+    }
+
+    /// Returns the size of the pool, or `None` without a budget.
+    pub(crate) fn capacity(&self) -> Option<u64> {
+        self.capacity.map(|it| it.base + it.unused)
+    }
+
+    /// Returns what all consumers hold together.
+    pub(crate) const fn total(&self) -> u64 {
+        self.total
+    }
+
+    pub(crate) const fn held(&self, consumer: Consumer) -> u64 {
+        self.held[consumer as usize]
+    }
+
+    #[inline]
+    pub(crate) const fn set(&mut self, consumer: Consumer, bytes: u64) {
+        self.total = self.total - self.held(consumer) + bytes;
+        self.held[consumer as usize] = bytes;
+    }
+
+    /// Returns what `consumer` may hold now, or `None` without a budget.
+    #[inline]
+    pub(crate) fn limit(&self, consumer: Consumer) -> Option<u64> {
+        self.limit_beside(consumer, self.total - self.held(consumer))
+    }
+
+    /// Returns what `consumer` could hold if the others held nothing. Their bursts do not move this
+    /// bound, so it suits a step that cannot be undone, such as disconnecting a replica.
+    pub(crate) fn ceiling(&self, consumer: Consumer) -> Option<u64> {
+        self.limit_beside(consumer, 0)
+    }
+
+    #[inline]
+    fn limit_beside(&self, consumer: Consumer, mut others: u64) -> Option<u64> {
+        let capacity = self.capacity?;
+        let (mut unused, mut own) = (capacity.unused, 0);
+        for (borrower, loan) in &self.loans {
+            let granted = unused.min(*loan);
+            unused -= granted;
+            match *borrower == consumer {
+                true => own = granted,
+                false => others = others.saturating_sub(granted.min(self.held(*borrower))),
+            }
+        }
+        Some(own + share(capacity.base + unused, others))
+    }
+
+    /// Returns the bytes by which `consumer` may grow.
+    #[inline]
+    pub(crate) fn room(&self, consumer: Consumer) -> u64 {
+        let held = self.held(consumer);
+        (self.limit(consumer)).map_or(u64::MAX, |limit| limit.saturating_sub(held))
+    }
+
+    /// Returns the bytes that `consumer` should give back.
+    #[inline]
+    pub(crate) fn excess(&self, consumer: Consumer) -> u64 {
+        let held = self.held(consumer);
+        (self.limit(consumer)).map_or(0, |limit| held.saturating_sub(limit))
+    }
+
+    /// Counts `bytes` more for `consumer` until the next [`Self::set`], and returns `true`, if they
+    /// fit.
+    pub(crate) fn reserve(&mut self, consumer: Consumer, bytes: u64) -> bool {
+        let fits = bytes <= self.room(consumer);
+        if fits && self.capacity.is_some() {
+            self.set(consumer, self.held(consumer) + bytes);
+        }
+        fits
+    }
+
+    /// Asks the keys for room, so that `consumer` can hold `bytes` in all. Returns `false`, and
+    /// changes nothing, if they cannot give that much.
+    ///
+    /// The next budget check starts the eviction, and [`Self::limit`] rises as it proceeds. No other
+    /// consumer gets that room. The claim lasts until the next one, so claim zero to end it.
+    pub(crate) fn claim(&mut self, consumer: Consumer, bytes: u64) -> bool {
+        let Some(loan) = self.loan_for(consumer, bytes) else {
+            return false;
+        };
+        match self.loans.iter_mut().find(|(it, _)| *it == consumer) {
+            Some((_, earlier)) => *earlier = loan,
+            None if loan > 0 => self.loans.push((consumer, loan)),
+            None => {}
+        }
+        self.loans.retain(|(_, loan)| *loan > 0);
+        true
+    }
+
+    /// Returns what the keys must give for a claim, or `None` if they cannot.
+    fn loan_for(&self, consumer: Consumer, bytes: u64) -> Option<u64> {
+        let Some(capacity) = self.capacity else {
+            return Some(0);
+        };
+        let mut others = self.total - self.held(consumer);
+        let mut available = capacity.unused + capacity.evictable;
+        for (borrower, loan) in self.loans.iter().filter(|(it, _)| *it != consumer) {
+            others -= self.held(*borrower).min(*loan);
+            available = available.saturating_sub(*loan);
+        }
+        Some(bytes.saturating_sub(share(capacity.base, others))).filter(|it| *it <= available)
+    }
+
+    /// Returns the part of the data limit that claims take from the keys.
+    pub(crate) fn claimed(&self) -> u64 {
+        self.loans.iter().map(|(_, loan)| loan).sum()
+    }
+}
+
+/// Returns the part of `capacity` that a consumer may hold beside `others`.
+const fn share(capacity: u64, others: u64) -> u64 {
+    capacity.saturating_sub(others) / 4 * 3
+}
