@@ -122,6 +122,59 @@ fn neither_a_replica_nor_a_script_can_hide_a_command() {
 }
 
 #[test]
+fn requests_that_suspend_an_option_are_recorded_and_denied_like_config_set() {
+    let options = "--audit-log audit.log --audit-commands +config|set --standby yes";
+    let server = Server::start(&words(options));
+    server.ok(&words("ACL SETUSER app on >SECRET +client +bgsave"));
+    let (mut client, address) = connect(server.port);
+    for request in [
+        "CLIENT IMPORT-SOURCE ON",
+        "CLIENT IMPORT-SOURCE OFF",
+        "BGSAVE RESUME",
+        "AUTH app SECRET",
+        "CLIENT IMPORT-SOURCE ON",
+        "BGSAVE CANCEL",
+        "BGSAVE PAUSE",
+    ] {
+        client.ask(&words(request));
+    }
+    let expected = [
+        "command default client|import-source ok [ON]",
+        "command default bgsave ok [RESUME]",
+        "login app auth ok",
+        "denied app client|import-source NOPERM",
+        "denied app bgsave NOPERM",
+    ];
+    expect_lines(&server.file(FILE), &address, &expected);
+}
+
+#[test]
+fn lines_of_a_node_a_script_and_the_proxy_have_the_database() {
+    let port = free_port();
+    let options = format!("--audit-log {FILE} --cluster-databases 3 --proxy-port {port}");
+    let server = Server::start_node(&words(&options));
+    server.ok(&words("CLUSTER ADDSLOTSRANGE 0 16383"));
+    let (mut client, _) = connect(port);
+    client.wait_for_reply(&["EXISTS", "a"], "0");
+    client.ok(&["SELECT", "1"]);
+    client.ok(&["FLUSHDB"]);
+    server.ok(&[
+        "EVAL",
+        "redis.call('select', 2) return redis.call('flushdb')",
+        "0",
+    ]);
+    let mut found = wait_long("three lines", || {
+        let all = lines(&server.file(FILE))
+            .into_iter()
+            .filter(|it| it["command"] == "flushdb");
+        let found = Vec::from_iter(all.map(|it| format!("{} {}", it["db"], it["origin"])));
+        (found.len() >= 3).then_some(found)
+    });
+    found.sort();
+    assert_eq!(found, [r#"1 "proxy""#, "1 null", r#"2 "script""#]);
+}
+
+#[test]
 fn sentinel_port_records_its_privileged_commands() {
     let port = free_port();
     let server = Server::start_node(&["--audit-log", FILE, "--sentinel-port", &port.to_string()]);

@@ -28,6 +28,7 @@ pub struct Event {
     pub(super) user: Option<Vec<u8>>,
     pub(super) client: String,
     pub(super) command: &'static str,
+    pub(super) db: Option<usize>,
     pub(super) names: Vec<Vec<u8>>,
     /// Whether `names` is written only on success, because a malformed request may have a secret there.
     needs_success: bool,
@@ -44,6 +45,7 @@ impl Event {
             user: user.map(cut),
             client: client.into(),
             command: "",
+            db: None,
             names: Vec::new(),
             needs_success: false,
             is_script: false,
@@ -111,6 +113,13 @@ impl Event {
         self
     }
 
+    /// Adds the database that the client has selected.
+    #[must_use]
+    pub const fn in_database(mut self, db: usize) -> Self {
+        self.db = Some(db);
+        self
+    }
+
     /// Sets the result from the start of the encoded `reply`. `NOPERM` makes the event a denial,
     /// unless the command is a script.
     #[must_use]
@@ -159,6 +168,9 @@ impl Event {
                 None => out.push_str("null"),
             }
         }
+        if let Some(db) = self.db {
+            let _ = write!(out, r#","db":{db}"#);
+        }
         if !self.names.is_empty() && (self.result == "ok" || !self.needs_success) {
             for (index, name) in self.names.iter().enumerate() {
                 out.push_str(if index == 0 { r#","names":["# } else { "," });
@@ -191,6 +203,9 @@ fn subjects(spec: &Command<impl Sized>, args: Args<'_>) -> Vec<Vec<u8>> {
         _ if attributes.intersects(TOPOLOGY) => (2, 1, NAMES_MAX),
         "acl|deluser" => (2, 1, NAMES_MAX),
         "acl|setuser" | "cluster|config-unset" | "function|delete" => (2, 1, 1),
+        // These succeed only with a keyword or with the numbers of databases.
+        "bgsave" | "swapdb" => (1, 1, 2),
+        "client|import-source" => (2, 1, 1),
         _ => return Vec::new(),
     };
     let names = args.iter().skip(start).step_by(step).take(count);

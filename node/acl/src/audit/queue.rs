@@ -108,6 +108,7 @@ impl Queue {
         }
         let mut summary = event.clone();
         summary.names.clear();
+        summary.db = None;
         let ip_len = event.client.rfind(':').unwrap_or(event.client.len());
         summary.client.truncate(ip_len);
         let source = |it: &Event| {

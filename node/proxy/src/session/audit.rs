@@ -32,6 +32,7 @@ impl Session {
             return;
         }
         let event = self.connection.event(request.command, request.args);
+        let event = event.in_database(self.exchange.router.database());
         let is_queued =
             self.transactions.is_open() && !request.attributes.contains(Attributes::NOT_QUEUED);
         let parts = &self.exchange.job.parts;
@@ -59,8 +60,10 @@ impl Session {
                 trail.note_unforwarded(&self.exchange.job);
             }
             if trail.has_events() {
-                let event_of =
-                    |command, args: shoal_resp::Args<'_>| self.connection.event(command, args);
+                let db = self.exchange.router.database();
+                let event_of = |command, args: shoal_resp::Args<'_>| {
+                    self.connection.event(command, args).in_database(db)
+                };
                 trail.record(cx, (&self.exchange.job, is_abandoned), event_of);
             }
             trail.command = None;

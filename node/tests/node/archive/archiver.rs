@@ -137,7 +137,7 @@ fn keep_for_deletes_old_history_but_not_old_keys() {
 #[test]
 #[ignore = "slow"]
 fn archiver_needs_only_the_documented_rights() {
-    let rights = "+cluster|info +cluster|nodes +info +ping +psync +replconf +time";
+    let rights = "+client|capa +cluster|info +cluster|nodes +cluster|slots +info +ping +psync +replconf +time";
     assert_contains!(include_str!("../../../docs/archive.md"), rights);
     let source = start_cluster(&shoal(), 1, &format!("user archiver on >secret {rights}"));
     let (archive, member) = (Archive::in_directory(), source.nodes[0].address());
@@ -145,4 +145,8 @@ fn archiver_needs_only_the_documented_rights() {
     assert!(!refused.process.wait_for_exit().success());
     assert_contains!(refused.output(), "WRONGPASS");
     (archive.record(&member, &words("--user archiver -a secret"))).catch_up();
+    for node in &source.nodes {
+        let log = node.text(&["ACL", "LOG"]);
+        assert!(!log.contains("reason command"), "{log}");
+    }
 }

@@ -14,6 +14,7 @@ use shoal_resp::{Limits, RequestParser, Version};
 use shoal_slots::{Instant, Now, ReplOffset};
 
 use super::Blocked;
+use super::acl::may_run;
 use super::blocking::Waiter;
 use super::memory::ClientUsage;
 use super::node_logins::is_management_traffic;
@@ -354,6 +355,9 @@ impl Session {
         self.flags
             .set(Flags::ACL_RESTRICTED, !user.is_unrestricted());
         self.flags.remove(Flags::NODE | Flags::MANAGER);
+        if self.flags.contains(Flags::FOLLOWER) && !may_run(user, "config|set") {
+            self.flags.remove(Flags::FOLLOWER | Flags::IMPORT_SOURCE);
+        }
         self.user = Arc::clone(user);
     }
 

@@ -4,7 +4,7 @@ use shoal_keyspace::command::CommandSpec;
 
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, Flow, Outcome, Reply, SYNTAX, Settings, encoded_len, is_word};
-use crate::data_plane::clients::acl::{Access, may_run};
+use crate::data_plane::clients::acl::Access;
 use crate::data_plane::clients::filter::ClientFilter;
 use crate::data_plane::clients::line::client_line;
 use crate::data_plane::clients::{Clients, Flags};
@@ -191,10 +191,6 @@ pub(crate) fn import_source(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     }
     if !settings.standby {
         return on_off(clients, call, Flags::IMPORT_SOURCE);
-    }
-    let session = clients.get(call.client);
-    if !session.is_some_and(|it| may_run(&it.user, "config|set")) {
-        return Err("NOPERM Only a user who may run 'config|set' can write to a standby".into());
     }
     on_off(clients, call, both)
 }

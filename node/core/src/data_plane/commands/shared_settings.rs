@@ -73,7 +73,9 @@ pub(super) fn edit_as(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         call.arg(4).unwrap_or_default(),
         plane.registry.access.users().catalog(),
     );
-    if !user.is_some_and(|user| databases.any(|it| check(&user, it, spec, args, true).is_ok())) {
+    if !user
+        .is_some_and(|user| databases.any(|it| check(&user, it, spec, args, true, false).is_ok()))
+    {
         return Err(format!(
             "NOPERM The shared settings were not changed: another change has revoked this user's \
              permission to run the '{}' command",

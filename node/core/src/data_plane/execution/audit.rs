@@ -7,8 +7,8 @@ use shoal_keyspace::command::{
 use shoal_resp::Args;
 
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::ClientId;
-use crate::data_plane::clients::acl::ordinary_commands;
+use crate::data_plane::base::{Call, ClientId};
+use crate::data_plane::clients::acl::{implied_commands, ordinary_commands};
 use crate::data_plane::clients::{Blocked, Flags};
 
 /// Returns `false` if the audit log has no interest in a command, which is the usual case.
@@ -16,6 +16,16 @@ use crate::data_plane::clients::{Blocked, Flags};
 pub(super) fn may_select(plane: &DataPlane, spec: &CommandSpec) -> bool {
     let selection = plane.outbox.audit.selection.as_ref();
     selection.is_some_and(|it| it.may_select(number_of(spec)))
+}
+
+/// Like [`may_select`], for a server command, which can have the effect of another.
+#[inline]
+pub(super) fn may_select_call(plane: &DataPlane, call: &Call<'_>) -> bool {
+    plane.outbox.audit.selection.is_some()
+        && (may_select(plane, call.spec)
+            || implied_commands(call.spec, call.args, true, true)
+                .next()
+                .is_some())
 }
 
 /// Returns the event for a command, if the audit log selects it.
@@ -35,10 +45,18 @@ pub(super) fn event_of(
     let is_ack = session.is_replica()
         && attributes(spec).contains(Attributes::POLLED)
         && spec.group != Group::Cluster;
-    if is_poll || is_ack || !plane.outbox.audit.selection.as_ref()?.selects(user, spec) {
+    let (selection, is_managed) = (
+        plane.outbox.audit.selection.as_ref()?,
+        plane.clients.management.is_some(),
+    );
+    let mut implied = implied_commands(spec, args, is_managed, plane.env.settings.standby);
+    let is_selected =
+        selection.selects(user, spec) || implied.any(|it| selection.selects(user, it));
+    if is_poll || is_ack || !is_selected {
         return None;
     }
     let event = Event::command(user, plane.clients.peer_addr(client), spec, args);
+    let event = event.in_database(session.db);
     // Other clients can run only commands such as `SHUTDOWN` meanwhile, which no script may call.
     let is_in_script =
         plane.executor.scripts.is_running() && !spec.flags.contains(CommandFlags::NOSCRIPT);

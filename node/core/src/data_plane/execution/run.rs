@@ -315,7 +315,7 @@ pub(super) fn run_server_command(
 #[inline]
 fn run_audited(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     // The command can change the client's user, or close the client.
-    let event = audit::may_select(plane, call.spec)
+    let event = audit::may_select_call(plane, call)
         .then(|| audit::event_of(plane, call.client, call.spec, call.args));
     let Some(event) = event.flatten() else {
         return run_handler(plane, call);

@@ -90,6 +90,18 @@ fn follower_needs_the_right_to_turn_standby_off() {
 }
 
 #[test]
+fn follower_cannot_write_once_its_user_lacks_the_right() {
+    for change in ["AUTH app pw", "ACL SETUSER default -config|set"] {
+        let (mut rig, follower, _) = standby();
+        rig.expect(follower, "ACL SETUSER app on >pw ~* &* +@all -@admin", OK);
+        rig.expect(follower, "ACL SETUSER default -debug", OK);
+        rig.expect(follower, "SET k 1", OK);
+        rig.expect(follower, change, OK);
+        assert_only_reads(&mut rig, follower);
+    }
+}
+
+#[test]
 fn restarted_standby_keeps_expired_keys_for_its_follower() {
     let (mut rig, follower, _) = standby();
     rig.expect(follower, "PEXPIREAT k 1", ":1\r\n");

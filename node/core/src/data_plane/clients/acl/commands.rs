@@ -234,7 +234,8 @@ pub(crate) fn dryrun_of(
         Databases { selected, count },
         cx.clients.management.is_some(),
     );
-    let Err((denied, spec)) = check(user, databases, spec, args, is_managed) else {
+    let is_standby = cx.settings.standby;
+    let Err((denied, spec)) = check(user, databases, spec, args, is_managed, is_standby) else {
         return Ok(Reply::Ok);
     };
     let object = args.get(denied.index).unwrap_or_default();

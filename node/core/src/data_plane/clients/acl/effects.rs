@@ -43,6 +43,25 @@ pub(crate) fn ordinary_commands(
     names.filter_map(|(_, name)| find_by_full_name(name.as_bytes()))
 }
 
+/// Returns the commands whose permissions a request also needs, and with which the audit log
+/// selects it. Besides the ordinary commands, that is `CONFIG SET` for a request that suspends an
+/// option. Tools depend on those requests, so `rename-command` does not disable them.
+pub(crate) fn implied_commands(
+    spec: &CommandSpec,
+    args: Args<'_>,
+    is_managed: bool,
+    is_standby: bool,
+) -> impl Iterator<Item = &'static CommandSpec> + use<> {
+    let is = |index: usize, word| args.get(index).is_some_and(|it| is_word(it, word));
+    let suspends_option = match spec.name {
+        "bgsave" => is(1, "PAUSE") || is(1, "RESUME"),
+        "client|import-source" => is_standby && is(2, "ON"),
+        _ => false,
+    };
+    let setter = suspends_option.then(|| find_by_full_name(b"config|set"));
+    ordinary_commands(spec, args, is_managed).chain(setter.flatten())
+}
+
 /// Returns whether `user` may run the command `name`, which has no keys.
 pub(crate) fn may_run(user: &User, name: &str) -> bool {
     let words = Vec::from_iter(name.split('|').map(str::as_bytes));

@@ -23,7 +23,7 @@ use super::pubsub::Topic;
 use super::{Clients, Flags, Session};
 use crate::data_plane::base::{Call, ClientId, LogLevel, Outbox, Redaction, encoded_len, path_of};
 
-pub(crate) use effects::{may_run, ordinary_commands};
+pub(crate) use effects::{implied_commands, may_run, ordinary_commands};
 pub(crate) use file::AclFile;
 pub(crate) use permissions::{Permissions, check, is_extra};
 

@@ -7,7 +7,7 @@ use shoal_acl::{Context, Databases, Denied, Entry, Reason, User};
 use shoal_keyspace::command::{Attributes, CommandSpec, Handler, attributes};
 use shoal_resp::Args;
 
-use super::effects::ordinary_commands;
+use super::effects::{implied_commands, ordinary_commands};
 use super::{Access, context_of};
 use crate::data_plane::base::{ClientId, Names, Outbox, Settings, encoded_len, parse_i64};
 use crate::data_plane::clients::{Clients, Flags};
@@ -97,11 +97,12 @@ impl<'a> Permissions<'a> {
     ) -> Option<(Arc<User>, Denied, &'static CommandSpec)> {
         let user = self.user_of(client)?;
         let is_managed = self.clients.management.is_some();
-        let (denied, lacking) =
-            check(user, self.databases_from(db), spec, args, is_managed).err()?;
+        let (databases, is_standby) = (self.databases_from(db), self.settings.standby);
+        let (denied, lacking) = check(user, databases, spec, args, is_managed, is_standby).err()?;
         let address = self.clients.peer_addr(client);
         self.outbox.record(|| {
-            let event = Event::command(user.name(), address, spec, args).deny();
+            let event = Event::command(user.name(), address, spec, args);
+            let event = event.in_database(db).deny();
             match context {
                 Context::Lua => event.with_origin(b"script"),
                 _ => self.access.with_port(event),
@@ -134,6 +135,7 @@ pub(crate) fn check<'a>(
     spec: &'a CommandSpec,
     args: Args<'_>,
     is_managed: bool,
+    is_standby: bool,
 ) -> Result<(), (Denied, &'a CommandSpec)> {
     if is_extra(spec) {
         let (reason, index) = (Reason::Command, 0);
@@ -150,7 +152,7 @@ pub(crate) fn check<'a>(
         let (selected, count) = (destination.unwrap_or(usize::MAX), databases.count);
         (user.check_in(Databases { selected, count }, spec, args)).map_err(|it| (it, spec))?;
     }
-    ordinary_commands(spec, args, is_managed).try_for_each(|ordinary| {
+    implied_commands(spec, args, is_managed, is_standby).try_for_each(|ordinary| {
         let words = Vec::from_iter(ordinary.name.split('|').map(str::as_bytes));
         let args = Args::from_slices(&words);
         (user.check_in(databases, ordinary, args)).map_err(|it| (it, ordinary))

@@ -413,6 +413,7 @@ impl<'a> Host<'a> {
         if audit::may_select(plane, spec)
             && let Some(event) = audit::event_of(plane, self.state.client, spec, call.args)
         {
+            let event = event.in_database(self.state.db);
             plane.outbox.record(|| event.finish(reply));
         }
         let failed = reply.first() == Some(&b'-');
