@@ -382,7 +382,6 @@ impl Loader<'_> {
         if ignores_databases
             && !has_stated_count
             && self.config.read(options::CLUSTER_START_UNSHARDED)
-            && !self.config.read(options::CLUSTER_ARBITER)
         {
             let count = Value::Number(Config::UNSHARDED_START_DATABASES.into());
             self.config.put(Id::CLUSTER_DATABASES, count);

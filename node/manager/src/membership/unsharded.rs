@@ -6,7 +6,6 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use shoal_config::options::Id as OptionId;
 use shoal_config::{Config, options};
 use shoal_slots::{DatabaseLayout, DatabaseSet, NodeId, ViewNode};
 
@@ -45,14 +44,8 @@ impl UnshardedStart {
         if facts::needs_one_shard(cx) {
             return None;
         }
-        let is_arbiter = cx.config.read(options::CLUSTER_ARBITER);
-        let count = match is_arbiter && cx.config.has_default(OptionId::CLUSTER_DATABASES) {
-            // An arbiter does not have the databases that the option implies.
-            true => Config::UNSHARDED_START_DATABASES,
-            false => cx.config.databases(),
-        };
         let has_shards = cx.config.read(options::CLUSTER_AUTOPILOT_SHARDS) > Some(1);
-        Some((usize::from(has_shards)..count as usize).collect())
+        Some((usize::from(has_shards)..cx.config.databases() as usize).collect())
     }
 
     /// Starts the next step in a new cluster without slots. Returns `None` if none is left.
