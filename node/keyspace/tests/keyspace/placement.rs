@@ -83,6 +83,31 @@ fn one_step_moves_a_bounded_number_of_keys() {
 }
 
 #[test]
+fn sharding_takes_keys_from_the_whole_range_of_hashes_in_turn() {
+    let mut node = populated(1, "1");
+    for number in KEYS..20 * KEYS {
+        node.send(&format!("SET {} 1", key(number)), 0);
+    }
+    let reply = frame(&node.run(&[b"SCAN", b"0", b"COUNT", b"1000000"], 0));
+    let keys = reply.as_items().unwrap()[1].as_items().unwrap().iter();
+    let in_hash_order = Vec::from_iter(keys.map(|it| it.as_bytes().unwrap()));
+    assert_eq!(in_hash_order.len(), 20 * KEYS);
+    let is_placed = |node: &Node, key: &[u8]| {
+        let keys = node.keyspace.keys_of(1, Slot::of_key(key), 10);
+        Slot::of_database(1) != Some(Slot::of_key(key)) && keys.iter().any(|it| it == key)
+    };
+
+    node.keyspace.begin_placing_keys(DatabaseSet::default());
+    node.keyspace.place_keys(10 * KEYS);
+    for quarter in in_hash_order.chunks(5 * KEYS) {
+        assert!(quarter.iter().any(|key| is_placed(&node, key)));
+    }
+    node.keyspace.place_all_keys();
+    node.keyspace.audit().unwrap();
+    assert_eq!(node.keyspace.db_size(1), 20 * KEYS);
+}
+
+#[test]
 fn scan_across_a_change_returns_every_key() {
     for ([before, after], calls_before) in CHANGES.into_iter().flat_map(|it| [(it, 3), (it, 60)]) {
         for is_placed_at_once in [false, true] {
