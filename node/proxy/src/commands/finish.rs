@@ -77,6 +77,8 @@ pub(crate) enum Finish {
     Batch(Batch),
     /// Splits the command after all if the only shard refuses keys of several slots.
     Whole,
+    /// Splits a command or a transaction that has suspended its pipeline.
+    Divide,
     Split(Split),
     ConfigSet,
     /// Contains the hash of the slot map at the start, if it must be confirmed.

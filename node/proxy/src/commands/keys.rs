@@ -139,9 +139,7 @@ fn access_traits(exchange: &Exchange, request: Request<'_>) -> Traits {
 
 #[cold]
 fn plan_split(cx: &Context, exchange: &mut Exchange, request: Request<'_>, target: Target) -> Next {
-    if !Layout::of(request.command).is_some_and(|layout| layout.fits(request.args)) {
-        let name = request.command.name;
-        let error = exchange.encode(|out| CommandError::WrongArity { name }.write(out));
+    if let Some(error) = arity_error(exchange, request) {
         return answer(exchange, &error);
     }
     if !exchange.job.is_empty() {
@@ -158,12 +156,27 @@ fn plan_split(cx: &Context, exchange: &mut Exchange, request: Request<'_>, targe
 
 pub(crate) fn finish_whole(cx: &mut Context, exchange: &mut Exchange) -> Next {
     match wire::has_code(&exchange.job.parts[0].reply, "CROSSSLOT") {
-        true => replan(cx, exchange, |cx, exchange, request| {
-            let next = split(cx, exchange, request);
-            next.unwrap_or_else(|| Next::conclude(exchange, &wire::error(TOO_LARGE)))
-        }),
+        true => divide(cx, exchange),
         false => Next::forward(exchange, 0),
     }
+}
+
+/// Splits the job's original request, which a node has refused with `CROSSSLOT`.
+pub(crate) fn divide(cx: &mut Context, exchange: &mut Exchange) -> Next {
+    replan(cx, exchange, |cx, exchange, request| {
+        if let Some(error) = arity_error(exchange, request) {
+            return Next::conclude(exchange, &error);
+        }
+        let next = split(cx, exchange, request);
+        next.unwrap_or_else(|| Next::conclude(exchange, &wire::error(TOO_LARGE)))
+    })
+}
+
+/// Returns the error for a command that cannot be split, because its last key lacks arguments.
+fn arity_error(exchange: &Exchange, request: Request<'_>) -> Option<Vec<u8>> {
+    let fits = Layout::of(request.command).is_some_and(|layout| layout.fits(request.args));
+    let name = request.command.name;
+    (!fits).then(|| exchange.encode(|out| CommandError::WrongArity { name }.write(out)))
 }
 
 /// Adds a part for each slot. Returns `None` if the parts would be too large.

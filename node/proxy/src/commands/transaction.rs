@@ -13,7 +13,7 @@ use crate::context::Context;
 use crate::exchange::{CROSS_SLOT, Exchange, Target, Traits};
 use crate::id::LinkId;
 use crate::link::Expect;
-use crate::merge::{Layout, Merge};
+use crate::merge::{Layout, Merge, take_value};
 use crate::rejection::ABORTED;
 use crate::request::Request;
 use crate::scripts::Sha;
@@ -29,6 +29,9 @@ const SEVERAL_SHARDS: &str = "CROSSSLOT A transaction cannot cover the keys of s
 pub(crate) struct Transactions {
     open: Option<Box<Transaction>>,
     watch: Option<Box<Watch>>,
+    /// The slot of the database at the first `WATCH` or at `MULTI`, if it was unsharded then. Slots
+    /// from before and after a conversion would never match.
+    of_database: Option<Slot>,
     /// Whether the client awaits the reply to the current command before it sends the next one.
     pub(crate) is_interactive: bool,
 }
@@ -43,6 +46,19 @@ struct Transaction {
     /// Whether a command has several slots, and cannot be split.
     is_indivisible: bool,
     has_failed: bool,
+}
+
+impl Transaction {
+    fn new(slots: Slots) -> Self {
+        Self {
+            whole: Piece::new(slots),
+            publishes: false,
+            may_write: false,
+            covers_keys: false,
+            is_indivisible: false,
+            has_failed: false,
+        }
+    }
 }
 
 /// The keys that a session watches. The router has their link.
@@ -86,18 +102,19 @@ impl Transactions {
         self.open.as_deref().map_or(0, open) + self.watch.as_deref().map_or(0, watch)
     }
 
-    pub(crate) fn begin(&mut self, exchange: &mut Exchange) -> Next {
+    fn note_layout(&mut self, cx: &Context, exchange: &Exchange) {
+        if self.watch.is_none() {
+            self.of_database = exchange.router.database_slot(cx);
+        }
+    }
+
+    pub(crate) fn begin(&mut self, cx: &Context, exchange: &mut Exchange) -> Next {
         if self.open.is_some() {
             return refuse(exchange, "ERR MULTI calls can not be nested");
         }
-        self.open = Some(Box::new(Transaction {
-            whole: Piece::new(self.watch.as_ref().map_or(Slots::None, |it| it.slots)),
-            publishes: false,
-            may_write: false,
-            covers_keys: false,
-            is_indivisible: false,
-            has_failed: false,
-        }));
+        let slots = self.watch.as_ref().map_or(Slots::None, |it| it.slots);
+        self.note_layout(cx, exchange);
+        self.open = Some(Box::new(Transaction::new(slots)));
         answer(exchange, wire::OK)
     }
 
@@ -107,7 +124,7 @@ impl Transactions {
         exchange: &mut Exchange,
         request: Request<'_>,
     ) -> Next {
-        let of_database = exchange.router.database_slot(cx);
+        let of_database = self.of_database;
         if let Err(text) = self.add(cx, request, of_database) {
             self.fail();
             return refuse(exchange, &text);
@@ -244,6 +261,12 @@ impl Transactions {
         } = *transaction;
         if !is_batch {
             self.send(cx, exchange, whole, may_write);
+            if cx.config.splits_transactions
+                && self.of_database.is_some()
+                && let Some(part) = exchange.job.parts.last_mut().filter(|_| !is_watched)
+            {
+                part.traits |= Traits::DIVISIBLE;
+            }
             return if is_watched {
                 Next::finish(Finish::WatchedExec)
             } else {
@@ -257,6 +280,31 @@ impl Transactions {
             self.send(cx, exchange, piece, may_write);
         }
         Next::finish(Finish::Batch(batch))
+    }
+
+    /// Splits the job's original request, which a node has refused with `CROSSSLOT`. Returns `None`
+    /// if that is no transaction.
+    pub(crate) fn divide(cx: &mut Context, exchange: &mut Exchange) -> Option<Next> {
+        let transaction = Box::new(Transaction::new(Slots::None));
+        let rest = (exchange.job.original).strip_prefix(&transaction.whole.request[..])?;
+        let mut rest = rest.strip_suffix(&wire::command(&[b"EXEC"])[..])?;
+        let mut again = Self {
+            open: Some(transaction),
+            ..Self::default()
+        };
+        let is_valid = core::iter::from_fn(|| take_value(&mut rest))
+            .all(|it| Request::with(cx, it, |cx, it| again.add(cx, it, None)) == Some(Ok(())));
+        let batch = (again.open.take())
+            .filter(|it| is_valid && !it.is_indivisible && !it.covers_keys)
+            .and_then(|it| Some((Batch::new(cx, &it.whole, true, [it.may_write, false])?, it)));
+        let Some(((batch, pieces), transaction)) = batch else {
+            let error = wire::wrap_error(ABORTED, &wire::error(CROSS_SLOT));
+            return Some(Next::conclude(exchange, &error));
+        };
+        for piece in pieces {
+            again.send(cx, exchange, piece, transaction.may_write);
+        }
+        Some(Next::finish(Finish::Batch(batch)))
     }
 
     /// Adds the parts that run `piece` as a transaction.
@@ -330,7 +378,7 @@ impl Transactions {
     }
 
     pub(crate) fn watch(
-        &self,
+        &mut self,
         cx: &Context,
         exchange: &mut Exchange,
         request: Request<'_>,
@@ -342,7 +390,8 @@ impl Transactions {
             .watch
             .as_ref()
             .map_or((Slots::None, 0), |it| (it.slots, it.size));
-        let slots = Slots::of(request, exchange.router.database_slot(cx));
+        self.note_layout(cx, exchange);
+        let slots = Slots::of(request, self.of_database);
         if !earlier.and(slots).are_atomic(cx) {
             return refuse(exchange, CROSS_SLOT);
         }
@@ -358,9 +407,7 @@ impl Transactions {
         let part = &exchange.job.parts[0];
         if !wire::is_error(&part.reply) {
             let (link, ask, bytes) = (part.link, part.ask, &exchange.job.requests);
-            let slots = Request::with(cx, bytes, |cx, request| {
-                Slots::of(request, exchange.router.database_slot(cx))
-            });
+            let slots = Request::with(cx, bytes, |_, request| Slots::of(request, self.of_database));
             if self.watch.is_none() {
                 let slot = slots.and_then(Slots::first).filter(|_| ask.is_none());
                 (exchange.router.watched_slot, exchange.router.has_left_watch) = (slot, false);

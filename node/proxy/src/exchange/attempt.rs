@@ -72,6 +72,9 @@ impl Attempt {
             if part.state != State::Unsent {
                 continue;
             }
+            if part.is(Traits::MUST_SPLIT) {
+                break;
+            }
             match exchange.router.route(cx, part) {
                 Ok(link) if part.is(Traits::PROBE) => {
                     part.link = link;

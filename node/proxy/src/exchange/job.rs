@@ -73,6 +73,8 @@ bitflags! {
         const ACCESS_CHECK = 1 << 16;
         /// The command would be split by slot if its database were sharded.
         const DIVISIBLE = 1 << 17;
+        /// A node has refused the divisible part with `CROSSSLOT`, and has run nothing behind it.
+        const MUST_SPLIT = 1 << 18;
     }
 }
 

@@ -13,6 +13,7 @@ mod replies;
 mod retry;
 mod router;
 mod screening;
+mod suspension;
 mod trail;
 mod written;
 
@@ -42,6 +43,8 @@ const INVALIDATE_ALL: &[u8] = b">2\r\n$10\r\ninvalidate\r\n_\r\n";
 /// A client's current job, its links and its output.
 pub(crate) struct Exchange {
     pub(crate) job: Job,
+    /// The pipeline of which `job` is one command.
+    pub(crate) suspended: Option<Box<Job>>,
     pub(crate) router: Router,
     pub(crate) written: Written,
     /// Present if the proxy has an audit log.
@@ -71,6 +74,7 @@ impl Exchange {
     pub(crate) fn new(router: Router, is_audited: bool) -> Self {
         Self {
             job: Job::default(),
+            suspended: None,
             router,
             written: Written::default(),
             trail: is_audited.then(Box::default),
@@ -96,10 +100,12 @@ impl Exchange {
                 return Ok(false);
             } else if job.hold.needs_pause {
                 job.hold.pause(cx, self.router.client);
-            } else if job.has_work() {
-                Attempt::run(cx, self);
-            } else {
+            } else if !job.has_work() {
                 return Ok(true);
+            } else if job.parts[job.head].is(Traits::MUST_SPLIT) {
+                self.suspend_pipeline();
+            } else {
+                Attempt::run(cx, self);
             }
         }
     }
@@ -123,7 +129,7 @@ impl Exchange {
         for link in core::mem::take(&mut self.paused_links) {
             cx.links.set_paused(link, false, &mut cx.outbox);
         }
-        (self.job, self.written) = Default::default();
+        (self.job, self.suspended, self.written) = Default::default();
         self.is_flush_due = true;
     }
 
@@ -168,11 +174,13 @@ impl Exchange {
     /// Ends the job with the client's reply.
     pub(crate) fn conclude(&mut self, reply: &[u8]) {
         if let Some(trail) = &mut self.trail {
-            trail.note_conclusion(&self.job, reply);
+            let index = self.suspended.as_ref().map_or(0, |it| it.head);
+            trail.note_conclusion(index, &self.job, reply);
         }
         self.write(reply);
         self.output.extend(&self.job.pushes);
         self.job.reset();
+        self.resume_pipeline();
         self.is_flush_due = true;
     }
 
@@ -286,6 +294,7 @@ impl Exchange {
 
     #[inline]
     pub(crate) fn memory(&self) -> usize {
-        self.output.capacity() + self.job.memory() + self.router.memory()
+        let suspended = self.suspended.as_deref().map_or(0, Job::memory);
+        self.output.capacity() + self.job.memory() + suspended + self.router.memory()
     }
 }

@@ -178,15 +178,12 @@ impl Exchange {
             self.requeue(index);
         } else if Rejection::parse(error).is_some() {
             self.retry(cx, index, &error.clone());
+        } else if part.is(Traits::DIVISIBLE) && is_cross_slot(error) {
+            // The database has become sharded.
+            cx.discovery.request();
+            self.job.parts[index].traits |= Traits::MUST_SPLIT;
+            self.requeue(index);
         } else {
-            // The database has become sharded. The session can still split a command that is alone.
-            if part.is(Traits::DIVISIBLE)
-                && self.job.parts.len() == 1
-                && wire::has_code(error, "CROSSSLOT")
-            {
-                self.job.original = self.job.requests.clone();
-                self.job.mode = Mode::Merged;
-            }
             self.accept(cx, index);
         }
     }
@@ -221,6 +218,12 @@ impl Exchange {
             // Even a read-only script is not repeated, because a later write may have executed.
             let may_be_rejected =
                 is_skipped(&part.reply) || Rejection::parse(&part.reply).is_some();
+            // A node of an earlier release does not stop at `CROSSSLOT`.
+            let has_run = |it: &Part| it.link == link && it.state == State::Done;
+            if is_cross_slot(&part.reply) && self.job.parts[index..].iter().any(has_run) {
+                self.accept(cx, index);
+                continue;
+            }
             match part.is(Traits::SCRIPT) && may_be_rejected {
                 true => self.mark_unknown(index),
                 false => self.settle(cx, index),
@@ -284,6 +287,10 @@ fn name_remedy(error: &mut Vec<u8>) {
     if let Some(rest @ [b'.', ..]) = CROSS_SLOT.as_bytes().strip_prefix(reason) {
         *error = [b"-", wire::error_text(error), rest, b"\r\n"].concat();
     }
+}
+
+fn is_cross_slot(error: &[u8]) -> bool {
+    shoal_slots::Rejection::reason(wire::error_text(error)).starts_with(b"CROSSSLOT")
 }
 
 fn is_skipped(reply: &[u8]) -> bool {

@@ -37,11 +37,12 @@ impl Trail {
     }
 
     /// Notes the reply to a whole job, and a denied write that is only a part of that reply.
-    pub(super) fn note_conclusion(&mut self, job: &Job, reply: &[u8]) {
-        self.note_reply(0, reply);
+    /// `index` is the command's place in a suspended pipeline, or else 0.
+    pub(super) fn note_conclusion(&mut self, index: usize, job: &Job, reply: &[u8]) {
+        self.note_reply(index, reply);
         let mut writes = job.parts.iter().filter(|it| !it.is(Traits::REPEATABLE));
         if !is_denial(reply) && writes.any(|it| is_denial(&it.reply)) {
-            self.errors.push((0, b"-NOPERM".to_vec()));
+            self.errors.push((index, b"-NOPERM".to_vec()));
         }
     }
 

@@ -56,15 +56,16 @@ impl Session {
     #[inline]
     pub(super) fn record_job(&mut self, cx: &mut Context, is_abandoned: bool) {
         if let Some(trail) = &mut self.exchange.trail {
+            let job = (self.exchange.suspended.as_deref()).unwrap_or(&self.exchange.job);
             if is_abandoned {
-                trail.note_unforwarded(&self.exchange.job);
+                trail.note_unforwarded(job);
             }
             if trail.has_events() {
                 let db = self.exchange.router.database();
                 let event_of = |command, args: shoal_resp::Args<'_>| {
                     self.connection.event(command, args).in_database(db)
                 };
-                trail.record(cx, (&self.exchange.job, is_abandoned), event_of);
+                trail.record(cx, (job, is_abandoned), event_of);
             }
             trail.command = None;
         }

@@ -154,7 +154,7 @@ impl Session {
                 exchange.job.push(request.bytes, Target::Any, traits);
                 Next::Done
             }
-            Class::Multi => transactions.begin(exchange),
+            Class::Multi => transactions.begin(cx, exchange),
             Class::Exec => transactions.exec(cx, exchange),
             Class::Discard => transactions.discard(cx, exchange),
             Class::Unwatch => {
@@ -278,6 +278,9 @@ impl Session {
             Finish::Watch => transactions.finish_watch(cx, exchange),
             Finish::WatchedExec => transactions.finish_exec(cx, exchange),
             Finish::Whole => keys::finish_whole(cx, exchange),
+            Finish::Divide => {
+                Transactions::divide(cx, exchange).unwrap_or_else(|| keys::divide(cx, exchange))
+            }
             Finish::ConfigSet => keys::finish_config_set(cx, exchange),
             Finish::Split(split) => {
                 let reply = split.merge(&job.replies(), exchange.router.version());

@@ -114,9 +114,9 @@ impl Session {
                     break;
                 }
             }
-            // The exchange itself ends a pipeline whose only command must be split after all.
-            let whole = || (!self.exchange.job.is_pipeline()).then(|| Box::new(Finish::Whole));
-            if let Some(finish) = self.finish.take().or_else(whole) {
+            // The exchange itself starts a job for a command that must be split after all.
+            let divide = || (!self.exchange.job.is_pipeline()).then(|| Box::new(Finish::Divide));
+            if let Some(finish) = self.finish.take().or_else(divide) {
                 self.exchange.job.mode = Mode::Pipeline;
                 let next = self.finish(cx, *finish);
                 self.follow(next);

@@ -80,6 +80,56 @@ fn command_is_split_if_its_database_has_become_sharded() {
     assert_eq!(net.call(client, "MGET a b"), "[a b]");
 }
 
+/// Runs a test with and without `CLIENT ORDERED`, on a node that has just sharded the database.
+fn after_conversion(test: impl Fn(Driver)) {
+    for knows_ordered in [true, false] {
+        let mut cluster = Cluster::new(1, knows_ordered);
+        cluster.unsharded = "0";
+        for command in ["MGET a b", "MSET a 1 b", "DEL a b", "RENAME"] {
+            cluster.nodes[0].always(command, Fault::reject("CROSSSLOT"));
+        }
+        test(Driver::new(cluster, |it| it.splits_transactions = true));
+    }
+}
+
+#[test]
+fn pipelined_commands_are_split_in_order_if_their_database_has_become_sharded() {
+    after_conversion(|mut net| {
+        let client = net.connect();
+        let writes = "SET a 0; MSET a 1 b 1; NOSUCH; RENAME a b; SET b 2; DEL a b";
+        assert_eq!(net.call(client, writes), "OK; OK; -ERR; -CROSSSLOT; OK; 2");
+        assert_eq!(
+            net.cluster.executed.join("; ").replace("0: ", ""),
+            "SET a 0; MSET a 1; MSET b 1; SET b 2; DEL a; DEL b"
+        );
+        let reads = "MGET a b; MGET a b; GET b; MSET a 1 b";
+        assert_eq!(net.call(client, reads), "[a b]; [a b]; b; -ERR");
+    });
+}
+
+#[test]
+fn transaction_is_split_if_its_database_has_become_sharded() {
+    after_conversion(|mut net| {
+        let client = net.connect();
+        let replies = net.call(
+            client,
+            "MULTI; DEL a b; EXEC; MULTI; RENAME a b; EXEC; GET a",
+        );
+        assert_eq!(replies, "OK; QUEUED; [2]; OK; QUEUED; -EXECABORT; a");
+        assert_eq!(net.cluster.executed, ["0: DEL a", "0: DEL b", "0: GET a"]);
+    });
+}
+
+#[test]
+fn transaction_of_one_slot_survives_a_conversion_between_its_commands() {
+    let mut net = start(3);
+    let client = net.connect();
+    assert_eq!(net.call(client, "MULTI; SET a 1"), "OK; QUEUED");
+    net.cluster.unsharded = "";
+    net.advance(1500);
+    assert_eq!(net.call(client, "GET a; EXEC"), "QUEUED; [OK a]");
+}
+
 #[test]
 fn cross_slot_error_of_the_only_shard_names_the_remedy() {
     let mut net = Driver::new(Cluster::new(1, true), |_| {});

@@ -120,7 +120,10 @@ impl Admission<'_> {
     fn note_rejection(&mut self, client: ClientId, spec: &'static CommandSpec, text: &str) {
         self.timing.count_rejected(spec);
         let code = text.split(' ').next().unwrap_or_default();
-        if self.clients.flags_of(client).contains(Flags::ORDERED) && TEMPORARY.contains(&code) {
+        let flags = self.clients.flags_of(client);
+        // A proxy splits the command, and sends it again.
+        let is_split = code == "CROSSSLOT" && flags.contains(Flags::PROXIED);
+        if flags.contains(Flags::ORDERED) && (is_split || TEMPORARY.contains(&code)) {
             self.clients.set_flag(client, Flags::SKIPPING, true);
         }
     }

@@ -20,6 +20,15 @@ fn commands_behind_a_redirection_are_skipped_until_off() {
 }
 
 #[test]
+fn cross_slot_error_stops_the_connection_of_a_proxy() {
+    let (mut rig, [client]) = Rig::cluster(half_a_cluster(), "").with_clients();
+    rig.ask_all(client, &["CLIENT PROXY SHARED", "CLIENT ORDERED ON"]);
+    rig.expect_prefix(client, "MGET bar b", "-CROSSSLOT");
+    rig.expect(client, "INCR bar", SKIPPED);
+    rig.expect(client, "CLIENT ORDERED OFF", ":1\r\n");
+}
+
+#[test]
 fn final_errors_and_errors_of_scripts_do_not_stop_the_connection() {
     let (mut rig, [client]) = Rig::cluster(half_a_cluster(), "").with_clients();
     rig.expect(client, "CLIENT ORDERED ON", "+OK\r\n");

@@ -8,10 +8,11 @@ use shoal_resp::{Limits, Progress, ReplyWriter, RequestParser, Version};
 use super::cluster::{Cluster, Fault, redirection};
 
 /// The codes of the errors that stop a connection after `CLIENT ORDERED ON`.
-const STOPPING: [&str; 7] = [
+const STOPPING: [&str; 8] = [
     "ASK",
     "BUSY",
     "CLUSTERDOWN",
+    "CROSSSLOT",
     "LOADING",
     "MOVED",
     "READONLY",

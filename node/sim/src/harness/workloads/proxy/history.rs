@@ -62,10 +62,6 @@ pub(super) struct History {
     pub(super) map_changed_at: Option<Duration>,
     /// The last time at which a proxy has closed a connection to a node.
     pub(super) link_closed_at: Option<Duration>,
-    /// The time until which a proxy may take a database that has been sharded for an unsharded one.
-    pub(super) outdated_until: Duration,
-    /// Whether a client has got `CROSSSLOT` for that reason.
-    pub(super) has_wrong_refusal: bool,
     /// The start of the check that pauses a primary, while it runs.
     pub(super) paused_at: Option<Duration>,
     /// How often each check has applied.

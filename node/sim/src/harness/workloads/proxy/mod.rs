@@ -16,7 +16,6 @@ use shoal_slots::UnixMillis;
 use super::{Workload, split};
 use crate::draw::Draw;
 use crate::harness::cluster::{Cluster, TAGS};
-use crate::harness::known::KnownFailure;
 use crate::harness::layout::Place;
 use crate::node::CLIENT_PORT;
 use crate::proxy::ProxyHost;
@@ -25,7 +24,7 @@ use client::{Client, Role};
 use history::History;
 use mirror::Mirror;
 use request::{LISTS, Request, Storage, list_key, mark_key};
-use session::{MAP_DELAY, Session};
+use session::Session;
 
 /// The line of redis.conf for the user as which some clients log in.
 pub(crate) const PROXY_USER: &str = "user app on >secret ~* &* +@all\n";
@@ -317,15 +316,6 @@ impl Workload for Proxied {
 
     fn watch(&mut self, cluster: &mut Cluster) -> Result<(), SimError> {
         self.history.observe_maps(&cluster.world);
-        let (history, now) = (&mut self.history, cluster.world.elapsed());
-        if !history.rules.is_unsharded && cluster.layout.unsharded.contains(history.rules.db)
-            || now < history.outdated_until && !cluster.is_undisturbed()
-        {
-            history.outdated_until = now + MAP_DELAY * 2;
-        }
-        if core::mem::take(&mut history.has_wrong_refusal) {
-            cluster.tolerate(HostId(0), KnownFailure::ProxyKeepsOldLayout);
-        }
         // A drain can end after the recovery, and take away the node of a proxy.
         let has_left = |proxy: &ProxyHost| {
             HostId::from_ip(&proxy.config().seeds[0].host)

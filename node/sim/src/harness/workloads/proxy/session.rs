@@ -40,7 +40,7 @@ const TIMEOUT_CODES: [&str; 8] = [
 const REDIRECTION_CODES: [&str; 3] = ["ASK", "MOVED", "SKIPPED"];
 
 /// The time within which a proxy that can reach the nodes has their slot map.
-pub(super) const MAP_DELAY: Duration = Duration::from_millis(1500);
+const MAP_DELAY: Duration = Duration::from_millis(1500);
 
 /// A key that the connection has written, and that `WAIT` must cover.
 struct Mark {
@@ -369,7 +369,7 @@ impl Session {
                 let error = String::from_utf8_lossy(error);
                 let proxy = self.proxy;
                 world.note(proxy, format_args!("client {number}: {request:?}: {error}"));
-                self.handle_error(&request, &error, sent, history)
+                self.handle_error(&request, &error, history)
             }
             error if error != own_error => false,
             _ => self.handle_result(&request, reply, [sent, world.elapsed()], history)?,
@@ -379,13 +379,7 @@ impl Session {
     }
 
     /// Returns whether the error is allowed.
-    fn handle_error(
-        &mut self,
-        request: &Request,
-        error: &str,
-        sent: Duration,
-        history: &mut History,
-    ) -> bool {
+    fn handle_error(&mut self, request: &Request, error: &str, history: &mut History) -> bool {
         match request {
             Request::Append { entries, .. } if error.starts_with("PARTIAL") => {
                 history.count("proxy: partial transaction");
@@ -409,10 +403,6 @@ impl Session {
         }
         let cause = error.trim_start_matches("EXECABORT Transaction discarded because of: ");
         let code = cause.split(' ').next().unwrap_or_default();
-        if code == "CROSSSLOT" && sent < history.outdated_until {
-            history.has_wrong_refusal = true;
-            return true;
-        }
         let is_full = history.rules.may_be_full && code == "OOM";
         let is_expected =
             is_full || TIMEOUT_CODES.contains(&code) || error.starts_with(SCRIPT_REFUSED);
