@@ -39,6 +39,8 @@ pub use manual::{
     ManualHandler, ManualKind, PauseContext, PauseError,
 };
 pub use migration::{Migration, MigrationContext, PrimaryState, ReplicaHealth};
+#[doc(hidden)]
+pub use primary::ReplicaLag;
 pub use primary::{
     FullSync, Primary, PsyncOutcome, RdbFlavor, ReplconfReply, ReplicaInfo, ReplicaStage,
     SnapshotFraming, SnapshotRequest, SyncStats, Upstream,

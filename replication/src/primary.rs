@@ -12,8 +12,10 @@
 //! - `sync`: the commands with which replicas attach.
 //! - `snapshot`: full resyncs.
 //! - `consumers`: the commit limit for replicas outside synchronous replication.
+//! - `lag`: the measurement and the spooling of unsent bytes.
 
 mod consumers;
+mod lag;
 mod peer;
 mod replid;
 mod snapshot;
@@ -35,6 +37,7 @@ use crate::backlog::Backlog;
 use crate::config::PrimaryConfig;
 use crate::event::{CloseReason, History, PrimaryEvent, ReplicaKey};
 use crate::sync::SyncIdentity;
+pub use lag::ReplicaLag;
 use peer::Peer;
 pub use peer::{ReplicaInfo, ReplicaStage};
 use snapshot::Snapshot;
@@ -656,6 +659,12 @@ impl Primary {
         peer.progressed = now.instant;
         let Some(front) = peer.queue.front_mut() else {
             peer.cursor = peer.cursor.advance(written as u64);
+            if !peer.unspooled.is_empty() {
+                peer.unspooled = match written < peer.unspooled.len() {
+                    true => peer.unspooled.slice(written..),
+                    false => Bytes::new(),
+                };
+            }
             // Free the backlog data that has now been sent. The backlog may have grown beyond its
             // configured size to keep that data for a slow replica. The next write command would
             // also trim it, but may not come for a long time.
@@ -667,6 +676,7 @@ impl Primary {
         let written = written.min(front.len());
         front.advance(written);
         peer.queued -= written;
+        peer.payload_sent += written as u64;
         peer.last_activity = now.instant;
         if front.is_empty() {
             peer.queue.pop_front();

@@ -30,8 +30,10 @@ impl Primary {
     }
 
     /// Returns the contiguous part of the stream from `offset` that `peer` may receive.
-    pub(super) fn released_stream(&self, peer: &Peer, offset: ReplOffset) -> &[u8] {
-        let bytes = self.stream.read(offset);
+    pub(super) fn released_stream<'a>(&'a self, peer: &'a Peer, offset: ReplOffset) -> &'a [u8] {
+        let skipped = usize::try_from(offset.0 - peer.cursor.0).unwrap_or(usize::MAX);
+        let unspooled = peer.unspooled.get(skipped..).filter(|it| !it.is_empty());
+        let bytes = unspooled.unwrap_or_else(|| self.stream.read(offset));
         let Some(limit) = self.limit_for(peer) else {
             return bytes;
         };

@@ -100,6 +100,8 @@ pub(super) struct Peer {
     pub(super) capa_no_keys: bool,
     /// Whether the client has announced `capa passive`, so that nothing may wait for it.
     pub(super) is_passive: bool,
+    /// Whether the caller has decided that writes do not wait for this replica.
+    pub(super) is_unpaced: bool,
     pub(super) epoch: Option<Epoch>,
     pub(super) incarnation: Option<Incarnation>,
     pub(super) snapshot_only: bool,
@@ -110,15 +112,19 @@ pub(super) struct Peer {
     pub(super) legacy_sync: bool,
     /// Whether the whole snapshot has been queued.
     pub(super) payload_done: bool,
-    /// Whether the `$<length>` header of the snapshot has been queued for this replica.
-    pub(super) payload_announced: bool,
     pub(super) payload_marked: bool,
+    /// The length in the `$<length>` header, once that has been queued for this replica.
+    pub(super) payload_len: Option<u64>,
+    /// The bytes of `queue` that have been written to the socket.
+    pub(super) payload_sent: u64,
     /// Reply lines and snapshot bytes to send before the stream.
     pub(super) queue: VecDeque<Bytes>,
     /// Total length in bytes of the buffers in `queue`.
     pub(super) queued: usize,
     /// Offset up to which the stream has been written to the socket.
     pub(super) cursor: ReplOffset,
+    /// The stream from `cursor` on, if it had to be read from the spool.
+    pub(super) unspooled: Bytes,
     pub(super) acked: ReplOffset,
     pub(super) fsynced: Option<ReplOffset>,
     /// The last time that the replica sent any input or its snapshot transfer made progress.
@@ -178,7 +184,7 @@ impl Peer {
 
     /// Returns `true` if writes slow down when this replica lags.
     pub(super) fn paces_writers(&self) -> bool {
-        self.reads_stream() && !self.is_passive
+        self.reads_stream() && !self.is_passive && !self.is_unpaced
     }
 
     /// Returns the RDB encoding of hash field TTLs that this replica can load, or `None` for Valkey
@@ -198,7 +204,7 @@ impl Peer {
     }
 
     fn state(&self) -> Option<&'static str> {
-        let shows_as_waiting = self.payload_marked || !self.payload_announced;
+        let shows_as_waiting = self.payload_marked || self.payload_len.is_none();
         Some(match self.stage? {
             ReplicaStage::Receiving if shows_as_waiting => {
                 ReplicaStage::WaitingForSnapshot.as_str()

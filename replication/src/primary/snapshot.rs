@@ -165,7 +165,7 @@ impl Primary {
         snapshot.announced = true;
         for key in &snapshot.members {
             if let Some(peer) = self.peers.get_mut(key) {
-                peer.payload_announced = true;
+                peer.payload_len = Some(len);
             }
         }
         let mut line = Vec::new();
@@ -376,7 +376,7 @@ impl Primary {
         peer.push(Bytes::from(lines));
         peer.stage = Some(ReplicaStage::Receiving);
         peer.payload_marked = mark.is_some();
-        peer.payload_announced = false;
+        peer.payload_len = None;
         peer.payload_done = false;
         peer.cursor = history.offset;
         peer.waiting_since = now.instant;

@@ -26,6 +26,8 @@ pub(super) struct Stream {
     /// does not advance.
     frozen_offset: ReplOffset,
     backlog: Option<Backlog>,
+    /// The end of the spool, which is never before the start of the backlog.
+    pub(super) spooled: Option<ReplOffset>,
     longest: Longest,
     /// Number of bytes appended since the replicas' lag was last checked against the output buffer
     /// limit.
@@ -39,6 +41,7 @@ impl Stream {
             previous: None,
             frozen_offset: ReplOffset(0),
             backlog: None,
+            spooled: None,
             longest: Longest::default(),
             unchecked: 0,
         }
@@ -86,6 +89,7 @@ impl Stream {
     pub(super) fn close(&mut self) {
         self.frozen_offset = self.offset();
         self.backlog = None;
+        self.spooled = None;
     }
 
     pub(super) fn resize(&mut self, backlog_size: u64) {
@@ -153,13 +157,14 @@ impl Stream {
         check_due
     }
 
-    /// Trims the backlog, keeping all bytes after `slowest`, the slowest replica's offset.
+    /// Trims the backlog, keeping the unspooled bytes after `slowest`, the slowest replica's offset.
     pub(super) fn trim(&mut self, slowest: Option<ReplOffset>) {
         if slowest.is_none_or(|slowest| slowest.0 >= self.longest.end) {
             self.longest = Longest::default();
         }
         if let Some(backlog) = &mut self.backlog {
-            backlog.trim(slowest);
+            backlog.trim(slowest.map(|it| self.spooled.unwrap_or(it).max(it)));
+            self.spooled.take_if(|end| *end < backlog.start());
         }
     }
 
