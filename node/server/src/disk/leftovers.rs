@@ -72,6 +72,8 @@ fn writer_of(name: &str, nodes_conf: &str) -> Option<i32> {
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
     let pid = if let Some(rest) = name.strip_prefix("temp-rewriteaof-") {
         rest.trim_start_matches("bg-").strip_suffix(".aof")?
+    } else if let Some(rest) = name.strip_prefix("temp-spool-") {
+        rest.split_once('.').filter(|(file, _)| is_number(file))?.1
     } else if let Some(rest) = name.strip_prefix("temp-") {
         let rest = rest.strip_suffix(".rdb")?;
         let with_time = rest.split_once('.').filter(|(time, _)| is_number(time));
@@ -114,6 +116,7 @@ mod tests {
     fn only_the_names_of_temporary_files_have_a_writer() {
         for name in [
             "temp-7.rdb",
+            "temp-spool-3.7",
             "temp-1767225600.7.rdb",
             "temp-rewriteaof-7.aof",
             "temp-rewriteaof-bg-7.aof",

@@ -285,8 +285,9 @@ impl DataPlane {
                 self.telemetry.stats.repl_output += n as u64;
                 let primary = &mut self.replication.primary;
                 primary.output_written(now, key_of(client), n);
-                self.schedule.timeout_changed |=
-                    self.replication.primary.snapshot_running() || self.pause.slowdown().is_some();
+                self.schedule.timeout_changed |= self.replication.primary.snapshot_running()
+                    || self.replication.flow.spool.is_open()
+                    || self.pause.slowdown().is_some();
             }
         }
         self.telemetry.stats.writes += 1;

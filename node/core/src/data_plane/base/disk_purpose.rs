@@ -2,6 +2,9 @@
 //!
 //! Every request carries a [`DiskPurpose`] and completes exactly once.
 
+use shoal_replication::ReplicaKey;
+use shoal_slots::ReplOffset;
+
 use crate::disk::{DiskDone, DiskError, FileKey};
 use crate::messages::Ticket;
 
@@ -34,6 +37,8 @@ pub(crate) enum DiskPurpose {
     UnloadedRename,
     /// A step in sending an RDB file to replicas.
     Transfer { file: FileKey, step: TransferStep },
+    /// An operation on the file of the replication spool that is read as `file`.
+    Spool { file: FileKey, step: SpoolStep },
     /// An operation on the incarnation file.
     Incarnation(FileStep),
     /// A step in loading a file.
@@ -127,6 +132,16 @@ pub(crate) enum SnapshotStep {
 pub(crate) enum TransferStep {
     Opened,
     Read,
+}
+
+/// The kind of disk operation that has completed on a file of the replication spool.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum SpoolStep {
+    /// The file was created, opened or unlinked.
+    Prepared,
+    Written,
+    /// A read of the stream from this offset, for this replica.
+    Read(ReplicaKey, ReplOffset),
 }
 
 /// A disk operation on the file.

@@ -31,7 +31,7 @@ pub(crate) use call::{is_word, parse_database, parse_i64, printable};
 pub use client_id::ClientId;
 pub(crate) use disk_purpose::{
     AclStep, AofPurpose, DiskPurpose, DiskResult, FileStep, IgnoredFile, LoadStep, SnapshotStep,
-    StartStep, TransferStep,
+    SpoolStep, StartStep, TransferStep,
 };
 pub use driver_options::{Concern, DriverOption, NotApplied};
 pub(crate) use driver_options::{PendingChanges, driver_option_names};

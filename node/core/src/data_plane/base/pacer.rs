@@ -1,16 +1,16 @@
-//! The minimum rate at which writes continue while they are slowed.
+//! The rate at which writes continue while they are slowed.
 
 use core::time::Duration;
 
 use shoal_slots::Instant;
 
 /// Slowed writes may use up a limit in this many seconds.
-const SECONDS_PER_LIMIT: u128 = 1024;
+const SECONDS_PER_LIMIT: u64 = 1024;
 /// Writes wait only once they are this far ahead, so that the waiting clients are not retried for
 /// every small write.
 const LEAD_MIN: Duration = Duration::from_millis(20);
 
-/// Makes writes wait so that a count of bytes grows by 1/1024 of a limit per second.
+/// Makes writes wait so that a count of bytes grows at a given rate.
 #[derive(Debug, Default)]
 pub(crate) struct Pacer {
     count: u64,
@@ -20,13 +20,17 @@ pub(crate) struct Pacer {
 }
 
 impl Pacer {
+    /// Returns the bytes per second below which writes are never slowed for a buffer with `limit`.
+    pub(crate) const fn minimum_rate(limit: u64) -> u64 {
+        limit / SECONDS_PER_LIMIT
+    }
+
     /// Records the count while writes need not be slowed.
     pub(crate) const fn skip(&mut self, count: u64) {
         (self.count, self.paid_at, self.is_waiting) = (count, Instant::ORIGIN, false);
     }
 
-    /// Records the count, and returns whether writes must wait. No wait exceeds `wait_max`, so a
-    /// large write does not stop the others for long.
+    /// Like [`Self::pace_at`], with the minimum rate for `limit`.
     pub(crate) fn pace(
         &mut self,
         count: u64,
@@ -34,8 +38,24 @@ impl Pacer {
         wait_max: Duration,
         now: Instant,
     ) -> bool {
-        let growth = count.saturating_sub(core::mem::replace(&mut self.count, count));
-        let micros = u128::from(growth) * SECONDS_PER_LIMIT * 1_000_000 / u128::from(limit.max(1));
+        self.pace_at(count, Self::minimum_rate(limit), wait_max, now)
+    }
+
+    /// Records the count, and returns whether writes must wait to keep to `rate` bytes per second.
+    /// No wait exceeds `wait_max`, so a large write does not stop the others for long.
+    pub(crate) fn pace_at(
+        &mut self,
+        count: u64,
+        rate: u64,
+        wait_max: Duration,
+        now: Instant,
+    ) -> bool {
+        let growth = count.saturating_sub(self.count);
+        let micros = u128::from(growth) * 1_000_000 / u128::from(rate.max(1));
+        // At a high rate, several small writes make up the clock's smallest step.
+        if micros > 0 || growth == 0 {
+            self.count = count;
+        }
         let cost = Duration::from_micros(u64::try_from(micros).unwrap_or(u64::MAX));
         // Growth during a wait does not come from the waiting writes, and must not prolong it.
         if !self.is_waiting {

@@ -176,8 +176,20 @@ impl Pause {
 
     /// Returns whether a pause is active that eviction would not shorten.
     pub(crate) const fn stops_eviction(&self) -> bool {
-        let lags = matches!(self.slowdown, Some(Slowdown::Replica | Slowdown::Migration));
-        let waits = self.shutdown || self.snapshot || self.disk || lags;
+        self.for_lag() || self.for_other_than_slowdown()
+    }
+
+    /// Returns whether writes wait for a lagging replica or migration, and for nothing else.
+    pub(crate) const fn is_only_for_lag(&self) -> bool {
+        self.for_lag() && !self.for_other_than_slowdown()
+    }
+
+    const fn for_lag(&self) -> bool {
+        matches!(self.slowdown, Some(Slowdown::Replica | Slowdown::Migration))
+    }
+
+    const fn for_other_than_slowdown(&self) -> bool {
+        let waits = self.shutdown || self.snapshot || self.disk;
         self.client.is_some() || self.for_failover() || self.for_thaw() || waits
     }
 

@@ -120,6 +120,8 @@ bitflags! {
         const YIELDED = 1 << 39;
         /// The client's input ended while it waited for a turn.
         const INPUT_ENDED = 1 << 40;
+        /// The client's script has failed to overtake the slowed writes, and does not try again.
+        const SCRIPT_WAITS = 1 << 48;
     }
 }
 

@@ -17,6 +17,7 @@ use super::holds::awaits_options;
 use super::import::execute_import;
 use super::internal_queries::execute_internal_query;
 use super::monitor::{CommandSource, feed_monitors};
+use super::overtaking::{may_overtake, overtake};
 use super::run::{run_blocking, run_on_keyspace, run_server_command};
 use super::scripts::eval::admit_directly;
 use super::shared_settings::checked_as;
@@ -301,7 +302,7 @@ pub(super) fn check_and_run(
         && (from_node.is_none() || flags.intersects(MAY_WRITE))
         && !attributes(spec).contains(Attributes::ALLOW_PAUSED)
         && plane.pause.holds(flags.intersects(MAY_WRITE));
-    if paused
+    if paused && !may_overtake(plane, client, spec, flags, args)
         || Holds::of(plane).awaits_migration(client, spec, args)
         || CowLimiter::of(plane).waits_for_snapshot(client, spec, args)
     {
@@ -318,7 +319,7 @@ pub(super) fn check_and_run(
         plane.telemetry.slot_stats.count_queued(slot, request);
         return flow;
     }
-    if plane.slow_path.contains(SlowPath::SLOWED) && flags.intersects(MAY_WRITE) {
+    if plane.slow_path.contains(SlowPath::SLOWED) && flags.intersects(MAY_WRITE) && !paused {
         plane.pause.note_writer(client);
     }
     let is_monitored = attempt.again.is_none() && !is_management_traffic(caller, spec);
@@ -346,7 +347,10 @@ pub(super) fn check_and_run(
         }
         _ => {
             plane.executor.scripts.set_asking(attempt.asking);
-            run_server_command(plane, client, spec, flags, args)
+            match paused {
+                true => overtake(plane, client, spec, flags, args),
+                false => run_server_command(plane, client, spec, flags, args),
+            }
         }
     };
     if let Some(counted) = counted {

@@ -23,6 +23,7 @@ mod internal_queries;
 mod lookahead;
 mod monitor;
 mod operation;
+mod overtaking;
 mod prefetch;
 mod prepared;
 mod recorder;

@@ -251,6 +251,7 @@ impl Gate {
                 DiskPurpose::Cleanup
                 | DiskPurpose::Aof(_)
                 | DiskPurpose::Incarnation(_)
+                | DiskPurpose::Spool { .. }
                 | DiskPurpose::Transfer { .. } => true,
                 // The file of a full resync replaces the dataset once it is written.
                 DiskPurpose::Snapshot { .. } if !is_resyncing => true,

@@ -3,6 +3,7 @@
 //! [`shoal_replication`] implements the protocol. `link.rs` and `replicas.rs` in `workflows` handle
 //! the events of its two state machines, and `role.rs` there changes the role.
 
+pub(crate) mod flow;
 pub(crate) mod handover;
 pub(crate) mod lineage;
 pub(crate) mod primary_link;
@@ -16,13 +17,13 @@ use shoal_keyspace::command::CommandSpec;
 use shoal_replication::{Primary, ReplicaConfig};
 use shoal_slots::{ClusterView, Instant};
 
-use super::base::Pacer;
 use super::base::{Env, OnError, Outbox, Settings, settings};
 use super::dataset::dialect::Dialect;
 use super::persistence::Persistence;
 use super::persistence::loading::IncomingSnapshot;
 use super::persistence::position::ReplPosition;
 use crate::messages::{ReplicationStatus, ToControl};
+use flow::FlowControl;
 use handover::Handover;
 use lineage::Lineage;
 use primary_link::PrimaryLink;
@@ -34,8 +35,7 @@ pub(crate) use status::{StatusReporter, has_lost_primary, offset, status};
 /// The role of this node, and both ends of its replication links.
 pub(crate) struct Replication {
     pub(crate) primary: Primary,
-    /// Lets some writes through while a replica or a migration lags.
-    pub(crate) pacer: Pacer,
+    pub(crate) flow: FlowControl,
     /// Writes to propagate to the replicas and the AOF.
     pub(crate) stream: Stream,
     /// The replication link to the primary. Present only while this node is a replica.
@@ -59,7 +59,7 @@ impl Replication {
     pub(crate) fn new(primary: Primary) -> Self {
         Self {
             primary,
-            pacer: Pacer::default(),
+            flow: FlowControl::default(),
             stream: Stream::default(),
             upstream: None,
             handover: Handover::None,

@@ -4,12 +4,11 @@
 //! with a call into the data plane.
 
 use super::budget::can_evict;
-use super::{scheduler, update_slow_path};
+use super::{lag, scheduler, update_slow_path};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, SlowPath};
 use crate::data_plane::clients::pause::Slowdown;
 use crate::data_plane::clients::{Blocked, Flags};
-use crate::data_plane::stats::limits::Limit;
 
 /// The node stops reading from a slowed client that has this many bytes of unexecuted input.
 pub(crate) const WAITING_INPUT_MAX: usize = 256 * 1024;
@@ -17,7 +16,7 @@ pub(crate) const WAITING_INPUT_MAX: usize = 256 * 1024;
 /// Returns whether writers may have to be slowed.
 #[inline]
 pub(super) fn may_slow_writers(plane: &DataPlane) -> bool {
-    plane.replication.primary.is_near_lag_limit()
+    (plane.replication.flow).may_have_demand(&plane.replication.primary)
         || plane.dataset.budget.is_under_pressure()
         || plane.resharding.slot_migrations.is_lagging()
 }
@@ -43,36 +42,7 @@ pub(crate) fn throttle_writers(plane: &mut DataPlane) {
 
 /// Returns the reason for which writes must wait now.
 pub(crate) fn wanted_slowdown(plane: &mut DataPlane) -> Option<Slowdown> {
-    let (now, primary) = (plane.outbox.now, &mut plane.replication.primary);
-    let migrations = &mut plane.resharding.slot_migrations;
-    let for_replicas = primary
-        .should_pause_writers(now)
-        .then_some(Slowdown::Replica);
-    let for_migrations = migrations
-        .should_pause_writers(now)
-        .then_some(Slowdown::Migration);
-    // The offset advances only with a backlog.
-    let written = match primary.has_backlog() {
-        true => primary.offset().0,
-        false => migrations.recorded(),
-    };
-    let (config, pacer) = (primary.config(), &mut plane.replication.pacer);
-    let limit = config.lag_limit.hard_len.max(config.backlog_size);
-    let lag = match for_replicas.or(for_migrations) {
-        Some(reason) => {
-            let acting = match reason {
-                Slowdown::Replica => Limit::ReplicaLag,
-                _ => Limit::MigrationLag,
-            };
-            plane.telemetry.limits.note(acting, now.instant);
-            let waits = pacer.pace(written, limit, config.writer_patience, now.instant);
-            waits.then_some(reason)
-        }
-        None => {
-            pacer.skip(written);
-            None
-        }
-    };
+    let (lag, now) = (lag::slowdown(plane), plane.outbox.now);
     // A replica has no other means than defragmentation, and must otherwise keep up.
     let (defrag, size) = (&plane.dataset.defrag, plane.dataset.budget.size());
     let can_help = !plane.is_replica() || defrag.effort() > 0 || defrag.avoidable() > size / 64;

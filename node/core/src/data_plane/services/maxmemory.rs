@@ -21,7 +21,8 @@ pub(crate) fn memory_usage(plane: &DataPlane) -> MemoryUsage {
     let backlog = plane.replication.primary.backlog();
     let stream = backlog.map_or(0, |backlog| backlog.memory() as u64);
     let kept = backlog.map_or(0, shoal_replication::Backlog::size);
-    let copies = plane.clients.memory.stream();
+    let spool = &plane.replication.flow.spool;
+    let copies = plane.clients.memory.stream() + spool.memory(&plane.replication.primary);
     let (stream, surplus) = (stream + copies, stream.saturating_sub(kept) + copies);
     MemoryUsage {
         keyspace: plane.keyspace.memory_used() as u64,

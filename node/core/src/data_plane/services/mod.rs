@@ -8,6 +8,7 @@ mod expiry;
 pub(crate) mod flow_control;
 pub(crate) mod guard;
 mod import_mode;
+pub(crate) mod lag;
 mod maxmemory;
 mod placement;
 mod propagation;

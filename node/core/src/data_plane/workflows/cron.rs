@@ -31,7 +31,7 @@ use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::resharding::slot_changes::SlotReplicator;
 use crate::data_plane::resharding::slot_migration::SlotMigrator;
 use crate::data_plane::services::{
-    StateChecks, budget, conversion, evict_keys, expire_import_lease, expire_keys, guard,
+    StateChecks, budget, conversion, evict_keys, expire_import_lease, expire_keys, guard, lag,
     memory_usage, resync, run_slow_expiry, scheduler, unblock, update_slow_path,
 };
 use crate::data_plane::stats::limits::Limit;
@@ -164,7 +164,7 @@ timers! { |plane, now|
     // resuming the writes that waited for replicas (`pending_work.rs`).
     Always: plane.replication.sync.as_ref().and_then(|sync| sync.due(&plane.pause)) => {},
     Always: plane.persistence.aof.deadline() => {},
-    Always: slowdown_due(plane, now) => {},
+    Always: plane.replication.flow.due(&plane.replication.primary, plane.outbox.now) => {},
     Always: Some(plane.schedule.next_cron) => if plane.schedule.next_cron <= now {
         plane.schedule.next_cron = now + plane.env.settings.cron_period;
         if !plane.schedule.cron_paused {
@@ -173,16 +173,6 @@ timers! { |plane, now|
             plane.telemetry.timing.end_cron(began);
         }
     },
-}
-
-/// Returns the time at which the writers that wait for a replica or a migration can continue.
-fn slowdown_due(plane: &DataPlane, now: Instant) -> Option<Instant> {
-    let paced = plane.replication.pacer.due()?;
-    let has_caught_up = plane
-        .replication
-        .primary
-        .can_resume_writers(plane.outbox.now);
-    Some(if has_caught_up { now } else { paced })
 }
 
 fn is_due(deadline: Option<Instant>, now: Instant) -> bool {
@@ -268,6 +258,7 @@ fn cron(plane: &mut DataPlane) {
         budget::check_budget(plane, false);
         share_budget(plane);
     }
+    lag::advance(plane);
     note_limits(plane);
     let migrations = &mut plane.resharding.key_migrations;
     migrations.close_idle_links(&mut plane.outbox);

@@ -74,6 +74,10 @@ pub(super) fn apply_disk_result(plane: &mut DataPlane, purpose: DiskPurpose, ans
                 .transfer
                 .step_done(file, step, result, primary, outbox);
         }
+        DiskPurpose::Spool { file, step } => {
+            let (primary, outbox) = (&mut plane.replication.primary, &mut plane.outbox);
+            (plane.replication.flow.spool).step_done(file, step, result, primary, outbox);
+        }
         DiskPurpose::Load { file, step } => {
             let (saving, outbox) = (&plane.env.settings.saving, &mut plane.outbox);
             let loading = &mut plane.persistence.loading;

@@ -10,7 +10,7 @@ use crate::data_plane::base::{DataEvent, Redaction, Settings, settings};
 use crate::data_plane::clients::Notifier;
 use crate::data_plane::replication::link_config;
 use crate::data_plane::sentinel::standalone::warn_about_writable_replica;
-use crate::data_plane::services::{budget, check_maxmemory, update_import_mode};
+use crate::data_plane::services::{budget, check_maxmemory, lag, update_import_mode};
 use crate::management::ToManager;
 use crate::messages::ToControl;
 
@@ -47,18 +47,7 @@ pub(crate) fn configure_components(plane: &mut DataPlane) {
 /// Limits the buffers of replicas and migrations, and the memory of scripts, to the allowance.
 pub(super) fn share_budget(plane: &mut DataPlane) {
     let allowance = (plane.dataset.budget).allowance(plane.keyspace.memory_used() as u64);
-    let mut config = settings::primary_config(&plane.env.config);
-    let hard = &mut config.lag_limit.hard_len;
-    *hard = match allowance {
-        Some(allowance) if *hard == 0 || *hard > allowance => allowance.max(1),
-        _ => *hard,
-    };
-    // As for replicas, a limit below the size of the replication backlog has no effect.
-    let backlog_max = (*hard > 0).then_some((*hard).max(config.backlog_size));
-    (plane.resharding.slot_migrations).set_backlog_max(backlog_max);
-    if *plane.replication.primary.config() != config {
-        plane.replication.primary.set_config(config);
-    }
+    lag::limit_buffers(plane);
     // A script or a library that comes from the primary or a file must not fail.
     let allowance = allowance.filter(|_| !plane.is_replica() && !plane.is_loading());
     let room = allowance.map(|it| it.saturating_mul(2).max(SCRIPT_ALLOWANCE_MIN));

@@ -7,7 +7,7 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::base::LogLevel;
 use crate::data_plane::clients::{client_of, replica_name};
 use crate::data_plane::replication::StatusReporter;
-use crate::data_plane::services::scheduler;
+use crate::data_plane::services::{lag, scheduler};
 
 impl PrimaryEventHandler for DataPlane {
     fn close(&mut self, replica: ReplicaKey, reason: CloseReason) {
@@ -73,6 +73,9 @@ impl PrimaryEventHandler for DataPlane {
 /// Handles the pending events of the primary's replication state machine, and notifies the I/O
 /// driver which replica connections have new output.
 pub(super) fn serve_replicas(plane: &mut DataPlane) {
+    if (plane.replication.flow).is_active(&plane.replication.primary) {
+        lag::advance(plane);
+    }
     while let Some(event) = plane.replication.primary.poll_event() {
         event.dispatch(plane);
     }

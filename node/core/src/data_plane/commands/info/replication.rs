@@ -34,6 +34,9 @@ pub(super) fn replication(plane: &DataPlane, caller: Flags) -> Lines {
     if let passive @ 1.. = primary.count_attached() - replicas {
         lines.extend(lines! { "passive_replicas": passive });
     }
+    if let size @ 1.. = plane.replication.flow.spool.size() {
+        lines.extend(lines! { "repl_spool_size": size });
+    }
     if plane.env.settings.wants_replicas() {
         let good = primary.count_good(now, plane.env.settings.min_replicas_lag);
         lines.extend(lines! { "min_slaves_good_slaves": good });

@@ -149,10 +149,15 @@ pub(super) fn begin_script(
         .running
         .as_ref()
         .is_some_and(|it| it.is_eval);
-    if plane.persistence.snapshots.is_writing() && is_eval && script.opens_unit {
+    let is_overtaking = plane.executor.scripts.is_overtaking;
+    if (is_overtaking || plane.persistence.snapshots.is_writing()) && is_eval && script.opens_unit {
         script.state.restart = Restart::Possible;
     }
     let finished = execution.resume(&mut Host::new(plane, &mut script.state));
+    // A later time slice could write.
+    if is_overtaking && finished.is_none() && script.state.restart == Restart::Possible {
+        script.state.restart = Restart::Required;
+    }
     if core::mem::replace(&mut script.state.restart, Restart::Impossible) == Restart::Required {
         end_script(plane, finished.map(|_| execution), script, false);
         return Flow::Hold;
@@ -292,6 +297,7 @@ fn end_script(
     }
     if let Some(session) = plane.clients.get_mut(client) {
         session.flags = (session.flags - RESTORED_FLAGS) | (script.saved_flags & RESTORED_FLAGS);
+        session.flags.remove(Flags::SCRIPT_WAITS);
         session.db = script.saved_db;
     }
     let slot_stats = &mut plane.telemetry.slot_stats;

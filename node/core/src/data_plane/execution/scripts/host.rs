@@ -480,9 +480,13 @@ impl<'a> Host<'a> {
         }
         let only_reads = matches!(spec.handler, Handler::Keyspace(_))
             && !spec.flags.intersects(MAY_WRITE)
-            || attributes(spec).contains(Attributes::SELECTS_DATABASE);
+            || attributes(spec).contains(Attributes::SELECTS_DATABASE)
+            || spec.name == "time";
         if !only_reads {
-            self.state.restart = Restart::Impossible;
+            self.state.restart = match self.plane.executor.scripts.is_overtaking {
+                true => Restart::Required,
+                false => Restart::Impossible,
+            };
         }
     }
 

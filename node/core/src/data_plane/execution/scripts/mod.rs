@@ -64,6 +64,8 @@ pub(crate) struct Scripting {
     replay_db: usize,
     /// Whether `ASKING` preceded the current request.
     asking: bool,
+    /// Whether the current request runs while writes wait, so that it must have no effects.
+    pub(super) is_overtaking: bool,
     /// Set by `DEBUG SET-DISABLE-DENY-SCRIPTS 1`.
     allow_noscript_commands: bool,
     /// The bytes that `maxmemory-rss` lets a script allocate.
@@ -92,6 +94,7 @@ impl Default for Scripting {
             awaited: None,
             replay_db: 0,
             asking: false,
+            is_overtaking: false,
             allow_noscript_commands: false,
             room: None,
             limits: [0; 2],

@@ -105,6 +105,10 @@ impl SlotMigrations {
         self.history.reconfigure(config);
     }
 
+    pub(crate) const fn backlog_max(&self) -> Option<u64> {
+        self.config.backlog_max
+    }
+
     /// Sets the bytes of changes that an export may queue before it fails.
     pub(crate) fn set_backlog_max(&mut self, bytes: Option<u64>) {
         self.config.backlog_max = bytes;
