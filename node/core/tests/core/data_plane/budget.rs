@@ -652,8 +652,8 @@ fn stalled_replica_is_dropped_within_the_budget_without_evicting_keys() {
     }
     net.hold(1, true);
     net.rigs[0].advance_ms(4000);
-    for key in 0..400 {
-        net.expect(0, &set(key), OK);
+    for key in 0..2200 {
+        net.expect(0, &set(key % 1000), OK);
     }
     assert!(net.rigs[0].logged("closed for overcoming of output buffer limits"));
     net.expect(0, "DBSIZE", ":1000\r\n");

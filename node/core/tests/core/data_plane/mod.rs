@@ -26,6 +26,7 @@ mod dump_restore;
 mod extensions;
 mod extreme_arguments;
 mod failover;
+mod flow_control;
 mod gate;
 mod hash_seed;
 mod hot_keys;
