@@ -103,7 +103,7 @@ context! { &mut Propagator { replication keyspace outbox; persistence: aof; tele
 context! { &mut Publisher { clients outbox replication env sentinel; registry: pubsub; telemetry: slot_stats } }
 context! { &Router { keyspace clients outbox sentinel; env: view settings config; resharding: slot_migrations } }
 context! { &StateChecks { slow_path outbox; env: settings; replication: upstream primary; persistence: snapshots aof } }
-context! { &mut Admission { clients outbox; telemetry: timing; env: settings } }
+context! { &mut Admission { clients outbox pause; telemetry: timing; env: settings } }
 context! { &mut Holds { keyspace outbox clients; resharding: slot_changes key_migrations slot_migrations; dataset: large_payloads; env: view } }
 context! { &mut Recorder { clients outbox; telemetry: timing; env: names } }
 context! { &mut ScriptsContext { clients; executor: scripts; dataset: functions } }

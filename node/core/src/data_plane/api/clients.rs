@@ -13,6 +13,7 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, ClientInput, PeerInfo, Rejected, Settings};
 use crate::data_plane::clients::node_logins::RESERVED_CONNECTIONS;
 use crate::data_plane::clients::pending::Pending;
+use crate::data_plane::clients::room::SMALL;
 use crate::data_plane::clients::{Flags, Written, key_of, reserve};
 use crate::data_plane::execution::{process_input, process_inputs, turns};
 use crate::data_plane::gate::Input;
@@ -176,14 +177,14 @@ impl DataPlane {
     }
 
     /// Reports that a client sends no more input, and executes the requests that
-    /// [`Self::set_turn_budget`] has delayed. Call this before the last write to the connection,
-    /// because a half-closed client still reads their replies.
+    /// [`Self::set_turn_budget`], flow control or `maxmemory-rss` has delayed. Call this before the
+    /// last write to the connection, because a half-closed client still reads their replies.
     pub fn handle_end_of_input(&mut self, now: Now, client: ClientId) {
         // The requests that an I/O thread has left may use up a turn, too.
         if self.needs_catch_up() {
             self.catch_up(now);
         }
-        if self.clients.flags_of(client).contains(Flags::YIELDED) {
+        if turns::is_postponed(self, client) {
             run_timed_call(self, now, |plane| {
                 turns::resume_for_last_turn(plane, client)
             });
@@ -221,6 +222,20 @@ impl DataPlane {
         pending.map_or(0, Pending::missing)
     }
 
+    /// Returns whether `maxmemory-rss` limits the node.
+    #[must_use]
+    pub const fn has_memory_budget(&self) -> bool {
+        self.dataset.budget.size() > 0
+    }
+
+    /// Returns whether `maxmemory-rss` has little room left for requests. The driver should then
+    /// read only a few KiB beyond [`Self::missing_input_len`] at a time, because each client holds
+    /// its last read while it waits for [`DataEvent::PauseInput`] to end.
+    #[must_use]
+    pub const fn is_short_of_input_room(&self) -> bool {
+        self.clients.room.is_input_short
+    }
+
     /// Returns the next bytes to write to a client. More may follow, so call this again after
     /// [`Self::output_written`].
     pub fn output(&self, client: ClientId) -> &[u8] {
@@ -251,6 +266,13 @@ impl DataPlane {
         let bytes = match self.clients.share_output(client) {
             Some(shared) => shared.slice(..len),
             None => Bytes::copy_from_slice(self.output(client).get(..len)?),
+        };
+        let is_counted =
+            len >= SMALL && self.has_memory_budget() && !self.is_replica_client(client);
+        let bytes = if is_counted {
+            self.clients.room.lend(bytes)
+        } else {
+            bytes
         };
         self.output_written(client, len);
         Some(bytes)

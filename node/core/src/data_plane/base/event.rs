@@ -173,11 +173,12 @@ pub enum DataEvent {
     /// direct reply to received input, such as a Pub/Sub message or the reply to a blocked command.
     Output(ClientId),
     /// Write the client's remaining `output`, close the connection, and call `handle_closed`.
+    /// Emitted again if the node gives up waiting for the client to read that output.
     Close(ClientId),
     /// Disable `TCP_NODELAY` for this replica's connection (`repl-disable-tcp-nodelay`).
     MergeWrites(ClientId),
     /// Stop or resume reading from a client whose writes are slowed, or that waits for its next
-    /// turn. If a driver keeps reading, the input accumulates in the query buffer.
+    /// turn or for memory. If a driver keeps reading, the input accumulates in the query buffer.
     PauseInput {
         /// The connection.
         client: ClientId,

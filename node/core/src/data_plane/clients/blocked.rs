@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use shoal_slots::Instant;
 
 use super::Session;
+use super::room::Need;
 use super::wait::Wait;
 use crate::data_plane::base::ClientId;
 use crate::messages::Ticket;
@@ -36,6 +37,8 @@ pub(crate) enum Blocked {
     /// Waits because its command was postponed, for example by `CLIENT PAUSE`. The command is
     /// retried afterward.
     Paused,
+    /// Waits until `maxmemory-rss` has room for the reply to its next command.
+    Room(Need),
     /// Waits for the client's own long-running script to finish.
     Script,
     /// Waits for the process to exit after `SHUTDOWN`.
@@ -89,7 +92,11 @@ impl Waiting {
             | Blocked::Job(ticket) => {
                 self.tickets.insert(*ticket, client);
             }
-            Blocked::Keys { .. } | Blocked::Paused | Blocked::Script | Blocked::Shutdown => {}
+            Blocked::Keys { .. }
+            | Blocked::Paused
+            | Blocked::Room(_)
+            | Blocked::Script
+            | Blocked::Shutdown => {}
         }
     }
 
@@ -105,7 +112,11 @@ impl Waiting {
             | Blocked::Job(ticket) => {
                 self.tickets.remove(ticket);
             }
-            Blocked::Keys { .. } | Blocked::Paused | Blocked::Script | Blocked::Shutdown => {}
+            Blocked::Keys { .. }
+            | Blocked::Paused
+            | Blocked::Room(_)
+            | Blocked::Script
+            | Blocked::Shutdown => {}
         }
     }
 

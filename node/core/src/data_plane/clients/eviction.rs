@@ -6,13 +6,23 @@ use core::time::Duration;
 use shoal_slots::Instant;
 
 use super::line::logged_client_line;
+use super::room::LISTENING;
 use super::{Clients, Flags, LARGE_CHUNK, Session};
-use crate::data_plane::base::{ClientId, LogLevel, Outbox};
+use crate::data_plane::base::{ClientId, DataEvent, LogLevel, Outbox};
 
 const EXEMPT: Flags = Flags::NO_EVICT
     .union(Flags::NODE)
     .union(Flags::REPLICA)
-    .union(Flags::CLOSING);
+    .union(Flags::DISCARD_OUTPUT);
+
+/// The interval at which the progress of clients is polled while memory is short.
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The number of polls without progress after which a client has stalled: three seconds.
+pub(crate) const STALLED_POLLS: u16 = 150;
+/// The same for a client that may be waiting for another one: ten seconds.
+pub(crate) const PATIENT_POLLS: u16 = 500;
+/// The same while resident memory is about to exceed the budget: half a second.
+const RELIEF_POLLS: u16 = 25;
 
 /// The length above which the reply of a write gets special protection.
 pub(crate) const LONG_REPLY: usize = 64 * 1024;
@@ -42,7 +52,8 @@ impl Clients {
 
     fn evict_above(&mut self, max: u64, outbox: &mut Outbox) {
         while self.memory.limited(self.len()) > max {
-            let others = self.iter().filter(|it| !it.flags.intersects(EXEMPT));
+            let exempt = EXEMPT | Flags::CLOSING;
+            let others = self.iter().filter(|it| !it.flags.intersects(exempt));
             let Some(session) = others.max_by_key(|session| session.counted.total()) else {
                 return;
             };
@@ -53,6 +64,8 @@ impl Clients {
     /// Closes the largest `consumers` to free `bytes`, and at least half of their memory, so that
     /// many equal buffers take few rounds. Leaves them `spared` bytes in all, and closes those that
     /// are small or [wait for the node](is_waiting) last. Returns `true` if a client was closed.
+    ///
+    /// A client that makes progress stays, as long as back-pressure bounds its memory.
     pub(crate) fn close_largest(
         &mut self,
         consumers: Consumers,
@@ -67,7 +80,13 @@ impl Clients {
             Consumers::Uploads => session.counted.upload(),
             Consumers::Buffers => session.counted.buffers(),
         };
-        let others = self.iter().filter(|it| !it.flags.intersects(EXEMPT));
+        // Many stalled subscribers can fill the budget while each holds less than their publisher.
+        let is_behind =
+            |it: &Session| it.flags.intersects(LISTENING) && it.limited_output_len() >= LARGE_CHUNK;
+        let others = self.iter().filter(|it| {
+            !it.flags.intersects(EXEMPT)
+                && (self.room.is_overrun || is_behind(it) || has_stalled(it, RELIEF_POLLS))
+        });
         let (mut readers, mut others): (Vec<_>, Vec<_>) =
             others.partition(|it| it.spared_until > outbox.now.instant);
         // A reader is spared at any size, unless earlier ones hold too much.
@@ -79,11 +98,8 @@ impl Clients {
             earlier > max
         }));
         let rank = |it: &Session| {
-            // Many stalled subscribers can fill the budget while each holds less than their publisher.
-            let is_behind =
-                it.flags.contains(Flags::SUBSCRIBED) && it.limited_output_len() >= LARGE_CHUNK;
             (
-                is_waiting(it) || (size(it) < LONG_REPLY as u64 && !is_behind),
+                is_waiting(it) || (size(it) < LONG_REPLY as u64 && !is_behind(it)),
                 size(it),
                 it.id,
             )
@@ -116,19 +132,48 @@ impl Clients {
         }
     }
 
-    /// Returns the received bytes of the largest incomplete request.
-    pub(crate) fn largest_upload(&self) -> u64 {
-        let sizes = self.iter().map(|it| it.counted.upload());
-        sizes.max().unwrap_or(0)
+    /// Closes the largest clients that have a `size` and have made no progress for `polls`, until
+    /// `bytes` are free. Returns `true` if a client was closed.
+    pub(crate) fn close_stalled(
+        &mut self,
+        polls: u16,
+        bytes: u64,
+        size: impl Fn(&Session) -> Option<u64>,
+        outbox: &mut Outbox,
+    ) -> bool {
+        let stalled = self.iter().filter(|it| {
+            has_stalled(it, polls)
+                && !it.flags.intersects(EXEMPT | Flags::SLOT_IMPORT)
+                && it.spared_until <= outbox.now.instant
+        });
+        let mut sizes = Vec::from_iter(stalled.filter_map(|it| Some((size(it)?, it.id))));
+        sizes.sort_unstable();
+        let mut freed = 0;
+        while let Some((size, client)) = sizes.pop().filter(|_| freed < bytes) {
+            freed += size;
+            self.evict_one(client, outbox);
+        }
+        freed > 0
     }
 
     fn evict_one(&mut self, client: ClientId, outbox: &mut Outbox) {
         if let Some(line) = self.get(client).map(|it| logged_client_line(it, outbox)) {
             outbox.log(LogLevel::Notice, format!("Evicting client: {line}"));
             self.memory.evicted += 1;
+            if self.flags_of(client).contains(Flags::CLOSING) {
+                // The driver is still waiting to write the last replies.
+                outbox.push(DataEvent::Close(client));
+            }
             self.close_now(client, outbox);
         }
     }
+}
+
+/// Returns whether a client has made no progress for `polls`. A proxy first gets the time to close
+/// the stalled client for which it has stopped reading.
+fn has_stalled(session: &Session, polls: u16) -> bool {
+    let is_shared = session.flags.contains(Flags::SHARED);
+    session.place.idle_polls >= if is_shared { PATIENT_POLLS } else { polls }
 }
 
 /// Returns whether a client holds little more than a short pipeline. Such input piles up because

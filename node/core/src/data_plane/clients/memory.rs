@@ -32,6 +32,12 @@ pub(crate) struct ClientUsage {
     executing: u64,
     /// Replication stream data that the driver has buffered for a replica.
     stream: u64,
+    /// The query buffer and the queued transaction, or the room granted to them if that is more.
+    requests: u64,
+    /// The unsent output.
+    output: u64,
+    /// The part of `output` that only this session holds.
+    copied: u64,
 }
 
 impl ClientUsage {
@@ -125,6 +131,21 @@ impl ClientMemory {
         self.all.upload
     }
 
+    /// Returns the sum of [`ClientUsage::requests`].
+    pub(crate) const fn requests(&self) -> u64 {
+        self.all.requests
+    }
+
+    /// Returns the sum of [`ClientUsage::output`].
+    pub(crate) const fn output(&self) -> u64 {
+        self.all.output
+    }
+
+    /// Returns the sum of [`ClientUsage::copied`].
+    pub(crate) const fn copied(&self) -> u64 {
+        self.all.copied
+    }
+
     /// Returns the memory that is allocated for clients but not yet resident.
     pub(crate) const fn reserved(&self) -> u64 {
         self.all.reserved
@@ -146,6 +167,9 @@ impl ClientMemory {
         self.all.upload = self.all.upload + to.upload - from.upload;
         self.all.executing = self.all.executing + to.executing - from.executing;
         self.all.stream = self.all.stream + to.stream - from.stream;
+        self.all.requests = self.all.requests + to.requests - from.requests;
+        self.all.output = self.all.output + to.output - from.output;
+        self.all.copied = self.all.copied + to.copied - from.copied;
         to.held.saturating_sub(from.held)
     }
 
@@ -175,6 +199,9 @@ impl ClientMemory {
             all.upload += session.counted.upload;
             all.executing += session.counted.executing;
             all.stream += session.counted.stream;
+            all.requests += session.counted.requests;
+            all.output += session.counted.output;
+            all.copied += session.counted.copied;
             closing += usize::from(session.is_closing());
         }
         assert_eq!((all, closing), (self.all, self.closing));
@@ -182,6 +209,15 @@ impl ClientMemory {
 }
 
 impl Session {
+    pub(crate) const fn counted_requests(&self) -> u64 {
+        self.counted.requests
+    }
+
+    /// Returns the bytes of output that closing the client frees.
+    pub(crate) const fn copied_output(&self) -> u64 {
+        self.counted.copied + self.in_driver as u64
+    }
+
     /// Returns the memory to charge to this client.
     #[inline]
     pub(super) fn count(&self) -> ClientUsage {
@@ -200,7 +236,11 @@ impl Session {
         if ordinary {
             return ClientUsage::default();
         }
+        let requests = self.pending.as_ref().map_or(0, |it| it.memory()) + self.queued();
         ClientUsage {
+            requests: requests.max(self.place.granted) as u64,
+            output: (self.output.len() + self.shared.len() + self.in_driver) as u64,
+            copied: (self.output.len() + self.shared.copied()) as u64,
             held: (self.memory() - Self::FIXED_MEMORY) as u64,
             announced: self.announced() as u64,
             reserved: self.pending.as_ref().map_or(0, |it| it.reserved()) as u64,

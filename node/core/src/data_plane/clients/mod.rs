@@ -28,6 +28,7 @@ pub(crate) mod registry;
 mod replicas;
 pub(crate) mod replies;
 pub(crate) mod reserve;
+pub(crate) mod room;
 pub(crate) mod session;
 mod sessions;
 mod shared_settings;
@@ -106,6 +107,7 @@ pub(crate) struct Clients {
     /// `maxmemory-clients`, in bytes.
     pub(crate) memory_max: Option<u64>,
     pub(crate) reply_limits: ReplyLimits,
+    pub(crate) room: room::Room,
     barrier: Barrier,
     /// Present only if `cluster-managed` is set.
     pub(crate) management: Option<Box<Management>>,
@@ -151,6 +153,7 @@ impl Clients {
         self.memory_max =
             memory::limit(config.read(options::MAXMEMORY_CLIENTS), config.maxmemory());
         self.reply_limits = ReplyLimits::new(self.output_limits, self.memory_max);
+        (self.room.is_input_short, self.room.is_output_short) = (false, false);
         self.enable_barrier(settings.syncs_always);
         if config.read(options::CLUSTER_MANAGED) {
             let new = || Box::new(Management::new());
@@ -181,6 +184,7 @@ impl Clients {
         self.deregister(client);
         let mut session = self.sessions.remove(client)?;
         self.leave_reserve(client);
+        self.room.senders.retain(|it| *it != client);
         self.held_input.retain(|it| *it != client);
         self.pushes.take(client);
         self.memory.forget(&session);
@@ -689,6 +693,9 @@ impl Clients {
     pub(crate) fn clear_blocked(&mut self, client: ClientId) -> Option<Blocked> {
         let blocked = self.sessions.get_mut(client)?.blocked.take()?;
         self.waiting.remove(client, &blocked);
+        if matches!(blocked, Blocked::Room(_)) {
+            self.room.readers.retain(|it| *it != client);
+        }
         Some(blocked)
     }
 
@@ -749,6 +756,14 @@ impl Clients {
         {
             transaction.fail();
         }
+    }
+
+    /// Frees the queued commands of a transaction that does not fit, and makes its `EXEC` fail.
+    pub(crate) fn abandon_transaction(&mut self, client: ClientId) {
+        if let Some(transaction) = self.get_mut(client).and_then(|it| it.transaction.as_mut()) {
+            transaction.abandon();
+        }
+        self.count_memory_of(client);
     }
 
     /// Discards a client's queued commands and watched keys.
@@ -962,6 +977,7 @@ impl Clients {
         };
         session.flags.insert(Flags::CLOSING);
         session.pending = None;
+        session.place.granted = 0;
         self.memory.closing += 1;
         self.deregister(client);
         true
@@ -1024,6 +1040,9 @@ impl Clients {
             assert!(session.sent <= session.output.len());
             let is_resuming = session.flags.contains(Flags::RESUMING);
             assert_eq!(is_resuming, self.resumed.contains(&session.id));
+            let (readers, senders) = (&self.room.readers, &self.room.senders);
+            assert_eq!(session.need().is_some(), readers.contains(&session.id));
+            assert_eq!(session.place.is_unread, senders.contains(&session.id));
             self.barrier.check_invariants(session);
         }
     }

@@ -149,6 +149,12 @@ impl Pause {
         self.slowdown.is_some() || self.for_full_buffer()
     }
 
+    /// Returns whether writes are slowed, and no pause forbids them.
+    pub(crate) const fn only_slows_writes(&self) -> bool {
+        self.slows_writes()
+            && !(self.for_client() || self.for_handover_or_shutdown() || self.for_thaw())
+    }
+
     pub(crate) const fn for_disk(&self) -> bool {
         self.disk
     }

@@ -22,6 +22,7 @@ use super::pending::Pending;
 use super::pubsub::{Subscriptions, Topic};
 use super::replies::barrier::HeldOutput;
 use super::replies::shared_output::SharedOutput;
+use super::room::Place;
 use super::tracking::ClientTracking;
 use super::transactions::Transaction;
 use crate::data_plane::base::{ClientId, PeerInfo};
@@ -118,7 +119,7 @@ bitflags! {
         const FOLLOWER = 1 << 38;
         /// The client has used up its turn, and waits for the next one (`turns.rs`).
         const YIELDED = 1 << 39;
-        /// The client's input ended while it waited for a turn.
+        /// The client's input ended while it waited for a turn, for room or for a slowdown.
         const INPUT_ENDED = 1 << 40;
         /// The client's script has failed to overtake the slowed writes, and does not try again.
         const SCRIPT_WAITS = 1 << 48;
@@ -212,6 +213,7 @@ pub(crate) struct Session {
     pub(super) shared: SharedOutput,
     /// The time until which `maxmemory-rss` does not close the client.
     pub(super) spared_until: Instant,
+    pub(crate) place: Place,
     /// Bytes of output that the driver has taken but not written yet.
     pub(super) in_driver: usize,
     pub(crate) last_command: Option<&'static CommandSpec>,
@@ -266,6 +268,7 @@ impl Session {
             sent: 0,
             shared: SharedOutput::default(),
             spared_until: Instant::ORIGIN,
+            place: Place::default(),
             in_driver: 0,
             last_command: None,
             write_offset: ReplOffset::default(),
@@ -346,7 +349,9 @@ impl Session {
     /// are expected to be silent, such as subscribers, replicas and blocked clients.
     pub(crate) fn idle_for(&self, now: Instant) -> Duration {
         let quiet = Flags::REPLICA | Flags::CLOSING | Flags::SUBSCRIBED | Flags::MONITOR;
-        if self.flags.intersects(quiet) || self.blocked.is_some() {
+        let must_read = self.need().is_some() && self.limited_output_len() > 0;
+        let waits = (self.blocked.is_some() || self.place.is_unread) && !must_read;
+        if self.flags.intersects(quiet) || waits {
             Duration::ZERO
         } else {
             now.since(self.last_active)

@@ -165,11 +165,18 @@ impl Budget {
         Some(self.size / 16 + free / 2)
     }
 
-    /// Returns the size of the largest reply that may be built. A buffer needs twice its size
-    /// while it grows.
-    pub(crate) fn reply_max(&self) -> Option<u64> {
-        let room = self.size.saturating_sub(self.resident);
-        (self.size > 0).then(|| (room / 2).max(self.size / 64))
+    /// Returns the size to which one buffer can grow. It needs twice its size while it is moved.
+    pub(crate) fn buffer_max(&self) -> u64 {
+        (self.size - self.resident.min(self.share(PRESSURE_PERCENT))) / 2
+    }
+
+    /// Returns the part of the clients' `buffers` that must not make `maxmemory` evict keys: all that
+    /// exceeds the pool of a full node.
+    pub(crate) const fn surplus_of(&self, buffers: u64) -> u64 {
+        match self.size {
+            0 => 0,
+            _ => buffers.saturating_sub(self.share(PRESSURE_PERCENT - DATA_PERCENT)),
+        }
     }
 
     /// Returns whether a request of `len` bytes and its `copies` fit into three quarters of the
@@ -190,9 +197,7 @@ impl Budget {
         let change = account.input.abs_diff(input) + account.total.abs_diff(total);
         let is_stale = is_forced || change >= (room / 8).max(self.size / 16384);
         let stats = is_stale.then(|| self.measure(account, now)).flatten();
-        // The first copies of an upload may use the space that is left for buffers.
-        let copies = (account.uploads * account.copies).saturating_sub(self.size / 16);
-        let taken = account.backlog + (account.uploads + copies).max(self.pool.claimed());
+        let taken = account.backlog + self.pool.claimed();
         self.keyspace_max = self.data_limit().unwrap_or(0).saturating_sub(taken);
         self.watched = None;
         self.pool.resize(Some(self.capacity(account)));

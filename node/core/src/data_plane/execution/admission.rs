@@ -7,6 +7,7 @@ use shoal_slots::Slot;
 use crate::data_plane::base::{
     ClientId, Flow, Outbox, OwnedRequest, Request, Settings, parse_database,
 };
+use crate::data_plane::clients::pause::Pause;
 use crate::data_plane::clients::transactions::{Queued, Transaction};
 use crate::data_plane::clients::{Clients, Flags};
 use crate::data_plane::stats::timing::Timing;
@@ -31,6 +32,7 @@ pub(crate) struct Admission<'a> {
     pub(crate) timing: &'a mut Timing,
     pub(crate) outbox: &'a mut Outbox,
     pub(crate) settings: &'a Settings,
+    pub(crate) pause: &'a Pause,
 }
 
 impl Admission<'_> {
@@ -113,7 +115,11 @@ impl Admission<'_> {
         {
             return Flow::Hold;
         }
-        self.redirect(client, spec, "EXCLUSIVE The command would have to wait")
+        let text = match self.pause.only_slows_writes() {
+            true => "EXCLUSIVE Writes are slowed",
+            false => "EXCLUSIVE The command would have to wait",
+        };
+        self.redirect(client, spec, text)
     }
 
     /// Counts a rejection. Under `CLIENT ORDERED ON`, a temporary one stops the connection.

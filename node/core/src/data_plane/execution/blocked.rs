@@ -91,10 +91,12 @@ pub(super) fn retry_blocked(plane: &mut DataPlane, client: ClientId, waiter: Box
         plane.pause.hold(client);
         return;
     }
-    let Some(session) = plane.clients.get(client) else {
+    let Some(session) = plane.clients.get_mut(client) else {
         return;
     };
-    if session.blocked.is_none() {
+    if session.need().is_some() {
+        session.waiter = Some(waiter);
+    } else if session.blocked.is_none() {
         let reply_len = session.output.len().saturating_sub(start);
         Recorder::of(plane).record_reply_len(client, waiter.request.args(), reply_len);
         finish_command(plane, client, start);

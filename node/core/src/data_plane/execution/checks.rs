@@ -22,6 +22,7 @@ use super::run::{run_blocking, run_on_keyspace, run_server_command};
 use super::scripts::eval::admit_directly;
 use super::shared_settings::checked_as;
 use super::sync_checks::Verdict;
+use super::turns::is_last_turn;
 use super::{Admission, Holds, KnownKeys, SyncChecks, only_key, serve_ready, sharding};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, Flow, MAY_WRITE, OwnedRequest, Request, SlowPath};
@@ -103,6 +104,11 @@ pub(super) fn execute_slow(plane: &mut DataPlane, client: ClientId, request: Req
     let Some(session) = plane.clients.get_mut(client) else {
         return Flow::Stop;
     };
+    if session.need().is_some() {
+        session.flags |= before & (Flags::ASKING | Flags::REPLY_SKIP_NEXT);
+        serve_ready(plane);
+        return Flow::Hold;
+    }
     if flow == Flow::Hold {
         // The command was postponed. Restore `ASKING` and `CLIENT REPLY SKIP`, so that they
         // apply when it is retried.
@@ -301,6 +307,7 @@ pub(super) fn check_and_run(
         && !is_replica
         && (from_node.is_none() || flags.intersects(MAY_WRITE))
         && !attributes(spec).contains(Attributes::ALLOW_PAUSED)
+        && !is_last_turn(plane, caller, spec)
         && plane.pause.holds(flags.intersects(MAY_WRITE));
     if paused && !may_overtake(plane, client, spec, flags, args)
         || Holds::of(plane).awaits_migration(client, spec, args)

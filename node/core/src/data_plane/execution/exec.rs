@@ -27,7 +27,11 @@ use crate::data_plane::clients::transactions::{Queued, Transaction};
 use crate::data_plane::clients::{Blocked, Flags, Notifier};
 use crate::data_plane::gate::RunningTransaction;
 use crate::data_plane::persistence::snapshots::CowLimiter;
+use crate::data_plane::services::back_pressure::input::end_claim;
 use crate::data_plane::services::{Propagator, Router, note_offset, reconcile_clients};
+
+const TOO_LARGE: &str = "EXECABORT Transaction discarded because of: OOM The transaction does not \
+     fit into 'maxmemory-rss'";
 
 fn begin(plane: &DataPlane, transaction: Box<Transaction>, is_split: bool) -> RunningTransaction {
     RunningTransaction {
@@ -51,13 +55,17 @@ pub(crate) fn exec(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let Some(mut transaction) = session.transaction.take() else {
         return Flow::Stop;
     };
+    end_claim(plane, client);
     sharding::note_transaction(plane, client, &transaction);
     let expired = transaction.watches_expired_key(&plane.keyspace, call.now.unix());
     let watched_keys = &mut plane.registry.watched_keys;
     watched_keys.forget(client, &mut transaction, &mut plane.keyspace);
     if transaction.failed {
         plane.clients.end_transaction(client);
-        let text = "EXECABORT Transaction discarded because of previous errors.";
+        let text = match transaction.is_abandoned {
+            true => TOO_LARGE,
+            false => "EXECABORT Transaction discarded because of previous errors.",
+        };
         return plane.clients.error(client, text);
     }
     if transaction.is_touched() || expired {

@@ -15,8 +15,8 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, ClientInput, Flow, Request};
 use crate::data_plane::clients::pending::{LARGE_ARGUMENT, LOOKAHEAD, Pending};
 use crate::data_plane::clients::{Flags, Session, key_of};
-use crate::data_plane::services::budget;
 use crate::data_plane::services::flow_control::{WAITING_INPUT_MAX, should_hold_input};
+use crate::data_plane::services::{back_pressure, budget};
 use crate::data_plane::stats::timing::LogKind;
 
 /// The result of one iteration of the input loop, with the number of bytes consumed.
@@ -105,9 +105,7 @@ pub(crate) fn process_input(plane: &mut DataPlane, client: ClientId, bytes: &[u8
     }
     let inputs = &mut plane.clients.memory.inputs;
     inputs.note(now.instant, kept.max(bytes.len()));
-    if kept > 0 && plane.dataset.budget.size() > 0 {
-        budget::refuse_oversized_request(plane, client);
-    }
+    back_pressure::input::review(plane, client);
     plane.clients.submit_output(client);
     plane.clients.count_memory_of(client);
     budget::check_budget(plane, false);
@@ -224,6 +222,7 @@ pub(crate) fn run_pending(plane: &mut DataPlane, client: ClientId) {
     let done = if is_large && may_be_complete {
         // The value is about to count as data.
         plane.clients.end_upload(client);
+        back_pressure::input::end_claim(plane, client);
         run_large(plane, client, &mut pending, &mut parser)
     } else {
         run_requests(plane, client, pending.rest(), &mut parser)
@@ -360,6 +359,7 @@ fn run_batch(
             if closed {
                 return Step::End(input.len());
             }
+            back_pressure::output::note_reply(plane, client, output.saturating_sub(start));
             if buffered >= OUTPUT_FREEZE_LEN {
                 plane.clients.freeze_output(client);
             }
@@ -463,6 +463,14 @@ fn execute_and_record(
         let (executed, keyspace) = (plane.telemetry.stats.commands, &plane.keyspace);
         let hot_keys = &mut plane.telemetry.hot_keys;
         hot_keys.add(&sample, executed, keyspace, &mut plane.env.rng);
+    }
+    let has_grown = (start + reply_len) / OUTPUT_CHECK_INTERVAL > start / OUTPUT_CHECK_INTERVAL;
+    if has_grown && flow == Flow::Next && plane.dataset.budget.size() > 0 {
+        if plane.clients.output_len(client) >= OUTPUT_FREEZE_LEN {
+            plane.clients.freeze_output(client);
+        }
+        plane.clients.count_memory_of(client);
+        back_pressure::output::note_reply(plane, client, reply_len);
     }
     flow
 }

@@ -50,6 +50,7 @@ use super::base::{Call, ClientId, Flow, Names, Outcome, Request, SlowPath};
 use super::clients::acl::Permissions;
 use super::clients::{Flags, Notifier};
 use super::dataset::large_payloads::LARGE;
+use super::services::back_pressure::output::must_wait;
 use super::services::{StateChecks, debug_assert_slow_path, reconcile_clients};
 use checks::execute_slow;
 use command_cache::CommandCache;
@@ -267,7 +268,7 @@ pub(crate) fn execute_request(
 ) -> Flow {
     reconcile_clients(plane);
     debug_assert_slow_path(plane);
-    if turns::yield_if_over_budget(plane, client) {
+    if turns::yield_if_over_budget(plane, client) || must_wait(plane, client, request.args) {
         return Flow::Hold;
     }
     // Two kinds of requests must take the slow path (the full checks):
@@ -369,6 +370,11 @@ fn execute_fast(
         if plane.clients.flags_of(client).contains(Flags::CLOSING) {
             serve_ready(plane);
             return Some(Flow::Stop);
+        }
+        if plane.clients.waits_for_room(client) {
+            plane.telemetry.stats.commands -= 1;
+            serve_ready(plane);
+            return Some(Flow::Hold);
         }
         plane.clients.count_error_at(client, start);
     }

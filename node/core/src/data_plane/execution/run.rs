@@ -120,8 +120,8 @@ pub(super) fn run_blocking(
 /// Handles a reply from offset `start` that is long, or `is_full` and so incomplete. Returns `true`
 /// if the client must be closed.
 ///
-/// A read gets an error instead, before any invalidation follows it. An error must not hide that a
-/// write has run.
+/// A read waits or gets an error instead, before any invalidation follows it. An error must not hide
+/// that a write has run.
 #[cold]
 fn check_long_reply(
     plane: &mut DataPlane,
@@ -131,7 +131,9 @@ fn check_long_reply(
     is_full: bool,
 ) -> bool {
     if !may_remove_data(spec, plane.clients.flags_of(client)) {
-        return is_full && !plane.clients.refuse_reply(client, start);
+        return is_full
+            && !plane.clients.postpone_read(client, start)
+            && !plane.clients.refuse_reply(client, start);
     }
     (plane.clients).spare_for_reading(client, start, plane.outbox.now.instant);
     is_full
@@ -169,7 +171,7 @@ fn keyspace_context<'a>(
     plane.keyspace.set_no_touch(untouched);
     let limit = match may_remove_data(spec, session.flags) {
         true => session.sent.saturating_add(limits.of_write(session.flags)),
-        false => limits.of_buffer(session),
+        false => limits.of_read(session),
     };
     if may_share {
         let limit = limits.without_budget(session);

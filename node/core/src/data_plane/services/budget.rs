@@ -4,9 +4,9 @@ use shoal_keyspace::EvictionPolicy;
 use shoal_slots::ReplOffset;
 
 use super::maxmemory::{check_limits, may_evict};
-use super::{memory_usage, update_slow_path};
+use super::{back_pressure, memory_usage, update_slow_path};
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{ClientId, Consumer, LogLevel, MemoryStats};
+use crate::data_plane::base::{Consumer, LogLevel, MemoryStats};
 use crate::data_plane::clients::Consumers;
 use crate::data_plane::dataset::budget::Account;
 use crate::data_plane::stats::limits::Limit;
@@ -14,7 +14,6 @@ use crate::data_plane::stats::limits::Limit;
 /// The bytes that relief leaves to clients even in a tiny budget, so that an operator and the
 /// replicas can connect.
 const SPARED_MIN: u64 = 256 * 1024;
-const TOO_LARGE: &str = "OOM The request does not fit into 'maxmemory-rss'";
 
 /// Checks the budget after a write to database `db`, if that write can have mattered.
 #[inline]
@@ -41,21 +40,18 @@ pub(crate) fn check_budget(plane: &mut DataPlane, is_forced: bool) {
 #[inline(never)]
 fn apply_budget(plane: &mut DataPlane, is_forced: bool) {
     count_consumers(plane);
-    limit_uploads(plane);
+    back_pressure::count(plane);
     let (account, now) = (account(plane), plane.outbox.now.instant);
     let budget = &mut plane.dataset.budget;
     let was_under_pressure = budget.is_under_pressure();
     if let Some(stats) = budget.update(account, is_forced, now) {
         sample_fragmentation(plane, stats);
     }
+    back_pressure::refresh(plane);
     if let Some(excess) = plane.dataset.budget.relief(now) {
         relieve(plane, account, excess);
     }
     let budget = &plane.dataset.budget;
-    plane
-        .clients
-        .reply_limits
-        .set_budget(budget.reply_max(), budget.size());
     let is_under_pressure = budget.is_under_pressure();
     if is_under_pressure {
         plane.telemetry.limits.note(Limit::MemoryPressure, now);
@@ -73,8 +69,6 @@ fn count_consumers(plane: &mut DataPlane) {
     let usage = memory_usage(plane);
     let migration = plane.resharding.slot_migrations.memory();
     let pool = &mut plane.dataset.budget.pool;
-    pool.set(Consumer::Input, plane.clients.memory.uploads());
-    pool.set(Consumer::Output, plane.clients.memory.buffers());
     pool.set(Consumer::Snapshot, usage.snapshot - migration);
     pool.set(Consumer::Replicas, usage.surplus);
     pool.set(Consumer::Aof, usage.aof);
@@ -96,7 +90,7 @@ fn account(plane: &DataPlane) -> Account {
     }
 }
 
-fn copies(plane: &DataPlane) -> u64 {
+pub(super) fn copies(plane: &DataPlane) -> u64 {
     u64::from(plane.replication.primary.has_backlog())
         + u64::from(plane.persistence.aof.is_appending())
 }
@@ -154,43 +148,6 @@ pub(super) fn can_evict(plane: &DataPlane) -> bool {
         && !plane.is_replica()
         && may_evict(plane)
         && !plane.dataset.evictor.has_nothing_to_evict()
-}
-
-/// Closes uploads if they displace keys, and all but the largest take a quarter of the budget.
-/// Clients that stall within a request could otherwise evict every key.
-fn limit_uploads(plane: &mut DataPlane) {
-    let (budget, uploads) = (&plane.dataset.budget, plane.clients.memory.uploads());
-    let max = budget.size() / 4 / (1 + copies(plane));
-    if uploads > max && budget.excess(plane.keyspace.memory_used() as u64) > 0 {
-        let others = uploads.saturating_sub(plane.clients.largest_upload());
-        if others > max {
-            (plane.clients).close_largest(Consumers::Uploads, others - max, 0, &mut plane.outbox);
-        }
-    }
-}
-
-/// Closes the clients with the largest buffers if they make `maxmemory` evict many keys. Returns
-/// `true` if it has closed any.
-pub(super) fn spare_keys_from_buffers(plane: &mut DataPlane) -> bool {
-    let max = plane.dataset.budget.size() / 8;
-    let excess = plane.clients.memory.buffers().saturating_sub(max);
-    (max > 0 && excess > 0 && plane.env.settings.maxmemory > 0 && may_evict(plane))
-        && (plane.clients).close_largest(Consumers::Buffers, excess, 0, &mut plane.outbox)
-}
-
-/// Refuses the request that `client` is sending if it could never fit, before keys are evicted for
-/// it.
-#[cold]
-pub(crate) fn refuse_oversized_request(plane: &mut DataPlane, client: ClientId) {
-    let session = plane.clients.get(client).filter(|it| it.blocked.is_none());
-    let len = session.map_or(0, |it| it.unread() + it.announced());
-    if !plane.dataset.budget.can_hold(len as u64, copies(plane)) {
-        let text = "Closing a client whose request does not fit into maxmemory-rss";
-        plane.outbox.log(LogLevel::Warning, text);
-        plane.clients.error(client, TOO_LARGE);
-        plane.clients.count_error_at(client, 0);
-        plane.clients.close_after_reply(client);
-    }
 }
 
 /// Logs a warning if the memory options contradict each other or the container's limit.

@@ -69,7 +69,9 @@ pub(crate) fn should_hold_input(plane: &DataPlane, client: ClientId) -> bool {
                     && (plane.pause.slows_writes() || can_evict(plane) && !budget.is_lasting(now))
             }
         };
-        session.flags.contains(Flags::YIELDED) || is_slowed && session.unread() >= WAITING_INPUT_MAX
+        session.flags.contains(Flags::YIELDED)
+            || session.place.is_unread
+            || is_slowed && session.unread() >= WAITING_INPUT_MAX
     })
 }
 

@@ -3,7 +3,6 @@
 use shoal_config::options;
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 
-use super::budget::spare_keys_from_buffers;
 use super::import_mode::is_in_import_mode;
 use super::{Propagator, propagate_background_effects, update_slow_path};
 use crate::data_plane::DataPlane;
@@ -87,7 +86,13 @@ pub(super) fn check_limits(plane: &mut DataPlane) {
 fn maxmemory_excess(plane: &DataPlane) -> u64 {
     match plane.env.settings.maxmemory {
         0 => 0,
-        limit => (plane.dataset.memory.limited(&memory_usage(plane))).saturating_sub(limit),
+        limit => {
+            let usage = memory_usage(plane);
+            let exempt = usage.eviction_output + usage.delayed_output;
+            let buffers = plane.clients.memory.buffers().saturating_sub(exempt);
+            let excess = plane.dataset.memory.limited(&usage).saturating_sub(limit);
+            excess.saturating_sub(plane.dataset.budget.surplus_of(buffers))
+        }
     }
 }
 
@@ -142,7 +147,7 @@ pub(crate) fn is_out_of_memory(
 pub(crate) fn evict_keys(plane: &mut DataPlane) -> EvictResult {
     // First enforce `maxmemory-clients`. Closing clients may free enough memory that no key has
     // to be evicted.
-    if plane.clients.evict(&mut plane.outbox) || spare_keys_from_buffers(plane) {
+    if plane.clients.evict(&mut plane.outbox) {
         check_maxmemory(plane);
     }
     if !plane.dataset.evictor.is_over() || !may_evict(plane) {

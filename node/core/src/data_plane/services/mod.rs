@@ -2,6 +2,7 @@
 //!
 //! They cannot re-enter the data plane: no command or workflow runs during a call to one.
 
+pub(crate) mod back_pressure;
 pub(crate) mod budget;
 pub(crate) mod conversion;
 mod expiry;

@@ -31,8 +31,8 @@ use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::resharding::slot_changes::SlotReplicator;
 use crate::data_plane::resharding::slot_migration::SlotMigrator;
 use crate::data_plane::services::{
-    StateChecks, budget, conversion, evict_keys, expire_import_lease, expire_keys, guard, lag,
-    memory_usage, resync, run_slow_expiry, scheduler, unblock, update_slow_path,
+    StateChecks, back_pressure, budget, conversion, evict_keys, expire_import_lease, expire_keys,
+    guard, lag, memory_usage, resync, run_slow_expiry, scheduler, unblock, update_slow_path,
 };
 use crate::data_plane::stats::limits::Limit;
 use crate::messages::ToControl;
@@ -159,6 +159,7 @@ timers! { |plane, now|
         follow_up(plane);
     },
     Always: plane.executor.turns.due(now) => turns::resume_all(plane),
+    Always: plane.clients.room.due(now) => back_pressure::poll(plane),
     // The next three timers have empty actions, because they only need to wake the data plane. Every
     // call into the data plane ends by advancing synchronous replication, flushing the AOF and
     // resuming the writes that waited for replicas (`pending_work.rs`).

@@ -53,11 +53,6 @@ pub(super) fn share_budget(plane: &mut DataPlane) {
     let room = allowance.map(|it| it.saturating_mul(2).max(SCRIPT_ALLOWANCE_MIN));
     let (scripts, functions) = (&mut plane.executor.scripts, &mut plane.dataset.functions);
     scripts.limit_growth(room, functions);
-    if allowance.is_none() {
-        let reply_max = plane.dataset.budget.reply_max();
-        let size = plane.dataset.budget.size();
-        plane.clients.reply_limits.set_budget(reply_max, size);
-    }
 }
 
 /// Applies changed configuration options to the data plane, and forwards those that the control

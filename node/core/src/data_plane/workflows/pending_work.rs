@@ -20,7 +20,9 @@ use super::{follow_up, pause_changed};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::DataEvent;
 use crate::data_plane::execution::{run_pending, serve_ready};
-use crate::data_plane::services::{flow_control, reconcile_clients, update_slow_path};
+use crate::data_plane::services::{
+    back_pressure, flow_control, reconcile_clients, update_slow_path,
+};
 use crate::messages::{HEARTBEAT_INTERVAL_MAX, ToControl};
 
 /// Capacity, in bytes, that a scratch buffer may keep between calls.
@@ -307,6 +309,7 @@ pub(super) fn control_flow(plane: &mut DataPlane) {
         plane.pause.set_slowdown(slowdown);
         pause_changed(plane);
     }
+    back_pressure::serve(plane);
     // A resumed client may have to wait again before it has used up its input.
     if !plane.clients.held_input().is_empty() && !plane.clients.has_resumed() {
         flow_control::release_input(plane);
@@ -318,11 +321,13 @@ fn run_resumed_clients(plane: &mut DataPlane) {
         update_slow_path(plane);
         let executed = plane.telemetry.stats.undelayed_commands();
         run_pending(plane, client);
+        back_pressure::input::review(plane, client);
         plane.clients.count_memory_of(client);
         let stats = &plane.telemetry.stats;
         let executed = stats.undelayed_commands().saturating_sub(executed);
         if let Some(session) = plane.clients.get_mut(client) {
             session.traffic.commands += executed;
+            (session.place.has_waited, session.place.is_favored) = (false, false);
             if session.unsent() > 0 {
                 plane.clients.announce(client, &mut plane.outbox);
             }

@@ -14,6 +14,7 @@ use shoal_keyspace::Keyspace;
 
 use crate::data_plane::base::{ClientId, Outbox};
 use crate::data_plane::clients::eviction::LONG_REPLY;
+use crate::data_plane::clients::room::{NEVER_WAITS, Need, PRIVILEGED, SMALL};
 use crate::data_plane::clients::{Clients, Flags, Session};
 
 /// The error that a script receives instead of an oversized reply.
@@ -26,6 +27,8 @@ const NO_ROOM: &[u8] = b"-OOM The reply does not fit into 'maxmemory-rss'\r\n";
 const TOO_LONG_TO_SHARE: &[u8] = b"-EXCLUSIVE The reply is too long\r\n";
 /// A reply of this many bytes always has room, because an error would save little.
 const SHORT_REPLY: usize = 256;
+/// The clients whose reads cannot run again later.
+const CANNOT_REPEAT: Flags = NEVER_WAITS.union(Flags::MULTI);
 
 /// The maximum unsent output of a client in bytes. The arrays are indexed by
 /// `[is a Pub/Sub subscriber][has CLIENT NO-EVICT on]`.
@@ -34,6 +37,8 @@ pub(crate) struct ReplyLimits {
     configured: [[usize; 2]; 2],
     /// The largest reply for which `maxmemory-rss` has room.
     budget: usize,
+    /// The largest reply to a read that need not wait, or `usize::MAX` unless room is short.
+    read_max: usize,
     /// The whole of `maxmemory-rss`.
     budget_size: usize,
 }
@@ -54,20 +59,43 @@ impl ReplyLimits {
         Self {
             configured,
             budget: usize::MAX,
+            read_max: usize::MAX,
             budget_size: usize::MAX,
         }
     }
 
-    /// Sets the `room` for a reply within a budget of `size` bytes.
-    pub(crate) fn set_budget(&mut self, room: Option<u64>, size: u64) {
-        let bytes = |limit: Option<u64>| limit.and_then(|it| usize::try_from(it).ok());
-        self.budget = bytes(room).unwrap_or(usize::MAX);
-        self.budget_size = bytes(room.and(Some(size))).unwrap_or(usize::MAX);
+    /// Sets the bytes for any reply, and for a read that can wait, within a budget of `size` bytes.
+    pub(crate) fn set_budget(&mut self, reply_max: u64, read_max: Option<u64>, size: u64) {
+        let bytes = |limit: u64| usize::try_from(limit).unwrap_or(usize::MAX);
+        (self.budget, self.budget_size) = (bytes(reply_max), bytes(size));
+        self.read_max = read_max.map_or(usize::MAX, bytes);
+    }
+
+    pub(crate) const fn read_max(&self) -> usize {
+        self.read_max
     }
 
     /// Returns the bytes up to which clients that are reading the replies of writes are spared.
     pub(crate) const fn readers_max(&self) -> u64 {
-        self.budget_size as u64 / 8
+        self.budget as u64
+    }
+
+    /// Like [`Self::of_buffer`], for a read that [`Clients::postpone_read`] can repeat.
+    #[inline]
+    pub(crate) fn of_read(&self, session: &Session) -> usize {
+        match self.is_rationed(session) {
+            true => self
+                .of_buffer(session)
+                .min(session.output.len() + self.read_max),
+            false => self.of_buffer(session),
+        }
+    }
+
+    #[inline]
+    fn is_rationed(&self, session: &Session) -> bool {
+        self.read_max != usize::MAX
+            && !session.place.is_favored
+            && !session.flags.intersects(CANNOT_REPEAT | PRIVILEGED)
     }
 
     #[inline]
@@ -170,6 +198,28 @@ impl Clients {
             return b"";
         }
         NO_ROOM
+    }
+
+    /// Removes the incomplete reply of a read, which begins at offset `start`, and blocks the client
+    /// until it has more room. Returns `false`, and does nothing, if waiting cannot help.
+    pub(crate) fn postpone_read(&mut self, client: ClientId, start: usize) -> bool {
+        let limits = self.reply_limits;
+        let Some(session) = self.get_mut(client).filter(|it| {
+            !it.flags.intersects(CANNOT_REPEAT) && it.output.len() <= limits.without_budget(it)
+        }) else {
+            return false;
+        };
+        let need = if session.shared.len() + start.saturating_sub(session.sent) >= SMALL {
+            Need::Drain
+        } else if limits.is_rationed(session) {
+            Need::Reply(limits.read_max)
+        } else {
+            return false;
+        };
+        session.output.truncate(start);
+        session.output.shrink_to_fit();
+        self.wait_for_room(client, need);
+        true
     }
 
     /// Replaces the incomplete reply of a read, which begins at offset `start`, with an error. Closing

@@ -46,6 +46,8 @@ pub(crate) struct Transaction {
     missing: CommandFlags,
     /// Whether a command could not be queued, which makes `EXEC` fail.
     pub(crate) failed: bool,
+    /// Whether the failure is that `maxmemory-rss` had no room for the queue.
+    pub(crate) is_abandoned: bool,
     /// Whether a watched key was modified, which makes `EXEC` return null.
     touched: bool,
     watched: Vec<WatchedKey>,
@@ -94,6 +96,15 @@ impl Transaction {
     /// Makes `EXEC` fail because a command could not be queued.
     pub(crate) const fn fail(&mut self) {
         self.failed = true;
+    }
+
+    pub(super) fn abandon(&mut self) {
+        (self.failed, self.is_abandoned) = (true, true);
+        (self.queue, self.queued_bytes) = (VecDeque::new(), 0);
+    }
+
+    pub(crate) const fn queued_bytes(&self) -> usize {
+        self.queued_bytes
     }
 
     pub(crate) fn len(&self) -> usize {

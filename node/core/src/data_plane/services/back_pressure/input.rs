@@ -1,0 +1,236 @@
+//! Admits only as many partial requests, waiting pipelines and queued transactions as fit.
+//!
+//! A client is granted room for a whole argument, or else is not read. The grants share half of the
+//! limit, because each waiting client also holds the read that revealed its need. The oldest
+//! waiting client becomes the [`Leader`], for which keys are evicted if necessary.
+
+use super::{LIMIT_MIN, start_polls};
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{ClientId, Consumer, LogLevel};
+use crate::data_plane::clients::Session;
+use crate::data_plane::clients::eviction::STALLED_POLLS;
+use crate::data_plane::clients::pending::LARGE_ARGUMENT;
+use crate::data_plane::clients::room::{Leader, NEVER_WAITS, PRIVILEGED, SMALL};
+use crate::data_plane::services::budget::{check_budget, copies};
+
+const TOO_LARGE: &str = "OOM The request does not fit into 'maxmemory-rss'";
+
+/// Returns the bytes that all clients but the leader hold, and the bytes that they may be granted.
+fn shared_room(plane: &DataPlane) -> (u64, u64) {
+    let (clients, budget) = (&plane.clients, &plane.dataset.budget);
+    let leader = clients.room.leader.and_then(|it| clients.get(it.client));
+    let held = clients.memory.requests() - leader.map_or(0, Session::counted_requests);
+    let limit = match budget.pool.limit(Consumer::Input) {
+        None => u64::MAX,
+        Some(_) if budget.is_under_pressure() => 0,
+        Some(limit) => limit.saturating_sub(budget.pool.claimed()),
+    };
+    (held, limit.max(LIMIT_MIN) / 2)
+}
+
+pub(super) fn is_short(plane: &DataPlane) -> bool {
+    let (held, max) = shared_room(plane);
+    held > max / 2
+}
+
+/// Decides whether to go on reading from a client, after its input has grown or run.
+#[inline]
+pub(crate) fn review(plane: &mut DataPlane, client: ClientId) {
+    let has_budget = plane.dataset.budget.size() > 0;
+    let matters = |it: &Session| {
+        (has_budget && (it.pending.is_some() || it.transaction.is_some()))
+            || it.place.granted > 0
+            || it.place.is_unread
+    };
+    if plane.clients.room.is_leader(client) || plane.clients.get(client).is_some_and(matters) {
+        review_request(plane, client);
+    }
+}
+
+#[inline(never)]
+fn review_request(plane: &mut DataPlane, client: ClientId) {
+    refuse_if_oversized(plane, client);
+    if plane.clients.room.is_leader(client) {
+        follow_leader(plane);
+    }
+    let (held, max) = shared_room(plane);
+    let Some(session) = plane.clients.get(client) else {
+        return;
+    };
+    let request = session.unread() + session.pending.as_ref().map_or(0, |it| it.missing());
+    let (need, room) = (request + session.queued(), &plane.clients.room);
+    let is_free = need <= SMALL
+        || session.flags.intersects(NEVER_WAITS)
+        || (session.flags.intersects(PRIVILEGED) && need < LARGE_ARGUMENT);
+    // Requests run one at a time, so only this one needs room for its copies.
+    let total = held.saturating_sub(session.counted_requests()) + need as u64;
+    let fits = total <= max && request as u64 * copies(plane) <= max;
+    let may_lead = room.leader.is_none() && session.is_receiving();
+    let (may_read, granted) = if room.is_leader(client) && session.is_receiving() {
+        (claim_for_leader(plane), 0)
+    } else if is_free {
+        (true, 0)
+    } else if fits || need <= session.place.granted {
+        (true, need)
+    } else if may_lead && oldest_sender(plane).is_none_or(|it| it == client) {
+        plane.clients.room.leader = Some(Leader {
+            client,
+            queued: session.queued(),
+            unread: session.unread(),
+            denied_polls: 0,
+        });
+        (claim_for_leader(plane), 0)
+    } else {
+        (false, 0)
+    };
+    set_place(plane, client, may_read, granted);
+}
+
+fn set_place(plane: &mut DataPlane, client: ClientId, may_read: bool, granted: usize) {
+    let Some(session) = plane.clients.get_mut(client) else {
+        return;
+    };
+    session.place.granted = granted;
+    match (
+        core::mem::replace(&mut session.place.is_unread, !may_read),
+        may_read,
+    ) {
+        // Flow control resumes the reads, unless it has a reason of its own to hold them.
+        (true, true) => {
+            session.last_active = plane.outbox.now.instant;
+            plane.clients.room.senders.retain(|it| *it != client);
+        }
+        (false, false) => {
+            let is_jammed = session.is_jammed();
+            plane.clients.room.is_due |= is_jammed;
+            plane.clients.room.senders.push_back(client);
+            plane.clients.hold_input(client, true, &mut plane.outbox);
+            start_polls(plane);
+        }
+        _ => {}
+    }
+    plane.clients.count_memory_of(client);
+}
+
+/// Returns the client that has waited longest to complete a request, apart from the leader.
+fn oldest_sender(plane: &DataPlane) -> Option<ClientId> {
+    let clients = &plane.clients;
+    (clients.room.senders.iter().copied()).find(|it| {
+        !clients.room.is_leader(*it) && clients.get(*it).is_some_and(Session::is_receiving)
+    })
+}
+
+/// Records the leader's progress, and ends its lead once its request or transaction has run.
+fn follow_leader(plane: &mut DataPlane) {
+    let Some(before) = plane.clients.room.leader else {
+        return;
+    };
+    let session = plane.clients.get(before.client);
+    let session = session.filter(|it| !it.blocked.is_some_and(|it| it.is_blocking_command()));
+    let (queued, unread) = session.map_or((0, 0), |it| (it.queued(), it.unread()));
+    let has_run = queued < before.queued || (queued == 0 && unread <= before.unread / 2);
+    if has_run {
+        end_claim(plane, before.client);
+        plane.clients.room.is_due = true;
+    }
+    plane.clients.room.leader = (!has_run).then_some(Leader {
+        queued,
+        unread,
+        ..before
+    });
+}
+
+/// Returns the bytes that all requests need, with the copies of the leader's current one.
+fn total_need(plane: &DataPlane, leader: Leader) -> u64 {
+    shared_room(plane).0 + leader.queued as u64 + leader.unread as u64 * (1 + copies(plane))
+}
+
+/// Claims room for the bytes that the leader has sent, so that a mere length prefix evicts nothing.
+/// Returns whether it may send more. It may be ahead of the eviction by [`LARGE_ARGUMENT`] bytes.
+fn claim_for_leader(plane: &mut DataPlane) -> bool {
+    let leader = plane.clients.room.leader;
+    let Some(leader) = leader.filter(|it| it.queued + it.unread >= LARGE_ARGUMENT) else {
+        return true;
+    };
+    let need = total_need(plane, leader);
+    let before = plane.dataset.budget.pool.claimed();
+    plane.dataset.budget.pool.claim(Consumer::Input, need);
+    if plane.dataset.budget.pool.claimed() != before {
+        check_budget(plane, false);
+        plane.schedule.timeout_changed = true;
+    }
+    let limit = match leader.denied_polls < STALLED_POLLS {
+        true => plane.dataset.budget.pool.limit(Consumer::Input),
+        false => plane.dataset.budget.pool.ceiling(Consumer::Input),
+    };
+    limit.is_none_or(|limit| need <= limit + LARGE_ARGUMENT as u64)
+}
+
+/// Returns the room of a client's request to the keys, because its values are about to be keys.
+pub(crate) fn end_claim(plane: &mut DataPlane, client: ClientId) {
+    if plane.clients.room.is_leader(client) {
+        plane.dataset.budget.pool.claim(Consumer::Input, 0);
+        plane.clients.end_upload(client);
+    }
+}
+
+/// Refuses what could never fit, before keys are evicted for it.
+fn refuse_if_oversized(plane: &mut DataPlane, client: ClientId) {
+    let Some(session) = plane.clients.get(client).filter(|it| it.is_receiving()) else {
+        return;
+    };
+    let fits = |len: usize| plane.dataset.budget.can_hold(len as u64, copies(plane));
+    if !fits(session.unread() + session.announced()) {
+        refuse_request(plane, client);
+    } else if !fits(session.queued()) && !session.flags.intersects(NEVER_WAITS) {
+        plane.clients.abandon_transaction(client);
+    }
+}
+
+#[cold]
+fn refuse_request(plane: &mut DataPlane, client: ClientId) {
+    let text = "Closing a client whose request does not fit into maxmemory-rss";
+    plane.outbox.log(LogLevel::Warning, text);
+    let start = plane.clients.output_len(client);
+    plane.clients.error(client, TOO_LARGE);
+    plane.clients.count_error_at(client, start);
+    plane.clients.close_after_reply(client);
+}
+
+/// Reviews the waiting clients, oldest first.
+pub(super) fn serve(plane: &mut DataPlane) {
+    for client in plane.clients.room.senders.clone() {
+        review_request(plane, client);
+    }
+}
+
+/// Refuses a leader that gets no room, and closes the stalled clients for which others wait.
+pub(super) fn poll(plane: &mut DataPlane) {
+    let waits = |it: &Session| it.place.is_unread && it.is_receiving();
+    let leader = plane.clients.room.leader;
+    let waiting = leader.filter(|it| plane.clients.get(it.client).is_some_and(waits));
+    if waiting.is_none() && oldest_sender(plane).is_none() {
+        return;
+    }
+    let size = |it: &Session| {
+        let is_leader = leader.is_some_and(|leader| leader.client == it.id);
+        let is_large = is_leader || it.counted_requests() > SMALL as u64;
+        (is_large && !it.is_jammed()).then(|| it.counted_requests())
+    };
+    (plane.clients).close_stalled(STALLED_POLLS, u64::MAX, size, &mut plane.outbox);
+    let Some(mut leader) = waiting.filter(|_| !plane.pause.stops_eviction()) else {
+        return;
+    };
+    let need = total_need(plane, leader);
+    if plane.dataset.budget.pool.claim(Consumer::Input, need) {
+        return;
+    }
+    if leader.denied_polls < STALLED_POLLS {
+        leader.denied_polls += 1;
+        plane.clients.room.leader = Some(leader);
+    } else if leader.queued > 0 {
+        plane.clients.abandon_transaction(leader.client);
+    } else {
+        refuse_request(plane, leader.client);
+    }
+}

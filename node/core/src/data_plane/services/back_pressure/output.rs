@@ -1,0 +1,228 @@
+//! Postpones commands while their replies have no room.
+//!
+//! The size of a reply is unknown until it is built. Room is therefore *short* from a third of the
+//! limit on, which leaves the rest for the reply that crosses that mark, and for small ones. Then:
+//!
+//! - A client with unsent replies waits until it has read them.
+//! - A read may use a quarter of the remaining room. If it needs more, it runs again later.
+//! - A write, script or transaction cannot run again. Once such a command has exceeded the limit,
+//!   further calls of it wait.
+
+use shoal_keyspace::command::CommandFlags;
+use shoal_resp::Args;
+
+use super::LIMIT_MIN;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{ClientId, Consumer};
+use crate::data_plane::clients::Session;
+use crate::data_plane::clients::eviction::{PATIENT_POLLS, STALLED_POLLS};
+use crate::data_plane::clients::room::{LISTENING, NEVER_WAITS, Need, PRIVILEGED, SMALL};
+
+/// The number of polls after which the oldest waiting command runs anyway: one second. Clients that
+/// read slowly, or that must not be closed, could otherwise hold the room forever.
+const STARVED_POLLS: u16 = 50;
+/// The number of polls without progress that close a subscriber beyond the pool. It cannot be made
+/// to wait, so its output would keep growing.
+const LISTENER_POLLS: u16 = 5;
+
+#[inline]
+fn limit(plane: &DataPlane) -> u64 {
+    let limit = plane.dataset.budget.pool.limit(Consumer::Output);
+    limit.map_or(u64::MAX, |it| it.max(LIMIT_MIN))
+}
+
+#[inline]
+fn ceiling(plane: &DataPlane) -> u64 {
+    let ceiling = plane.dataset.budget.pool.ceiling(Consumer::Output);
+    ceiling.map_or(u64::MAX, |it| it.max(LIMIT_MIN))
+}
+
+/// Returns the bytes of output above which room is short.
+#[inline]
+fn mark(plane: &DataPlane) -> u64 {
+    match plane.dataset.budget.is_under_pressure() {
+        true => LIMIT_MIN / 3,
+        false => limit(plane) / 3,
+    }
+}
+
+#[inline]
+pub(super) fn refresh(plane: &mut DataPlane) {
+    let (copied, budget) = (plane.clients.copied_output(), &plane.dataset.budget);
+    let all = plane.clients.memory.output().max(copied);
+    let is_short = all > 0 && all > mark(plane);
+    let room = (is_short && copied > mark(plane)).then(|| limit(plane).saturating_sub(copied));
+    let read_max = room.map(|room| (room / 4).max(SMALL as u64));
+    let reply_max = ceiling(plane).min(budget.buffer_max());
+    (plane.clients.reply_limits).set_budget(reply_max, read_max, budget.size());
+    plane.clients.room.is_output_short = is_short;
+    if room != Some(0) {
+        plane.clients.room.braked.clear();
+    }
+}
+
+/// Blocks a client if the request `args` must wait for room, and returns whether it must.
+#[inline(always)]
+pub(crate) fn must_wait(plane: &mut DataPlane, client: ClientId, args: Args<'_>) -> bool {
+    plane.clients.room.is_output_short && wait_if_needed(plane, client, args)
+}
+
+#[cold]
+fn wait_if_needed(plane: &mut DataPlane, client: ClientId, args: Args<'_>) -> bool {
+    let has_room = plane.clients.copied_output() < limit(plane);
+    let braked = &plane.clients.room.braked;
+    let is_braked = !braked.is_empty()
+        && (plane.env.names.resolve(args)).is_ok_and(|it| braked.contains(&it.name));
+    let Some(session) = plane.clients.get_mut(client) else {
+        return false;
+    };
+    let place = &mut session.place;
+    if core::mem::take(&mut place.has_waited) || (place.is_favored && place.is_unread && has_room) {
+        return false;
+    }
+    place.is_favored = false;
+    let need = if session.flags.intersects(NEVER_WAITS | LISTENING) {
+        return false;
+    } else if session.limited_output_len() >= SMALL {
+        Need::Turn
+    } else if is_braked && !session.flags.intersects(PRIVILEGED) {
+        Need::Brake
+    } else {
+        return false;
+    };
+    plane.clients.wait_for_room(client, need);
+    true
+}
+
+/// Records that a client's last command has built a reply of `len` bytes, which is counted.
+pub(crate) fn note_reply(plane: &mut DataPlane, client: ClientId, len: usize) {
+    if len > SMALL
+        && plane.clients.copied_output() > limit(plane)
+        && let Some(spec) = plane.clients.get(client).and_then(|it| it.last_command)
+        && (spec.flags & (CommandFlags::READONLY | CommandFlags::NOSCRIPT))
+            != CommandFlags::READONLY
+        && !spec.flags.contains(CommandFlags::ADMIN)
+        && !plane.clients.room.braked.contains(&spec.name)
+    {
+        plane.clients.room.braked.push(spec.name);
+    }
+}
+
+fn readers(plane: &DataPlane) -> impl Iterator<Item = &Session> {
+    (plane.clients.room.readers.iter()).filter_map(|it| plane.clients.get(*it))
+}
+
+const fn waits_for_others(session: &Session) -> bool {
+    matches!(session.need(), Some(Need::Reply(_) | Need::Brake))
+}
+
+/// Resumes waiting clients. Returns whether to call this again after their turns, because each turn
+/// can use up the room.
+pub(super) fn serve(plane: &mut DataPlane) -> bool {
+    let now = plane.outbox.now.instant;
+    if let Some((client, is_favored)) = next_for_room(plane) {
+        resume(plane, client, is_favored);
+        return true;
+    }
+    let has_read = |it: &&Session| !waits_for_others(it) && it.limited_output_len() < SMALL;
+    for client in Vec::from_iter(readers(plane).filter(has_read).map(|it| it.id)) {
+        plane.clients.unblock(client, now);
+    }
+    if !plane.clients.has_resumed()
+        && let Some(client) = next_without_reading(plane)
+    {
+        resume(plane, client, true);
+    }
+    plane.clients.has_resumed()
+}
+
+/// Returns the oldest client for which others have left enough room, and whether it may use all.
+fn next_for_room(plane: &DataPlane) -> Option<(ClientId, bool)> {
+    let (room, read_max) = (&plane.clients.room, plane.clients.reply_limits.read_max());
+    let is_favored = read_max == usize::MAX || room.starved_polls >= STARVED_POLLS;
+    let session = readers(plane).find(|it| match it.need() {
+        Some(Need::Reply(tried)) => is_favored || read_max / 2 >= tried,
+        Some(Need::Brake) => is_favored || room.braked.is_empty(),
+        _ => false,
+    });
+    Some((session?.id, is_favored))
+}
+
+/// Returns a client that may continue although it has not read its replies.
+fn next_without_reading(plane: &DataPlane) -> Option<ClientId> {
+    let clients = &plane.clients;
+    let is_active =
+        |it: &&Session| it.limited_output_len() >= SMALL && it.place.idle_polls < STARVED_POLLS;
+    let spender = clients.room.spender.and_then(|it| clients.get(it));
+    let session = if !clients.room.is_output_short {
+        readers(plane).find(|it| it.need() == Some(Need::Turn))
+    } else if clients.copied_output() >= limit(plane) {
+        None
+    } else if let Some(spender) = spender.filter(is_active) {
+        Some(spender).filter(|it| it.is_jammed())
+    } else {
+        largest_jammed(plane)
+    };
+    session.map(|it| it.id)
+}
+
+fn largest_jammed(plane: &DataPlane) -> Option<&Session> {
+    let jammed = readers(plane).filter(|it| it.is_jammed());
+    jammed.max_by_key(|it| it.limited_output_len())
+}
+
+fn resume(plane: &mut DataPlane, client: ClientId, is_favored: bool) {
+    if let Some(session) = plane.clients.get_mut(client) {
+        (session.place.has_waited, session.place.is_favored) = (true, is_favored);
+        if session.is_jammed() {
+            session.place.idle_polls = 0;
+            plane.clients.room.spender = Some(client);
+        } else if is_favored && waits_for_others(session) {
+            plane.clients.room.starved_polls = 0;
+        }
+    }
+    plane.clients.unblock(client, plane.outbox.now.instant);
+}
+
+/// Closes stalled clients if others wait for their room, or if output exceeds its limit.
+pub(super) fn poll(plane: &mut DataPlane) {
+    let is_wanted = readers(plane).any(waits_for_others);
+    let room = &mut plane.clients.room;
+    room.starved_polls = if is_wanted {
+        room.starved_polls.saturating_add(1)
+    } else {
+        0
+    };
+    let (copied, ceiling) = (plane.clients.copied_output(), ceiling(plane));
+    let (is_full, surplus) = (copied >= limit(plane), copied.saturating_sub(mark(plane)));
+    let is_stuck = |it: &Session| it.place.is_unread && it.need() == Some(Need::Drain);
+    let is_full = is_full || readers(plane).any(is_stuck);
+    // The other jammed clients wait for the largest one, and not by their own fault.
+    let largest = largest_jammed(plane).filter(|_| is_full).map(|it| it.id);
+    let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
+    let excess = clients.memory.output().saturating_sub(ceiling);
+    if excess > 0 {
+        // A long message counts for each subscriber, although they share it.
+        let polls = if copied > ceiling {
+            LISTENER_POLLS
+        } else {
+            STALLED_POLLS
+        };
+        let size = |it: &Session| {
+            let len = it.limited_output_len();
+            (it.flags.intersects(LISTENING) && len > SMALL).then_some(len as u64)
+        };
+        if clients.close_stalled(polls, excess, size, outbox) {
+            return;
+        }
+    }
+    if is_wanted || is_full {
+        let size = |it: &Session| {
+            let len = it.copied_output();
+            let is_overdue = is_wanted && it.place.idle_polls >= PATIENT_POLLS;
+            let may_close = !it.is_jammed() || largest == Some(it.id) || is_overdue;
+            (len >= SMALL as u64 && may_close).then_some(len)
+        };
+        clients.close_stalled(STALLED_POLLS, surplus, size, outbox);
+    }
+}
