@@ -52,7 +52,7 @@ pub(crate) struct DataIo {
     pub(crate) io_threads: RefCell<IoThreads>,
     pub(crate) metrics: Metrics,
     pub(crate) proxy: ProxyPort,
-    notifier: Arc<Notifier>,
+    pub(crate) notifier: Arc<Notifier>,
     pub(crate) links: Links,
     /// Notified when the data plane is ready to accept clients.
     pub(crate) serve: Notify,
@@ -129,6 +129,7 @@ impl Plane for DataPlane {
                 control.send(message);
             }
         }
+        data.io.notifier.note_input_room(self);
         data.io.proxy.handle_view(self.view());
     }
 
@@ -309,7 +310,7 @@ impl DataEventHandler for Handler<'_> {
 
     fn close(&mut self, client: ClientId) {
         let close = if self.plane.should_discard_output(client) {
-            Close::Now
+            Close::Discard
         } else {
             Close::AfterOutput
         };

@@ -139,6 +139,9 @@ async fn next_client(data: &Data, listener: &TcpListener) -> TcpStream {
     let (stream, _) = socket::accept(CLIENT, || listener.accept()).await;
     let keepalive = data.plane.lock().config().tcp_keepalive();
     socket::tune(&stream, keepalive);
+    if data.plane.lock().has_memory_budget() {
+        socket::limit_unsent(&stream, Some(socket::UNSENT_MAX));
+    }
     stream
 }
 

@@ -2,7 +2,7 @@
 //!
 //! The server keeps reading from a client that does not read its replies, because some clients send
 //! a whole pipeline before they read anything. The replies accumulate meanwhile, up to the client's
-//! output buffer limit.
+//! output buffer limit, or until the data plane pauses the input.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -22,7 +22,7 @@ use super::read_size::{RING_READ_MAX, ReadSize};
 use super::{Batch, ClientStream, ClientTable};
 use crate::driver::Shared;
 use crate::fairness::continue_after_others;
-use crate::{context, log};
+use crate::{context, log, socket};
 
 /// Maximum bytes of one argument that are read directly into its query buffer at a time.
 ///
@@ -54,6 +54,9 @@ pub(crate) enum Close {
     AfterOutput,
     /// Close after one more write attempt, even if output remains.
     Now,
+    /// Like `Now`, but resets the connection if its socket is full. The kernel would otherwise keep
+    /// the queued bytes for as long as the client does not read.
+    Discard,
 }
 
 /// A thread's connections. The caller alternates [`Self::read`], execution and [`Self::write`].
@@ -146,8 +149,10 @@ impl Connections {
     /// replication stream is written before the replies that acknowledge the commands in it.
     pub(crate) fn schedule_write_first(&mut self, client: ClientId) {
         self.schedule_write(client);
-        if let Some(connection) = self.table.get_mut(client) {
+        if let Some(connection) = self.table.get_mut(client).filter(|it| !it.is_replica) {
             connection.is_replica = true;
+            // What the kernel has accepted reaches the replica even if this process crashes.
+            connection.lift_unsent_limit();
         }
         if let Some(index) = self.to_write.iter().rposition(|queued| *queued == client) {
             self.to_write[..=index].rotate_right(1);
@@ -208,14 +213,16 @@ impl Connections {
     /// Reads from the queued connections in order until the batch is full.
     ///
     /// If `plane` is given, a very large argument is read directly into the client's query buffer.
-    /// Such a read ends the batch, and the method returns that client.
+    /// Such a read ends the batch, and the method returns that client. `is_short_of_room` is
+    /// [`DataPlane::is_short_of_input_room`].
     pub(crate) fn read(
         &mut self,
         batch: &mut Batch,
         plane: Option<&Shared<DataPlane>>,
+        is_short_of_room: bool,
     ) -> Option<ClientId> {
         while batch.reads_left() > 0 && batch.ring_room() >= RING_READ_MAX {
-            if self.read_with_ring(batch) {
+            if !is_short_of_room && self.read_with_ring(batch) {
                 continue;
             }
             let client = self.to_read.pop_front()?;
@@ -235,7 +242,8 @@ impl Connections {
                     }
                 }
             }
-            connection.read(batch, 0, missing);
+            let max = is_short_of_room.then(|| connection.read_size.sparing_limit(missing));
+            connection.read(batch, 0, missing, max);
         }
         None
     }
@@ -290,7 +298,7 @@ impl Connections {
                     wait_for_input(tcp, &connection.waker);
                 }
             } else if batch.reads_left() > 0 {
-                connection.read(batch, len, 0);
+                connection.read(batch, len, 0, None);
             } else {
                 // Only an ordinary read reports the end of input or an error.
                 connection.read_size.record(len, &[], true);
@@ -315,7 +323,11 @@ impl Connections {
                     continue;
                 };
                 connection.in_write_queue = false;
-                let written = connection.poll_write(outputs);
+                if connection.close == Some(Close::Now) && !outputs.output(client).is_empty() {
+                    connection.lift_unsent_limit();
+                }
+                let (was_blocked, written) =
+                    (connection.is_blocked, connection.poll_write(outputs));
                 connection.is_blocked = written.is_pending();
                 if connection.is_blocked {
                     outputs.blocked(client);
@@ -323,9 +335,16 @@ impl Connections {
                 let should_close = match written {
                     Poll::Ready(Ok(())) => connection.close.is_some(),
                     Poll::Ready(Err(_)) => true,
-                    Poll::Pending => connection.close == Some(Close::Now),
+                    Poll::Pending => connection.close >= Some(Close::Now),
                 };
                 if should_close {
+                    if connection.close == Some(Close::Discard)
+                        && (was_blocked || connection.is_blocked)
+                        && let Some(tcp) = connection.stream.tcp()
+                    {
+                        // Ignore a failure, after which the connection closes normally.
+                        let _ = tcp.set_zero_linger();
+                    }
                     let cx = &mut Context::from_waker(&connection.waker);
                     connection.stream.send_close_notify(cx);
                     self.table.remove(client);
@@ -423,6 +442,12 @@ impl Connection {
         self.stream.plain_tcp().map(AsFd::as_fd)
     }
 
+    fn lift_unsent_limit(&self) {
+        if let Some(tcp) = self.stream.tcp() {
+            socket::limit_unsent(tcp, None);
+        }
+    }
+
     fn queue_write(&mut self, queue: &mut Vec<ClientId>) {
         if !std::mem::replace(&mut self.in_write_queue, true) {
             queue.push(self.client);
@@ -433,17 +458,20 @@ impl Connection {
     /// reached its limit. At least `missing` bytes of the input belong to one argument.
     ///
     /// `already_read` is the number of bytes that a preceding io_uring read took from this socket.
-    /// Those bytes count toward the limit.
-    fn read(&mut self, batch: &mut Batch, already_read: usize, missing: usize) {
+    /// Those bytes count toward the limit. `max` replaces the limit that earlier reads suggest.
+    fn read(&mut self, batch: &mut Batch, already_read: usize, missing: usize, max: Option<usize>) {
         if !self.accepts_input() {
             return;
         }
         let cx = &mut Context::from_waker(&self.waker);
-        let (mut len, mut limit) = (0, self.read_size.limit(missing).max(already_read));
+        let usual = self.read_size.limit(missing).max(already_read);
+        let (mut len, mut limit) = (0, max.unwrap_or(usual));
         while !self.read_closed {
             let buffer = batch.spare_mut(limit - already_read);
             if len == buffer.len() {
-                if let Some(raised) = self.read_size.raised_limit(limit, buffer) {
+                if max.is_none()
+                    && let Some(raised) = self.read_size.raised_limit(limit, buffer)
+                {
                     limit = raised;
                     continue;
                 }

@@ -30,7 +30,9 @@ pub(crate) fn serve_ready(data: &Rc<Data>) {
     connections.borrow_mut().queue_ready();
     write(data);
     while connections.borrow().has_reads() {
-        let read_directly = connections.borrow_mut().read(&mut batch, Some(&data.plane));
+        let is_short = data.io.notifier.is_short_of_input_room();
+        let read_directly =
+            (connections.borrow_mut()).read(&mut batch, Some(&data.plane), is_short);
         for (inputs, ended) in split_at_disconnects(batch.inputs()) {
             data.execute(batch.buffer(), inputs);
             if let Some(client) = ended {

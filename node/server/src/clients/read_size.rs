@@ -47,6 +47,12 @@ impl ReadSize {
         expected.max(missing).clamp(LIMIT, LIMIT_MAX)
     }
 
+    /// Like [`Self::limit`], while the node has little room for requests. A new request starts with
+    /// a short read, which is all that its client holds if it must wait.
+    pub(super) fn sparing_limit(&self, missing: usize) -> usize {
+        missing.clamp(if self.was_full { LIMIT } else { LIMIT / 4 }, LIMIT_MAX)
+    }
+
     /// Returns a higher limit if `input`, which has reached `limit`, ends in large arguments.
     pub(super) fn raised_limit(&self, limit: usize, input: &[u8]) -> Option<usize> {
         let may_rise = limit < LIMIT_MAX && self.arguments != Arguments::Direct;

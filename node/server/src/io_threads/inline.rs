@@ -42,9 +42,23 @@ pub(crate) struct Notifier {
     /// Notified when an I/O thread has executed commands that need follow-up work on the data
     /// thread.
     deferred: Notify,
+    /// A copy of [`DataPlane::is_short_of_input_room`], which needs no lock.
+    is_short_of_input_room: AtomicBool,
 }
 
 impl Notifier {
+    pub(crate) fn is_short_of_input_room(&self) -> bool {
+        self.is_short_of_input_room.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn note_input_room(&self, plane: &DataPlane) {
+        let is_short = plane.is_short_of_input_room();
+        if is_short != self.is_short_of_input_room() {
+            self.is_short_of_input_room
+                .store(is_short, Ordering::Relaxed);
+        }
+    }
+
     pub(crate) fn mark_active(&self) {
         if !self.active.load(Ordering::Relaxed) && !self.active.swap(true, Ordering::Relaxed) {
             self.activated.notify_one();
@@ -93,7 +107,10 @@ impl InlineExecutor {
         pending_replies: &AtomicUsize,
     ) -> bool {
         let may_execute = |plane: &DataPlane| {
-            pending_replies.load(Ordering::Relaxed) == 0 && plane.can_execute_inline()
+            // Only the data thread delivers a pause of the input. This thread would read on meanwhile.
+            pending_replies.load(Ordering::Relaxed) == 0
+                && plane.can_execute_inline()
+                && !plane.is_short_of_input_room()
         };
         let (buffer, inputs, prepared) = batch.parts();
         while prepared.wants_addresses() {
@@ -110,6 +127,7 @@ impl InlineExecutor {
             let mut has_deferred = plane.with_prepared(buffer, prepared, |plane| {
                 plane.handle_inputs_inline(now, buffer, inputs)
             });
+            self.notifier.note_input_room(plane);
             let may_reply = plane.may_reply_inline();
             for client in inputs.iter().map(|input| input.client) {
                 // Move up to `OUTPUT_WINDOW` bytes of the client's replies to this thread, provided

@@ -354,7 +354,7 @@ impl IoThreads {
             if let Some(paused) = remote.pause_input.take() {
                 thread.push(client, ClientAction::PauseInput(paused));
             }
-            let is_last = remote.close == Some(Close::Now);
+            let is_last = remote.close >= Some(Close::Now);
             let window = match (is_last, remote.is_blocked) {
                 (true, _) => LAST_WRITE_MAX,
                 (false, true) => 0,

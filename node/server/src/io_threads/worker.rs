@@ -115,7 +115,8 @@ impl Worker {
         // Always use the default read size. A larger read would help a client that is sending a
         // large argument. However, only the data plane can detect such a client, and locking it for
         // that check costs too much.
-        self.connections.read(&mut batch, None);
+        let is_short = self.executor.notifier.is_short_of_input_room();
+        self.connections.read(&mut batch, None, is_short);
         batch.prepare();
         // Execute the batch on this thread if possible. The data thread must execute it in two
         // cases:
