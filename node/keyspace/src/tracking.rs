@@ -86,6 +86,14 @@ struct TrackedKey {
 
 /// Length of the database index in `name`, in bytes.
 const DB: usize = 4;
+/// The most that the hash table needs for each key, in bytes. After many removals it doubles when
+/// 7/16 of its buckets are in use, and then briefly holds both arrays.
+const BUCKET_BYTES_MAX: usize = 7 * (size_of::<TrackedKey>() + 1);
+
+/// Returns the memory of the name of a tracked `key`, with the allocator's rounding.
+const fn name_bytes(key: &[u8]) -> usize {
+    (DB + key.len() + key.len() / 8).next_multiple_of(16)
+}
 
 impl TrackedKey {
     fn new(db: usize, key: &[u8]) -> Self {
@@ -125,6 +133,8 @@ impl TrackedKey {
 pub(crate) struct TrackingTable {
     table: HashTable<TrackedKey>,
     counts: TrackingStats,
+    /// The memory of all names, in bytes.
+    names: usize,
     /// The hash table bucket at which `TrackingTable::next` resumes its search for a tracked key.
     cursor: usize,
     sweep: Sweep,
@@ -163,6 +173,7 @@ impl TrackingTable {
         let is_first = tracked.readers.is_empty();
         let is_new = tracked.readers.insert(client);
         self.counts.keys += usize::from(is_first);
+        self.names += usize::from(is_first) * name_bytes(key);
         self.counts.readers += usize::from(is_new);
     }
 
@@ -173,6 +184,7 @@ impl TrackingTable {
             |entry| entry.remove().0.readers,
         );
         self.counts.keys -= usize::from(!readers.is_empty());
+        self.names -= usize::from(!readers.is_empty()) * name_bytes(key);
         self.counts.readers -= readers.len();
         readers
     }
@@ -210,6 +222,7 @@ impl TrackingTable {
             self.counts.readers -= before - left;
             if left == 0 {
                 self.counts.keys -= 1;
+                self.names -= name_bytes(entry.get().key());
                 entry.remove();
             }
         }
@@ -222,6 +235,31 @@ impl TrackingTable {
 
     pub(crate) const fn stats(&self) -> TrackingStats {
         self.counts
+    }
+
+    #[inline]
+    pub(crate) fn memory(&self) -> usize {
+        self.table.allocation_size() + self.entry_memory()
+    }
+
+    #[inline]
+    pub(crate) fn memory_bound(&self) -> usize {
+        self.counts.keys * BUCKET_BYTES_MAX + self.entry_memory()
+    }
+
+    /// Returns an estimate of the memory of the names and the sets of readers.
+    #[inline]
+    fn entry_memory(&self) -> usize {
+        const SET_BYTES: usize = 128;
+        const READER_BYTES: usize = 20;
+        let others = self.counts.readers - self.counts.keys;
+        self.names + others.min(self.counts.keys) * SET_BYTES + others * READER_BYTES
+    }
+
+    pub(crate) fn shrink(&mut self, hasher: &KeyHasher) {
+        if self.memory() > self.memory_bound() {
+            self.table.shrink_to_fit(|it| hasher.hash(it.key()));
+        }
     }
 
     /// Empties the table, and passes its memory to `queue`.

@@ -168,6 +168,25 @@ impl Keyspace {
         self.signals.tracking.next()
     }
 
+    /// Returns an estimate of the memory of the tracking table, in bytes.
+    #[inline]
+    #[must_use]
+    pub fn tracking_memory(&self) -> usize {
+        self.signals.tracking.memory()
+    }
+
+    /// Returns the bytes that the currently tracked keys can need while their table is resized.
+    #[inline]
+    #[must_use]
+    pub fn tracking_memory_bound(&self) -> usize {
+        self.signals.tracking.memory_bound()
+    }
+
+    /// Shrinks the tracking table if it exceeds [`Self::tracking_memory_bound`].
+    pub fn shrink_tracking(&mut self) {
+        self.signals.tracking.shrink(self.tables.hasher());
+    }
+
     /// Returns the size of the tracking table.
     #[must_use]
     pub const fn tracking_stats(&self) -> TrackingStats {
