@@ -1,5 +1,5 @@
 //! The memory limit of the process's cgroup. The kernel kills a process that exceeds the limit, and
-//! the server log then shows no reason.
+//! the server log then shows no reason. Above `memory.high`, it nearly stops the process instead.
 
 use std::fs::read_to_string;
 use std::hint::black_box;
@@ -64,10 +64,10 @@ fn memory_limit(root: &Path, groups: &str) -> Option<u64> {
     let limits = groups.lines().flat_map(|line| {
         let mut parts = line.splitn(3, ':').skip(1);
         let (kinds, group) = (parts.next()?, parts.next()?);
-        let (root, file) = match kinds {
-            "" => (root.to_owned(), "memory.max"),
+        let (root, files): (_, &[&str]) = match kinds {
+            "" => (root.to_owned(), &["memory.max", "memory.high"]),
             kinds if kinds.split(',').any(|kind| kind == "memory") => {
-                (root.join("memory"), "memory.limit_in_bytes")
+                (root.join("memory"), &["memory.limit_in_bytes"])
             }
             _ => return None,
         };
@@ -76,8 +76,9 @@ fn memory_limit(root: &Path, groups: &str) -> Option<u64> {
         // point.
         let limits = Path::new(group).ancestors().filter_map(|group| {
             let group = group.strip_prefix("/").unwrap_or(group);
-            let text = read_to_string(root.join(group).join(file)).ok()?;
-            text.trim().parse::<u64>().ok()
+            let read = |file| read_to_string(root.join(group).join(file)).ok();
+            let limits = files.iter().filter_map(read);
+            limits.filter_map(|it| it.trim().parse::<u64>().ok()).min()
         });
         limits.min()
     });
@@ -104,6 +105,9 @@ mod tests {
         write("memory.max", "5000000\n");
         assert_eq!(limit("0::/a/b\n"), Some(3_000_000));
         assert_eq!(limit("0::/elsewhere\n"), Some(5_000_000));
+        write("a/b/memory.high", "2000000\n");
+        write("memory.high", "max\n");
+        assert_eq!(limit("0::/a/b\n"), Some(2_000_000));
         write("memory/x/memory.limit_in_bytes", "9223372036854771712\n");
         let groups = "5:cpu,cpuacct:/x\n4:memory:/x\n";
         assert_eq!(limit(groups), None);
