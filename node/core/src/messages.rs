@@ -160,6 +160,8 @@ pub enum ToData {
     Manager(ToManager),
     /// The response to [`ToControl::Thawed`], with its time. Sent after the current view.
     ThawHandled(Instant),
+    /// The response to [`ToControl::DrainBus`].
+    BusDrained,
 }
 
 /// A message from the data plane to the control plane.
@@ -356,6 +358,9 @@ pub enum ToControl {
     /// without `FORCE` or `TAKEOVER` times out.
     #[doc(hidden)]
     RefuseFailover(bool),
+    /// Reply with [`ToData::BusDrained`] once the bus links have at most this many unsent bytes, and
+    /// close those that make no progress until then.
+    DrainBus(u64),
 }
 
 /// A `CLUSTER` subcommand about voters, with its unvalidated node IDs.

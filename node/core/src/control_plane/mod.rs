@@ -11,6 +11,7 @@
 
 mod admin;
 mod barrier;
+mod bus_drain;
 mod catch_up;
 mod event;
 mod history;
@@ -47,6 +48,7 @@ use crate::messages::{
     HEARTBEAT_INTERVAL_MAX, PrimaryLinkStatus, ReplicationStatus, Ticket, ToControl, ToData,
 };
 use barrier::Barrier;
+use bus_drain::BusDrain;
 pub use event::{ControlEvent, ControlEventHandler, Generation, Save};
 use history::EventHistory;
 pub use lookup::Lookup;
@@ -110,6 +112,7 @@ pub struct ControlPlane {
     coordinator: Coordinator,
     /// The size of the bus buffers last reported to the data plane, in bytes.
     reported_buffers: u64,
+    bus_drain: Option<BusDrain>,
     /// The number of online replicas that the data plane last reported.
     replicas_online: u32,
     catch_up: catch_up::CatchUp,
@@ -186,6 +189,7 @@ impl ControlPlane {
         let mut plane = Self {
             coordinator,
             reported_buffers: 0,
+            bus_drain: None,
             sentinel: SentinelAgent::new(&config, now),
             management: (config.read(shoal_config::options::CLUSTER_MANAGED)).then(Box::default),
             config,
@@ -313,6 +317,7 @@ impl ControlPlane {
                 message,
                 shard,
             }),
+            ToControl::DrainBus(max) => self.bus_drain = Some(BusDrain::new(max, now.instant)),
             ToControl::Starting => self.report(Input::Loading),
             ToControl::DataLost(lost) => self.handle_data_lost(lost),
             ToControl::LoadedMemberData => self.coordinator.distrust_loaded_keys(),
@@ -428,6 +433,7 @@ impl ControlPlane {
         {
             self.log(LogLevel::Warning, SUSPENDED.into());
         }
+        self.drain_bus();
         self.report_buffers();
         self.finish_call();
         if self.views.deadline().is_some_and(|due| due <= now.instant) {
@@ -477,6 +483,7 @@ impl ControlPlane {
             self.views.deadline(),
             self.barrier.next_request(),
             self.save_retry.deadline(),
+            self.bus_drain.as_ref().map(|it| it.due),
             self.management.as_ref().and_then(|it| it.down_until),
         ];
         timeouts.into_iter().flatten().min()
@@ -736,7 +743,28 @@ impl ControlPlane {
         debug_assert!(taken.is_ok(), "{taken:?}");
     }
 
-    /// Reports changes in the size of the bus buffers, for `INFO memory`.
+    /// Closes the stalled links for which publishers wait, and reports the end of the wait.
+    fn drain_bus(&mut self) {
+        let Some(mut drain) = self.bus_drain.take() else {
+            return;
+        };
+        for stalled in drain.poll(self.gossip(), self.now) {
+            let (link, node, change) = (stalled.link, stalled.node, LinkChange::Closed);
+            let text = format!(
+                "Closing the cluster bus link to node {node}: it does not read, and its send \
+                 buffer does not fit into maxmemory-rss"
+            );
+            self.log(LogLevel::Warning, text);
+            self.events.push_back(ControlEvent::Close { link });
+            self.report(Input::Link { link, change });
+        }
+        match drain.is_done(self.gossip()) {
+            true => self.barrier.overtake(ToData::BusDrained),
+            false => self.bus_drain = Some(drain),
+        }
+    }
+
+    /// Reports changes in the size of the bus buffers.
     fn report_buffers(&mut self) {
         if self.save_retry.is_suspended() {
             return;

@@ -60,7 +60,7 @@ use shoal_replication::Primary;
 use shoal_slots::{Now, ReplId};
 
 use crate::messages::ToControl;
-use base::{Env, Outbox, SlowPath, settings};
+use base::{Consumer, Env, Outbox, SlowPath, settings};
 use clients::Clients;
 use clients::acl::Access;
 use clients::pause::Pause;
@@ -284,6 +284,7 @@ impl DataPlane {
     }
 
     fn aof_context(&self) -> AofContext {
-        AofContext::new(&self.persistence.snapshots, self.is_replica())
+        let memory_max = self.dataset.budget.pool.limit(Consumer::Aof);
+        AofContext::new(&self.persistence.snapshots, self.is_replica(), memory_max)
     }
 }

@@ -3,12 +3,14 @@
 use shoal_core::{MemoryGauge, MemoryStats};
 
 use super::jemalloc;
+use super::socket_buffers::SocketBuffers;
 use crate::process::usage::ResidentMemory;
 
 /// Measures the whole process, and releases the free pages of its allocators.
 pub(super) struct Gauge {
     resident: ResidentMemory,
     probe: jemalloc::Probe,
+    sockets: SocketBuffers,
 }
 
 impl Gauge {
@@ -17,6 +19,7 @@ impl Gauge {
         Some(Self {
             resident: ResidentMemory::open()?,
             probe: jemalloc::Probe::new(),
+            sockets: SocketBuffers::find(),
         })
     }
 }
@@ -24,6 +27,10 @@ impl Gauge {
 impl MemoryGauge for Gauge {
     fn resident(&mut self) -> u64 {
         self.resident.read().unwrap_or(0)
+    }
+
+    fn socket_buffers(&mut self) -> u64 {
+        self.sockets.read().unwrap_or(0)
     }
 
     fn release(&mut self) -> MemoryStats {

@@ -13,6 +13,8 @@ mod exempt;
 mod gauge;
 #[cfg(feature = "jemalloc")]
 mod slabs;
+#[cfg(feature = "jemalloc")]
+mod socket_buffers;
 
 use shoal_core::{AllocatorAnswer, AllocatorRequest, MemoryGauge, MemoryStats};
 use shoal_keyspace::DefragHint;

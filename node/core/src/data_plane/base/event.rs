@@ -410,6 +410,11 @@ pub trait MemoryGauge {
 
     /// Returns the allocator's free pages to the operating system, and takes a sample.
     fn release(&mut self) -> MemoryStats;
+
+    /// Returns the bytes of the kernel's socket buffers that count toward the container's limit.
+    fn socket_buffers(&mut self) -> u64 {
+        0
+    }
 }
 
 /// Process information for `INFO`. The driver refreshes it about once per second.

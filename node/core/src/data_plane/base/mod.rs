@@ -3,6 +3,7 @@
 //! Every other directory may import this one, and this one imports no other.
 
 mod audit;
+mod bus_window;
 mod call;
 mod client_id;
 mod disk_purpose;

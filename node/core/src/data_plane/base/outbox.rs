@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use shoal_slots::Now;
 
 use super::audit::Audit;
+use super::bus_window::BusWindow;
 use super::disk_watch::DiskWatch;
 use super::{DataEvent, DiskPurpose, Followup, LogLevel, Redaction};
 use crate::disk::{DiskOperation, DiskRequest, DiskTicket, FileKey, Lane};
@@ -21,6 +22,7 @@ pub(crate) struct Outbox {
     /// The filter for user data in the messages for [`Self::log`].
     pub(crate) redaction: Redaction,
     pub(crate) audit: Audit,
+    pub(crate) bus: BusWindow,
     pub(crate) disk_watch: DiskWatch,
     /// Whether the start has failed because a data file is corrupt or missing.
     pub(crate) has_damaged_files: bool,
@@ -41,6 +43,7 @@ impl Outbox {
             now,
             redaction: Redaction::Off,
             audit: Audit::default(),
+            bus: BusWindow::default(),
             disk_watch: DiskWatch::default(),
             has_damaged_files: false,
             events: VecDeque::new(),
@@ -91,7 +94,9 @@ impl Outbox {
     }
 
     pub(crate) fn send_to_control(&mut self, message: ToControl) {
+        let request = self.bus.count(&message);
         self.to_control.push_back(message);
+        self.to_control.extend(request);
     }
 
     /// Queues a request that `follow_up` handles after the caller has returned.

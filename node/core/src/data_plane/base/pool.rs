@@ -36,6 +36,11 @@ impl Consumer {
         Self::Scripts,
         Self::Command,
     ];
+
+    /// Returns the name that `INFO` uses.
+    pub(crate) fn name(self) -> String {
+        format!("{self:?}").to_lowercase()
+    }
 }
 
 /// The size of a [`Pool`], in bytes.
@@ -47,6 +52,17 @@ pub(crate) struct Capacity {
     pub(crate) unused: u64,
     /// What eviction could add to `unused`.
     pub(crate) evictable: u64,
+    /// The part of `base` and `unused` that fragmentation and other overhead occupy.
+    pub(crate) occupied: u64,
+    /// The part that the consumers get despite any overhead, if need be at the expense of the keys.
+    pub(crate) min: u64,
+}
+
+impl Capacity {
+    /// Returns what the consumers share, if `unused` bytes of the data limit are unclaimed.
+    fn shared(self, unused: u64) -> u64 {
+        ((self.base + unused).saturating_sub(self.occupied)).max(self.min)
+    }
 }
 
 /// The memory that each [`Consumer`] holds and may hold, in bytes.
@@ -67,7 +83,9 @@ impl Pool {
 
     /// Returns the size of the pool, or `None` without a budget.
     pub(crate) fn capacity(&self) -> Option<u64> {
-        self.capacity.map(|it| it.base + it.unused)
+        let capacity = self.capacity?;
+        let granted = self.claimed().min(capacity.unused);
+        Some(granted + capacity.shared(capacity.unused - granted))
     }
 
     /// Returns what all consumers hold together.
@@ -91,10 +109,13 @@ impl Pool {
         self.limit_beside(consumer, self.total - self.held(consumer))
     }
 
-    /// Returns what `consumer` could hold if the others held nothing. Their bursts do not move this
-    /// bound, so it suits a step that cannot be undone, such as disconnecting a replica.
+    /// Returns what `consumer` could hold without other consumers and without overhead. No burst
+    /// moves this bound, so it suits a step that cannot be undone, such as disconnecting a replica.
     pub(crate) fn ceiling(&self, consumer: Consumer) -> Option<u64> {
-        self.limit_beside(consumer, 0)
+        let capacity = self.capacity?;
+        let loan = self.loans.iter().find(|(it, _)| *it == consumer);
+        let own = loan.map_or(0, |(_, loan)| capacity.unused.min(*loan));
+        Some(own + share(capacity.base + capacity.unused - own, 0))
     }
 
     #[inline]
@@ -109,7 +130,7 @@ impl Pool {
                 false => others = others.saturating_sub(granted.min(self.held(*borrower))),
             }
         }
-        Some(own + share(capacity.base + unused, others))
+        Some(own + share(capacity.shared(unused), others))
     }
 
     /// Returns the bytes by which `consumer` may grow.
@@ -165,7 +186,18 @@ impl Pool {
             others -= self.held(*borrower).min(*loan);
             available = available.saturating_sub(*loan);
         }
-        Some(bytes.saturating_sub(share(capacity.base, others))).filter(|it| *it <= available)
+        Some(bytes.saturating_sub(share(capacity.shared(0), others))).filter(|it| *it <= available)
+    }
+
+    /// Returns the room that claims have got from the keys, and do not use yet.
+    pub(crate) fn earmarked(&self) -> u64 {
+        let mut unused = self.capacity.map_or(0, |it| it.unused);
+        let parts = self.loans.iter().map(|(borrower, loan)| {
+            let granted = unused.min(*loan);
+            unused -= granted;
+            granted.saturating_sub(self.held(*borrower))
+        });
+        parts.sum()
     }
 
     /// Returns the part of the data limit that claims take from the keys.

@@ -8,7 +8,7 @@ use shoal_slots::ClusterView;
 use super::Clients;
 use super::leaving_keys::LeavingKeys;
 use super::pubsub::PubSub;
-use super::tracking::{Tracking, limit_tracked_keys, track_keys};
+use super::tracking::{Tracking, limit_tracked_keys};
 use super::transactions::WatchedKeys;
 use crate::data_plane::base::{ClientId, Outbox, Settings};
 
@@ -86,14 +86,25 @@ impl Notifier<'_> {
         let session = self.clients.get(client);
         if let Some(session) = session.filter(|session| session.tracks_keys_of(spec)) {
             let db = selected.unwrap_or(session.db);
-            track_keys(client, db, spec, args, self.keyspace);
-            self.limit_tracking_table();
+            let bytes = self.tracking.memory_goal(self.keyspace, 0);
+            let keys = self.settings.tracking_keys_max;
+            for position in spec.keys(args) {
+                self.keyspace.track_key(db, position.key, client.to_u64());
+                limit_tracked_keys(keys, bytes, self.clients, self.keyspace, self.outbox);
+            }
         }
     }
 
-    /// Invalidates tracked keys in excess of `tracking-table-max-keys`.
-    pub(crate) fn limit_tracking_table(self) {
-        let max = self.settings.tracking_keys_max;
-        limit_tracked_keys(max, self.clients, self.keyspace, self.outbox);
+    /// Invalidates tracked keys in excess of `tracking-table-max-keys`, and some of those for which
+    /// the memory budget has no room.
+    pub(crate) fn trim_tracking_table(self) {
+        /// The bytes to give up at a time, which bounds the delay and the invalidation messages.
+        const STEP: usize = 8 << 20;
+        let bytes = self.tracking.memory_goal(self.keyspace, STEP);
+        let keys = self.settings.tracking_keys_max;
+        limit_tracked_keys(keys, bytes, self.clients, self.keyspace, self.outbox);
+        if bytes.is_some() {
+            self.keyspace.shrink_tracking();
+        }
     }
 }

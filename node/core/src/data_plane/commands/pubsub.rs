@@ -29,8 +29,9 @@ pub(crate) fn publish(mut cx: Publisher<'_>, call: &Call<'_>, topic: Topic) -> O
         };
         match &mut cx.replication.sync {
             Some(sync) if sync.is_leading() && cx.clients.waits_for_commit(call.client) => {
-                sync.publishes
-                    .push(call.now.instant, publish, channel.len() + message.len());
+                let (bus, len) = (&cx.outbox.bus, channel.len() + message.len());
+                let len = bus.cost(len, shard).max(len as u64);
+                (sync.publishes).push(call.now.instant, publish, len, bus.size());
             }
             _ => cx.outbox.send_to_control(publish),
         }

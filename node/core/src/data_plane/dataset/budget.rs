@@ -1,13 +1,14 @@
 //! The *budget*: the limit on the resident memory of the process (`maxmemory-rss`).
 //!
-//! The keys may use a fixed share of the budget, the *data limit*. The rest absorbs fragmentation
-//! and buffers. If resident memory grows further, the node takes these steps:
+//! The keys may use a fixed share of the budget, the *data limit*. The rest is for the [`Pool`], and
+//! for the *overhead*: the resident memory that no component counts, such as the program and
+//! fragmentation. If resident memory grows further, the node takes these steps:
 //!
 //! | Share | Step |
 //! | --- | --- |
-//! | 88% | Defragment harder. |
-//! | 94% | Release free pages, and slow the writers. The node is now *under pressure*. |
-//! | 96%, or after a second of pressure | *Relief*: close the largest clients, or else lower the data limit. |
+//! | 88% | Defragment harder, and release free pages. |
+//! | 96% | Slow the writers. The node is now *under pressure*. |
+//! | 97%, or after a second of pressure | *Relief*: shrink the largest consumers, or else lower the data limit. |
 //! | 98% | Refuse the writes that need memory. |
 //!
 //! `services/budget.rs` applies the decisions of [`Budget`] to the other components.
@@ -18,17 +19,23 @@ use shoal_config::{Config, options};
 use shoal_slots::{Instant, ReplOffset};
 
 use super::defrag::Urgency;
-use crate::data_plane::base::{Capacity, MemoryGauge, MemoryStats, Pacer, Pool};
+use crate::data_plane::base::{Capacity, Consumer, MemoryGauge, MemoryStats, Pacer, Pool};
 
 const DATA_PERCENT: u64 = 85;
 /// The part of the data's share that is left to the program and its threads.
 const PROGRAM_BYTES: u64 = 16 << 20;
+/// The budget from which the data gets at least four fifths.
+const ROOMY_BYTES: u64 = 256 << 20;
+/// The pool of a full node with little overhead.
+const POOL_PERCENT: u64 = 9;
+/// The share from which free pages are released, so that the pool's room is not resident already.
+const RELEASE_PERCENT: u64 = 88;
 /// The shares from which defragmentation gets more CPU time, each with its percentage of a core.
 const DEFRAG_EFFORTS: [(u64, u64); 3] = [(94, 75), (91, 50), (88, 25)];
 /// The share that relief aims for.
 const RELIEVED_PERCENT: u64 = 92;
-const PRESSURE_PERCENT: u64 = 94;
-const URGENT_PERCENT: u64 = 96;
+const PRESSURE_PERCENT: u64 = 96;
+const URGENT_PERCENT: u64 = 97;
 const EXHAUSTED_PERCENT: u64 = 98;
 
 /// The interval at which a node under pressure releases free pages and measures its memory.
@@ -49,10 +56,6 @@ pub(crate) struct Account {
     pub(crate) total: u64,
     /// The size that the replication backlog always has.
     pub(crate) backlog: u64,
-    /// The received part of large requests.
-    pub(crate) uploads: u64,
-    /// The number of copies that the replication stream and the AOF make of a request.
-    pub(crate) copies: u64,
     /// All input so far. Input can raise resident memory although `total` stays the same, because
     /// a new value may not fit into the space of the one that it replaces.
     pub(crate) input: u64,
@@ -67,11 +70,15 @@ pub(crate) struct Budget {
     container: Option<u64>,
     /// The budget in bytes, or zero for none.
     size: u64,
-    /// The last measurement, plus the copies that the current uploads are going to need.
+    /// The last measurement, plus the copies that a replica is about to make.
     resident: u64,
     /// [`Account::input`] and [`Account::total`] at the last measurement.
     measured_at: (u64, u64),
     released: Option<Instant>,
+    /// The overhead, without the free pages that the allocator can release.
+    overhead: u64,
+    /// The kernel's socket buffers that count as resident, and the time of their next measurement.
+    sockets: (u64, Instant),
     /// The start of the last pressure.
     pressed: Instant,
     /// The time of the last relief, or else the start of the pressure. `None` without pressure.
@@ -154,8 +161,22 @@ impl Budget {
     }
 
     fn usual_data_limit(&self) -> u64 {
-        self.share(DATA_PERCENT)
-            .saturating_sub(PROGRAM_BYTES.min(self.size / 4))
+        let limit = (self.share(DATA_PERCENT)).saturating_sub(PROGRAM_BYTES.min(self.size / 4));
+        limit.max(self.size.saturating_sub(self.size.max(ROOMY_BYTES) / 5))
+    }
+
+    /// Returns the size below which neither relief nor a claim takes the data.
+    fn floor(&self) -> u64 {
+        self.usual_data_limit() / 4
+    }
+
+    /// Returns the amount of memory that is not worth a costly step to free it.
+    pub(crate) const fn tolerance(&self) -> u64 {
+        self.size / 64
+    }
+
+    pub(crate) const fn sockets(&self) -> u64 {
+        self.sockets.0
     }
 
     /// Returns the bytes that one consumer, such as the replicas, may buffer. The result depends on
@@ -175,7 +196,7 @@ impl Budget {
     pub(crate) const fn surplus_of(&self, buffers: u64) -> u64 {
         match self.size {
             0 => 0,
-            _ => buffers.saturating_sub(self.share(PRESSURE_PERCENT - DATA_PERCENT)),
+            _ => buffers.saturating_sub(self.share(POOL_PERCENT)),
         }
     }
 
@@ -196,50 +217,112 @@ impl Budget {
         let ((input, total), room) = (self.measured_at, self.room());
         let change = account.input.abs_diff(input) + account.total.abs_diff(total);
         let is_stale = is_forced || change >= (room / 8).max(self.size / 16384);
-        let stats = is_stale.then(|| self.measure(account, now)).flatten();
-        let taken = account.backlog + self.pool.claimed();
-        self.keyspace_max = self.data_limit().unwrap_or(0).saturating_sub(taken);
-        self.watched = None;
+        let mut stats = None;
         self.pool.resize(Some(self.capacity(account)));
+        if is_stale {
+            stats = self.measure(account, now);
+            self.pool.resize(Some(self.capacity(account)));
+        }
+        self.limit_keyspace(account);
+        self.watched = None;
         stats
     }
 
+    fn limit_keyspace(&mut self, account: Account) {
+        let limit = (self.data_limit().unwrap_or(0)).saturating_sub(self.pool.claimed());
+        self.keyspace_max = limit.max(self.floor()).saturating_sub(account.backlog);
+    }
+
     fn capacity(&self, account: Account) -> Capacity {
-        let (limit, data) = (self.usual_data_limit(), account.keyspace + account.backlog);
-        let evictable = data.min(limit).saturating_sub(limit / 4);
+        let (limit, data) = (self.usual_data_limit(), self.data(account));
+        let evictable = data.min(limit).saturating_sub(self.floor());
+        let base = self.share(POOL_PERCENT);
+        let needed = data.max(limit) + self.overhead + base;
         Capacity {
-            base: self.share(PRESSURE_PERCENT - DATA_PERCENT),
+            base,
             unused: limit.saturating_sub(data),
             evictable: if account.can_evict { evictable } else { 0 },
+            occupied: needed.saturating_sub(self.share(PRESSURE_PERCENT)),
+            min: self.share(PRESSURE_PERCENT - RELIEVED_PERCENT),
         }
     }
 
+    /// Returns the size of the keys and the backlog, without the part beyond the data limit that
+    /// still counts for the command that has created it.
+    fn data(&self, account: Account) -> u64 {
+        let data = account.keyspace + account.backlog;
+        let beyond = data.saturating_sub(self.usual_data_limit());
+        data - beyond.min(self.pool.held(Consumer::Command))
+    }
+
+    /// Returns the resident memory once the claims use their room. Evicted keys stay resident as
+    /// fragmentation at first.
+    fn committed(&self) -> u64 {
+        self.resident + self.pool.earmarked()
+    }
+
     /// Returns the bytes by which resident memory can grow without pressure.
-    const fn room(&self) -> u64 {
-        self.share(PRESSURE_PERCENT).saturating_sub(self.resident)
+    fn room(&self) -> u64 {
+        (self.share(PRESSURE_PERCENT)).saturating_sub(self.committed())
     }
 
     fn measure(&mut self, account: Account, now: Instant) -> Option<MemoryStats> {
         self.measured_at = (account.input, account.total);
-        let promised = account.uploads * account.copies + self.expected(now);
-        let resident = self.gauge.as_mut().map(|gauge| gauge.resident());
-        self.resident = resident.unwrap_or(account.total) + promised;
+        self.measure_sockets(now);
+        let promised = self.expected(now) + self.sockets();
+        let rss = self.gauge.as_mut().map(|gauge| gauge.resident());
+        self.resident = rss.unwrap_or(account.total) + promised;
+        let uncounted = rss.map_or(0, |rss| self.uncounted(account, rss));
+        self.overhead = self.overhead.min(uncounted);
+        // Only a release shows whether growth is overhead or free pages.
+        let has_grown = uncounted > self.overhead + self.tolerance()
+            && self.committed() >= self.share(RELEASE_PERCENT);
+        let is_due = self.released.is_none_or(|at| at + POLL_INTERVAL <= now);
         let mut stats = None;
-        if self.room() == 0 && self.released.is_none_or(|at| at + POLL_INTERVAL <= now) {
+        if (has_grown && is_due) || (self.room() == 0 && (has_grown || is_due)) {
             self.released = Some(now);
             stats = self.gauge.as_mut().map(|gauge| gauge.release());
-            self.resident = stats.map_or(self.resident, |it| it.rss + promised);
+        }
+        if let Some(stats) = stats {
+            self.resident = stats.rss + promised;
+            self.overhead = self.uncounted(account, stats.rss);
         }
         if self.relieved.is_none() {
             self.pressed = now;
         }
         self.relieved = (self.room() == 0).then(|| self.relieved.unwrap_or(now));
-        if let Some(spare) = self.share(RELIEVED_PERCENT).checked_sub(self.resident) {
+        if let Some(spare) = self.share(RELIEVED_PERCENT).checked_sub(self.committed()) {
             let raised = account.keyspace + account.backlog + spare;
             let lowered = self.lowered.map(|it| it.max(raised));
             self.lowered = lowered.filter(|it| *it < self.share(DATA_PERCENT));
         }
         stats
+    }
+
+    /// Measures the socket buffers for which the container has no room beside the budget.
+    fn measure_sockets(&mut self, now: Instant) {
+        match (self.container, &mut self.gauge) {
+            _ if now < self.sockets.1 => {}
+            (Some(container), Some(gauge)) => {
+                let beside = container.saturating_sub(self.size);
+                let bytes = gauge.socket_buffers().saturating_sub(beside);
+                self.sockets = (bytes, now + POLL_INTERVAL);
+            }
+            _ => self.sockets.0 = 0,
+        }
+    }
+
+    fn uncounted(&self, account: Account, rss: u64) -> u64 {
+        (rss + self.sockets()).saturating_sub(self.data(account) + self.pool.total())
+    }
+
+    /// Notices overhead in a sample of the allocator, which needs no release of free pages.
+    pub(crate) fn sample_overhead(&mut self, account: Account, stats: MemoryStats) {
+        if self.size > 0 && self.gauge.is_some() {
+            let free_pages = stats.resident.saturating_sub(stats.active);
+            let overhead = self.uncounted(account, stats.rss.saturating_sub(free_pages));
+            self.overhead = self.overhead.max(overhead);
+        }
     }
 
     /// Counts `bytes` as resident until the command at `offset` is applied, or has waited too long.
@@ -297,7 +380,7 @@ impl Budget {
     /// Returns how much the budget needs defragmentation, given a sample of the allocator.
     pub(crate) fn urgency(&self, stats: MemoryStats) -> Option<Urgency> {
         let free_pages = stats.resident.saturating_sub(stats.active);
-        let occupied = self.resident.max(stats.rss).saturating_sub(free_pages);
+        let occupied = self.committed().max(stats.rss).saturating_sub(free_pages);
         let applies = |(share, _): &(u64, u64)| self.size > 0 && occupied >= self.share(*share);
         let (_, effort) = DEFRAG_EFFORTS.into_iter().find(applies)?;
         let waste_min = self.size / 128;
@@ -318,7 +401,8 @@ impl Budget {
     pub(crate) fn relief(&self, now: Instant) -> Option<u64> {
         let is_urgent = self.resident > self.share(URGENT_PERCENT);
         let is_due = now.since(self.relieved?) >= RELIEF_INTERVAL;
-        (is_due || is_urgent).then(|| self.resident - self.share(RELIEVED_PERCENT))
+        let excess = self.committed().checked_sub(self.share(RELIEVED_PERCENT));
+        excess.filter(|_| is_due || is_urgent)
     }
 
     /// Returns whether resident memory has had the time to show the effect of the last relief.
@@ -335,9 +419,10 @@ impl Budget {
     /// step is at most 1/16 of the budget, because the excess may be about to disappear.
     pub(crate) fn lower_data_limit(&mut self, account: Account, bytes: u64) {
         let bytes = bytes.min(self.size / 16);
-        let limit = (account.keyspace + account.backlog).saturating_sub(bytes);
+        let used = account.keyspace + account.backlog + self.pool.claimed();
+        let limit = used.saturating_sub(bytes).max(self.floor());
         self.lowered = Some(self.lowered.map_or(limit, |it| it.min(limit)));
-        self.keyspace_max = self.keyspace_max.min(limit.saturating_sub(account.backlog));
+        self.limit_keyspace(account);
     }
 
     /// Returns the time of the next measurement under pressure, or the end of the writers' wait.

@@ -36,6 +36,7 @@ use crate::data_plane::gate::Busy;
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::replication::sync::accesses_data;
 use crate::data_plane::services::flow_control::throttle_writers;
+use crate::data_plane::services::registrations::{TOO_MANY_NAMES, registers_too_much};
 use crate::data_plane::services::{
     Router, StateChecks, delete_expired_before_ask, is_out_of_memory,
 };
@@ -144,6 +145,16 @@ fn command_of_node(
     ((is_node && !spec.flags.intersects(MAY_WRITE)) || is_node_login(spec, args)).then_some(spec)
 }
 
+/// Returns whether a command can send a Pub/Sub message, also from a script or a transaction.
+#[cold]
+fn may_publish(plane: &DataPlane, client: ClientId, spec: &'static CommandSpec) -> bool {
+    let publishes = |flags: CommandFlags| flags.contains(CommandFlags::MAY_REPLICATE);
+    match plane.clients.transaction_to_execute(client, spec) {
+        Some(transaction) => publishes(transaction.flags(spec.flags)),
+        None => publishes(spec.flags) && !plane.clients.flags_of(client).contains(Flags::MULTI),
+    }
+}
+
 /// Checks a command, and executes or queues it if all checks pass.
 pub(super) fn check_and_run(
     plane: &mut DataPlane,
@@ -234,6 +245,9 @@ pub(super) fn check_and_run(
             None => {}
         }
     }
+    if plane.outbox.bus.is_full() && may_publish(plane, client, spec) {
+        return Admission::of(plane).postpone(client, spec);
+    }
     if admit_directly(plane, client, caller, spec, args, attempt.asking) {
         return run_server_command(plane, client, spec, spec.flags, args);
     }
@@ -268,6 +282,15 @@ pub(super) fn check_and_run(
     // A command that passes the closed gate must not evict keys.
     if !is_gated && is_out_of_memory(plane, client, spec, flags) {
         return Admission::of(plane).reject(client, spec, OUT_OF_MEMORY);
+    }
+    if registers_too_much(plane, client, spec, args) {
+        let flow = Admission::of(plane).reject(client, spec, TOO_MANY_NAMES);
+        if spec.name != "watch" {
+            return flow;
+        }
+        // A pipelined transaction must not run without its `WATCH`.
+        plane.clients.close_after_reply(client);
+        return Flow::Stop;
     }
     if plane
         .clients

@@ -230,6 +230,7 @@ impl Gate {
             Input::Control(
                 ToData::Published { .. }
                 | ToData::BusBuffers(_)
+                | ToData::BusDrained
                 | ToData::Sentinel(_)
                 | ToData::Manager(_),
             ) => true,

@@ -4,16 +4,13 @@ use shoal_keyspace::EvictionPolicy;
 use shoal_slots::ReplOffset;
 
 use super::maxmemory::{check_limits, may_evict};
+use super::relief::relieve;
 use super::{back_pressure, memory_usage, update_slow_path};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Consumer, LogLevel, MemoryStats};
-use crate::data_plane::clients::Consumers;
+use crate::data_plane::clients::Notifier;
 use crate::data_plane::dataset::budget::Account;
 use crate::data_plane::stats::limits::Limit;
-
-/// The bytes that relief leaves to clients even in a tiny budget, so that an operator and the
-/// replicas can connect.
-const SPARED_MIN: u64 = 256 * 1024;
 
 /// Checks the budget after a write to database `db`, if that write can have mattered.
 #[inline]
@@ -73,6 +70,9 @@ fn count_consumers(plane: &mut DataPlane) {
     pool.set(Consumer::Replicas, usage.surplus);
     pool.set(Consumer::Aof, usage.aof);
     pool.set(Consumer::Migration, migration);
+    let withheld = (plane.replication.sync.as_ref()).map_or(0, |it| it.publishes.size());
+    pool.set(Consumer::Bus, plane.env.bus_buffers + withheld);
+    pool.set(Consumer::Tracking, plane.keyspace.tracking_memory() as u64);
     pool.set(Consumer::Command, 0);
 }
 
@@ -83,8 +83,6 @@ fn account(plane: &DataPlane) -> Account {
         keyspace: usage.keyspace,
         total: usage.sum() - usage.clients + clients.buffers() + clients.uploads(),
         backlog: backlog.map_or(0, |it| it.size().min(usage.stream)),
-        uploads: clients.uploads(),
-        copies: copies(plane),
         input: stats.net_input + stats.repl_input,
         can_evict: can_evict(plane),
     }
@@ -106,40 +104,23 @@ pub(crate) fn expect_replicated(plane: &mut DataPlane, offset: ReplOffset, len: 
 
 /// Starts, hastens or ends defragmentation, given a sample of the allocator.
 pub(crate) fn sample_fragmentation(plane: &mut DataPlane, stats: MemoryStats) {
+    let account = account(plane);
+    plane.dataset.budget.sample_overhead(account, stats);
     let (dataset, now) = (&mut plane.dataset, plane.outbox.now.instant);
     let urgency = dataset.budget.urgency(stats);
     dataset.defrag.handle_sample(stats, urgency, now);
 }
 
-/// Frees `excess` bytes at the expense of the clients with the largest buffers, or else of the keys.
-#[cold]
-fn relieve(plane: &mut DataPlane, account: Account, excess: u64) {
-    let (budget, outbox) = (&mut plane.dataset.budget, &mut plane.outbox);
-    let (spared, now) = ((budget.size() / 64).max(SPARED_MIN), outbox.now.instant);
-    let has_closed = (plane.clients).close_largest(Consumers::Buffers, excess, spared, outbox);
-    if !has_closed && !budget.has_settled(now) {
-        return;
-    }
-    budget.note_relief(now);
-    if has_closed || (budget.excess(account.keyspace) >= excess && can_evict(plane)) {
-        return;
-    }
-    // Evicted keys first become fragmentation. Without this, they would cause further evictions.
-    let pending =
-        plane.dataset.defrag.avoidable() + plane.keyspace.lazy_free_queue().pending_bytes();
-    let Some(missing) = excess.checked_sub(pending) else {
-        return;
+/// Passes their limits to the cluster bus and the tracking table, and trims the table.
+pub(crate) fn limit_bus_and_tracking(plane: &mut DataPlane) {
+    let budget = &plane.dataset.budget;
+    let peers = plane.env.view.nodes().len().saturating_sub(1);
+    (plane.outbox.bus).set_limit(budget.pool.limit(Consumer::Bus), peers);
+    plane.registry.tracking.memory_max = match budget.is_under_pressure() {
+        true => Some(0),
+        false => budget.pool.limit(Consumer::Tracking),
     };
-    if plane.dataset.evictor.has_nothing_to_evict() || plane.is_replica() {
-        let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
-        clients.close_largest(Consumers::Uploads, missing, 0, outbox);
-    }
-    // The memory of a script or a transaction is freed before any key could be evicted for it.
-    if !plane.is_replica() && !plane.is_loading() && !plane.replication.stream.is_open() {
-        plane.dataset.budget.lower_data_limit(account, missing);
-        let text = "Lowering the data limit, because other memory fills maxmemory-rss";
-        plane.clients.warn_rate_limited(text, &mut plane.outbox);
-    }
+    Notifier::of(plane).trim_tracking_table();
 }
 
 /// Returns whether the node can free memory by evicting keys.

@@ -15,6 +15,8 @@ mod placement;
 mod propagation;
 mod publisher;
 mod reconcile;
+pub(crate) mod registrations;
+mod relief;
 pub(crate) mod resync;
 mod routing;
 pub(crate) mod scheduler;

@@ -273,6 +273,12 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
             plane.outbox.push(DataEvent::Manager(message));
         }
         ToData::BusBuffers(bytes) => plane.env.bus_buffers = bytes,
+        ToData::BusDrained => {
+            if let Some(request) = plane.outbox.bus.handle_drained() {
+                plane.outbox.send_to_control(request);
+            }
+            plane.pause.release(&mut plane.clients, &plane.outbox);
+        }
         ToData::Published {
             channel,
             message,

@@ -15,7 +15,6 @@ use super::set_aside::poll_set_aside;
 use super::{advance_key_migrations, begin_shutdown, follow_up, pause_changed, poll_shutdown};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::Settings;
-use crate::data_plane::clients::Notifier;
 use crate::data_plane::clients::blocking::next_ready_key;
 use crate::data_plane::dataset::expire::ExpireCycle;
 use crate::data_plane::dataset::import_lease::ImportLease;
@@ -106,6 +105,7 @@ timers! { |plane, now|
     // A replica resumes applying its primary's stream in a later timer of the same call.
     Always: plane.dataset.budget.due() => if is_due(plane.dataset.budget.due(), now) {
         budget::check_budget(plane, true);
+        budget::limit_bus_and_tracking(plane);
         control_flow(plane);
     },
     // This timer ends the write pause that a snapshot causes when it has too much unwritten data.
@@ -249,7 +249,7 @@ fn cron(plane: &mut DataPlane) {
     plane
         .keyspace
         .compact(COMPACTION_BYTES_PER_SECOND / ticks_per_second);
-    Notifier::of(plane).limit_tracking_table();
+    budget::limit_bus_and_tracking(plane);
     let tracking = &mut plane.registry.tracking;
     tracking.clean_up_disconnected(&mut plane.keyspace);
     LargePayloads::discard_unused_results(&mut plane.keyspace);

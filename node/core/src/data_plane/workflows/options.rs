@@ -7,7 +7,6 @@ use shoal_gossip::raw_text;
 use super::follow_up;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{DataEvent, Redaction, Settings, settings};
-use crate::data_plane::clients::Notifier;
 use crate::data_plane::replication::link_config;
 use crate::data_plane::sentinel::standalone::warn_about_writable_replica;
 use crate::data_plane::services::{budget, check_maxmemory, lag, update_import_mode};
@@ -42,6 +41,7 @@ pub(crate) fn configure_components(plane: &mut DataPlane) {
     dataset.effects.wanted_events = env.settings.notifications.classes();
     share_budget(plane);
     budget::check_budget(plane, true);
+    budget::limit_bus_and_tracking(plane);
 }
 
 /// Limits the buffers of replicas and migrations, and the memory of scripts, to the allowance.
@@ -71,7 +71,6 @@ pub(crate) fn options_changed(plane: &mut DataPlane, changes: &[Update]) {
     }
     settings::tune_keyspace(&plane.env.config, plane.keyspace.options_mut());
     check_maxmemory(plane);
-    Notifier::of(plane).limit_tracking_table();
     let aof_context = plane.aof_context();
     let (options, dir) = (plane.env.config.append_only(), plane.env.config.dir());
     let starting = plane.persistence.loading.is_starting();

@@ -252,7 +252,7 @@ fn budget_hastens_defragmentation_even_if_that_is_off() {
 fn growth_under_pressure_slows_writes_but_not_reads() {
     let (mut rig, writer, process) = measured(CACHE);
     let reader = rig.client();
-    process.set(&mut rig, 95, 20);
+    process.set(&mut rig, 96, 20);
     rig.expect(writer, "SET a 1", "");
     assert_eq!(rig.info(reader, "paused_reason"), "memory_pressure");
     rig.expect(reader, "STRLEN key:1", ":10000\r\n");
@@ -271,16 +271,16 @@ fn growth_under_pressure_slows_writes_but_not_reads() {
 fn other_memory_lowers_the_data_limit_until_it_is_freed() {
     let (mut rig, client, process) = measured(CACHE);
     let before = data(&rig);
-    process.set(&mut rig, 95, 0);
+    process.set(&mut rig, 96, 0);
     rig.advance_ms(900);
     assert_eq!(data(&rig), before);
     rig.advance_ms(200);
     let evicted = before - data(&rig);
-    assert!(evicted.abs_diff(20 * MB / 100 * 3) < 30_000, "{evicted}");
+    assert!(evicted.abs_diff(20 * MB / 100 * 4) < 30_000, "{evicted}");
     assert!(rig.logged("Lowering the data limit"));
 
     // The evicted keys are fragmentation now, and cause no further evictions.
-    process.set(&mut rig, 95, 4);
+    process.set(&mut rig, 96, 5);
     rig.advance_ms(1100);
     assert_eq!(before - data(&rig), evicted);
     process.set(&mut rig, 70, 0);
@@ -565,7 +565,7 @@ fn relief_closes_a_slowed_writer_after_the_clients_that_do_not_read() {
         rig.ask(subscriber, "SUBSCRIBE news");
     }
     rig.ask(writer, &format!("PUBLISH news {}", "m".repeat(150_000)));
-    process.set(&mut rig, 95, 20);
+    process.set(&mut rig, 96, 20);
     rig.send(writer, &encode(&set(1)).repeat(20));
     process.set(&mut rig, 97, 20);
     assert!(rig.closed.contains(&subscribers[0]) && !rig.closed.contains(&writer));
@@ -576,7 +576,7 @@ fn long_request_is_read_under_lasting_pressure() {
     // A cache first tries to make room.
     for (text, millis) in [("maxmemory-rss 20mb\n", 300), (CACHE, 3000)] {
         let (mut rig, client, process) = measured(text);
-        process.set(&mut rig, 95, 20);
+        process.set(&mut rig, 96, 20);
         rig.advance_ms(300);
         let request = encode_args([&b"DEL"[..], &vec![b'k'; 600_000]]);
         rig.send(client, &request[..500_000]);

@@ -100,7 +100,7 @@ fn request_is_refused_if_its_copies_cannot_fit() {
 #[test]
 fn relief_lowers_the_data_limit_although_a_write_has_just_exceeded_it() {
     let (mut rig, client) = full_cache(false, false);
-    let resident = Resident::install(&mut rig, 95);
+    let resident = Resident::install(&mut rig, 96);
     rig.advance_ms(600);
     assert_eq!(rig.stat(client, "maxmemory_effective"), DATA_LIMIT);
     // The next measurement follows the write, and precedes the evictions for it.
@@ -119,7 +119,7 @@ fn relief_closes_a_large_transaction_unless_its_client_has_no_evict() {
         rig.multi(client, &[]);
         rig.send(client, &set("key", 100_000).repeat(writes));
     }
-    Resident::install(&mut rig, 95);
+    Resident::install(&mut rig, 96);
     rig.advance_ms(900);
     assert!(rig.closed.is_empty());
     rig.advance_ms(1500);

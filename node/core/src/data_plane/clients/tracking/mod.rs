@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 use shoal_keyspace::{KeyName, Keyspace};
-use shoal_resp::{Args, ReplyWriter, Version};
+use shoal_resp::{ReplyWriter, Version};
 
 use super::leaving_keys::LeavingKeys;
 use super::{Clients, Flags, Session};
@@ -22,6 +22,8 @@ pub(crate) use commands::{caching, getredir, tracking, trackinginfo};
 
 /// The Pub/Sub channel on which RESP2 clients receive invalidations.
 const CHANNEL: &[u8] = b"__redis__:invalidate";
+/// The memory that the table of tracked keys may use in any budget.
+const TABLE_BYTES_MIN: u64 = 64 * 1024;
 
 /// The tracking settings of one client.
 #[derive(Debug)]
@@ -89,6 +91,8 @@ impl ClientTracking {
 /// stored in the keyspace.
 #[derive(Debug, Default)]
 pub(crate) struct Tracking {
+    /// The bytes that the memory budget leaves to the table of tracked keys.
+    pub(crate) memory_max: Option<u64>,
     /// Clients with tracking enabled, in any mode.
     clients: BTreeSet<ClientId>,
     /// The connected clients that may have entries in the table of tracked keys. Entries are
@@ -123,6 +127,12 @@ struct Change {
 }
 
 impl Tracking {
+    /// Returns the size that the table may keep, if it gives up at most `step` bytes now.
+    pub(super) fn memory_goal(&self, keyspace: &Keyspace, step: usize) -> Option<u64> {
+        let max = self.memory_max?.max(TABLE_BYTES_MIN);
+        Some(max.max(keyspace.tracking_memory_bound().saturating_sub(step) as u64))
+    }
+
     /// Returns the number of clients with tracking enabled.
     pub(crate) fn clients(&self) -> usize {
         self.clients.len()
@@ -319,28 +329,17 @@ impl Session {
     }
 }
 
-/// Adds the keys that a command has read to the tracking table.
-pub(crate) fn track_keys(
-    client: ClientId,
-    db: usize,
-    spec: &CommandSpec,
-    args: Args<'_>,
-    keyspace: &mut Keyspace,
-) {
-    for position in spec.keys(args) {
-        keyspace.track_key(db, position.key, client.to_u64());
-    }
-}
-
-/// Invalidates tracked keys until at most `max` remain. Zero means no limit.
+/// Invalidates tracked keys until at most `keys` remain, unless that is zero, and they need at most
+/// `bytes`.
 pub(crate) fn limit_tracked_keys(
-    max: usize,
+    keys: usize,
+    bytes: Option<u64>,
     clients: &mut Clients,
     keyspace: &mut Keyspace,
     outbox: &mut Outbox,
 ) {
-    while max > 0
-        && keyspace.tracking_stats().keys > max
+    while ((keys > 0 && keyspace.tracking_stats().keys > keys)
+        || bytes.is_some_and(|max| keyspace.tracking_memory_bound() as u64 > max))
         && let Some(name) = keyspace.next_tracked_key()
     {
         invalidate_readers(&name, None, clients, keyspace, outbox);

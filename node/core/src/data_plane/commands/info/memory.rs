@@ -4,7 +4,7 @@ use shoal_config::info_fields::MAXMEMORY_EFFECTIVE;
 
 use super::human;
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{Lines, lines};
+use crate::data_plane::base::{Consumer, Lines, lines};
 use crate::data_plane::commands::memory::{Overhead, ratio};
 use crate::data_plane::services::{effective_limit, memory_usage};
 
@@ -19,7 +19,8 @@ pub(super) fn memory(plane: &DataPlane) -> Lines {
     let share = |a: u64, b: u64| format!("{:.2}", ratio(a, b));
     let more = |a: u64, b: u64| i128::from(a) - i128::from(b);
     let lazyfree = plane.keyspace.lazy_free_queue();
-    lines! {
+    let pool = &plane.dataset.budget.pool;
+    let mut lines = lines! {
         "used_memory": overhead.used,
         "used_memory_human": human(overhead.used),
         "used_memory_rss": memory_stats.rss,
@@ -73,5 +74,17 @@ pub(super) fn memory(plane: &DataPlane) -> Lines {
         "active_defrag_running": plane.dataset.defrag.effort(),
         "lazyfree_pending_objects": lazyfree.pending_objects(),
         "lazyfreed_objects": lazyfree.freed_objects(),
+    };
+    if let Some(size) = pool.capacity() {
+        lines.extend(lines! {
+            "mem_pool_size": size,
+            "mem_pool_used": pool.total(),
+            "mem_pool_claimed": pool.claimed(),
+        });
+        lines.extend(Consumer::ALL.map(|it| {
+            let name = format!("mem_pool_{}", it.name());
+            (name.into(), pool.held(it).to_string())
+        }));
     }
+    lines
 }

@@ -43,6 +43,8 @@ use crate::disk::{DiskError, DiskOperation, FileKey, Lane};
 
 /// The buffer size in bytes above which client writes are paused.
 const BUFFERED_MAX: usize = 64 * 1024 * 1024;
+/// The lowest value to which the memory budget reduces [`BUFFERED_MAX`].
+const BUFFERED_MIN: usize = 256 * 1024;
 /// The buffer size in bytes above which a slot import waits.
 const IMPORT_BUFFERED_MAX: usize = 1024 * 1024;
 /// The maximum number of bytes that a replica buffers while AOF writes are failing. Above this
@@ -266,11 +268,22 @@ impl Appender {
         self.discard_error.is_some()
     }
 
-    /// Returns whether AOF writes are failing and more than [`UNWRITABLE_MAX`] bytes are buffered,
+    /// Returns whether AOF writes are failing and the buffer is close to pausing the stream,
     /// in which case a replica must discard the buffer. Never with `always`, where discarding would
     /// acknowledge writes that are not stored.
-    pub(super) fn is_overflowing(&self) -> bool {
-        self.cannot_write() && self.fsync != AppendFsync::Always && self.buffered() > UNWRITABLE_MAX
+    pub(super) fn is_overflowing(&self, context: AofContext) -> bool {
+        self.cannot_write()
+            && self.fsync != AppendFsync::Always
+            && self.buffered() >= UNWRITABLE_MAX.min(self.buffered_max(context) / 2)
+    }
+
+    /// Returns the buffer size above which writes are paused.
+    fn buffered_max(&self, context: AofContext) -> usize {
+        // A primary that cannot write refuses writes, and so its buffer does not grow.
+        let max = (context.memory_max).filter(|_| context.replica || !self.cannot_write());
+        // A buffer doubles when it grows.
+        let max = max.and_then(|it| usize::try_from(it / 2).ok());
+        max.map_or(BUFFERED_MAX, |it| it.clamp(BUFFERED_MIN, BUFFERED_MAX))
     }
 
     pub(super) const fn cannot_write(&self) -> bool {
@@ -406,9 +419,9 @@ impl Appender {
             self.is_sync_late(context, outbox.now),
         );
         let writes_paused = if self.writes_paused {
-            late || buffered >= BUFFERED_MAX / 2
+            late || buffered >= self.buffered_max(context) / 2
         } else {
-            late || buffered > BUFFERED_MAX
+            late || buffered > self.buffered_max(context)
         };
         if writes_paused && !self.writes_paused && late {
             self.delayed_syncs += 1;

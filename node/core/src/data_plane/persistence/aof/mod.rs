@@ -58,14 +58,17 @@ pub(crate) struct AofContext {
     pub(crate) saving: bool,
     /// This node is a replica.
     pub(crate) replica: bool,
+    /// The bytes that the memory budget leaves to the buffers.
+    memory_max: Option<u64>,
 }
 
 impl AofContext {
-    pub(crate) fn new(snapshots: &Snapshots, replica: bool) -> Self {
+    pub(crate) fn new(snapshots: &Snapshots, replica: bool, memory_max: Option<u64>) -> Self {
         Self {
             snapshot: snapshots.is_busy(),
             saving: snapshots.is_saving_in_background(),
             replica,
+            memory_max,
         }
     }
 }
@@ -321,7 +324,7 @@ impl Aof {
     /// Starts writing the buffered commands, and starts an fsync if `appendfsync` requires one now.
     /// Called after every event-loop iteration.
     pub(crate) fn flush(&mut self, context: AofContext, outbox: &mut Outbox) {
-        if context.replica && self.appender.is_overflowing() {
+        if context.replica && self.appender.is_overflowing(context) {
             let text = "The AOF cannot be written and its buffer is full: discarding the buffer. \
                         The AOF is out of date until it can be rewritten.";
             outbox.log(LogLevel::Warning, text);

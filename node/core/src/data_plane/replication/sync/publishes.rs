@@ -9,12 +9,12 @@ use crate::data_plane::base::{Followup, Outbox};
 use crate::messages::ToControl;
 
 /// The size of the queue in bytes above which the commands of waiting clients are postponed.
-const QUEUED_MAX: usize = 64 * 1024 * 1024;
+const QUEUED_MAX: u64 = 64 * 1024 * 1024;
 
 #[derive(Debug)]
 struct Held {
     message: ToControl,
-    size: usize,
+    size: u64,
     since: Instant,
     /// The offset that must be committed, once it is assigned.
     offset: Option<ReplOffset>,
@@ -24,15 +24,18 @@ struct Held {
 #[derive(Debug, Default)]
 pub(crate) struct HeldPublishes {
     queue: VecDeque<Held>,
-    size: usize,
+    size: u64,
+    max: u64,
     /// Whether the queue has been full since the postponed commands were last retried.
     was_full: bool,
 }
 
 impl HeldPublishes {
-    /// Queues a [`ToControl::Publish`] with `len` bytes of channel and payload.
-    pub(crate) fn push(&mut self, now: Instant, message: ToControl, len: usize) {
-        let size = len + size_of::<Held>();
+    /// Queues a [`ToControl::Publish`] that needs `len` bytes. The memory budget leaves `max` bytes
+    /// to the queue.
+    pub(crate) fn push(&mut self, now: Instant, message: ToControl, len: u64, max: Option<u64>) {
+        let size = len + size_of::<Held>() as u64;
+        self.max = max.map_or(QUEUED_MAX, |it| it.min(QUEUED_MAX));
         self.size += size;
         self.was_full |= self.is_full();
         self.queue.push_back(Held {
@@ -44,7 +47,11 @@ impl HeldPublishes {
     }
 
     pub(crate) const fn is_full(&self) -> bool {
-        self.size > QUEUED_MAX
+        self.size > self.max
+    }
+
+    pub(crate) const fn size(&self) -> u64 {
+        self.size
     }
 
     /// Makes the new messages wait for `offset`. Returns whether there are any.

@@ -1,0 +1,75 @@
+//! Frees memory when the pressure lasts: first from the largest consumers, and then from the keys.
+
+use core::cmp::Reverse;
+
+use super::budget::can_evict;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::Consumer;
+use crate::data_plane::clients::Consumers;
+use crate::data_plane::dataset::budget::Account;
+
+/// The bytes that relief leaves to clients even in a tiny budget, so that an operator and the
+/// replicas can connect.
+const SPARED_MIN: u64 = 256 * 1024;
+
+/// Frees `excess` bytes.
+#[cold]
+pub(super) fn relieve(plane: &mut DataPlane, account: Account, excess: u64) {
+    let (now, closed) = (plane.outbox.now.instant, plane.clients.memory.evicted);
+    let pool = &plane.dataset.budget.pool;
+    let mut consumers = Consumer::ALL;
+    consumers.sort_by_key(|it| Reverse(pool.held(*it)));
+    // The room for a claim comes from the keys alone.
+    let (wanted, mut returning) = (excess.saturating_sub(pool.earmarked()), 0);
+    for consumer in consumers {
+        if returning < wanted && plane.clients.memory.evicted == closed {
+            returning += shrink(plane, consumer, wanted - returning);
+        }
+    }
+    let has_closed = plane.clients.memory.evicted > closed;
+    let budget = &mut plane.dataset.budget;
+    if !has_closed && !budget.has_settled(now) {
+        return;
+    }
+    budget.note_relief(now);
+    if has_closed || (budget.excess(account.keyspace) >= excess && can_evict(plane)) {
+        return;
+    }
+    // Evicted keys first become fragmentation. Without this, they would cause further evictions.
+    let pending =
+        plane.dataset.defrag.avoidable() + plane.keyspace.lazy_free_queue().pending_bytes();
+    let Some(missing) = excess.checked_sub(pending + returning) else {
+        return;
+    };
+    if plane.dataset.evictor.has_nothing_to_evict() || plane.is_replica() {
+        let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
+        clients.close_largest(Consumers::Uploads, missing, 0, outbox);
+    }
+    // The memory of a script or a transaction is freed before any key could be evicted for it.
+    if !plane.is_replica() && !plane.is_loading() && !plane.replication.stream.is_open() {
+        plane.dataset.budget.lower_data_limit(account, missing);
+        let text = "Lowering the data limit, because other memory fills maxmemory-rss";
+        plane.clients.warn_rate_limited(text, &mut plane.outbox);
+    }
+}
+
+/// Asks `consumer` for `bytes`, and returns how many it is going to free by itself.
+fn shrink(plane: &mut DataPlane, consumer: Consumer, bytes: u64) -> u64 {
+    let (budget, outbox) = (&plane.dataset.budget, &mut plane.outbox);
+    match consumer {
+        // Timers empty the tracking table under pressure. Eviction would only enlarge a snapshot.
+        Consumer::Tracking | Consumer::Snapshot => return budget.pool.held(consumer),
+        Consumer::Input | Consumer::Output => {
+            // The kernel holds most of the output of a stalled client.
+            let spared = budget.tolerance().saturating_sub(budget.sockets());
+            let spared = spared.max(SPARED_MIN);
+            (plane.clients).close_largest(Consumers::Buffers, bytes, spared, outbox);
+        }
+        _ => {}
+    }
+    // A consumer beyond its limit makes its producers wait, and gets some time to drain.
+    match budget.is_lasting(outbox.now.instant) || budget.is_exhausted() {
+        true => 0,
+        false => budget.pool.excess(consumer),
+    }
+}
