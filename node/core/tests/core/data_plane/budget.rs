@@ -225,6 +225,14 @@ pub(super) fn fragment(replica: &mut Rig) {
     process.set(replica, 90, 20);
 }
 
+/// Puts a node with a budget of 20 MiB under pressure, so that the next write waits.
+pub(super) fn slow_writes(rig: &mut Rig) {
+    let process = Process::default();
+    rig.plane.set_memory_gauge(Box::new(process.clone()));
+    process.set(rig, 70, 0);
+    process.set(rig, 96, 20);
+}
+
 /// Returns whether a replica has a write that it was delaying when `end` ran.
 fn is_applied_after(end: fn(&mut Rig)) -> bool {
     let mut net = Net::replicated("");

@@ -7,6 +7,7 @@ mod aof_legacy;
 mod aof_position;
 mod aof_rewrite;
 mod aof_truncation;
+mod back_pressure;
 mod batches;
 mod blocking;
 mod blocking_model;

@@ -1,0 +1,317 @@
+//! The clients of a full node wait for room, and only stalled ones are closed.
+
+use shoal_core::{ClientId, DataEvent, MemoryDisk};
+
+use crate::support::{Rig, assert_contains, bulk, encode, encode_args};
+
+const CACHE: &str = "maxmemory-policy allkeys-lru\n";
+/// Replies wait in the barrier, and are always copies.
+const DURABLE: &str = "maxmemory-policy allkeys-lru\nappendonly yes\nappendfsync always\n";
+const OK: &str = "+OK\r\n";
+const LEN: usize = 200_000;
+const READ: &str = "GETRANGE large 0 -1";
+
+fn set(key: &str, len: usize) -> Vec<u8> {
+    encode_args([b"SET", key.as_bytes(), &vec![b'v'; len]])
+}
+
+fn value() -> String {
+    bulk("v".repeat(LEN))
+}
+
+/// A client's end of a connection.
+struct Peer {
+    id: ClientId,
+    input: Vec<u8>,
+    sent: usize,
+    is_paused: bool,
+    /// The bytes that it reads in each step, once it has sent everything.
+    speed: usize,
+    output: Vec<u8>,
+}
+
+/// A nearly full node with a pool of about 2 MB, and a driver that obeys it.
+struct Node {
+    rig: Rig,
+    probe: ClientId,
+    peers: Vec<Peer>,
+    /// The most memory that the clients have held.
+    peak: u64,
+}
+
+impl Node {
+    fn new(text: &str) -> Self {
+        let text = format!("maxmemory-rss 20mb\n{text}");
+        let (mut rig, [probe]) = Rig::boot(&text, MemoryDisk::default()).with_clients();
+        let (limit, mut key) = (rig.stat(probe, "maxmemory_effective") as usize, 0);
+        rig.send(probe, &set("large", LEN));
+        while rig.plane.keyspace().memory_used() + 2 * LEN < limit {
+            key += 1;
+            assert_eq!(rig.send(probe, &set(&key.to_string(), 50_000)), OK);
+        }
+        Self {
+            rig,
+            probe,
+            peers: Vec::new(),
+            peak: 0,
+        }
+    }
+
+    fn add(&mut self, count: usize, input: &[u8], speed: usize) {
+        for _ in 0..count {
+            let (id, input, output) = (self.rig.client(), input.to_vec(), Vec::new());
+            self.peers.push(Peer {
+                id,
+                input,
+                sent: 0,
+                is_paused: false,
+                speed,
+                output,
+            });
+        }
+    }
+
+    /// Runs for `millis`, and checks that small requests are served throughout.
+    fn run(&mut self, millis: u64) {
+        let rig = &mut self.rig;
+        for _ in 0..millis / 5 {
+            for event in std::mem::take(&mut rig.events) {
+                if let DataEvent::PauseInput { client, paused } = event {
+                    let peers = self.peers.iter_mut().filter(|it| it.id == client);
+                    peers.for_each(|it| it.is_paused = paused);
+                }
+            }
+            for peer in &mut self.peers {
+                let len = (peer.input.len() - peer.sent).min(16 * 1024);
+                if len == 0 {
+                    let bytes = rig.plane.take_output(peer.id, peer.speed);
+                    peer.output.extend_from_slice(&bytes.unwrap_or_default());
+                } else if !peer.is_paused {
+                    rig.write(peer.id, &peer.input[peer.sent..][..len]);
+                    peer.sent += len;
+                }
+                rig.drain();
+            }
+            rig.advance_ms(5);
+            rig.expect(self.probe, "EXISTS missing", ":0\r\n");
+            let info = rig.ask(self.probe, "INFO memory");
+            let held = crate::support::info_field(&info, "mem_clients_normal");
+            self.peak = self.peak.max(held.unwrap().parse().unwrap());
+        }
+    }
+
+    /// Runs until the last `count` clients have received `expected`, within the pool.
+    #[track_caller]
+    fn expect(&mut self, count: usize, expected: &str) {
+        let first = self.peers.len() - count;
+        for _ in 0..600 {
+            if self.peers[first..]
+                .iter()
+                .any(|it| it.output.len() < expected.len())
+            {
+                self.run(50);
+            }
+        }
+        for peer in &self.peers[first..] {
+            let end =
+                String::from_utf8_lossy(&peer.output[peer.output.len().saturating_sub(150)..]);
+            assert!(
+                peer.output == expected.as_bytes(),
+                "{} bytes: {end}",
+                peer.output.len()
+            );
+            assert!(!self.rig.closed.contains(&peer.id));
+        }
+        // The peak includes the unused capacity of buffers.
+        assert!(self.peak < 4 << 20, "{}", self.peak);
+        assert_eq!(self.rig.stat(self.probe, "evicted_keys"), 0);
+    }
+
+    fn evicted_clients(&mut self) -> u64 {
+        self.rig.stat(self.probe, "evicted_clients")
+    }
+}
+
+fn transaction(commands: &[u8]) -> Vec<u8> {
+    [&encode("MULTI"), commands, &encode("EXEC")].concat()
+}
+
+#[test]
+fn burst_of_large_writes_is_served_within_the_pool() {
+    for text in ["", CACHE, DURABLE] {
+        let mut node = Node::new(text);
+        node.add(50, &set("large", LEN).repeat(2), LEN);
+        node.expect(50, &OK.repeat(2));
+    }
+}
+
+#[test]
+fn requests_and_transactions_that_grow_in_steps_do_not_deadlock() {
+    let mut node = Node::new(CACHE);
+    let exists = format!("EXISTS{}", format!(" {}", "k".repeat(1000)).repeat(300));
+    node.add(30, &encode(&exists), LEN);
+    node.expect(30, ":0\r\n");
+    node.add(30, &transaction(&set("a", 10_000).repeat(20)), LEN);
+    let (queued, replies) = ("+QUEUED\r\n".repeat(20), OK.repeat(20));
+    node.expect(30, &format!("{OK}{queued}*20\r\n{replies}"));
+}
+
+#[test]
+fn pipeline_of_reads_runs_as_its_replies_are_read() {
+    let inline = format!("{READ}\r\n").into_bytes();
+    for (text, read) in [
+        (CACHE, encode(READ)),
+        (CACHE, inline),
+        (DURABLE, encode("GET large")),
+    ] {
+        let mut node = Node::new(text);
+        node.add(1, &read.repeat(60), LEN);
+        node.expect(1, &value().repeat(60));
+    }
+}
+
+#[test]
+fn burst_of_long_replies_is_served_within_the_pool() {
+    for (request, prefix) in [
+        (encode(READ), ""),
+        (encode("SET large a NX GET"), ""),
+        (encode("EVAL return(redis.call('get','large')) 0"), ""),
+        (transaction(&encode(READ)), "+OK\r\n+QUEUED\r\n*1\r\n"),
+    ] {
+        let mut node = Node::new(DURABLE);
+        node.add(50, &request, LEN / 4);
+        node.expect(50, &format!("{prefix}{}", value()));
+    }
+}
+
+#[test]
+fn woken_readers_of_a_stream_wait_for_room() {
+    let mut node = Node::new(CACHE);
+    node.add(50, &encode("XREAD BLOCK 0 STREAMS s $"), LEN / 4);
+    node.run(5);
+    node.rig
+        .ask(node.probe, &format!("XADD s 1-1 f {}", "v".repeat(LEN)));
+    let reply = node.rig.ask(node.probe, "CLIENT NO-EVICT ON");
+    assert_eq!(reply, OK);
+    let expected = node.rig.ask(node.probe, "XREAD STREAMS s 0");
+    assert!(expected.len() > LEN);
+    node.expect(50, &expected);
+}
+
+#[test]
+fn clients_that_send_everything_before_they_read_finish_one_by_one() {
+    let text = "e".repeat(1000);
+    let mut node = Node::new(CACHE);
+    node.add(6, &encode(&format!("ECHO {text}")).repeat(800), LEN);
+    node.expect(6, &bulk(&text).repeat(800));
+}
+
+#[test]
+fn client_whose_pipeline_cannot_fit_is_closed_instead_of_hanging() {
+    let mut node = Node::new(CACHE);
+    node.add(
+        1,
+        &encode(&format!("ECHO {}", "e".repeat(1000))).repeat(8000),
+        LEN,
+    );
+    node.run(5000);
+    assert_eq!(node.evicted_clients(), 1);
+}
+
+#[test]
+fn stalled_sender_is_closed_only_when_another_needs_its_room() {
+    let mut node = Node::new(CACHE);
+    let request = encode(&format!("EXISTS {}", "k".repeat(1_000_000)));
+    node.add(1, &request[..900_000], LEN);
+    node.run(5000);
+    assert_eq!(node.evicted_clients(), 0);
+    node.add(1, &request, LEN);
+    node.expect(1, ":0\r\n");
+    assert_eq!(node.evicted_clients(), 1);
+}
+
+#[test]
+fn client_that_quits_without_reading_is_closed_when_another_needs_its_room() {
+    let mut node = Node::new(CACHE);
+    node.add(4, &[encode(READ), encode("QUIT")].concat(), 0);
+    node.run(5000);
+    assert_eq!(node.evicted_clients(), 0);
+    node.add(30, &[encode(READ), encode("QUIT")].concat(), 0);
+    node.add(1, &encode(READ), LEN);
+    node.expect(1, &value());
+    assert!(node.rig.plane.should_discard_output(node.peers[1].id));
+}
+
+#[test]
+fn slow_readers_stay_connected_and_starve_nobody() {
+    let mut node = Node::new(CACHE);
+    node.add(9, &encode(READ), 10);
+    node.add(1, &encode(READ), LEN);
+    node.expect(1, &value());
+    node.run(3000);
+    assert_eq!(node.evicted_clients(), 0);
+}
+
+#[test]
+fn waiting_clients_continue_when_the_budget_is_removed() {
+    let mut node = Node::new(CACHE);
+    node.add(1, &[encode(READ).repeat(20), encode("INCR n")].concat(), 0);
+    node.add(20, &set("large", LEN)[..LEN], 0);
+    node.run(200);
+    node.rig.expect(node.probe, "EXISTS n", ":0\r\n");
+    node.rig
+        .expect(node.probe, "CONFIG SET maxmemory-rss 0", OK);
+    node.run(200);
+    node.rig.expect(node.probe, "EXISTS n", ":1\r\n");
+    assert!(node.peers.iter().all(|it| !it.is_paused));
+}
+
+#[test]
+fn transaction_without_room_is_aborted_and_its_client_stays() {
+    let mut node = Node::new("");
+    node.add(1, &transaction(&set("a", 10_000).repeat(800)), LEN);
+    node.run(7000);
+    assert_contains(
+        &String::from_utf8_lossy(&node.peers[0].output),
+        "transaction does not fit",
+    );
+    assert!(
+        node.rig.closed.is_empty() && node.peak < 4 << 20,
+        "{}",
+        node.peak
+    );
+    node.rig.expect(node.probe, "EXISTS a", ":0\r\n");
+}
+
+#[test]
+fn write_behind_unread_replies_runs_when_the_client_closes() {
+    let Node { mut rig, probe, .. } = Node::new(CACHE);
+    let client = rig.client();
+    rig.write(
+        client,
+        &[encode(READ).repeat(20), encode("INCR n")].concat(),
+    );
+    rig.expect(probe, "EXISTS n", ":0\r\n");
+    rig.disconnect(client);
+    rig.expect(probe, "EXISTS n", ":1\r\n");
+}
+
+#[test]
+fn slowed_write_runs_when_the_client_closes_unless_it_is_paused_or_blocking() {
+    let text = "maxmemory-rss 20mb\n";
+    let (mut rig, [probe, half, silent, popper, paused]) = Rig::standalone(text).with_clients();
+    rig.ask(probe, "RPUSH list a");
+    super::budget::slow_writes(&mut rig);
+    rig.ask_all(half, &["INCR n", "MULTI", "INCR n", "EXEC"]);
+    rig.ask_all(silent, &["CLIENT REPLY OFF", "INCR n"]);
+    rig.block(popper, "BLPOP list 0");
+    rig.block(paused, "INCR n");
+    rig.plane.handle_end_of_input(rig.now, half);
+    rig.expect_output(half, ":1\r\n+OK\r\n+QUEUED\r\n*1\r\n:2\r\n");
+    rig.disconnect(silent);
+    rig.disconnect(popper);
+    rig.expect(probe, "CLIENT PAUSE 1000 WRITE", OK);
+    rig.disconnect(paused);
+    rig.expect(probe, "GET n", &bulk(3));
+    rig.expect(probe, "LLEN list", ":1\r\n");
+}
