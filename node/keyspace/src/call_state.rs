@@ -5,6 +5,7 @@ use shoal_resp::ReplyWriter;
 
 use crate::encodings::string::{SHARED_LEN_MIN, Text};
 use crate::rdb::{IncrementalDump, IncrementalRestore};
+use crate::room::Shortage;
 
 /// The state that lasts for one command. The default value has no effect on any command, and
 /// [`Keyspace::end_command`](crate::Keyspace::end_command) restores it.
@@ -16,6 +17,8 @@ pub(crate) struct CallState {
     reply_len_max: usize,
     /// The string with which the current command replies, if the caller is to send it.
     reply: Option<Bytes>,
+    /// Set if the command has failed for lack of room, and has changed nothing.
+    pub(crate) shortage: Option<Shortage>,
 }
 
 impl CallState {

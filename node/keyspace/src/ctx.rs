@@ -17,6 +17,7 @@ use crate::expiry::ExpiredKeys;
 use crate::keyspace::Keyspace;
 use crate::long_double::LongDouble;
 use crate::numbers::parse_int;
+use crate::room::{NO_ROOM, Room};
 
 /// Maximum string length in bytes for commands from the primary. It overrides a lower
 /// `proto-max-bulk-len`, because a replica must accept strings that the primary has already
@@ -101,6 +102,15 @@ impl<'a> Ctx<'a> {
         self.effects.event(class, name, self.db, key);
     }
 
+    /// Returns the memory that the command may allocate.
+    #[inline]
+    pub(crate) const fn room(&self) -> Room {
+        match self.from_primary {
+            true => Room::UNLIMITED,
+            false => self.keyspace.room,
+        }
+    }
+
     /// Returns the maximum string length in bytes.
     pub(crate) fn string_len_max(&self) -> usize {
         let limit = self.keyspace.options.string_len_max;
@@ -128,6 +138,10 @@ impl<'a> Ctx<'a> {
                 let end = text.iter().rposition(|byte| !line_end(byte));
                 let shown = text.get(..end.map_or(0, |last| last + 1));
                 self.reply.error_bytes(shown.unwrap_or_default());
+            }
+            ErrorReply::NoRoom(shortage) => {
+                self.keyspace.call.shortage = Some(*shortage);
+                self.reply.error(NO_ROOM);
             }
             other => self.reply.error(&other.to_string()),
         }

@@ -1,5 +1,7 @@
 //! The error replies of keyspace commands, with the same text as in Redis.
 
+use crate::room::{NO_ROOM, Shortage};
+
 /// The error reply of a command.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 pub(crate) enum ErrorReply {
@@ -47,6 +49,8 @@ pub(crate) enum ErrorReply {
     DbIndex,
     #[error("OOM command not allowed when used memory > 'maxmemory'.")]
     OutOfMemory,
+    #[error("{}", NO_ROOM)]
+    NoRoom(Shortage),
     #[error("{0}")]
     Text(&'static str),
     /// An error message that quotes client input, and thus may not be valid UTF-8.

@@ -37,6 +37,7 @@ mod numbers;
 mod options;
 mod placement;
 mod rdb;
+mod room;
 mod signals;
 mod snapshot;
 mod store;

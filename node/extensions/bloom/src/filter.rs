@@ -30,24 +30,22 @@ pub(crate) struct Filter {
 }
 
 impl Filter {
-    /// Creates an empty filter whose bit array takes at most `bytes_max` bytes.
-    pub(crate) fn new(
+    /// Returns the header of an empty filter.
+    pub(crate) fn plan(
         capacity: u64,
         error_rate: f64,
         expansion: u32,
         is_scaling: bool,
-        bytes_max: u64,
-    ) -> Result<Self, BuildError> {
+    ) -> Result<Header, BuildError> {
         let options = Options::new(is_scaling);
         let tightening = if is_scaling { TIGHTENING } else { 1.0 };
         let shape = Shape::new(capacity, error_rate * tightening, options)?;
-        let header = Header {
+        Ok(Header {
             items: 0,
             options,
             expansion,
             sub_filters: vec![(shape, 0)],
-        };
-        Self::zeroed(&header, bytes_max)
+        })
     }
 
     /// Creates the filter that `header` describes, with no bit set. Checks the whole header before
@@ -169,12 +167,34 @@ impl Filter {
         if self.sub_filters.len() >= SUB_FILTERS_MAX {
             return Err(BuildError::Invalid);
         }
-        let capacity = last.shape().capacity.wrapping_mul(self.expansion.into());
-        let shape = Shape::new(capacity, last.shape().error_rate * TIGHTENING, self.options)?;
+        let shape = self.shape_after(last.shape())?;
         if shape.bytes() > bytes_max.saturating_sub(self.bytes) {
             return Err(BuildError::TooLarge);
         }
         SubFilter::zeroed(shape, 0).map(Some)
+    }
+
+    fn shape_after(&self, last: &Shape) -> Result<Shape, BuildError> {
+        let capacity = last.capacity.wrapping_mul(self.expansion.into());
+        Shape::new(capacity, last.error_rate * TIGHTENING, self.options)
+    }
+
+    /// Returns the bytes that `count` new items would add, if the filter may have `bytes_max`.
+    pub(crate) fn growth(&self, count: usize, bytes_max: u64) -> u64 {
+        let Some(last) = self.sub_filters.last() else {
+            return 0;
+        };
+        let (mut shape, mut bytes) = (*last.shape(), self.bytes);
+        let mut vacant = shape.capacity.saturating_sub(last.items());
+        while vacant < count as u64
+            && !self.options.has(Options::NON_SCALING)
+            && let Ok(next) = self.shape_after(&shape)
+            && next.bytes() <= bytes_max.saturating_sub(bytes)
+        {
+            (shape, bytes) = (next, bytes + next.bytes());
+            vacant = vacant.saturating_add(next.capacity);
+        }
+        bytes - self.bytes
     }
 
     /// Converts an offset in the concatenation of all bit arrays to the index of a sub-filter and

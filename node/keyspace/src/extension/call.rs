@@ -9,6 +9,7 @@ use super::error::Error;
 use super::expiry;
 use crate::ctx::Ctx;
 use crate::numbers::parse_int;
+use crate::room::Room;
 
 /// One call of a command. The host has checked its arity, permissions and routing.
 ///
@@ -27,6 +28,7 @@ pub struct Call<'a> {
     spec: &'static Command,
     now: UnixMillis,
     is_replay: bool,
+    room: Room,
 }
 
 /// A key that a command declares. A handler can access no other keys.
@@ -101,6 +103,12 @@ impl<'a> Call<'a> {
     pub const fn is_replay(&self) -> bool {
         self.is_replay
     }
+
+    /// Returns the memory that the command may allocate. It is unlimited for a replayed command.
+    #[must_use]
+    pub const fn room(&self) -> Room {
+        self.room
+    }
 }
 
 /// Runs the handler of the command `spec`.
@@ -110,7 +118,9 @@ pub fn run(
     handler: fn(&mut Call<'_>) -> Result<(), Error>,
 ) {
     let (access, start, dirty) = (ctx.access(), ctx.reply.len(), ctx.effects.dirty);
+    let mut shortage = None;
     let mut call = Call {
+        room: ctx.room(),
         args: ctx.args,
         db: Database::new(ctx.keyspace, ctx.effects, access),
         reply: ctx.reply.reborrow(),
@@ -129,11 +139,15 @@ pub fn run(
             let keys = call.keys();
             if call.db.changes() > dirty {
                 call.db.replicate_values(keys);
+            } else {
+                shortage = error.1;
             }
         }
     }
     let (has_changed, expiries) = (call.db.changes() > dirty, call.db.into_expiries());
     if !expiries.is_empty() && !ctx.from_primary {
         expiry::apply(ctx, expiries, has_changed);
+    } else {
+        ctx.keyspace.call.shortage = shortage;
     }
 }

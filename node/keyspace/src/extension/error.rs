@@ -4,10 +4,12 @@ use std::borrow::Cow;
 
 use shoal_rdb::ModuleReadError;
 
+use crate::room::{NO_ROOM, Shortage};
+
 /// An error reply, or the reason why a stored value cannot be loaded.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 #[error("{0}")]
-pub struct Error(Cow<'static, str>);
+pub struct Error(Cow<'static, str>, pub(super) Option<Shortage>);
 
 impl Error {
     /// The key holds a value of another type.
@@ -22,13 +24,17 @@ impl Error {
     /// reply, line breaks become spaces.
     #[must_use]
     pub fn new(text: impl Into<Cow<'static, str>>) -> Self {
-        Self(text.into())
+        Self(text.into(), None)
     }
 
     /// Like [`Self::new`], for a constant.
     #[must_use]
     pub const fn from_static(text: &'static str) -> Self {
-        Self(Cow::Borrowed(text))
+        Self(Cow::Borrowed(text), None)
+    }
+
+    pub(crate) const fn no_room(shortage: Shortage) -> Self {
+        Self(Cow::Borrowed(NO_ROOM), Some(shortage))
     }
 
     pub(super) fn as_str(&self) -> &str {

@@ -64,6 +64,7 @@
 //!   and its keys. Otherwise it must call [`Database::replicate_as`]. The times that it passes to
 //!   [`Database::set_expiry`] are exempt.
 //! - A value is migrated as one `RESTORE` payload, so its saved form must stay below 500 MiB.
+//! - A handler that can allocate much more than its request first checks [`Call::room`].
 //! - A handler writes exactly one well-formed reply, and leaves earlier output in the writer alone.
 //! - A handler runs while no other command does, and cannot block. A panic stops a node.
 
@@ -76,6 +77,7 @@ mod macros;
 mod registry;
 mod value;
 
+pub use crate::room::Room;
 pub use call::{Call, Key};
 pub use database::{Database, Edit};
 pub use error::Error;

@@ -1,17 +1,30 @@
 //! The preparation of the next command. See [`CallState`](crate::call_state::CallState).
 
 use bytes::Bytes;
-use shoal_rdb::dump::DumpError;
 use shoal_slots::UnixMillis;
 
 use super::Keyspace;
 use crate::access::Access;
 use crate::entry::Entry;
-use crate::rdb::{IncrementalDump, IncrementalRestore};
+use crate::rdb::{IncrementalDump, IncrementalRestore, RestoreError};
+use crate::room::Room;
 use crate::value::Value;
 
 #[doc(hidden)]
 impl Keyspace {
+    /// Limits the memory that each later command may allocate, unless it comes from a primary.
+    #[inline]
+    pub const fn set_room(&mut self, room: Room) {
+        self.room = room;
+    }
+
+    /// Returns the bytes that the current command needs, if it has failed for lack of room. It has
+    /// then changed nothing.
+    #[must_use]
+    pub fn needed_room(&self) -> Option<usize> {
+        self.call.shortage.map(|it| it.0)
+    }
+
     /// Sets whether accesses leave the LRU or LFU data of keys unchanged (`CLIENT NO-TOUCH`).
     #[inline]
     pub const fn set_no_touch(&mut self, no_touch: bool) {
@@ -85,6 +98,7 @@ impl Keyspace {
         now: UnixMillis,
     ) -> Option<IncrementalDump> {
         let location = self.locate(Access::plain(db, now), key);
+        crate::rdb::admit_dump(self.entry(location)?, self.room).ok()?;
         // `Text::share` needs mutable access to the entry, but does not change the value.
         // Snapshots, `WATCH` and client tracking must not see a modification.
         let database = self.tables.for_maintenance().0.for_relocation(db)?;
@@ -107,7 +121,7 @@ impl Keyspace {
     /// payload is invalid; `RESTORE` then reports the error.
     #[must_use]
     pub fn begin_restore(&self, payload: &[u8]) -> Option<IncrementalRestore> {
-        IncrementalRestore::new(payload, self.options.string_len_max, self).ok()
+        IncrementalRestore::new(payload, self.options.string_len_max, self.room, self).ok()
     }
 
     /// Deserializes about 1000 more elements. Returns `true` if more may remain.
@@ -133,10 +147,12 @@ impl Keyspace {
         payload: &[u8],
         expiry: Option<i64>,
         len_max: usize,
-    ) -> Result<Entry, DumpError> {
-        let restore = match self.payloads.restore.take_if(|it| it.is_of(payload)) {
+        room: Room,
+    ) -> Result<Entry, RestoreError> {
+        let prepared = self.payloads.restore.take_if(|it| it.is_of(payload));
+        let restore = match prepared.filter(|it| !it.is_worth_repeating(room)) {
             Some(prepared) => prepared,
-            None => IncrementalRestore::new(payload, len_max, self)?,
+            None => IncrementalRestore::new(payload, len_max, room, self)?,
         };
         restore.finish(key, expiry, self.edit_context())
     }

@@ -34,6 +34,7 @@ use crate::extension::Extensions;
 use crate::hashing::KeyHasher;
 use crate::hidden::ExcludedSlots;
 use crate::options::Options;
+use crate::room::Room;
 use crate::signals::Signals;
 use crate::table::{END, Table, reverse_cursor_bits};
 use crate::tables::Tables;
@@ -137,6 +138,7 @@ pub struct Keyspace {
     pub(crate) signals: Signals,
     pub(crate) call: CallState,
     pub(crate) payloads: Payloads,
+    pub(crate) room: Room,
     expirer: Expirer,
     strict_expiry: StrictExpiry,
     evictor: Evictor,
@@ -158,6 +160,7 @@ impl Keyspace {
             signals: Signals::new(hasher, ExcludedSlots::default()),
             call: CallState::default(),
             payloads: Payloads::default(),
+            room: Room::UNLIMITED,
             expirer: Expirer::default(),
             strict_expiry: StrictExpiry::default(),
             evictor: Evictor::default(),

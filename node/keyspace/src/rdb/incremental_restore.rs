@@ -19,6 +19,7 @@ use crate::entry::{Entry, Payload};
 use crate::extension::Extensions;
 use crate::keyspace::Keyspace;
 use crate::numbers::parse_int;
+use crate::room::{Room, Shortage};
 use crate::value::Value;
 
 /// A partly deserialized `DUMP` payload. Valid only for the keyspace that created it.
@@ -32,6 +33,18 @@ pub struct IncrementalRestore {
     /// The footer (which includes the checksum) and the length of the payload. `RESTORE` compares
     /// them with its argument to check that this is the same payload.
     fingerprint: ([u8; FOOTER_LEN], usize),
+    len_max: usize,
+    room: Room,
+    /// The bytes of the elements that were discarded for lack of room. Deserialization continues, to
+    /// find the size of the whole value.
+    discarded: usize,
+}
+
+/// The reason why a payload is not restored.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum RestoreError {
+    Invalid(DumpError),
+    NoRoom(Shortage),
 }
 
 /// Length of a payload's footer (RDB version and checksum) in bytes.
@@ -49,14 +62,19 @@ impl IncrementalRestore {
     pub(crate) fn new(
         payload: &[u8],
         len_max: usize,
+        room: Room,
         keyspace: &Keyspace,
-    ) -> Result<Self, DumpError> {
+    ) -> Result<Self, RestoreError> {
+        // The decoder copies the payload, and decompresses a string before that is stored.
+        room.admit(payload.len(), payload.len())
+            .map_err(RestoreError::NoRoom)?;
         let options = keyspace.options();
         let limits = Limits {
-            string_len_max: len_max as u64,
+            string_len_max: len_max.min(room.total() / 2) as u64,
             verify_checksum: !options.skip_checksums,
         };
-        let mut parts = Parts::with_version_check(payload, &limits, options.version_check)?;
+        let mut parts = Parts::with_version_check(payload, &limits, options.version_check)
+            .map_err(RestoreError::Invalid)?;
         parts.keep_extended_streams();
         parts.keep_module_values();
         Ok(Self {
@@ -65,6 +83,9 @@ impl IncrementalRestore {
             value: None,
             failure: None,
             fingerprint: fingerprint_of(payload),
+            len_max,
+            room,
+            discarded: 0,
         })
     }
 
@@ -96,18 +117,52 @@ impl IncrementalRestore {
         };
         let added = match &mut self.value {
             None => {
-                self.value =
-                    from_first_part(part, self.parts.remaining_hint(), context, &self.extensions);
+                let remaining = if self.discarded == 0 {
+                    self.parts.remaining_hint()
+                } else {
+                    0
+                };
+                self.value = from_first_part(part, remaining, context, &self.extensions);
                 self.value.is_some()
             }
             Some(PartialValue::Text(_)) => false,
             Some(PartialValue::Collection(value)) => value.load(part, context),
         };
+        let (size, payload_len) = (self.size(), self.fingerprint.1);
+        if self.discarded > 0 || self.room.admit(size, payload_len).is_err() {
+            (self.value, self.discarded) = (None, self.discarded + size);
+        }
         if added {
             Ok(!self.parts.is_empty())
         } else {
             Err(DumpError::BadFormat(error))
         }
+    }
+
+    fn size(&self) -> usize {
+        match &self.value {
+            None => 0,
+            Some(PartialValue::Text(text)) => text.len(),
+            Some(PartialValue::Collection(value)) => value.heap_bytes(),
+        }
+    }
+
+    /// Returns the stored and the temporary bytes that the value needs, if they did not fit.
+    fn unmet_need(&self) -> Option<(usize, usize)> {
+        match self.failure {
+            Some(DumpError::BadFormat(RdbErrorKind::StringTooLong { len, .. }))
+                if len <= self.len_max as u64 =>
+            {
+                Some((self.discarded + self.size() + len as usize, len as usize))
+            }
+            _ => (self.discarded > 0).then_some((self.discarded, self.fingerprint.1)),
+        }
+    }
+
+    /// Returns whether the value has lacked room, but would fit into `room`.
+    pub(crate) fn is_worth_repeating(&self, room: Room) -> bool {
+        self.unmet_need()
+            .is_some_and(|(stored, temporary)| room.admit(stored, temporary).is_ok())
     }
 
     /// Returns `true` if `payload` is the payload that is being deserialized.
@@ -129,17 +184,24 @@ impl IncrementalRestore {
         key: &[u8],
         expiry: Option<i64>,
         context: EditContext<'_>,
-    ) -> Result<Entry, DumpError> {
+    ) -> Result<Entry, RestoreError> {
         while self.failure.is_none() && !self.parts.is_empty() {
             self.advance(context);
         }
+        if let Some((stored, temporary)) = self.unmet_need() {
+            self.room
+                .admit(stored, temporary)
+                .map_err(RestoreError::NoRoom)?;
+        }
         match (self.failure, self.value) {
-            (Some(error), _) => Err(error),
+            (Some(error), _) => Err(RestoreError::Invalid(error)),
             (None, Some(PartialValue::Text(text))) => Ok(entry_of_text(key, &text, expiry)),
             (None, Some(PartialValue::Collection(value))) => {
                 Ok(Entry::of_value(key, value, expiry))
             }
-            (None, None) => Err(DumpError::BadFormat(RdbErrorKind::EmptyAggregate)),
+            (None, None) => Err(RestoreError::Invalid(DumpError::BadFormat(
+                RdbErrorKind::EmptyAggregate,
+            ))),
         }
     }
 }

@@ -5,11 +5,12 @@ mod incremental_restore;
 
 pub use incremental_dump::IncrementalDump;
 pub use incremental_restore::IncrementalRestore;
-pub(crate) use incremental_restore::entry_of_text;
+pub(crate) use incremental_restore::{RestoreError, entry_of_text};
 
 use shoal_rdb::{Family, dump as payload};
 
 use crate::entry::Entry;
+use crate::room::{Room, Shortage};
 
 /// The RDB version that Shoal uses for `DUMP` payloads, so that Redis 7.0 can read them. This
 /// version has no listpack encoding for sets, and does not store the `active-time` of stream
@@ -28,6 +29,11 @@ pub(crate) fn dump(entry: &Entry, version: u16, family: Family) -> Vec<u8> {
         version
     };
     payload::write(version, true, |out| entry.save(out))
+}
+
+/// Checks that the `DUMP` payload of an entry fits, and so does its copy in the reply.
+pub(crate) fn admit_dump(entry: &Entry, room: Room) -> Result<(), Shortage> {
+    room.admit(0, entry.memory().saturating_mul(2))
 }
 
 /// Returns the uncompressed `DUMP` payload of an entry in [`PORTABLE_VERSION`]. The entry must not

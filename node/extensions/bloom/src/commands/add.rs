@@ -77,14 +77,28 @@ fn add_items(
     create: Option<Parameters>,
 ) -> Result<usize, Error> {
     let (key, bytes_max) = (call.key()?, bytes_max(call));
-    let items = call.args.slice(first..);
+    let (items, room) = (call.args.slice(first..), call.room());
+    let admit = |filter: &Filter, is_new: bool| {
+        let size = filter.bytes() as usize;
+        let stored = if is_new { 0 } else { size };
+        let check = |count| {
+            room.check_growth(
+                stored,
+                size - stored + filter.growth(count, bytes_max) as usize,
+            )
+        };
+        check(items.len())
+            .or_else(|_| check(items.iter().filter(|it| !filter.contains(it)).count()))
+    };
     let updated = call.db.update(key, |filter: &mut Edit<'_, Filter>| {
+        admit(filter, false)?;
         Ok(add_each(filter, items, bytes_max, &mut call.reply))
     })?;
     let outcome = match updated {
         Some(outcome) => outcome,
         None => {
-            let mut filter = create.ok_or_else(not_found)?.build(bytes_max)?;
+            let mut filter = create.ok_or_else(not_found)?.build(call)?;
+            admit(&filter, true)?;
             let outcome = add_each(&mut &mut filter, items, bytes_max, &mut call.reply);
             call.db.insert(key, filter)?;
             outcome

@@ -6,8 +6,8 @@
 
 use shoal_keyspace::extension::{Call, Edit, Error};
 
-use super::create::creation_error;
-use super::{bytes_max, not_found};
+use super::create::allocate;
+use super::not_found;
 use crate::filter::Filter;
 use crate::header::Header;
 
@@ -58,8 +58,7 @@ pub(crate) fn loadchunk(call: &mut Call<'_>) -> Result<(), Error> {
             return Err(not_found());
         }
         let header = Header::decode(chunk).ok_or_else(|| Error::new(BAD_DATA))?;
-        let filter = Filter::zeroed(&header, bytes_max(call));
-        let filter = filter.map_err(|error| creation_error(error, BAD_DATA))?;
+        let filter = allocate(call, &header, BAD_DATA)?;
         call.db.insert(key, filter)?;
     }
     call.reply.ok();

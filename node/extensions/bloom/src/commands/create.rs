@@ -5,6 +5,7 @@ use shoal_keyspace::shoal_resp::parse_double_prefix;
 
 use super::{bytes_max, wrong_arity};
 use crate::filter::Filter;
+use crate::header::Header;
 use crate::limits::BuildError;
 use crate::shape::is_error_rate;
 
@@ -32,23 +33,36 @@ impl Parameters {
         is_scaling: true,
     };
 
-    pub(super) fn build(self, bytes_max: u64) -> Result<Filter, Error> {
+    pub(super) fn build(self, call: &Call<'_>) -> Result<Filter, Error> {
         let error_rate = self.error_rate.min(ERROR_RATE_MAX);
         let is_scaling = self.is_scaling && self.expansion > 0;
-        Filter::new(
-            self.capacity,
-            error_rate,
-            self.expansion,
-            is_scaling,
-            bytes_max,
+        let invalid = "ERR could not create filter";
+        let header = Filter::plan(self.capacity, error_rate, self.expansion, is_scaling);
+        allocate(
+            call,
+            &header.map_err(|error| creation_error(error, invalid))?,
+            invalid,
         )
-        .map_err(|error| creation_error(error, "ERR could not create filter"))
     }
+}
+
+/// Creates the filter that `header` describes, if the command has room for it.
+pub(super) fn allocate(
+    call: &Call<'_>,
+    header: &Header,
+    invalid: &'static str,
+) -> Result<Filter, Error> {
+    let sizes = header.sub_filters.iter().map(|(shape, _)| shape.bytes());
+    let bytes = sizes.fold(0, u64::saturating_add);
+    if bytes <= bytes_max(call) {
+        call.room().check_growth(0, bytes as usize)?;
+    }
+    Filter::zeroed(header, bytes_max(call)).map_err(|error| creation_error(error, invalid))
 }
 
 /// Returns the reply for a filter that cannot be created. `invalid` is the command's reply for
 /// invalid parameters.
-pub(super) fn creation_error(error: BuildError, invalid: &'static str) -> Error {
+fn creation_error(error: BuildError, invalid: &'static str) -> Error {
     Error::new(match error {
         BuildError::TooLarge => "ERR could not create filter: it would exceed 499 MiB",
         BuildError::OutOfMemory => "ERR Insufficient memory to create filter",
@@ -62,7 +76,7 @@ pub(crate) fn reserve(call: &mut Call<'_>) -> Result<(), Error> {
     if call.db.get::<Filter>(key)?.is_some() {
         return Err(Error::new("ERR item exists"));
     }
-    let filter = parameters.build(bytes_max(call))?;
+    let filter = parameters.build(call)?;
     call.db.insert(key, filter)?;
     call.reply.ok();
     Ok(())

@@ -18,7 +18,7 @@ pub(super) fn merge(call: &mut Call<'_>) -> Result<(), Error> {
     }
     let patch = set::value(call, is_bson)?;
     let (key, mut path) = (call.key()?, request::path(call, 2)?);
-    let mut budget = Budget::new(request::source(call));
+    let (mut budget, room) = (Budget::new(request::source(call)), call.room());
 
     let is_stored = request::edit(&mut call.db, key, |document| {
         let (root, source) = (document.value(), budget.source);
@@ -33,6 +33,7 @@ pub(super) fn merge(call: &mut Call<'_>) -> Result<(), Error> {
         let added_len = patch.text.len().saturating_mul(locations.len());
         source.check_size(root.text_len(), root.text_len().saturating_add(added_len))?;
         budget.spend(added_len)?;
+        room.check_growth(root.text_len(), added_len - patch.text.len())?;
         // As in Redis, a match is patched after those that contain it, if it still exists.
         let mut targets = (locations.iter())
             .map(|location| path::steps(root, location, &mut budget))

@@ -53,10 +53,12 @@ pub(super) fn set(call: &mut Call<'_>) -> Result<(), Error> {
     let (key, mut path) = (call.key()?, request::path(call, 2)?);
     let mut budget = Budget::new(request::source(call));
     revive_for_member(call, key, &path)?;
+    let room = call.room();
     let is_stored = request::edit(&mut call.db, key, |document| {
         budget.allow_for(document.value().text_len());
         let plan = Plan::new(document.value(), &mut path, &value, condition, &mut budget)?;
         plan.spend_copies(document.value(), &value, &mut budget)?;
+        room.check_growth(document.value().text_len(), plan.copied_len(&value))?;
         plan.apply(document, &value, budget.source)
     })?;
     let is_stored = match is_stored {
@@ -118,6 +120,7 @@ pub(super) fn mset(call: &mut Call<'_>) -> Result<(), Error> {
         triples.push((key, targets, plan.new_name, value));
     }
     budget.spend_output(copied_len)?;
+    call.room().check_growth(0, copied_len)?;
     for (key, targets, new_name, value) in triples {
         store_by_steps(call, key, &targets, new_name.as_deref(), &value)?;
     }

@@ -36,7 +36,8 @@ pub(super) fn each<P, R>(
     mut apply: impl FnMut(&mut Edit<'_, Node>, &[usize], P) -> R,
 ) -> Result<Results<R>, Error> {
     let (key, mut budget) = (call.key()?, Budget::new(request::source(call)));
-    budget.allow_for(call.args.iter().skip(3).map(<[u8]>::len).sum());
+    let (sent, room) = (call.args.iter().skip(3).map(<[u8]>::len).sum(), call.room());
+    budget.allow_for(sent);
     let results = request::edit(&mut call.db, key, |document| {
         let root = document.value();
         budget.allow_for(root.text_len());
@@ -61,6 +62,9 @@ pub(super) fn each<P, R>(
         }
         budget.source.check_size(root.text_len(), new_len)?;
         budget.spend_output(new_len.saturating_sub(root.text_len()))?;
+        // The host has admitted the bytes of the request.
+        let admitted = root.text_len() + sent;
+        room.check_growth(admitted, new_len.saturating_sub(admitted))?;
         plans.sort_unstable_by_key(|(index, location, _)| (Reverse(location.len()), *index));
         for (index, location, plan) in plans {
             results[index] = Some(apply(document, &location, plan));

@@ -3,10 +3,11 @@
 use multiversion::multiversion;
 
 use crate::commands::strings::store_computed;
-use crate::commands::{Outcome, is_word, text_of};
+use crate::commands::{Outcome, is_word, len_of, text_of};
 use crate::ctx::Ctx;
 use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
+use crate::room::PROPAGATED_COPIES;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Operation {
@@ -41,6 +42,7 @@ pub(crate) fn bitop(ctx: &mut Ctx<'_>) -> Outcome {
             [b"ERR BITOP ", &name[..], text].concat(),
         ));
     }
+    admit(ctx, operation)?;
     let result = combine_all(ctx, operation)?;
     let len = result.len();
     let location = ctx.keyspace.find_for_write(access, key, ctx.effects);
@@ -58,6 +60,23 @@ pub(crate) fn bitop(ctx: &mut Ctx<'_>) -> Outcome {
     }
     ctx.reply.integer(len as i64);
     Ok(())
+}
+
+/// Checks that the result fits. It is as long as the longest source.
+fn admit(ctx: &mut Ctx<'_>, operation: Operation) -> Outcome {
+    let (access, mut len) = (ctx.access(), 0);
+    for key in ctx.args.iter().skip(3) {
+        let location = ctx.keyspace.locate(access, key);
+        let source = ctx.keyspace.entry(location).and_then(|it| len_of(it).ok());
+        len = len.max(source.unwrap_or(0));
+    }
+    // The other operations also need up to two intermediate results.
+    let copies = if operation.is_portable() {
+        0
+    } else {
+        PROPAGATED_COPIES
+    };
+    Ok(ctx.room().admit(len, len.saturating_mul(copies))?)
 }
 
 fn parse(word: &[u8]) -> Result<Operation, ErrorReply> {

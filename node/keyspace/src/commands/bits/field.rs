@@ -133,10 +133,12 @@ fn ensure_len(
 ) -> Result<(Location, bool), ErrorReply> {
     let access = ctx.access();
     let Some(entry) = ctx.keyspace.entry(location) else {
+        ctx.room().pad(0, end)?;
         ctx.insert(location, key, zero_filled(key, end));
         return Ok((ctx.keyspace.locate(access, key), true));
     };
     let len = text_of(entry, &mut itoa::Buffer::new())?.len();
+    ctx.room().pad(len, end)?;
     ctx.keyspace
         .edit(location, |entry| entry.edit_string(len.max(end), 0, b""));
     Ok((location, end > len))

@@ -31,6 +31,7 @@ pub(crate) fn setbit(ctx: &mut Ctx<'_>) -> Outcome {
         }
         None => (0, None),
     };
+    ctx.room().pad(len, at + 1)?;
     let was_set = old.is_some_and(|byte| byte & mask != 0);
     let byte = old.unwrap_or(0) & !mask | if set { mask } else { 0 };
     if !location.exists() {

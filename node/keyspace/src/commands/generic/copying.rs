@@ -6,6 +6,7 @@ use crate::ctx::Ctx;
 use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::extension::ModuleBox;
+use crate::room::PROPAGATED_COPIES;
 
 /// Implements `RENAME key newkey`.
 pub(crate) fn rename(ctx: &mut Ctx<'_>) -> Outcome {
@@ -74,20 +75,25 @@ pub(crate) fn copy(ctx: &mut Ctx<'_>) -> Outcome {
     if db == access.db && from == to {
         return Err(ErrorReply::SameObject);
     }
-    let copied = ctx
-        .keyspace
-        .read(access, from, ctx.effects)
-        .map(|entry| entry.copied(to));
-    let Some(copied) = copied else {
+    let (source, access) = (access, access.in_database(db));
+    let may_copy = ctx.keyspace.read(source, from, ctx.effects).is_some()
+        && (!ctx
+            .keyspace
+            .find_for_write(access, to, ctx.effects)
+            .exists()
+            || replace);
+    // Deleting an expired target can have moved the source.
+    let source = ctx.keyspace.locate(source, from);
+    let Some(entry) = ctx.keyspace.entry(source).filter(|_| may_copy) else {
         ctx.reply.integer(0);
         return Ok(());
     };
-    let access = access.in_database(db);
-    let target = ctx.keyspace.find_for_write(access, to, ctx.effects);
-    if target.exists() && !replace {
-        ctx.reply.integer(0);
-        return Ok(());
-    }
+    let is_propagated = db == ctx.db && ctx.effects.enabled && ModuleBox::of(entry).is_some();
+    let copies = if is_propagated { PROPAGATED_COPIES } else { 0 };
+    ctx.room()
+        .admit(entry.memory(), entry.memory().saturating_mul(copies))?;
+    let copied = entry.copied(to);
+    let target = ctx.keyspace.locate(access, to);
     if db == ctx.db {
         // A Redis replica refuses to copy the values of some module types.
         ModuleBox::replicate(&copied, ctx.effects);

@@ -11,23 +11,27 @@ use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::extension::ModuleBox;
 use crate::numbers::parse_int;
-use crate::rdb::{PORTABLE_VERSION, portable_payload};
+use crate::rdb::{PORTABLE_VERSION, RestoreError, admit_dump, portable_payload};
 use crate::times::{TimeForm, is_past};
 
 /// Implements `DUMP key`.
-pub(crate) fn dump(ctx: &mut Ctx<'_>) {
-    let (access, key) = (ctx.access(), ctx.arg(1));
+pub(crate) fn dump(ctx: &mut Ctx<'_>) -> Outcome {
+    let (access, key, room) = (ctx.access(), ctx.arg(1), ctx.room());
     let family = ctx.keyspace.options().family;
     let packed = ctx.keyspace.payloads.dump.take();
     let Some(entry) = ctx.keyspace.read(access, key, ctx.effects) else {
-        return ctx.reply.null();
+        ctx.reply.null();
+        return Ok(());
     };
     match packed.and_then(|packed| packed.payload_of(entry)) {
         Some([head, body, footer]) => ctx.reply.bulk_of(&[&head, &body, &footer]),
-        None => ctx
-            .reply
-            .bulk(&crate::rdb::dump(entry, PORTABLE_VERSION, family)),
+        None => {
+            admit_dump(entry, room)?;
+            ctx.reply
+                .bulk(&crate::rdb::dump(entry, PORTABLE_VERSION, family));
+        }
     }
+    Ok(())
 }
 
 /// Implements `RESTORE key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds]
@@ -149,9 +153,14 @@ fn expiry(ctx: &Ctx<'_>, ttl: i64, options: Options) -> Option<i64> {
 /// Decodes the payload argument into an entry that expires at `when`.
 fn entry(ctx: &mut Ctx<'_>, when: Option<i64>) -> Result<Entry, ErrorReply> {
     let (key, payload, len_max) = (ctx.arg(1), ctx.arg(3), ctx.string_len_max());
+    let room = ctx.room();
     ctx.keyspace
-        .restore_entry(key, payload, when, len_max)
+        .restore_entry(key, payload, when, len_max, room)
         .map_err(|error| {
+            let error = match error {
+                RestoreError::Invalid(error) => error,
+                RestoreError::NoRoom(shortage) => return shortage.into(),
+            };
             ctx.effects.damaged(error.damage(payload));
             let mut text = format!("ERR {error}");
             if let Some(feature) = error.unsupported_feature(payload) {

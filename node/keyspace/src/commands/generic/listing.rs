@@ -8,6 +8,7 @@ use crate::ctx::Ctx;
 use crate::entry::Entry;
 use crate::hidden::Population;
 use crate::key_counts::KeyFilter;
+use crate::room::ELEMENT_BYTES;
 use crate::table::{END, POSITION_BITS, reverse_cursor_bits};
 use rand_core::Rng;
 use shoal_commands::Glob;
@@ -77,7 +78,7 @@ pub(crate) fn scan(ctx: &mut Ctx<'_>) -> Outcome {
     }
     let (mut table, mut position) = format.decode(cursor);
     let (mut found, mut expired) = (Vec::new(), Vec::new());
-    let mut examined = 0;
+    let (mut examined, mut bytes) = (0, 0);
     let mut next = 0;
     while let Some(db) = ctx.keyspace.tables.visible(ctx.db) {
         let Some(occupied) = db.next_with(table, KeyFilter::All) else {
@@ -89,7 +90,8 @@ pub(crate) fn scan(ctx: &mut Ctx<'_>) -> Outcome {
         let Some(entries) = db.table(table) else {
             break;
         };
-        if examined >= options.count {
+        // The reply is a second copy of the keys.
+        if examined >= options.count || bytes > ctx.room().total() / 2 {
             next = format.encode(table, position);
             break;
         }
@@ -100,6 +102,7 @@ pub(crate) fn scan(ctx: &mut Ctx<'_>) -> Outcome {
             } else if options.matches_type(entry.type_name())
                 && options.matches_pattern(entry.key())
             {
+                bytes += entry.key().len() + ELEMENT_BYTES;
                 found.push(entry.key().to_vec());
             }
         });

@@ -10,12 +10,13 @@ use super::distance::Shape;
 use super::geohash::Point;
 use super::options::{Form, Options, Order, Target};
 use super::reply_point;
-use crate::commands::zsets::{propagate_result, store_result, zset_at};
+use crate::commands::zsets::{Destination, propagate_result, store_result, zset_at};
 use crate::commands::{Outcome, bulk_item};
 use crate::ctx::Ctx;
 use crate::double;
 use crate::encodings::zset::{Range, ScoreRange, Zset, ZsetRef};
 use crate::error_reply::ErrorReply;
+use crate::room::{ELEMENT_BYTES, Extent, Room, Shortage};
 
 /// Implements `GEORADIUS key longitude latitude radius unit [options]`.
 pub(crate) fn georadius(ctx: &mut Ctx<'_>) -> Outcome {
@@ -64,13 +65,21 @@ fn search(ctx: &mut Ctx<'_>, form: Form) -> Outcome {
     let location = ctx.locate_for_read::<Zset>(ctx.arg(form.key_at()))?;
     let options = Options::parse(ctx, form, location)?;
     let zset = zset_at(ctx.keyspace, location);
-    let found = zset.map_or(Vec::new(), |zset| find(zset, &options));
+    let found = zset.map_or(Ok(Vec::new()), |zset| find(zset, &options, ctx.room()))?;
     let Some(target) = options.target else {
         reply(&mut ctx.reply, &found, &options);
         return Ok(());
     };
+    let is_polygon = matches!(options.region.shape, Some(Shape::Polygon(_)));
+    let to = if is_polygon {
+        Destination::PropagatedKey
+    } else {
+        Destination::Key
+    };
+    let extent = Extent::of(found.iter().map(|it| it.member));
+    to.admit(ctx, extent, size_of::<Found<'_>>() + ELEMENT_BYTES)?;
     let result = to_store(&found, &options, target, ctx)?;
-    if matches!(options.region.shape, Some(Shape::Polygon(_))) {
+    if is_polygon {
         propagate_result(ctx, target.key, &result);
     }
     let event = if form.is_search() {
@@ -83,15 +92,24 @@ fn search(ctx: &mut Ctx<'_>, form: Form) -> Outcome {
 }
 
 /// Returns the members inside the search area, sorted and truncated according to `options`.
-fn find<'z>(zset: ZsetRef<'z>, options: &Options<'_>) -> Vec<Found<'z>> {
+fn find<'z>(
+    zset: ZsetRef<'z>,
+    options: &Options<'_>,
+    room: Room,
+) -> Result<Vec<Found<'z>>, Shortage> {
     let (Some(center), Some(shape)) = (options.region.center, &options.region.shape) else {
-        return Vec::new();
+        return Ok(Vec::new());
     };
     let limit = match options.count {
         count if options.any => count,
         _ => usize::MAX,
     };
-    let mut found = collect(zset, center, shape, limit);
+    let size = size_of::<Found<'_>>();
+    let fitting = room.total() / size;
+    let mut found = collect(zset, center, shape, limit.min(fitting + 1));
+    if found.len() > fitting {
+        return Err(Shortage(zset.len().min(limit) * size));
+    }
     // Members at the same distance stay in the order in which they were found.
     let compare = |a: &Found<'_>, b: &Found<'_>| {
         let (left, right) = if matches!(options.order, Order::FarthestFirst) {
@@ -113,7 +131,7 @@ fn find<'z>(zset: ZsetRef<'z>, options: &Options<'_>) -> Vec<Found<'z>> {
     if options.count > 0 {
         found.truncate(options.count);
     }
-    found
+    Ok(found)
 }
 
 /// Returns up to `limit` members inside the search area, in the order in which the geohash cells

@@ -3,14 +3,17 @@
 use core::ops::ControlFlow;
 
 use crate::access::Location;
+use crate::commands::zsets::{Destination, Operation, SEARCHED_MAX};
 use crate::commands::{Outcome, bulk_item, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
-use crate::encodings::context::EditContext;
-use crate::encodings::set::{Combined, Set, SetRef, difference, intersect, smallest_first, union};
+use crate::encodings::set::{
+    Combined, Set, SetRef, difference, difference_copies_first, intersect, smallest_first, union,
+};
 use crate::error_reply::ErrorReply;
 use crate::keyspace::Keyspace;
 use crate::numbers::parse_int;
+use crate::room::Shortage;
 use crate::value::Value;
 use shoal_resp::Args;
 
@@ -74,21 +77,56 @@ fn card_args<'a>(ctx: &Ctx<'a>) -> Result<(Args<'a>, i64), ErrorReply> {
 
 /// Implements `SUNION key [key ...]`.
 pub(crate) fn sunion(ctx: &mut Ctx<'_>) -> Outcome {
-    reply_combined(ctx, union)
+    reply_combined(ctx, Operation::Union)
 }
 
 /// Implements `SDIFF key [key ...]`.
 pub(crate) fn sdiff(ctx: &mut Ctx<'_>) -> Outcome {
-    reply_combined(ctx, difference)
+    reply_combined(ctx, Operation::Difference)
 }
 
-/// A function that computes the union or the difference of sets. A `None` input is a missing key.
-pub(super) type Combine = for<'k> fn(&[Option<SetRef<'k>>], EditContext<'_>) -> Combined<'k>;
+/// Checks that a union or a difference has room.
+pub(super) fn admit(
+    ctx: &Ctx<'_>,
+    operation: Operation,
+    locations: &[Location],
+    to: Destination,
+) -> Result<(), Shortage> {
+    let sets = || Vec::from_iter(sets_at(ctx.keyspace, locations));
+    match operation == Operation::Difference && difference_copies_first(&sets()) {
+        true => operation.admit(ctx, &locations[..1], Destination::Key),
+        false => operation.admit(ctx, locations, to),
+    }
+}
 
-fn reply_combined(ctx: &mut Ctx<'_>, combine: Combine) -> Outcome {
+/// Computes a union or a difference.
+pub(super) fn combine<'k>(
+    keyspace: &'k Keyspace,
+    operation: Operation,
+    locations: &[Location],
+) -> Combined<'k> {
+    let sets: Vec<_> = sets_at(keyspace, locations).collect();
+    match operation == Operation::Union {
+        true => union(&sets, keyspace.edit_context()),
+        false => difference(&sets, keyspace.edit_context()),
+    }
+}
+
+fn reply_combined(ctx: &mut Ctx<'_>, operation: Operation) -> Outcome {
     let locations = find_sets(ctx, ctx.args.slice(1..))?;
-    let sets: Vec<_> = sets_at(ctx.keyspace, &locations).collect();
-    match combine(&sets, ctx.keyspace.edit_context()) {
+    let admitted = admit(ctx, operation, &locations, Destination::Reply);
+    if admitted.is_err() && locations.len() <= SEARCHED_MAX {
+        // This is slower, but needs only the memory of the reply.
+        let (mark, mut count) = (ctx.reply.mark(), 0);
+        operation.visit(ctx.keyspace, &locations, &mut |member| {
+            bulk_item(&mut ctx.reply, member);
+            count += 1;
+        });
+        ctx.reply.set_since(mark, count);
+        return Ok(());
+    }
+    admitted?;
+    match combine(ctx.keyspace, operation, &locations) {
         Combined::Large(members) => {
             ctx.reply.set(members.len());
             for member in members {

@@ -1,14 +1,16 @@
 //! The SINTERSTORE, SUNIONSTORE and SDIFFSTORE commands.
 
-use super::combine::{Combine, find_sets, sets_at};
+use super::combine::{admit, combine, find_sets, sets_at};
 use crate::commands::Outcome;
+use crate::commands::zsets::{Destination, Operation};
 use crate::ctx::Ctx;
-use crate::encodings::set::{Set, difference, intersection, smallest_first, union};
+use crate::encodings::set::{Set, intersection, smallest_first};
 use crate::events::EventClass;
 
 /// Implements `SINTERSTORE destination key [key ...]`.
 pub(crate) fn sinterstore(ctx: &mut Ctx<'_>) -> Outcome {
     let locations = find_sets(ctx, ctx.args.slice(2..))?;
+    Operation::Intersection.admit(ctx, &locations, Destination::Key)?;
     let set = match smallest_first(sets_at(ctx.keyspace, &locations)) {
         Some(sets) => intersection(&sets, ctx.keyspace.edit_context()),
         None => Set::default(),
@@ -19,18 +21,18 @@ pub(crate) fn sinterstore(ctx: &mut Ctx<'_>) -> Outcome {
 
 /// Implements `SUNIONSTORE destination key [key ...]`.
 pub(crate) fn sunionstore(ctx: &mut Ctx<'_>) -> Outcome {
-    store_combined(ctx, union, "sunionstore")
+    store_combined(ctx, Operation::Union, "sunionstore")
 }
 
 /// Implements `SDIFFSTORE destination key [key ...]`.
 pub(crate) fn sdiffstore(ctx: &mut Ctx<'_>) -> Outcome {
-    store_combined(ctx, difference, "sdiffstore")
+    store_combined(ctx, Operation::Difference, "sdiffstore")
 }
 
-fn store_combined(ctx: &mut Ctx<'_>, combine: Combine, event: &'static str) -> Outcome {
+fn store_combined(ctx: &mut Ctx<'_>, operation: Operation, event: &'static str) -> Outcome {
     let locations = find_sets(ctx, ctx.args.slice(2..))?;
-    let sets: Vec<_> = sets_at(ctx.keyspace, &locations).collect();
-    let set = combine(&sets, ctx.keyspace.edit_context()).into_set(ctx.keyspace.hasher());
+    admit(ctx, operation, &locations, Destination::Key)?;
+    let set = combine(ctx.keyspace, operation, &locations).into_set(ctx.keyspace.hasher());
     store(ctx, set, event);
     Ok(())
 }

@@ -12,6 +12,7 @@ use crate::encodings::list::{Direction, List, ListRef};
 use crate::encodings::set::{Set, SetRef};
 use crate::encodings::zset::{Zset, ZsetRef};
 use crate::error_reply::ErrorReply;
+use crate::room::Extent;
 
 /// A sequence of byte strings stored in one buffer.
 #[derive(Clone, Debug, Default)]
@@ -47,6 +48,9 @@ pub(super) struct Elements {
     pub(super) texts: Texts,
     /// Whether LIMIT has already been applied to `texts`.
     pub(super) is_limited: bool,
+    /// The size of all elements, including those for which `texts` had no room.
+    pub(super) extent: Extent,
+    room: usize,
 }
 
 /// Copies the elements of the source key.
@@ -59,7 +63,10 @@ pub(super) fn collect(
 ) -> Result<Elements, ErrorReply> {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let deterministic = request.store.is_some() || ctx.is_scripted();
-    let mut elements = Elements::default();
+    let mut elements = Elements {
+        room: ctx.room().total(),
+        ..Elements::default()
+    };
     let Some(entry) = ctx.keyspace.read(access, key, ctx.effects) else {
         return Ok(elements);
     };
@@ -72,10 +79,30 @@ pub(super) fn collect(
     } else {
         return Err(ErrorReply::WrongType);
     }
+    // Without `GET`, the size of the result is known too.
+    let Extent { count, text } = elements.extent;
+    let chosen = if elements.is_limited {
+        count
+    } else {
+        request.range(count).len()
+    };
+    let result = if request.gets.is_empty() {
+        text / count.max(1) * chosen
+    } else {
+        0
+    };
+    ctx.room().admit(0, elements.extent.memory() + result)?;
     Ok(elements)
 }
 
 impl Elements {
+    fn push(&mut self, element: Element<'_>) {
+        self.extent.add(element);
+        if self.extent.memory() <= self.room {
+            self.texts.push_element(element);
+        }
+    }
+
     fn take_list(&mut self, list: ListRef<'_>, request: &Request<'_>) {
         let len = list.len();
         let (from, count, direction) = match (request.unsorted, request.descending) {
@@ -92,7 +119,7 @@ impl Elements {
         };
         self.is_limited = request.unsorted;
         list.for_each_in_range(from, count, direction, |element| {
-            self.texts.push_element(element);
+            self.push(element);
         });
     }
 
@@ -108,7 +135,7 @@ impl Elements {
         };
         self.is_limited = request.unsorted;
         for (member, _) in zset.walk(ranks, reverse) {
-            self.texts.push_element(member);
+            self.push(member);
         }
     }
 
@@ -124,7 +151,7 @@ impl Elements {
             request.by = None;
         }
         for member in set.iter() {
-            self.texts.push_element(member);
+            self.push(member);
         }
     }
 }

@@ -7,7 +7,7 @@ mod request;
 
 use core::ops::Range;
 
-use elements::Texts;
+use elements::{Elements, Texts};
 use lookup::Pattern;
 use request::Request;
 
@@ -16,9 +16,12 @@ use crate::ctx::Ctx;
 use crate::effects::Effects;
 use crate::encodings::list::{Direction, End, Limits, List, ListRef};
 use crate::events::EventClass;
+use crate::room::{ELEMENT_BYTES, PROPAGATED_COPIES};
 
 /// Maximum number of elements in one propagated `RPUSH`.
 const ELEMENTS_PER_COMMAND: usize = 1024;
+/// The bytes that a list adds to a short element.
+const LISTPACK_FRAMING: usize = 2;
 
 /// Implements `SORT key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA]
 /// [STORE destination]`.
@@ -41,7 +44,7 @@ fn run(ctx: &mut Ctx<'_>, mut request: Request<'_>) -> Outcome {
     };
     let order = &order::of(ctx, &request, &elements.texts, chosen)?;
     match request.store {
-        Some(key) => store(ctx, key, &request, &elements.texts, order),
+        Some(key) => store(ctx, key, &request, &elements, order)?,
         None => reply(ctx, &request, &elements.texts, order),
     }
     Ok(())
@@ -62,22 +65,38 @@ fn reply(ctx: &mut Ctx<'_>, request: &Request<'_>, texts: &Texts, order: &[usize
     }
 }
 
-fn store(ctx: &mut Ctx<'_>, key: &[u8], request: &Request<'_>, texts: &Texts, order: &[usize]) {
-    let limits = Limits::of(&ctx.keyspace.options);
-    let mut list = List::default();
-    for text in order.iter().map(|&index| texts.get(index)) {
-        if request.gets.is_empty() {
-            list.push(End::Right, text, &limits);
-        }
-        for pattern in &request.gets {
-            let value = pattern.value(ctx, text).unwrap_or_default();
-            list.push(End::Right, &value, &limits);
-        }
-    }
-    let len = list.as_ref().len();
+fn store(
+    ctx: &mut Ctx<'_>,
+    key: &[u8],
+    request: &Request<'_>,
+    elements: &Elements,
+    order: &[usize],
+) -> Outcome {
     // A replica could compute another list from patterns. Equal weights keep the order of a set's
     // hash table, whose seed differs, and a replica reads hash fields that have expired.
-    if ctx.effects.enabled && (request.by.is_some() || !request.gets.is_empty()) {
+    let is_propagated = ctx.effects.enabled && (request.by.is_some() || !request.gets.is_empty());
+    let (limits, room) = (Limits::of(&ctx.keyspace.options), ctx.room());
+    let (mut list, mut stored, mut temporary) = (List::default(), 0, elements.extent.memory());
+    let mut push = |text: &[u8]| {
+        stored += text.len() + LISTPACK_FRAMING;
+        if is_propagated {
+            temporary += text.len() * PROPAGATED_COPIES + ELEMENT_BYTES;
+        }
+        if room.admit(stored, temporary).is_ok() {
+            list.push(End::Right, text, &limits);
+        }
+    };
+    for text in order.iter().map(|&index| elements.texts.get(index)) {
+        if request.gets.is_empty() {
+            push(text);
+        }
+        for pattern in &request.gets {
+            push(&pattern.value(ctx, text).unwrap_or_default());
+        }
+    }
+    room.admit(stored, temporary)?;
+    let len = list.as_ref().len();
+    if is_propagated {
         propagate_list(ctx.effects, key, list.as_ref());
     }
     let existed = ctx.store(key, list);
@@ -89,6 +108,7 @@ fn store(ctx: &mut Ctx<'_>, key: &[u8], request: &Request<'_>, texts: &Texts, or
         ctx.effects.changed(1);
     }
     ctx.reply.integer(len as i64);
+    Ok(())
 }
 
 /// Propagates commands that replace `key` with `list`.

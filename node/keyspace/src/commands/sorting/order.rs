@@ -10,6 +10,7 @@ use super::elements::Texts;
 use crate::ctx::Ctx;
 use crate::double;
 use crate::error_reply::ErrorReply;
+use crate::room::{ELEMENT_BYTES, Shortage};
 
 /// The maximum length in bytes of a BY value that `SORT ... ALPHA` copies for each element. A
 /// longer value is stored once and shared by all duplicates of the element, to save memory.
@@ -63,16 +64,29 @@ fn weigh(ctx: &mut Ctx<'_>, request: &Request<'_>, texts: &Texts) -> Result<Weig
             // value. Share long values between equal elements, because a copy for each could
             // exhaust memory.
             let mut shared = BTreeMap::new();
-            let weight = |text| {
-                let value = by.value(ctx, text)?;
-                if value.len() <= SHARED_WEIGHT_LEN {
-                    return Some(Rc::from(value));
+            let (mut weights, mut bytes) = (Vec::with_capacity(texts.len()), 0);
+            for text in all {
+                let weight = by.value(ctx, text).map(|value| {
+                    let is_short = value.len() <= SHARED_WEIGHT_LEN;
+                    let copy = || {
+                        bytes += value.len() + ELEMENT_BYTES;
+                        Rc::<[u8]>::from(value)
+                    };
+                    match is_short {
+                        true => copy(),
+                        false => Rc::clone(shared.entry(text).or_insert_with(copy)),
+                    }
+                });
+                weights.push(weight);
+                bytes += text.len() + ELEMENT_BYTES;
+                if bytes > ctx.room().total() {
+                    return Err(Shortage(
+                        bytes.div_ceil(weights.len()).saturating_mul(texts.len()),
+                    )
+                    .into());
                 }
-                Some(Rc::clone(
-                    shared.entry(text).or_insert_with(|| Rc::from(value)),
-                ))
-            };
-            Ok(Weights::ByValues(all.map(weight).collect()))
+            }
+            Ok(Weights::ByValues(weights))
         }
         (None, false) => all
             .map(number)

@@ -16,6 +16,12 @@ const REDIS_CELL_BYTES: u64 = 4;
 
 /// Implements `LCS key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len] [WITHMATCHLEN]`.
 pub(crate) fn lcs(ctx: &mut Ctx<'_>) -> Outcome {
+    let long_len = |index| {
+        ctx.keyspace
+            .long_string_len(ctx.db, ctx.arg(index), ctx.now)
+            .unwrap_or(0)
+    };
+    ctx.room().admit(0, long_len(1) + long_len(2))?;
     let (a, b) = (text_at(ctx, 1), text_at(ctx, 2));
     let (Some(a), Some(b)) = (a, b) else {
         return Err(ErrorReply::Text(
@@ -24,6 +30,13 @@ pub(crate) fn lcs(ctx: &mut Ctx<'_>) -> Outcome {
     };
     let options = Options::parse(ctx)?;
     check_size(ctx, &a, &b)?;
+    let directions = if options.form == Form::Len {
+        0
+    } else {
+        a.len() * b.len() / 8
+    };
+    let row = b.len() * size_of::<u32>();
+    ctx.room().admit(0, a.len() + b.len() + row + directions)?;
     match options.form {
         Form::Len => ctx
             .reply

@@ -20,6 +20,8 @@ pub(crate) fn append(ctx: &mut Ctx<'_>) -> Outcome {
         Some(entry) => {
             let old = len_of(entry)?;
             let len = checked_len(ctx, old, data.len())?;
+            // The host has admitted the bytes of the request.
+            ctx.room().grow(len, 0)?;
             ctx.keyspace
                 .edit(location, |entry| entry.edit_string(len, old, data));
             ctx.keyspace.record_access(location, access.now);
@@ -52,6 +54,9 @@ pub(crate) fn setrange(ctx: &mut Ctx<'_>) -> Outcome {
         return Ok(());
     }
     let end = checked_len(ctx, offset, data.len())?;
+    if end > old {
+        ctx.room().grow(end, offset.saturating_sub(old))?;
+    }
     if !location.exists() {
         let mut entry = zero_filled(key, end);
         entry.edit_string(end, offset, data);

@@ -1,7 +1,7 @@
 //! ZUNION, ZINTER, ZDIFF and ZINTERCARD, and the argument parsing of their STORE variants.
 
 use super::algebra::{Aggregate, Source, difference, intersection, union};
-use super::{Layout, inputs};
+use super::{Destination, Layout, inputs};
 use crate::access::Location;
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
@@ -36,10 +36,11 @@ fn reply_combined(ctx: &mut Ctx<'_>, name: &'static str, operation: Operation) -
         replies: true,
         counts: false,
     };
-    Request::parse(ctx, form).map(|request| {
-        let layout = Layout::new(request.with_scores, &ctx.reply);
-        layout.write(&mut ctx.reply, request.combine(ctx.keyspace).into_iter());
-    })
+    let request = Request::parse(ctx, form)?;
+    operation.admit(ctx, &request.locations, Destination::Reply)?;
+    let layout = Layout::new(request.with_scores, &ctx.reply);
+    layout.write(&mut ctx.reply, request.combine(ctx.keyspace).into_iter());
+    Ok(())
 }
 
 /// Implements `ZINTERCARD numkeys key [key ...] [LIMIT limit]`.
@@ -58,7 +59,7 @@ pub(crate) fn zintercard(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(super) enum Operation {
+pub(crate) enum Operation {
     Union,
     Intersection,
     Difference,
@@ -82,7 +83,7 @@ pub(super) struct Form {
 #[derive(Debug)]
 pub(super) struct Request {
     form: Form,
-    locations: Vec<Location>,
+    pub(super) locations: Vec<Location>,
     weights: Vec<f64>,
     pub(super) aggregate: Aggregate,
     with_scores: bool,

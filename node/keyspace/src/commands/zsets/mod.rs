@@ -12,10 +12,11 @@ mod random;
 mod range;
 mod remove;
 mod scan;
+mod sizing;
 mod store;
 
 pub(crate) use add::{ZaddOptions, add_pairs, zadd, zincrby};
-pub(crate) use combine::{zdiff, zinter, zintercard, zunion};
+pub(crate) use combine::{Operation, zdiff, zinter, zintercard, zunion};
 pub(crate) use get::{zcard, zcount, zlexcount, zmscore, zrank, zrevrank, zscore};
 pub(crate) use pop::{zpopmax, zpopmin};
 pub(crate) use pop_first::{bzmpop, bzpopmax, bzpopmin, zmpop};
@@ -25,6 +26,7 @@ pub(crate) use range::{
 };
 pub(crate) use remove::{zrem, zremrangebylex, zremrangebyrank, zremrangebyscore};
 pub(crate) use scan::zscan;
+pub(crate) use sizing::{Destination, SEARCHED_MAX};
 pub(crate) use store::{
     propagate_result, store_result, zdiffstore, zinterstore, zrangestore, zunionstore,
 };

@@ -3,11 +3,13 @@
 use super::algebra::Aggregate;
 use super::combine::{Form as CombineForm, Operation, Request};
 use super::query::{Form, Query};
-use super::zset_at;
+use super::{Destination, zset_at};
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::zset::{Zset, sort};
+use crate::entry::Entry;
 use crate::events::EventClass;
+use crate::room::{ELEMENT_BYTES, Extent};
 
 /// Maximum number of members in each `ZADD` of [`propagate_result`].
 const MEMBERS_PER_COMMAND: usize = 1024;
@@ -25,7 +27,15 @@ pub(crate) fn zrangestore(ctx: &mut Ctx<'_>) -> Outcome {
     let mut result = Zset::default();
     if let Some(zset) = zset_at(ctx.keyspace, location) {
         let context = ctx.keyspace.edit_context();
-        let mut members = Vec::from_iter(query.select(zset));
+        let selected = query.select(zset);
+        let (count, text) = (
+            selected.len(),
+            ctx.keyspace.entry(location).map_or(0, Entry::memory),
+        );
+        let admit = |extent| Destination::Key.admit(ctx, extent, ELEMENT_BYTES);
+        admit(Extent { count, text })
+            .or_else(|_| admit(Extent::of(query.select(zset).map(|it| it.0))))?;
+        let mut members = Vec::from_iter(selected);
         let is_large = members.len() > context.options.zset_max_listpack_entries;
         result = if is_large && query.is_by_rank() {
             sort(&mut members);
@@ -64,6 +74,11 @@ fn store_combined(ctx: &mut Ctx<'_>, name: &'static str, operation: Operation) -
         counts: false,
     };
     let request = Request::parse(ctx, form)?;
+    let to = match request.aggregate {
+        Aggregate::Count => Destination::PropagatedKey,
+        _ => Destination::Key,
+    };
+    operation.admit(ctx, &request.locations, to)?;
     let result = Zset::from_sorted(&request.combine(ctx.keyspace), ctx.keyspace.edit_context())?;
     if matches!(request.aggregate, Aggregate::Count) {
         propagate_result(ctx, ctx.arg(1), &result);

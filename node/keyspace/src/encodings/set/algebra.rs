@@ -128,9 +128,7 @@ pub(crate) fn difference<'k>(
         return Combined::Set(Set::default());
     };
     let mut others: Vec<_> = others.iter().flatten().copied().collect();
-    let all: usize = others.iter().map(|set| set.len()).sum();
-    let lookup_cost = first.len().saturating_mul(others.len() + 1) / 2;
-    if lookup_cost > all.saturating_add(first.len()) {
+    if difference_copies_first(sets) {
         return Combined::Set(difference_by_removal(first, &others, context));
     }
     // The lookups for a member stop at the first set that contains it. Put the largest sets first,
@@ -146,6 +144,13 @@ pub(crate) fn difference<'k>(
         Set::default(),
         context,
     )
+}
+
+/// Returns whether [`difference`] copies the first set, because lookups would take longer.
+pub(crate) fn difference_copies_first(sets: &[Option<SetRef<'_>>]) -> bool {
+    let first = sets.first().copied().flatten().map_or(0, |set| set.len());
+    let lens = sets.iter().flatten().map(|set| set.len());
+    first.saturating_mul(lens.clone().count()) / 2 > lens.sum()
 }
 
 /// Computes the difference by copying the first set and removing the members of `others` from the

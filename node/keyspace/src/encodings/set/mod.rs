@@ -18,7 +18,9 @@ mod table;
 mod tests;
 mod transfer;
 
-pub(crate) use algebra::{Combined, difference, intersect, intersection, smallest_first, union};
+pub(crate) use algebra::{
+    Combined, difference, difference_copies_first, intersect, intersection, smallest_first, union,
+};
 pub(crate) use ints::{Ints, IntsRef};
 pub(crate) use iter::SetIter;
 pub(crate) use table::SetTable;
