@@ -298,6 +298,12 @@ impl Libraries {
         self.iter().map(Library::memory).sum()
     }
 
+    /// Collects the garbage of the Lua state. Without `is_forced`, only if the state has grown much.
+    #[doc(hidden)]
+    pub fn collect_garbage(&self, is_forced: bool) {
+        self.vm.collect(is_forced);
+    }
+
     /// Returns the memory used by the Lua state, in bytes.
     #[must_use]
     pub fn lua_memory(&self) -> usize {

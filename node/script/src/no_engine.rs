@@ -87,6 +87,8 @@ impl LazyVm {
         0
     }
 
+    pub(crate) fn collect(&self, _is_forced: bool) {}
+
     pub(crate) fn discard(&mut self) {}
 }
 

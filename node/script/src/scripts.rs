@@ -105,6 +105,13 @@ impl Scripts {
         self.cache.get(sha).map(|script| script.flags)
     }
 
+    /// Returns whether a script is cached and cannot be evicted.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn is_permanent(&self, sha: &[u8; 40]) -> bool {
+        self.cache.get(sha).is_some_and(|it| it.queued_at.is_none())
+    }
+
     /// Returns the source of a cached script.
     #[must_use]
     pub fn text(&self, sha: &[u8; 40]) -> Option<&[u8]> {
@@ -140,16 +147,36 @@ impl Scripts {
         }
         let now = self.next_use();
         self.insert(sha, text, Some(now))?;
-        let evicted = self.evict();
+        let evicted = self.evict(EVICTABLE_MAX - 1, 0);
         self.eviction_queue.insert(now, sha);
         Ok(evicted)
     }
 
-    /// Evicts the least recently used scripts until the eviction queue has room for one more.
-    /// Returns the number of evicted scripts.
-    fn evict(&mut self) -> usize {
+    /// Frees garbage and evictable scripts, until the sources and the Lua state take at most `bytes`
+    /// or nothing more can go. Returns the number of evicted scripts.
+    ///
+    /// The most recently used script stays, because a client may follow `EVAL` with `EVALSHA`.
+    #[doc(hidden)]
+    pub fn trim(&mut self, bytes: usize) -> usize {
+        self.vm.collect(false);
+        let mut total = 0;
+        while self.bytes + self.lua_memory() > bytes {
+            // A collection visits all scripts, so each round frees an eighth of the sources.
+            match self.evict(1, self.bytes - self.bytes / 8) {
+                0 => break,
+                evicted => total += evicted,
+            }
+            self.vm.collect(true);
+        }
+        total
+    }
+
+    /// Evicts the least recently used scripts, until `count` evictable ones remain or all sources
+    /// take at most `bytes`. Returns the number of evicted scripts.
+    fn evict(&mut self, count: usize, bytes: usize) -> usize {
         let (mut evicted, mut running) = (0, Vec::new());
-        while self.eviction_queue.len() + running.len() >= EVICTABLE_MAX
+        while self.eviction_queue.len() + running.len() > count
+            && self.bytes > bytes
             && let Some((queued_at, sha)) = self.eviction_queue.pop_first()
             && let Some(script) = self.cache.get_mut(&sha)
         {

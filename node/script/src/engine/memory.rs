@@ -248,11 +248,12 @@ impl Accounting {
     fn allow(&self, others: usize, old: usize, new: usize) -> bool {
         let limit = self.limit.get();
         if limit > 0 && new > limit.saturating_sub(others) {
+            // Lua does not collect garbage when an allocation fails, so later runs would fail too.
+            self.exhausted.set(true);
             if self.may_fail() {
                 return false;
             }
             RUNNER.set(Runner::OverLimit);
-            self.exhausted.set(true);
         }
         if self.must_fail() {
             return false;

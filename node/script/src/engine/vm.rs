@@ -164,6 +164,20 @@ impl LazyVm {
         self.get().map_or(0, |vm| vm.memory.held())
     }
 
+    /// Collects all garbage, unless a script is running or the heap has hardly grown since the last
+    /// collection. `is_forced` overrides the latter.
+    pub(crate) fn collect(&self, is_forced: bool) {
+        if let Some(vm) = self.get()
+            && vm.shared.depth.get() == 0
+            && (is_forced || vm.memory.used() > vm.collected.get() + vm.collected.get() / 8)
+        {
+            // After a failure, the garbage merely stays.
+            let _running = Running::unguarded();
+            vm.release_dropped();
+            let _ = vm.collect();
+        }
+    }
+
     pub(crate) fn discard(&mut self) {
         self.vm.take();
     }

@@ -133,6 +133,12 @@ impl Pool {
         Some(own + share(capacity.shared(unused), others))
     }
 
+    /// Returns what a consumer may hold if it cannot give it back: the part of a full node's pool
+    /// that any one other consumer leaves.
+    pub(crate) fn lasting_limit(&self) -> Option<u64> {
+        self.capacity.map(|it| it.base - share(it.base, 0))
+    }
+
     /// Returns the bytes by which `consumer` may grow.
     #[inline]
     pub(crate) fn room(&self, consumer: Consumer) -> u64 {

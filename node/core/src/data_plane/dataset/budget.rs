@@ -341,6 +341,22 @@ impl Budget {
         expected.map_or(0, |(_, bytes, _)| bytes)
     }
 
+    /// Returns the bytes by which the data exceeds the usual data limit.
+    pub(crate) fn overshoot(&self, account: Account) -> u64 {
+        (account.keyspace + account.backlog).saturating_sub(self.usual_data_limit())
+    }
+
+    /// Returns the size to which one value of a cache may grow, so that other keys remain.
+    pub(crate) fn value_max(&self) -> u64 {
+        self.usual_data_limit() / 4 * 3
+    }
+
+    /// Returns the temporary memory that a command may use even if the pool is empty. Only one
+    /// command runs at a time, so it can have the end of the budget, where writes are refused.
+    pub(crate) fn temporary_min(&self) -> u64 {
+        self.share(100 - EXHAUSTED_PERCENT).max(1 << 20)
+    }
+
     /// Returns the bytes by which the keyspace is too large.
     pub(crate) const fn excess(&self, keyspace: u64) -> u64 {
         match self.size {

@@ -2,6 +2,7 @@
 //! libraries.
 
 pub(crate) mod budget;
+pub(crate) mod command_room;
 pub(crate) mod defrag;
 pub(crate) mod dialect;
 pub(crate) mod evict;
@@ -15,6 +16,7 @@ pub(crate) mod replica_ttl_keys;
 use shoal_keyspace::Effects;
 
 use budget::Budget;
+use command_room::CommandRoom;
 use defrag::Defragmenter;
 use evict::Evictor;
 use expire::Expiry;
@@ -32,6 +34,7 @@ pub(crate) struct Dataset {
     pub(crate) evictor: Evictor,
     pub(crate) memory: MemoryTracker,
     pub(crate) budget: Budget,
+    pub(crate) command_room: CommandRoom,
     pub(crate) defrag: Defragmenter,
     /// Keys that were given a TTL by clients of this writable replica.
     pub(crate) replica_ttl_keys: ReplicaTtlKeys,
@@ -48,6 +51,7 @@ impl Dataset {
             evictor: Evictor::default(),
             memory: MemoryTracker::default(),
             budget: Budget::default(),
+            command_room: CommandRoom::default(),
             defrag: Defragmenter::default(),
             replica_ttl_keys: ReplicaTtlKeys::default(),
             large_payloads: LargePayloads::default(),

@@ -31,10 +31,12 @@ use crate::data_plane::clients::blocking::Attempt;
 use crate::data_plane::clients::node_logins::{is_management_traffic, is_node_login};
 use crate::data_plane::clients::transactions::Transaction;
 use crate::data_plane::clients::{Blocked, Flags, Notifier, Session, refuse_replica};
+use crate::data_plane::dataset::command_room::NO_ROOM;
 use crate::data_plane::dataset::evict::OUT_OF_MEMORY;
 use crate::data_plane::gate::Busy;
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::replication::sync::accesses_data;
+use crate::data_plane::services::command_room::{unmet_need_of_exec, wait_for_room};
 use crate::data_plane::services::flow_control::throttle_writers;
 use crate::data_plane::services::registrations::{TOO_MANY_NAMES, registers_too_much};
 use crate::data_plane::services::{
@@ -338,6 +340,12 @@ pub(super) fn check_and_run(
     {
         return Admission::of(plane).postpone(client, spec);
     }
+    if let Some(bytes) = unmet_need_of_exec(plane, client, spec) {
+        return match wait_for_room(plane, bytes, true) {
+            true => Admission::of(plane).postpone(client, spec),
+            false => Admission::of(plane).reject(client, spec, NO_ROOM),
+        };
+    }
     if awaits_options(&plane.env.pending_options, &plane.clients, client, spec)
         || Holds::of(plane).awaits_payload(client, spec, args)
     {
@@ -370,6 +378,10 @@ pub(super) fn check_and_run(
             } else {
                 let keys = KnownKeys { slot, hash: None };
                 run_on_keyspace(plane, client, spec, run, request, keys);
+                if core::mem::take(&mut plane.dataset.command_room.is_retrying) {
+                    plane.telemetry.slot_stats.cancel();
+                    return Admission::of(plane).postpone(client, spec);
+                }
                 Flow::Next
             };
             Notifier::of(plane).track_reads(client, None, spec, args);

@@ -28,6 +28,7 @@ use crate::data_plane::clients::{Blocked, Flags, Notifier};
 use crate::data_plane::gate::RunningTransaction;
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::services::back_pressure::input::end_claim;
+use crate::data_plane::services::command_room::release_room;
 use crate::data_plane::services::{Propagator, Router, note_offset, reconcile_clients};
 
 const TOO_LARGE: &str = "EXECABORT Transaction discarded because of: OOM The transaction does not \
@@ -168,7 +169,9 @@ pub(crate) fn end_unit_of(plane: &mut DataPlane, client: ClientId, offset: ReplO
         // node's offset beyond the shared history, which forces a full resync.
         plane.clients.close_now(client, &mut plane.outbox);
     }
+    let len = plane.replication.stream.buffered_len();
     Propagator::of(plane).end_unit();
+    release_room(plane, len);
     if plane.replication.primary.offset() > offset {
         note_offset(
             &mut plane.clients,

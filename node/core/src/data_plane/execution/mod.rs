@@ -367,6 +367,11 @@ fn execute_fast(
         }
     }
     if let Some(start) = failed {
+        if core::mem::take(&mut plane.dataset.command_room.is_retrying) {
+            // Only the slow path can postpone a command.
+            plane.telemetry.stats.commands -= 1;
+            return None;
+        }
         if plane.clients.flags_of(client).contains(Flags::CLOSING) {
             serve_ready(plane);
             return Some(Flow::Stop);

@@ -14,6 +14,7 @@ use crate::data_plane::clients::eviction::LONG_REPLY;
 use crate::data_plane::clients::node_logins::is_management_traffic;
 use crate::data_plane::clients::{Flags, Notifier};
 use crate::data_plane::replication::sync::reads_hash_fields;
+use crate::data_plane::services::command_room::retry_with_room;
 use crate::data_plane::services::{
     apply_import_mode, delete_expired_fields_read, propagate_effects, update_slow_path,
 };
@@ -58,7 +59,11 @@ pub(super) fn run_on_keyspace(
     let full = ctx.reply.is_full();
     let is_long = full || ctx.reply.len() > start + LONG_REPLY;
     let must_close = is_long && check_long_reply(plane, client, spec, start, full);
+    let is_retried = failed && retry_with_room(plane, client, spec, start);
     after_handler(plane, client, spec, request, db, keys.slot);
+    if is_retried {
+        return Some(start);
+    }
     Recorder::of(plane).end_timing(client, spec, request.args, began, failed);
     if audit::may_select(plane, spec) {
         let error = failed.then_some(start);

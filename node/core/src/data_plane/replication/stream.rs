@@ -16,6 +16,8 @@ use crate::data_plane::stats::slot_stats::SlotStats;
 
 const MULTI: &[u8] = b"*1\r\n$5\r\nMULTI\r\n";
 const EXEC: &[u8] = b"*1\r\n$4\r\nEXEC\r\n";
+/// The capacity that the buffer keeps after a unit, when the pool no longer counts it.
+const UNIT_KEPT_MAX: usize = 1 << 20;
 
 /// The destinations of a propagated command. Scripts select them with `redis.set_repl`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -132,6 +134,11 @@ impl Stream {
         self.commands.len() > self.messages
     }
 
+    /// Returns the bytes of the buffered commands.
+    pub(crate) const fn buffered_len(&self) -> usize {
+        self.bytes.len() + size_of_val(self.commands.as_slice())
+    }
+
     /// Starts buffering commands that must be propagated atomically.
     pub(crate) const fn begin_unit(&mut self) {
         self.is_open = true;
@@ -181,6 +188,7 @@ impl Stream {
         self.messages = 0;
         self.commands.clear();
         self.bytes.clear();
+        self.shrink_buffer(UNIT_KEPT_MAX);
     }
 
     /// Sets whether a script's subsequent writes go to the replicas, the AOF or both
@@ -354,7 +362,7 @@ impl Stream {
     /// transaction or script, whose commands are still in the buffer.
     pub(crate) fn shrink_buffer(&mut self, kept_max: usize) {
         if !self.is_open && self.bytes.capacity() > kept_max {
-            self.bytes = Vec::new();
+            (self.bytes, self.commands) = (Vec::new(), Vec::new());
         }
     }
 }

@@ -3,6 +3,7 @@
 use shoal_keyspace::EvictionPolicy;
 use shoal_slots::ReplOffset;
 
+use super::command_room::check_room;
 use super::maxmemory::{check_limits, may_evict};
 use super::relief::relieve;
 use super::{back_pressure, memory_usage, update_slow_path};
@@ -45,6 +46,7 @@ fn apply_budget(plane: &mut DataPlane, is_forced: bool) {
         sample_fragmentation(plane, stats);
     }
     back_pressure::refresh(plane);
+    check_room(plane, account);
     if let Some(excess) = plane.dataset.budget.relief(now) {
         relieve(plane, account, excess);
     }
@@ -73,7 +75,6 @@ fn count_consumers(plane: &mut DataPlane) {
     let withheld = (plane.replication.sync.as_ref()).map_or(0, |it| it.publishes.size());
     pool.set(Consumer::Bus, plane.env.bus_buffers + withheld);
     pool.set(Consumer::Tracking, plane.keyspace.tracking_memory() as u64);
-    pool.set(Consumer::Command, 0);
 }
 
 fn account(plane: &DataPlane) -> Account {

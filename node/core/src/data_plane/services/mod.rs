@@ -4,6 +4,7 @@
 
 pub(crate) mod back_pressure;
 pub(crate) mod budget;
+pub(crate) mod command_room;
 pub(crate) mod conversion;
 mod expiry;
 pub(crate) mod flow_control;

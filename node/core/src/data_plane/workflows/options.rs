@@ -7,14 +7,13 @@ use shoal_gossip::raw_text;
 use super::follow_up;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{DataEvent, Redaction, Settings, settings};
+use crate::data_plane::execution::scripts::trim_cache;
 use crate::data_plane::replication::link_config;
 use crate::data_plane::sentinel::standalone::warn_about_writable_replica;
+use crate::data_plane::services::command_room::update_room;
 use crate::data_plane::services::{budget, check_maxmemory, lag, update_import_mode};
 use crate::management::ToManager;
 use crate::messages::ToControl;
-
-/// The memory that a script may always allocate, in bytes.
-const SCRIPT_ALLOWANCE_MIN: u64 = 16 << 20;
 
 /// Recomputes the cached options.
 pub(crate) fn load_settings(plane: &mut DataPlane) {
@@ -46,13 +45,9 @@ pub(crate) fn configure_components(plane: &mut DataPlane) {
 
 /// Limits the buffers of replicas and migrations, and the memory of scripts, to the allowance.
 pub(super) fn share_budget(plane: &mut DataPlane) {
-    let allowance = (plane.dataset.budget).allowance(plane.keyspace.memory_used() as u64);
     lag::limit_buffers(plane);
-    // A script or a library that comes from the primary or a file must not fail.
-    let allowance = allowance.filter(|_| !plane.is_replica() && !plane.is_loading());
-    let room = allowance.map(|it| it.saturating_mul(2).max(SCRIPT_ALLOWANCE_MIN));
-    let (scripts, functions) = (&mut plane.executor.scripts, &mut plane.dataset.functions);
-    scripts.limit_growth(room, functions);
+    trim_cache(plane);
+    update_room(plane);
 }
 
 /// Applies changed configuration options to the data plane, and forwards those that the control

@@ -11,7 +11,7 @@ use shoal_slots::{Instant, Now, ReplOffset};
 
 use super::host::{Host, KILLED, Restart, State};
 use super::replay::log_replay_error;
-use super::{BUSY_FUNCTION, BUSY_SCRIPT, Running, Scripting};
+use super::{BUSY_FUNCTION, BUSY_SCRIPT, Running, Scripting, meter};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Flow, LogLevel, Outbox, Settings, printable};
 use crate::data_plane::clients::{Blocked, Flags};
@@ -289,9 +289,7 @@ fn end_script(
         .running
         .take()
         .is_some_and(|running| running.is_eval);
-    if plane.executor.scripts.extra > 0 {
-        (plane.executor.scripts).allow_extra(0, &mut plane.dataset.functions);
-    }
+    meter::end(plane);
     if script.opens_unit {
         end_unit_of(plane, client, script.offset);
     }

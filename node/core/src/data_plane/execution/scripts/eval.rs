@@ -7,12 +7,14 @@ use smallvec::SmallVec;
 
 use super::busy::{Suspended, begin_script};
 use super::host::{Restrictions, State};
+use super::meter::{self, Vm};
 use super::reach::Reach;
-use super::{NO_SCRIPTING, Running, Sha, sha_of};
+use super::{NO_SCRIPTING, Running, Sha, sha_of, trim_cache};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, ClientId, Flow, parse_i64};
 use crate::data_plane::clients::Flags;
 use crate::data_plane::dataset::evict::EvictResult;
+use crate::data_plane::execution::Admission;
 use crate::data_plane::replication::sync::RUNS_SCRIPT;
 use crate::data_plane::services::{StateChecks, evict_keys};
 
@@ -72,6 +74,11 @@ pub(crate) fn eval(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         Err(text) => return plane.clients.error(call.client, text),
     };
     let sha = known.unwrap_or_else(|| sha1_hex(text));
+    let is_new = plane.executor.scripts.scripts.flags(&sha).is_none();
+    if is_new {
+        trim_cache(plane);
+        Vm::Eval.limit_growth(plane, meter::heap_room(plane, call.client.is_replay()));
+    }
     let scripts = &mut plane.executor.scripts.scripts;
     let loaded = if call.client.is_replay() {
         // Keep a script from the primary or the AOF in the script cache permanently. Before version
@@ -194,6 +201,10 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
         restrictions.slot =
             (keys.first()).map(|key| unsharded.unwrap_or_else(|| last_slot.of_key(key)));
     }
+    let is_replay = call.client.is_replay();
+    if !is_replay && meter::must_wait(plane, &args, !restrictions.may_only_read()) {
+        return Admission::of(plane).postpone(call.client, call.spec);
+    }
     let mut state = State::new(call.client, restrictions, saved_db);
     state.reach = Reach::begin(plane, call, (saved_flags, saved_db), &restrictions, keys);
     let run = Run {
@@ -201,10 +212,18 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
         argv,
         version,
     };
+    let (vm, name) = match code {
+        Code::Script(sha) => (Vm::Eval, &sha[..]),
+        Code::Function(name, _) => (Vm::Functions, name),
+    };
+    meter::begin(plane, vm, name, is_replay, out_of_memory);
     let started = match code {
         Code::Script(sha) => plane.executor.scripts.scripts.start(sha, &run),
         Code::Function(name, _) => plane.dataset.functions.libraries.start(name, &run),
     };
+    if !matches!(started, Some(Ok(_))) {
+        meter::end(plane);
+    }
     let execution = match started {
         Some(Ok(execution)) => execution,
         Some(Err(error)) => return plane.clients.error(call.client, &format!("ERR {error}")),

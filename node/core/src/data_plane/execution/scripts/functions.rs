@@ -1,12 +1,14 @@
 //! `FUNCTION` and its subcommands.
 
-use shoal_keyspace::command::{Attributes, attributes};
+use shoal_keyspace::command::{Attributes, CommandFlags, attributes};
 use shoal_keyspace::glob_matches;
 use shoal_rdb::{VERSION_MAX, dump_functions};
 use shoal_resp::{Args, ReplyWriter};
 use shoal_script::{Libraries, Library, LoadLibraryError};
 use shoal_settings::document::{self, LibraryEdit};
 
+use super::cache::admit_source;
+use super::meter::Vm;
 use super::{NO_SCRIPTING, ScriptsContext};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, ClientId, Flow, is_word};
@@ -39,6 +41,12 @@ pub(crate) fn change(
         let outcome = plane.clients.forward_edit(call, &mut plane.outbox);
         return plane.clients.respond(call.client, outcome);
     }
+    if !replayed && call.spec.flags.contains(CommandFlags::DENYOOM) {
+        match admit_source(plane, call.args.iter().map(<[u8]>::len).sum()) {
+            Ok(room) => Vm::Functions.limit_growth(plane, room),
+            Err(text) => return plane.clients.error(call.client, text),
+        }
+    }
     let mut args: Vec<&[u8]> = call.args.iter().collect();
     let portable;
     if attributes(call.spec).contains(Attributes::RESTORES_FUNCTIONS)
@@ -50,6 +58,7 @@ pub(crate) fn change(
     let mut host = LoadHost::new(&mut plane.outbox, replayed);
     let libraries = &mut plane.dataset.functions.libraries;
     let changed = apply(libraries, Args::from_slices(&args), &mut host);
+    Vm::Functions.limit_growth(plane, None);
     if changed.is_ok() && !replayed {
         propagate(plane, call.client, &args);
     }
@@ -92,7 +101,10 @@ pub(crate) fn change_copy(
     args: &[&[u8]],
     sources: &mut document::Libraries,
 ) -> Changed {
+    let room = admit_source(plane, args.iter().map(|it| it.len()).sum())?;
     let mut libraries = compile_shared(plane, sources)?;
+    // The copy shares the Lua state of the node's libraries.
+    Vm::Functions.limit_growth(plane, room);
     let mut args = [&[b"FUNCTION".as_slice(), b""], args].concat();
     let portable;
     let apply = match edit {
@@ -106,9 +118,9 @@ pub(crate) fn change_copy(
         }
     };
     let mut host = LoadHost::new(&mut plane.outbox, false);
-    let name = apply(&mut libraries, Args::from_slices(&args), &mut host)?;
-    *sources = sources_by_name(&libraries);
-    Ok(name)
+    let name = apply(&mut libraries, Args::from_slices(&args), &mut host);
+    Vm::Functions.limit_growth(plane, None);
+    name.inspect(|_| *sources = sources_by_name(&libraries))
 }
 
 /// Replaces all libraries with those of a document, and propagates that as one `FUNCTION RESTORE`.

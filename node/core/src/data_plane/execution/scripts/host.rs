@@ -16,6 +16,7 @@ use shoal_resp::{Args, ReplyWriter, Version};
 use shoal_script::{HostCall, LogLevel, Refused, ScriptFlags, ScriptHost, Tick};
 use shoal_slots::{RouteRequest, Slot};
 
+use super::meter;
 use super::reach::Reach;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, MAY_WRITE, Request, SlowPath};
@@ -23,6 +24,7 @@ use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::eviction::LONG_REPLY;
 use crate::data_plane::clients::replies::reply_limit::REPLY_TOO_LARGE;
 use crate::data_plane::clients::{Blocked, Flags, Notifier};
+use crate::data_plane::dataset::command_room::NO_ROOM;
 use crate::data_plane::execution::audit;
 use crate::data_plane::execution::monitor::{CommandSource, feed_monitors};
 use crate::data_plane::execution::replicated::apply_on_keyspace;
@@ -36,12 +38,12 @@ use crate::data_plane::services::{
 
 /// The length of a script's time slice, in ticks of 100,000 Lua instructions each.
 const TICKS_PER_SLICE: u32 = 10;
-/// The memory that data may take as Lua values, relative to its memory in the keyspace.
-const LUA_BYTES_PER_DATA_BYTE: usize = 8;
+const NO_ROOM_FOR_REPLY: &str =
+    "OOM The reply is too large for the memory that 'maxmemory-rss' leaves";
 /// The error that ends an abandoned run of a script. No client receives it.
 const RESTARTING: &str = "The script will be restarted";
 const ONE_SHARD: &str = "Inside a script, this command would cover only one shard. Send it on its \
-    own, or use an unsharded database (cluster-unsharded-databases)";
+    own, or return to one shard and run 'shoal unshard'";
 pub(super) const KILLED: &str = "Script killed by user with SCRIPT KILL...";
 
 /// The restrictions under which a script runs.
@@ -132,9 +134,9 @@ impl<'a> Host<'a> {
     fn check(
         &mut self,
         spec: &'static CommandSpec,
-        args: Args<'_>,
+        call: &HostCall<'_>,
     ) -> Result<Option<Slot>, Cow<'static, str>> {
-        let attributes = attributes(spec);
+        let (attributes, args) = (attributes(spec), call.args);
         let waits = spec.flags.contains(CommandFlags::BLOCKING)
             && !attributes.contains(Attributes::OPTIONAL_BLOCKING);
         let as_7_0 = self.plane.keyspace.options().encodings_of_7_0;
@@ -189,6 +191,9 @@ impl<'a> Host<'a> {
             && spec.flags.contains(CommandFlags::DENYOOM)
         {
             return Err("-OOM command not allowed when used memory > 'maxmemory'.".into());
+        }
+        if !meter::admits(self.plane, spec, call.encoded.len(), self.state.wrote) {
+            return Err(format!("-{NO_ROOM}").into());
         }
         if spec.flags.contains(CommandFlags::WRITE) {
             self.state.wrote = true;
@@ -354,9 +359,12 @@ impl<'a> Host<'a> {
         apply_import_mode(plane, self.state.client, spec);
         let is_write = spec.flags.contains(CommandFlags::WRITE);
         let limit = (plane.clients.reply_limits).of_script_call(flags, &plane.keyspace);
-        // A longer reply would not fit into Lua's memory.
-        let room = plane.executor.scripts.room.filter(|_| !is_write);
-        let limit = limit.min(room.unwrap_or(usize::MAX));
+        let room = if is_write {
+            usize::MAX
+        } else {
+            meter::reply_max(plane)
+        };
+        let limit = limit.min(room);
         let size = plane.keyspace.database_memory(self.state.db);
         run(&mut Ctx {
             keyspace: &mut plane.keyspace,
@@ -373,20 +381,21 @@ impl<'a> Host<'a> {
             blocking: Blocking::Scripted,
             effects: &mut plane.dataset.effects,
         });
+        let mut removed = 0;
         if reply.len() > limit {
-            reply.clear();
-            ReplyWriter::new(reply, call.version).error(REPLY_TOO_LARGE);
+            *reply = Vec::new();
+            let text = if limit == room {
+                NO_ROOM_FOR_REPLY
+            } else {
+                REPLY_TOO_LARGE
+            };
+            ReplyWriter::new(reply, call.version).error(text);
         } else if is_write && reply.len() > LONG_REPLY {
-            // The script must not run out of memory for data that it has already removed.
-            let removed = size.saturating_sub(plane.keyspace.database_memory(self.state.db));
+            let freed = size.saturating_sub(plane.keyspace.database_memory(self.state.db));
             // Numbers take much less memory in the keyspace than in a reply.
-            let removed = reply.len().clamp(removed, 4 * removed);
-            let scripts = &mut plane.executor.scripts;
-            let extra = scripts
-                .extra
-                .saturating_add(removed.saturating_mul(LUA_BYTES_PER_DATA_BYTE));
-            scripts.allow_extra(extra, &mut plane.dataset.functions);
+            removed = reply.len().clamp(freed, 4 * freed);
         }
+        meter::note_reply(plane, reply.len(), removed);
         // An export must see every change to a value that it is sending.
         if !call.to_replicas && !call.to_log && !plane.resharding.slot_migrations.has_exports() {
             plane.dataset.effects.propagation = Propagation::Nothing;
@@ -530,7 +539,7 @@ impl ScriptHost for Host<'_> {
                 return Err(self.refuse(None, text));
             }
         };
-        let slot = match self.check(spec, call.args) {
+        let slot = match self.check(spec, call) {
             Ok(slot) => slot,
             Err(text) => return Err(self.refuse(Some(spec), &text)),
         };
@@ -583,6 +592,7 @@ impl ScriptHost for Host<'_> {
 
     fn tick(&mut self) -> Tick {
         self.state.ticks += 1;
+        meter::measure(self.plane, 0);
         if self.state.restart == Restart::Required {
             return Tick::Kill(RESTARTING);
         }

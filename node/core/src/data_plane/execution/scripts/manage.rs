@@ -3,18 +3,31 @@
 use shoal_keyspace::command::{Attributes, attributes};
 use shoal_script::sha1_hex;
 
+use super::cache::admit_source;
+use super::meter::Vm;
 use super::{NO_SCRIPTING, ScriptsContext, sha_of};
+use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, Flow, Outcome, Reply};
 
 /// Handles `SCRIPT LOAD script`.
-pub(crate) fn load(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
+pub(crate) fn load(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if let Some(text) = NO_SCRIPTING {
-        return cx.clients.error(call.client, text);
+        return plane.clients.error(call.client, text);
     }
     let text = call.arg(2).unwrap_or_default();
     let sha = sha1_hex(text);
-    let mut reply = cx.clients.reply(call.client);
-    match cx.scripts.scripts.load(sha, text) {
+    let is_exempt = call.client.is_replay() || plane.executor.scripts.scripts.is_permanent(&sha);
+    let admitted = if is_exempt {
+        Ok(None)
+    } else {
+        admit_source(plane, text.len())
+    };
+    match admitted {
+        Ok(room) => Vm::Eval.limit_growth(plane, room),
+        Err(text) => return plane.clients.error(call.client, text),
+    }
+    let mut reply = plane.clients.reply(call.client);
+    match plane.executor.scripts.scripts.load(sha, text) {
         Ok(()) => reply.bulk(&sha),
         Err(error) => reply.error_bytes(&[b"ERR ", &error.0[..]].concat()),
     }

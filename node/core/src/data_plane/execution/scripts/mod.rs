@@ -5,11 +5,14 @@
 //! the AOF as one block; the script itself is never propagated.
 
 pub(crate) mod busy;
+mod cache;
 pub(crate) mod eval;
 pub(crate) mod functions;
 pub(crate) mod host;
 mod last_slot;
 pub(crate) mod manage;
+mod meter;
+mod overdraft;
 mod reach;
 pub(crate) mod replay;
 
@@ -24,7 +27,9 @@ use crate::data_plane::clients::{Clients, Flags};
 use crate::data_plane::dataset::functions::Functions;
 use crate::messages::Ticket;
 use last_slot::LastSlot;
+use meter::Meter;
 
+pub(crate) use cache::trim_cache;
 pub(crate) use replay::replay_script;
 
 /// The error for other clients once an `EVAL` script has exceeded `busy-reply-threshold`. Also
@@ -68,12 +73,7 @@ pub(crate) struct Scripting {
     pub(super) is_overtaking: bool,
     /// Set by `DEBUG SET-DISABLE-DENY-SCRIPTS 1`.
     allow_noscript_commands: bool,
-    /// The bytes that `maxmemory-rss` lets a script allocate.
-    room: Option<usize>,
-    /// The memory limits of the Lua states for scripts and for functions. Zero is no limit.
-    limits: [usize; 2],
-    /// The bytes by which the running script may exceed its limit.
-    extra: usize,
+    meter: Meter,
 }
 
 /// The state that the subcommands of `SCRIPT` and `FUNCTION` need.
@@ -96,9 +96,7 @@ impl Default for Scripting {
             asking: false,
             is_overtaking: false,
             allow_noscript_commands: false,
-            room: None,
-            limits: [0; 2],
-            extra: 0,
+            meter: Meter::default(),
         }
     }
 }
@@ -170,26 +168,6 @@ impl Scripting {
         let enabled = config.read(options::LUA_ENABLE_INSECURE_API);
         self.scripts.enable_insecure_api(enabled);
         functions.libraries.enable_insecure_api(enabled);
-    }
-
-    /// Lets each Lua state grow by `room` bytes, or without a limit. A running script keeps its
-    /// limit, because it could otherwise grow forever.
-    pub(crate) fn limit_growth(&mut self, room: Option<u64>, functions: &mut Functions) {
-        if self.running.is_none() && self.suspended.is_none() {
-            self.room = room.and_then(|room| usize::try_from(room).ok());
-            let used = [self.scripts.lua_memory(), functions.libraries.lua_memory()];
-            self.limits = used.map(|used| self.room.map_or(0, |room| room.saturating_add(used)));
-            self.allow_extra(0, functions);
-        }
-    }
-
-    /// Lets the Lua states exceed their limits by `extra` bytes.
-    fn allow_extra(&mut self, extra: usize, functions: &mut Functions) {
-        self.extra = extra;
-        let [scripts, libraries] =
-            (self.limits).map(|it| if it > 0 { it.saturating_add(extra) } else { 0 });
-        self.scripts.limit_memory(scripts);
-        functions.libraries.limit_memory(libraries);
     }
 
     /// Returns the microseconds to add to a script's start time when the script calls `TIME`.

@@ -1,0 +1,177 @@
+//! The part of the pool that the running command may use, and the wait for a larger part.
+//!
+//! [`Consumer::Command`] holds the buffered writes of a transaction or script with their future
+//! copies, the growth of Lua's heap, and the *overshoot*: the bytes by which writes have taken the
+//! keys beyond the data limit. The last bounds the dataset, so that a node can load it again.
+
+use core::time::Duration;
+
+use shoal_slots::Instant;
+
+use crate::data_plane::base::{Consumer, Pool};
+
+/// The error for a command that has no room. The handlers of the keyspace use the same text.
+pub(crate) const NO_ROOM: &str = "OOM The command needs more memory than 'maxmemory-rss' leaves";
+/// The bytes that a command, transaction or script may add even if the pool is empty, so that a
+/// small one never fails halfway.
+pub(crate) const GROWTH_MIN: u64 = 128 * 1024;
+/// The time without progress after which a wait fails.
+const PATIENCE: Duration = Duration::from_secs(3);
+/// The time that the waiting commands get to run again, before the result of their wait is dropped.
+const RETRY_TIME: Duration = Duration::from_millis(250);
+
+/// The memory of the running command, in bytes.
+#[derive(Debug, Default)]
+pub(crate) struct CommandRoom {
+    /// The size of the keyspace at the last budget check.
+    pub(crate) keyspace: u64,
+    pub(crate) overshoot: u64,
+    /// The memory for the growth of Lua's heap during the running script.
+    pub(crate) lua: u64,
+    /// The size of the keyspace before the running transaction or script.
+    before_unit: u64,
+    /// Whether the last update has counted a transaction or script.
+    is_in_unit: bool,
+    data: u64,
+    total: u64,
+    wait: Option<Wait>,
+    outcome: Option<WaitOutcome>,
+    /// Whether the command that has just failed is to run again after the wait.
+    pub(crate) is_retrying: bool,
+}
+
+/// The common wait of all commands that lack room.
+#[derive(Debug)]
+struct Wait {
+    /// The largest need.
+    bytes: u64,
+    /// The largest need for which keys may be evicted.
+    claimed: u64,
+    least_missing: u64,
+    deadline: Instant,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct WaitOutcome {
+    bytes: u64,
+    is_granted: bool,
+    /// The size of the keyspace at the end of the wait.
+    keyspace: u64,
+    until: Instant,
+}
+
+impl CommandRoom {
+    /// Returns the bytes by which the running command may grow the dataset.
+    pub(crate) const fn data(&self) -> u64 {
+        self.data
+    }
+
+    /// Returns the bytes for that growth and for temporary memory together.
+    pub(crate) const fn total(&self) -> u64 {
+        self.total
+    }
+
+    pub(crate) const fn is_in_unit(&self) -> bool {
+        self.is_in_unit
+    }
+
+    /// Recomputes the room. `unit` is the memory for the buffered writes of the running transaction
+    /// or script. `temporary_min` bytes are available even if the pool is empty.
+    pub(crate) fn update(&mut self, pool: &mut Pool, unit: Option<u64>, temporary_min: u64) {
+        self.is_in_unit = unit.is_some();
+        if !self.is_in_unit {
+            self.before_unit = self.keyspace;
+        }
+        let temporary = unit.unwrap_or(0) + self.lua;
+        // A loaded dataset or a lowered budget must not leave the other consumers without room.
+        let overshoot = self
+            .overshoot
+            .min(pool.ceiling(Consumer::Command).unwrap_or(0));
+        pool.set(Consumer::Command, overshoot + temporary);
+        let granted = self.outcome.filter(|it| it.is_granted).map_or(0, |it| {
+            it.bytes
+                .saturating_sub(self.keyspace.saturating_sub(it.keyspace) + temporary)
+        });
+        let left_of = |bytes: u64| (bytes + self.before_unit).saturating_sub(self.keyspace);
+        let room = pool.room(Consumer::Command).max(granted);
+        self.data = room.max(left_of(GROWTH_MIN));
+        self.total = room.max(left_of(temporary_min).saturating_sub(temporary));
+    }
+
+    /// Starts or joins the wait, and returns `true`, if `bytes` can become available. Keys are evicted
+    /// for them only with `may_claim`.
+    pub(crate) fn wait_for(
+        &mut self,
+        pool: &mut Pool,
+        bytes: u64,
+        may_claim: bool,
+        now: Instant,
+    ) -> bool {
+        // The margin is for the writes that run between the end of the wait and the retry.
+        let bytes = bytes + bytes / 16;
+        if self
+            .outcome
+            .is_some_and(|it| !it.is_granted && bytes >= it.bytes)
+        {
+            return false;
+        }
+        let mut claimed = self.wait.as_ref().map_or(0, |it| it.claimed);
+        if may_claim && pool.claim(Consumer::Command, bytes.max(claimed)) {
+            claimed = bytes.max(claimed);
+        } else if pool.ceiling(Consumer::Command) < Some(bytes + self.overshoot) {
+            return false;
+        }
+        match &mut self.wait {
+            Some(wait) if wait.bytes >= bytes => wait.claimed = claimed,
+            wait => {
+                *wait = Some(Wait {
+                    bytes,
+                    claimed,
+                    least_missing: u64::MAX,
+                    deadline: now + PATIENCE,
+                })
+            }
+        }
+        true
+    }
+
+    /// Returns `true` if the wait has ended, and the waiting commands must run again.
+    ///
+    /// `fragmentation` is given under pressure, when the memory of evicted keys is not usable yet.
+    pub(crate) fn advance(
+        &mut self,
+        pool: &mut Pool,
+        fragmentation: Option<u64>,
+        now: Instant,
+    ) -> bool {
+        self.outcome.take_if(|it| it.until <= now);
+        let Some(wait) = &mut self.wait else {
+            return false;
+        };
+        pool.claim(Consumer::Command, wait.claimed);
+        // Other writers keep a cache slightly above its limit, so part of the margin may be missing.
+        let missing = (wait.bytes - wait.bytes / 32).saturating_sub(pool.room(Consumer::Command));
+        let is_granted = missing == 0 && fragmentation.is_none();
+        let missing = 2 * missing + fragmentation.unwrap_or(0);
+        if missing < wait.least_missing {
+            (wait.least_missing, wait.deadline) = (missing, now + PATIENCE);
+        }
+        if !is_granted && now < wait.deadline {
+            return false;
+        }
+        self.outcome = Some(WaitOutcome {
+            bytes: wait.bytes,
+            is_granted,
+            keyspace: self.keyspace,
+            until: now + RETRY_TIME,
+        });
+        // With the claim still in force, the new data would evict as many keys again.
+        self.end_wait(pool)
+    }
+
+    /// Ends the wait, and returns `true` if there was one.
+    pub(crate) fn end_wait(&mut self, pool: &mut Pool) -> bool {
+        pool.claim(Consumer::Command, 0);
+        self.wait.take().is_some()
+    }
+}

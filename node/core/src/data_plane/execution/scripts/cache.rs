@@ -1,0 +1,58 @@
+//! Keeps the script cache and the function libraries within their part of the pool.
+
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::Consumer;
+
+const FULL: &str = "OOM Scripts and functions have filled their part of 'maxmemory-rss'. Use \
+    SCRIPT FLUSH or FUNCTION DELETE";
+/// The bytes that scripts and functions may hold in any budget.
+const CACHE_MIN: u64 = 2 << 20;
+
+/// Evicts the scripts of `EVAL` if the cache exceeds its limit, and tells the pool its size.
+pub(crate) fn trim_cache(plane: &mut DataPlane) {
+    let pool = &plane.dataset.budget.pool;
+    if let Some(limit) = pool.lasting_limit().min(pool.limit(Consumer::Scripts))
+        && !plane.executor.scripts.is_running()
+    {
+        shrink_to(plane, limit.max(CACHE_MIN), false);
+    }
+}
+
+/// Makes room for `len` bytes of source that cannot be evicted later. Returns the bytes that the
+/// cache then has left, or `None` without a budget.
+///
+/// # Errors
+/// Returns the error reply if the source does not fit.
+pub(super) fn admit_source(plane: &mut DataPlane, len: usize) -> Result<Option<u64>, &'static str> {
+    let Some(limit) = plane.dataset.budget.pool.lasting_limit() else {
+        return Ok(None);
+    };
+    let limit = limit.max(CACHE_MIN);
+    // The compiled code is about as large as the source.
+    let goal = limit.checked_sub(2 * len as u64).ok_or(FULL)?;
+    let held = shrink_to(plane, goal, true);
+    (held <= goal).then(|| Some(limit - held)).ok_or(FULL)
+}
+
+/// Frees garbage and evictable scripts to reach `goal` bytes, and returns the bytes that remain.
+fn shrink_to(plane: &mut DataPlane, goal: u64, is_thorough: bool) -> u64 {
+    let (scripts, libraries) = (
+        &mut plane.executor.scripts.scripts,
+        &plane.dataset.functions.libraries,
+    );
+    let goal = usize::try_from(goal).unwrap_or(usize::MAX);
+    let functions = || libraries.cache_memory() + libraries.lua_memory();
+    let mut held = scripts.cache_memory() + scripts.lua_memory() + functions();
+    if held > goal {
+        libraries.collect_garbage(is_thorough);
+        plane.telemetry.stats.evicted_scripts +=
+            scripts.trim(goal.saturating_sub(functions())) as u64;
+        held = scripts.cache_memory() + scripts.lua_memory() + functions();
+    }
+    plane
+        .dataset
+        .budget
+        .pool
+        .set(Consumer::Scripts, held as u64);
+    held as u64
+}
