@@ -14,6 +14,7 @@ mod harness;
 mod append_only;
 mod archive;
 mod audit;
+mod back_pressure;
 mod bad_input;
 mod build_identity;
 mod capture;
