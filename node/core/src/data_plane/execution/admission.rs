@@ -115,7 +115,8 @@ impl Admission<'_> {
         {
             return Flow::Hold;
         }
-        let text = match self.pause.only_slows_writes() {
+        let waits_for_bus = self.outbox.bus.is_full() && !self.pause.is_active();
+        let text = match self.pause.only_slows_writes() || waits_for_bus {
             true => "EXCLUSIVE Writes are slowed",
             false => "EXCLUSIVE The command would have to wait",
         };

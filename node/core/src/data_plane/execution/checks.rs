@@ -247,7 +247,10 @@ pub(super) fn check_and_run(
             None => {}
         }
     }
-    if plane.outbox.bus.is_full() && may_publish(plane, client, spec) {
+    if plane.outbox.bus.is_full()
+        && !caller.contains(Flags::INPUT_ENDED)
+        && may_publish(plane, client, spec)
+    {
         return Admission::of(plane).postpone(client, spec);
     }
     if admit_directly(plane, client, caller, spec, args, attempt.asking) {
