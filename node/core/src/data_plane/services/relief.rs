@@ -2,11 +2,13 @@
 
 use core::cmp::Reverse;
 
+use shoal_slots::Instant;
+
 use super::budget::can_evict;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::Consumer;
 use crate::data_plane::clients::Consumers;
-use crate::data_plane::dataset::budget::Account;
+use crate::data_plane::dataset::budget::{Account, Budget};
 
 /// The bytes that relief leaves to clients even in a tiny budget, so that an operator and the
 /// replicas can connect.
@@ -35,6 +37,9 @@ pub(super) fn relieve(plane: &mut DataPlane, account: Account, excess: u64) {
     if has_closed || (budget.excess(account.keyspace) >= excess && can_evict(plane)) {
         return;
     }
+    if has_time(budget, now) {
+        returning = budget.pool.total();
+    }
     // Evicted keys first become fragmentation. Without this, they would cause further evictions.
     let pending =
         plane.dataset.defrag.avoidable() + plane.keyspace.lazy_free_queue().pending_bytes();
@@ -53,6 +58,11 @@ pub(super) fn relieve(plane: &mut DataPlane, account: Account, excess: u64) {
     }
 }
 
+/// Returns whether the consumers may still drain by themselves, while their producers wait.
+fn has_time(budget: &Budget, now: Instant) -> bool {
+    !budget.is_lasting(now) && !budget.is_exhausted()
+}
+
 /// Asks `consumer` for `bytes`, and returns how many it is going to free by itself.
 fn shrink(plane: &mut DataPlane, consumer: Consumer, bytes: u64) -> u64 {
     let (budget, outbox) = (&plane.dataset.budget, &mut plane.outbox);
@@ -67,9 +77,8 @@ fn shrink(plane: &mut DataPlane, consumer: Consumer, bytes: u64) -> u64 {
         }
         _ => {}
     }
-    // A consumer beyond its limit makes its producers wait, and gets some time to drain.
-    match budget.is_lasting(outbox.now.instant) || budget.is_exhausted() {
-        true => 0,
-        false => budget.pool.excess(consumer),
+    match has_time(budget, outbox.now.instant) {
+        true => budget.pool.excess(consumer),
+        false => 0,
     }
 }
