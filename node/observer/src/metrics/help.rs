@@ -234,6 +234,8 @@ pub(super) const HELP: &[(&str, &str)] = &[
     ("shoal_lock_held_seconds_total", "Time for which any thread has held the lock under which commands run."),
     ("shoal_memory_budget_bytes", "The limit that `maxmemory-rss` puts on resident memory, or 0 for none."),
     ("shoal_memory_data_limit_bytes", "The lower of `maxmemory` and the data limit of `maxmemory-rss`, or 0 for none."),
+    ("shoal_memory_pool_bytes", "The part of `maxmemory-rss` that is left for buffers."),
+    ("shoal_memory_pool_used_bytes", "The part of the memory pool that is in use."),
     ("shoal_proxy_clients", "Clients that are connected to the proxy."),
     ("shoal_proxy_commands_total", "Commands that the proxy has received."),
     ("shoal_proxy_connections_total", "Connections that the proxy has accepted."),

@@ -209,6 +209,8 @@ impl Page {
         for (field, metric) in [
             ("maxmemory_rss", "shoal_memory_budget_bytes"),
             (MAXMEMORY_EFFECTIVE, "shoal_memory_data_limit_bytes"),
+            ("mem_pool_size", "shoal_memory_pool_bytes"),
+            ("mem_pool_used", "shoal_memory_pool_used_bytes"),
         ] {
             if let Some(bytes) = info.get(field) {
                 self.families.add(Gauge, metric, &[], bytes);

@@ -80,7 +80,7 @@ fn metrics_count_the_lost_lines_of_the_audit_log() {
 
 #[test]
 fn metrics_give_the_budget_in_bytes_and_each_limit_in_seconds() {
-    let info = "maxmemory_rss:1000\nmaxmemory_effective:600\n\
+    let info = "maxmemory_rss:1000\nmaxmemory_effective:600\nmem_pool_size:90\nmem_pool_used:7\n\
                 limits_acting_ms:maxmemory-rss=1500\n\
                 limits_total_ms:maxmemory=250,maxmemory-rss=4000,disk=0\n";
     let expected = [
@@ -92,6 +92,8 @@ fn metrics_give_the_budget_in_bytes_and_each_limit_in_seconds() {
         r#"shoal_limit_seconds_total{limit="maxmemory-rss"} 4"#,
         "shoal_memory_budget_bytes 1000",
         "shoal_memory_data_limit_bytes 600",
+        "shoal_memory_pool_bytes 90",
+        "shoal_memory_pool_used_bytes 7",
     ];
     assert_eq!(samples(info), expected);
 }

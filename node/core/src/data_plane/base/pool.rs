@@ -36,11 +36,6 @@ impl Consumer {
         Self::Scripts,
         Self::Command,
     ];
-
-    /// Returns the name that `INFO` uses.
-    pub(crate) fn name(self) -> String {
-        format!("{self:?}").to_lowercase()
-    }
 }
 
 /// The size of a [`Pool`], in bytes.

@@ -1,5 +1,6 @@
 //! Tests of a single control plane. Tests that need a cluster are in `shoal-sim`.
 
+mod bus_drain;
 mod hostnames;
 mod nodes_conf;
 

@@ -18,11 +18,11 @@ const NO_ROOM: &str = "-OOM The reply does not fit into 'maxmemory-rss'\r\n";
 
 /// The resident memory and the fragmentation of a process, as a test sets them.
 #[derive(Clone, Default)]
-struct Process(Arc<[AtomicU64; 2]>);
+pub(super) struct Process(Arc<[AtomicU64; 2]>);
 
 impl Process {
     /// Sets both as percentages of 20 MiB, and passes a sample to the node.
-    fn set(&self, rig: &mut Rig, resident: u64, waste: u64) {
+    pub(super) fn set(&self, rig: &mut Rig, resident: u64, waste: u64) {
         self.0[0].store(20 * MB / 100 * resident + 1, Ordering::Relaxed);
         self.0[1].store(20 * MB / 100 * waste, Ordering::Relaxed);
         rig.plane.set_memory_stats(self.clone().release());
@@ -55,7 +55,7 @@ impl DefragHint for MoveAll {
 }
 
 /// Returns a node with 10 MB of keys, whose resident memory the test sets.
-fn measured(text: &str) -> (Rig, ClientId, Process) {
+pub(super) fn measured(text: &str) -> (Rig, ClientId, Process) {
     let (mut rig, [client]) = Rig::standalone(text).with_clients();
     assert_eq!(fill(&mut rig, client, 1000), 1000);
     let process = Process::default();
@@ -65,18 +65,18 @@ fn measured(text: &str) -> (Rig, ClientId, Process) {
     (rig, client, process)
 }
 
-fn set(key: usize) -> String {
+pub(super) fn set(key: usize) -> String {
     format!("SET key:{key} {}", "v".repeat(10_000))
 }
 
 /// Writes `count` values of 10 kB, and returns the number of writes that succeeded.
-fn fill(rig: &mut Rig, client: ClientId, count: usize) -> usize {
+pub(super) fn fill(rig: &mut Rig, client: ClientId, count: usize) -> usize {
     (0..count)
         .filter(|key| rig.ask(client, &set(*key)) == OK)
         .count()
 }
 
-fn data(rig: &Rig) -> u64 {
+pub(super) fn data(rig: &Rig) -> u64 {
     rig.plane.keyspace().memory_used() as u64
 }
 

@@ -48,6 +48,7 @@ mod node_login;
 mod ordered;
 mod overload;
 mod pipeline;
+mod pool;
 mod propagation;
 mod pubsub;
 mod pubsub_self_delivery;

@@ -80,11 +80,18 @@ pub(super) fn memory(plane: &DataPlane) -> Lines {
             "mem_pool_size": size,
             "mem_pool_used": pool.total(),
             "mem_pool_claimed": pool.claimed(),
+            "mem_pool_input": pool.held(Consumer::Input),
+            "mem_pool_output": pool.held(Consumer::Output),
+            "mem_pool_proxy": pool.held(Consumer::Proxy),
+            "mem_pool_snapshot": pool.held(Consumer::Snapshot),
+            "mem_pool_replicas": pool.held(Consumer::Replicas),
+            "mem_pool_aof": pool.held(Consumer::Aof),
+            "mem_pool_migration": pool.held(Consumer::Migration),
+            "mem_pool_bus": pool.held(Consumer::Bus),
+            "mem_pool_tracking": pool.held(Consumer::Tracking),
+            "mem_pool_scripts": pool.held(Consumer::Scripts),
+            "mem_pool_command": pool.held(Consumer::Command),
         });
-        lines.extend(Consumer::ALL.map(|it| {
-            let name = format!("mem_pool_{}", it.name());
-            (name.into(), pool.held(it).to_string())
-        }));
     }
     lines
 }
