@@ -43,7 +43,7 @@ pub(crate) fn configure_components(plane: &mut DataPlane) {
     budget::limit_bus_and_tracking(plane);
 }
 
-/// Limits the buffers of replicas and migrations, and the memory of scripts, to the allowance.
+/// Limits the buffers of replicas and migrations, the script cache and commands to the pool.
 pub(super) fn share_budget(plane: &mut DataPlane) {
     lag::limit_buffers(plane);
     trim_cache(plane);

@@ -34,6 +34,7 @@ mod hot_keys;
 mod import_mode;
 mod inline;
 mod large_arguments;
+mod large_commands;
 mod large_replies;
 mod large_values;
 mod limits;

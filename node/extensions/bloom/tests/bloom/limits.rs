@@ -1,11 +1,38 @@
 //! The limits of a filter, and corrupt headers and stored values.
 
+use shoal_keyspace::extension::Room;
 use shoal_keyspace::shoal_rdb::dump;
 
+use crate::replication::Node;
 use crate::support::{Db, Fields, items};
 
 const TOO_LARGE: &str = "ERR could not create filter: it would exceed 499 MiB";
 const CANNOT_GROW: &str = "ERR problem inserting into filter";
+
+#[test]
+fn filter_without_room_is_neither_created_nor_grown_except_on_a_replica() {
+    for is_replica in [false, true] {
+        let mut node = Node::new(is_replica);
+        node.keyspace
+            .set_room(Room::new(10_000, 10_000, usize::MAX));
+        node.run("BF.RESERVE f 0.0001 2 EXPANSION 30000");
+        node.run("BF.ADD f a");
+        assert_eq!(node.run("BF.MADD f a a").0, "*2\r\n:0\r\n:0\r\n");
+        for line in [
+            "BF.RESERVE g 0.01 100000",
+            "BF.INSERT h CAPACITY 1 EXPANSION 30000 ITEMS a b",
+            "BF.MADD f b c",
+        ] {
+            let (reply, replicated) = node.run(line);
+            let is_needy = node.keyspace.needed_room() > Some(10_000);
+            assert_eq!(
+                [reply.starts_with("-OOM"), replicated.is_empty(), is_needy],
+                [!is_replica; 3],
+                "{line}"
+            );
+        }
+    }
+}
 
 fn assert_refused(fields: Fields) {
     let mut db = Db::new();

@@ -1,0 +1,351 @@
+//! `maxmemory-rss`: commands, transactions and scripts that need more memory than their request.
+
+use shoal_core::ClientId;
+
+use crate::support::net::Net;
+use crate::support::{Rig, assert_contains, encode, encode_args};
+
+const MB: usize = 1 << 20;
+const STORE: &str = "maxmemory-rss 20mb\n";
+const CACHE: &str = "maxmemory-rss 20mb\nmaxmemory-policy allkeys-lru\n";
+const DATA_LIMIT: usize = 12 * MB;
+const OK: &str = "+OK\r\n";
+const NO_ROOM: &str = "OOM The command needs more memory than 'maxmemory-rss' leaves";
+
+struct Node {
+    rig: Rig,
+    client: ClientId,
+}
+
+impl Node {
+    fn new(text: &str) -> Self {
+        let (mut rig, [client]) = Rig::standalone(text).with_clients();
+        rig.advance_ms(200);
+        Self { rig, client }
+    }
+
+    /// Returns a node just below its data limit, whose first keys `script` has created.
+    fn full(text: &str, script: &str) -> Self {
+        let mut node = Self::new(&format!("{text}maxmemory-rss 0\n"));
+        assert_eq!(node.eval(script), "$-1\r\n");
+        while node.data() < DATA_LIMIT - 50_000 {
+            node.ask(&format!("SETRANGE key:{} 10000 v", node.data()));
+        }
+        assert_eq!(node.ask("CONFIG SET maxmemory-rss 20mb"), OK);
+        node.rig.advance_ms(200);
+        node
+    }
+
+    fn data(&self) -> usize {
+        self.rig.plane.keyspace().memory_used()
+    }
+
+    fn stat(&mut self, name: &str) -> usize {
+        self.rig.stat(self.client, name) as usize
+    }
+
+    /// Sends a request, and lets time pass until it has a reply.
+    fn send(&mut self, request: &[u8]) -> String {
+        let mut reply = self.rig.send(self.client, request);
+        for _ in 0..1000 {
+            if !reply.is_empty() {
+                break;
+            }
+            self.rig.advance_ms(10);
+            reply = self.rig.read(self.client);
+        }
+        reply
+    }
+
+    fn ask(&mut self, command: &str) -> String {
+        self.send(&encode(command))
+    }
+
+    fn eval(&mut self, script: &str) -> String {
+        self.send(&encode_args(["EVAL", script, "0"]))
+    }
+}
+
+#[test]
+fn value_that_cannot_fit_is_refused_before_any_eviction() {
+    for text in [STORE, CACHE] {
+        let mut node = Node::full(text, "redis.call('set', 'old', 'v')");
+        let before = node.data();
+        for key in ["old", "new"] {
+            for command in [
+                "SETBIT _ 160000000 1",
+                "SETRANGE _ 10000000 v",
+                "BITFIELD _ SET u8 #20000000 1",
+            ] {
+                let command = command.replace('_', key);
+                assert_contains(&node.ask(&command), NO_ROOM);
+                let call = format!("redis.call('{}')", command.replace(' ', "', '"));
+                assert_contains(&node.eval(&call), NO_ROOM);
+                node.rig.multi(node.client, &[&command]);
+                assert_contains(&node.ask("EXEC"), NO_ROOM);
+            }
+        }
+        node.rig.advance_ms(500);
+        assert_eq!(node.data(), before);
+        assert_eq!(node.ask("CONFIG SET maxmemory-rss 0"), OK);
+        assert_eq!(node.ask("SETBIT new 160000000 1"), ":0\r\n");
+    }
+}
+
+#[test]
+fn write_that_can_fit_waits_for_eviction_and_runs_once() {
+    let mut node = Node::full(CACHE, "");
+    let other = node.rig.client();
+    node.rig
+        .expect(node.client, "BITFIELD large INCRBY u8 #6000000 1", "");
+    node.rig.expect(other, "SET a 1", OK);
+    assert_eq!(node.ask("STRLEN large"), "*1\r\n:1\r\n:6000001\r\n");
+    assert!(node.data() < DATA_LIMIT + 3 * MB / 2, "{}", node.data());
+    node.rig.advance_ms(1000);
+    assert!(node.data().abs_diff(DATA_LIMIT) < MB, "{}", node.data());
+    assert_eq!(node.stat("total_error_replies"), 0);
+}
+
+#[test]
+fn wait_fails_if_no_key_can_be_evicted() {
+    let mut node = Node::full("maxmemory-policy volatile-lru\n", "");
+    assert_contains(&node.ask("SETRANGE large 6000000 v"), NO_ROOM);
+    node.rig.advance_ms(200);
+    assert_eq!(node.ask("SET a 1"), OK);
+}
+
+#[test]
+fn growing_string_leaves_other_keys_in_a_cache() {
+    let mut node = Node::new(CACHE);
+    let append = format!("APPEND log {}", "v".repeat(100_000));
+    let last = (0..130).map(|_| node.ask(&append)).reduce(|_, last| last);
+    assert_contains(&last.unwrap(), NO_ROOM);
+    assert_eq!(node.stat("evicted_keys"), 0);
+}
+
+const VALUES: &str = "redis.call('setrange', 'text', 2e6, 'v') for i = 1, 4e4 do \
+    redis.call('sadd', 'a', 'm' .. i) redis.call('sadd', 'b', 'm' .. i + 39990) \
+    redis.call('geoadd', 'z', i / 1e5, 0, 'm' .. i) end redis.call('rpush', 'l', 'ext')";
+
+#[test]
+fn large_results_fail_on_a_full_node_and_small_ones_of_the_same_keys_succeed() {
+    let mut node = Node::full(STORE, VALUES);
+    let before = node.data();
+    for command in [
+        "COPY text to",
+        "DUMP text",
+        "BITOP NOT to text",
+        "LCS text to",
+        "SUNIONSTORE to a b",
+        "SINTERSTORE to a a",
+        "SDIFFSTORE to a b",
+        "ZUNION 2 a z",
+        "ZINTERSTORE to 2 a z",
+        "ZDIFF 2 z b",
+        "ZRANGESTORE to z 0 -1",
+        "SORT a ALPHA",
+        "SORT l ALPHA BY t*",
+        "SORT l ALPHA GET t* STORE to",
+        "GEOSEARCHSTORE to z FROMLONLAT 0 0 BYRADIUS 100 km",
+    ] {
+        assert!(node.ask(command).contains(NO_ROOM), "{command}");
+    }
+    assert_eq!(node.data(), before);
+    for (command, start) in [
+        ("COPY text a", ":0\r"),
+        ("SINTERSTORE to a b", ":10\r"),
+        ("ZINTER 2 z b", "*10\r"),
+        ("ZDIFF 2 z a", "*0\r"),
+        ("ZRANGESTORE to z 0 9", ":10\r"),
+        ("SORT z BY nosort LIMIT 0 10", "*10\r"),
+        ("SUNION a missing b", "*79990\r"),
+        ("SDIFF a missing b", "*39990\r"),
+    ] {
+        assert!(node.ask(command).starts_with(start), "{command}");
+    }
+}
+
+#[test]
+fn read_evicts_no_key_for_its_result() {
+    let mut node = Node::full(CACHE, VALUES);
+    assert_contains(&node.ask("ZUNION 2 a z"), NO_ROOM);
+    assert_eq!(node.stat("evicted_keys"), 0);
+}
+
+#[test]
+fn restore_is_admitted_by_the_size_of_the_decoded_value() {
+    for script in [
+        "redis.call('setrange', 'k', 3e6, 'v')",
+        "for i = 1, 3000 do redis.call('hset', 'k', i, ('v'):rep(1000)) end",
+    ] {
+        let mut source = Node::new("");
+        source.eval(script);
+        source.rig.write(source.client, &encode("DUMP k"));
+        source.rig.advance_ms(100);
+        let reply = source.rig.read_bytes(source.client);
+        assert!(reply.len() < 200_000);
+        let request = [b"*4\r\n$7\r\nRESTORE\r\n$1\r\nk\r\n$1\r\n0\r\n", &reply[..]].concat();
+        assert_contains(&Node::full(STORE, "").send(&request), NO_ROOM);
+        assert_eq!(Node::full(CACHE, "").send(&request), OK);
+    }
+}
+
+#[test]
+fn replica_applies_what_it_has_no_room_for_but_limits_its_own_scripts() {
+    let mut net = Net::replicated("");
+    net.expect(1, "CONFIG SET maxmemory-rss 4mb", OK);
+    assert_contains(
+        &net.ask(1, "EVAL return#string.rep('x',3e7) 0"),
+        "not enough memory",
+    );
+    net.expect(0, "SETRANGE a 9999999 v", ":10000000\r\n");
+    net.expect(0, "COPY a b", ":1\r\n");
+    net.advance_ms(4000);
+    net.expect(1, "STRLEN b", ":10000000\r\n");
+}
+
+#[test]
+fn transaction_without_room_for_its_copies_waits_or_has_no_effect() {
+    for (text, reply, len) in [(STORE, NO_ROOM, ":0\r\n"), (CACHE, "*70\r\n", ":70\r\n")] {
+        let mut node = Node::full(&format!("{text}appendonly yes\n"), "");
+        let push = format!("RPUSH list {}", "v".repeat(10_000));
+        node.rig.multi(node.client, &[push.as_str(); 70]);
+        assert_contains(&node.ask("EXEC"), reply);
+        assert_eq!(node.ask("LLEN list"), len);
+    }
+}
+
+#[test]
+fn small_commands_of_one_transaction_share_its_room() {
+    let mut node = Node::full(STORE, "");
+    let commands = Vec::from_iter((0..500).map(|key| format!("SETRANGE {key} 50000 v")));
+    node.rig.multi(
+        node.client,
+        &Vec::from_iter(commands.iter().map(String::as_str)),
+    );
+    assert_contains(&node.ask("EXEC"), NO_ROOM);
+    assert!(node.data() < DATA_LIMIT + 2 * MB, "{}", node.data());
+}
+
+#[test]
+fn runaway_script_stops_within_the_pool() {
+    for (body, error) in [
+        ("t[i] = {i}", "not enough memory"),
+        ("redis.call('set', i, s)", NO_ROOM),
+        ("redis.call('set', 'same', s)", NO_ROOM),
+        ("redis.call('pexpire', 'list', 1e9 + i)", NO_ROOM),
+        ("do return #redis.call('keys', '*') end", "too large"),
+        (
+            "redis.call('lpop', 'list') redis.call('rpush', 'list', s:rep(70), s:rep(70))",
+            NO_ROOM,
+        ),
+    ] {
+        let keys = "redis.call('rpush', 'list', 1) for i = 1, 1e4 do redis.call('set', ('k'):rep(200) .. i, 1) end";
+        let mut node = Node::full(&format!("{STORE}appendonly yes\n"), keys);
+        let script = format!("local t, s = {{}}, ('v'):rep(1000) for i = 1, 5e4 do {body} end");
+        assert_contains(&node.eval(&script), error);
+        assert!(node.data() < DATA_LIMIT + 2 * MB, "{body}");
+        assert_eq!(node.eval("return redis.call('del', 'list')"), ":1\r\n");
+    }
+}
+
+#[test]
+fn scan_with_a_huge_count_returns_what_fits() {
+    let mut node = Node::full(STORE, "for i = 1, 5e4 do redis.call('set', i, 1) end");
+    let reply = node.ask("SCAN 0 COUNT 1000000");
+    assert!(reply.starts_with("*2\r\n") && !reply.starts_with("*2\r\n$1\r\n0\r\n"));
+}
+
+#[test]
+fn script_with_a_large_argument_waits_for_eviction() {
+    let mut node = Node::full(&format!("{CACHE}appendonly yes\n"), "");
+    let script = "return redis.call('set', 'large', ARGV[1])";
+    assert_eq!(
+        node.send(&encode_args(["EVAL", script, "0", &"v".repeat(700_000)])),
+        OK
+    );
+}
+
+#[test]
+fn script_that_keeps_adding_data_is_refused_whole_while_consumers_drain_the_queue() {
+    // A client that puts its values into the source has a new script for each call.
+    for scripts in [1, usize::MAX] {
+        let jobs = "for i = 1, 3000 do redis.call('rpush', 'jobs', i) redis.call('set', i, ('v'):rep(100)) end";
+        let mut node = Node::full(STORE, jobs);
+        let mut calls = 0;
+        let mut produce = |node: &mut Node| {
+            calls += 1;
+            node.eval(&format!(
+                "redis.call('del', 'none') local key = 'h' .. redis.call('incr', 'begun') \
+                return redis.call('hset', key, 'f', ('v'):rep(2000)) -- {}",
+                calls % scripts
+            ))
+        };
+        let done = (0..1500).filter(|_| produce(&mut node) == ":1\r\n").count();
+        assert_contains(&produce(&mut node), NO_ROOM);
+        assert!(node.ask("GET begun").ends_with(&format!("\n{done}\r\n")));
+        let take =
+            "return redis.call('hset', 'active', redis.call('lpop', 'jobs'), ('v'):rep(500))";
+        let finish = "local id = redis.call('hkeys', 'active')[1] redis.call('hdel', 'active', id) return redis.call('del', id)";
+        for _ in 0..3000 {
+            assert_eq!([node.eval(take), node.eval(finish)], [":1\r\n"; 2]);
+            produce(&mut node);
+        }
+        assert!(node.data() < DATA_LIMIT + MB, "{}", node.data());
+    }
+}
+
+fn long_source(number: usize) -> String {
+    format!("return #'{number:04}{}'", "v".repeat(99_996))
+}
+
+#[test]
+fn scripts_of_eval_are_evicted_instead_of_keys() {
+    let mut node = Node::full(CACHE, "");
+    for number in 0..100 {
+        assert_eq!(node.eval(&long_source(number)), ":100000\r\n");
+    }
+    node.rig.advance_ms(2000);
+    assert!(node.stat("evicted_scripts") > 80);
+    assert!(node.stat("mem_pool_scripts") <= 2 * MB);
+    assert_eq!(node.stat("evicted_keys"), 0);
+}
+
+#[test]
+fn loading_fails_at_the_limit_of_the_cache_even_on_an_empty_node() {
+    let library = |number| {
+        format!(
+            "#!lua name=l{number}\nredis.register_function('f{number}', function() {} end)",
+            long_source(number)
+        )
+    };
+    for (command, source) in [
+        ("SCRIPT", long_source as fn(usize) -> String),
+        ("FUNCTION", library),
+    ] {
+        let mut node = Node::new(CACHE);
+        let load =
+            |node: &mut Node, number| node.send(&encode_args([command, "LOAD", &source(number)]));
+        let loaded = (0..30)
+            .filter(|it| load(&mut node, *it).starts_with('$'))
+            .count();
+        assert!((5..=10).contains(&loaded), "{loaded}");
+        assert_contains(&load(&mut node, 30), "-OOM Scripts and functions");
+        assert!(command == "FUNCTION" || load(&mut node, 0).starts_with('$'));
+        assert_eq!(node.eval("return 1"), ":1\r\n");
+        assert_eq!(node.ask(&format!("{command} FLUSH")), OK);
+        assert!(load(&mut node, 30).starts_with('$'));
+    }
+}
+
+#[test]
+fn variables_of_a_library_cannot_grow_forever() {
+    let mut node = Node::full(STORE, "");
+    let library = "#!lua name=l\nlocal t = {} redis.register_function('f', function() t[#t + 1] = ('v'):rep(5e4) .. #t end)";
+    assert_eq!(
+        node.send(&encode_args(["FUNCTION", "LOAD", library])),
+        "$1\r\nl\r\n"
+    );
+    (0..200).for_each(|_| drop(node.ask("FCALL f 0")));
+    assert!(node.stat("used_memory_vm_functions") < 2 * MB);
+}
