@@ -36,11 +36,7 @@ impl Buffer {
 
     #[inline]
     pub(crate) fn extend(&mut self, bytes: &[u8]) {
-        let len = self.data.len() + bytes.len();
-        if len > self.capacity() && len > DOUBLED_MAX {
-            self.data.reserve_exact(bytes.len() + len / 8);
-        }
-        self.data.extend_from_slice(bytes);
+        append(&mut self.data, bytes);
     }
 
     /// Removes up to `count` bytes from the start.
@@ -63,10 +59,20 @@ impl Buffer {
         }
     }
 
-    /// Frees the memory of an empty buffer.
+    /// Frees the spare capacity of a buffer that is mostly empty.
     pub(crate) fn release(&mut self) {
-        if self.is_empty() {
-            *self = Self::default();
+        if self.capacity() > self.len() * 3 {
+            (self.data, self.start) = (self.as_slice().to_vec(), 0);
         }
     }
+}
+
+/// Appends `bytes` without doubling the capacity of a large vector.
+#[inline]
+pub(crate) fn append(data: &mut Vec<u8>, bytes: &[u8]) {
+    let len = data.len() + bytes.len();
+    if len > data.capacity() && len > DOUBLED_MAX {
+        data.reserve_exact(bytes.len() + len / 8);
+    }
+    data.extend_from_slice(bytes);
 }

@@ -9,14 +9,13 @@ use shoal_slots::Instant;
 use crate::buffer::Buffer;
 use crate::commands::Access;
 use crate::commands::clients::Fields;
-use crate::context::Context;
+use crate::context::{ALLOWANCE_MAX, Context, Pressure};
 use crate::exchange::Abort;
 use crate::id::ClientId;
-use crate::session::{OUTPUT_MAX, Session};
+use crate::intake::{Demand, Intake};
+use crate::session::Session;
 use crate::{Output, wire};
 
-/// The input from which a client is not read while its job is running.
-const INPUT_AHEAD_MAX: usize = 64 << 10;
 /// The output from which replies are written without waiting for the rest of a pipeline.
 const FLUSH_SIZE: usize = 16 << 10;
 /// The time for which the commands of a client that has left may make no progress.
@@ -33,6 +32,7 @@ pub(crate) struct Client {
     id: ClientId,
     input: Buffer,
     parser: RequestParser,
+    pub(crate) intake: Intake,
     pub(crate) session: Session,
     /// The last time at which the client has sent or read something, or has begun a job.
     used_at: Instant,
@@ -64,6 +64,7 @@ impl Client {
             input: Buffer::default(),
             parser: RequestParser::new(Limits::unauthenticated()),
             session: Session::new(cx, id, peer),
+            intake: Intake::default(),
             used_at: cx.now,
             leaves_at: None,
             lingers_until: None,
@@ -84,6 +85,10 @@ impl Client {
         if !self.session.is_open() {
             self.lingers_until = self.lingers_until.map(|_| cx.now + LINGER);
             return;
+        }
+        self.intake.note_input(bytes.len());
+        if !self.session.exchange.output.is_empty() {
+            self.session.exchange.credit += bytes.len();
         }
         // The input of a stalled client is old, and must not postpone its departure.
         if !self.is_stalled {
@@ -106,7 +111,7 @@ impl Client {
     #[inline]
     fn plan(&mut self, cx: &mut Context, input: &[u8]) -> usize {
         let mut at = 0;
-        while self.session.has_room() && at < input.len() {
+        while self.session.has_room(cx) && at < input.len() {
             if self.session.access() == Access::Unscreened {
                 break;
             }
@@ -199,7 +204,11 @@ impl Client {
             self.input = Buffer::default();
         }
         self.update_flow(cx);
-        self.account(cx);
+        match cx.pressure {
+            Pressure::None => self.account(cx),
+            _ => self.trim(cx),
+        }
+        self.update_reading(cx);
         let is_lingering =
             self.leaves_at.is_none() && self.lingers_until.is_some_and(|it| cx.now < it);
         let is_drained = self.session.exchange.output.is_empty() && !is_lingering;
@@ -223,6 +232,9 @@ impl Client {
             self.session.try_anonymous_login();
             return true;
         }
+        if cx.pressure != Pressure::None {
+            self.session.exchange.release_buffers();
+        }
         let mut consumed = 0;
         if !self.input.is_empty() {
             let mut input = core::mem::take(&mut self.input);
@@ -236,7 +248,7 @@ impl Client {
         }
         match &mut self.leaves_at {
             Some(at) if has_work => *at = cx.now + LEAVE_TIMEOUT,
-            Some(_) if self.session.has_room() => self.session.end(cx),
+            Some(_) if self.session.has_room(cx) => self.session.end(cx),
             _ => {}
         }
         has_work
@@ -247,7 +259,7 @@ impl Client {
     #[inline]
     fn check_departure(&mut self, cx: &mut Context) {
         let has_given_up =
-            |at| cx.now >= at || self.session.is_blocking() || self.session.is_held();
+            |at| self.is_overdue(cx, at) || self.session.is_blocking() || self.session.is_held();
         if self.leaves_at.is_some_and(has_given_up)
             || (cx.is_shutting_down && self.session.is_blocking())
         {
@@ -255,7 +267,15 @@ impl Client {
         }
     }
 
-    /// Tells the driver what to write and to read.
+    /// Returns whether the commands of a client that `leaves_at` some time have waited too long.
+    fn is_overdue(&self, cx: &Context, leaves_at: Instant) -> bool {
+        match self.session.exchange.job.hold.is_slowed {
+            true => cx.now >= leaves_at + cx.config.hold_timeout,
+            false => cx.now >= leaves_at,
+        }
+    }
+
+    /// Tells the driver what to write, and which links to read again.
     #[inline]
     fn update_flow(&mut self, cx: &mut Context) {
         let session = &mut self.session;
@@ -275,12 +295,28 @@ impl Client {
             cx.flush_later(self.id);
         }
         for link in core::mem::take(&mut session.exchange.paused_links) {
-            match session.exchange.is_congested(link, OUTPUT_MAX) {
+            match session.exchange.is_congested(link, cx.reply_allowance()) {
                 true => session.exchange.paused_links.push(link),
                 false => _ = cx.links.set_paused(link, false, &mut cx.outbox),
             }
         }
-        let should_pause = self.input.len() >= INPUT_AHEAD_MAX && self.should_pause(cx);
+    }
+
+    /// Tells the driver whether to read the client.
+    #[inline]
+    fn update_reading(&mut self, cx: &mut Context) {
+        let (queued, is_open) = (self.session.queued_len(), self.session.is_open());
+        let exchange = &mut self.session.exchange;
+        let (planned, output) = (exchange.job.requests.len(), exchange.output.len());
+        exchange.credit = match output {
+            0 => 0,
+            _ => exchange.credit.min(output + planned + self.input.len()),
+        };
+        let backlog = match is_open {
+            true => self.input.len() + queued + exchange.credit.min(output),
+            false => 0,
+        };
+        let should_pause = !self.intake.is_exempt(backlog, planned) && self.regulate(cx, backlog);
         if core::mem::replace(&mut self.is_paused, should_pause) != should_pause {
             cx.outbox.push_back(match should_pause {
                 true => Output::Pause(self.id),
@@ -289,19 +325,49 @@ impl Client {
         }
     }
 
-    /// Returns whether to stop reading a client that has sent much more than its job.
+    /// Claims memory for the client's requests. Returns whether to stop reading the client.
     #[cold]
-    fn should_pause(&self, cx: &Context) -> bool {
-        let session = &self.session;
-        // Many clients read no reply before they have sent their whole pipeline.
-        let waits_for_client = session.exchange.output.len() >= OUTPUT_MAX;
+    fn regulate(&mut self, cx: &mut Context, backlog: usize) -> bool {
+        let (session, job) = (&self.session, &self.session.exchange.job);
+        let (is_tight, is_granted) = (
+            cx.pressure >= Pressure::Tight,
+            session.access() == Access::Granted,
+        );
+        let mut demand = Demand {
+            backlog,
+            planned: job.requests.len(),
+            uncopied: if job.in_flight == 0 {
+                job.requests.len()
+            } else {
+                0
+            },
+            missing: None,
+            is_ahead: session.exchange.credit > 0,
+        };
+        if self.leaves_at.is_some() {
+            // No further input can arrive.
+        } else if session.exchange.is_clogged(cx) {
+            // Many clients read no reply before they have sent their whole pipeline.
+            let will_read = is_tight && self.intake.is_reading();
+            demand.missing = ((is_granted || session.is_idle()) && !will_read).then_some(0);
+        } else if session.is_idle() {
+            demand.missing = self.parser.bytes_wanted(self.input.len()).or(Some(0));
+            demand.uncopied = self.input.len() + session.queued_len();
+        }
+        let must_wait = self.intake.regulate(cx, self.id, &demand);
+        if demand.missing.is_some() {
+            return must_wait;
+        }
+        if is_tight {
+            return backlog >= cx.allowance();
+        }
         // Only a client that is read can be seen to leave.
         let may_wait_long = session.is_blocking()
             || session.is_held()
-            || (self.is_stalled && cx.memory() < cx.config.max_memory / 4);
-        let has_room = may_wait_long && self.input.len() < cx.config.max_memory / 16;
-        !session.is_idle()
-            && (session.access() != Access::Granted || !(waits_for_client || has_room))
+            || (self.is_stalled && cx.pressure == Pressure::None);
+        let has_room =
+            is_granted && may_wait_long && self.input.len() < cx.config.memory_limit() / 16;
+        self.input.len() >= ALLOWANCE_MAX && !has_room
     }
 
     pub(crate) fn describe(&self, cx: &Context) -> Fields {
@@ -318,6 +384,8 @@ impl Client {
         self.session.exchange.output.consume(count);
         self.is_announced &= !self.session.exchange.output.is_empty();
         if count > 0 {
+            self.intake.note_reading();
+            self.session.exchange.credit = self.session.exchange.credit.saturating_sub(count);
             self.used_at = cx.now;
             self.leaves_at = self.leaves_at.map(|_| cx.now + LEAVE_TIMEOUT);
         }
@@ -330,22 +398,66 @@ impl Client {
     /// Frees memory because the proxy has reached its limit.
     pub(crate) fn evict(&mut self, cx: &mut Context) {
         if self.input.capacity() >= self.accounted / 2 {
-            self.discard_input(cx, TOO_MANY);
+            self.refuse_input(cx);
         } else {
-            self.session
-                .abort(cx, Abort("it is the largest client at proxy-maxmemory"));
-            self.kill(cx);
+            self.expel(cx, "it is the largest client at proxy-maxmemory");
         }
+    }
+
+    /// Drops the commands that have not begun, and closes the client with an error after the others.
+    pub(crate) fn refuse_input(&mut self, cx: &mut Context) {
+        cx.counters().evictions += 1;
+        (self.session).log_closing(cx, "its requests do not fit into proxy-maxmemory");
+        self.discard_input(cx, TOO_MANY);
+    }
+
+    /// Closes the client at once for lack of memory.
+    pub(crate) fn expel(&mut self, cx: &mut Context, reason: &str) {
+        cx.counters().evictions += 1;
+        self.session.log_closing(cx, reason);
+        self.kill(cx);
+    }
+
+    /// Returns whether the proxy has long waited for the client to read, or to complete a request.
+    pub(crate) fn is_stuck(&self, cx: &Context) -> bool {
+        let (exchange, is_silent) = (&self.session.exchange, self.intake.has_stopped_sending());
+        if exchange.output.is_empty() {
+            return is_silent && self.session.is_idle() && self.intake.has_claim();
+        }
+        // A paused client may wait for the memory of those whose link it blocks.
+        self.intake.has_stopped_reading()
+            && (is_silent || (self.is_paused && exchange.blocks_others(cx)))
+    }
+
+    /// Does the periodic work under pressure. Returns whether the client may have to run.
+    pub(crate) fn tick(&mut self, cx: &mut Context) -> bool {
+        let exchange = &mut self.session.exchange;
+        let has_output = !exchange.output.is_empty();
+        self.intake.tick(cx, self.id, self.is_paused, has_output);
+        exchange.vacate_shared_links(cx);
+        let holds_links = !exchange.paused_links.is_empty();
+        self.trim(cx);
+        has_output
+            || holds_links
+            || self.is_paused
+            || self.intake.has_claim()
+            || !self.input.is_empty()
+    }
+
+    /// Frees the spare capacity of the buffers.
+    #[cold]
+    pub(crate) fn trim(&mut self, cx: &mut Context) {
+        self.input.release();
+        self.parser.release();
+        self.session.exchange.release_buffers();
+        self.account(cx);
     }
 
     /// Does periodic work. Returns whether the client has a state that [`Self::run`] must check.
     pub(crate) fn sweep(&mut self, cx: &mut Context) -> bool {
         if !core::mem::take(&mut self.is_active) {
             self.is_stalled |= self.is_paused;
-            self.input.release();
-            self.parser.release();
-            self.session.exchange.release_buffers();
-            self.account(cx);
+            self.trim(cx);
         }
         let is_late = |timeout| cx.now > self.used_at + timeout;
         if cx.config.idle_timeout.is_some_and(is_late)

@@ -32,6 +32,10 @@ pub struct Config {
     /// The limit in bytes for all buffers and cached scripts. A request, a transaction or a merged
     /// reply may take a third of it. Default: 256 MiB.
     pub max_memory: usize,
+    /// The bytes that are available at the moment, if the proxy shares its memory with others. Clients
+    /// wait so that it stays below this size, apart from one request. Unlike a lower `max_memory`, a
+    /// lower share refuses no request. Default: no limit.
+    pub memory_share: usize,
     /// The maximum number of clients. Default: 10,000.
     pub max_clients: usize,
     /// The maximum number of bytes that a client may send ahead. Default: 1 GiB.
@@ -80,6 +84,7 @@ impl Config {
             hold_timeout: Duration::from_secs(30),
             order: Order::Slot,
             max_memory: 256 << 20,
+            memory_share: usize::MAX,
             max_clients: 10_000,
             query_buffer_max: 1 << 30,
             protected_mode: true,
@@ -89,6 +94,12 @@ impl Config {
             idle_timeout: None,
             max_links: usize::MAX,
         }
+    }
+
+    /// Returns the size below which the proxy keeps its memory by letting clients wait.
+    #[inline]
+    pub(crate) fn memory_limit(&self) -> usize {
+        self.max_memory.min(self.memory_share)
     }
 
     /// Returns the size limit of a request. Up to three copies of it exist at the same time.

@@ -7,6 +7,7 @@ use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg32;
 use shoal_slots::{Instant, SlotSet};
 
+use crate::admission::Admission;
 use crate::class::Class;
 use crate::cluster::{Discovery, NodeIndex, Topology};
 use crate::id::{ClientId, LinkId};
@@ -21,6 +22,16 @@ const FLUSH_DELAY: Duration = Duration::from_millis(20);
 /// The maximum number of log lines about clients between two sweeps.
 pub(crate) const NOTICES_MAX: u32 = 10;
 const SHARED_LINKS_RESERVE: usize = 128;
+/// The unsent output from which a client gets no further replies until it has read some.
+pub(crate) const OUTPUT_MAX: usize = 64 << 10;
+pub(crate) const ALLOWANCE_MIN: usize = 512;
+pub(crate) const ALLOWANCE_MAX: usize = 64 << 10;
+const REPLY_ALLOWANCE_MIN: usize = 4 << 10;
+/// The interval at which a proxy under pressure measures the progress of its clients.
+const TICK: Duration = Duration::from_millis(100);
+/// The ticks without progress after which a client can be closed.
+pub(crate) const PATIENCE_TICKS: u32 = 30;
+pub(crate) const PATIENCE: Duration = TICK.saturating_mul(PATIENCE_TICKS);
 
 pub(crate) struct Context {
     pub(crate) config: Config,
@@ -38,6 +49,10 @@ pub(crate) struct Context {
     stats: Stats,
     /// The memory of all sessions.
     pub(crate) client_memory: usize,
+    pub(crate) admission: Admission,
+    pub(crate) pressure: Pressure,
+    /// Set under [`Pressure::Tight`], and until the first tick after it.
+    pub(crate) tick_at: Option<Instant>,
     /// The sessions that wait, by the time at which they try again.
     pub(crate) waiting: BTreeSet<(Instant, ClientId)>,
     /// The sessions whose output waits for further replies, and the time at which it is written.
@@ -54,6 +69,18 @@ pub(crate) struct Context {
     pub(crate) is_shutting_down: bool,
     /// The work for the proxy that a session cannot do itself.
     pub(crate) errands: Vec<Errand>,
+}
+
+/// The shortage of memory. Each level includes the measures of the earlier ones.
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
+pub(crate) enum Pressure {
+    None,
+    /// Buffers keep no spare capacity.
+    Crowded,
+    /// Clients are read only as far as their allowances and grants go.
+    Tight,
+    /// Links are read only as fast as their clients read.
+    Short,
 }
 
 /// Work that concerns other sessions than the one that asks for it.
@@ -82,6 +109,9 @@ impl Context {
             outbox: Outbox::new(),
             stats: Stats::default(),
             client_memory: 0,
+            admission: Admission::default(),
+            pressure: Pressure::None,
+            tick_at: None,
             waiting: BTreeSet::new(),
             unflushed: Vec::new(),
             flush_at: None,
@@ -97,6 +127,39 @@ impl Context {
     #[inline]
     pub(crate) const fn memory(&self) -> usize {
         self.client_memory + self.links.memory() + self.scripts.memory()
+    }
+
+    #[inline]
+    pub(crate) fn update_pressure(&mut self) {
+        let (limit, admission) = (self.config.memory_limit(), &self.admission);
+        let memory = self.memory() + admission.total().reserved;
+        self.pressure = if memory > limit / 2 {
+            Pressure::Short
+        } else if admission.has_waiters() || admission.shared() > limit / 8 {
+            Pressure::Tight
+        } else if memory > limit / 4 {
+            Pressure::Crowded
+        } else {
+            Pressure::None
+        };
+        if self.pressure >= Pressure::Tight {
+            self.tick_at.get_or_insert(self.now + TICK);
+        }
+    }
+
+    /// Returns the *allowance*: the bytes of requests that each client may send without waiting.
+    pub(crate) fn allowance(&self) -> usize {
+        let share = self.config.memory_limit() / 32 / (self.stats.clients as usize).max(1);
+        share.clamp(ALLOWANCE_MIN, ALLOWANCE_MAX)
+    }
+
+    /// Returns the unsent output from which a client gets no further replies for now.
+    #[inline]
+    pub(crate) fn reply_allowance(&self) -> usize {
+        match self.pressure {
+            Pressure::Short => self.allowance().max(REPLY_ALLOWANCE_MIN),
+            _ => OUTPUT_MAX,
+        }
     }
 
     #[inline]

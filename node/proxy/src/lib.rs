@@ -1,6 +1,7 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
+mod admission;
 mod buffer;
 mod class;
 mod client;
@@ -10,6 +11,7 @@ mod config;
 mod context;
 mod exchange;
 mod id;
+mod intake;
 mod link;
 mod merge;
 mod output;

@@ -15,6 +15,8 @@ pub(crate) enum Rejection {
     Unavailable,
     /// The command would have made the other clients of a shared link wait.
     WouldWait,
+    /// The same, because the node slows all writes.
+    Slowed,
     /// The reply would have made the node close a shared link.
     TooLong,
 }
@@ -35,6 +37,7 @@ impl Rejection {
         let text = error_text(reply);
         Some(match Common::reason(text).strip_prefix(b"EXCLUSIVE ") {
             Some(b"The reply is too long") => Self::TooLong,
+            Some(b"Writes are slowed") => Self::Slowed,
             Some(_) => Self::WouldWait,
             None => match Common::parse(text)? {
                 Common::Redirect(redirect) => Self::Redirect(redirect),

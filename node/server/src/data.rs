@@ -230,7 +230,7 @@ impl Data {
         // could execute a command in between, whose memory would be counted twice or not at all.
         self.call_without_activity(|plane| {
             plane.set_memory_stats(stats::memory(probe));
-            (self.io.proxy).set_allowance(plane.buffer_allowance(), plane.config());
+            self.io.proxy.share_memory(plane);
         });
     }
 

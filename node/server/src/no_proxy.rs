@@ -30,7 +30,7 @@ impl ProxyPort {
 
     pub(crate) fn configure(&self, _: &Config) {}
 
-    pub(crate) fn set_allowance(&self, _: Option<u64>, _: &Config) {}
+    pub(crate) fn share_memory(&self, _: &mut shoal_core::DataPlane) {}
 
     pub(crate) async fn rebind(&self, _: &Config) -> io::Result<()> {
         Ok(())

@@ -27,8 +27,8 @@ pub(crate) struct ProxyPort {
     stats: ProxyStats,
     /// The last view that the proxy was notified of.
     view: Cell<Weak<ClusterView>>,
-    /// The limit that `maxmemory-rss` puts on `proxy-maxmemory`.
-    memory_max: Cell<usize>,
+    /// The proxy's current share of `maxmemory-rss`, and its largest possible share.
+    memory_limits: Cell<[usize; 2]>,
     catalog: Catalog,
     connector: Connector,
     #[cfg_attr(not(feature = "tls"), expect(dead_code))]
@@ -41,7 +41,7 @@ impl ProxyPort {
             running: RefCell::default(),
             stats: ProxyStats::default(),
             view: Cell::default(),
-            memory_max: Cell::new(usize::MAX),
+            memory_limits: Cell::new([usize::MAX; 2]),
             catalog,
             connector,
             tls,
@@ -87,13 +87,16 @@ impl ProxyPort {
         }
     }
 
-    /// Limits the proxy's buffers to half of the node's allowance for one kind of buffer.
-    pub(crate) fn set_allowance(&self, allowance: Option<u64>, config: &Config) {
-        let half = allowance.and_then(|it| usize::try_from(it / 2).ok());
-        let (new, old) = (half.unwrap_or(usize::MAX), self.memory_max.get());
-        if new.abs_diff(old) > new / 16 {
-            self.memory_max.set(new);
-            self.configure(config);
+    /// Counts the proxy's buffers in the node's memory budget, and passes on the limits of that budget.
+    pub(crate) fn share_memory(&self, plane: &mut DataPlane) {
+        let held = (self.running.borrow().as_ref()).map_or(0, |it| it.stats().memory);
+        let limits = plane.share_memory_with_proxy(held);
+        let new = (limits.map_or([u64::MAX; 2], <[u64; 2]>::from))
+            .map(|it| usize::try_from(it).unwrap_or(usize::MAX));
+        let mut changes = new.into_iter().zip(self.memory_limits.get());
+        if changes.any(|(new, old)| new.abs_diff(old) > new / 16) {
+            self.memory_limits.set(new);
+            self.configure(plane.config());
         }
     }
 
@@ -142,7 +145,9 @@ impl ProxyPort {
         };
         let mut options = Options::new(Address::new(own_host(config), port));
         options.apply(config);
-        options.proxy.max_memory = options.proxy.max_memory.min(self.memory_max.get());
+        let [share, max] = self.memory_limits.get();
+        options.proxy.memory_share = share;
+        options.proxy.max_memory = options.proxy.max_memory.min(max);
         options.proxy.max_links = crate::descriptors::proxy_links_max(config);
         options.proxy.catalog = self.catalog.clone();
         if let Some(log) = context::current().audit.get() {

@@ -152,7 +152,8 @@ impl Connections {
         let count = self.to_read.len().min(RING_SOCKETS_MAX);
         let (buffer, short_buffers) = self.buffer.split_at_mut(LINK_READ_MAX);
         self.batch.clear();
-        if let Some(ring) = self.ring.as_mut().filter(|_| count >= RING_SOCKETS_MIN) {
+        let uses_ring = count >= RING_SOCKETS_MIN && !proxy.limits_reads();
+        if let Some(ring) = self.ring.as_mut().filter(|_| uses_ring) {
             let sockets = self.to_read.iter().take(count).filter_map(|&id| {
                 let socket = self.table.get(id).filter(|it| it.wants_input())?.socket()?;
                 self.batch.push(id);
@@ -178,7 +179,7 @@ impl Connections {
                     wait_for_input(socket, &connection.waker);
                 }
                 _ => {
-                    let buffer = &mut buffer[..read_max(proxy, id)];
+                    let buffer = &mut buffer[..read_max(proxy, id).max(input.len())];
                     connection.read(proxy, now, input, buffer);
                 }
             }
@@ -224,6 +225,9 @@ impl Connections {
 /// Returns the number of bytes to read from a connection at once. The proxy buffers that much more
 /// for each slow client.
 fn read_max(proxy: &Proxy, id: ConnectionId) -> usize {
+    if proxy.limits_reads() {
+        return proxy.read_limit(id).min(READ_MAX);
+    }
     let plentiful = (proxy.config().max_memory / 16).saturating_sub(LINK_READ_MAX);
     match !id.is_client() && proxy.stats().memory < plentiful as u64 {
         true => LINK_READ_MAX,

@@ -9,6 +9,7 @@ use shoal_slots::Slot;
 
 use super::keys::Slots;
 use super::{Finish, Next, TOO_LARGE};
+use crate::buffer::append;
 use crate::context::Context;
 use crate::exchange::{Exchange, Mode, Target, Traits};
 use crate::merge::{Layout, Split, first_error, take_value};
@@ -38,7 +39,7 @@ impl Piece {
     }
 
     pub(super) fn add(&mut self, command: &[u8]) {
-        self.request.extend_from_slice(command);
+        append(&mut self.request, command);
         self.queued += 1;
     }
 }

@@ -82,6 +82,12 @@ impl Transactions {
         Some(self.open.as_ref()?.whole.queued)
     }
 
+    /// Returns the bytes of the queued commands.
+    #[inline]
+    pub(crate) fn queued_len(&self) -> usize {
+        self.open.as_ref().map_or(0, |it| it.whole.request.len())
+    }
+
     pub(crate) fn has_failed(&self) -> bool {
         self.open.as_ref().is_some_and(|it| it.has_failed)
     }

@@ -1,7 +1,7 @@
 //! Sends the parts of a job that can be in flight together.
 
-use super::Exchange;
 use super::job::{Job, Mode, Ordering, Part, State, Target, Traits, WINDOW_MAX};
+use super::{Exchange, LONGEST_PAUSE};
 use crate::context::Context;
 use crate::id::{ClientId, LinkId};
 use crate::link::{Expect, Lane, Link, Owner, PartRef, Permission};
@@ -95,12 +95,21 @@ impl Attempt {
         attempt
     }
 
-    /// Adds a part to the attempt, unless it must wait for the replies of earlier parts.
+    /// Adds a part to the attempt, unless it must wait for the replies of earlier parts, or for room in
+    /// its link.
     #[inline]
     fn add(&mut self, cx: &mut Context, exchange: &mut Exchange, index: usize, id: LinkId) -> bool {
         let Some(link) = cx.links.get_mut(id) else {
             return false;
         };
+        if !link.has_room(exchange.job.requests.len(), &cx.config) {
+            if self.count == 0 {
+                link.senders.push(exchange.router.client);
+                exchange.job.hold.is_slowed = true;
+                exchange.sleep(cx, LONGEST_PAUSE);
+            }
+            return false;
+        }
         let is_sequence = matches!(exchange.job.mode, Mode::Pipeline | Mode::Chain);
         let (earlier, rest) = exchange.job.parts.split_at_mut(index);
         let part = &mut rest[0];

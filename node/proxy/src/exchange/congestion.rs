@@ -2,22 +2,61 @@
 
 use super::Exchange;
 use super::job::{Part, State, Traits};
+use crate::context::Context;
 use crate::id::LinkId;
+use crate::link::{Link, Owner};
 
 impl Exchange {
+    /// Returns whether the client gets no further replies until it reads or sends more.
+    #[inline]
+    pub(crate) fn is_clogged(&self, cx: &Context) -> bool {
+        !self.output.is_empty() && self.output.len() >= cx.reply_allowance() + self.credit
+    }
+
+    /// Returns whether a reply that the client will get is outstanding on `link`.
+    pub(crate) fn awaits(&self, link: LinkId) -> bool {
+        let mut parts = self.job.parts[self.job.head..].iter();
+        parts.any(|it| it.link == link && is_awaited(it))
+    }
+
+    /// Returns whether the replies of other clients wait on a link that is paused for this one.
+    pub(crate) fn blocks_others(&self, cx: &Context) -> bool {
+        let links = self.paused_links.iter().filter_map(|id| cx.links.get(*id));
+        links
+            .flat_map(Link::clients)
+            .any(|it| it != self.router.client)
+    }
+
+    /// Moves the client off the shared links that are paused for it, as far as that is possible.
+    pub(crate) fn vacate_shared_links(&mut self, cx: &mut Context) {
+        let client = self.router.client;
+        for id in core::mem::take(&mut self.paused_links) {
+            let Some(link) = cx.links.get(id) else {
+                continue;
+            };
+            self.router.prefers_private |= link.owner != Owner::Session(client);
+            let is_alone = link.clients().all(|it| it == client);
+            cx.links.retire(id);
+            if !is_alone {
+                self.withdraw_reads(id);
+            }
+            match is_alone || self.awaits(id) {
+                true => self.paused_links.push(id),
+                false => _ = cx.links.set_paused(id, false, &mut cx.outbox),
+            }
+        }
+    }
+
     /// Returns whether the client cannot take more than `limit` bytes from `link` for now.
     #[inline]
     pub(crate) fn is_congested(&self, link: LinkId, limit: usize) -> bool {
         // Replies that wait for another link may stop this one only if that link will deliver.
         let waits_elsewhere = || {
             let head = self.job.parts.get(self.job.head);
-            self.job.is_pipeline()
-                && head.is_some_and(|it| {
-                    it.link != link
-                        && matches!(it.state, State::Sent | State::Collecting | State::Receiving)
-                })
+            self.job.is_pipeline() && head.is_some_and(|it| it.link != link && is_awaited(it))
         };
-        self.output.len() >= limit || (self.job.buffered >= limit && waits_elsewhere())
+        self.output.len() >= limit + self.credit
+            || (self.job.buffered >= limit && waits_elsewhere())
     }
 
     /// Returns whether at least `limit` bytes of a reply from `link` wait for its end.
@@ -54,4 +93,11 @@ impl Exchange {
             self.forward();
         }
     }
+}
+
+const fn is_awaited(part: &Part) -> bool {
+    matches!(
+        part.state,
+        State::Sent | State::Collecting | State::Receiving
+    )
 }

@@ -24,6 +24,9 @@ pub(crate) struct Hold {
     pub(crate) is_circling: bool,
     /// Whether the limit on links, and not an unreachable node, has last delayed a part.
     pub(crate) lacks_link: bool,
+    /// Whether the job was last delayed by back-pressure, which does not cancel the commands of a
+    /// client that has left.
+    pub(crate) is_slowed: bool,
     /// The end of the current pause, which is also in the context's list of waiting sessions.
     pub(crate) wake_at: Option<Instant>,
     /// The link whose handshake the job is waiting for.
@@ -43,7 +46,7 @@ impl Hold {
 
     /// Returns whether the job is waiting for a failover or a migration.
     pub(crate) const fn is_active(&self) -> bool {
-        self.pauses > 0 || self.needs_pause
+        (self.pauses > 0 || self.needs_pause) && !self.is_slowed
     }
 
     /// Waits before the next attempt, for longer each time.

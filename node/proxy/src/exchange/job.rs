@@ -9,6 +9,7 @@ use super::blocking::Blocking;
 use super::hold::Hold;
 use crate::buffer::KEPT_MAX;
 use crate::cluster::NodeIndex;
+use crate::context::{Context, Pressure};
 use crate::id::LinkId;
 use crate::link::Lane;
 use crate::scripts::Sha;
@@ -250,11 +251,12 @@ impl Job {
 
     /// Returns whether the job can take another command.
     #[inline]
-    pub(crate) const fn has_room(&self) -> bool {
+    pub(crate) fn has_room(&self, cx: &Context) -> bool {
         self.is_pipeline()
             && self.blocking.is_none()
             && self.parts.len() < WINDOW_MAX
             && self.requests.len() + self.buffered < REQUESTS_MAX
+            && (cx.pressure < Pressure::Tight || size_of_val(&self.parts[..]) < cx.allowance())
     }
 
     #[inline(always)]

@@ -50,6 +50,9 @@ pub(crate) struct Exchange {
     /// Present if the proxy has an audit log.
     pub(crate) trail: Option<Box<trail::Trail>>,
     pub(crate) output: Buffer,
+    /// The bytes that the client has sent while replies were unread. That much more output may wait,
+    /// so that a pipeline of long requests with short replies needs memory only for the replies.
+    pub(crate) credit: usize,
     /// Whether `output` should be written without waiting for further replies.
     pub(crate) is_flush_due: bool,
     /// The links that are not read because of this client.
@@ -79,6 +82,7 @@ impl Exchange {
             written: Written::default(),
             trail: is_audited.then(Box::default),
             output: Buffer::default(),
+            credit: 0,
             is_flush_due: false,
             paused_links: Vec::new(),
             replies: Replies::On,
@@ -284,7 +288,7 @@ impl Exchange {
         }
     }
 
-    /// Frees the buffers of an idle session.
+    /// Frees the spare capacity of the buffers.
     pub(crate) fn release_buffers(&mut self) {
         self.output.release();
         if self.job.is_empty() {

@@ -1,6 +1,6 @@
 //! Decides what a reply, or the loss of its link, says about the execution of a part.
 
-use super::job::{EARLY_REPLIES_MAX, Mode, Ordering, Part, State, Target, Traits};
+use super::job::{EARLY_REPLIES_MAX, Ordering, Part, State, Target, Traits};
 use super::{Exchange, Replies};
 use crate::cluster::NodeIndex;
 use crate::context::Context;

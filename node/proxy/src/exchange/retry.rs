@@ -52,14 +52,23 @@ impl Exchange {
         (part.tries, part.ask) = (part.tries.saturating_add(1), None);
         cx.counters().retries += 1;
         let rejection = Rejection::parse(error);
+        self.job.hold.is_slowed = rejection == Some(Rejection::Slowed);
         let may_move = !part.is(Traits::SHARED) && !matches!(part.target, Target::Link(_));
         match rejection {
             Some(Rejection::TooLong) if may_move => {
                 part.extra().endangers = cx.links.get(part.link).map(|it| it.node);
                 return;
             }
+            // The node would refuse each of the later writes too.
+            Some(Rejection::Slowed) if may_move && part.tries >= IMMEDIATE_TRIES => {
+                let parts = self.job.parts[index..].iter_mut();
+                for part in parts.filter(|it| !it.is(Traits::SHARED)) {
+                    part.traits |= Traits::PRIVATE;
+                }
+                return;
+            }
             // Most waits are short, and not worth a link. None counts toward the hold timeout.
-            Some(Rejection::WouldWait) if may_move => {
+            Some(Rejection::WouldWait | Rejection::Slowed) if may_move => {
                 match part.tries < IMMEDIATE_TRIES {
                     true => self.job.hold.needs_pause = true,
                     false => part.traits |= Traits::PRIVATE,
@@ -70,7 +79,7 @@ impl Exchange {
         }
         let mut has_new_route = error.is_empty();
         match rejection {
-            Some(Rejection::WouldWait | Rejection::TooLong) => {}
+            Some(Rejection::WouldWait | Rejection::Slowed | Rejection::TooLong) => {}
             Some(Rejection::Redirect(redirect)) => {
                 if matches!(part.target, Target::Slot(slot) if slot != redirect.slot) {
                     // The client's database has become unsharded, or the reverse.
@@ -111,6 +120,7 @@ impl Exchange {
 
     /// Lets a part wait, or fails it if the hold timeout has passed.
     fn hold(&mut self, cx: &mut Context, index: usize) {
+        self.job.hold.is_slowed = false;
         cx.discovery.request_elsewhere();
         if !self.job.hold.has_expired(cx.now, cx.config.hold_timeout) {
             self.job.hold.needs_pause = true;

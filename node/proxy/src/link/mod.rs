@@ -17,10 +17,14 @@ use crate::cluster::NodeIndex;
 use crate::id::{ClientId, PoolId};
 use crate::scanner::{BadReply, Scanner};
 use crate::scripts::{Scripts, Sha};
-use crate::wire;
+use crate::{Config, wire};
 
 /// The number of scripts for which a link remembers that it has loaded them.
 const LOADED_MAX: usize = 1024;
+/// The unsent bytes that a shared link can take under any memory limit.
+const UNSENT_MIN: usize = 64 << 10;
+/// The largest job that does not queue behind others for room in a link.
+const SMALL_JOB: usize = 4 << 10;
 const MULTI: &[u8] = b"*1\r\n$5\r\nMULTI\r\n";
 /// The start of the reply to the `EXEC` of one command.
 const WRAPPER: &[u8] = b"*1\r\n";
@@ -127,6 +131,8 @@ pub(crate) struct Link {
     pub(crate) heard_at: Instant,
     /// The time of a request that checks whether the link works, until anything arrives.
     pub(crate) probed_at: Option<Instant>,
+    /// The sessions that wait for room in `output`. They also try again after a pause.
+    pub(crate) senders: Vec<ClientId>,
     output: Buffer,
     /// The number of bytes that the driver has taken.
     written: u64,
@@ -154,6 +160,7 @@ impl Link {
             handshake: Handshake::default(),
             heard_at: now,
             output: Buffer::default(),
+            senders: Vec::new(),
             written: 0,
             expected: VecDeque::new(),
             scanner: Scanner::default(),
@@ -163,6 +170,26 @@ impl Link {
             is_announced: false,
             is_paused: false,
             accounted: 0,
+        }
+    }
+
+    /// Returns whether the link takes the requests of a job of `size` bytes now.
+    #[inline]
+    pub(crate) fn has_room(&self, size: usize, config: &Config) -> bool {
+        (self.output.len() < UNSENT_MIN && self.senders.is_empty())
+            || !matches!(self.owner, Owner::Pool(_))
+            || match size <= SMALL_JOB {
+                true => self.output.len() < 2 * unsent_max(config),
+                false => self.output.len() < unsent_max(config) && self.senders.is_empty(),
+            }
+    }
+
+    /// Removes the sessions that wait for room, if there is some.
+    #[inline]
+    pub(crate) fn take_senders(&mut self, config: &Config) -> Vec<ClientId> {
+        match !self.senders.is_empty() && self.output.len() < unsent_max(config) {
+            true => core::mem::take(&mut self.senders),
+            false => Vec::new(),
         }
     }
 
@@ -331,12 +358,22 @@ impl Link {
         &self.output
     }
 
+    /// Returns the memory of the message that is arriving.
+    pub(crate) const fn input_memory(&self) -> usize {
+        self.partial.capacity()
+    }
+
     #[inline]
     pub(crate) fn memory(&self) -> usize {
         let queue = self.expected.capacity() * size_of::<Expect>();
         let scripts = self.loaded.len() * size_of::<Sha>();
         size_of::<Self>() + self.output.capacity() + self.partial.capacity() + queue + scripts
     }
+}
+
+/// Returns the unsent bytes from which requests for a shared link wait at their clients.
+fn unsent_max(config: &Config) -> usize {
+    UNSENT_MIN.max(config.memory_limit() / 16)
 }
 
 /// Removes the last `missing` bytes of [`WRAPPER`] from the start of `bytes`, as far as they have

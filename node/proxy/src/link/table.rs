@@ -141,10 +141,11 @@ impl Links {
         &mut self,
         id: LinkId,
         count: usize,
-        max_memory: usize,
+        (limit, is_crowded): (usize, bool),
         outbox: &mut Outbox,
     ) {
-        let kept = match self.memory <= max_memory / 16 {
+        let kept = match self.memory <= limit / 16 {
+            _ if is_crowded => 0,
             true => OUTPUT_KEPT_MAX,
             false => KEPT_MAX,
         };
@@ -174,6 +175,17 @@ impl Links {
         true
     }
 
+    /// Frees the spare capacity of all links.
+    pub(crate) fn trim(&mut self) {
+        self.memory = 0;
+        for (_, link) in self.table.iter_mut() {
+            link.output.release();
+            link.expected.shrink_to(2 * link.expected.len());
+            link.accounted = link.memory();
+            self.memory += link.accounted;
+        }
+    }
+
     /// Retires the links of expired pools, forgets refusals, and frees the buffers of the links that
     /// have been idle since `idle_since`.
     pub(crate) fn sweep(&mut self, now: Instant, idle_since: Instant) {
@@ -181,6 +193,7 @@ impl Links {
         unused.into_iter().for_each(|id| self.retire(id));
         self.memory = 0;
         for (_, link) in self.table.iter_mut() {
+            link.senders = Vec::new();
             link.probed_at
                 .take_if(|_| link.is_paused || link.expected.is_empty());
             if link.expected.is_empty() {

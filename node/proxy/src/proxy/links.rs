@@ -2,18 +2,23 @@
 
 use super::Proxy;
 use crate::client::Client;
-use crate::context::Errand;
+use crate::context::{Errand, OUTPUT_MAX, Pressure};
 use crate::id::LinkId;
 use crate::link::{Event, Expect, Link, Owner, Step, Verdict};
 use crate::rejection::Rejection;
 use crate::scanner::BadReply;
-use crate::session::OUTPUT_MAX;
 
 /// The unsent output from which a client has to stop using shared links, if memory is plentiful.
 const SHARED_OUTPUT_MAX: usize = 1 << 20;
 
 impl Proxy {
     pub(super) fn read_link(&mut self, id: LinkId, mut bytes: &[u8]) {
+        let link = self.cx.links.get_mut(id);
+        for client in link.map_or_else(Vec::new, |it| it.take_senders(&self.cx.config)) {
+            if let Some(session) = self.clients.session(client) {
+                session.exchange.wake(&mut self.cx);
+            }
+        }
         while let Some(link) = self.cx.links.get_mut(id) {
             (link.heard_at, link.probed_at) = (self.cx.now, None);
             let owner = link.owner;
@@ -39,7 +44,11 @@ impl Proxy {
                 }
                 Ok(None) => {
                     self.cx.links.flush(id, &mut self.cx.outbox);
-                    return self.apply_backpressure(id);
+                    self.apply_backpressure(id);
+                    if self.cx.pressure == Pressure::Short {
+                        self.pace_link(id);
+                    }
+                    return;
                 }
                 Err(BadReply) => {
                     self.cx
@@ -122,7 +131,7 @@ impl Proxy {
             (Owner::Retired, Some(client)) => (client, OUTPUT_MAX),
             (Owner::Pool(_), Some(client)) => (
                 client,
-                (cx.config.max_memory / 8).clamp(OUTPUT_MAX, SHARED_OUTPUT_MAX),
+                (cx.config.memory_limit() / 8).clamp(OUTPUT_MAX, SHARED_OUTPUT_MAX),
             ),
             (_, None) => return,
         };
@@ -138,7 +147,7 @@ impl Proxy {
             return;
         };
         // The replies of other sessions behind this one must not wait for it. If it cannot be dropped,
-        // it has to be buffered.
+        // it is buffered until memory is short.
         let is_alone = link.clients().all(|it| it == client);
         exchange.router.prefers_private |= link.owner != Owner::Session(client);
         cx.links.retire(id);
@@ -149,6 +158,33 @@ impl Proxy {
         if is_alone
             && exchange.is_congested(id, limit)
             && cx.links.set_paused(id, true, &mut cx.outbox)
+        {
+            exchange.paused_links.push(id);
+        }
+    }
+
+    /// Stops reading from a link, even a shared one, until its next client has read some replies.
+    #[cold]
+    fn pace_link(&mut self, id: LinkId) {
+        let cx = &mut self.cx;
+        let Some(link) = cx.links.get(id).filter(|it| it.handshake.verified > 0) else {
+            return;
+        };
+        let (client, is_private) = match (link.owner, link.clients().next()) {
+            (Owner::Session(client), _) if link.handshake.pending_since().is_none() => {
+                (client, true)
+            }
+            (Owner::Session(_), _) | (_, None) => return,
+            (_, Some(client)) => (client, false),
+        };
+        let Some(exchange) = self.clients.session(client).map(|it| &mut it.exchange) else {
+            return;
+        };
+        exchange.stop_collecting(id);
+        if exchange.is_congested(id, cx.reply_allowance())
+            && (is_private || exchange.awaits(id))
+            && cx.links.set_paused(id, true, &mut cx.outbox)
+            && !exchange.paused_links.contains(&id)
         {
             exchange.paused_links.push(id);
         }

@@ -2,6 +2,7 @@
 
 mod clients;
 mod links;
+mod relief;
 mod sweep;
 
 use core::fmt;
@@ -12,7 +13,7 @@ use std::collections::VecDeque;
 use shoal_slots::Instant;
 
 use crate::client::Client;
-use crate::context::{Context, Errand, NOTICES_MAX};
+use crate::context::{Context, Errand, NOTICES_MAX, Pressure};
 use crate::id::{ClientId, Kind, Table};
 use crate::session::Session;
 use crate::{Config, ConnectionId, Output, Stats, wire};
@@ -93,6 +94,7 @@ impl Proxy {
         config.catalog = self.cx.config.catalog.clone();
         self.cx.config = config;
         self.cx.scripts.shrink_to(self.cx.config.scripts_max());
+        self.cx.update_pressure();
     }
 
     /// Registers the connection of a client at the address `peer`.
@@ -111,6 +113,27 @@ impl Proxy {
         }
         self.run();
         id
+    }
+
+    /// Returns whether [`read_limit`](Self::read_limit) limits the reads of any connection.
+    #[inline]
+    #[must_use]
+    pub fn limits_reads(&self) -> bool {
+        self.cx.pressure >= Pressure::Tight
+    }
+
+    /// Returns the most bytes to read from a connection at once, which is never 0. The proxy accepts
+    /// more, but may then have to close clients that could have waited.
+    #[must_use]
+    pub fn read_limit(&self, id: ConnectionId) -> usize {
+        match id.kind() {
+            Kind::Client if self.limits_reads() => {
+                let grant = self.clients.table.get(id).map_or(0, |it| it.intake.grant());
+                grant.max(self.cx.allowance())
+            }
+            Kind::Link if self.cx.pressure == Pressure::Short => self.cx.reply_allowance(),
+            _ => usize::MAX,
+        }
     }
 
     /// Handles bytes that were read from a connection.
@@ -190,9 +213,10 @@ impl Proxy {
                     self.run_clients();
                 }
             }
-            Kind::Link => cx
-                .links
-                .consume_output(id, count, cx.config.max_memory, &mut cx.outbox),
+            Kind::Link => {
+                let memory = (cx.config.memory_limit(), cx.pressure >= Pressure::Crowded);
+                cx.links.consume_output(id, count, memory, &mut cx.outbox);
+            }
             _ => cx.discovery.consume_output(id, count),
         }
         self.check_invariants();
@@ -218,6 +242,7 @@ impl Proxy {
         let others = [
             cx.waiting.first().map(|it| it.0),
             cx.flush_at,
+            cx.tick_at,
             (has_clients || cx.links.len() > 0).then_some(self.sweep_at),
         ];
         (others.into_iter().flatten()).fold(cx.discovery.deadline(has_clients), Instant::min)
@@ -231,6 +256,10 @@ impl Proxy {
             for id in self.cx.unflushed.drain(..) {
                 self.clients.touch(id).into_iter().for_each(Client::flush);
             }
+        }
+        if self.cx.tick_at.take_if(|at| *at <= now).is_some() {
+            self.cx.update_pressure();
+            self.tick();
         }
         if now >= self.sweep_at {
             (self.sweep_at, self.cx.notices_left) = (now + SWEEP_INTERVAL, NOTICES_MAX);
@@ -300,9 +329,17 @@ impl Proxy {
                 Some(Errand::Query(client)) => self.answer_query(client),
                 Some(Errand::Abandon(link)) => self.close_abandoned_link(link),
                 Some(Errand::Reclaim) => self.reclaim_links(),
+                None if self.cx.admission.has_waiters() && self.wake_waiter() => {}
                 None => return,
             }
         }
+    }
+
+    /// Lets the next waiter take its grant. Returns `false` if there is no room for one.
+    #[cold]
+    fn wake_waiter(&mut self) -> bool {
+        let next = self.cx.admission.next(self.cx.memory(), &self.cx.config);
+        next.and_then(|it| self.clients.touch(it.0)).is_some()
     }
 
     #[inline]
@@ -319,6 +356,7 @@ impl Proxy {
                 cx.outbox.push_back(Output::Close(id));
                 self.clients.table.remove(id);
             }
+            cx.update_pressure();
         }
     }
 
@@ -331,24 +369,6 @@ impl Proxy {
                 session.exchange.wake(&mut self.cx);
             }
         }
-    }
-
-    /// Frees the memory of the largest connection. Returns `false` if there is none.
-    #[cold]
-    fn evict(&mut self) -> bool {
-        let clients = self.clients.table.iter().map(|(id, it)| (it.accounted, id));
-        let links = self.cx.links.iter().map(|(id, it)| (it.memory(), id));
-        match clients.chain(links).max() {
-            Some((_, id)) if id.is_client() => {
-                if let Some(client) = self.clients.touch(id) {
-                    client.evict(&mut self.cx);
-                }
-            }
-            Some((_, id)) => self.lose_link(id),
-            None => return false,
-        }
-        self.cx.counters().evictions += 1;
-        true
     }
 
     /// In debug builds, panics if a count or an index differs from the state that it summarizes.
@@ -368,6 +388,8 @@ impl Proxy {
         assert_eq!(count as u64, cx.stats().clients);
         assert!(cx.waiting.len() <= count && self.clients.queue.is_empty());
         assert_eq!(cx.unflushed.is_empty(), cx.flush_at.is_none());
+        let intakes = clients.iter().map(|(id, it)| (id, it.intake.state()));
+        cx.admission.check_invariants(intakes);
         cx.links.check_invariants();
         cx.scripts.check_invariants();
     }

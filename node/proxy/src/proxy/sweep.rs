@@ -107,7 +107,7 @@ impl Proxy {
         }
     }
 
-    fn is_awaited(&self, link: &Link) -> bool {
+    pub(super) fn is_awaited(&self, link: &Link) -> bool {
         let is_present =
             |id| (self.clients.table.get(id)).is_some_and(|it| !it.session.has_ended());
         link.clients().any(is_present)

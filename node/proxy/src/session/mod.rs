@@ -21,8 +21,6 @@ use crate::id::{ClientId, LinkId};
 use crate::link::{Expect, Lane, Verdict};
 use crate::wire;
 
-/// The unsent output from which a client gets no further replies until it has read some.
-pub(crate) const OUTPUT_MAX: usize = 64 << 10;
 /// The silence after which a link that delivers pushes is probed.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 /// The time for which a closed client may take to read its last replies.
@@ -88,8 +86,14 @@ impl Session {
 
     /// Returns whether the job that is being planned can take another command.
     #[inline]
-    pub(crate) const fn has_room(&self) -> bool {
-        self.exchange.job.has_room() && self.is_open() && self.exchange.output.len() < OUTPUT_MAX
+    pub(crate) fn has_room(&self, cx: &Context) -> bool {
+        self.exchange.job.has_room(cx) && self.is_open() && !self.exchange.is_clogged(cx)
+    }
+
+    /// Returns the bytes of the open transaction.
+    #[inline]
+    pub(crate) fn queued_len(&self) -> usize {
+        self.transactions.queued_len()
     }
 
     /// Returns whether the job can wait for a node without limit.
@@ -144,10 +148,14 @@ impl Session {
     /// Closes the client without further replies, and logs the reason.
     pub(crate) fn abort(&mut self, cx: &mut Context, Abort(reason): Abort) {
         if !self.has_ended() {
-            let peer = self.connection.peer;
-            cx.notice(format!("Proxy: closing the client {peer}: {reason}"));
+            self.log_closing(cx, reason);
             self.end(cx);
         }
+    }
+
+    pub(crate) fn log_closing(&self, cx: &mut Context, reason: &str) {
+        let peer = self.connection.peer;
+        cx.notice(format!("Proxy: closing the client {peer}: {reason}"));
     }
 
     /// Ends the session, and frees everything but its output.

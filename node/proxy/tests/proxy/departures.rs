@@ -1,7 +1,7 @@
 //! Rule 11: nothing runs long after its client has left. Also the shutdown.
 
 use crate::harness::{Fault, State};
-use crate::on_both;
+use crate::{on_both, shoal};
 
 #[test]
 fn blocked_command_of_a_client_that_leaves_is_canceled() {
@@ -35,6 +35,26 @@ fn held_write_of_a_client_that_leaves_is_dropped() {
         assert_eq!(net.wait(client, 1000), "closed");
         assert_eq!(net.cluster.executed, [""; 0]);
     });
+}
+
+#[test]
+fn writes_of_a_client_that_leaves_survive_a_slowdown_but_not_a_pause() {
+    for (error, replies) in [
+        ("EXCLUSIVE Writes are slowed", "OK; OK; closed"),
+        ("EXCLUSIVE The command would have to wait", "closed"),
+    ] {
+        let mut net = shoal();
+        let client = net.client();
+        (0..4).for_each(|_| net.cluster.nodes[1].once("SET", Fault::reject(error)));
+        net.send(client, "SET b 1");
+        net.send(client, "SET b 2");
+        net.proxy.handle_end_of_input(net.now, client);
+        net.settle();
+        net.cluster.nodes[1].state = State::Frozen;
+        net.advance(2500);
+        net.cluster.nodes[1].state = State::Up;
+        assert_eq!(net.wait(client, 100), replies);
+    }
 }
 
 #[test]

@@ -91,13 +91,14 @@ fn client_that_never_reads_stops_only_its_own_links() {
 }
 
 #[test]
-fn client_that_never_reads_ahead_of_another_on_a_link_is_closed_at_the_limit() {
+fn client_that_never_reads_ahead_of_another_on_a_link_is_closed_when_memory_is_short() {
     let mut net = with_little_memory();
     let [deaf, other] = [(); 2].map(|()| net.client());
     net.cluster.nodes[1].once("LPOP", Fault::Large(100 * MB));
     net.peer(deaf).read_size = 0;
     net.send(deaf, "LPOP b");
-    assert_eq!(net.call(other, "LPUSH b 1"), "1");
+    net.send(other, "LPUSH b 1");
+    assert_eq!(net.wait(other, 3100), "1");
     assert!(!net.is_open(deaf));
     assert!(net.peak_memory <= 12 * MB as u64);
 }

@@ -13,6 +13,7 @@ mod limits;
 mod links;
 mod logins;
 mod order;
+mod pressure;
 mod repetition;
 mod script_cache;
 mod scripts;

@@ -10,7 +10,7 @@ use shoal_keyspace::{DefragHint, Keyspace};
 use shoal_slots::ClusterView;
 
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{CertificateInfo, MemoryGauge, MemoryStats, ProcessInfo};
+use crate::data_plane::base::{CertificateInfo, Consumer, MemoryGauge, MemoryStats, ProcessInfo};
 use crate::data_plane::clients::management::RESERVED_USER;
 use crate::data_plane::clients::overrides::Overrides;
 use crate::data_plane::services::{budget, check_maxmemory, memory_usage, reconcile_clients};
@@ -134,11 +134,22 @@ impl DataPlane {
         }
     }
 
-    /// Returns the bytes that `maxmemory-rss` currently leaves to one kind of buffer, or `None` if
-    /// there is no such limit. A driver should keep its own buffers well below that.
+    /// Returns the bytes that `maxmemory-rss` currently leaves to the driver's own buffers, such as
+    /// those of a proxy, or `None` if there is no such limit.
     #[must_use]
     pub fn buffer_allowance(&self) -> Option<u64> {
-        (self.dataset.budget).allowance(self.keyspace.memory_used() as u64)
+        self.dataset.budget.pool.limit(Consumer::Proxy)
+    }
+
+    /// Counts the `held` bytes of the node's proxy toward `maxmemory-rss`. Returns the bytes that
+    /// the proxy may hold now, and those that it could hold if the node had no other buffers.
+    /// Returns `None` if there is no such limit.
+    pub fn share_memory_with_proxy(&mut self, held: u64) -> Option<(u64, u64)> {
+        /// The lowest value of `proxy-maxmemory`.
+        const MIN: u64 = 1 << 20;
+        self.dataset.budget.pool.set(Consumer::Proxy, held);
+        let ceiling = self.dataset.budget.pool.ceiling(Consumer::Proxy)?;
+        Some((self.buffer_allowance()?.max(MIN), ceiling.max(MIN)))
     }
 
     /// Sets the process information that `INFO` reports.

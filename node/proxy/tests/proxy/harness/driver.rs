@@ -21,6 +21,8 @@ pub(crate) struct Client {
     pub(crate) discards: bool,
     pub(crate) bytes_read: usize,
     pub(crate) input: BytesMut,
+    /// The requests in the client's socket, which the proxy reads at its own pace.
+    pub(crate) unsent: BytesMut,
     decoder: Decoder,
 }
 
@@ -71,6 +73,7 @@ impl Driver {
             discards: false,
             bytes_read: 0,
             input: BytesMut::new(),
+            unsent: BytesMut::new(),
             decoder: Decoder::new(Limits::default()),
         };
         assert!(self.clients.insert(id, client).is_none(), "ID reused");
@@ -190,11 +193,21 @@ impl Driver {
     pub(crate) fn round(&mut self, size: usize) -> bool {
         self.poll();
         let mut has_progressed = false;
+        let senders = self.clients.iter().filter(|it| !it.1.unsent.is_empty());
+        for id in Vec::from_iter(senders.map(|it| *it.0)) {
+            if self.is_open(id) && !self.is_paused(id) {
+                let count = size.min(self.proxy.read_limit(id));
+                let unsent = &mut self.peer(id).unsent;
+                let bytes = unsent.split_to(count.min(unsent.len()));
+                self.send_bytes(id, &bytes);
+                has_progressed = true;
+            }
+        }
         for id in self.writable.clone() {
             has_progressed |= self.write(id, size);
         }
         for id in Vec::from_iter(self.links.keys().copied()) {
-            has_progressed |= self.read(id, size);
+            has_progressed |= self.read(id, size.min(self.proxy.read_limit(id)));
         }
         has_progressed
     }

@@ -1,0 +1,182 @@
+//! Rule 10: when memory is short, clients wait, and only those without progress are closed.
+
+use shoal_proxy::ConnectionId;
+
+use crate::harness::{Cluster, Driver, Fault, State, encode};
+
+const LIMIT: usize = 4 << 20;
+
+fn start() -> Driver {
+    Driver::new(Cluster::new(3, true), |config| config.max_memory = LIMIT)
+}
+
+/// Connects `count` clients, each with `requests` in its socket.
+fn crowd(net: &mut Driver, count: usize, requests: &[u8]) -> Vec<ConnectionId> {
+    let clients = Vec::from_iter((0..count).map(|_| net.client()));
+    for client in &clients {
+        net.peer(*client).unsent.extend_from_slice(requests);
+    }
+    clients
+}
+
+fn set(size: usize) -> String {
+    format!("SET b {}", "x".repeat(size))
+}
+
+fn repeat(command: &str, count: usize) -> String {
+    vec![command; count].join("; ")
+}
+
+/// Checks that each client has got `count` replies, and that nobody has paid for them.
+fn expect_served(net: &mut Driver, clients: &[ConnectionId], count: usize) {
+    for client in clients {
+        let replies = net.take_replies(*client);
+        assert_eq!(replies.iter().find(|it| it.starts_with('-')), None);
+        assert_eq!(replies.len(), count);
+    }
+    let stats = net.proxy.stats();
+    assert_eq!((stats.evictions, stats.retries), (0, 0));
+    assert!(net.peak_memory <= LIMIT as u64, "{}", net.peak_memory);
+}
+
+#[test]
+fn burst_of_large_requests_is_served_without_a_pause() {
+    let elements = format!(" {}", "x".repeat(2000)).repeat(150);
+    for (clients, commands) in [
+        (60, set(100_000)),
+        (500, set(20_000)),
+        (8, repeat(&set(1_200_000), 2)),
+        (70, repeat(&set(1000), 150)),
+        // The size of these requests shows only at their end.
+        (30, format!("LPUSH b{elements}")),
+        (30, format!("MULTI; {}; EXEC", repeat(&set(10_000), 30))),
+    ] {
+        let mut net = start();
+        let clients = crowd(&mut net, clients, &encode(&commands));
+        net.settle();
+        expect_served(&mut net, &clients, commands.split("; ").count());
+    }
+}
+
+#[test]
+fn writers_that_wait_for_a_slow_node_stay_open_and_let_smaller_requests_pass() {
+    let mut net = start();
+    let other = net.client();
+    let clients = crowd(&mut net, 60, &encode(&set(100_000)));
+    net.cluster.nodes[1].state = State::Stalled;
+    net.advance(5000);
+    let unsent = net.links.keys().map(|it| net.proxy.output(*it).len()).max();
+    assert!(unsent < Some(LIMIT / 16 + 101_000), "{unsent:?}");
+    let medium = encode(&format!("SET a {}", "x".repeat(20_000)));
+    net.peer(other).unsent.extend(medium);
+    assert_eq!(net.wait(other, 0), "OK");
+    net.send(other, "SET b 1");
+    net.cluster.nodes[1].state = State::Up;
+    assert_eq!(net.wait(other, 200), "OK");
+    assert!(
+        net.cluster.executed[..6]
+            .iter()
+            .any(|it| it == "1: SET b 1")
+    );
+    expect_served(&mut net, &clients, 1);
+}
+
+#[test]
+fn share_below_the_size_of_a_request_admits_one_at_a_time() {
+    let mut net = Driver::new(Cluster::new(3, true), |config| config.memory_share = 0);
+    let clients = crowd(&mut net, 10, &encode(&set(300_000)));
+    net.settle();
+    expect_served(&mut net, &clients, 1);
+    assert!(net.peak_memory < 800_000, "{}", net.peak_memory);
+}
+
+#[test]
+fn announced_requests_that_do_not_arrive_lose_their_memory_but_not_their_connections() {
+    let mut net = start();
+    let request = encode(&set(200_000));
+    let mut clients = crowd(&mut net, 10, &request[..30_000]);
+    net.settle();
+    let healthy = crowd(&mut net, 1, &request);
+    net.advance(2500);
+    expect_served(&mut net, &healthy, 1);
+    net.advance(10_000);
+    for client in &mut clients {
+        net.peer(*client)
+            .unsent
+            .extend_from_slice(&request[30_000..]);
+    }
+    net.settle();
+    expect_served(&mut net, &clients, 1);
+}
+
+#[test]
+fn unfinished_request_is_closed_only_if_it_stalls_while_another_waits() {
+    let mut net = start();
+    let request = encode(&set(1_000_000));
+    let slow = crowd(&mut net, 1, &request[..900_000])[0];
+    assert_eq!(net.wait(slow, 10_000), "");
+    let healthy = crowd(&mut net, 1, &request)[0];
+    for chunk in request[900_000..904_000].chunks(2000) {
+        net.peer(slow).unsent.extend_from_slice(chunk);
+        assert_eq!(net.wait(slow, 2000), "");
+    }
+    assert_eq!(net.wait(slow, 1500), "closed");
+    assert_eq!(net.wait(healthy, 0), "OK");
+}
+
+#[test]
+fn wait_for_memory_is_bounded() {
+    let mut net = start();
+    let clients = crowd(&mut net, 2, &encode(&set(400_000)));
+    net.cluster.nodes[1].state = State::Frozen;
+    assert_eq!(net.wait(clients[1], 9000), "-OOM; closed");
+}
+
+#[test]
+fn slow_readers_of_one_link_get_replies_that_do_not_fit_together() {
+    for command in ["GET b", "LPOP b"] {
+        let mut net = start();
+        net.cluster.nodes[1].always(command, Fault::Large(300_000));
+        let other = net.client();
+        let clients = crowd(&mut net, 40, &encode(command));
+        clients.iter().for_each(|it| net.peer(*it).read_size = 0);
+        net.advance(2000);
+        assert_eq!(net.call(other, "SET b 1"), "OK");
+        clients.iter().for_each(|it| net.peer(*it).read_size = 5000);
+        net.advance(100);
+        expect_served(&mut net, &clients, 1);
+    }
+}
+
+#[test]
+fn pipelines_that_are_written_before_any_read_complete_if_their_replies_fit() {
+    let short_replies = format!("LPUSH b {} {}", "x".repeat(2000), "y".repeat(200));
+    for (clients, command, count) in [
+        (1, short_replies.as_str(), 4000),
+        (8, short_replies.as_str(), 2000),
+        (8, "GET b", 1500),
+    ] {
+        let mut net = start();
+        net.cluster.nodes[1].always("GET", Fault::Large(1000));
+        let clients = crowd(&mut net, clients, &encode(command).repeat(count));
+        for _ in 0..50 {
+            for client in &clients {
+                let peer = net.peer(*client);
+                peer.read_size = if peer.unsent.is_empty() { 60_000 } else { 0 };
+            }
+            net.advance(100);
+        }
+        expect_served(&mut net, &clients, count);
+    }
+}
+
+#[test]
+fn pipeline_whose_unread_replies_do_not_fit_ends_with_an_error() {
+    let mut net = start();
+    let command = encode(&format!("LPUSH b {}", "x".repeat(10_000)));
+    let client = crowd(&mut net, 1, &command.repeat(500))[0];
+    net.peer(client).read_size = 0;
+    net.advance(4000);
+    net.peer(client).read_size = usize::MAX;
+    assert!(net.wait(client, 2000).ends_with("x; -OOM; closed"));
+}
