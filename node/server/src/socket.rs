@@ -4,13 +4,9 @@ use std::io;
 
 use shoal_platform::error_text;
 use shoal_platform::net::ACCEPT_PAUSE;
-pub(crate) use shoal_platform::net::{connect, tune};
-use tokio::net::TcpStream;
+pub(crate) use shoal_platform::net::{UNSENT_MAX, connect, limit_unsent, tune};
 
 use crate::log;
-
-/// The unsent bytes that the kernel queues for a client of a node with a memory budget.
-pub(crate) const UNSENT_MAX: u32 = 128 * 1024;
 
 /// The purpose of an outbound connection, which selects the option that enables TLS.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -20,16 +16,6 @@ pub(crate) enum Purpose {
     /// A connection to another cluster node, for the cluster bus or `MIGRATE`. It uses TLS if
     /// `tls-cluster` is set.
     Cluster,
-}
-
-/// Limits the bytes that the kernel queues beyond those in flight, or restores its default for
-/// `None`. That queue can take megabytes of a container's memory, and hides a stalled reader.
-pub(crate) fn limit_unsent(stream: &TcpStream, bytes: Option<u32>) {
-    // Ignore a failure, which leaves the kernel's own limit.
-    #[cfg(target_os = "linux")]
-    let _ = socket2::SockRef::from(stream).set_tcp_notsent_lowat(bytes.unwrap_or(0));
-    #[cfg(not(target_os = "linux"))]
-    let _ = (stream, bytes);
 }
 
 /// Calls `accept` until it succeeds, and logs each failure. `peer` describes the kind of connection

@@ -49,6 +49,19 @@ pub fn tune(stream: &TcpStream, keepalive: Option<Duration>) {
     }
 }
 
+/// The unsent bytes that the kernel queues for a client of a node with a memory budget.
+pub const UNSENT_MAX: u32 = 128 * 1024;
+
+/// Limits the bytes that the kernel queues beyond those in flight, or restores its default for
+/// `None`. That queue can take megabytes of a container's memory, and hides a stalled reader.
+pub fn limit_unsent(stream: &TcpStream, bytes: Option<u32>) {
+    // Ignore a failure, which leaves the kernel's own limit.
+    #[cfg(target_os = "linux")]
+    let _ = SockRef::from(stream).set_tcp_notsent_lowat(bytes.unwrap_or(0));
+    #[cfg(not(target_os = "linux"))]
+    let _ = (stream, bytes);
+}
+
 /// Clears tokio's "readable" flag for a socket after an io_uring read has drained it, and registers
 /// `waker` for the next input. That read bypasses tokio, so tokio cannot clear the flag itself.
 ///

@@ -62,6 +62,10 @@ impl Listeners {
                 }
             };
             net::tune(&stream, options.keepalive);
+            // The kernel's queues are outside of the memory that the proxy shares with a node.
+            if options.proxy.memory_share < usize::MAX {
+                net::limit_unsent(&stream, Some(net::UNSENT_MAX));
+            }
             match options {
                 #[cfg(feature = "tls")]
                 Options {

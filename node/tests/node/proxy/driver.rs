@@ -164,6 +164,25 @@ fn config_set_applies_to_the_running_proxy() {
 }
 
 #[test]
+fn burst_of_writes_above_the_memory_budget_waits_and_counts_in_the_pool() {
+    let (node, port) = lone_node(&["maxmemory-rss 128mb"]);
+    let write = request(&["SET", "key", &"x".repeat(1_000_000)]);
+    let mut clients = Vec::from_iter((0..100).map(|_| connect(port).long_timeout()));
+    std::thread::scope(|scope| {
+        for client in &mut clients {
+            scope.spawn(|| {
+                client.send(&write);
+                assert_eq!(text_of(&client.receive()), "OK");
+            });
+        }
+    });
+    assert_contains!(clients[0].text(&["INFO", "proxy"]), "proxy_evictions:0");
+    wait_for("the proxy's memory in the pool", || {
+        node.client().info_number("mem_pool_proxy") > 0
+    });
+}
+
+#[test]
 fn metrics_of_a_node_and_of_a_process_count_the_clients() {
     let (of_node, of_process) = (free_port(), free_port());
     let (node, port) = lone_node(&[&format!("metrics-port {of_node}")]);
