@@ -335,9 +335,7 @@ impl Cluster {
         }
         self.follow_layout();
         self.count_moves();
-        for host in self.memory.sample(&mut self.world, &self.machines)? {
-            self.tolerate(host, KnownFailure::ReplicaExceedsDataLimit);
-        }
+        self.memory.sample(&mut self.world, &self.machines)?;
         self.follow_evictions();
         self.follow_succession();
         self.ledger.check(&self.world, &self.setup)

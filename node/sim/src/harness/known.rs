@@ -19,10 +19,4 @@ pub(super) enum KnownFailure {
     /// A crash brings back the keys of a slot that has migrated away. The node opens the slot, or has no
     /// slots left, and the autopilot waits for an operator to delete the keys.
     OpenSlotStopsAutopilot,
-    /// A replica accepts more keys than its own data limit, which other memory has lowered. It cannot
-    /// evict them, and stays above its budget.
-    ReplicaExceedsDataLimit,
-    /// A proxy that has not learned that a database is sharded now does not split a command such as
-    /// `MSET`. The client gets `CROSSSLOT`, although the command is valid in both layouts.
-    ProxyKeepsOldLayout,
 }

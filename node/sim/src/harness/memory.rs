@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use shoal_simnet::HostId;
 
-use super::machine::{Machine, is_primary};
+use super::machine::Machine;
 use crate::world::{SimError, World};
 
 /// The interval at which the real driver samples its allocator.
@@ -13,6 +13,8 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 /// The time within which a node must be back within its budget. Simulated budgets are so small that
 /// single buffers can exceed them.
 const RELIEF_TIME: Duration = Duration::from_secs(4);
+/// The time within which a node must have closed the clients that hold memory without progress.
+const STALL_TIME: Duration = Duration::from_secs(15);
 /// The share of a small budget that the keys and the backlog may use.
 const DATA_PERCENT: u64 = 60;
 
@@ -29,8 +31,8 @@ pub(super) struct Memory {
     /// Whether something other than a plan may have given a primary more data than it can hold.
     pub(super) may_overflow: bool,
     next_sample: Duration,
-    /// The time since which each node exceeds its budget.
-    exceeded: BTreeMap<HostId, Duration>,
+    /// The time since which each node breaks each rule of [`Self::sample`].
+    exceeded: BTreeMap<(HostId, &'static str), Duration>,
 }
 
 impl Memory {
@@ -76,40 +78,60 @@ impl Memory {
     }
 
     /// Samples the allocators if that is due, and checks that each node whose keys fit keeps to
-    /// its budget. Returns the replicas that do not, because they exceed their own data limit.
+    /// its budget and to its pool.
     pub(super) fn sample(
         &mut self,
         world: &mut World,
         machines: &[Machine],
-    ) -> Result<Vec<HostId>, SimError> {
-        let (now, mut overfull) = (world.elapsed(), Vec::new());
+    ) -> Result<(), SimError> {
+        let now = world.elapsed();
         if self.limits.is_none() || now < self.next_sample {
-            return Ok(overfull);
+            return Ok(());
         }
         self.next_sample = now + SAMPLE_INTERVAL;
+        let earlier = core::mem::take(&mut self.exceeded);
         for (host, machine) in (0..).map(HostId).zip(machines) {
-            let (resident, budget) = (world.sample_memory(host), world.container_memory(host));
-            let fits = self
+            let sample = world.sample_memory(host).zip(world.container_memory(host));
+            let usage = self
                 .usage(world, host)
-                .is_some_and(|(used, limit)| used <= limit);
-            if resident <= budget || !fits || !machine.is_undisturbed_since(now - SAMPLE_INTERVAL) {
-                self.exceeded.remove(&host);
+                .filter(|(keys, limit)| keys <= limit);
+            let is_undisturbed = machine.is_undisturbed_since(now - SAMPLE_INTERVAL);
+            let (Some((sample, budget)), Some((keys, _)), true) = (sample, usage, is_undisturbed)
+            else {
                 continue;
+            };
+            let rules = [
+                (
+                    "stays above its budget",
+                    sample.resident > budget,
+                    RELIEF_TIME,
+                ),
+                (
+                    "offers the keys' memory to buffers",
+                    keys + sample.pool_size > budget,
+                    SAMPLE_INTERVAL,
+                ),
+                (
+                    "overdraws its pool",
+                    sample.pool_used > sample.pool_size,
+                    STALL_TIME,
+                ),
+                (
+                    "keeps memory from the keys",
+                    sample.pool_claimed > sample.pool_used,
+                    STALL_TIME,
+                ),
+            ];
+            for (fault, _, patience) in rules.into_iter().filter(|it| it.1) {
+                let since = earlier.get(&(host, fault)).copied().unwrap_or(now);
+                ensure!(
+                    now < since + patience,
+                    "{host} {fault}, with {sample:?} and a budget of {budget}: {:?}",
+                    world.inspect(host, &["INFO", "memory", "clients", "replication"])
+                );
+                self.exceeded.insert((host, fault), since);
             }
-            if now < *self.exceeded.entry(host).or_insert(now) + RELIEF_TIME {
-                continue;
-            }
-            let limit = world.info_field(host, "memory", "maxmemory_effective");
-            let limit = limit.and_then(|it| it.parse::<u64>().ok());
-            let used = self.usage(world, host).map(|it| it.0);
-            ensure!(
-                !is_primary(world, host) && limit.is_some() && used > limit,
-                "{host} stays above its budget, with {resident:?} of {budget:?} bytes: {:?}",
-                world.inspect(host, &["INFO", "memory"])
-            );
-            self.exceeded.remove(&host);
-            overfull.push(host);
         }
-        Ok(overfull)
+        Ok(())
     }
 }

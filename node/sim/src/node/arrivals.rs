@@ -12,7 +12,7 @@ use crate::wires::{Wire, Wires};
 impl Node {
     /// Returns the network event if it can be delivered now. An event for a suspended data plane or
     /// replication link is queued instead, and `None` is returned. Cluster bus events are queued
-    /// only if the whole process is suspended.
+    /// only if the whole process is suspended. The events of a paused connection are queued, too.
     pub(crate) fn admit(&mut self, arrival: Arrival<Bytes>) -> Option<Arrival<Bytes>> {
         let Some(process) = &mut self.process else {
             return Some(arrival);
@@ -21,11 +21,22 @@ impl Node {
             && (process.is_suspended || !is_for_bus(&arrival, &process.wires));
         let waits_for_link =
             process.held_for_primary.is_some() && process.wires.primary() == Some(arrival.conn());
-        if waits_for_plane || waits_for_link {
+        let is_earlier = |it: &Arrival<Bytes>| it.conn() == arrival.conn();
+        let is_paused = process.paused.contains(&arrival.conn())
+            || process.resumed_at.is_some() && process.deferred.iter().any(is_earlier);
+        if waits_for_plane || waits_for_link || is_paused {
             process.deferred.push(arrival);
             return None;
         }
         Some(arrival)
+    }
+
+    /// Returns the queued network events if the data plane has resumed reading from any connection.
+    /// [`Self::admit`] queues those again that must still wait.
+    pub(crate) fn take_resumed_input(&mut self) -> Option<Vec<Arrival<Bytes>>> {
+        let process = self.process.as_mut()?;
+        process.resumed_at.take()?;
+        Some(core::mem::take(&mut process.deferred))
     }
 
     pub(crate) fn accepted(

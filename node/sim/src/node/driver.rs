@@ -140,8 +140,17 @@ impl Driver<'_, '_> {
     pub(super) fn disconnect(&mut self, conn: Option<ConnId>) {
         if let Some(conn) = conn {
             self.process.wires.remove(conn);
+            self.pause(conn, false);
             let now = self.world.true_now;
             self.world.network.close(now, conn, self.host);
+        }
+    }
+
+    fn pause(&mut self, conn: ConnId, paused: bool) {
+        if paused {
+            self.process.paused.insert(conn);
+        } else if self.process.paused.remove(&conn) {
+            self.process.resumed_at = Some(self.world.now.instant);
         }
     }
 
@@ -275,9 +284,22 @@ impl DataEventHandler for Driver<'_, '_> {
         self.write_log(level, &text);
     }
 
-    // These flow control events need no action, because simulated connections have no backpressure.
+    fn pause_input(&mut self, client: ClientId, paused: bool) {
+        if let Some(conn) = self.process.wires.client(client) {
+            self.pause(conn, paused);
+        } else if self.local.pause(client, paused) {
+            self.process.resumed_at = Some(self.world.now.instant);
+        }
+    }
+
+    fn pause_primary_link(&mut self, paused: bool) {
+        if let Some(conn) = self.process.wires.primary() {
+            self.pause(conn, paused);
+        }
+    }
+
+    // The simulated network does not merge packets.
     fn merge_writes(&mut self, _: ClientId) {}
-    fn pause_primary_link(&mut self, _: bool) {}
 
     // These events need no action: simulated ports are open from the start, and there is no service
     // manager such as systemd to notify.

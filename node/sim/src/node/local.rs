@@ -6,6 +6,9 @@ use shoal_core::{ClientId, DataPlane};
 
 use super::{Node, NodeContext};
 
+/// The size of one read on a node with a budget, which must be able to stop within a request.
+const READ_LEN: usize = 16 * 1024;
+
 /// The local clients of one machine, by connection number. They outlive the process.
 #[derive(Default)]
 pub(super) struct LocalClients {
@@ -17,12 +20,17 @@ pub(super) struct LocalClients {
 struct LocalClient {
     /// The client's ID in the data plane. `None` once the node has closed the connection or exited.
     id: Option<ClientId>,
-    /// Input that a suspended data plane has not read yet.
+    /// Input that the data plane has not read yet.
     input: Vec<u8>,
+    is_paused: bool,
     output: Vec<u8>,
 }
 
 impl LocalClient {
+    const fn is_readable(&self) -> bool {
+        self.id.is_some() && !self.is_paused && !self.input.is_empty()
+    }
+
     fn collect_output(&mut self, data: &mut DataPlane) {
         let Some(id) = self.id else { return };
         while let part @ [_, ..] = data.output(id) {
@@ -34,6 +42,15 @@ impl LocalClient {
 }
 
 impl LocalClients {
+    /// Stops or resumes reading from a client. Returns whether it now has input to read.
+    pub(super) fn pause(&mut self, id: ClientId, paused: bool) -> bool {
+        let client = self.clients.values_mut().find(|it| it.id == Some(id));
+        client.is_some_and(|client| {
+            client.is_paused = paused;
+            client.is_readable()
+        })
+    }
+
     /// Closes the node's end of each connection for which `selected` returns `true`. The client can
     /// still read the replies that were produced before, unless the node has discarded them.
     pub(super) fn close(&mut self, data: &mut DataPlane, selected: impl Fn(ClientId) -> bool) {
@@ -65,6 +82,11 @@ impl Node {
         client.is_some_and(|client| client.id.is_some())
     }
 
+    pub(crate) fn is_input_paused(&self, number: u64) -> bool {
+        let client = self.local.clients.get(&number);
+        client.is_some_and(|client| client.is_paused)
+    }
+
     pub(crate) fn send(&mut self, world: &mut NodeContext<'_>, number: u64, bytes: &[u8]) {
         if let Some(client) = self.local.clients.get_mut(&number)
             && client.id.is_some()
@@ -74,28 +96,36 @@ impl Node {
         }
     }
 
-    /// Passes all pending input to the data plane, unless it is suspended.
+    /// Passes the input of the clients that are not paused to the data plane, unless it is suspended.
     pub(crate) fn read_local_input(&mut self, world: &mut NodeContext<'_>) {
-        let Some(process) = self.process.as_mut().filter(|it| !it.is_data_suspended) else {
-            return;
-        };
-        for client in self.local.clients.values_mut() {
-            let input = core::mem::take(&mut client.input);
-            if let Some(id) = client.id.filter(|_| !input.is_empty()) {
-                process.data.handle_input(world.now, id, &input);
+        let max = self.container_memory.map_or(usize::MAX, |_| READ_LEN);
+        while let Some(process) = self.process.as_mut().filter(|it| !it.is_data_suspended) {
+            for client in self.local.clients.values_mut() {
+                if let Some(id) = client.id.filter(|_| client.is_readable()) {
+                    let input = client.input.drain(..client.input.len().min(max));
+                    process.data.handle_input(world.now, id, input.as_slice());
+                }
+            }
+            self.flush(world);
+            if !self.local.clients.values().any(LocalClient::is_readable) {
+                return;
             }
         }
-        self.flush(world);
     }
 
-    pub(crate) fn receive(&mut self, number: u64) -> Vec<u8> {
+    pub(crate) fn receive(&mut self, world: &mut NodeContext<'_>, number: u64) -> Vec<u8> {
         let Some(client) = self.local.clients.get_mut(&number) else {
             return Vec::new();
         };
         if let Some(process) = &mut self.process {
             client.collect_output(&mut process.data);
         }
-        core::mem::take(&mut client.output)
+        let output = core::mem::take(&mut client.output);
+        if !output.is_empty() {
+            // Requests may have waited for the memory of this output.
+            self.flush(world);
+        }
+        output
     }
 
     pub(crate) fn disconnect(&mut self, world: &mut NodeContext<'_>, number: u64) {

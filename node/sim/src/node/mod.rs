@@ -12,7 +12,7 @@ mod repair;
 
 use core::net::IpAddr;
 use core::time::Duration;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use shoal_config::options;
@@ -92,8 +92,12 @@ pub(crate) struct Process {
     held_for_primary: Option<Vec<(ConnId, Bytes)>>,
     /// The control plane is suspended as well as the data plane while this is set.
     pub(crate) is_suspended: bool,
-    /// Network input for the suspended planes and the suspended replication link.
+    /// Network input for the suspended planes, the suspended replication link and `paused`.
     deferred: Vec<Arrival<Bytes>>,
+    /// The connections from which the data plane has stopped reading.
+    paused: BTreeSet<ConnId>,
+    /// The time at which the data plane resumed reading, until the waiting input is delivered.
+    resumed_at: Option<Instant>,
     /// The data plane's next timeout, cached after its last call.
     data_due: Option<Instant>,
     /// Whether the process simulates `io-threads`. If so, client commands run on a simulated I/O
@@ -298,6 +302,8 @@ impl Node {
             held_for_primary: None,
             is_suspended: false,
             deferred: Vec::new(),
+            paused: BTreeSet::new(),
+            resumed_at: None,
             data_due: None,
             has_io_threads: seed % 2 == 1,
             catch_up_at: None,
@@ -400,6 +406,7 @@ impl Node {
             process.next_data_timeout(),
             process.next_manager_timeout(),
             process.catch_up_at,
+            process.resumed_at,
             process.control.poll_timeout(),
             self.disk.next_done(),
         ]

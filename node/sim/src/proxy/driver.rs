@@ -273,7 +273,7 @@ impl Driver {
 
 fn read(proxy: &mut Proxy, id: ConnectionId, socket: &mut Socket, draw: &mut Draw, now: Instant) {
     if !socket.unread.is_empty() {
-        let count = transfer_size(socket.unread.len(), draw);
+        let count = transfer_size(socket.unread.len(), draw).min(proxy.read_limit(id));
         if count > 0 {
             proxy.handle_input(now, id, socket.unread.drain(..count).as_slice());
         }

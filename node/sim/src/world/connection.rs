@@ -107,6 +107,11 @@ impl World {
         node.is_some_and(|node| node.is_connected(connection.number))
     }
 
+    pub(super) fn is_input_paused(&self, connection: Connection) -> bool {
+        let node = self.node(connection.host);
+        node.is_some_and(|node| node.is_input_paused(connection.number))
+    }
+
     /// Sends raw bytes, which need not end at a command boundary. A closed connection drops them.
     pub fn send(&mut self, connection: Connection, bytes: &[u8]) {
         let Connection { host, number } = connection;
@@ -117,7 +122,9 @@ impl World {
     ///
     /// Output from before the node closed the connection or exited remains readable.
     pub fn receive(&mut self, connection: Connection) -> Vec<u8> {
-        let output = self.with(connection.host, |node, _| node.receive(connection.number));
+        let output = self.with(connection.host, |node, world| {
+            node.receive(world, connection.number)
+        });
         output.unwrap_or_default()
     }
 

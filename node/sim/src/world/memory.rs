@@ -6,11 +6,27 @@ use super::World;
 use super::sync::field;
 
 /// The `INFO` fields of the memory that grows with the load. The rest counts as part of the program.
-const BUFFERS: [&str; 3] = [
+const BUFFERS: [&str; 7] = [
     "mem_clients_normal",
     "mem_total_replication_buffers",
     "mem_aof_buffer",
+    "mem_pool_snapshot",
+    "mem_pool_migration",
+    "mem_pool_bus",
+    "mem_pool_tracking",
 ];
+
+/// The memory of a node, in bytes.
+#[derive(Debug)]
+pub(crate) struct MemorySample {
+    pub(crate) resident: u64,
+    /// The part of the budget that is left for buffers.
+    pub(crate) pool_size: u64,
+    /// Excludes the cached scripts, whose minimum exceeds a simulated budget.
+    pub(crate) pool_used: u64,
+    /// The part of the data limit that buffers have taken from the keys.
+    pub(crate) pool_claimed: u64,
+}
 
 impl World {
     /// Sets the limit that `maxmemory-rss auto` stands for, now and after restarts.
@@ -26,13 +42,18 @@ impl World {
         self.node(host)?.container_memory
     }
 
-    /// Gives a node in a container a sample of its allocator, and returns its resident memory.
-    pub(crate) fn sample_memory(&mut self, host: HostId) -> Option<u64> {
+    /// Gives a node in a container a sample of its allocator, and returns its memory.
+    pub(crate) fn sample_memory(&mut self, host: HostId) -> Option<MemorySample> {
         let allocator = self.node(host)?.process.as_ref()?.allocator.clone()?;
         let reply = self.inspect(host, &["INFO", "memory"])?;
         let size = |name| field(reply.as_bytes()?, name)?.parse::<u64>().ok();
         let stats = allocator.sample(BUFFERS.into_iter().map(size).sum::<Option<u64>>()?);
         self.with_planes(host, |_, data, _| data.set_memory_stats(stats));
-        Some(stats.rss)
+        Some(MemorySample {
+            resident: stats.rss,
+            pool_size: size("mem_pool_size")?,
+            pool_used: size("mem_pool_used")? - size("mem_pool_scripts")?,
+            pool_claimed: size("mem_pool_claimed")?,
+        })
     }
 }

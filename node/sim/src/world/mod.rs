@@ -513,10 +513,20 @@ impl World {
                 // may have postponed it.
                 if self.schedule.is_due(*host, self.now) {
                     self.run_and_check(*host, |node, world| node.handle_timeout(world))?;
+                    self.read_resumed_input(*host)?;
                 }
             }
         }
         Ok(())
+    }
+
+    /// Delivers the input of the connections from which a node has resumed reading.
+    fn read_resumed_input(&mut self, host: HostId) -> Result<(), SimError> {
+        let Some(arrivals) = self.node_mut(host).and_then(Node::take_resumed_input) else {
+            return Ok(());
+        };
+        self.run_and_check(host, Node::read_local_input)?;
+        arrivals.into_iter().try_for_each(|it| self.deliver(it))
     }
 
     /// Closes the client connections of a node whose other end no longer exists, as `tcp-keepalive`

@@ -65,6 +65,11 @@ impl Session {
         world.is_connected(self.connection)
     }
 
+    /// Returns whether the node has stopped reading from the connection.
+    pub(crate) fn is_paused(&self, world: &World) -> bool {
+        world.is_input_paused(self.connection)
+    }
+
     pub(crate) fn poll_reply(&mut self, world: &mut World) -> Option<Frame> {
         if self.is_alive(world) {
             self.input.extend(world.receive(self.connection));

@@ -48,6 +48,8 @@ const COVERED: &[&str] = &[
     "fault: CrashShard",
     "fault: LimitDisk",
     "manager: CLUSTER MIGRATESLOTS",
+    "memory: client of a burst served",
+    "memory: client of a burst waits",
     "memory: keys evicted",
     "memory: stalled reader closed",
     "memory: write refused",

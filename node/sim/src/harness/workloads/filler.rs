@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use super::client::{Client, Progress};
+use super::crowd::Crowd;
 use super::{Workload, split};
 use crate::draw::Draw;
 use crate::harness::cluster::{Cluster, TAGS};
@@ -25,6 +26,7 @@ pub(crate) struct Filler {
     /// The number of consecutive refusals by a node that had room, or could evict any key.
     needless_refusals: u32,
     stalled_reader: Option<Session>,
+    crowd: Crowd,
 }
 
 impl Filler {
@@ -38,6 +40,7 @@ impl Filler {
             is_full: false,
             needless_refusals: 0,
             stalled_reader: None,
+            crowd: Crowd::default(),
         }
     }
 
@@ -100,6 +103,7 @@ impl Filler {
 
 impl Workload for Filler {
     fn step(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Result<(), SimError> {
+        self.crowd.step(cluster, draw)?;
         match self.client.poll(cluster, draw)? {
             Progress::Ready if core::mem::take(&mut self.is_full) && draw.one_in(3) => {
                 let count = self.keys.len().min(draw.pick(&[1, 3, 12]));
@@ -112,6 +116,9 @@ impl Workload for Filler {
                     .call(&mut cluster.world, &Vec::from_iter(deletions));
             }
             Progress::Ready if draw.one_in(50) => self.toggle_reader(cluster),
+            Progress::Ready if cluster.memory.uses_budget && draw.one_in(25) => {
+                self.crowd.start(cluster, draw, self.client.host, self.tag)
+            }
             Progress::Ready => self.write(cluster)?,
             Progress::Refused if self.client.is_out_of_memory => {
                 self.keys.pop_back();
@@ -127,6 +134,7 @@ impl Workload for Filler {
 
     fn stop(&mut self, cluster: &mut Cluster) {
         self.client.disconnect(&mut cluster.world);
+        self.crowd.stop(cluster);
         if self.stalled_reader.is_some() {
             self.toggle_reader(cluster);
         }

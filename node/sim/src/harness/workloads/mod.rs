@@ -4,6 +4,7 @@ mod archive;
 mod backups;
 mod client;
 mod collections;
+mod crowd;
 mod durability;
 mod edits;
 mod explorer;

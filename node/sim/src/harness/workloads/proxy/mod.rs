@@ -146,6 +146,10 @@ impl Proxied {
             config.audit = Selection::parse("+@all", &config.catalog).ok();
         }
         config.is_inside_node = draw.one_in(2);
+        if config.is_inside_node && world.seed().is_multiple_of(3) {
+            // A full node leaves its proxy so little memory that clients must wait.
+            config.memory_share = 128 * 1024;
+        }
         config.order = draw.pick(&[Order::Slot, Order::Slot, Order::Strict]);
         config.splits_transactions = self.history.rules.splits;
         config.idle_timeout = draw.one_in(3).then_some(Duration::from_secs(1));
