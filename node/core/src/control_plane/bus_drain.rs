@@ -58,7 +58,7 @@ impl BusDrain {
 /// Returns whether the peer has been silent since well before `link` was opened. The kernel of a
 /// frozen node accepts connections, and publishers would otherwise wait again for each of them.
 fn was_never_answered(link: &LinkInfo, gossip: &Gossip, now: Now) -> bool {
-    let age = Duration::from_millis(now.unix().0.saturating_sub(link.created));
+    let age = Duration::from_millis((now.unix_micros / 1000).saturating_sub(link.created));
     gossip.node(&link.node).is_some_and(|peer| {
         let received = peer.data_received.unwrap_or(peer.created);
         now.instant.since(received) >= age + PATIENCE / 2

@@ -200,10 +200,9 @@ impl Budget {
         }
     }
 
-    /// Returns whether a request of `len` bytes and its `copies` fit into three quarters of the
-    /// data limit. A larger one could evict every key and still fail.
+    /// Returns whether a request of `len` bytes and its `copies` fit into what the keys can give.
     pub(crate) fn can_hold(&self, len: u64, copies: u64) -> bool {
-        self.size == 0 || len.saturating_mul(1 + copies) <= self.usual_data_limit() / 4 * 3
+        self.size == 0 || len.saturating_mul(1 + copies) <= self.usual_data_limit() - self.floor()
     }
 
     /// Measures the resident memory if it can have changed much, or if `is_forced`. Returns the

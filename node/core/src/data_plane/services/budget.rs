@@ -11,6 +11,7 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Consumer, LogLevel, MemoryStats};
 use crate::data_plane::clients::Notifier;
 use crate::data_plane::dataset::budget::Account;
+use crate::data_plane::dataset::memory::MemoryUsage;
 use crate::data_plane::stats::limits::Limit;
 
 /// Checks the budget after a write to database `db`, if that write can have mattered.
@@ -37,9 +38,10 @@ pub(crate) fn check_budget(plane: &mut DataPlane, is_forced: bool) {
 
 #[inline(never)]
 fn apply_budget(plane: &mut DataPlane, is_forced: bool) {
-    count_consumers(plane);
+    let usage = memory_usage(plane);
+    count_consumers(plane, &usage);
     back_pressure::count(plane);
-    let (account, now) = (account(plane), plane.outbox.now.instant);
+    let (account, now) = (account(plane, &usage), plane.outbox.now.instant);
     let budget = &mut plane.dataset.budget;
     let was_under_pressure = budget.is_under_pressure();
     if let Some(stats) = budget.update(account, is_forced, now) {
@@ -64,8 +66,7 @@ fn apply_budget(plane: &mut DataPlane, is_forced: bool) {
 }
 
 /// Tells the pool what each consumer holds.
-fn count_consumers(plane: &mut DataPlane) {
-    let usage = memory_usage(plane);
+fn count_consumers(plane: &mut DataPlane, usage: &MemoryUsage) {
     let migration = plane.resharding.slot_migrations.memory();
     let pool = &mut plane.dataset.budget.pool;
     pool.set(Consumer::Snapshot, usage.snapshot - migration);
@@ -77,15 +78,16 @@ fn count_consumers(plane: &mut DataPlane) {
     pool.set(Consumer::Tracking, plane.keyspace.tracking_memory() as u64);
 }
 
-fn account(plane: &DataPlane) -> Account {
-    let (usage, stats) = (memory_usage(plane), &plane.telemetry.stats);
+fn account(plane: &DataPlane, usage: &MemoryUsage) -> Account {
+    let stats = &plane.telemetry.stats;
     let (backlog, clients) = (plane.replication.primary.backlog(), &plane.clients.memory);
     Account {
         keyspace: usage.keyspace,
         total: usage.sum() - usage.clients + clients.buffers() + clients.uploads(),
         backlog: backlog.map_or(0, |it| it.size().min(usage.stream)),
         input: stats.net_input + stats.repl_input,
-        can_evict: can_evict(plane),
+        // A claim must outlast a short pause, such as one for the disk.
+        can_evict: has_evictable_keys(plane),
     }
 }
 
@@ -105,7 +107,7 @@ pub(crate) fn expect_replicated(plane: &mut DataPlane, offset: ReplOffset, len: 
 
 /// Starts, hastens or ends defragmentation, given a sample of the allocator.
 pub(crate) fn sample_fragmentation(plane: &mut DataPlane, stats: MemoryStats) {
-    let account = account(plane);
+    let account = account(plane, &memory_usage(plane));
     plane.dataset.budget.sample_overhead(account, stats);
     let (dataset, now) = (&mut plane.dataset, plane.outbox.now.instant);
     let urgency = dataset.budget.urgency(stats);
@@ -126,9 +128,12 @@ pub(crate) fn limit_bus_and_tracking(plane: &mut DataPlane) {
 
 /// Returns whether the node can free memory by evicting keys.
 pub(super) fn can_evict(plane: &DataPlane) -> bool {
+    has_evictable_keys(plane) && may_evict(plane)
+}
+
+fn has_evictable_keys(plane: &DataPlane) -> bool {
     plane.keyspace.options().policy != EvictionPolicy::NoEviction
         && !plane.is_replica()
-        && may_evict(plane)
         && !plane.dataset.evictor.has_nothing_to_evict()
 }
 

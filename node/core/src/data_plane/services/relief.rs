@@ -37,8 +37,8 @@ pub(super) fn relieve(plane: &mut DataPlane, account: Account, excess: u64) {
     if has_closed || (budget.excess(account.keyspace) >= excess && can_evict(plane)) {
         return;
     }
-    if has_time(budget, now) {
-        returning = budget.pool.total();
+    if has_time(&plane.dataset.budget, now) {
+        returning = plane.dataset.budget.pool.total();
     }
     // Evicted keys first become fragmentation. Without this, they would cause further evictions.
     let pending =

@@ -38,8 +38,8 @@ pub(crate) fn configure_components(plane: &mut DataPlane) {
     dataset.defrag.reconfigure(config, now);
     dataset.budget.reconfigure(config);
     dataset.effects.wanted_events = env.settings.notifications.classes();
-    share_budget(plane);
     budget::check_budget(plane, true);
+    share_budget(plane);
     budget::limit_bus_and_tracking(plane);
 }
 
