@@ -148,16 +148,6 @@ impl Pool {
         (self.limit(consumer)).map_or(0, |limit| held.saturating_sub(limit))
     }
 
-    /// Counts `bytes` more for `consumer` until the next [`Self::set`], and returns `true`, if they
-    /// fit.
-    pub(crate) fn reserve(&mut self, consumer: Consumer, bytes: u64) -> bool {
-        let fits = bytes <= self.room(consumer);
-        if fits && self.capacity.is_some() {
-            self.set(consumer, self.held(consumer) + bytes);
-        }
-        fits
-    }
-
     /// Asks the keys for room, so that `consumer` can hold `bytes` in all. Returns `false`, and
     /// changes nothing, if they cannot give that much.
     ///

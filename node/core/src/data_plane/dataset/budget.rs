@@ -179,13 +179,6 @@ impl Budget {
         self.sockets.0
     }
 
-    /// Returns the bytes that one consumer, such as the replicas, may buffer. The result depends on
-    /// the data alone, so that other buffers cannot get a healthy replica disconnected.
-    pub(crate) fn allowance(&self, keyspace: u64) -> Option<u64> {
-        let free = self.data_limit()?.saturating_sub(keyspace);
-        Some(self.size / 16 + free / 2)
-    }
-
     /// Returns the size to which one buffer can grow. It needs twice its size while it is moved.
     pub(crate) fn buffer_max(&self) -> u64 {
         (self.size - self.resident.min(self.share(PRESSURE_PERCENT))) / 2

@@ -44,8 +44,8 @@ pub(crate) fn throttle_writers(plane: &mut DataPlane) {
 pub(crate) fn wanted_slowdown(plane: &mut DataPlane) -> Option<Slowdown> {
     let (lag, now) = (lag::slowdown(plane), plane.outbox.now);
     // A replica has no other means than defragmentation, and must otherwise keep up.
-    let (defrag, size) = (&plane.dataset.defrag, plane.dataset.budget.size());
-    let can_help = !plane.is_replica() || defrag.effort() > 0 || defrag.avoidable() > size / 64;
+    let (defrag, tolerance) = (&plane.dataset.defrag, plane.dataset.budget.tolerance());
+    let can_help = !plane.is_replica() || defrag.effort() > 0 || defrag.avoidable() > tolerance;
     let waits_for_memory = plane.dataset.budget.pace_writers(can_help, now.instant);
     waits_for_memory.then_some(Slowdown::Memory).or(lag)
 }
