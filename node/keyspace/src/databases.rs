@@ -87,22 +87,27 @@ impl Databases {
         }
     }
 
+    /// Modifies an entry. If [`Self::snapshot_takes_over`] is true, `change` must keep its type.
     #[inline]
     pub(crate) fn edit<R>(
         &mut self,
         location: Location,
         change: impl FnOnce(&mut Entry) -> R,
     ) -> Option<R> {
-        if self.snapshot.is_some() {
-            self.save_early(&location);
-        }
+        let is_lent = self.snapshot.is_some()
+            && self.with_snapshot(&location, Snapshot::before_edit) == Some(true);
         let db = self.all.get_mut(location.db)?;
-        db.edit(location.table, location.position?, change)
+        let result = db.edit(location.table, location.position?, change);
+        if is_lent {
+            self.with_snapshot(&location, Snapshot::after_edit);
+        }
+        result
     }
 
+    /// Removes an entry whose value the caller then [inserts](Self::insert) elsewhere.
     pub(crate) fn remove(&mut self, location: Location) -> Option<Entry> {
         if self.snapshot.is_some() {
-            self.save_early(&location);
+            self.with_snapshot(&location, |it, at, entry| it.before_remove(at, entry));
         }
         let db = self.all.get_mut(location.db)?;
         db.remove(location.table, location.position?)
@@ -120,7 +125,7 @@ impl Databases {
         lazy_free_queue: &mut LazyFreeQueue,
         inspect: impl FnOnce(&Entry) -> R,
     ) -> Option<R> {
-        if self.must_write_first(location)
+        if self.snapshot_takes_over(location)
             && let Some(snapshot) = &mut self.snapshot
         {
             let db = self.all.get_mut(location.db)?;
@@ -133,6 +138,15 @@ impl Databases {
         let result = inspect(&entry);
         lazy_free_queue.lazy_free_entry(entry);
         Some(result)
+    }
+
+    /// Returns `true` if [`Self::delete`] would give the entry to the snapshot in progress.
+    #[inline]
+    pub(crate) fn snapshot_takes_over(&self, location: Location) -> bool {
+        self.snapshot.as_ref().is_some_and(|snapshot| {
+            let entry = self.entry(location);
+            entry.is_some_and(|entry| snapshot.takes_over(&location, entry))
+        })
     }
 
     /// Returns `true` if modifying the entry at `location` would make the snapshot in progress
@@ -149,24 +163,24 @@ impl Databases {
     /// the snapshot began.
     #[cold]
     #[inline(never)]
-    fn mark_new(&self, location: &Location, entry: &Entry) {
-        if let Some(snapshot) = &self.snapshot {
+    fn mark_new(&mut self, location: &Location, entry: &Entry) {
+        if let Some(snapshot) = &mut self.snapshot {
             snapshot.mark_new(location, entry);
         }
     }
 
-    /// Writes an entry's current value to the snapshot in progress, because the entry is about to
-    /// change. Does nothing if the snapshot has already written the entry.
+    /// Calls `hook` with the snapshot in progress and the entry at `location`.
     #[cold]
     #[inline(never)]
-    fn save_early(&mut self, location: &Location) {
-        let entry = location.position.and_then(|position| {
-            let table = self.all.get(location.db)?.table(location.table)?;
-            table.at(position)
-        });
-        if let (Some(entry), Some(snapshot)) = (entry, &mut self.snapshot) {
-            snapshot.save_early(location, entry);
-        }
+    fn with_snapshot<R>(
+        &mut self,
+        location: &Location,
+        hook: fn(&mut Snapshot, &Location, &mut Entry) -> R,
+    ) -> Option<R> {
+        let (snapshot, db) = (self.snapshot.as_mut()?, self.all.get_mut(location.db)?);
+        db.edit(location.table, location.position?, |entry| {
+            hook(snapshot, location, entry)
+        })
     }
 
     /// Moves the entry at `location` to the front of the snapshot's queue, so that a command

@@ -8,6 +8,7 @@ pub(crate) mod hash;
 pub(crate) mod list;
 pub(crate) mod lookups;
 mod needle;
+pub(crate) mod original;
 pub(crate) mod pack;
 pub(crate) mod parts;
 pub(crate) mod random;

@@ -3,7 +3,8 @@
 use shoal_slots::UnixMillis;
 
 use super::Keyspace;
-use crate::access::Access;
+use crate::access::{Access, Location};
+use crate::entry::{Entry, Payload};
 use crate::snapshot::{
     Output, Snapshot, SnapshotBusy, SnapshotOptions, SnapshotProgress, SnapshotWriter,
 };
@@ -49,7 +50,8 @@ impl Keyspace {
     /// Returns the extra memory that the snapshot holds, in bytes. This includes:
     ///
     /// - its buffered output, which is mostly old values of changed keys, and
-    /// - the flushed databases, dropped slots and deleted huge values that it has yet to write.
+    /// - the flushed databases, dropped slots, deleted huge values and old parts of huge lists and
+    ///   streams that it has yet to write.
     #[must_use]
     pub fn snapshot_memory(&self) -> usize {
         self.tables.databases().snapshot_memory()
@@ -93,12 +95,40 @@ impl Keyspace {
         let snapshot = self.tables.databases().snapshot();
         snapshot.map(|snapshot| snapshot.output().progress)
     }
+
+    /// Prepares to replace the value at `location`, and returns the key's new location.
+    #[inline]
+    pub(crate) fn before_overwrite(&mut self, location: Location) -> Location {
+        if self.tables.databases().snapshot_takes_over(location) {
+            return self.give_to_snapshot(location).unwrap_or(location);
+        }
+        location
+    }
+
+    /// Moves a value to the snapshot, and leaves an empty string in its place.
+    #[cold]
+    fn give_to_snapshot(&mut self, location: Location) -> Option<Location> {
+        let old = self.entry(location)?;
+        let key = old.key().to_vec();
+        let empty = Entry::new(&key, Payload::Bytes(&[]), old.expiry());
+        empty.set_clock(old.clock());
+        self.delete(location);
+        let position = None;
+        self.insert_with_clock(
+            Location {
+                position,
+                ..location
+            },
+            empty,
+        );
+        Some((self.tables).locate_in(location.db, location.table, location.hash, &key))
+    }
 }
 
 #[doc(hidden)]
 impl Keyspace {
-    /// Returns the bytes used by flushed databases, dropped slots and deleted huge values that
-    /// cannot be freed yet, because the snapshot still has to write them.
+    /// Returns the bytes used by flushed databases, dropped slots, deleted huge values and old
+    /// parts of huge lists and streams. They cannot be freed until the snapshot has written them.
     /// [`Self::snapshot_memory`] includes this amount.
     #[must_use]
     pub fn snapshot_flushed_memory(&self) -> usize {
@@ -106,6 +136,25 @@ impl Keyspace {
             .databases()
             .snapshot()
             .map_or(0, Snapshot::detached_bytes)
+    }
+
+    /// Limits the memory of the snapshot until the next call. Both sizes are in bytes.
+    ///
+    /// Writes may serialize or copy `room` more bytes. If a write to a huge value needs more, it
+    /// becomes the [obstacle](Self::snapshot_obstacle). Huge lists and streams are written before
+    /// other keys while their old parts exceed `queues_max`.
+    pub fn limit_snapshot(&mut self, room: usize, queues_max: usize) {
+        if let Some((snapshot, _)) = self.tables.for_maintenance().0.snapshot_mut() {
+            snapshot.limit(room, queues_max);
+        }
+    }
+
+    /// Returns the database and the key of a write whose old value the snapshot could not keep.
+    /// The snapshot then makes no more progress, and the caller must abort it.
+    #[must_use]
+    #[inline]
+    pub fn snapshot_obstacle(&self) -> Option<(usize, &[u8])> {
+        self.tables.databases().snapshot()?.obstacle()
     }
 
     /// Returns a memory limit for a batch of deletions. Call this when the batch starts, and end
@@ -118,7 +167,8 @@ impl Keyspace {
         self.tables.databases().snapshot_batch_limit()
     }
 
-    /// Returns `true` if `key` has a huge value that the snapshot has not finished writing.
+    /// Returns `true` if `key` has a huge value that the snapshot has not finished writing. Huge
+    /// lists and streams never have to wait.
     ///
     /// Modifying the key now would serialize the value in one slow step. The caller should instead
     /// delay the command and call [`Self::prioritize_in_snapshot`].

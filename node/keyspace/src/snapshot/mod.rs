@@ -5,11 +5,13 @@
 //!
 //! Commands may change keys in the meantime. Every change goes through
 //! [`Databases`](crate::databases::Databases). If the traversal has not reached the key yet,
-//! `Databases` writes the old value to the snapshot before making the change.
+//! `Databases` writes the old value to the snapshot before making the change. Of a huge list or
+//! stream, the snapshot [keeps only the changed parts](queues).
 
 mod commands;
 mod marks;
 mod output;
+mod queues;
 mod walk;
 mod writer;
 

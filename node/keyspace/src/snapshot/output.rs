@@ -1,8 +1,11 @@
 //! Writes the keys of a snapshot with their databases and attributes, and tracks the progress.
 
+use std::collections::VecDeque;
+
 use shoal_rdb::Attributes;
 use shoal_slots::UnixMillis;
 
+use super::queues::Queue;
 use super::writer::{Divisible, OpenValue};
 use super::{SnapshotOptions, SnapshotProgress, SnapshotWriter};
 use crate::access::is_expired;
@@ -36,18 +39,20 @@ struct Target {
     selected: Option<usize>,
 }
 
-/// A large value that is partly written. Other keys cannot be written in the middle of it, so they
-/// are buffered in `aside` and appended once the value is complete.
-#[derive(Debug)]
-struct PartialValue {
-    value: OpenValue,
-    aside: Target,
-}
+/// The size in bytes at which a side buffer is followed by a new one. Appending a single buffer to
+/// the output would briefly double its memory.
+const ASIDE_LEN: usize = 256 * 1024;
 
 #[derive(Debug)]
 pub(crate) struct Output {
     main: Target,
-    open: Option<PartialValue>,
+    /// The partly written value, unless that is a [`Queue`].
+    open: Option<OpenValue>,
+    /// Side buffers. Other keys cannot be written in the middle of a value, so they wait here, and
+    /// are appended once the value is complete.
+    aside: VecDeque<Target>,
+    /// The bytes in all side buffers.
+    aside_bytes: usize,
     options: SnapshotOptions,
     usage: Usage,
     sizes: Vec<Size>,
@@ -86,6 +91,8 @@ impl Output {
         Self {
             main: Target { writer, selected },
             open: None,
+            aside: VecDeque::new(),
+            aside_bytes: 0,
             options,
             usage,
             sizes: sizes.collect(),
@@ -104,8 +111,16 @@ impl Output {
         self.progress.done += 1;
         if self.includes(entry) {
             let attributes = self.attributes(entry);
+            let before = self.aside.back().map(|it| it.writer.buffered());
             self.select(db);
             self.target().writer.entry(entry, &attributes);
+            if let Some(before) = before {
+                let len = self.target().writer.buffered();
+                self.aside_bytes += len - before;
+                if len >= ASIDE_LEN {
+                    self.add_side_buffer();
+                }
+            }
         }
     }
 
@@ -116,34 +131,71 @@ impl Output {
             self.write(db, entry);
             return false;
         };
-        let mut open = match self.open.take() {
-            Some(open) => open,
-            None => self.begin(db, entry, whole),
-        };
-        if open.value.write_next(entry, whole, &mut self.main.writer) {
+        let mut open = self.open.take().unwrap_or_else(|| {
+            let attributes = self.begin(db, entry);
+            OpenValue::begin(entry, whole, &attributes, &mut self.main.writer)
+        });
+        if open.write_next(entry, whole, &mut self.main.writer) {
             self.open = Some(open);
+        }
+        self.is_open()
+    }
+
+    /// Like [`Self::write_part`], for a queue. Returns `None` if `live` is not its value.
+    pub(super) fn write_queue_part(&mut self, queue: &mut Queue, live: &Entry) -> Option<bool> {
+        let (head, original) = (&queue.head, queue.original.as_mut()?);
+        let header = queue.open.is_none().then(|| self.begin(queue.db, head));
+        let batch = queue.open.get_or_insert_default();
+        match &mut self.main.writer {
+            SnapshotWriter::Rdb(out) => {
+                if let Some(attributes) = header {
+                    original.begin_rdb(out.entry(&attributes, head.key()));
+                }
+                original.save_step(live, out)
+            }
+            SnapshotWriter::Commands(out) => {
+                let mut out = out.commands(head, batch);
+                if header.is_some() {
+                    original.begin_aof(&mut out);
+                }
+                let has_more = original.write_step(live, &mut out)?;
+                if !has_more {
+                    out.expiry(head);
+                }
+                Some(has_more)
+            }
+        }
+    }
+
+    /// Prepares to write a key in parts, and returns its attributes.
+    fn begin(&mut self, db: usize, entry: &Entry) -> Attributes {
+        debug_assert!(self.aside.is_empty());
+        self.progress.done += 1;
+        self.select(db);
+        self.add_side_buffer();
+        self.attributes(entry)
+    }
+
+    fn add_side_buffer(&mut self) {
+        let (writer, selected) = (self.main.writer.aside(), self.target().selected);
+        self.aside.push_back(Target { writer, selected });
+    }
+
+    /// Appends a side buffer to the output. Returns `false` if there is none, or if
+    /// [`Self::write_part`] has yet to complete a value. No queue may be partly written.
+    pub(super) fn append_side_buffer(&mut self) -> bool {
+        if !self.is_open()
+            && let Some(Target { writer, selected }) = self.aside.pop_front()
+        {
+            self.aside_bytes -= writer.buffered();
+            self.main.writer.append(writer);
+            self.main.selected = selected;
             return true;
         }
-        self.main.writer.append(open.aside.writer);
-        self.main.selected = open.aside.selected;
         false
     }
 
-    fn begin(&mut self, db: usize, entry: &Entry, whole: Divisible<'_>) -> PartialValue {
-        self.progress.done += 1;
-        let attributes = self.attributes(entry);
-        self.select(db);
-        let Target { writer, selected } = &mut self.main;
-        PartialValue {
-            value: OpenValue::begin(entry, whole, &attributes, writer),
-            aside: Target {
-                writer: writer.aside(),
-                selected: *selected,
-            },
-        }
-    }
-
-    /// Returns `true` if a value is partly written.
+    /// Returns `true` if a value other than a queue is partly written.
     pub(super) const fn is_open(&self) -> bool {
         self.open.is_some()
     }
@@ -151,9 +203,8 @@ impl Output {
     /// Returns `true` if a string or a module value is partly written. One of its parts may take
     /// long to compress or to scan, although it adds nothing to the output.
     pub(super) fn has_costly_parts(&self) -> bool {
-        let open = self.open.as_ref().map(|open| &open.value);
         matches!(
-            open,
+            self.open,
             Some(OpenValue::RdbString(_) | OpenValue::RdbModule(_) | OpenValue::CommandModule(_))
         )
     }
@@ -166,8 +217,7 @@ impl Output {
     /// Returns the number of buffered bytes, including keys that are held back until a partly
     /// written large value is complete.
     pub(super) fn memory(&self) -> usize {
-        let aside = self.open.as_ref().map(|open| open.aside.writer.buffered());
-        self.buffered() + aside.unwrap_or(0)
+        self.buffered() + self.aside_bytes
     }
 
     /// Returns the buffered bytes and clears the buffer.
@@ -182,11 +232,8 @@ impl Output {
 
     /// Returns the writer for a key that is written in one piece. While a large value is partly
     /// written, this is a side buffer, so that the key does not end up in the middle of that value.
-    const fn target(&mut self) -> &mut Target {
-        match &mut self.open {
-            Some(open) => &mut open.aside,
-            None => &mut self.main,
-        }
+    fn target(&mut self) -> &mut Target {
+        self.aside.back_mut().unwrap_or(&mut self.main)
     }
 
     fn select(&mut self, db: usize) {

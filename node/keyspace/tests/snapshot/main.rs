@@ -6,4 +6,5 @@ mod commands;
 mod common;
 mod export;
 mod model;
+mod queues;
 mod random_commands;

@@ -47,6 +47,7 @@ impl World {
         (0..300).for_each(|_| world.command());
         (0..10).for_each(|_| world.add_large_value());
         world.add_huge_value();
+        (0..2).for_each(|_| world.add_queue());
         world.fill(400);
         world
     }
@@ -132,6 +133,17 @@ impl World {
         self.node.send(&format!("PEXPIRE {key} {ttl}"), self.now);
     }
 
+    /// Creates a list or stream so large that it shares its nodes with a snapshot.
+    fn add_queue(&mut self) {
+        let key = format!("{{tag{}}}key{}", self.below(3), self.below(12));
+        let name = ["RPUSH", "XADD"][self.below(2) as usize];
+        self.node.send(&format!("DEL {key}"), self.now);
+        for n in 0..180 {
+            self.node
+                .send(&format!("{name} {key} * f {n:03000}"), self.now);
+        }
+    }
+
     /// Performs one random operation, usually a command.
     fn event(&mut self) {
         match self.below(400) {
@@ -148,6 +160,7 @@ impl World {
             30..34 => while self.node.keyspace.free_some(10) {},
             50..60 => self.defragment(),
             60 if self.below(8) == 0 => self.add_huge_value(),
+            61 if self.below(8) == 0 => self.add_queue(),
             _ => self.command(),
         }
     }

@@ -64,6 +64,7 @@ fn store_payload(
     keep_ttl: bool,
 ) {
     if location.exists() {
+        let location = ctx.keyspace.before_overwrite(location);
         overwrite(ctx.keyspace, location, payload, when, keep_ttl);
         ctx.keyspace.record_access(location, ctx.now);
     } else {

@@ -21,7 +21,7 @@ mod view;
 
 pub(crate) use limits::Limits;
 pub(crate) use node::Node;
-pub(crate) use quicklist::Quicklist;
+pub(crate) use quicklist::{OriginalList, Quicklist};
 pub(crate) use view::ListRef;
 
 use super::collection::Collection;
@@ -233,7 +233,7 @@ impl List {
             let small = |node: &&Node| {
                 !node.is_plain() && limits.is_within_half(node.listpack_bytes(), node.len())
             };
-            if list.only_node().filter(small).is_none() {
+            if list.only_node().filter(small).is_none() || list.has_original() {
                 return;
             }
             let mut nodes = core::mem::take(list).into_nodes();

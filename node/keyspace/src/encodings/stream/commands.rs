@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use shoal_resp::write_command;
 
 use super::id::{self, IdText};
-use super::{Consumer, Entry, Group, Idempotency, Pending, Retention, Stream, StreamId};
+use super::{Consumer, Entry, Group, Idempotency, Metadata, Pending, Retention, Stream, StreamId};
 use crate::encodings::commands::{write_element, write_head};
 
 /// Writes the commands that precede the entries, and creates the key if no entry does.
@@ -27,20 +27,29 @@ pub(super) fn write_start(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
         return;
     }
     for id in &deleted {
-        write_command(
-            out,
-            &[b"XADD", key, IdText::new(*id).as_bytes(), b"x", b"y"],
-        );
+        add_placeholder(key, *id, out);
     }
     for (name, group) in stream.groups() {
         if group
             .pending_from(id::MIN)
             .any(|(id, _)| deleted.contains(&id))
         {
-            write_command(out, &[b"XGROUP", b"CREATE", key, name, b"0"]);
+            create_group(key, name, out);
             write_pending(key, name, group, |id| deleted.contains(&id), out);
         }
     }
+    remove_placeholders(key, out);
+}
+
+pub(super) fn add_placeholder(key: &[u8], id: StreamId, out: &mut Vec<u8>) {
+    write_command(out, &[b"XADD", key, IdText::new(id).as_bytes(), b"x", b"y"]);
+}
+
+pub(super) fn create_group(key: &[u8], name: &[u8], out: &mut Vec<u8>) {
+    write_command(out, &[b"XGROUP", b"CREATE", key, name, b"0"]);
+}
+
+pub(super) fn remove_placeholders(key: &[u8], out: &mut Vec<u8>) {
     write_command(out, &[b"XTRIM", key, b"MAXLEN", b"0"]);
     write_command(out, &[b"XSETID", key, b"0-0"]);
 }
@@ -60,7 +69,7 @@ pub(super) fn write_node(stream: &Stream, node: StreamId, key: &[u8], out: &mut 
 
 /// Writes the metadata, the consumer groups and the state of `XADD IDMP`, which follow the entries.
 pub(super) fn write_rest(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
-    set_numbers(stream, key, out);
+    set_numbers(stream.metadata(), key, out);
     for (name, group) in stream.groups() {
         let exists = group
             .pending_from(id::MIN)
@@ -75,8 +84,13 @@ pub(super) fn write_rest(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
             out,
         );
     }
-    retention(stream, key, out);
-    let state = stream.idempotency().into_iter();
+    idempotency(stream.idempotency(), key, out);
+}
+
+/// Writes the state of `XADD IDMP`.
+pub(super) fn idempotency(state: Option<&Idempotency>, key: &[u8], out: &mut Vec<u8>) {
+    retention(state, key, out);
+    let state = state.into_iter();
     for (id, pid, iid) in state.flat_map(|state| state.records_from(id::MIN)) {
         record(key, pid, iid, id, out);
     }
@@ -84,8 +98,8 @@ pub(super) fn write_rest(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
 
 /// Writes the `XCFGSET` that restores the stream's `XADD IDMP` settings, unless they are the
 /// defaults. The command removes all idempotent IDs, so it must precede them.
-pub(super) fn retention(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
-    let retention = stream.idempotency().map(Idempotency::retention);
+pub(super) fn retention(state: Option<&Idempotency>, key: &[u8], out: &mut Vec<u8>) {
+    let retention = state.map(Idempotency::retention);
     let Some(retention) = retention.filter(|it| *it != Retention::default()) else {
         return;
     };
@@ -131,8 +145,7 @@ pub(super) fn add(key: &[u8], entry: Entry<'_>, out: &mut Vec<u8>) {
 }
 
 /// Writes the `XSETID` that sets the last ID, `entries-added` and `max-deleted-entry-id`.
-pub(super) fn set_numbers(stream: &Stream, key: &[u8], out: &mut Vec<u8>) {
-    let numbers = stream.metadata();
+pub(super) fn set_numbers(numbers: &Metadata, key: &[u8], out: &mut Vec<u8>) {
     let added = counter(numbers.entries_added);
     write_command(
         out,

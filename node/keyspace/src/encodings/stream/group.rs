@@ -13,11 +13,12 @@ use super::btree::btree_bytes;
 use super::id::StreamId;
 use super::idle_index::{IdleIndex, Position};
 use super::metadata::Metadata;
+use super::original::OriginalPending;
 use super::range::Entries;
 use crate::lazy_free::LazyFree;
 
 /// The index of a consumer in its group, plus one. Indexes of deleted consumers are reused.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) struct ConsumerKey(NonZeroU32);
 
 impl ConsumerKey {
@@ -118,16 +119,26 @@ pub(crate) struct Group {
     /// which the deliveries of one millisecond are claimed.
     sequence: u32,
     /// Number of pending entries without an owner.
-    unowned: usize,
+    unowned: u32,
     names: BTreeMap<Arc<[u8]>, ConsumerKey>,
     consumers: Vec<Option<Consumer>>,
     /// Indexes in `consumers` that deleted consumers have freed, and that new consumers reuse.
     vacant: Vec<ConsumerKey>,
     /// Total length of the consumer names in bytes.
     name_bytes: usize,
+    /// Present during a write to a group whose pending entries a snapshot has yet to write.
+    pub(super) original: Option<Box<OriginalPending>>,
 }
 
 impl Consumer {
+    pub(super) fn without_pending(&self) -> Self {
+        Self {
+            name: self.name.clone(),
+            pending: BTreeSet::new(),
+            ..*self
+        }
+    }
+
     pub(crate) fn pending_len(&self) -> usize {
         self.pending.len()
     }
@@ -153,7 +164,7 @@ impl Group {
 
     /// Returns the number of pending entries that have no owner.
     pub(crate) const fn unowned_len(&self) -> usize {
-        self.unowned
+        self.unowned as usize
     }
 
     /// Returns the consumer that owns a pending entry.
@@ -216,6 +227,7 @@ impl Group {
             count: delivery.count,
         };
         let before = self.pending.insert(id, stored);
+        self.record_change(id, before);
         if let Some(before) = before {
             self.idle.remove(before.position(id));
         }
@@ -264,9 +276,17 @@ impl Group {
         let Some(pending) = self.pending.remove(&id) else {
             return false;
         };
+        self.record_change(id, Some(pending));
         self.idle.remove(pending.position(id));
         self.disown(id, pending.owner);
         true
+    }
+
+    #[inline]
+    fn record_change(&mut self, id: StreamId, before: Option<Stored>) {
+        if let Some(original) = &mut self.original {
+            original.record(id, before.map(Stored::pending));
+        }
     }
 
     /// Removes `id` from the index of `owner`, or from the count of unowned entries.
@@ -284,6 +304,11 @@ impl Group {
     /// Returns the consumers, sorted by name.
     pub(crate) fn consumers(&self) -> impl Iterator<Item = &Consumer> {
         self.names.values().filter_map(|key| self.consumer(*key))
+    }
+
+    /// Returns the keys of the consumers, sorted by name.
+    pub(super) fn consumer_keys(&self) -> impl Iterator<Item = ConsumerKey> {
+        self.names.values().copied()
     }
 
     /// Returns the consumers whose names are at least `start`, sorted by name.
@@ -343,6 +368,7 @@ impl Group {
         self.name_bytes = self.name_bytes.saturating_sub(name.len());
         for id in &consumer.pending {
             if let Some(stored) = self.pending.remove(id) {
+                self.record_change(*id, Some(stored));
                 self.idle.remove(stored.position(*id));
             }
         }
@@ -370,7 +396,7 @@ impl Group {
     #[cfg(test)]
     pub(super) fn check(&self) {
         let indexed: usize = self.consumers().map(Consumer::pending_len).sum();
-        assert_eq!(indexed + self.unowned, self.pending.len());
+        assert_eq!(indexed + self.unowned_len(), self.pending.len());
         for (id, pending) in &self.pending {
             if let Some(owner) = pending.owner {
                 assert!(self.consumer(owner).unwrap().pending.contains(id));

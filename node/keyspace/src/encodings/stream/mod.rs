@@ -16,6 +16,7 @@ mod metadata;
 mod node;
 mod node_entries;
 mod nodes;
+mod original;
 mod range;
 mod rdb;
 #[cfg(test)]
@@ -35,6 +36,7 @@ pub(crate) use id::StreamId;
 pub(crate) use idempotency::{Idempotency, Retention};
 pub(crate) use metadata::Metadata;
 pub(crate) use nodes::NodeLimits;
+pub(crate) use original::OriginalStream;
 pub(crate) use range::Entries;
 pub(crate) use trim::{Keep, Trim};
 
@@ -56,8 +58,6 @@ pub(crate) struct Stream {
     groups: BTreeMap<Arc<[u8]>, Group>,
     /// Memory usage of all groups, in bytes.
     group_bytes: usize,
-    /// Number of pending entries without an owner, in all groups.
-    unowned: usize,
     /// The state of `XADD IDMP`, or `None` if the stream has never used it.
     idempotency: Option<Box<Idempotency>>,
 }
@@ -87,12 +87,27 @@ impl Stream {
 
     /// Returns the state of `XADD IDMP`, and creates it if necessary.
     pub(crate) fn idempotency_mut(&mut self) -> &mut Idempotency {
-        self.idempotency.get_or_insert_default()
+        let (state, live) = (
+            self.idempotency.get_or_insert_default(),
+            self.nodes.heap_bytes(),
+        );
+        (self.nodes.original).take_if(|original| !original.keep_idempotency(state, live));
+        state
+    }
+
+    pub(crate) fn lend(&mut self, mut original: Box<OriginalStream>, room: usize) {
+        original.set_room(self.nodes.heap_bytes(), room);
+        self.nodes.original = Some(original);
+    }
+
+    pub(crate) const fn take_original(&mut self) -> Option<Box<OriginalStream>> {
+        self.nodes.original.take()
     }
 
     /// Returns `true` if the stream has state that only the RDB encoding of Redis 8.8 can store.
     pub(crate) fn is_extended(&self) -> bool {
-        self.idempotency().is_some_and(Idempotency::is_in_use) || self.unowned > 0
+        self.idempotency().is_some_and(Idempotency::is_in_use)
+            || self.groups.values().any(|group| group.unowned_len() > 0)
     }
 
     pub(crate) const fn entries(&self) -> Entries<'_> {
@@ -232,10 +247,15 @@ impl Stream {
         change: impl FnOnce(&mut Group, Entries<'_>, &Metadata) -> R,
     ) -> Option<R> {
         let group = self.groups.get_mut(name)?;
-        let (before, unowned) = (group.heap_bytes(), group.unowned_len());
+        let before = group.heap_bytes();
+        if let Some(original) = &mut self.nodes.original {
+            original.swap_pending(name, group);
+        }
         let result = change(group, Entries::new(&self.nodes), &self.metadata);
         self.group_bytes = (self.group_bytes + group.heap_bytes()).saturating_sub(before);
-        self.unowned = (self.unowned + group.unowned_len()).saturating_sub(unowned);
+        if let Some(original) = &mut self.nodes.original {
+            original.swap_pending(name, group);
+        }
         Some(result)
     }
 
@@ -245,16 +265,18 @@ impl Stream {
             return false;
         }
         self.group_bytes += name.len() + group.heap_bytes();
-        self.unowned += group.unowned_len();
         self.groups.insert(name.into(), group);
         true
     }
 
+    /// Removes a group, and returns the part of it that the caller must free.
     pub(crate) fn remove_group(&mut self, name: &[u8]) -> Option<Group> {
-        let group = self.groups.remove(name)?;
+        let mut group = self.groups.remove(name)?;
         let bytes = name.len() + group.heap_bytes();
         self.group_bytes = self.group_bytes.saturating_sub(bytes);
-        self.unowned = self.unowned.saturating_sub(group.unowned_len());
+        if let Some(original) = &mut self.nodes.original {
+            original.keep_group(name, &mut group);
+        }
         Some(group)
     }
 }
@@ -264,7 +286,7 @@ impl LazyFree for Stream {
     /// which is nonzero only if the stream's contents are completely freed.
     fn free_some(&mut self, budget: usize) -> usize {
         let mut left = budget;
-        while left > 0 && self.nodes.pop_first().is_some() {
+        while left > 0 && self.nodes.remove_first() {
             left -= 1;
         }
         while left > 0

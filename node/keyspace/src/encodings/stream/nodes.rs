@@ -12,6 +12,7 @@ use shoal_rdb::listpack::ListpackFull;
 use super::id::{self, StreamId};
 use super::node::Node;
 use super::node_entries::NodeEntries;
+use super::original::OriginalStream;
 use crate::defrag::{Mover, ValueCursor};
 
 #[derive(Clone, Copy, Debug)]
@@ -36,11 +37,13 @@ pub(super) struct Nodes {
     /// The size in bytes of some deleted entries at the start of the first node. Trimming skips
     /// them, so that it does not parse them again after every append.
     trimmed: usize,
+    /// Present during a write to a stream that a snapshot has yet to finish.
+    pub(super) original: Option<Box<OriginalStream>>,
 }
 
 /// Estimated memory in bytes that each stream node takes in the `BTreeMap`. The factor 3/2 assumes
 /// that the map's own nodes are two thirds full.
-const NODE_BYTES: usize = (size_of::<(StreamId, Node)>() * 3).div_ceil(2);
+pub(super) const NODE_BYTES: usize = (size_of::<(StreamId, Node)>() * 3).div_ceil(2);
 
 pub(super) type Forward<'a> = std::iter::Chain<
     btree_map::Range<'a, StreamId, Node>,
@@ -60,6 +63,7 @@ impl Clone for Nodes {
             last: self.last.clone(),
             bytes: 0,
             trimmed: self.trimmed,
+            original: None,
         };
         let all = copy
             .full
@@ -125,6 +129,9 @@ impl Nodes {
         if let Some((from, node)) = &mut self.last
             && node.has_room(text_len, limits)
         {
+            if let Some(original) = &mut self.original {
+                original.nodes.keep(*from, || node.clone());
+            }
             let before = node.heap_bytes();
             let pushed = node.push(*from, id, fields);
             self.bytes = self.bytes + node.heap_bytes() - before;
@@ -151,6 +158,9 @@ impl Nodes {
 
     /// Appends a node whose ID is greater than all others.
     pub(super) fn push(&mut self, id: StreamId, node: Node) {
+        if let Some(original) = &mut self.original {
+            original.nodes.appended(id);
+        }
         self.bytes += NODE_BYTES + node.heap_bytes();
         if let Some((before, mut full)) = self.last.replace((id, node)) {
             self.bytes -= full.heap_bytes();
@@ -160,11 +170,14 @@ impl Nodes {
         }
     }
 
-    pub(super) fn pop_first(&mut self) -> Option<Node> {
+    /// Removes the first node. Returns `false` if there is none.
+    pub(super) fn remove_first(&mut self) -> bool {
         self.trimmed = 0;
-        let (_, node) = self.full.pop_first().or_else(|| self.last.take())?;
-        self.bytes = self.bytes.saturating_sub(NODE_BYTES + node.heap_bytes());
-        Some(node)
+        let Some((id, node)) = self.full.pop_first().or_else(|| self.last.take()) else {
+            return false;
+        };
+        self.discard(id, node);
+        true
     }
 
     pub(super) fn remove(&mut self, id: StreamId) {
@@ -177,7 +190,14 @@ impl Nodes {
             _ => self.full.remove(&id),
         };
         if let Some(node) = removed {
-            self.bytes = self.bytes.saturating_sub(NODE_BYTES + node.heap_bytes());
+            self.discard(id, node);
+        }
+    }
+
+    fn discard(&mut self, id: StreamId, node: Node) {
+        self.bytes = self.bytes.saturating_sub(NODE_BYTES + node.heap_bytes());
+        if let Some(original) = &mut self.original {
+            original.nodes.keep(id, || node);
         }
     }
 
@@ -191,6 +211,12 @@ impl Nodes {
             Some((last, node)) if *last == id => node,
             _ => self.full.get_mut(&id)?,
         };
+        if let Some(original) = &mut self.original
+            && original.nodes.keep(id, || node.clone())
+            && !original.fits_beside(self.bytes)
+        {
+            self.original = None;
+        }
         let before = node.heap_bytes();
         let result = change(node);
         self.bytes = (self.bytes + node.heap_bytes()).saturating_sub(before);

@@ -32,7 +32,7 @@ impl Stream {
 /// Writes the metadata, the consumer groups and the state of `XADD IDMP`, which follow the nodes.
 pub(super) fn save_rest(stream: &Stream, mut out: StreamWriter<'_>) {
     let (groups, is_extended) = (stream.groups(), stream.is_extended());
-    out.metadata(&numbers(stream), groups.len());
+    out.metadata(&numbers(stream.metadata()), groups.len());
     for (name, group) in groups {
         save_group(name, group, &mut out);
         if is_extended {
@@ -108,8 +108,7 @@ fn load_group(group: &StreamGroup) -> Option<Group> {
     Some(loaded)
 }
 
-fn numbers(stream: &Stream) -> StreamMetadata {
-    let numbers = stream.metadata();
+pub(super) const fn numbers(numbers: &Metadata) -> StreamMetadata {
     StreamMetadata {
         length: numbers.length,
         last_id: numbers.last_id,
@@ -119,15 +118,19 @@ fn numbers(stream: &Stream) -> StreamMetadata {
     }
 }
 
+pub(super) fn save_pending(id: StreamId, delivery: Pending, out: &mut StreamWriter<'_>) {
+    out.pending(&PendingEntry {
+        id,
+        delivery_time_ms: delivery.time,
+        delivery_count: delivery.count,
+    });
+}
+
 fn save_group(name: &[u8], group: &Group, out: &mut StreamWriter<'_>) {
     let pending = group.pending_len();
     out.group(name, group.last_id, group.entries_read, pending);
     for (id, delivery) in group.pending_from(id::MIN) {
-        out.pending(&PendingEntry {
-            id,
-            delivery_time_ms: delivery.time,
-            delivery_count: delivery.count,
-        });
+        save_pending(id, delivery, out);
     }
     out.consumers(group.consumer_len());
     for consumer in group.consumers() {

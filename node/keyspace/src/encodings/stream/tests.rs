@@ -150,7 +150,7 @@ fn check(stream: &Stream) {
         .sum();
     assert_eq!(live, stream.metadata().length);
     let mut emptied = stream.clone();
-    while emptied.nodes.pop_first().is_some() {}
+    while emptied.nodes.remove_first() {}
     assert_eq!(emptied.nodes.heap_bytes(), 0);
 }
 

@@ -56,7 +56,7 @@ impl TransferCursor for Cursor {
             *from = next;
             return true;
         }
-        commands::set_numbers(stream, key, out.bytes);
+        commands::set_numbers(stream.metadata(), key, out.bytes);
         // `XSETID` can leave idempotent IDs above the last ID, which `send_entries` omits.
         if let Some((state, above)) = stream
             .idempotency()
@@ -138,7 +138,7 @@ fn create(stream: &Stream, key: &[u8], out: &mut Commands<'_>) {
     let added = digits.format(added).as_bytes();
     commands::empty(key, out.bytes);
     out.command(&[b"XSETID", key, b"0-0", b"ENTRIESADDED", added]);
-    commands::retention(stream, key, out.bytes);
+    commands::retention(stream.idempotency(), key, out.bytes);
 }
 
 /// Sends groups and consumers until the output has `end` bytes, and returns the next cursor.

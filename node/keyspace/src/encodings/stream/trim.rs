@@ -33,7 +33,7 @@ impl Stream {
                 break;
             }
             if self.trims_whole_node(trim.keep, from, node) {
-                self.nodes.pop_first();
+                self.nodes.remove_first();
                 self.metadata.length = self.metadata.length.saturating_sub(live);
                 continue;
             }

@@ -18,6 +18,7 @@
 use super::Snapshot;
 use crate::access::Location;
 use crate::database::Database;
+use crate::encodings::original::Original;
 use crate::entry::Entry;
 use crate::lazy_free::LazyFreeQueue;
 use crate::snapshot::writer::Divisible;
@@ -48,15 +49,27 @@ pub(super) enum Source {
 /// Size in bytes above which a value is too large to serialize in one step. A command that modifies
 /// such a value should wait until the snapshot has written it. Serializing a smaller value takes at
 /// most about 1 ms.
-const HUGE: usize = 512 * 1024;
+pub(super) const HUGE: usize = 512 * 1024;
+
+/// Returns `true` if the snapshot writes `entry` as a [queue](crate::snapshot::queues).
+pub(super) fn is_queue(entry: &Entry) -> bool {
+    Original::supports(entry) && entry.memory() > HUGE
+}
 
 impl Snapshot {
     /// Returns `true` if a command that modifies `entry` should be delayed. That is the case if the
-    /// value is larger than [`HUGE`] and the snapshot has not finished writing it.
+    /// snapshot has not finished writing the value, and serializing it at once would take too long
+    /// or too much memory.
     pub(crate) fn must_write_first(&self, location: &Location, entry: &Entry) -> bool {
-        let huge = Divisible::of(entry).is_some() && entry.memory() > HUGE;
-        huge && (self.position_of_large(location, entry).is_some()
-            || entry.mark() != self.mark && self.is_ahead(location) && self.output.includes(entry))
+        let size = entry.memory();
+        (size > HUGE && Divisible::of(entry).is_some() || size > self.room())
+            && !is_queue(entry)
+            && (self.position_of_large(location, entry).is_some() || self.awaits(location, entry))
+    }
+
+    /// Returns `true` if a deletion of `entry` must pass it to [`Self::keep_deleted`].
+    pub(crate) fn takes_over(&self, location: &Location, entry: &Entry) -> bool {
+        self.must_write_first(location, entry) || self.place_of_queue(location, entry).is_some()
     }
 
     /// Queues a large value for the snapshot to write next, because a command is waiting to modify
@@ -84,9 +97,11 @@ impl Snapshot {
         );
     }
 
-    /// Takes over an entry that was deleted from `location` although [`Self::must_write_first`] was
-    /// true for it.
+    /// Takes over an entry that was deleted from `location` while [`Self::takes_over`] was true.
     pub(crate) fn keep_deleted(&mut self, location: &Location, entry: Entry) {
+        if let Some(place) = self.track_queue(location, &entry) {
+            return self.queues.keep_deleted(&place, entry);
+        }
         let queued = self.position_of_large(location, &entry);
         self.own(self.original(location.db), queued, entry);
     }

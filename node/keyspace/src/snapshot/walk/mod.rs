@@ -21,18 +21,22 @@ use shoal_slots::UnixMillis;
 
 use super::marks;
 use super::output::Output;
+use super::queues::{Place, Queues};
 use super::writer::Divisible;
 use crate::access::Location;
 use crate::database::Database;
+use crate::encodings::original::Original;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
 use crate::lazy_free::LazyFreeQueue;
 use crate::table::{self, END, Table};
-use large::{QueuedValue, Source};
+use large::{HUGE, QueuedValue, Source, is_queue};
 
 /// Number of bytes that each traversal step is charged in addition to the bytes that it writes.
 /// Steps that write nothing thus still use up the byte budget of `Snapshot::advance`.
 const STEP_COST: usize = 32;
+/// The further charge for a step in a queue, which may only examine pending entries.
+const QUEUE_STEP_COST: usize = 1024;
 
 /// The position of the traversal. `db` is the database's index when the snapshot began.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
@@ -75,6 +79,14 @@ pub(crate) struct Snapshot {
     /// Maps the index that each database had when the snapshot began to its current index. The two
     /// differ after `SWAPDB`.
     current_dbs: Vec<usize>,
+    queues: Queues,
+    /// The memory of `queues`, in bytes, above which they are written before other keys.
+    queues_max: usize,
+    /// The bytes that writes may make `output` hold.
+    output_max: usize,
+    /// The database and key of a write for whose old value there was no room. Such a snapshot has
+    /// *given way*, and can only be aborted.
+    obstacle: Option<(usize, Box<[u8]>)>,
     complete: bool,
 }
 
@@ -95,6 +107,10 @@ impl Snapshot {
             deleted: VecDeque::new(),
             large_done: 0,
             current_dbs: (0..databases).collect(),
+            queues: Queues::default(),
+            queues_max: usize::MAX,
+            output_max: usize::MAX,
+            obstacle: None,
             complete: false,
         }
     }
@@ -112,13 +128,30 @@ impl Snapshot {
     }
 
     /// Returns the extra memory that the snapshot holds, in bytes: its buffered output, and the
-    /// removed tables that it has yet to write.
+    /// removed data that it has yet to write.
     pub(crate) fn memory(&self) -> usize {
-        self.output.memory() + self.detached_bytes
+        self.output.memory() + self.detached_bytes()
     }
 
     pub(crate) const fn detached_bytes(&self) -> usize {
-        self.detached_bytes
+        self.detached_bytes + self.queues.memory()
+    }
+
+    pub(crate) fn limit(&mut self, room: usize, queues_max: usize) {
+        self.output_max = self.output.memory().saturating_add(room);
+        self.queues_max = queues_max;
+    }
+
+    fn room(&self) -> usize {
+        self.output_max.saturating_sub(self.output.memory())
+    }
+
+    pub(crate) fn obstacle(&self) -> Option<(usize, &[u8])> {
+        self.obstacle.as_ref().map(|(db, key)| (*db, &**key))
+    }
+
+    fn give_way(&mut self, db: usize, key: &[u8]) {
+        self.obstacle.get_or_insert_with(|| (db, key.into()));
     }
 
     pub(crate) const fn large_done(&self) -> u64 {
@@ -146,13 +179,85 @@ impl Snapshot {
 
     /// Marks a newly created entry so that the snapshot skips it. No mark is needed if the
     /// traversal has already passed the entry's position.
-    pub(crate) fn mark_new(&self, location: &Location, entry: &Entry) {
+    pub(crate) fn mark_new(&mut self, location: &Location, entry: &Entry) {
         let ahead = self.is_ahead(location);
         entry.set_mark(if ahead { self.mark } else { marks::NONE });
+        if self.queues.has_departures() {
+            self.queues.arrive(self.place(location, entry), entry);
+        }
+    }
+
+    /// Returns `true` if `entry` belongs in the snapshot, and is neither written nor queued.
+    fn awaits(&self, location: &Location, entry: &Entry) -> bool {
+        entry.mark() != self.mark && self.is_ahead(location) && self.output.includes(entry)
+    }
+
+    fn place(&self, location: &Location, entry: &Entry) -> Place {
+        Place {
+            db: self.original(location.db),
+            table: location.table,
+            hash: location.hash,
+            key: entry.key().into(),
+        }
+    }
+
+    /// Returns the place of `entry` if it is a queue that remains to be written.
+    fn place_of_queue(&self, location: &Location, entry: &Entry) -> Option<Place> {
+        if is_queue(entry) && self.awaits(location, entry) {
+            return Some(self.place(location, entry));
+        }
+        if self.queues.is_empty() || !Original::supports(entry) {
+            return None;
+        }
+        Some(self.place(location, entry)).filter(|place| self.queues.contains(place))
+    }
+
+    /// Like [`Self::place_of_queue`], but also creates the original if the queue has none yet.
+    fn track_queue(&mut self, location: &Location, entry: &Entry) -> Option<Place> {
+        let place = self.place_of_queue(location, entry)?;
+        if self.awaits(location, entry) {
+            entry.set_mark(self.mark);
+            self.queues.add(place.clone(), entry);
+        }
+        Some(place)
+    }
+
+    /// Prepares for a change of `entry`. Returns `true` if [`Self::after_edit`] must follow it.
+    pub(crate) fn before_edit(&mut self, location: &Location, entry: &mut Entry) -> bool {
+        let Some(place) = self.track_queue(location, entry) else {
+            self.save_early(location, entry);
+            return false;
+        };
+        if let Some(original) = self.queues.swap_original(&place, None) {
+            original.lend(entry, self.room().max(HUGE));
+        }
+        true
+    }
+
+    pub(crate) fn after_edit(&mut self, location: &Location, entry: &mut Entry) {
+        let (place, original) = (self.place(location, entry), Original::take_back(entry));
+        if original.is_none() {
+            self.give_way(location.db, entry.key());
+        }
+        self.queues.swap_original(&place, original);
+    }
+
+    /// Prepares for the removal of `entry`. A queue must be inserted again before the next step.
+    pub(crate) fn before_remove(&mut self, location: &Location, entry: &Entry) {
+        match self.track_queue(location, entry) {
+            Some(place) => self.queues.depart(&place, entry),
+            None => self.save_early(location, entry),
+        }
     }
 
     /// Writes an entry that is about to be changed or removed, unless it is already written.
-    pub(crate) fn save_early(&mut self, location: &Location, entry: &Entry) {
+    fn save_early(&mut self, location: &Location, entry: &Entry) {
+        if entry.memory() > self.room().max(HUGE) && self.must_write_first(location, entry) {
+            self.give_way(location.db, entry.key());
+        }
+        if self.obstacle.is_some() {
+            return;
+        }
         if !self.large.is_empty() {
             self.finish_before_change(location, entry);
         }
@@ -169,6 +274,7 @@ impl Snapshot {
     pub(crate) fn keep(&mut self, db: usize, index: usize, mut table: Table) -> Option<Table> {
         let db = self.original(db);
         self.keep_queued_values(db, index, &mut table);
+        self.queues.keep_flushed(db, index, &mut table);
         let (here, walk) = ((db, index), (self.cursor.db, self.cursor.table));
         if here < walk || self.complete || table.is_empty() {
             return Some(table);
@@ -208,6 +314,7 @@ impl Snapshot {
     /// queue.
     pub(crate) fn release_tables(&mut self, lazy_free_queue: &mut LazyFreeQueue) {
         self.detached_bytes = 0;
+        core::mem::take(&mut self.queues).free_lazily(lazy_free_queue);
         for kept in self.detached.drain(..) {
             lazy_free_queue.lazy_free_table(kept.table);
         }
@@ -228,14 +335,21 @@ impl Snapshot {
     ) -> bool {
         self.output.now = now;
         let mut left = budget.max(1);
-        while left > 0 {
+        while left > 0 && self.obstacle.is_none() {
             let before = self.output.buffered();
-            let more = self.step_large(databases, lazy_free_queue)
-                || self.step_detached(lazy_free_queue)
-                || self.step_databases(databases);
-            if !more {
-                self.complete = true;
-                return false;
+            let is_urgent = self.queues.memory() > self.queues_max;
+            let has_stepped = !self.queues.is_open()
+                && (self.output.append_side_buffer()
+                    || self.step_large(databases, lazy_free_queue)
+                    || !is_urgent
+                        && (self.step_detached(lazy_free_queue) || self.step_databases(databases)));
+            if !has_stepped {
+                if self.queues.is_empty() {
+                    self.complete = true;
+                    return false;
+                }
+                self.step_queue(is_urgent, databases, lazy_free_queue);
+                left = left.saturating_sub(QUEUE_STEP_COST);
             }
             let mut written = self.output.buffered().saturating_sub(before);
             if self.output.has_costly_parts() {
@@ -244,6 +358,23 @@ impl Snapshot {
             left = left.saturating_sub(written + STEP_COST);
         }
         true
+    }
+
+    fn step_queue(
+        &mut self,
+        is_urgent: bool,
+        databases: &[Database],
+        lazy_free_queue: &mut LazyFreeQueue,
+    ) {
+        let find = |place: &Place| {
+            let database = databases.get(*self.current_dbs.get(place.db)?)?;
+            database.table(place.table)?.get(place.hash, &place.key)
+        };
+        let done = (self.queues).step(is_urgent, find, &mut self.output, lazy_free_queue);
+        debug_assert!(done.is_some(), "a change to a queue bypassed the snapshot");
+        if done.is_none() {
+            self.give_way(0, b"");
+        }
     }
 
     /// Writes a few entries from a hash table that was removed, as by `FLUSHDB`, before the
@@ -310,17 +441,21 @@ impl Snapshot {
             if mark == self.mark {
                 return;
             }
-            if Divisible::of(entry).is_some() && output.includes(entry) {
-                large.push_back(QueuedValue {
+            if Divisible::of(entry).is_none() || !output.includes(entry) {
+                return output.write(db, entry);
+            }
+            let (hash, key) = (hasher.hash(entry.key()), entry.key().into());
+            if let Some(table) = index.filter(|_| is_queue(entry)) {
+                let place = Place {
                     db,
-                    source: Source::Table {
-                        index,
-                        hash: hasher.hash(entry.key()),
-                        key: entry.key().into(),
-                    },
-                });
+                    table,
+                    hash,
+                    key,
+                };
+                self.queues.add(place, entry);
             } else {
-                output.write(db, entry);
+                let source = Source::Table { index, hash, key };
+                large.push_back(QueuedValue { db, source });
             }
         })
     }

@@ -231,6 +231,12 @@ impl Node {
         self.shrink_if_sparse();
     }
 
+    pub(in crate::encodings::list) fn count_equal(&self, wanted: &Needle<'_>) -> usize {
+        let mut found = 0;
+        self.for_each(|element| found += usize::from(wanted.is(element)));
+        found
+    }
+
     /// Removes up to `max` elements equal to `wanted`, searching in `direction`. Returns the number
     /// removed.
     pub(in crate::encodings::list) fn remove_equal(
@@ -239,8 +245,7 @@ impl Node {
         max: usize,
         direction: Direction,
     ) -> usize {
-        let mut found = 0;
-        self.for_each(|element| found += usize::from(wanted.is(element)));
+        let found = self.count_equal(wanted);
         let removed = found.min(max);
         if removed > 0 {
             let spared = match direction {

@@ -115,8 +115,8 @@ impl Quicklist {
     /// must not be the node's first element.
     fn split(&mut self, position: Position) {
         if let Some(tail) = self.edit(position.node, |node| node.split_off(position.index)) {
-            self.bytes += tail.heap_bytes();
-            self.nodes.insert(position.node + 1, tail);
+            self.len -= tail.len();
+            self.put(position.node + 1, tail);
         }
     }
 
@@ -137,12 +137,10 @@ impl Quicklist {
             left -= len;
             whole += 1;
         }
-        for gone in self.nodes.drain(node..whole) {
-            self.bytes -= gone.heap_bytes();
-            self.len -= gone.len();
+        self.discard(node..whole);
+        if left > 0 {
+            self.remove_inside(node, 0, left);
         }
-        self.remove_inside(node, 0, left);
-        self.shrink_deque();
     }
 
     /// Removes up to `count` elements from one node, starting at `index` within it, and returns the
@@ -175,6 +173,10 @@ impl Quicklist {
             if left == 0 {
                 break;
             }
+            let lacks_it = |node: &Node| node.count_equal(wanted) == 0;
+            if self.has_original() && self.nodes.get(at).is_some_and(lacks_it) {
+                continue;
+            }
             left -= self
                 .edit(at, |node| node.remove_equal(wanted, left, direction))
                 .unwrap_or(0);
@@ -192,7 +194,11 @@ impl Quicklist {
         /// Nodes are merged only in lists with more nodes than this. Merging a short list into one
         /// node could change its `OBJECT ENCODING` to `listpack` earlier than Redis does.
         const MERGE_THRESHOLD: usize = 16;
-        let many = self.nodes.len() > MERGE_THRESHOLD;
+        if let Some(original) = &mut self.original {
+            original.removing_empty(&self.nodes);
+        }
+        // Merging would change nodes that a snapshot shares.
+        let many = self.nodes.len() > MERGE_THRESHOLD && !self.has_original();
         let half = |bytes, len| limits.is_within_half(bytes, len);
         let mut merged: VecDeque<Node> = VecDeque::with_capacity(self.nodes.len());
         for node in self.nodes.drain(..).filter(|node| !node.is_empty()) {

@@ -3,11 +3,14 @@
 //! nodes.
 
 mod edit;
+mod original;
 
-use core::ops::ControlFlow;
+use core::ops::{ControlFlow, Range};
 use std::collections::VecDeque;
 
 use shoal_rdb::listpack::Element;
+
+pub(crate) use original::OriginalList;
 
 use super::limits::Limits;
 use super::node::Node;
@@ -20,6 +23,8 @@ pub(crate) struct Quicklist {
     len: usize,
     /// Total size of the nodes' buffers in bytes.
     bytes: usize,
+    /// Present during a write to a list that a snapshot has yet to finish.
+    original: Option<Box<OriginalList>>,
 }
 
 /// The position of an element: the index of its node, and its index within that node.
@@ -42,6 +47,20 @@ impl Quicklist {
 
     pub(in crate::encodings::list) fn heap_bytes(&self) -> usize {
         self.bytes + self.nodes.capacity() * size_of::<Node>()
+    }
+
+    pub(crate) fn lend(&mut self, mut original: Box<OriginalList>, room: usize) {
+        original.ceiling = (self.bytes + original.memory()).saturating_add(room);
+        self.original = Some(original);
+    }
+
+    pub(crate) const fn take_original(&mut self) -> Option<Box<OriginalList>> {
+        self.original.take()
+    }
+
+    /// Returns `true` if a snapshot refers to the nodes, so that the encoding must not change.
+    pub(in crate::encodings::list) const fn has_original(&self) -> bool {
+        self.original.is_some()
     }
 
     pub(crate) fn nodes(&self) -> impl ExactSizeIterator<Item = &Node> {
@@ -94,7 +113,7 @@ impl Quicklist {
     /// Adds a new node with the element `text` at the head or the tail of the list. The node that
     /// was at that end will receive no more pushes, so its spare capacity is released.
     fn push_node(&mut self, end: End, text: &[u8], limits: &Limits) {
-        self.edit(self.outer_index(end), Node::fit);
+        self.edit_unshared(self.outer_index(end), Node::fit);
         let at = match end {
             End::Left => 0,
             End::Right => self.nodes.len(),
@@ -105,8 +124,14 @@ impl Quicklist {
     #[inline]
     pub(in crate::encodings::list) fn remove_end(&mut self, end: End) {
         let at = self.outer_index(end);
+        if self.has_original() {
+            if self.nodes.get(at).is_some_and(|node| node.len() == 1) {
+                return self.discard(at..at + 1);
+            }
+            self.unshare(at);
+        }
         self.len -= 1;
-        if self.edit(at, |node| {
+        if self.edit_unshared(at, |node| {
             node.remove_end(end);
             node.is_empty()
         }) == Some(true)
@@ -185,6 +210,27 @@ impl Quicklist {
     /// adds or removes elements, the caller must update `self.len`.
     #[inline]
     fn edit<R>(&mut self, at: usize, change: impl FnOnce(&mut Node) -> R) -> Option<R> {
+        if self.has_original() {
+            self.unshare(at);
+        }
+        self.edit_unshared(at, change)
+    }
+
+    /// Gives the snapshot a copy of node `at`, if it still needs that node.
+    #[cold]
+    #[inline(never)]
+    fn unshare(&mut self, at: usize) {
+        if let (Some(original), Some(node)) = (&mut self.original, self.nodes.get(at))
+            && original.keep(at, || node.clone())
+            && self.bytes + original.memory() > original.ceiling
+        {
+            self.original = None;
+        }
+    }
+
+    /// Like [`Self::edit`], for a node that no snapshot needs or whose elements stay the same.
+    #[inline]
+    fn edit_unshared<R>(&mut self, at: usize, change: impl FnOnce(&mut Node) -> R) -> Option<R> {
         let node = self.nodes.get_mut(at)?;
         let before = node.heap_bytes();
         let result = change(node);
@@ -200,10 +246,30 @@ impl Quicklist {
         self.bytes += node.heap_bytes();
         self.len += node.len();
         self.nodes.insert(at, node);
+        if let Some(original) = &mut self.original {
+            original.inserted(at);
+        }
+    }
+
+    /// Removes the nodes in `range`.
+    fn discard(&mut self, range: Range<usize>) {
+        let at = range.start;
+        let gone = self.nodes.drain(range).inspect(|node| {
+            self.bytes -= node.heap_bytes();
+            self.len -= node.len();
+        });
+        match &mut self.original {
+            Some(original) => original.removed(at, gone),
+            None => gone.for_each(drop),
+        }
+        self.shrink_deque();
     }
 
     fn take(&mut self, at: usize) -> Option<Node> {
         let node = self.nodes.remove(at)?;
+        if let Some(original) = &mut self.original {
+            original.removed(at, core::iter::once(node.clone()));
+        }
         self.bytes -= node.heap_bytes();
         self.len -= node.len();
         self.shrink_deque();
