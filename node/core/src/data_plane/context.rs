@@ -92,8 +92,8 @@ context! { &mut WatchContext { clients keyspace; registry: watched_keys } }
 context! { &mut HotKeysContext { clients; telemetry: hot_keys timing stats; env: process config settings view } }
 context! { &mut SlotStatsContext { clients keyspace; telemetry: slot_stats; env: view settings } }
 context! { &mut TimingContext { clients; telemetry: timing; env: settings names } }
-context! { &CowGauge { keyspace; persistence: snapshots; replication: primary; env: settings } }
-context! { &mut CowLimiter { keyspace clients outbox slow_path; persistence: snapshots; replication: primary; env: settings } }
+context! { &CowGauge { keyspace; dataset: budget; persistence: snapshots; replication: primary; env: settings } }
+context! { &mut CowLimiter { keyspace clients outbox slow_path; dataset: budget; persistence: snapshots; replication: primary; env: settings } }
 context! { &mut Committer { persistence clients outbox pause; replication: primary upstream stream; env: settings } }
 context! { &mut StatusReporter { outbox keyspace; replication: reported primary upstream; env: view settings } }
 context! { &mut SlotMigrator { resharding keyspace clients replication persistence outbox env pause } }

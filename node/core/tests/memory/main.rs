@@ -4,6 +4,8 @@
 
 mod allocator;
 mod aof;
+mod pool;
+mod queues;
 mod replies;
 mod snapshots;
 #[path = "../core/support/mod.rs"]

@@ -167,6 +167,7 @@ fn snapshot_header(plane: &DataPlane) -> Header<'_> {
 /// Serializes the next few keys of the running snapshot, if a step is due and the disk or the
 /// replicas can accept more.
 pub(crate) fn advance_snapshot(plane: &mut DataPlane) {
+    CowLimiter::of(plane).update_limits();
     let ended = plane.persistence.snapshots.advance(
         &mut plane.keyspace,
         &mut plane.replication.primary,

@@ -2,32 +2,45 @@
 //!
 //! A write to a key that the snapshot has not reached yet first serializes the key's old value.
 //! These old values wait in the *copy-on-write (COW) buffer* until the *consumer*, a file or the
-//! slowest replica, accepts them. Four rules bound the buffer:
+//! slowest replica, accepts them. Its limits come from the pool, if there is a budget:
 //!
 //! 1. Above the limit, writes are paused between commands until the consumer catches up.
-//! 2. If the consumer stalls during that pause, the replica is disconnected or the snapshot is
-//!    aborted.
+//! 2. If the consumer stalls while writes wait for it, the replica is disconnected or the snapshot
+//!    is aborted.
 //! 3. A transaction or script cannot be paused halfway. If it takes the buffer above the *hard
-//!    limit*, which is at least twice the limit, the snapshot is aborted.
+//!    limit*, the snapshot is aborted.
 //! 4. A passive replica is disconnected at the limit instead of pausing writes, unless large values
 //!    take half of the limit. They would otherwise end each of its attempts, however fast it reads.
+//!    The same holds for a replica for which flow control has stopped delaying writes.
+//! 5. Rule 3 must not prevent snapshots forever. Without a budget, each abort doubles the hard
+//!    limit. With one, scripts wait for the keys that have caused aborts, and as the last resort
+//!    writes pause for a whole snapshot.
 
 use core::time::Duration;
+use std::collections::VecDeque;
 
 use shoal_keyspace::Keyspace;
-use shoal_keyspace::command::CommandSpec;
+use shoal_keyspace::command::{Attributes, CommandSpec, attributes};
 use shoal_replication::{Primary, ReplicaKey};
 use shoal_resp::Args;
 use shoal_slots::{Instant, Now};
 
 use super::{Job, OUTPUT_LEN_MIN, Snapshots};
-use crate::data_plane::base::{ClientId, LogLevel, MAY_WRITE, Outbox, Settings, SlowPath};
+use crate::data_plane::base::{
+    ClientId, Consumer, LogLevel, MAY_WRITE, Outbox, Settings, SlowPath,
+};
 use crate::data_plane::clients::{Clients, Flags, client_of, replica_name};
+use crate::data_plane::dataset::budget::Budget;
 
-/// Writes may always buffer this many bytes of old values for a snapshot before they are paused. A
-/// large dataset gets a higher limit (see `DATASET_DIVISOR`).
+/// The bytes that a snapshot may hold even in a full pool, so that it always makes progress.
+const SHARE_MIN: usize = 4 * PROGRESS_MIN;
+/// The number of consecutive aborts after which writes pause for a whole snapshot.
+const OVERFLOWS_MAX: u32 = 3;
+/// The number of keys in [`Throttle::obstacles`].
+const OBSTACLES_MAX: usize = 16;
+/// Without a budget, writes may always buffer this many bytes of old values before they are paused.
 const LIMIT_MIN: usize = 16 * 1024 * 1024;
-/// Writes are paused once the old values buffered for a snapshot exceed
+/// Without a budget, writes are paused once the old values buffered for a snapshot exceed
 /// `dataset size / DATASET_DIVISOR` bytes, or [`LIMIT_MIN`] if that is larger.
 const DATASET_DIVISOR: usize = 16;
 /// The minimum number of snapshot bytes that a disk or replica must accept per [`STALL_TIMEOUT`]
@@ -42,23 +55,30 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// key's old value if the snapshot has not reached that key yet. All sizes are in bytes.
 #[derive(Debug)]
 pub(super) struct CowBuffer {
-    limit: usize,
+    /// The size of the dataset when the snapshot began.
+    dataset: usize,
+    /// The scan waits while a file's output queue has this size.
+    pub(super) window: usize,
+    /// Whether the pool has room to serialize for a waiting write despite a full output queue.
+    pub(super) may_overrun: bool,
     /// The bytes that write commands have added to the snapshot's output queue, by saving the old
     /// values of keys. Reset to 0 whenever the snapshot's own scan of the keyspace adds data to the
     /// queue.
     from_writes: usize,
     /// The size of the buffered old values at the previous check.
     previous: usize,
-    /// The largest increase in buffered bytes between two consecutive checks. These bytes do not
-    /// count toward the limit that aborts the snapshot, so that a write to one huge value cannot
+    /// The largest increase in buffered bytes between two consecutive checks. Without a budget,
+    /// these bytes do not count toward the hard limit, so that a write to one huge value cannot
     /// cause an abort.
     largest_step: usize,
 }
 
 impl CowBuffer {
-    pub(super) fn new(dataset: usize) -> Self {
+    pub(super) const fn new(dataset: usize) -> Self {
         Self {
-            limit: LIMIT_MIN.max(dataset / DATASET_DIVISOR),
+            dataset,
+            window: usize::MAX,
+            may_overrun: true,
             from_writes: 0,
             previous: 0,
             largest_step: 0,
@@ -83,16 +103,33 @@ impl CowBuffer {
     }
 
     /// Returns whether the snapshot must be aborted because too many old values are buffered for
-    /// it. `len` is their size in bytes.
+    /// it.
     ///
-    /// The abort threshold starts at twice `self.limit`, the size at which writes are paused. It
+    /// Without a budget, the threshold starts at twice the size at which writes are paused. It
     /// doubles for each of the `overflows` consecutive snapshots that were aborted before this one.
-    fn overflows(&mut self, len: usize, overflows: u32) -> bool {
+    fn overflows(&mut self, level: Level, can_pause: bool, overflows: u32) -> bool {
+        let len = level.len;
         let step = len.saturating_sub(core::mem::replace(&mut self.previous, len));
         self.largest_step = self.largest_step.max(step);
+        if let Some(max) = level.hard_limit {
+            return !can_pause && step > 0 && len > max;
+        }
         let factor = 2_usize.saturating_pow(overflows.saturating_add(1));
-        len.saturating_sub(self.largest_step) > self.limit.saturating_mul(factor)
+        len.saturating_sub(self.largest_step) > level.limit.saturating_mul(factor)
     }
+}
+
+/// A measurement of the buffer, in bytes.
+#[derive(Clone, Copy, Debug)]
+struct Level {
+    len: usize,
+    /// The length above which writes pause.
+    limit: usize,
+    /// The snapshot's share of the pool, if there is a budget.
+    hard_limit: Option<usize>,
+    /// Data that has moved from the keys to the snapshot, and that new data has not replaced. It
+    /// takes no additional memory, so `len` excludes it.
+    moved: usize,
 }
 
 /// Tracks the write pause that applies while a disk or replica cannot keep up with a snapshot. This
@@ -103,9 +140,11 @@ pub(super) struct Throttle {
     /// a snapshot.
     wait: Option<Wait>,
     /// The number of consecutive snapshots that were aborted because a transaction or script
-    /// buffered too many old values. Each abort doubles the next snapshot's abort threshold, so
-    /// that a recurring large transaction cannot prevent snapshots forever.
+    /// buffered too many old values.
     overflows: u32,
+    /// The latest keys, with their databases, whose change aborted a snapshot. Every script waits
+    /// for them as if it had declared them.
+    obstacles: VecDeque<(usize, Box<[u8]>)>,
 }
 
 impl Throttle {
@@ -113,8 +152,31 @@ impl Throttle {
         self.wait.is_some()
     }
 
-    pub(super) const fn snapshot_completed(&mut self) {
+    pub(super) const fn forget_overflows(&mut self) {
         self.overflows = 0;
+    }
+
+    fn note_obstacle(&mut self, db: usize, key: &[u8]) {
+        self.overflows += 1;
+        self.obstacles.retain(|it| (it.0, &*it.1) != (db, key));
+        self.obstacles.push_front((db, key.into()));
+        self.obstacles.truncate(OBSTACLES_MAX);
+    }
+
+    /// Returns an obstacle that is not saved yet, if `spec` runs a script that may write.
+    fn unsaved_obstacle(
+        &self,
+        keyspace: &Keyspace,
+        now: Now,
+        spec: &CommandSpec,
+    ) -> Option<(usize, &[u8])> {
+        let scripts =
+            Attributes::RUNS_SCRIPT | Attributes::RUNS_CACHED_SCRIPT | Attributes::RUNS_FUNCTION;
+        if !spec.flags.intersects(MAY_WRITE) || !attributes(spec).intersects(scripts) {
+            return None;
+        }
+        let mut keys = self.obstacles.iter().map(|(db, key)| (*db, &**key));
+        keys.find(|(db, key)| keyspace.must_wait_for_snapshot(*db, key, now.unix()))
     }
 }
 
@@ -123,7 +185,7 @@ impl Throttle {
 /// `consumed` is the number of snapshot bytes that the disk or replica had accepted when the timer
 /// started. Without enough further progress by `deadline`, the disk or replica counts as stalled.
 #[derive(Clone, Copy, Debug)]
-struct Wait {
+pub(super) struct Wait {
     consumed: u64,
     deadline: Instant,
 }
@@ -134,21 +196,36 @@ struct Wait {
 pub(crate) struct CowGauge<'a> {
     pub(crate) snapshots: &'a Snapshots,
     pub(crate) keyspace: &'a Keyspace,
+    pub(crate) budget: &'a Budget,
     pub(crate) primary: &'a Primary,
     pub(crate) settings: &'a Settings,
 }
 
 impl<'a> CowGauge<'a> {
     /// Returns the time at which `check_cow_buffer` must run next, or `None` if
-    /// writes are not paused for a snapshot.
+    /// no write depends on the consumer of a snapshot.
     #[inline]
     pub(crate) fn due(&self, now: Instant) -> Option<Instant> {
-        let wait = self.snapshots.throttle.wait?;
-        Some(if self.has_drained() {
-            now
-        } else {
-            wait.deadline
-        })
+        if self.keyspace.snapshot_obstacle().is_some() {
+            return Some(now);
+        }
+        match self.snapshots.throttle.wait {
+            Some(_) if self.has_drained() => Some(now),
+            Some(wait) => Some(wait.deadline),
+            None if self.delays_depend_on_consumer() => {
+                Some(self.snapshots.delayed.wait.map_or(now, |it| it.deadline))
+            }
+            None => None,
+        }
+    }
+
+    /// Returns whether commands wait for a large value that has no room in the pool.
+    #[inline]
+    fn delays_depend_on_consumer(&self) -> bool {
+        self.snapshots.delayed.are_urgent()
+            && self
+                .writing_job()
+                .is_some_and(|job| !job.cow_buffer.may_overrun)
     }
 
     /// Returns whether the snapshot was aborted and all its disk writes have completed. The next
@@ -164,13 +241,13 @@ impl<'a> CowGauge<'a> {
         self.snapshots.job.as_deref().filter(|job| job.writing)
     }
 
-    fn len(&self) -> usize {
-        let Some(job) = self.writing_job() else {
-            return 0;
-        };
-        let queued = job.queued(self.primary).min(job.cow_buffer.from_writes);
-        let flushed = self.keyspace.snapshot_flushed_memory();
-        let serialized = self.keyspace.snapshot_memory() - flushed;
+    /// Returns the size of the buffer and its limits.
+    fn level(&self, job: &Job) -> Level {
+        let (pool, flushed) = (&self.budget.pool, self.keyspace.snapshot_flushed_memory());
+        let (queued, serialized) = (
+            job.queued(self.primary),
+            self.keyspace.snapshot_memory() - flushed,
+        );
         // After `FLUSHALL`, the snapshot still holds the flushed keys. The node already used that
         // memory before the flush, so count only the part that takes the total usage above
         // `maxmemory`.
@@ -181,20 +258,59 @@ impl<'a> CowGauge<'a> {
             }
             _ => 0,
         };
-        queued + serialized + displaced
+        let Some(share) = pool.limit(Consumer::Snapshot) else {
+            return Level {
+                len: queued.min(job.cow_buffer.from_writes) + serialized + displaced,
+                limit: LIMIT_MIN.max(job.cow_buffer.dataset / DATASET_DIVISOR),
+                hard_limit: None,
+                moved: 0,
+            };
+        };
+        let moved = match flushed - displaced {
+            0 => 0,
+            rest => rest.min(
+                job.cow_buffer
+                    .dataset
+                    .saturating_sub(self.keyspace.memory_used()),
+            ),
+        };
+        // The pool has grown by the moved bytes that it knows of, but they are not free.
+        let gained = pool.held(Consumer::Snapshot).min(moved as u64) / 4 * 3;
+        let share = usize::try_from(share.saturating_sub(gained)).unwrap_or(usize::MAX);
+        let share = share.max(SHARE_MIN);
+        Level {
+            len: queued + serialized + flushed - moved,
+            limit: share - PROGRESS_MIN.max(share / 8),
+            hard_limit: Some(share),
+            moved,
+        }
+    }
+
+    /// Returns whether rule 5 pauses writes for the whole snapshot.
+    fn is_last_resort(&self) -> bool {
+        self.snapshots.throttle.overflows >= OVERFLOWS_MAX
+            && self.budget.pool.capacity().is_some()
+            && self.writing_job().is_some()
+    }
+
+    fn start_wait(&self, now: Instant) -> Option<Wait> {
+        self.writing_job().map(|job| Wait {
+            consumed: job.consumed(self.primary),
+            deadline: now + STALL_TIMEOUT,
+        })
     }
 
     /// Returns the slowest receiver of a diskless snapshot, if rule 4 applies to it.
     fn passive_consumer(&self) -> Option<ReplicaKey> {
         let job = self.writing_job().filter(|job| job.file.is_none())?;
         let (slowest, _) = self.primary.slowest_receiver()?;
-        let is_passive = self.primary.replicas().all(|it| it.key != slowest);
-        (is_passive && job.cow_buffer.largest_step < job.cow_buffer.limit / 2).then_some(slowest)
+        let is_passive = !self.primary.may_delay_writes(slowest);
+        (is_passive && job.cow_buffer.largest_step < self.level(job).limit / 2).then_some(slowest)
     }
 
     fn has_drained(&self) -> bool {
-        let job = self.writing_job();
-        job.is_none_or(|job| self.len() + PROGRESS_MIN <= job.cow_buffer.limit)
+        let level = self.writing_job().map(|job| self.level(job));
+        level.is_none_or(|it| it.len + PROGRESS_MIN <= it.limit) && !self.is_last_resort()
     }
 
     fn has_consumer_advanced(&self, wait: Wait) -> bool {
@@ -209,6 +325,7 @@ impl<'a> CowGauge<'a> {
 pub(crate) struct CowLimiter<'a> {
     pub(crate) snapshots: &'a mut Snapshots,
     pub(crate) keyspace: &'a mut Keyspace,
+    pub(crate) budget: &'a Budget,
     pub(crate) primary: &'a mut Primary,
     pub(crate) clients: &'a mut Clients,
     pub(crate) outbox: &'a mut Outbox,
@@ -231,7 +348,9 @@ impl CowLimiter<'_> {
 
     /// Returns `true` if the caller must now resume writes. Gives up on a stalled disk or replica.
     pub(crate) fn poll_pause(&mut self) -> bool {
+        self.update_limits();
         let Some(wait) = self.snapshots.throttle.wait else {
+            self.poll_delays();
             return false;
         };
         if self.gauge().has_drained() {
@@ -246,27 +365,29 @@ impl CowLimiter<'_> {
         false
     }
 
-    /// Aborts the running snapshot if the old values buffered for it exceed the hard limit. The
-    /// hard limit is at least twice the size at which writes are paused.
+    /// Aborts the running snapshot if the old values buffered for it exceed the hard limit.
     ///
     /// This function never pauses writes, so it is safe to call within a transaction.
     #[inline]
     pub(crate) fn enforce_hard_limit(&mut self) {
         if self.slow_path.contains(SlowPath::SNAPSHOT) {
-            self.exceeds_limit();
+            self.exceeds_limit(false);
         }
     }
 
     /// Disconnects the passive replicas that keep the buffer above its limit, and returns whether
-    /// it is still above.
+    /// writes must still pause.
     fn needs_pause(&mut self) -> bool {
-        while self.exceeds_limit() {
+        while self.exceeds_limit(true) {
             let Some(replica) = self.gauge().passive_consumer() else {
                 return true;
             };
-            self.disconnect(replica, "it is passive, and reads its snapshot too slowly");
+            self.disconnect(
+                replica,
+                "it is passive or cannot catch up, and reads its snapshot too slowly",
+            );
         }
-        false
+        self.gauge().is_last_resort()
     }
 
     /// Returns whether too many old values are buffered for the snapshot.
@@ -276,7 +397,7 @@ impl CowLimiter<'_> {
     /// - It moves the serialized old values to the output queue of the disk or the replicas.
     /// - Above the hard limit, it aborts the snapshot. No pause is needed then, so it returns
     ///   `false`.
-    fn exceeds_limit(&mut self) -> bool {
+    fn exceeds_limit(&mut self, can_pause: bool) -> bool {
         let Some(job) = self.snapshots.job.as_mut().filter(|job| job.writing) else {
             return false;
         };
@@ -289,25 +410,62 @@ impl CowLimiter<'_> {
             job.queue_output(bytes, self.primary, self.outbox);
         }
         job.queued_memory = job.queued(self.primary);
-        let (len, memory) = (self.gauge().len(), self.snapshots.memory(self.keyspace));
-        let Some(job) = &mut self.snapshots.job else {
+        let (level, memory) = (self.update_level(), self.snapshots.memory(self.keyspace));
+        let (Some(job), Some(level)) = (&mut self.snapshots.job, level) else {
             return false;
         };
         job.memory_peak = job.memory_peak.max(memory);
         let throttle = &mut self.snapshots.throttle;
-        if !job.cow_buffer.overflows(len, throttle.overflows) {
-            return len > job.cow_buffer.limit;
+        if !job
+            .cow_buffer
+            .overflows(level, can_pause, throttle.overflows)
+        {
+            return level.len > level.limit;
         }
         throttle.overflows += 1;
         self.abort_snapshot("a transaction or script changed too much data to buffer");
         false
     }
 
+    /// Adapts the running snapshot to the room in the pool.
+    pub(crate) fn update_limits(&mut self) {
+        self.update_level();
+    }
+
+    /// Like [`Self::update_limits`]. Returns the measurement, unless no snapshot is running.
+    fn update_level(&mut self) -> Option<Level> {
+        if let Some((db, key)) = self.keyspace.snapshot_obstacle() {
+            self.snapshots.throttle.note_obstacle(db, key);
+            self.abort_snapshot("a write changed a value that is too large to buffer");
+        }
+        let level = self.gauge().level(self.gauge().writing_job()?);
+        let max = level.hard_limit.unwrap_or(usize::MAX);
+        let buffer = &mut self.snapshots.job.as_mut()?.cow_buffer;
+        // Both stay below the limit, so that the snapshot's own progress pauses no writes.
+        (buffer.window, buffer.may_overrun) = (max / 4, level.len < max / 2);
+        let queues_max = level.moved + level.limit / 2;
+        self.keyspace
+            .limit_snapshot(max.saturating_sub(level.len), queues_max);
+        Some(level)
+    }
+
+    /// Gives up on a disk or replica that stalls while commands wait for a large value.
+    fn poll_delays(&mut self) {
+        let (gauge, now) = (self.gauge(), self.outbox.now.instant);
+        match self.snapshots.delayed.wait {
+            _ if !gauge.delays_depend_on_consumer() => {}
+            Some(wait) if !gauge.has_consumer_advanced(wait) => {
+                if wait.deadline <= now {
+                    self.snapshots.delayed.wait = None;
+                    self.drop_stalled_consumer();
+                }
+            }
+            _ => self.snapshots.delayed.wait = gauge.start_wait(now),
+        }
+    }
+
     fn restart_stall_timer(&mut self) {
-        self.snapshots.throttle.wait = self.gauge().writing_job().map(|job| Wait {
-            consumed: job.consumed(self.primary),
-            deadline: self.outbox.now.instant + STALL_TIMEOUT,
-        });
+        self.snapshots.throttle.wait = self.gauge().start_wait(self.outbox.now.instant);
     }
 
     /// Handles a disk or replica that has stopped accepting snapshot data:
@@ -361,20 +519,22 @@ impl CowLimiter<'_> {
             return false;
         }
         let (keyspace, now) = (&*self.keyspace, self.outbox.now);
-        let unsaved = |db, spec, args| unsaved_large_key(keyspace, now, db, spec, args);
+        let throttle = &self.snapshots.throttle;
+        let unsaved = |db, spec, args| {
+            let declared = unsaved_large_key(keyspace, now, db, spec, args).map(|key| (db, key));
+            let key = declared.or_else(|| throttle.unsaved_obstacle(keyspace, now, spec));
+            key.map(|(db, key)| (db, key.to_vec()))
+        };
         let key = match self.clients.transaction_to_execute(client, spec) {
             Some(transaction) => transaction
                 .commands_with_db()
-                .find_map(|(db, kept)| Some((db, unsaved(db, kept.spec, kept.args())?))),
+                .find_map(|(db, kept)| unsaved(db, kept.spec, kept.args())),
             // Inside `MULTI` the command is only queued, so it modifies nothing yet.
             None if self.clients.flags_of(client).contains(Flags::MULTI) => None,
-            None => {
-                let db = self.clients.db_of(client);
-                unsaved(db, spec, args).map(|key| (db, key))
-            }
+            None => unsaved(self.clients.db_of(client), spec, args),
         };
-        if let Some((db, key)) = key {
-            self.snapshots.hold(db, key, self.keyspace, now);
+        if let Some((db, key)) = &key {
+            self.snapshots.hold(*db, key, self.keyspace, now);
         }
         key.is_some()
     }
@@ -393,6 +553,7 @@ impl CowLimiter<'_> {
         CowGauge {
             snapshots: self.snapshots,
             keyspace: self.keyspace,
+            budget: self.budget,
             primary: self.primary,
             settings: self.settings,
         }

@@ -26,7 +26,7 @@ use crate::data_plane::base::{
 };
 use crate::disk::FileKey;
 use crate::messages::Ticket;
-use cow_buffer::{CowBuffer, Throttle};
+use cow_buffer::{CowBuffer, Throttle, Wait};
 use pace::StepSize;
 use transfer::Transfer;
 
@@ -43,7 +43,7 @@ const WRITE_MAX: usize = 1024 * 1024;
 /// The delay before an automatic save is retried after a failure.
 const RETRY_DELAY_SECS: u64 = 5;
 /// Once a command has waited this long for a large value to be saved, the snapshot saves the value
-/// without waiting for the disk or the replicas.
+/// without waiting for the disk or the replicas, as far as the pool has room.
 const WRITE_DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// The reason for a snapshot.
@@ -219,7 +219,7 @@ impl Job {
     /// serialized.
     fn has_room(&self, primary: &Primary) -> bool {
         match &self.file {
-            Some(file) => file.has_room(),
+            Some(file) => file.has_room() && file.outstanding() < self.cow_buffer.window,
             None => primary.snapshot_room() > 0,
         }
     }
@@ -231,7 +231,8 @@ impl Job {
 /// that at once for a large value would block all clients. The command therefore waits while the
 /// snapshot saves the value in parts.
 ///
-/// The value is still serialized at once if a script modifies it and cannot be restarted.
+/// The value is still serialized at once if a script modifies it and cannot be restarted. If
+/// the pool has no room for that, the snapshot is aborted.
 #[derive(Debug, Default)]
 struct DelayedWrites {
     /// When the first of the waiting commands was delayed.
@@ -242,6 +243,8 @@ struct DelayedWrites {
     /// Whether a command has waited longer than [`WRITE_DELAY_MAX`] for a large value to be saved.
     /// For the rest of the snapshot, such values are then saved even if the output queue is full.
     over: bool,
+    /// Present while the commands depend on the disk or the replicas, because the pool is full.
+    wait: Option<Wait>,
 }
 
 impl DelayedWrites {
@@ -475,7 +478,7 @@ impl Snapshots {
     /// or a replica.
     pub(crate) fn due(&self, primary: &Primary, saving: &PersistenceSettings) -> Option<Instant> {
         let job = self.job.as_ref().filter(|job| job.writing)?;
-        if self.delayed.are_urgent() {
+        if self.delayed.are_urgent() && (job.cow_buffer.may_overrun || job.has_room(primary)) {
             return Some(Instant::ORIGIN);
         }
         // Ignore `rdb-key-save-delay` while writes are paused for this snapshot, so that it does
@@ -531,7 +534,7 @@ impl Snapshots {
         let rest = rest.unwrap_or_else(|| core::mem::take(&mut job.without_keys));
         job.queue_output(rest, primary, outbox);
         job.writing = false;
-        self.throttle.snapshot_completed();
+        self.throttle.forget_overflows();
         if let Some(file) = &job.file {
             file.finish(outbox);
             self.retry_delayed_writes(outbox);
@@ -576,6 +579,7 @@ impl Snapshots {
     fn end(&mut self, done: bool, outbox: &mut Outbox) -> Option<SnapshotResult> {
         let job = self.job.take()?;
         self.retry_delayed_writes(outbox);
+        self.throttle.forget_overflows();
         let (purpose, status) = (job.purpose, &mut self.status);
         let saved = done && purpose.is_saved();
         if saved {
@@ -666,6 +670,7 @@ impl Snapshots {
     }
 
     fn retry_delayed_writes(&mut self, outbox: &mut Outbox) {
+        self.delayed.wait = None;
         if self.delayed.since.take().is_some() {
             outbox.then(Followup::ReleaseHeld);
         }
