@@ -96,7 +96,9 @@ impl Node {
             rig.expect(self.probe, "EXISTS missing", ":0\r\n");
             let info = rig.ask(self.probe, "INFO memory");
             let held = crate::support::info_field(&info, "mem_clients_normal");
-            self.peak = self.peak.max(held.unwrap().parse().unwrap());
+            self.peak = self
+                .peak
+                .max(held.and_then(|it| it.parse().ok()).expect("a number"));
         }
     }
 
@@ -314,4 +316,19 @@ fn slowed_write_runs_when_the_client_closes_unless_it_is_paused_or_blocking() {
     rig.disconnect(paused);
     rig.expect(probe, "GET n", &bulk(3));
     rig.expect(probe, "LLEN list", ":1\r\n");
+}
+
+#[test]
+fn stalled_upload_returns_its_room_to_the_keys() {
+    let mut node = Node::new(CACHE);
+    node.add(1, &set("a", 5_000_000)[..4_000_000], LEN);
+    for (seconds, closed) in [(9, 0), (4, 1)] {
+        for key in 0..seconds {
+            node.run(1000);
+            let write = set(&format!("{closed}:{key}"), 100_000);
+            assert_eq!(node.rig.send(node.probe, &write), OK);
+        }
+        assert_eq!(node.evicted_clients(), closed);
+    }
+    assert_eq!(node.rig.stat(node.probe, "mem_pool_claimed"), 0);
 }

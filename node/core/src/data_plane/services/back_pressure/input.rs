@@ -8,7 +8,7 @@ use super::{LIMIT_MIN, start_polls};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, Consumer, LogLevel};
 use crate::data_plane::clients::Session;
-use crate::data_plane::clients::eviction::STALLED_POLLS;
+use crate::data_plane::clients::eviction::{PATIENT_POLLS, STALLED_POLLS};
 use crate::data_plane::clients::pending::LARGE_ARGUMENT;
 use crate::data_plane::clients::room::{Leader, NEVER_WAITS, PRIVILEGED, SMALL};
 use crate::data_plane::services::budget::{check_budget, copies};
@@ -79,6 +79,7 @@ fn review_request(plane: &mut DataPlane, client: ClientId) {
             unread: session.unread(),
             denied_polls: 0,
         });
+        start_polls(plane);
         (claim_for_leader(plane), 0)
     } else {
         (false, 0)
@@ -210,6 +211,13 @@ pub(super) fn poll(plane: &mut DataPlane) {
     let leader = plane.clients.room.leader;
     let waiting = leader.filter(|it| plane.clients.get(it.client).is_some_and(waits));
     if waiting.is_none() && oldest_sender(plane).is_none() {
+        let (evictor, now) = (&plane.dataset.evictor, plane.outbox.now.instant);
+        let displaces_keys = plane.dataset.budget.pool.claimed() > 0
+            && (evictor.is_over() || evictor.has_evicted_recently(now));
+        if let Some(leader) = leader.filter(|_| displaces_keys) {
+            let size = |it: &Session| (it.id == leader.client).then(|| it.counted_requests());
+            (plane.clients).close_stalled(PATIENT_POLLS, u64::MAX, size, &mut plane.outbox);
+        }
         return;
     }
     let size = |it: &Session| {

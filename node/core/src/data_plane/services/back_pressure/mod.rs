@@ -83,7 +83,8 @@ pub(crate) fn poll(plane: &mut DataPlane) {
     super::budget::check_budget(plane, false);
     let room = &mut plane.clients.room;
     room.is_due = room.has_waiters();
-    let is_short = room.is_due || room.is_output_short || room.is_input_short;
+    let is_short =
+        room.is_due || room.leader.is_some() || room.is_output_short || room.is_input_short;
     if !is_short && !plane.dataset.budget.is_under_pressure() {
         room.next_poll = None;
         return plane.clients.forget_progress();
