@@ -4,7 +4,7 @@
 pub(crate) const KEPT_MAX: usize = 128 << 10;
 /// The size above which a buffer grows by an eighth, because its capacity counts toward the memory
 /// limit.
-const DOUBLED_MAX: usize = 256 << 10;
+const DOUBLED_MAX: usize = 16 << 10;
 
 /// Bytes that are appended at the end and consumed from the start.
 #[derive(Default)]

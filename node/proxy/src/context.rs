@@ -11,7 +11,7 @@ use crate::admission::Admission;
 use crate::class::Class;
 use crate::cluster::{Discovery, NodeIndex, Topology};
 use crate::id::{ClientId, LinkId};
-use crate::link::{Lane, Links, Owner};
+use crate::link::{Lane, Links, Owner, Turns};
 use crate::output::Outbox;
 use crate::scripts::Scripts;
 use crate::{Config, Output, Stats};
@@ -44,6 +44,7 @@ pub(crate) struct Context {
     pub(crate) topology: Topology,
     pub(crate) discovery: Discovery,
     pub(crate) links: Links,
+    pub(crate) turns: Turns,
     pub(crate) scripts: Scripts,
     pub(crate) outbox: Outbox,
     stats: Stats,
@@ -105,6 +106,7 @@ impl Context {
             topology: Topology::new(),
             discovery: Discovery::new(now),
             links: Links::new(),
+            turns: Turns::default(),
             scripts: Scripts::default(),
             outbox: Outbox::new(),
             stats: Stats::default(),
@@ -135,7 +137,10 @@ impl Context {
         let memory = self.memory() + admission.total().reserved;
         self.pressure = if memory > limit / 2 {
             Pressure::Short
-        } else if admission.has_waiters() || admission.shared() > limit / 8 {
+        } else if admission.has_waiters()
+            || self.turns.has_waiters()
+            || admission.shared() > limit / 8
+        {
             Pressure::Tight
         } else if memory > limit / 4 {
             Pressure::Crowded

@@ -3,6 +3,7 @@
 mod handshake;
 mod pools;
 mod table;
+mod turns;
 
 use std::borrow::Cow;
 use std::collections::{BTreeSet, VecDeque};
@@ -11,8 +12,9 @@ use shoal_slots::Instant;
 
 pub(crate) use handshake::{Handshake, Permission, Step, Verdict};
 pub(crate) use table::Links;
+pub(crate) use turns::Turns;
 
-use crate::buffer::Buffer;
+use crate::buffer::{Buffer, append};
 use crate::cluster::NodeIndex;
 use crate::id::{ClientId, PoolId};
 use crate::scanner::{BadReply, Scanner};
@@ -286,7 +288,7 @@ impl Link {
         let message = if end.is_some() && self.partial.is_empty() {
             Cow::Borrowed(bytes)
         } else {
-            self.partial.extend_from_slice(bytes);
+            append(&mut self.partial, bytes);
             if end.is_none() {
                 return Ok(None);
             }

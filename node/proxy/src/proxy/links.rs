@@ -36,6 +36,7 @@ impl Proxy {
                 }
                 Ok(Some(Event::Reply(expect, reply))) => self.handle_reply(id, expect, &reply),
                 Ok(Some(Event::Push(push))) => {
+                    self.cx.turns.end(id);
                     if let Owner::Session(client) = owner
                         && let Some(session) = self.clients.session(client)
                     {
@@ -44,6 +45,7 @@ impl Proxy {
                 }
                 Ok(None) => {
                     self.cx.links.flush(id, &mut self.cx.outbox);
+                    self.cx.update_pressure();
                     self.apply_backpressure(id);
                     if self.cx.pressure == Pressure::Short {
                         self.pace_link(id);
@@ -180,6 +182,7 @@ impl Proxy {
         let Some(exchange) = self.clients.session(client).map(|it| &mut it.exchange) else {
             return;
         };
+        let has_long_push = is_private && link.input_memory() >= cx.reply_allowance();
         exchange.stop_collecting(id);
         if exchange.is_congested(id, cx.reply_allowance())
             && (is_private || exchange.awaits(id))
@@ -187,6 +190,9 @@ impl Proxy {
             && !exchange.paused_links.contains(&id)
         {
             exchange.paused_links.push(id);
+        }
+        if has_long_push {
+            cx.turns.wait(id, &mut cx.links, &mut cx.outbox);
         }
     }
 

@@ -330,9 +330,22 @@ impl Proxy {
                 Some(Errand::Abandon(link)) => self.close_abandoned_link(link),
                 Some(Errand::Reclaim) => self.reclaim_links(),
                 None if self.cx.admission.has_waiters() && self.wake_waiter() => {}
+                None if self.cx.turns.has_waiters() && self.wake_link() => {}
                 None => return,
             }
         }
+    }
+
+    /// Lets the next link complete its push. Returns `false` if it must wait.
+    #[cold]
+    fn wake_link(&mut self) -> bool {
+        let cx = &mut self.cx;
+        let has_room = cx.memory() < cx.config.max_memory / 4 * 3;
+        let is_due = has_room && !cx.turns.is_taken(&cx.links);
+        if is_due {
+            cx.turns.advance(&mut cx.links, &mut cx.outbox);
+        }
+        is_due
     }
 
     /// Lets the next waiter take its grant. Returns `false` if there is no room for one.

@@ -11,6 +11,8 @@ impl Proxy {
     /// Does the periodic work of a proxy under pressure.
     #[cold]
     pub(super) fn tick(&mut self) {
+        // The link that has the turn may belong to a frozen node.
+        (self.cx.turns).advance(&mut self.cx.links, &mut self.cx.outbox);
         self.cx.links.trim();
         let clients = self.clients.table.iter_mut();
         let due = clients.filter_map(|(id, client)| client.tick(&mut self.cx).then_some(id));
@@ -35,8 +37,10 @@ impl Proxy {
         stalled.sort_unstable();
         let is_starving =
             (cx.admission.oldest()).is_some_and(|it| cx.now >= it.since + PATIENCE / 2);
-        let lacks_memory =
-            is_starving || cx.memory() > cx.config.memory_limit() || stalled.iter().any(|it| it.2);
+        let lacks_memory = is_starving
+            || cx.turns.has_waiters()
+            || cx.memory() > cx.config.memory_limit()
+            || stalled.iter().any(|it| it.2);
         for (Reverse(memory), id, blocks) in stalled {
             let cx = &mut self.cx;
             let is_large = memory > 2 * cx.reply_allowance();

@@ -180,3 +180,16 @@ fn pipeline_whose_unread_replies_do_not_fit_ends_with_an_error() {
     net.peer(client).read_size = usize::MAX;
     assert!(net.wait(client, 2000).ends_with("x; -OOM; closed"));
 }
+
+#[test]
+fn subscribers_get_a_message_whose_copies_do_not_fit_together() {
+    let mut net = start();
+    let clients = crowd(&mut net, 40, &encode("SUBSCRIBE news"));
+    net.settle();
+    let message = "x".repeat(300_000);
+    for link in net.links.values_mut().filter(|it| it.is_subscribed) {
+        link.push(&["message", "news", &message]);
+    }
+    net.settle();
+    expect_served(&mut net, &clients, 2);
+}
