@@ -8,10 +8,10 @@ use std::rc::Rc;
 use shoal_slots::UnixMillis;
 
 use crate::error::{Error, Result};
-use crate::event::Listing;
 use crate::format::{
     Cut, INDEX_PREFIX, Index, PRECISION_MS, Series, decode, index_name, index_number, open,
 };
+use crate::io::Job;
 use crate::libraries::Libraries;
 use crate::store::Store;
 
@@ -19,6 +19,8 @@ use crate::store::Store;
 const CACHE_LEN: usize = 8;
 /// The number of names among which the head must be. A store can have foreign files.
 const HEAD_CANDIDATES: usize = 16;
+/// The number of indexes, and of segments, that are requested ahead.
+pub(crate) const READ_AHEAD: usize = 12;
 
 #[derive(Clone)]
 pub(crate) struct Archive {
@@ -33,9 +35,66 @@ impl Archive {
     }
 
     pub(crate) async fn head(&self) -> Result<Rc<Index>> {
+        self.index(self.head_number().await?).await
+    }
+
+    /// Returns the newest index that is not damaged, and the number of the head.
+    pub(crate) async fn readable_head(&self) -> Result<(Rc<Index>, u64)> {
+        let newest = self.head_number().await?;
+        for number in (1..=newest).rev().take(HEAD_CANDIDATES) {
+            match self.index(number).await {
+                Err(error) if error.is_loss() => {}
+                result => return Ok((result?, newest)),
+            }
+        }
+        Err(Error::Damaged(index_name(newest)))
+    }
+
+    async fn head_number(&self) -> Result<u64> {
         let names = self.store.list(INDEX_PREFIX, None, HEAD_CANDIDATES).await?;
-        let number = names.iter().find_map(|name| index_number(name));
-        self.index(number.ok_or(Error::NoArchive)?).await
+        let listed = names.iter().filter_map(|name| index_number(name)).max();
+        // The listings of some stores are outdated, or not sorted.
+        let (mut number, mut step) = (listed.ok_or(Error::NoArchive)?, 1);
+        while step < u32::MAX.into() && self.exists(number + step).await? {
+            (number, step) = (number + step, step * 2);
+        }
+        self.edge(number, number + step).await
+    }
+
+    /// Returns `head.first`, or a later number if another program has deleted the oldest indexes.
+    pub(crate) async fn oldest(&self, head: &Index) -> Result<u64> {
+        match self.exists(head.first).await? {
+            true => Ok(head.first),
+            false => self.edge(head.number, head.first).await,
+        }
+    }
+
+    /// Returns the number of an index between the two whose neighbor toward `absent` is missing.
+    async fn edge(&self, mut present: u64, mut absent: u64) -> Result<u64> {
+        while present.abs_diff(absent) > 1 {
+            let middle = present.midpoint(absent);
+            match self.exists(middle).await? {
+                true => present = middle,
+                false => absent = middle,
+            }
+        }
+        Ok(present)
+    }
+
+    async fn exists(&self, number: u64) -> Result<bool> {
+        match self.index(number).await {
+            Err(Error::Missing(_)) => Ok(false),
+            Ok(_) | Err(Error::Damaged(_)) => Ok(true),
+            Err(error) => Err(error),
+        }
+    }
+
+    pub(crate) const fn indexes(&self, numbers: Range<u64>) -> Indexes<'_> {
+        Indexes {
+            archive: self,
+            unrequested: numbers,
+            reads: VecDeque::new(),
+        }
     }
 
     pub(crate) async fn index(&self, number: u64) -> Result<Rc<Index>> {
@@ -95,57 +154,8 @@ impl Archive {
         time: UnixMillis,
     ) -> Result<Option<Rc<Index>>> {
         let is_early = |index: &Index| index.time.0 + PRECISION_MS <= time.0;
-        self.search(head.first..head.number, &is_early).await
-    }
-
-    /// Returns the state at `time`, in which slots may be missing.
-    pub(crate) async fn cut(&self, head: &Index, time: UnixMillis) -> Result<Cut> {
-        if !(head.kept_from..=head.settled).contains(&time) {
-            return Err(Error::OutOfRange);
-        }
-        let before = self.index_before(head, time).await?;
-        let mut points = Vec::new();
-        for number in before.map_or(head.first, |it| it.number + 1)..=head.number {
-            let index = self.index(number).await?;
-            points.extend(
-                index
-                    .points
-                    .iter()
-                    .filter(|it| it.stands_for(time))
-                    .cloned(),
-            );
-            if index.settled >= time {
-                break;
-            }
-        }
-        Ok(Cut::at(time, &points))
-    }
-
-    pub(crate) async fn list(&self) -> Result<Listing> {
-        let head = self.head().await?;
-        let (mut all, mut next) = (Listing::default(), Some(head.number));
-        while let Some(number) = next.filter(|it| *it >= head.first) {
-            let index = self.index(number).await?;
-            for period in index.listing.periods.iter().rev() {
-                let start = head.kept_from.max(*period.start());
-                let later = all
-                    .periods
-                    .pop_if(|it| it.start().0 == period.end().0 + 1000);
-                all.periods
-                    .push(start..=*later.as_ref().unwrap_or(period).end());
-            }
-            all.flushes.extend(&index.listing.flushes);
-            next = index.earlier_listing;
-        }
-        all.periods.retain(|it| !it.is_empty());
-        all.periods.reverse();
-        all.flushes.retain(|it| it.time >= head.kept_from);
-        // The shards' parts of one flush can be in two indexes.
-        all.flushes.sort_unstable_by_key(|it| (it.db, it.time));
-        all.flushes
-            .dedup_by(|next, it| next.db == it.db && next.time.0 - it.time.0 < PRECISION_MS);
-        all.flushes.sort_unstable();
-        Ok(all)
+        let oldest = self.oldest(head).await?;
+        self.search(oldest..head.number, &is_early).await
     }
 
     pub(crate) async fn libraries(&self, segment: Option<Series>) -> Result<Libraries> {
@@ -163,5 +173,27 @@ impl Archive {
             all.0.extend(self.libraries(Some(segment)).await?.0);
         }
         Ok(all)
+    }
+}
+
+/// Reads consecutive indexes, with several requests at a time.
+pub(crate) struct Indexes<'a> {
+    archive: &'a Archive,
+    unrequested: Range<u64>,
+    reads: VecDeque<(u64, Job<Result<Rc<Index>>>)>,
+}
+
+impl Indexes<'_> {
+    /// Returns the next number, and the result of reading that index.
+    pub(crate) async fn next(&mut self) -> Option<(u64, Result<Rc<Index>>)> {
+        while self.reads.len() < READ_AHEAD
+            && let Some(number) = self.unrequested.next()
+        {
+            let archive = self.archive.clone();
+            let read = Job::start(async move { archive.index(number).await });
+            self.reads.push_back((number, read));
+        }
+        let (number, read) = self.reads.pop_front()?;
+        Some((number, read.join().await))
     }
 }

@@ -53,6 +53,11 @@ pub enum Error {
 }
 
 impl Error {
+    /// Returns whether an object is missing or damaged.
+    pub(crate) const fn is_loss(&self) -> bool {
+        matches!(self, Self::Missing(_) | Self::Damaged(_))
+    }
+
     /// Classifies an error reply.
     pub(crate) fn of_reply(address: &Address, reply: &[u8]) -> Self {
         const PERMANENT: [&str; 5] = ["ERR", "NOAUTH", "NOPERM", "STANDBY", "WRONG"];

@@ -4,7 +4,7 @@ use core::ops::RangeInclusive;
 use core::time::Duration;
 
 use shoal_capture::{Change, Position};
-use shoal_slots::{Address, UnixMillis};
+use shoal_slots::{Address, SlotSet, UnixMillis};
 
 use crate::mark::{Mark, TrackId};
 
@@ -42,13 +42,21 @@ pub enum Event {
     Promoted(Option<UnixMillis>),
     /// An event of [`Task::read`](crate::Task::read).
     Read(ReadEvent),
+    /// Precedes a [`Self::Plan`] in which some slots get a state that is more than a second too old.
+    Stale {
+        /// The slots.
+        slots: Box<SlotSet>,
+        /// The time of their state.
+        time: UnixMillis,
+    },
 }
 
 /// The state of an archiver.
 #[derive(Clone, Copy, Debug, Default)]
 #[non_exhaustive]
 pub struct Status {
-    /// The time up to which the store has the writes of every slot.
+    /// The time up to which the store has the writes of every slot. It does not advance while
+    /// a shard needs a new snapshot to be restorable.
     pub archived_until: Option<UnixMillis>,
     /// The time since `archived_until`, or else since the archiver's start.
     pub lag: Duration,
@@ -58,6 +66,8 @@ pub struct Status {
     pub stored_bytes: u64,
     /// The number of store requests that have failed.
     pub store_errors: u64,
+    /// The time of the oldest snapshot from which a restore of `archived_until` starts.
+    pub oldest_snapshot: Option<UnixMillis>,
 }
 
 /// The content of an archive, in the order of time.

@@ -14,7 +14,7 @@ use std::rc::Rc;
 use bytes::BytesMut;
 use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
-use shoal_slots::{Instant, Now, UnixMillis};
+use shoal_slots::{Address, Instant, Now, UnixMillis};
 
 use crate::action::{Action, ConnectionId, RequestId, Response, StoreError};
 use crate::event::Event;
@@ -36,6 +36,9 @@ pub(crate) struct Mailbox {
     pub(crate) responses: BTreeMap<RequestId, Option<Result<Response, StoreError>>>,
     pub(crate) store_errors: u64,
     pub(crate) is_stopping: bool,
+    pub(crate) wants_snapshots: bool,
+    /// The address that replaces the configured one of the source.
+    pub(crate) relocation: Option<Address>,
 }
 
 #[derive(Default)]

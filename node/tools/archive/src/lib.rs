@@ -4,6 +4,7 @@
 mod action;
 mod archive;
 mod archiver;
+mod chain;
 mod command;
 mod connection;
 mod database_map;
@@ -12,6 +13,7 @@ mod event;
 mod format;
 mod io;
 mod libraries;
+mod listing;
 mod mark;
 mod probe;
 mod reader;
@@ -21,6 +23,7 @@ mod standby;
 mod store;
 mod target;
 mod task;
+mod verify;
 
 pub use action::{Action, ConnectionId, MemoryStore, Request, RequestId, Response, StoreError};
 pub use archiver::ArchiveConfig;

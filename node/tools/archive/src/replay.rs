@@ -2,18 +2,14 @@
 
 use core::ops::Range;
 use std::collections::VecDeque;
-use std::rc::Rc;
 
 use bytes::Bytes;
 use shoal_slots::SlotSet;
 
-use crate::archive::Archive;
+use crate::archive::{Archive, Indexes, READ_AHEAD};
 use crate::error::{Error, Result};
 use crate::format::{Index, Point, Records, Series, index_name, open, struct_codec};
 use crate::io::{Io, Job};
-
-/// The number of indexes, and of segments, that are requested ahead.
-const READ_AHEAD: usize = 12;
 
 /// A place in a track, between two transactions or two segments of a snapshot.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -105,8 +101,7 @@ pub(crate) struct Replay<'a> {
     point: &'a Point,
     /// The offset up to which the segments are known.
     known: u64,
-    unrequested_indexes: Range<u64>,
-    indexes: VecDeque<Job<Result<Rc<Index>>>>,
+    indexes: Indexes<'a>,
     series: Series,
     unrequested_parts: Range<u32>,
     segments: VecDeque<(Series, u32, Job<Result<Bytes>>)>,
@@ -137,8 +132,7 @@ impl<'a> Replay<'a> {
             archive,
             point,
             known: from.offset,
-            unrequested_indexes: first..point.index + 1,
-            indexes: VecDeque::new(),
+            indexes: archive.indexes(first..point.index + 1),
             series: point.snapshot.keys,
             unrequested_parts: from.part..point.snapshot.keys.count,
             segments: VecDeque::new(),
@@ -170,19 +164,9 @@ impl<'a> Replay<'a> {
     }
 
     async fn read_index(&mut self) -> Result<()> {
-        while self.indexes.len() < READ_AHEAD
-            && let Some(number) = self.unrequested_indexes.next()
-        {
-            let archive = self.archive.clone();
-            self.indexes
-                .push_back(Job::start(async move { archive.index(number).await }));
-        }
         let damaged = |number| Error::Damaged(index_name(number));
-        let read = self
-            .indexes
-            .pop_front()
-            .ok_or_else(|| damaged(self.point.index))?;
-        let index = read.join().await?;
+        let read = self.indexes.next().await;
+        let index = read.ok_or_else(|| damaged(self.point.index))?.1?;
         match index.track(self.point.track) {
             Some(state) if state.start > self.known => return Err(damaged(index.number)),
             Some(state) if state.end.offset.0 > self.known => {

@@ -29,7 +29,8 @@ impl Store {
         }
     }
 
-    /// Returns the archive's store, with retries that outlast any outage.
+    /// Returns the archive's store, with retries that outlast any outage, and any refusal, such as
+    /// that of an expired token.
     pub(crate) fn retrying_forever(io: &Io) -> Self {
         Self {
             retry_timeout: Duration::MAX,
@@ -99,7 +100,9 @@ impl Store {
                 Err(error) => error,
             };
             io.mailbox().store_errors += 1;
-            if matches!(error, StoreError::Permanent(_)) || io.now() - start >= self.retry_timeout {
+            let is_final =
+                matches!(error, StoreError::Permanent(_)) && self.retry_timeout < Duration::MAX;
+            if is_final || io.now() - start >= self.retry_timeout {
                 return Err(Error::Store(error.to_string()));
             }
             if backoff == BACKOFF_MIN {

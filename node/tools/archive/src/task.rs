@@ -2,18 +2,19 @@
 
 use core::fmt;
 
-use shoal_slots::Now;
+use shoal_keyspace::Extensions;
+use shoal_slots::{Address, Now};
 
 use crate::action::{Action, ConnectionId, RequestId, Response, StoreError};
-use crate::archive::Archive;
 use crate::archiver::{self, ArchiveConfig};
 use crate::error::Result;
+#[cfg(doc)]
 use crate::event::Event;
 use crate::io::{Io, Job};
 use crate::reader::{self, ReadConfig};
 use crate::restore::{self, RestoreConfig};
 use crate::standby::{self, StandbyConfig};
-use crate::store::Store;
+use crate::{listing, verify};
 
 /// A procedure on an archive. The [crate documentation](crate) shows a driver.
 ///
@@ -35,11 +36,14 @@ impl Task {
     /// Creates a task that reports [`Event::Listing`].
     #[must_use]
     pub fn list() -> Self {
-        Self::new(0, |io| async move {
-            let listing = Archive::new(Store::new(&io)).list().await?;
-            io.emit(Event::Listing(listing));
-            Ok(())
-        })
+        Self::new(0, listing::run)
+    }
+
+    /// Creates a task that reads every kept object, and replays the newest state. It reports a notice
+    /// for each fault, and [`Event::Plan`] if the replay succeeds. It fails if there is any fault.
+    #[must_use]
+    pub fn verify(extensions: Extensions) -> Self {
+        Self::new(0, |io| verify::run(io, extensions))
     }
 
     /// Creates a restore, which reports [`Event::Plan`] and then [`Event::Restored`]. It writes only
@@ -109,6 +113,17 @@ impl Task {
         if let Some(awaited) = self.io.mailbox().responses.get_mut(&request) {
             *awaited = Some(result);
         }
+    }
+
+    /// Replaces the address of an archiver's or a reader's source, for example with that of the
+    /// primary that Sentinel has promoted. Other tasks ignore the call.
+    pub fn relocate(&mut self, node: Address) {
+        self.io.mailbox().relocation = Some(node);
+    }
+
+    /// Makes an archiver take a new snapshot of each shard. Other tasks ignore the call.
+    pub fn request_snapshots(&mut self) {
+        self.io.mailbox().wants_snapshots = true;
     }
 
     /// Makes an archiver store the writes that it has received, and finish within five seconds.

@@ -20,6 +20,8 @@ pub(super) struct Draft {
     recent: Vec<Rc<Point>>,
     /// The incomplete successor of the newest cut, after a change of the unsharded databases.
     converted: Cut,
+    /// The time up to which no further second is listed.
+    withdrawn_until: UnixMillis,
 }
 
 impl Draft {
@@ -28,6 +30,7 @@ impl Draft {
             index: head.clone(),
             recent: head.points.clone(),
             converted: Cut::default(),
+            withdrawn_until: UnixMillis(0),
         };
         draft.begin();
         draft
@@ -69,6 +72,15 @@ impl Draft {
         }
     }
 
+    /// Turns the time from the whole second `since` up to `now` into a gap.
+    pub(super) fn withdraw(&mut self, since: UnixMillis, now: UnixMillis) {
+        self.index
+            .listing
+            .periods
+            .push(since..=UnixMillis(since.0 - 1000));
+        self.withdrawn_until = UnixMillis(now.0 + PRECISION_MS);
+    }
+
     /// Returns the finished index, and begins the next. `needs` is the index number of the oldest
     /// unfinished snapshot.
     pub(super) fn finish(
@@ -106,9 +118,9 @@ impl Draft {
                 .map(|it| UnixMillis((it.mark.time.0 + 999) / 1000 * 1000)),
         );
         for second in seconds {
-            if index.settled < second
+            if index.settled.max(self.withdrawn_until) < second
                 && second <= settled
-                && Cut::at(second, &self.recent).missing() == 0
+                && Cut::at(second, &self.recent).is_restorable()
             {
                 let periods = &mut index.listing.periods;
                 let continued = periods.pop_if(|it| it.end().0 + 1000 == second.0);

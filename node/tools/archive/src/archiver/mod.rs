@@ -1,5 +1,6 @@
 //! Copies snapshots, writes and marks to the store.
 
+mod checks;
 mod draft;
 mod prune;
 mod uploads;
@@ -24,6 +25,7 @@ use crate::io::{Io, Job, suspend};
 use crate::mark::{Mark, TrackId};
 use crate::reader::{Flow, Link, ReadConfig, Reader, Track};
 use crate::store::Store;
+use checks::Checks;
 use draft::Draft;
 use uploads::Uploads;
 use writer::{SnapshotWriter, TrackWriter};
@@ -37,8 +39,11 @@ const PRUNE_INTERVAL_MAX: Duration = Duration::from_secs(600);
 const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 /// The lead of the archive's time over the wall clock above which the archiver warns.
 const CLOCK_LEAD_MAX: Duration = Duration::from_secs(2);
-/// The least amount of writes that causes a snapshot ahead of schedule.
-const EARLY_SNAPSHOT_LEN: u64 = 1 << 30;
+/// The difference from a node's clock above which the archiver warns, and the number of consecutive
+/// surveys that must show it, because a reply can be late.
+const CLOCK_SKEW_MAX_MS: u64 = 3000;
+const SKEWED_SURVEYS: u64 = 3;
+const BROKEN: &str = "The archive has a gap until a new snapshot is complete";
 
 /// The settings of [`Task::archive`](crate::Task::archive).
 #[derive(Clone, Debug)]
@@ -119,13 +124,16 @@ async fn claim(io: &Io, archive: &Archive, reader: &Reader) -> Result<(Rc<Index>
         return Err(Error::Store(problem.into()));
     }
     loop {
-        let head = match archive.head().await {
-            Err(Error::NoArchive) => Rc::new(Index {
-                archive: io.random(),
-                first: 1,
-                kept_from: io.unix(),
-                ..Index::default()
-            }),
+        let (head, newest) = match archive.readable_head().await {
+            Err(Error::NoArchive) => (
+                Rc::new(Index {
+                    archive: io.random(),
+                    first: 1,
+                    kept_from: io.unix(),
+                    ..Index::default()
+                }),
+                0,
+            ),
             head => head?,
         };
         // Another source would replace the data of a standby, and prune the history.
@@ -140,7 +148,16 @@ async fn claim(io: &Io, archive: &Archive, reader: &Reader) -> Result<(Rc<Index>
         io.skip_past(head.time);
         let mut draft = Draft::after(&head);
         draft.index.writer = io.random();
-        let index = draft.finish(io.unix(), head.settled, head.number + 1);
+        if newest > head.number {
+            io.notice(format!(
+                "Starting with new snapshots, because {} is damaged",
+                index_name(newest)
+            ));
+            draft.index.number = newest + 1;
+            draft.index.tracks.clear();
+            draft.withdraw(UnixMillis((head.settled.secs() + 1) * 1000), io.unix());
+        }
+        let index = draft.finish(io.unix(), head.settled, newest + 1);
         let name = index_name(index.number);
         match store
             .clone()
@@ -168,6 +185,11 @@ struct Archiver {
     committing: Option<Rc<Index>>,
     draft: Draft,
     pruning: Job<Result<(u64, UnixMillis)>>,
+    checks: Checks,
+    /// The last report.
+    status: Status,
+    /// The last time that a node has reported, and the number of consecutive ones that were far off.
+    skew: (Option<UnixMillis>, u64),
     /// The recent warnings, with their times.
     warnings: Vec<(String, Instant)>,
     started: UnixMillis,
@@ -199,12 +221,20 @@ impl Archiver {
         read.capture.keep_module_values = true;
         let mut reader = Reader::open(&io, read).await?;
         let archive = Archive::new(Store::new(&io));
-        let (head, draft) = claim(&io, &archive, &reader).await?;
+        let (head, mut draft) = claim(&io, &archive, &reader).await?;
         let uploads = Uploads::new(&io, head.number + 1, config.segment_len);
         let (mut tracks, now) = (BTreeMap::new(), io.now());
         for state in &head.tracks {
-            let mut writer =
-                TrackWriter::new(state.clone(), archive.libraries(state.libraries).await?);
+            let mut writer = match archive.libraries(state.libraries).await {
+                Err(error) if error.is_loss() => {
+                    io.notice(format!("{BROKEN}. {error}"));
+                    if !state.snapshot.is_broken() {
+                        draft.withdraw(UnixMillis(state.snapshot.time.secs() * 1000), io.unix());
+                    }
+                    continue;
+                }
+                libraries => TrackWriter::new(state.clone(), libraries?),
+            };
             writer.begin(&uploads);
             tracks.insert(state.id, writer);
             let parts = head
@@ -232,6 +262,9 @@ impl Archiver {
             committing: None,
             draft,
             pruning: Job::Idle,
+            checks: Checks::new(),
+            status: Status::default(),
+            skew: (None, 0),
             warnings: Vec::new(),
             started: io.unix(),
             commit_at: now + config.commit_interval,
@@ -260,6 +293,8 @@ impl Archiver {
                 flow = Flow::Paused;
             }
         }
+        self.check_chains()?;
+        self.compare_clocks();
         if let Err(error) = self.renew() {
             self.renewal = None;
             self.renew_at = self.io.now() + REPEAT_INTERVAL.min(self.config.snapshot_interval);
@@ -339,6 +374,14 @@ impl Archiver {
                     self.draft.add_flush(Flush { time, db });
                 }
             }
+            if let Some(error) = writer.unknown.take() {
+                // The command may also follow the snapshot that is being taken.
+                if let Some(renewal) = self.renewal.as_mut().filter(|it| it.track == track) {
+                    renewal.writer.snapshot.set_broken();
+                }
+                writer.state.snapshot.set_broken();
+                self.warn(format!("{BROKEN}. {error}"));
+            }
         }
         Ok(())
     }
@@ -382,10 +425,46 @@ impl Archiver {
             libraries,
             index,
         }));
-        if let Some(error) = writer.unknown.take() {
-            self.warn(format!(
-                "Restores will fail until the next snapshot. {error}"
-            ));
+    }
+
+    /// Finds the tracks that need a snapshot, because of a lost object or the operator's request.
+    fn check_chains(&mut self) -> Result<()> {
+        if core::mem::take(&mut self.io.mailbox().wants_snapshots) {
+            self.io.notice("Taking new snapshots, as requested".into());
+            for writer in self.tracks.values_mut() {
+                writer.wanted_from = self.uploads.index + 1;
+            }
+        }
+        for found in self.checks.poll(&self.io, &self.head)? {
+            // Pruning may have deleted a chain that has been replaced during the check.
+            if let Some(writer) = self.tracks.get_mut(&found.track)
+                && writer.state.snapshot.keys == found.snapshot
+            {
+                if !writer.state.snapshot.is_broken() {
+                    self.renewal.take_if(|it| it.track == found.track);
+                }
+                writer.state.snapshot.set_broken();
+                self.draft.withdraw(found.since, self.io.unix());
+                self.warn(format!("{BROKEN}. {}", found.cause));
+            }
+        }
+        Ok(())
+    }
+
+    fn compare_clocks(&mut self) {
+        let Some(time) = self
+            .reader
+            .source_time
+            .filter(|it| Some(*it) != self.skew.0)
+        else {
+            return;
+        };
+        let is_off = time.0.abs_diff(self.io.unix().0) > CLOCK_SKEW_MAX_MS;
+        self.skew = (Some(time), if is_off { self.skew.1 + 1 } else { 0 });
+        if self.skew.1 >= SKEWED_SURVEYS {
+            let text = "The clocks of this machine and of the source differ by several seconds, so \
+                a restore may not stop at the intended write. Synchronize the clocks";
+            self.warn(text.into());
         }
     }
 
@@ -393,10 +472,7 @@ impl Archiver {
     fn start_renewal(&mut self) {
         let io = &self.io;
         let due = self.tracks.iter_mut().filter_map(|(id, writer)| {
-            let (snapshot, offset) = (writer.state.snapshot, writer.state.end.offset.0);
-            let written_max = EARLY_SNAPSHOT_LEN.max(snapshot.len.saturating_mul(4));
-            let is_due = snapshot.time + self.config.snapshot_interval <= io.unix()
-                || offset.saturating_sub(snapshot.offset) > written_max;
+            let is_due = writer.is_due(io, self.config.snapshot_interval);
             Some((*id, writer, self.reader.source_of(*id).filter(|_| is_due)?))
         });
         if self.renewal.is_none()
@@ -404,7 +480,7 @@ impl Archiver {
             && let Some((track, writer, (address, unsharded))) =
                 due.min_by_key(|it| it.1.state.snapshot.time)
         {
-            writer.recently_used = SlotSet::new();
+            writer.begin_renewal(io.now(), self.config.snapshot_interval);
             self.renewal = Some(Renewal {
                 track,
                 link: Some(Link::open(io, address, &self.reader.config.capture, None)),
@@ -504,16 +580,17 @@ impl Archiver {
             self.warn(text.into());
         }
         self.report_at = self.io.now() + STATUS_INTERVAL;
-        let archived_until = self.head.latest.time();
-        let lag = self.io.unix().0 - archived_until.unwrap_or(self.started).0;
-        let store_errors = self.io.mailbox().store_errors;
-        self.io.emit(Event::Status(Status {
-            archived_until,
-            lag: Duration::from_millis(lag.max(0) as u64),
-            queued_bytes: self.uploads.queued_bytes,
-            stored_bytes: self.uploads.stored_bytes,
-            store_errors,
-        }));
+        let (status, latest) = (&mut self.status, &self.head.latest);
+        if latest.is_restorable() {
+            status.archived_until = latest.time();
+            status.oldest_snapshot = latest.points().map(|it| it.snapshot.time).min();
+        }
+        let lag = self.io.unix().0 - status.archived_until.unwrap_or(self.started).0;
+        status.lag = Duration::from_millis(lag.max(0) as u64);
+        status.queued_bytes = self.uploads.queued_bytes;
+        status.stored_bytes = self.uploads.stored_bytes;
+        status.store_errors = self.io.mailbox().store_errors;
+        self.io.emit(Event::Status(*status));
     }
 
     fn warn(&mut self, text: String) {

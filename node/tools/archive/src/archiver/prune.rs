@@ -8,6 +8,7 @@ use crate::archive::Archive;
 use crate::error::{Error, Result};
 use crate::format::{INDEX_PREFIX, Index, SEGMENT_PREFIX, Series, index_name, index_number};
 use crate::io::Job;
+use crate::listing;
 use crate::store::Store;
 
 const PAGE_LEN: usize = 1000;
@@ -25,8 +26,11 @@ pub(super) async fn prune(
         return Err(Error::Superseded);
     }
     // If the horizon is in a gap, the state before the gap may be the only copy of the data.
-    let periods = archive.list().await?.periods;
-    let last = periods.iter().rfind(|it| *it.start() <= horizon);
+    let (listing, loss) = listing::recorded(&archive, &head).await?;
+    let last = listing.periods.iter().rfind(|it| *it.start() <= horizon);
+    if let (None, Some(loss)) = (last, loss) {
+        return Err(loss);
+    }
     let horizon = last.map_or(horizon, |it| horizon.min(*it.end()));
     let (store, first) = (&archive.store, head.first);
     delete(store, SEGMENT_PREFIX, None, &|name| {

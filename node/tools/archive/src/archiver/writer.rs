@@ -1,16 +1,24 @@
 //! Turns the changes of a track into segments.
 
+use core::time::Duration;
+
 use shoal_capture::{Change, Command, Position};
 use shoal_commands::{Args, Catalog};
 use shoal_rdb::{VERSION_MAX, dump};
-use shoal_slots::{DatabaseSet, SlotSet, UnixMillis};
+use shoal_slots::{DatabaseSet, Instant, SlotSet, UnixMillis};
 
 use super::uploads::Uploads;
 use crate::command::{Effect, OWN_KEY_PREFIX, is, normalize, spans_slots};
 use crate::error::{Error, Result};
 use crate::format::{Record, Snapshot, TrackState};
+use crate::io::Io;
 use crate::libraries::Libraries;
 use crate::mark::{TrackId, slot_of};
+
+/// The least amount of writes that causes a snapshot ahead of schedule.
+const EARLY_SNAPSHOT_LEN: u64 = 1 << 30;
+/// The pause after the first repair of a track. It doubles, because the cause may persist.
+const REPAIR_PAUSE_MIN: Duration = Duration::from_secs(60);
 
 pub(super) struct SnapshotWriter {
     pub(super) snapshot: Snapshot,
@@ -105,6 +113,10 @@ pub(super) struct TrackWriter {
     pub(super) has_ended: bool,
     /// The error for the last command that this program cannot replay, until it is reported.
     pub(super) unknown: Option<Error>,
+    /// The index number before which the operator wants no snapshot to have begun.
+    pub(super) wanted_from: u64,
+    repair_at: Instant,
+    repair_pause: Duration,
     libraries: Libraries,
     records: Vec<u8>,
 }
@@ -116,6 +128,9 @@ impl TrackWriter {
             recently_used: SlotSet::new(),
             has_ended: false,
             unknown: None,
+            wanted_from: 0,
+            repair_at: Instant::ORIGIN,
+            repair_pause: REPAIR_PAUSE_MIN,
             libraries,
             records: Vec::new(),
         }
@@ -164,6 +179,29 @@ impl TrackWriter {
             }
         }
         record.write(&mut self.records);
+    }
+
+    /// Returns whether the track needs a new snapshot, given the regular `interval`.
+    pub(super) fn is_due(&self, io: &Io, interval: Duration) -> bool {
+        let (snapshot, offset) = (self.state.snapshot, self.state.end.offset.0);
+        let written_max = EARLY_SNAPSHOT_LEN.max(snapshot.len.saturating_mul(4));
+        let is_time = match snapshot.is_broken() {
+            true => self.repair_at <= io.now(),
+            false => snapshot.time + interval <= io.unix(),
+        };
+        is_time
+            || snapshot.keys.index < self.wanted_from
+            || offset.saturating_sub(snapshot.offset) > written_max
+    }
+
+    /// Records the request for a new snapshot.
+    pub(super) fn begin_renewal(&mut self, now: Instant, interval: Duration) {
+        self.recently_used = SlotSet::new();
+        let pause = self.repair_pause.min(interval);
+        (self.repair_at, self.repair_pause) = match self.state.snapshot.is_broken() {
+            true => (now + pause, pause * 2),
+            false => (now, REPAIR_PAUSE_MIN),
+        };
     }
 
     /// Replaces the snapshot with a later one of the same history.

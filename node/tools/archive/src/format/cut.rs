@@ -42,6 +42,7 @@ pub(crate) struct Point {
 pub(crate) struct Snapshot {
     pub(crate) keys: Series,
     pub(crate) offset: u64,
+    /// The time of the request, or 0 if the snapshot [is broken](Self::is_broken).
     pub(crate) time: UnixMillis,
     /// The size of the records before compression.
     pub(crate) len: u64,
@@ -146,6 +147,11 @@ impl Cut {
         missing.len()
     }
 
+    /// Returns whether every slot has a state, and none of those is known to be broken.
+    pub(crate) fn is_restorable(&self) -> bool {
+        self.missing() == 0 && !self.points().any(|it| it.snapshot.is_broken())
+    }
+
     /// Returns the time of the oldest state, or `None` if a slot has none.
     pub(crate) fn time(&self) -> Option<UnixMillis> {
         let oldest = self.parts.iter().map(|it| it.point.mark.asked).min();
@@ -183,6 +189,17 @@ impl Point {
             true => (new.epoch, new.time) >= (old.epoch, old.time),
             false => new.time >= old.time,
         }
+    }
+}
+
+impl Snapshot {
+    /// Returns whether the archiver has found that a replay from this snapshot would fail.
+    pub(crate) const fn is_broken(&self) -> bool {
+        self.time.0 == 0
+    }
+
+    pub(crate) const fn set_broken(&mut self) {
+        self.time = UnixMillis(0);
     }
 }
 

@@ -35,6 +35,10 @@ impl Series {
         )
     }
 
+    pub(crate) fn names(self) -> impl Iterator<Item = String> {
+        (0..self.count).map(move |part| self.name(part))
+    }
+
     /// Returns whether `name` is that of a segment whose series began before `index`.
     pub(crate) fn is_before(name: &str, index: u64) -> bool {
         let start = name

@@ -155,6 +155,13 @@ impl Reader {
     /// Sends the queries that are due, and handles their replies.
     pub(crate) fn probe(&mut self, flow: Flow) -> Result<()> {
         let io = self.shared.io.clone();
+        let relocation = io.mailbox().relocation.take();
+        if let Some(node) = relocation {
+            (self.seed, self.config.node) = (Prober::new(node.clone()), node.clone());
+            if self.peers.contains_key(&NodeId::ZERO) {
+                self.locate(NodeId::ZERO, node);
+            }
+        }
         let is_lost = io.is_due(self.surveyed + SURVEY_TIMEOUT);
         if let Some(Ok(answer)) = self.seed.poll()
             && is_lost

@@ -15,6 +15,11 @@ pub struct RestoreConfig {
     pub extensions: Extensions,
     /// The time to restore. Default: `None`, which takes the newest state of each slot.
     pub until: Option<UnixMillis>,
+    /// Whether a slot that has a gap at `until` gets its newest earlier state. Default: `false`.
+    pub allows_stale: bool,
+    /// Whether to restore the moment just before the first flush after `until`, even in a gap. Slots
+    /// can then be stale. Default: `false`.
+    pub before_flush: bool,
     /// Glob patterns, of which a key must match one. Default: none, which restores all keys and the
     /// function libraries.
     pub patterns: Vec<Vec<u8>>,
@@ -34,6 +39,8 @@ impl RestoreConfig {
             node,
             extensions: Extensions::default(),
             until: None,
+            allows_stale: false,
+            before_flush: false,
             patterns: Vec::new(),
             databases: DatabaseMap::default(),
             replace: false,

@@ -3,6 +3,7 @@
 mod config;
 mod evaluate;
 mod load;
+mod moment;
 mod replica;
 mod spool;
 mod usage;
@@ -22,12 +23,7 @@ pub(crate) use load::{Keys, Loader};
 
 pub(crate) async fn run(io: Io, config: RestoreConfig) -> Result<()> {
     let archive = Archive::new(Store::new(&io));
-    let head = archive.head().await?;
-    let cut = match config.until {
-        Some(time) => archive.cut(&head, time).await?,
-        None => head.latest.clone(),
-    };
-    let oldest = cut.time().ok_or(Error::Gap(cut.missing()))?;
+    let (cut, time) = moment::choose(&io, &archive, &config).await?;
     // Detect a wrong address before the long evaluation.
     let mut locator = Locator::new(&io, &config.node, RETRY_TIMEOUT);
     let is_standby = |it: &Primary| it.probe.replication.get("standby").is_some();
@@ -37,7 +33,7 @@ pub(crate) async fn run(io: Io, config: RestoreConfig) -> Result<()> {
         ));
     }
 
-    let mut evaluator = Evaluator::new(&io, &archive, &config, config.until.unwrap_or(oldest));
+    let mut evaluator = Evaluator::new(&io, &archive, &config, time);
     for part in &cut.parts {
         evaluator.add_part(part).await?;
     }

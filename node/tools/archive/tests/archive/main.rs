@@ -4,7 +4,9 @@
 
 mod archiver;
 mod conversions;
+mod damage;
 mod format;
+mod gaps;
 mod outages;
 mod restore;
 mod standby;

@@ -2,16 +2,11 @@
 
 use std::time::Duration;
 
-use shoal_archive::{Error, Event};
+use shoal_archive::Error;
 use shoal_resp::Frame;
 use shoal_sim::{ArchiveProcess, HostId, Loss, World};
 
 use crate::support::*;
-
-fn has_notice(archiver: &ArchiveProcess, part: &str) -> bool {
-    let mut events = archiver.events.iter();
-    events.any(|it| matches!(it, Event::Notice(text) if text.contains(part)))
-}
 
 /// Returns a rig that keeps ten seconds, and has archived the key `b` for longer.
 fn pruning() -> Rig {
@@ -148,4 +143,36 @@ fn archiver_accepts_its_cluster_after_the_only_primary_was_replaced() {
     rig.run(5000);
     let time = rig.checkpoint();
     assert_eq!(rig.value_at(time), Frame::bulk("1"));
+}
+
+#[test]
+fn clock_that_differs_from_that_of_the_source_causes_a_warning() {
+    for offset in [-8000, 0, 8000] {
+        let mut rig = Rig::idle(start(1, 1, ""), start(1, 1, ""));
+        rig.start_archiver();
+        rig.archivers[0].clock_offset = offset;
+        rig.run(6000);
+        assert_eq!(has_notice(&rig.archivers[0], "Synchronize"), offset != 0);
+    }
+}
+
+#[test]
+fn relocated_archiver_ignores_a_former_primary_that_restarts_empty() {
+    let mut rig = Rig::new(start(2, 0, ""), start(1, 1, ""));
+    on(
+        &mut rig.source,
+        HostId(1),
+        &format!("REPLICAOF {} {}", node().host, node().port),
+    );
+    on(&mut rig.source, FIRST, "INCR b; WAIT 1 0");
+    rig.checkpoint();
+    rig.source.crash(FIRST, Loss::Nothing);
+    on(&mut rig.source, HostId(1), "REPLICAOF NO ONE; INCR b");
+    rig.archivers[0]
+        .task
+        .relocate(ArchiveProcess::address(HostId(1)));
+    rig.source.restart(FIRST).unwrap();
+    let time = rig.checkpoint();
+    assert_eq!(rig.value_at(time), Frame::bulk("2"));
+    assert!(has_notice(&rig.archivers[0], "Continuing"));
 }

@@ -242,3 +242,26 @@ fn databases_are_mapped_after_the_replay_unless_two_would_collide() {
     on(&mut rig.source, FIRST, "SWAPDB 1 2; SWAPDB 0 1");
     assert_eq!(contents(&mut rig.target), contents(&mut rig.source));
 }
+
+#[test]
+#[ignore = "slow"]
+fn objects_of_an_hour_are_restored_within_a_minute_from_a_distant_store() {
+    let mut rig = Rig::idle(start(3, 3, ""), start(1, 1, ""));
+    rig.config.commit_interval = Duration::from_millis(10);
+    rig.start_archiver();
+    // An hour has 1,800 indexes, each with a segment for each shard.
+    while rig.store.objects.len() < 4 * 1800 {
+        for key in ["a", "b", "c"] {
+            call(&mut rig.source, &format!("INCR {key}"));
+        }
+        rig.run(10);
+    }
+    rig.checkpoint();
+    rig.kill_archiver();
+    let deadline = rig.now() + Duration::from_secs(60);
+    rig.spawn(|seed| Task::restore(RestoreConfig::new(node()), seed))
+        .store_delay = Duration::from_millis(20);
+    rig.join().unwrap();
+    assert!(rig.now() < deadline);
+    assert_eq!(contents(&mut rig.target), contents(&mut rig.source));
+}

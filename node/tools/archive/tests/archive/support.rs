@@ -162,6 +162,11 @@ pub(crate) fn contents(world: &mut World) -> BTreeMap<String, [u8; 20]> {
     all
 }
 
+pub(crate) fn has_notice(archiver: &ArchiveProcess, part: &str) -> bool {
+    let mut events = archiver.events.iter();
+    events.any(|it| matches!(it, Event::Notice(text) if text.contains(part)))
+}
+
 pub(crate) struct Rig {
     pub(crate) source: World,
     pub(crate) target: World,
@@ -170,6 +175,8 @@ pub(crate) struct Rig {
     pub(crate) archivers: Vec<ArchiveProcess>,
     /// The processes that are connected to the target.
     pub(crate) writers: Vec<ArchiveProcess>,
+    /// The number of slots and the time in each report of stale slots of the last restore.
+    pub(crate) stale: Vec<(usize, UnixMillis)>,
     seed: u64,
 }
 
@@ -183,6 +190,7 @@ impl Rig {
             config,
             archivers: Vec::new(),
             writers: Vec::new(),
+            stale: Vec::new(),
             seed: 0,
         }
     }
@@ -308,7 +316,12 @@ impl Rig {
         let mut config = RestoreConfig::new(node());
         configure(&mut config);
         self.spawn(|seed| Task::restore(config, seed));
-        match self.join()?[..] {
+        let events = self.join()?;
+        self.stale = Vec::from_iter(events.iter().map_while(|event| match event {
+            Event::Stale { slots, time } => Some((slots.len(), *time)),
+            _ => None,
+        }));
+        match events[self.stale.len()..] {
             [Event::Plan(plan), .., Event::Restored { .. }] => Ok(plan),
             ref other => panic!("{other:?}"),
         }

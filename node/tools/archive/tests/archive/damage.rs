@@ -1,0 +1,237 @@
+//! The detection and the repair of lost objects, and of commands that cannot be replayed.
+
+use std::time::Duration;
+
+use shoal_archive::{
+    Action, Error, Event, Extensions, Instant, Now, Request, Response, Task, UnixMillis,
+};
+use shoal_resp::Frame;
+use shoal_sim::HostId;
+
+use crate::support::*;
+
+fn verify(rig: &mut Rig) -> Result<(), Error> {
+    rig.spawn(|_| Task::verify(Extensions::default()));
+    rig.join().map(drop)
+}
+
+/// Returns a rig that has archived a library, and keys in snapshots and in writes.
+fn archived() -> Rig {
+    let mut source = start(2, 2, "");
+    on(&mut source, FIRST, LIBRARY);
+    call(&mut source, "INCR a");
+    call(&mut source, "INCR b");
+    let mut rig = Rig::new(source, start(1, 1, ""));
+    for _ in 0..2 {
+        call(&mut rig.source, "INCR b");
+        rig.checkpoint();
+    }
+    rig
+}
+
+fn head_name(rig: &Rig) -> String {
+    rig.store.objects.keys().next().unwrap().clone()
+}
+
+/// Restores the first and the last second of each listed period, and returns the number of periods.
+#[track_caller]
+fn restore_listed(rig: &mut Rig) -> usize {
+    let periods = rig.list().periods;
+    for time in periods.iter().flat_map(|it| [*it.start(), *it.end()]) {
+        rig.restore(time).unwrap();
+    }
+    periods.len()
+}
+
+fn full_syncs(rig: &mut Rig) -> u64 {
+    let info = on(&mut rig.source, FIRST, "INFO stats");
+    shoal_observer::Info::from(&info)
+        .number("sync_full")
+        .unwrap()
+}
+
+#[test]
+fn verify_names_any_single_missing_truncated_or_altered_object() {
+    let mut rig = archived();
+    migrate(&mut rig.source, "b", HostId(1));
+    rig.archivers[0].task.request_snapshots();
+    rig.run(8000);
+    rig.checkpoint();
+    rig.kill_archiver();
+    rig.store.objects.remove("probe");
+    assert_eq!(verify(&mut rig), Ok(()));
+    let head = head_name(&rig);
+    for (name, data) in rig.store.objects.clone() {
+        let mut altered = data.to_vec();
+        altered[data.len() / 2] ^= 1;
+        for damaged in [
+            altered.into(),
+            data.slice(..data.len() - 1),
+            data.slice(..0),
+        ] {
+            rig.store.objects.insert(name.clone(), damaged);
+            assert_eq!(verify(&mut rig), Err(Error::Damaged(name.clone())));
+        }
+        rig.store.objects.remove(&name);
+        // Without its head, an archive equals one whose archiver has crashed a little earlier.
+        let expected = (name != head).then(|| Error::Missing(name.clone()));
+        assert_eq!(verify(&mut rig).err(), expected);
+        rig.store.objects.insert(name, data);
+    }
+}
+
+#[test]
+fn pruning_is_no_fault_for_verify_or_for_the_archiver() {
+    let mut rig = Rig::idle(start(1, 1, ""), start(1, 1, ""));
+    rig.config.keep_for = Some(Duration::from_secs(4));
+    rig.config.commit_interval = Duration::from_millis(300);
+    call(&mut rig.source, "INCR b");
+    rig.start_archiver();
+    rig.checkpoint();
+    for _ in 0..10 {
+        call(&mut rig.source, "INCR b");
+        rig.spawn(|_| Task::verify(Extensions::default()))
+            .store_delay = Duration::from_millis(300);
+        rig.join().unwrap();
+    }
+    assert!(!has_notice(&rig.archivers[0], "gap"));
+}
+
+#[test]
+fn emptied_store_is_not_listed_as_restorable_and_is_repaired() {
+    let mut rig = archived();
+    rig.run(70_000);
+    rig.store.objects.clear();
+    rig.run(2500);
+    assert_eq!(restore_listed(&mut rig), 0);
+    rig.run(35_000);
+    assert!(has_notice(&rig.archivers[0], "is missing"));
+    rig.assert_restores_the_present();
+    assert_eq!(on(&mut rig.target, FIRST, "FCALL f 0"), Frame::Integer(7));
+    assert_eq!(restore_listed(&mut rig), 1);
+    assert!(matches!(verify(&mut rig), Err(Error::Missing(_))));
+}
+
+#[test]
+fn restarted_archiver_repairs_any_missing_object_and_lists_the_gap() {
+    for name in archived().store.objects.keys() {
+        let mut rig = archived();
+        rig.kill_archiver();
+        rig.store.objects.remove(name).unwrap();
+        rig.start_archiver();
+        rig.run(8000);
+        rig.assert_restores_the_present();
+        assert!(restore_listed(&mut rig) > 0, "{name}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn running_archiver_repairs_a_missing_segment_of_writes_within_an_hour() {
+    let mut rig = Rig::new(start(1, 0, ""), start(1, 0, ""));
+    call(&mut rig.source, "INCR b");
+    rig.checkpoint();
+    let name = rig.segments().pop().unwrap();
+    rig.store.objects.remove(&name);
+    (0..60).for_each(|_| rig.run(60_000));
+    assert!(has_notice(&rig.archivers[0], &name));
+    rig.assert_restores_the_present();
+}
+
+#[test]
+fn damaged_head_affects_neither_earlier_times_nor_the_next_archiver() {
+    let mut rig = archived();
+    rig.kill_archiver();
+    let head = head_name(&rig);
+    rig.store.objects.get_mut(&head).unwrap().truncate(20);
+    assert_eq!(restore_listed(&mut rig), 1);
+    assert_eq!(rig.restore_with(|_| ()).unwrap_err(), Error::Damaged(head));
+    rig.start_archiver();
+    rig.assert_restores_the_present();
+    assert_eq!(restore_listed(&mut rig), 2);
+}
+
+#[test]
+fn requested_snapshots_replace_altered_segments_without_a_gap() {
+    let mut rig = archived();
+    let name = rig.segments().pop().unwrap();
+    rig.store.objects.get_mut(&name).unwrap().truncate(20);
+    rig.archivers[0].task.request_snapshots();
+    rig.run(10_000);
+    rig.assert_restores_the_present();
+    assert_eq!((full_syncs(&mut rig), restore_listed(&mut rig)), (2, 1));
+}
+
+fn renaming() -> Rig {
+    Rig::new(start(1, 0, "rename-command INCR BUMP\n"), start(1, 1, ""))
+}
+
+#[test]
+fn unknown_command_causes_a_gap_and_a_snapshot_even_after_a_restart() {
+    for restarts in [false, true] {
+        let mut rig = renaming();
+        call(&mut rig.source, "BUMP b");
+        rig.run(500);
+        if restarts {
+            rig.archivers[0].task.stop();
+            rig.run_until(|it| it.archivers[0].result.is_some());
+            rig.kill_archiver();
+            assert!(matches!(verify(&mut rig), Err(Error::Replay(_))));
+            rig.start_archiver();
+        }
+        rig.run(5000);
+        rig.assert_restores_the_present();
+        assert_eq!((restore_listed(&mut rig), verify(&mut rig)), (2, Ok(())));
+    }
+}
+
+#[test]
+fn frequent_unknown_commands_raise_the_lag_and_cause_few_snapshots() {
+    let mut rig = renaming();
+    for _ in 0..1500 {
+        call(&mut rig.source, "BUMP b");
+        rig.run(100);
+    }
+    let last = rig.archivers[0].events.last();
+    assert!(
+        matches!(last, Some(Event::Status(it)) if it.lag.as_secs() > 60),
+        "{last:?}"
+    );
+    assert_eq!(full_syncs(&mut rig), 3);
+    restore_listed(&mut rig);
+}
+
+#[test]
+fn head_is_found_in_a_store_whose_listings_are_not_sorted() {
+    let mut rig = archived();
+    rig.run(50_000);
+    rig.kill_archiver();
+    let (mut task, now) = (
+        Task::list(),
+        Now {
+            instant: Instant::ORIGIN,
+            unix_micros: 0,
+        },
+    );
+    let listing = loop {
+        match task.poll(now) {
+            Action::Store(id, Request::List { prefix, limit, .. }) => {
+                let names = rig
+                    .store
+                    .objects
+                    .keys()
+                    .rev()
+                    .filter(|it| it.starts_with(&prefix));
+                task.handle_response(
+                    id,
+                    Ok(Response::Names(names.take(limit).cloned().collect())),
+                );
+            }
+            Action::Store(id, request) => task.handle_response(id, Ok(rig.store.execute(request))),
+            Action::Event(Event::Listing(listing)) => break listing,
+            other => panic!("{other:?}"),
+        }
+    };
+    assert_eq!(listing, rig.list());
+    assert!(*listing.periods[0].end() > UnixMillis(rig.now().0 - 4000));
+}
