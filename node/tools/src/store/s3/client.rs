@@ -8,12 +8,14 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use jiff::Timestamp;
 use md5::{Digest, Md5};
 use rusty_s3::{Bucket, Method};
-use shoal_platform::error_text;
 use tokio_rustls::rustls::crypto::ring;
 use ureq::tls::{RootCerts, TlsConfig};
 use ureq::{Agent, http};
 
-use super::{environment, xml};
+use super::environment;
+use super::response::{self, Response, check};
+use super::service::Service;
+use super::web_identity::WebIdentity;
 
 const RETRIES: u32 = 6;
 /// The longest delay before the first retry. It doubles with each retry, to 12.6 s in all.
@@ -23,31 +25,31 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The limit for a whole request, and the lifetime of its signature.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(900);
-const RESPONSE_LEN_MAX: u64 = 16 << 20;
-/// The error codes after which a request is retried, although their status is below 500.
-const TRANSIENT: [&str; 5] = [
-    "BadDigest",
-    "ConditionalRequestConflict",
-    "IncompleteBody",
-    "OperationAborted",
-    "RequestTimeout",
-];
+/// The number of connections that stay open, which covers the requests that a restore sends ahead.
+const CONNECTIONS_MAX: usize = 32;
 
-pub(super) type Response = http::Response<Vec<u8>>;
 type Pairs<'a> = &'a [(&'a str, &'a str)];
 
 pub(super) struct Client {
     pub(super) bucket: Bucket,
+    pub(super) service: Service,
     agent: Agent,
+    /// The source of the credentials, if there are no keys.
+    identity: Option<WebIdentity>,
 }
 
 impl Client {
     pub(super) fn new(bucket: &str) -> Result<Self, String> {
-        let bucket = environment::bucket(bucket)?;
-        environment::credentials()?;
-        let roots = match bucket.base_url().scheme() {
-            "https" => environment::root_certificates()?,
-            _ => RootCerts::new_with_certs(&[]),
+        let (bucket, service) = environment::bucket(bucket)?;
+        let identity = match environment::credentials() {
+            Ok(_) => None,
+            Err(missing) => Some(WebIdentity::from_environment().ok_or(missing)?),
+        };
+        let is_plain = bucket.base_url().scheme() == "http"
+            && identity.iter().all(|it| it.endpoint.starts_with("http:"));
+        let roots = match is_plain {
+            true => RootCerts::new_with_certs(&[]),
+            false => environment::root_certificates()?,
         };
         let tls = TlsConfig::builder()
             .unversioned_rustls_crypto_provider(Arc::new(ring::default_provider()))
@@ -56,12 +58,19 @@ impl Client {
             .tls_config(tls.build())
             .http_status_as_error(false)
             .max_redirects(0)
+            .max_idle_connections(CONNECTIONS_MAX)
+            .max_idle_connections_per_host(CONNECTIONS_MAX)
             .timeout_connect(Some(CONNECT_TIMEOUT))
             .timeout_per_read(Some(IDLE_TIMEOUT))
             .timeout_per_write(Some(IDLE_TIMEOUT))
             .timeout_global(Some(REQUEST_TIMEOUT));
         let agent = config.build().new_agent();
-        Ok(Self { bucket, agent })
+        Ok(Self {
+            bucket,
+            service,
+            agent,
+            identity,
+        })
     }
 
     /// Sends a request for the object `key`, or for the bucket if `key` is empty. The names of the
@@ -103,8 +112,11 @@ impl Client {
         headers: Pairs<'_>,
         body: &[u8],
     ) -> io::Result<Response> {
-        // Another program may have renewed the file with the credentials.
-        let credentials = environment::credentials().map_err(io::Error::other)?;
+        let credentials = match &self.identity {
+            Some(identity) => identity.credentials(&self.agent)?,
+            // Another program may have renewed the file with the credentials.
+            None => environment::credentials().map_err(io::Error::other)?,
+        };
         let url = rusty_s3::signing::sign(
             &Timestamp::now(),
             method,
@@ -121,65 +133,16 @@ impl Client {
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
-        let transfer = || {
-            let response = match method {
-                Method::Put | Method::Post => self.agent.run(request.body(body)?),
-                _ => self.agent.run(request.body(())?),
-            };
-            let (head, body) = response?.into_parts();
-            let body = body.into_with_config().limit(RESPONSE_LEN_MAX);
-            Ok(Response::from_parts(head, body.read_to_vec()?))
+        let send = || match method {
+            Method::Put | Method::Post => self.agent.run(request.body(body)?),
+            _ => self.agent.run(request.body(())?),
         };
-        transfer().map_err(|error: ureq::Error| {
-            let error = error.into_io();
-            let kind = match error.kind() {
-                // rustls reports an untrusted certificate in this way.
-                ErrorKind::InvalidData => ErrorKind::InvalidData,
-                _ => ErrorKind::Other,
-            };
-            // The endpoint's URL can contain a password.
-            let host = url.authority().rsplit('@').next().unwrap_or_default();
-            io::Error::new(kind, format!("{host}: {}", error_text(&error)))
-        })
+        // The endpoint's URL can contain a password.
+        let host = url.authority().rsplit('@').next().unwrap_or_default();
+        let response = response::read(host, send())?;
+        if let (Some(identity), 400..=403) = (&self.identity, response.status().as_u16()) {
+            identity.forget();
+        }
+        Ok(response)
     }
-}
-
-/// Converts an error response. The kind is [`ErrorKind::Other`] if a retry may succeed.
-fn check(method: Method, response: Response) -> io::Result<Response> {
-    let status = response.status();
-    // The completion of a multipart upload can fail after its status has been sent.
-    if status.is_success() && method != Method::Post {
-        return Ok(response);
-    }
-    let document = xml::parse(response.body()).ok();
-    let root = document.as_ref().map(|it| it.root_element());
-    if status.is_success() && root.is_some_and(|it| !it.has_tag_name("Error")) {
-        return Ok(response);
-    }
-    let field = |name| root.and_then(|it| xml::text(it, name).ok());
-    let code = field("Code").unwrap_or_default();
-    let (kind, advice) = match status.as_u16() {
-        200..300 | 408 | 429 | 500 | 502.. => (ErrorKind::Other, ""),
-        _ if TRANSIENT.contains(&code) => (ErrorKind::Other, ""),
-        404 if code == "NoSuchKey" => (ErrorKind::NotFound, ""),
-        412 => (ErrorKind::AlreadyExists, ""),
-        416 => (ErrorKind::UnexpectedEof, ""),
-        401 | 403 => (
-            ErrorKind::PermissionDenied,
-            ". Check the credentials, their permissions and the clock",
-        ),
-        300..=399 | 404 => (
-            ErrorKind::InvalidInput,
-            ". Check the bucket's name, AWS_REGION and AWS_ENDPOINT_URL",
-        ),
-        _ => (ErrorKind::InvalidInput, ""),
-    };
-    let text = match field("Message") {
-        Some(message) => format!("{:.300} ({code:.50})", message.trim_end_matches('.')),
-        None => format!("HTTP status {status}"),
-    };
-    Err(io::Error::new(
-        kind,
-        text.replace(char::is_control, "?") + advice,
-    ))
 }

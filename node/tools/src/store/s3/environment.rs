@@ -4,20 +4,28 @@ use std::collections::BTreeMap;
 
 use rusty_s3::{Bucket, Credentials, UrlStyle};
 use shoal_platform::error_text;
+use ureq::http::Uri;
 use ureq::tls::{PemItem, RootCerts, parse_pem};
 
+use super::service::Service;
 use crate::remote::{environment, system_ca_file};
 
 /// The region that most other implementations of S3 expect in a signature.
 const DEFAULT_REGION: &str = "us-east-1";
 
-pub(super) fn bucket(name: &str) -> Result<Bucket, String> {
-    let region = environment("AWS_REGION").or_else(|| environment("AWS_DEFAULT_REGION"));
+pub(super) fn region() -> Option<String> {
+    environment("AWS_REGION").or_else(|| environment("AWS_DEFAULT_REGION"))
+}
+
+pub(super) fn bucket(name: &str) -> Result<(Bucket, Service), String> {
+    let region = region();
     let endpoint = environment("AWS_ENDPOINT_URL_S3").or_else(|| environment("AWS_ENDPOINT_URL"));
+    let uri = endpoint.as_ref().and_then(|it| it.parse::<Uri>().ok());
+    let service = Service::of(uri.as_ref().and_then(Uri::host).unwrap_or_default());
     // Amazon's wildcard certificates do not cover bucket names with dots.
     let style = match endpoint.is_some() || name.contains('.') {
-        true => UrlStyle::Path,
-        false => UrlStyle::VirtualHost,
+        true if service != Service::VirtualHostsOnly => UrlStyle::Path,
+        _ => UrlStyle::VirtualHost,
     };
     let amazon = |region| format!("https://s3.{region}.amazonaws.com");
     let endpoint = (endpoint.or(region.as_ref().map(amazon)))
@@ -25,6 +33,7 @@ pub(super) fn bucket(name: &str) -> Result<Bucket, String> {
     let region = region.unwrap_or(DEFAULT_REGION.into());
     let url = endpoint.parse().ok();
     url.and_then(|url| Bucket::new(url, style, name.to_owned(), region).ok())
+        .map(|bucket| (bucket, service))
         .ok_or_else(|| {
             format!(
                 "The bucket {name} has no valid URL. Check its name and AWS_REGION, and that \
@@ -44,7 +53,8 @@ pub(super) fn credentials() -> Result<Credentials, String> {
     let missing = |reason: String| {
         format!(
             "There are no credentials for S3 ({path}: {reason}). Set AWS_ACCESS_KEY_ID and \
-             AWS_SECRET_ACCESS_KEY, or AWS_SHARED_CREDENTIALS_FILE"
+             AWS_SECRET_ACCESS_KEY, or AWS_SHARED_CREDENTIALS_FILE, or AWS_ROLE_ARN and \
+             AWS_WEB_IDENTITY_TOKEN_FILE"
         )
     };
     let text = std::fs::read_to_string(&path).map_err(|error| missing(error_text(&error)))?;
@@ -56,7 +66,7 @@ fn parse_profile(text: &str, profile: &str) -> Option<Credentials> {
     let values: BTreeMap<_, _> = (lines.skip_while(|it| !it.starts_with(&heading)).skip(1))
         .take_while(|line| !line.starts_with('['))
         .filter_map(|line| line.split_once('='))
-        .map(|(name, value)| (name.trim().to_ascii_lowercase(), value.trim()))
+        .map(|(name, value)| (name.trim().to_ascii_lowercase(), unquote(value.trim())))
         .collect();
     let key = *values.get("aws_access_key_id")?;
     let secret = *values.get("aws_secret_access_key")?;
@@ -64,6 +74,11 @@ fn parse_profile(text: &str, profile: &str) -> Option<Credentials> {
         Some(token) => Credentials::new_with_token(key, secret, *token),
         None => Credentials::new(key, secret),
     })
+}
+
+fn unquote(value: &str) -> &str {
+    let inner = |quote| value.strip_prefix(quote)?.strip_suffix(quote);
+    inner('"').or_else(|| inner('\'')).unwrap_or(value)
 }
 
 pub(super) fn root_certificates() -> Result<RootCerts, String> {

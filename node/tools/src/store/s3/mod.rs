@@ -3,7 +3,10 @@
 mod client;
 mod download;
 mod environment;
+mod response;
+mod service;
 mod upload;
+mod web_identity;
 mod xml;
 
 use std::sync::Arc;
@@ -13,6 +16,7 @@ use rusty_s3::Method;
 
 use client::Client;
 use download::Download;
+use service::Service;
 pub(super) use upload::Upload;
 
 /// The most keys that S3 returns per request. A page may have fewer without being the last.
@@ -67,9 +71,20 @@ impl Prefix {
     }
 
     pub(super) fn put_new(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
-        let (key, headers) = (self.key(name), [("if-none-match", "*")]);
-        self.client.send(Method::Put, &key, &[], &headers, bytes)?;
-        Ok(())
+        let key = self.key(name);
+        let put = |header| {
+            self.client
+                .send(Method::Put, &key, &[], &[header], bytes)
+                .map(drop)
+        };
+        if self.client.service == Service::Google {
+            match put(("x-goog-if-generation-match", "0")) {
+                // A backup works without the condition, and an archiver tests whether it holds.
+                Err(error) if error.kind() == io::ErrorKind::InvalidInput => {}
+                result => return result,
+            }
+        }
+        put(("if-none-match", "*"))
     }
 
     pub(super) fn delete(&self, name: &str) -> io::Result<()> {

@@ -7,20 +7,16 @@ use std::sync::Arc;
 use rusty_s3::Method;
 use tokio::task::spawn_blocking;
 
-use super::client::{Client, Response};
+use super::client::Client;
+use super::response::Response;
 use super::xml;
-
-/// S3 accepts this many parts. Each but the last must have between 5 MiB and 5 GiB.
-const PARTS_MAX: usize = 10_000;
-/// The size of the first half of the parts, which hold 39 GiB.
-const SMALL_PART_LEN: usize = 8 << 20;
-/// The size of the other parts, which hold 1,250 GiB.
-const LARGE_PART_LEN: usize = 256 << 20;
 
 pub(crate) struct Upload {
     client: Arc<Client>,
     key: String,
     part: Vec<u8>,
+    /// The number of bytes so far.
+    len: u64,
     /// The ID of the multipart upload, from its first part until it is complete.
     id: Option<String>,
     /// The XML element of each uploaded part.
@@ -33,18 +29,17 @@ impl Upload {
             client,
             key,
             part: Vec::new(),
+            len: 0,
             id: None,
             parts: Vec::new(),
         }
     }
 
     pub(crate) async fn write(&mut self, mut bytes: &[u8]) -> io::Result<()> {
+        self.len += bytes.len() as u64;
         loop {
-            let len = match self.parts.len() {
-                count if count < PARTS_MAX / 2 => SMALL_PART_LEN,
-                ..PARTS_MAX => LARGE_PART_LEN,
-                _ => return Err(io::ErrorKind::FileTooLarge.into()),
-            };
+            let len = self.client.service.part_len(self.parts.len());
+            let len = len.ok_or(io::ErrorKind::FileTooLarge)?;
             let (head, rest) = bytes.split_at(bytes.len().min(len - self.part.len()));
             self.part.extend_from_slice(head);
             if rest.is_empty() {
@@ -63,9 +58,28 @@ impl Upload {
         self.send_part().await?;
         let parts = self.parts.concat();
         let body = format!("<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>");
-        self.send(Method::Post, None, body.into()).await?;
+        // After a lost reply, the repeated request finds no upload.
+        if let Err(error) = self.send(Method::Post, None, body.into()).await
+            && self.stored_len().await != Some(self.len)
+        {
+            return Err(error);
+        }
         self.id = None;
         Ok(())
+    }
+
+    /// Returns the size of the object, if it exists. No other run uses its name.
+    async fn stored_len(&self) -> Option<u64> {
+        let (client, key) = (self.client.clone(), self.key.clone());
+        let sent = spawn_blocking(move || client.send(Method::Head, &key, &[], &[], &[])).await;
+        let response = sent.ok()?.ok()?;
+        response
+            .headers()
+            .get("content-length")?
+            .to_str()
+            .ok()?
+            .parse()
+            .ok()
     }
 
     async fn send_part(&mut self) -> io::Result<()> {
