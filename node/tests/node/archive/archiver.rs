@@ -137,7 +137,7 @@ fn keep_for_deletes_old_history_but_not_old_keys() {
 #[test]
 #[ignore = "slow"]
 fn archiver_needs_only_the_documented_rights() {
-    let rights = "+client|capa +cluster|info +cluster|nodes +cluster|slots +info +ping +psync +replconf +time";
+    let rights = "+client|capa +cluster|info +cluster|nodes +cluster|slots +info +ping +psync +replconf +role +time";
     assert_contains!(include_str!("../../../docs/archive.md"), rights);
     let source = start_cluster(&shoal(), 1, &format!("user archiver on >secret {rights}"));
     let (archive, member) = (Archive::in_directory(), source.nodes[0].address());
@@ -149,4 +149,32 @@ fn archiver_needs_only_the_documented_rights() {
         let log = node.text(&["ACL", "LOG"]);
         assert!(!log.contains("reason command"), "{log}");
     }
+}
+
+#[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
+fn archiver_follows_the_failover_of_a_sentinel() {
+    with_each_peer(|program| {
+        let (old, new, archive) = (
+            start_program(program),
+            start_program(program),
+            Archive::in_directory(),
+        );
+        new.ok(&["REPLICAOF", "127.0.0.1", &old.port.to_string()]);
+        old.ok(&["SET", "n", "1"]);
+        new.wait_for_text(&["GET", "n"], "1");
+        let sentinel = Server::start_sentinel(program, old.port, "");
+        let name = sentinel.text(&["ROLE"]).replace("sentinel ", "");
+        let mut archiver = archive.record(&sentinel.address(), &["--interval", "1s"]);
+        archiver.catch_up();
+        wait_long("the failover", || {
+            sentinel.text(&["SENTINEL", "FAILOVER", &name]) == "OK"
+        });
+        drop(old);
+        wait_long("the promotion", || new.text(&["INCR", "n"]) == "2");
+        archiver.catch_up();
+        let target = start_server();
+        expect_success(archive.restore(&target.address(), &["--until", "latest"]));
+        assert_eq!(target.text(&["GET", "n"]), "2");
+    });
 }

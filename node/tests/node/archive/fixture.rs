@@ -96,13 +96,13 @@ impl<'a> Archive<'a> {
 }
 
 /// An archiver or a follower. Dropping it sends SIGKILL.
-pub(super) struct Daemon {
+pub(crate) struct Daemon {
     pub(super) process: Process,
     output: NamedTempFile,
 }
 
 impl Daemon {
-    fn start(mut command: Command) -> Self {
+    pub(crate) fn start(mut command: Command) -> Self {
         let output = NamedTempFile::new().unwrap();
         let file = || output.as_file().try_clone().unwrap();
         command
@@ -115,12 +115,12 @@ impl Daemon {
         }
     }
 
-    pub(super) fn output(&self) -> String {
+    pub(crate) fn output(&self) -> String {
         std::fs::read_to_string(&self.output).unwrap()
     }
 
     /// Waits until all earlier writes are archived or applied.
-    pub(super) fn catch_up(&mut self) {
+    pub(crate) fn catch_up(&mut self) {
         self.wait_for_position(Timestamp::now() + std::time::Duration::from_secs(1));
     }
 

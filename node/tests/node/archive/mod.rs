@@ -1,7 +1,8 @@
 //! The continuous archive, restores to a point in time, and standbys.
 
 mod archiver;
-mod fixture;
+pub(crate) mod fixture;
+mod inspection;
 mod restore;
 mod standby;
 mod writer;

@@ -22,20 +22,28 @@ pub(super) fn start(
     port: u16,
     mut choose: impl FnMut(&str) -> Option<Fault> + Send + 'static,
 ) -> String {
+    serve(move |head, body| respond(port, choose(&head[0]), head, body))
+}
+
+/// Answers each request, given the lines of its head and its body. Returns the server's URL.
+pub(super) fn serve(
+    mut answer: impl FnMut(Vec<String>, Vec<u8>) -> Vec<u8> + Send + 'static,
+) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     std::thread::spawn(move || {
         for client in listener.incoming() {
             let mut client = BufReader::new(client.unwrap());
-            let lines = (&mut client).lines().map(Result::unwrap);
+            let lines = (&mut client).lines().map_while(Result::ok);
             let head = Vec::from_iter(lines.take_while(|line| !line.is_empty()));
             let len = head
                 .iter()
                 .find_map(|it| it.strip_prefix("content-length: "));
             let mut body = vec![0; len.map_or(0, |it| it.parse().unwrap())];
-            client.read_exact(&mut body).unwrap();
-            let response = respond(port, choose(&head[0]), head, body);
-            client.get_mut().write_all(&response).unwrap();
+            // A test may have killed the client.
+            if !head.is_empty() && client.read_exact(&mut body).is_ok() {
+                let _ = client.get_mut().write_all(&answer(head, body));
+            }
         }
     });
     url

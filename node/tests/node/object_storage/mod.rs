@@ -1,13 +1,19 @@
 //! `shoal backup` and `shoal restore` with `s3://` locations.
 
 mod gateway;
+mod mock;
 pub(crate) mod seaweed;
 
 use std::sync::{Arc, Mutex};
 
-use crate::harness::cluster::run_to_end;
-use crate::harness::{Server, expect_failure, expect_success, path_of, shoal_command, words};
+use crate::archive::fixture::Daemon;
+use crate::harness::cluster::{run_to_end, wait_long};
+use crate::harness::{
+    Server, expect_failure, expect_success, free_port, path_of, shoal_command, words,
+};
+use crate::metrics;
 use gateway::Fault;
+use mock::Mock;
 use seaweed::Seaweed;
 
 fn start_server() -> Server {
@@ -156,4 +162,76 @@ fn invalid_location_or_endpoint_is_rejected_with_the_cause() {
         command.env("AWS_ENDPOINT_URL", endpoint);
         expect_failure(run_to_end(command), reason);
     }
+}
+
+#[test]
+fn upload_whose_completion_has_no_reply_succeeds_only_if_its_object_exists() {
+    let (source, s3) = (start_server(), Mock::start());
+    let quoted = "[default]\naws_access_key_id = \"first\"\naws_secret_access_key = 'secret'";
+    std::fs::write(s3.home.path().join("credentials"), quoted).unwrap();
+    source.ok(&["SET", "k", &"v".repeat(9 << 20)]);
+    let backup = |first: &str| run_to_end(s3.shoal(&["backup", first, "s3://bucket/a"]));
+    s3.state().loses_uploads = true;
+    expect_failure(backup(&source.address()), "NoSuchUpload");
+    s3.state().loses_uploads = false;
+    expect_success(backup(&source.address()));
+    assert_contains!(expect_success(backup("--verify")), "has 1 key");
+}
+
+#[test]
+fn web_identity_token_is_exchanged_again_only_when_the_credentials_age() {
+    let (source, s3) = (start_server(), Mock::start());
+    let backup = |first: &str| run_to_end(s3.shoal(&["backup", first, "s3://bucket/a"]));
+    expect_failure(backup("--list"), "cannot assume the role");
+    std::fs::write(s3.home.path().join("token"), "SECRET").unwrap();
+    let output = expect_failure(backup(&source.address()), "InvalidIdentityToken");
+    assert!(!output.contains("SECRET"), "{output}");
+    std::fs::write(s3.home.path().join("token"), "first\n").unwrap();
+    expect_success(backup(&source.address()));
+    assert_eq!(s3.state().issued, 1);
+    s3.state().lifetime = std::time::Duration::ZERO;
+    expect_success(backup("--verify"));
+    assert!(s3.state().issued > 3);
+}
+
+#[test]
+#[ignore = "slow"]
+fn archiver_and_follower_outlast_a_revoked_token_and_report_their_readiness() {
+    let (source, standby, s3) = (
+        start_server(),
+        Server::start(&["--standby", "yes"]),
+        Mock::start(),
+    );
+    let (token, ports) = (s3.home.path().join("token"), [free_port(), free_port()]);
+    std::fs::write(&token, "first").unwrap();
+    let mut daemons = [
+        format!(
+            "backup {} s3://bucket/a --metrics-port {}",
+            source.address(),
+            ports[0]
+        ),
+        format!(
+            "restore s3://bucket/a {} --metrics-port {}",
+            standby.address(),
+            ports[1]
+        ),
+    ]
+    .map(|args| {
+        let mut daemon = Daemon::start(s3.shoal(&words(&args)));
+        daemon.catch_up();
+        daemon
+    });
+    s3.state().key = "second";
+    source.ok(&["SET", "k", "v"]);
+    wait_long("the refusals", || {
+        daemons.iter().all(|it| it.output().contains("Retrying"))
+    });
+    std::fs::write(&token, "second").unwrap();
+    daemons.iter_mut().for_each(Daemon::catch_up);
+    assert_eq!(standby.text(&["GET", "k"]), "v");
+    assert_eq!(ports.map(|it| metrics::get(it, "/ready").0), [200; 2]);
+    assert_contains!(
+        metrics::scrape(ports[0]),
+        "\nshoal_archive_snapshot_age_seconds "
+    );
 }

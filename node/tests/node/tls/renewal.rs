@@ -145,3 +145,40 @@ fn manual_command_reloads_the_certificates_of_all_nodes() {
         assert_contains!(node.text(&["INFO", "tls"]), "tls_server_cert_serial:A2");
     }
 }
+
+#[test]
+#[ignore = "slow"]
+fn archiver_reconnects_with_renewed_certificates() {
+    let (old, server, port) = start(&["--repl-diskless-sync-delay", "0"]);
+    let (address, archive) = (
+        format!("rediss://127.0.0.1:{port}"),
+        old.path("archive", "d"),
+    );
+    let files = [
+        ("--cacert", "ca", "crt"),
+        ("--cert", "client", "crt"),
+        ("--key", "client", "key"),
+    ];
+    let mut command = crate::harness::shoal_command(&["backup", &address, &archive, "--yes"]);
+    for (flag, name, kind) in files {
+        command.arg(flag).arg(old.file(name, kind));
+    }
+    let mut archiver = crate::archive::fixture::Daemon::start(command);
+    archiver.catch_up();
+
+    // Neither side accepts the other's earlier certificate.
+    let new = Authority::new();
+    new.sign("client");
+    for (_, name, kind) in files {
+        fs::copy(new.file(name, kind), old.file(name, kind)).unwrap();
+    }
+    let options = new.options(port);
+    let options = options[2..].iter().map(|it| it.trim_start_matches("--"));
+    server.ok(&Vec::from_iter(
+        ["CONFIG", "SET"].into_iter().chain(options),
+    ));
+    for kind in ["normal", "replica"] {
+        server.text(&["CLIENT", "KILL", "TYPE", kind]);
+    }
+    archiver.catch_up();
+}

@@ -23,7 +23,7 @@ use crate::store::Store;
 const OBJECT_LEN_MAX: u64 = 4 << 30;
 
 pub(crate) struct Driver {
-    task: Task,
+    pub(super) task: Task,
     access: Access,
     /// The address that replaces those that the task connects to.
     redirection: Option<Address>,
@@ -56,11 +56,6 @@ impl Driver {
     pub(super) fn with_store(mut self, store: &Store) -> Self {
         self.store = Some(store.clone());
         self
-    }
-
-    /// Asks an archiver to commit the writes that it has received, and to finish.
-    pub(super) fn stop(&mut self) {
-        self.task.stop();
     }
 
     /// Closes all connections, and opens all later ones to `server`, which has taken over from the

@@ -61,14 +61,17 @@ fn print(listing: &Listing, console: &Console) -> String {
         let time = second(flush.time.0);
         let period = listing.periods.iter().rfind(|it| *it.start() < *first);
         let before = period.map(|it| second(it.end().0.min(first.0 - 1)));
+        let is_in_gap = period.is_some_and(|it| it.end().0 + 1000 < first.0);
+        let flag = if is_in_gap { " --before-flush" } else { "" };
         let hint = before
             .as_ref()
-            .map(|it| format!("; to undo it, restore --until {it}"));
+            .map(|it| format!("; to undo it, restore --until {it}{flag}"));
         let command = flush
             .db
             .map_or("FLUSHALL".into(), |db| format!("FLUSHDB {db}"));
         let text = format!("{command:<11} {time}{}", hint.unwrap_or_default());
-        let event = json!({"event": "flush", "time": time, "db": flush.db, "until": before});
+        let mut event = json!({"event": "flush", "time": time, "db": flush.db, "until": before});
+        event["in_gap"] = is_in_gap.into();
         console.emit(event, &text);
     }
     let periods = plural(listing.periods.len() as u64, "period", "periods");

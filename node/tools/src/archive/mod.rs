@@ -11,8 +11,9 @@ mod scratch;
 mod session;
 pub(crate) mod standby;
 mod time;
+pub(crate) mod verify;
 
 pub(crate) use driver::Driver;
 pub(crate) use lag::MetricsOptions;
 pub(crate) use session::Session;
-pub(crate) use time::{Until, period};
+pub(crate) use time::{Until, interval, period};

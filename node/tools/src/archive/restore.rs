@@ -14,6 +14,8 @@ const INCOMPLETE: &str =
 /// The keys to restore, and the treatment of those that the target has.
 pub(crate) struct Scope<'a> {
     pub(crate) until: Until,
+    pub(crate) allows_stale: bool,
+    pub(crate) before_flush: bool,
     pub(crate) patterns: &'a [String],
     pub(crate) databases: DatabaseMap,
     pub(crate) replace: bool,
@@ -26,15 +28,24 @@ pub(crate) async fn run(session: &Session<'_>, scope: &Scope<'_>) -> Result<Stri
     config.patterns = scope.patterns.iter().map(|it| it.clone().into()).collect();
     config.databases = scope.databases.clone();
     (config.until, config.replace) = (scope.until.0, scope.replace);
-    let mut driver = session.start(Task::restore, config);
+    (config.allows_stale, config.before_flush) = (scope.allows_stale, scope.before_flush);
+    let (mut driver, mut stale) = (session.start(Task::restore, config), Vec::new());
     let plan = loop {
-        match driver.next().await.map_err(|it| explain_refusal(&it))? {
+        match driver
+            .next()
+            .await
+            .map_err(|it| explain_refusal(&it, scope))?
+        {
             Some(Event::Plan(plan)) => break plan,
+            Some(Event::Stale { slots, time }) => stale.push(format!(
+                "The slots {slots} are stale: they get their state of {}",
+                timestamp(time)
+            )),
             Some(event) => show(console, event),
             None => return Ok("Nothing to do".into()),
         }
     };
-    if let Some(ending) = confirm(session, scope, &plan)? {
+    if let Some(ending) = confirm(session, scope, &plan, stale)? {
         return Ok(ending);
     }
     let write = async {
@@ -55,9 +66,13 @@ pub(crate) async fn run(session: &Session<'_>, scope: &Scope<'_>) -> Result<Stri
 }
 
 /// Returns the message for an error before the first write.
-fn explain_refusal(error: &Error) -> String {
+fn explain_refusal(error: &Error, scope: &Scope<'_>) -> String {
+    let is_exact = scope.until.0.is_some() && !scope.allows_stale && !scope.before_flush;
     let advice = match error {
         Error::Missing(_) | Error::Damaged(_) => ", or choose another time",
+        Error::Gap(_) if is_exact => {
+            ", or add --allow-stale to take the last earlier state of those slots"
+        }
         _ => "",
     };
     format!("{error}{advice}\nNothing was changed")
@@ -68,6 +83,7 @@ fn confirm(
     session: &Session<'_>,
     scope: &Scope<'_>,
     plan: &Plan,
+    mut warnings: Vec<String>,
 ) -> Result<Option<String>, String> {
     let Session { node, console, .. } = session;
     let warning = match plan.existing_keys {
@@ -93,7 +109,8 @@ fn confirm(
     let text = format!("Restore {content} as of {time} to {node}. {expired} expired since");
     let step = PlanStep::new("restore", text).with("time", time);
     let steps = [step.with("keys", plan.keys).with("expired", plan.expired)];
-    let ending = console.confirm(&steps, warning.map(String::from).as_slice())?;
+    warnings.extend(warning.map(String::from));
+    let ending = console.confirm(&steps, &warnings)?;
     if ending.is_none() {
         console.begin(&steps[0]);
     }

@@ -44,7 +44,8 @@ pub(crate) async fn follow(
         };
         match event {
             Ok(Some(Event::Applied(time))) => {
-                lag.advance(console, "The standby is current", timestamp(time))
+                lag.note_caught_up();
+                lag.advance(console, "The standby is current", timestamp(time));
             }
             Ok(Some(event)) => show(console, event),
             Ok(None) => return Ok("Stopped. To resume, run the same command again".into()),

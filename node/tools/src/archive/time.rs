@@ -32,6 +32,14 @@ pub(crate) fn period(text: &str) -> Result<Duration, &'static str> {
     (positive.map(|it| it.unsigned_abs())).ok_or("expected a duration such as 12h, 7d or 4w")
 }
 
+/// Parses the interval between commits, which must stay well below the lag that counts as healthy.
+pub(crate) fn interval(text: &str) -> Result<Duration, &'static str> {
+    let valid = period(text)
+        .ok()
+        .filter(|it| *it <= Duration::from_secs(30));
+    valid.ok_or("expected a duration from 1s to 30s")
+}
+
 pub(super) fn timestamp(time: UnixMillis) -> Timestamp {
     Timestamp::from_millisecond(time.0).unwrap_or(Timestamp::MAX)
 }

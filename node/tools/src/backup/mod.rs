@@ -4,6 +4,7 @@ pub(crate) mod apply;
 pub(crate) mod checked;
 mod destination;
 mod download;
+mod inspect;
 pub(crate) mod manifest;
 mod retention;
 mod settings;
@@ -15,7 +16,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::Parser;
+use clap::{ArgGroup, Parser};
 use futures_util::future::try_join_all;
 use indicatif::HumanBytes;
 use jiff::Timestamp;
@@ -26,12 +27,14 @@ use tokio::time::Instant;
 
 use crate::archive::{self, MetricsOptions, Session};
 use crate::console::{Console, ConsoleOptions, PlanStep};
+use crate::remote::sentinels::{SentinelOptions, Sentinels};
 use crate::remote::{
     Access, Address, Client, Deployment, Endpoint, Login, bypass_proxy, may_retry,
 };
 use crate::store::Store;
 use crate::terminal::{interruptible, options, plural};
 use destination::{Destination, check_unused};
+use inspect::Mode;
 use manifest::{Manifest, Origin, Shard};
 
 /// The longest wait for a replica to receive the writes from before the backup.
@@ -40,17 +43,23 @@ const POLL: Duration = Duration::from_millis(50);
 
 /// Save the keys, functions, ACL users and options to a directory or S3, from replicas where
 /// possible.
-#[derive(Clone, Debug, Parser)]
+#[derive(Clone, Parser)]
 #[command(name = "shoal backup", bin_name = "shoal backup", version)]
 #[command(
-    override_usage = "shoal backup [OPTIONS] <NODE> <DEST>\n       shoal backup --list <DEST>"
+    override_usage = "shoal backup [OPTIONS] <NODE> <DEST>\n       shoal backup --list <DEST>\n       \
+    shoal backup --verify <DEST>"
 )]
+#[command(group(
+    ArgGroup::new("inspection")
+        .args(["list", "verify"])
+        .conflicts_with_all(["node", "keep", "follow", "keep_for", "interval"])
+))]
 pub(crate) struct Options {
-    /// Any member of a cluster, or a standalone server.
-    #[arg(required_unless_present = "list")]
+    /// Any member of a cluster, or a standalone server. With --follow, also a Sentinel.
+    #[arg(required_unless_present = "inspection")]
     node: Option<Endpoint>,
     /// The directory to create, or s3://BUCKET/PREFIX. It must not hold a complete backup.
-    #[arg(required_unless_present = "list")]
+    #[arg(required_unless_present = "inspection")]
     dest: Option<PathBuf>,
     /// Write the backup to a new subdirectory of DEST. Then delete the earlier backups of the same
     /// source there, so that this many remain.
@@ -63,15 +72,25 @@ pub(crate) struct Options {
     #[arg(long, value_name = "DURATION", value_parser = archive::period)]
     #[arg(requires = "follow", conflicts_with = "keep")]
     keep_for: Option<Duration>,
-    /// Show the restorable periods, the gaps and the flushes of an archive.
-    #[arg(long, value_name = "DEST", conflicts_with_all = ["node", "keep", "follow", "keep_for"])]
+    /// With --follow, the time between uploads, from 1s to 30s. A longer one needs fewer requests,
+    /// but a disaster loses more writes [default: 2s].
+    #[arg(long, value_name = "DURATION", value_parser = archive::interval)]
+    #[arg(requires = "follow", conflicts_with = "keep")]
+    interval: Option<Duration>,
+    /// Show the backups, or the restorable periods, the gaps and the flushes of an archive.
+    #[arg(long, value_name = "DEST")]
     list: Option<PathBuf>,
+    /// Read all files of the backups or the archive, and fail if one is missing or damaged.
+    #[arg(long, value_name = "DEST")]
+    verify: Option<PathBuf>,
     #[command(flatten)]
     metrics: MetricsOptions,
     #[command(flatten)]
     console: ConsoleOptions,
     #[command(flatten)]
     login: Login,
+    #[command(flatten)]
+    sentinel: SentinelOptions,
 }
 
 /// A shard, and the node whose snapshot is saved.
@@ -97,14 +116,34 @@ pub(crate) fn main() -> ExitCode {
 
 async fn back_up(options: &Options, console: &Console) -> Result<String, String> {
     let (Some(node), Some(dest)) = (&options.node, &options.dest) else {
-        let location = options.list.as_ref().ok_or("Specify NODE and DEST")?;
-        return archive::list::run(&Store::open(location)?, console).await;
+        let (location, mode) = match &options.verify {
+            Some(location) => (location, Mode::Verify),
+            None => (
+                options.list.as_ref().ok_or("Specify NODE and DEST")?,
+                Mode::List,
+            ),
+        };
+        return inspect::run(&Store::open(location)?, mode, console).await;
     };
     let (access, mut node) = (options.login.prepare(node)?, node.clone());
-    node.address = bypass_proxy(&access, &node.address).await?;
+    let prepare = |it: &_| options.login.prepare(it);
+    let mut sentinels = match options.follow || options.sentinel.is_given() {
+        true => Sentinels::discover(&options.sentinel, &node, &access, prepare).await?,
+        false => None,
+    };
+    node.address = match &mut sentinels {
+        Some(sentinels) => sentinels.confirmed_primary().await?,
+        None => bypass_proxy(&access, &node.address).await?,
+    };
     if options.follow {
         let session = Session::new(dest, &node, &options.login, console)?;
-        return archive::archiver::run(&session, options.keep_for, &options.metrics).await;
+        let Options {
+            keep_for,
+            interval,
+            metrics,
+            ..
+        } = options;
+        return archive::archiver::run(&session, sentinels, *keep_for, *interval, metrics).await;
     }
     let node = &node.address;
     let (parent, name) = (Store::open(dest)?, retention::name(Timestamp::now()));

@@ -34,6 +34,22 @@ fn is_name(text: &str) -> bool {
     time.is_ok_and(|time| time.strftime(NAME_FORMAT).to_string() == text)
 }
 
+/// Returns the names of the backups in `parent`, complete or not, in the order of time.
+pub(super) fn names(parent: &Store) -> io::Result<Vec<String>> {
+    let mut names = match parent {
+        Store::Directory(directory) => match directory.0.read_dir() {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+            entries => entries?
+                .map(|it| Ok(it?.file_name().display().to_string()))
+                .collect::<io::Result<_>>()?,
+        },
+        Store::S3(prefix) => prefix.children()?,
+    };
+    names.retain(|name| is_name(name));
+    names.sort_unstable();
+    Ok(names)
+}
+
 /// Deletes backups of `origin` in `parent`, so that the complete backup `newest` and `keep - 1`
 /// earlier ones remain. Calls `report` for each deleted backup.
 pub(super) fn prune(
@@ -43,11 +59,10 @@ pub(super) fn prune(
     keep: NonZeroUsize,
     report: impl Fn(&Store),
 ) -> Result<(), String> {
-    let listed = Parent::list(parent);
+    let listed = Parent::open(parent).and_then(|it| Ok((it, names(parent)?)));
     let (opened, mut names) =
         listed.map_err(|error| format!("{parent}: {}", error_text(&error)))?;
-    names.retain(|name| is_name(name) && name.as_str() < newest);
-    names.sort_unstable();
+    names.retain(|name| name.as_str() < newest);
     let (mut kept, mut result) = (1, Ok(()));
     let mut is_surplus = |is_being_deleted: bool| {
         kept += usize::from(!is_being_deleted);
@@ -75,19 +90,15 @@ enum Parent<'a> {
 }
 
 impl<'a> Parent<'a> {
-    /// Opens `store`, and returns the names in it.
-    fn list(store: &'a Store) -> io::Result<(Self, Vec<String>)> {
+    fn open(store: &'a Store) -> io::Result<Self> {
         let path = match store {
             Store::Directory(directory) => &directory.0,
-            Store::S3(prefix) => return Ok((Self::S3(prefix), prefix.children()?)),
+            Store::S3(prefix) => return Ok(Self::S3(prefix)),
         };
         let dir = File::open(path)?;
         // The new directory must survive a power loss before an old one is deleted.
         dir.sync_all()?;
-        let names = path
-            .read_dir()?
-            .map(|it| Ok(it?.file_name().display().to_string()));
-        Ok((Self::Directory(dir), names.collect::<io::Result<_>>()?))
+        Ok(Self::Directory(dir))
     }
 }
 

@@ -23,9 +23,8 @@ mod rdb_items;
 mod report;
 pub(crate) mod restore;
 mod scan;
-mod sentinels;
 mod servers;
-mod snapshot;
+pub(crate) mod snapshot;
 mod source;
 mod target;
 
@@ -38,6 +37,7 @@ use clap::{Args, Parser};
 use shoal_archive::DatabaseMap;
 
 use crate::console::{Console, ConsoleOptions};
+use crate::remote::sentinels::{SentinelOptions, Sentinels};
 use crate::remote::{Endpoint, Login, SourceLogin};
 use crate::terminal::{self, plural, print};
 use cut_over_record::CutOverRecord;
@@ -47,7 +47,6 @@ use journal::Journal;
 use names::MergedNames;
 use plan::{Existing, TargetDatabases, plan};
 use report::CopyErrors;
-use sentinels::{SentinelOptions, Sentinels};
 use source::{Position, Seed, Source};
 use target::Target;
 
@@ -184,7 +183,9 @@ async fn import(
             true => endpoint.address.to_string(),
             false => text.clone(),
         };
-        let (name, seed) = match Sentinels::discover(options, &endpoint, &access).await? {
+        let prepare = |it: &_| (options.source_login).prepare(it, &options.login, &options.target);
+        let sentinels = Sentinels::discover(&options.sentinel, &endpoint, &access, prepare).await?;
+        let (name, seed) = match sentinels {
             Some(found) => (
                 format!("{name}/{}", found.name),
                 Seed::Sentinels(Box::new(found)),

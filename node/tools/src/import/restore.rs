@@ -63,6 +63,12 @@ struct ArchiveOptions {
     #[arg(long = "match", value_name = "PATTERN", requires = "until")]
     #[arg(conflicts_with_all = ["follow", "promote", "databases", "users", "options", "save"])]
     patterns: Vec<String>,
+    /// With --until, accept a time in a gap. The affected slots get their last earlier state.
+    #[arg(long, requires = "until", conflicts_with_all = ["follow", "promote"])]
+    allow_stale: bool,
+    /// With --until, continue up to the last write before the next FLUSHALL or FLUSHDB.
+    #[arg(long, requires = "until", conflicts_with_all = ["follow", "promote"])]
+    before_flush: bool,
     /// Keep a standby current. Its nodes need the option 'standby yes'.
     #[arg(long, conflicts_with_all = ["replace", "keep", "map_database"])]
     follow: bool,
@@ -85,6 +91,8 @@ pub(crate) fn main() -> ExitCode {
             Some(until) => {
                 let scope = archive::restore::Scope {
                     until,
+                    allows_stale: mode.allow_stale,
+                    before_flush: mode.before_flush,
                     patterns: &mode.patterns,
                     databases: options.conflicts.database_map()?,
                     replace,

@@ -16,6 +16,7 @@ use super::keyspace::{self, Keyspace};
 use super::scan::Scan;
 use super::source::{Batch, KeyError, Position, VERSION, convert_payload};
 use super::target::{connect, connect_seed};
+use crate::remote::sentinels::Sentinels;
 use crate::remote::{Access, Address, Client, Failure, text_of};
 
 /// The source servers of an import. Their databases are scanned one at a time.
@@ -51,6 +52,21 @@ struct SourceDatabase {
 }
 
 impl Servers {
+    /// Connects to the primary that `sentinels` confirm.
+    pub(super) async fn open_primary(
+        sentinels: &mut Sentinels,
+        access: &Access,
+    ) -> Result<Self, String> {
+        let primary = sentinels.confirmed_primary().await?;
+        let servers = Self::open(access.clone(), &primary).await?;
+        if (servers.nodes().iter()).any(|(_, info)| info.get("role") == Some("slave")) {
+            return Err(format!(
+                "The Sentinels report {primary} as the primary, but it is a replica"
+            ));
+        }
+        Ok(servers)
+    }
+
     /// Finds the primaries. Call [`Self::find_databases`] before reading keys.
     ///
     /// # Errors

@@ -42,6 +42,15 @@ pub(super) struct Snapshot {
     only_db0: bool,
 }
 
+/// Reads the files of a backup as a restore does, and returns the number of keys.
+pub(crate) fn count_keys(files: Vec<(CheckedFile, SlotSet)>) -> Result<u64, String> {
+    Ok(Snapshot::of_shards(files)?
+        .databases
+        .iter()
+        .map(|it| it.1)
+        .sum())
+}
+
 impl Snapshot {
     pub(super) fn of_file(path: &Path) -> Result<Self, String> {
         Self::open(vec![(Input::Path(path.to_owned()), SlotSet::full())])

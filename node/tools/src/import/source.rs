@@ -9,9 +9,9 @@ use bytes::Bytes;
 use shoal_rdb::dump::{self, DumpError};
 
 use super::entry::{Databases, Entry, is_extended_stream, read_payload, write_payload};
-use super::sentinels::Sentinels;
 use super::servers::Servers;
 use super::snapshot::Snapshot;
+use crate::remote::sentinels::Sentinels;
 use crate::remote::{Access, Address, Endpoint};
 
 /// The RDB version of the `RESTORE` payloads that the import sends, which Redis 7.0 and later
@@ -153,7 +153,7 @@ impl Seed {
         let servers = match self {
             Self::Node(address) => Servers::open(access.clone(), address).await?,
             Self::Sentinels(sentinels) => {
-                let servers = sentinels.open_primary(access).await;
+                let servers = Servers::open_primary(sentinels, access).await;
                 servers.map_err(|why| {
                     format!(
                         "{why}. Run the command again when the primary and a majority of the \

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::info::{evicted_keys, free_memory};
 use super::keyspace::{self, Keyspace};
 use super::scan::Budget;
-use super::sentinels::{master_names, primary_of};
+use crate::remote::sentinels::{master_names, primary_of};
 use crate::remote::{
     Access, Address, Client, Cluster, Failure, connect_cluster, field, is_in_cluster, may_retry,
     text_of,

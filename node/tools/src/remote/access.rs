@@ -1,15 +1,15 @@
 //! Client credentials: a password and TLS certificates. The options are named as in redis-cli.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use clap::Args;
 use shoal_acl::NodeLogin;
-use shoal_config::{Config, SetContext};
-use shoal_platform::tls::Contexts;
 use tokio_rustls::TlsConnector;
 
 use super::Endpoint;
 use super::advice::Advice;
+use super::certificates::{Certificates, Files};
 
 /// The environment variable that holds the password, as in redis-cli. It is safer than `-a`,
 /// because other users can read a process's command line.
@@ -134,7 +134,7 @@ impl SourceLogin {
             password: password.filter(|password| !password.is_empty()),
             other_passwords: Vec::new(),
             node_login: None,
-            connector: tls.then(|| certificates.connector()).transpose()?,
+            certificates: tls.then(|| certificates.load_certificates()).transpose()?,
             setup: None,
             is_source: true,
         })
@@ -153,7 +153,7 @@ pub(crate) fn system_ca_file() -> Option<String> {
 }
 
 /// The user name, password and TLS configuration loaded from a [`Login`]. All connections share
-/// them, so certificate files are read only once.
+/// them, so certificate files are read again only after a change.
 #[derive(Clone, Default)]
 pub(crate) struct Access {
     pub(super) user: Option<String>,
@@ -162,7 +162,7 @@ pub(crate) struct Access {
     other_passwords: Vec<String>,
     /// The login as `shoal-node`. The passwords are then used only on nodes that are not managed.
     pub(super) node_login: Option<NodeLogin>,
-    pub(super) connector: Option<TlsConnector>,
+    certificates: Option<Arc<Certificates>>,
     pub(super) advice: Advice,
     /// A command that is sent on each new connection. An error reply to it is ignored.
     pub(super) setup: Option<&'static [&'static str]>,
@@ -218,7 +218,7 @@ impl Access {
     /// restricts access. The dashboard uses this to decide whether viewing it requires an access
     /// token.
     pub(crate) const fn has_credentials(&self) -> bool {
-        self.password.is_some() || self.node_login.is_some() || self.connector.is_some()
+        self.password.is_some() || self.node_login.is_some() || self.certificates.is_some()
     }
 
     /// Returns the `AUTH` or `AUTH2` arguments for `MIGRATE`.
@@ -234,11 +234,11 @@ impl Access {
     }
 
     pub(crate) fn connector(&self) -> Option<TlsConnector> {
-        self.connector.clone()
+        self.certificates.as_ref().map(|it| it.connector())
     }
 
     pub(crate) const fn has_tls(&self) -> bool {
-        self.connector.is_some()
+        self.certificates.is_some()
     }
 }
 
@@ -259,7 +259,7 @@ impl Login {
             user,
             password: password.map(Into::into).or_else(|| environment(PASSWORD)),
             other_passwords: Vec::new(),
-            connector: tls.then(|| self.connector()).transpose()?,
+            certificates: tls.then(|| self.load_certificates()).transpose()?,
             setup: None,
             is_source: false,
         })
@@ -285,7 +285,7 @@ impl Login {
         endpoint.password.as_deref().or(self.password.as_deref())
     }
 
-    fn connector(&self) -> Result<TlsConnector, String> {
+    fn load_certificates(&self) -> Result<Arc<Certificates>, String> {
         let cacert = self.cacert.clone().or_else(system_ca_file);
         if cacert.is_none() {
             return Err("The system has no CA certificates. Specify them with --cacert".into());
@@ -295,19 +295,15 @@ impl Login {
             ("tls-client-cert-file", &self.cert),
             ("tls-client-key-file", &self.key),
         ];
-        let given = files.iter().filter_map(|(name, path)| {
-            let path = path.as_ref()?;
-            Some((name.as_bytes(), path.as_bytes()))
-        });
-        let mut config = Config::new();
-        config
-            .update(&given.collect::<Vec<_>>(), SetContext::default())
-            .map_err(|error| error.to_string())?;
-        match self.cacert {
-            Some(_) => Contexts::connector(&config),
+        let given = files
+            .into_iter()
+            .filter_map(|(name, path)| Some((name, path.clone()?)));
+        let files = Files {
+            paths: given.collect(),
             // Anyone can obtain a certificate for some host name from the system's CAs.
-            None => Contexts::connector_checking_names(&config),
-        }
+            checks_names: self.cacert.is_none(),
+        };
+        Certificates::load(files).map(Arc::new)
     }
 }
 

@@ -300,7 +300,7 @@ async fn dial(access: &Access, address: &Address) -> io::Result<Stream> {
     let stream = shoal_platform::net::connect(host, *port, None).await?;
     // Otherwise, the end of a pipeline could wait for the server's delayed ACK.
     stream.set_nodelay(true)?;
-    match &access.connector {
+    match &access.connector() {
         None => Ok(Stream::Plain(stream)),
         Some(connector) => (tls::connect(connector, host, stream).await).map_err(|error| {
             io::Error::other(access.advice.explain_handshake(&error_text(&error)))

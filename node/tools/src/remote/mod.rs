@@ -3,6 +3,7 @@
 mod access;
 mod address;
 mod advice;
+mod certificates;
 mod client;
 mod cluster;
 mod deployment;
@@ -11,6 +12,7 @@ mod member;
 mod operation;
 mod pasteable;
 mod proxy;
+pub(crate) mod sentinels;
 mod watcher;
 
 use std::time::Duration;

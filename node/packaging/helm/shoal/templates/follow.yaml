@@ -38,9 +38,11 @@ spec:
             {{- if eq $role "archive" }}
             - --keep-for={{ $values.keepFor | default "7d" }}
             {{- end }}
-            {{- if $.Values.metrics.enabled }}
             - --metrics-port=9121
-            {{- end }}
+          # There is no liveness probe, because a restart drops the writes that wait for the store.
+          readinessProbe:
+            httpGet: {path: /ready, port: 9121}
+            timeoutSeconds: 5
           env:
             - {name: NAME, value: {{ include "shoal.name" $ }}}
             - {name: DOMAIN, value: {{ include "shoal.domain" $ }}}
@@ -85,6 +87,8 @@ metadata:
   annotations: {{ toJson $.Values.metrics.annotations }}
 spec:
   clusterIP: None
+  # The metrics matter most while the pod lags.
+  publishNotReadyAddresses: true
   selector:
     {{- $labels | nindent 4 }}
   ports:

@@ -38,12 +38,12 @@ use tokio::time::Instant;
 
 use super::cut_over_record::CutOverRecord;
 use super::entry::Databases;
-use super::sentinels::Sentinels;
 use super::servers::{Servers, members};
 use super::source::{Seed, Source};
 use super::target::Target;
 use super::{Options, check};
 use crate::console::{Console, PlanStep};
+use crate::remote::sentinels::Sentinels;
 use crate::remote::{Access, Address, Client, may_retry};
 use crate::terminal;
 use history::History;
@@ -288,7 +288,7 @@ impl Follower<'_> {
     /// Queries all primaries of the source.
     async fn survey(&mut self) -> Result<Servers, String> {
         if let Some(sentinels) = &mut self.sentinels {
-            return sentinels.open_primary(&self.source).await;
+            return Servers::open_primary(sentinels, &self.source).await;
         }
         let servers = Servers::open(self.source.clone(), &self.source_nodes[0]).await;
         servers.inspect_err(|_| self.source_nodes.rotate_left(1))

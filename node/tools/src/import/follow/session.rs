@@ -20,8 +20,8 @@ use super::shards::Shards;
 use super::status::Status;
 use super::{Follower, Stop};
 use crate::import::report::CopyErrors;
-use crate::import::sentinels::Sentinels;
 use crate::import::servers::Servers;
+use crate::remote::sentinels::Sentinels;
 use crate::terminal::plural;
 
 /// The [size](Batch::size) that one shard may add to a batch.

@@ -10,7 +10,7 @@ const PASSWORD: &str = "SHOAL_SENTINEL_PASS";
 
 #[derive(Clone, Args)]
 #[command(next_help_heading = "Sentinel options")]
-pub(in crate::import) struct SentinelOptions {
+pub(crate) struct SentinelOptions {
     /// Name of the primary, if the source is a Sentinel [default: the only one that it monitors].
     #[arg(long, value_name = "NAME")]
     pub(super) master_name: Option<String>,
@@ -25,7 +25,7 @@ pub(in crate::import) struct SentinelOptions {
 
 impl SentinelOptions {
     /// Returns whether the command line has an option that only applies to a Sentinel.
-    pub(super) const fn is_given(&self) -> bool {
+    pub(crate) const fn is_given(&self) -> bool {
         self.master_name.is_some() || self.sentinel_pass.is_some() || self.sentinel_user.is_some()
     }
 

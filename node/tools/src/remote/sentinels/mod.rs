@@ -10,10 +10,8 @@ use shoal_resp::Frame;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
-use super::Options;
-use super::servers::Servers;
 use crate::remote::{Access, Address, Client, Endpoint, Failure, field, text_of};
-pub(super) use login::SentinelOptions;
+pub(crate) use login::SentinelOptions;
 use tally::{Report, Tally};
 
 /// The maximum number of Sentinel addresses that are queried.
@@ -24,12 +22,12 @@ const STRAGGLER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The Sentinels that monitor one primary.
 #[derive(Clone)]
-pub(super) struct Sentinels {
+pub(crate) struct Sentinels {
     access: Access,
     /// Whether `access` has a password from the user, and not a stand-in for none.
     has_password: bool,
     /// The master name.
-    pub(super) name: String,
+    pub(crate) name: String,
     addresses: Vec<Address>,
     tally: Tally,
     /// The number of Sentinels that replied to the last poll.
@@ -40,24 +38,24 @@ pub(super) struct Sentinels {
 
 impl Sentinels {
     /// Returns the Sentinels if `source` is one, and `None` for any other server. `access` is for
-    /// the data servers.
-    pub(super) async fn discover(
-        options: &Options,
+    /// the data servers, and `prepare` loads the credentials for an endpoint.
+    pub(crate) async fn discover(
+        options: &SentinelOptions,
         source: &Endpoint,
         access: &Access,
+        prepare: impl Fn(&Endpoint) -> Result<Access, String>,
     ) -> Result<Option<Self>, String> {
         let (seed, mut failure) = (&source.address, None);
-        let endpoints = options.sentinel.endpoints(source, access.has_tls())?;
+        let endpoints = options.endpoints(source, access.has_tls())?;
         for (attempt, endpoint) in endpoints.into_iter().enumerate() {
-            let access =
-                (options.source_login).prepare(&endpoint, &options.login, &options.target)?;
+            let access = prepare(&endpoint)?;
             let names = async { master_names(&mut Client::connect(&access, seed).await?).await };
             match names.await {
                 Ok(Some(names)) => {
                     let mut sentinels = Self {
                         has_password: attempt == 0 && access.passwords().next().is_some(),
                         access,
-                        name: choose_name(seed, options.sentinel.master_name.as_ref(), &names)?,
+                        name: choose_name(seed, options.master_name.as_ref(), &names)?,
                         addresses: vec![seed.clone()],
                         tally: Tally::default(),
                         replies: 0,
@@ -76,12 +74,12 @@ impl Sentinels {
             break;
         }
         match failure {
-            _ if !options.sentinel.is_given() => Ok(None),
+            _ if !options.is_given() => Ok(None),
             // The advice in such a failure names the options of the data servers.
             Some(failure) if failure.is("WRONGPASS") || failure.is("NOAUTH") => Err(format!(
                 "The Sentinel {seed} refused the login of user '{}'. Check --sentinel-user, and \
                  --sentinel-pass or SHOAL_SENTINEL_PASS",
-                options.sentinel.user().escape_debug()
+                options.user().escape_debug()
             )),
             Some(failure) => Err(format!("Cannot query the Sentinel {seed}: {failure}")),
             None => Err(format!(
@@ -91,19 +89,19 @@ impl Sentinels {
     }
 
     /// Returns the newest primary that any Sentinel has reported, even during a failover.
-    pub(super) async fn newest_primary(&mut self) -> Option<Address> {
+    pub(crate) async fn newest_primary(&mut self) -> Option<Address> {
         self.poll(Duration::ZERO).await;
         self.tally.primary.clone()
     }
 
     /// Returns the primary. Fails unless a majority reports it and no failover is in progress.
-    pub(super) async fn confirmed_primary(&mut self) -> Result<Address, String> {
+    pub(crate) async fn confirmed_primary(&mut self) -> Result<Address, String> {
         let reports = self.poll(STRAGGLER_TIMEOUT).await;
         (self.tally.confirm(&reports)).map_err(|why| self.unconfirmed(&why))
     }
 
     /// Returns an error message if no majority replied to the last poll.
-    pub(super) fn missing_majority(&self) -> Option<String> {
+    pub(crate) fn missing_majority(&self) -> Option<String> {
         (self.replies < self.tally.majority())
             .then(|| self.unconfirmed("no majority of the Sentinels replies"))
     }
@@ -114,21 +112,9 @@ impl Sentinels {
         format!("Cannot confirm the primary of '{name}': {why}{failure}")
     }
 
-    /// Connects to the confirmed primary with `access`.
-    pub(super) async fn open_primary(&mut self, access: &Access) -> Result<Servers, String> {
-        let primary = self.confirmed_primary().await?;
-        let servers = Servers::open(access.clone(), &primary).await?;
-        if (servers.nodes().iter()).any(|(_, info)| info.get("role") == Some("slave")) {
-            return Err(format!(
-                "The Sentinels report {primary} as the primary, but it is a replica"
-            ));
-        }
-        Ok(servers)
-    }
-
     /// Returns the commands that remove an import from the Sentinels that list it as a replica, if
     /// there are any, and from those that cannot be queried. An import has the port 0.
-    pub(super) async fn reset_advice(&self) -> Option<String> {
+    pub(crate) async fn reset_advice(&self) -> Option<String> {
         let (mut commands, name) = (String::new(), shell_word(&self.name));
         let tls = if self.access.has_tls() { " --tls" } else { "" };
         let login = match self.access.user() {
@@ -212,7 +198,7 @@ impl Sentinels {
 }
 
 /// Returns the names of the monitored primaries, or `None` if the server is not a Sentinel.
-pub(super) async fn master_names(client: &mut Client) -> Result<Option<Vec<String>>, Failure> {
+pub(crate) async fn master_names(client: &mut Client) -> Result<Option<Vec<String>>, Failure> {
     Ok(match client.query_frame(&["ROLE"]).await?.as_items() {
         Some([role, names]) if text_of(role) == "sentinel" => names
             .as_items()
@@ -222,7 +208,7 @@ pub(super) async fn master_names(client: &mut Client) -> Result<Option<Vec<Strin
 }
 
 /// Returns the address that a Sentinel gives to its clients.
-pub(super) async fn primary_of(
+pub(crate) async fn primary_of(
     client: &mut Client,
     name: &str,
 ) -> Result<Option<Address>, Failure> {

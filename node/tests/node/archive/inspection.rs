@@ -1,0 +1,100 @@
+//! `shoal backup --verify` and `--list`, and the restores that they suggest.
+
+use std::fs;
+use std::time::Duration;
+
+use super::*;
+
+#[test]
+fn backups_are_listed_and_verify_names_any_missing_or_damaged_file() {
+    let (source, home) = (start_server(), Archive::in_directory());
+    let inspect = |mode| run_shoal(&["backup", mode, &home.location]);
+    expect_failure(inspect("--verify"), "no complete backup");
+    source.ok(&["SET", "k", "v"]);
+    for _ in 0..2 {
+        expect_success(run_shoal(&[
+            "backup",
+            &source.address(),
+            &home.location,
+            "--keep",
+            "2",
+            "--yes",
+        ]));
+    }
+    drop(source);
+    assert_eq!(home.list("backup", "time").len(), 2);
+    assert_contains!(expect_success(inspect("--verify")), "2 backups are intact");
+    for path in home.paths().iter().filter(|it| it.is_file()).take(4) {
+        let (name, intact) = (path.to_str().unwrap(), fs::read(path).unwrap());
+        let mut altered = intact.clone();
+        altered[0] ^= 1;
+        for damaged in [&altered, &intact[..intact.len() - 2]] {
+            fs::write(path, damaged).unwrap();
+            expect_failure(inspect("--verify"), name);
+        }
+        fs::remove_file(path).unwrap();
+        let dir = path.parent().unwrap().to_str().unwrap();
+        assert!(!run_shoal(&["backup", "--verify", dir]).0);
+        match name.ends_with("manifest.json") {
+            true => assert_contains!(inspect("--verify").1, "has no manifest"),
+            false => drop(expect_failure(inspect("--verify"), name)),
+        }
+        fs::write(path, intact).unwrap();
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn damaged_snapshot_fails_verify_and_is_replaced_after_a_signal() {
+    let (source, archive) = (start_server(), Archive::in_directory());
+    let verify = || run_shoal(&["backup", "--verify", &archive.location]);
+    source.ok(&["SET", "k", "v"]);
+    let mut archiver = archive.record(&source.address(), &["--interval", "1s"]);
+    archiver.catch_up();
+    assert_contains!(expect_success(verify()), "with 1 key");
+    let (paths, segments) = (
+        archive.paths(),
+        Path::new(&archive.location).join("segment"),
+    );
+    let snapshot = paths
+        .iter()
+        .find(|it| it.is_file() && it.starts_with(&segments));
+    fs::write(snapshot.unwrap(), "damaged").unwrap();
+    expect_failure(verify(), "send SIGUSR1");
+    archiver.process.signal("USR1");
+    wait_long("the snapshot", || {
+        archiver.catch_up();
+        verify().1.contains("with 1 key")
+    });
+    expect_failure(verify(), "Only earlier times");
+}
+
+#[test]
+#[ignore = "slow"]
+fn flush_in_a_gap_is_undone_as_the_list_suggests() {
+    let (source, target, archive) = (start_server(), start_server(), Archive::in_directory());
+    let record =
+        || archive.checkpoint(&mut archive.record(&source.address(), &["--interval", "1s"]));
+    source.ok(&["SET", "k", "early"]);
+    record();
+    source.ok(&["SET", "k", "late"]);
+    source.ok(&["FLUSHALL"]);
+    let in_gap = Timestamp::now() + Duration::from_secs(2);
+    wait_long("the gap", || Timestamp::now() > in_gap);
+    record();
+    let list = expect_success(run_shoal(&["backup", "--list", &archive.location]));
+    let hint = list
+        .lines()
+        .find_map(|it| it.split_once("to undo it, restore "));
+    expect_success(archive.restore(&target.address(), &words(hint.unwrap().1)));
+    assert_eq!(target.text(&["GETDEL", "k"]), "late");
+
+    expect_failure(
+        archive.restore_until(&target.address(), in_gap),
+        "--allow-stale",
+    );
+    let args = ["--until", &in_gap.to_string(), "--allow-stale"];
+    let output = expect_success(archive.restore(&target.address(), &args));
+    assert_contains!(output, "The slots 0-16383 are stale");
+    assert_eq!(target.text(&["GET", "k"]), "early");
+}
