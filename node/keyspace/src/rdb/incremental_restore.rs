@@ -49,6 +49,8 @@ pub(crate) enum RestoreError {
 
 /// Length of a payload's footer (RDB version and checksum) in bytes.
 const FOOTER_LEN: usize = 10;
+/// LZF encodes at most 264 bytes in three. A payload that declares more is invalid.
+const LZF_RATIO_MAX: u64 = 88;
 
 /// The part of a value that has been deserialized so far.
 #[derive(Debug)]
@@ -151,7 +153,8 @@ impl IncrementalRestore {
     fn unmet_need(&self) -> Option<(usize, usize)> {
         match self.failure {
             Some(DumpError::BadFormat(RdbErrorKind::StringTooLong { len, .. }))
-                if len <= self.len_max as u64 =>
+                if len <= self.len_max as u64
+                    && len / LZF_RATIO_MAX <= self.fingerprint.1 as u64 =>
             {
                 Some((self.discarded + self.size() + len as usize, len as usize))
             }
