@@ -18,6 +18,28 @@ fn for_items(client: &mut Client, command: impl Fn(usize) -> Option<Vec<String>>
     }
 }
 
+#[test]
+#[ignore = "slow"]
+fn pages_of_small_bloom_filters_are_freed_after_nine_of_ten_are_deleted() {
+    let server = Server::start(&["--activedefrag", "yes"]);
+    let mut client = server.client();
+    let words = |line: String| line.split(' ').map(String::from).collect();
+    for_items(&mut client, |n| {
+        Some(words(format!("BF.INSERT {n} CAPACITY 640 ITEMS a")))
+    });
+    wait_for_long("a sample of the filters", || {
+        client.info_number("allocator_allocated") > ITEMS as u64 * 1000
+    });
+    let full = client.info_number("used_memory_rss");
+    for_items(&mut client, |n| {
+        (n % 10 != 0).then(|| words(format!("DEL {n}")))
+    });
+    wait_for_long("the resident memory to shrink", || {
+        client.ok(&["MEMORY", "PURGE"]);
+        client.info_number("used_memory_rss") < full / 2
+    });
+}
+
 /// Half of the items are keys, and half are fields of one hash. An I/O thread allocates them, in
 /// another arena than the one into which the data thread moves them.
 #[test]

@@ -1,5 +1,7 @@
 //! Each limit refuses a client's command and leaves the document unchanged, but spares a replica.
 
+use shoal_keyspace::extension::Room;
+
 use crate::harness::{Client, Server};
 
 fn nested(depth: usize) -> String {
@@ -8,6 +10,33 @@ fn nested(depth: usize) -> String {
 
 fn repeated(item: &str, count: usize) -> String {
     format!("[{}]", vec![item; count].join(","))
+}
+
+#[test]
+fn copies_for_many_matches_need_room() {
+    let value = format!("\"{}\"", "v".repeat(2000));
+    for name in ["JSON.SET", "JSON.MSET", "JSON.MERGE", "JSON.ARRAPPEND"] {
+        let mut server = Server::new();
+        server.keyspace.set_room(Room::new(1000, 1000, usize::MAX));
+        server.line(&format!("JSON.SET k $ {}", repeated("[]", 10)));
+        assert!(
+            server
+                .line(&format!("{name} k $[*] {value}"))
+                .starts_with("-OOM"),
+            "{name}"
+        );
+        assert!(!server.line("JSON.GET k").contains('v'));
+        assert!(
+            !server
+                .line(&format!("{name} k $[0] {value}"))
+                .starts_with('-'),
+            "{name}"
+        );
+        assert!(
+            !server.replay(&[name, "k", "$[*]", &value]).starts_with('-'),
+            "{name}"
+        );
+    }
 }
 
 fn string(len: usize) -> String {
