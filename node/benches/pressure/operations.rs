@@ -4,7 +4,7 @@ use std::io::{self, Read};
 use std::thread;
 use std::time::Duration;
 
-use shoal_testkit::{request, text_of};
+use shoal_testkit::{Connection, request, text_of};
 
 use crate::cluster::{AWAY, HOME, MOVING, Node, wait};
 use crate::data::write_cache;
@@ -45,7 +45,7 @@ fn resync(task: &mut Task<'_>) -> io::Result<()> {
     let backlog = client.info_number("replication", "repl_backlog_size")? as usize;
     let before = client.info_number("stats", "sync_full")?;
     replica.server.signal("STOP");
-    let result = task.call(client, &["CLIENT", "KILL", "TYPE", "replica"]);
+    let result = disconnect_silent_replica(client);
     let result = result.and_then(|()| write_cache(task, client, 2 * backlog, 20_000));
     replica.server.signal("CONT");
     result?;
@@ -53,6 +53,26 @@ fn resync(task: &mut Task<'_>) -> io::Result<()> {
         Ok(client.info_number("stats", "sync_full")? > before
             && replica.info("master_link_status")? == "up")
     })
+}
+
+/// Spares the replicas that send acknowledgments, because synchronous writes need one.
+fn disconnect_silent_replica(primary: &mut Connection) -> io::Result<()> {
+    let mut inputs_after = |millis| {
+        thread::sleep(Duration::from_millis(millis));
+        let list = text_of(&primary.ask(&["CLIENT", "LIST", "TYPE", "replica"])?);
+        let field = |line: &str, name| {
+            line.split(' ')
+                .find_map(|it| it.strip_prefix(name))
+                .map(String::from)
+        };
+        let inputs = list
+            .lines()
+            .filter_map(|it| field(it, "id=").zip(field(it, "tot-net-in=")));
+        io::Result::Ok(Vec::from_iter(inputs))
+    };
+    let (before, after) = (inputs_after(500)?, inputs_after(2000)?);
+    let mut silent = after.iter().filter(|it| before.contains(it));
+    silent.try_for_each(|(id, _)| primary.run_all(&[&["CLIENT", "KILL", "ID", id]]))
 }
 
 /// Reads a part of a snapshot over a slow link.
