@@ -39,6 +39,11 @@ unsafe impl GlobalAlloc for Counting {
     }
 }
 
+/// Returns this thread's heap usage in bytes.
+pub(crate) fn used() -> usize {
+    USED.get()
+}
+
 /// Runs `work` and asserts that this thread's heap usage never grows by `limit` bytes or more.
 #[track_caller]
 pub(crate) fn assert_growth_below<T>(limit: usize, case: &str, work: impl FnOnce() -> T) -> T {
