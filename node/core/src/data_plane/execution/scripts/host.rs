@@ -487,11 +487,10 @@ impl<'a> Host<'a> {
             self.state.restart = Restart::Required;
             return;
         }
-        let only_reads = matches!(spec.handler, Handler::Keyspace(_))
-            && !spec.flags.intersects(MAY_WRITE)
-            || attributes(spec).contains(Attributes::SELECTS_DATABASE)
-            || spec.name == "time";
-        if !only_reads {
+        // The other fast commands, such as `TIME` and `SELECT`, affect only the script itself.
+        let is_repeatable =
+            matches!(spec.handler, Handler::Keyspace(_)) || spec.flags.contains(CommandFlags::FAST);
+        if !is_repeatable || spec.flags.intersects(MAY_WRITE) {
             self.state.restart = match self.plane.executor.scripts.is_overtaking {
                 true => Restart::Required,
                 false => Restart::Impossible,
