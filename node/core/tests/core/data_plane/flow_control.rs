@@ -77,8 +77,8 @@ impl Link {
             }
             if step % 20 == 0 {
                 let info = rig.ask(self.admin, "INFO memory");
-                let held = info_field(&info, "mem_total_replication_buffers").unwrap();
-                self.pool_peak = self.pool_peak.max(held.parse().unwrap());
+                let held = info_field(&info, "mem_total_replication_buffers").expect("a field");
+                self.pool_peak = self.pool_peak.max(held.parse().expect("a number"));
             }
         }
         counts

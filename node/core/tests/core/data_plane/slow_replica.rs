@@ -115,13 +115,13 @@ fn writers_slow_to_the_speed_of_a_replica_by_default() {
 }
 
 #[test]
-fn full_resync_slows_writers_to_the_minimum_rate_and_completes() {
+fn full_resync_slows_all_writers_evenly_and_completes() {
     let (mut rig, replica) = resyncing("rdb-key-save-delay 7000\n");
     run::<1>(&mut rig, replica, 2000, 2000);
     let counts = run::<3>(&mut rig, replica, 2000, 20_000);
     // The first writer is still there, and gets its turns too.
     assert!(
-        counts.iter().all(|count| (3..8).contains(count)),
+        counts.iter().all(|count| (40..130).contains(count)),
         "{counts:?}"
     );
     let [count] = run(&mut rig, replica, 2000, 10_000);
