@@ -287,6 +287,7 @@ struct Session {
     outbox: Rc<Outbox>,
     /// Received bytes that do not yet form a complete packet.
     pending: BytesMut,
+    is_paused: Rc<Cell<bool>>,
 }
 
 impl Session {
@@ -296,6 +297,7 @@ impl Session {
             link,
             outbox: Rc::default(),
             pending: BytesMut::new(),
+            is_paused: Rc::default(),
         }
     }
 
@@ -354,6 +356,21 @@ impl Session {
         self.close(LinkChange::Closed);
     }
 
+    /// Stops reading for as long as the [inbox](crate::inbox) requires.
+    fn pause(&self) {
+        const POLL_INTERVAL: Duration = Duration::from_millis(2);
+        let (control, outbox) = (self.control.clone(), self.outbox.clone());
+        let is_paused = self.is_paused.clone();
+        is_paused.set(true);
+        spawn_local(async move {
+            while control.io.inbox.should_pause(control.clock.now().instant) {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+            is_paused.set(false);
+            outbox.waker.wake();
+        });
+    }
+
     fn report(&self, change: LinkChange) {
         report(&self.control, self.link, change);
     }
@@ -372,6 +389,10 @@ impl Protocol for Session {
 
     fn is_open(&self) -> bool {
         self.bus().has(self.link)
+    }
+
+    fn is_paused(&self) -> bool {
+        self.is_paused.get()
     }
 
     /// Enforces the memory limit for peers that are not yet identified as cluster members.
@@ -416,6 +437,7 @@ impl Protocol for Session {
         pending.extend_from_slice(bytes);
         let now = control.clock.now();
         let mut large = false;
+        let (inbox, messages) = (&control.io.inbox, control.io.inbox.received.get());
         loop {
             // Look up the link's maximum packet size again on every iteration. The previous packet
             // may have identified the peer as a cluster member, and members may send larger
@@ -432,6 +454,9 @@ impl Protocol for Session {
                         // Copy the remaining bytes to a new buffer, to free the memory that the
                         // large packet needed.
                         *pending = BytesMut::from(&pending[..]);
+                    }
+                    if inbox.should_pause(now.instant) && inbox.received.get() > messages {
+                        self.pause();
                     }
                     return Ok(());
                 }

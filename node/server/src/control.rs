@@ -21,6 +21,7 @@ use crate::bus::Bus;
 use crate::context::{self, spawn_local};
 use crate::disk::NodesFile;
 use crate::driver::{Driver, Plane, Shared};
+use crate::inbox::{Inbox, InboxSize};
 use crate::log;
 use crate::resolver::Resolver;
 use crate::tls::Tls;
@@ -37,6 +38,7 @@ pub(crate) type Control = Driver<ControlPlane>;
 /// The I/O resources of the control plane.
 pub(crate) struct ControlIo {
     pub(crate) bus: Bus,
+    pub(crate) inbox: Inbox,
     pub(crate) resolver: Resolver,
     pub(crate) tls: Tls,
     heartbeat: Arc<AtomicU64>,
@@ -46,6 +48,7 @@ pub(crate) struct ControlIo {
 
 /// The handle through which the data thread sends messages to the control thread.
 pub(crate) struct ToControlThread {
+    pub(crate) inbox: Arc<InboxSize>,
     queue: mpsc::UnboundedSender<ToControl>,
     heartbeat: Arc<AtomicU64>,
     clock: Clock,
@@ -71,6 +74,7 @@ pub(crate) struct ControlQueues {
     /// The time at which the data thread last reported that it is alive, in microseconds on the
     /// monotonic clock.
     heartbeat: Arc<AtomicU64>,
+    inbox: Inbox,
     from_data: mpsc::UnboundedReceiver<ToControl>,
     to_data: mpsc::UnboundedSender<ToData>,
 }
@@ -82,13 +86,16 @@ impl ControlQueues {
         let (queue, from_data) = mpsc::unbounded_channel();
         let (to_data, from_control) = mpsc::unbounded_channel();
         let heartbeat = Arc::new(AtomicU64::new(0));
+        let inbox = Inbox::default();
         let to_control = ToControlThread {
+            inbox: inbox.size.clone(),
             queue,
             heartbeat: heartbeat.clone(),
             clock,
         };
         let queues = Self {
             heartbeat,
+            inbox,
             from_data,
             to_data,
         };
@@ -108,6 +115,7 @@ pub(crate) async fn run(
     let (saves, to_save) = mpsc::unbounded_channel();
     let io = ControlIo {
         bus: Bus::default(),
+        inbox: queues.inbox,
         resolver: Resolver::default(),
         tls,
         heartbeat: queues.heartbeat,
@@ -150,9 +158,16 @@ impl Plane for ControlPlane {
         while let Some(transmit) = self.poll_transmit() {
             control.io.bus.send(transmit);
         }
-        while let Some(message) = self.poll_to_data() {
-            // Ignore a send error, which occurs only while the node is stopping.
-            let _ = control.io.to_data.send(message);
+        while let Some(mut message) = self.poll_to_data() {
+            if control.io.inbox.admit(&mut message) {
+                // Ignore a send error, which occurs only while the node is stopping.
+                let _ = control.io.to_data.send(message);
+            } else if control.io.inbox.dropped.get() == 1 {
+                log::warning(
+                    "Dropping Pub/Sub messages from other nodes: they arrive faster than this node \
+                     delivers them, and do not fit into maxmemory-rss",
+                );
+            }
         }
     }
 

@@ -231,6 +231,9 @@ impl Data {
         self.call_without_activity(|plane| {
             plane.set_memory_stats(stats::memory(probe));
             self.io.proxy.share_memory(plane);
+            if let Some(control) = &self.io.to_control {
+                control.inbox.set_limit(plane.buffer_allowance());
+            }
         });
     }
 

@@ -32,6 +32,7 @@ mod driver;
 mod error;
 mod fairness;
 mod features;
+mod inbox;
 mod io_threads;
 mod lazyfree;
 mod links;
