@@ -317,6 +317,10 @@ impl Transactions {
     fn send(&self, cx: &Context, exchange: &mut Exchange, mut piece: Piece, may_write: bool) {
         let (mut target, mut traits) = piece.slots.route(cx);
         traits.set(Traits::REPEATABLE, !may_write);
+        // After a conversion, later commands for the same keys have other slots.
+        if self.of_database != exchange.router.database_slot(cx) {
+            traits |= Traits::WIDE;
+        }
         let mut ask = None;
         if let (Some(watch), Some(link)) = (&self.watch, exchange.router.watching) {
             (target, ask) = (Target::Link(link), watch.ask);

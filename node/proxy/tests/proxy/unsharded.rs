@@ -181,3 +181,15 @@ fn scan_by_shard_covers_only_the_shard_of_the_database() {
     let cursor = reply[1..].split(' ').next().unwrap();
     assert_eq!(net.call(client, &format!("SCAN {cursor}")), "[0 [0/1]]");
 }
+
+#[test]
+fn transaction_from_before_a_conversion_stays_ahead_of_later_writes() {
+    let mut net = start(3);
+    let client = net.connect();
+    assert_eq!(net.call(client, "MULTI; SET b 1"), "OK; QUEUED");
+    net.cluster.unsharded = "";
+    net.advance(1500);
+    net.client();
+    assert_eq!(net.call(client, "EXEC; SET b 2"), "[OK]; OK");
+    assert_eq!(net.cluster.executed, ["1: SET b 1", "1: SET b 2"]);
+}
