@@ -1,5 +1,7 @@
 //! Sends the parts of a job that can be in flight together.
 
+use core::time::Duration;
+
 use super::job::{Job, Mode, Ordering, Part, State, Target, Traits, WINDOW_MAX};
 use super::{Exchange, LONGEST_PAUSE};
 use crate::context::Context;
@@ -7,6 +9,8 @@ use crate::id::{ClientId, LinkId};
 use crate::link::{Expect, Lane, Link, Owner, PartRef, Permission};
 use crate::wire;
 
+/// The silence from which a full link may be waiting for a failover, and not only for a slow node.
+const SILENCE_MAX: Duration = Duration::from_secs(1);
 const BEGIN: &[u8] = b"*3\r\n$6\r\nCLIENT\r\n$7\r\nORDERED\r\n$2\r\nON\r\n";
 const END: &[u8] = b"*3\r\n$6\r\nCLIENT\r\n$7\r\nORDERED\r\n$3\r\nOFF\r\n";
 
@@ -105,7 +109,7 @@ impl Attempt {
         if !link.has_room(exchange.job.requests.len(), &cx.config) {
             if self.count == 0 {
                 link.senders.push(exchange.router.client);
-                exchange.job.hold.is_slowed = true;
+                exchange.job.hold.is_slowed = cx.now < link.heard_at + SILENCE_MAX;
                 exchange.sleep(cx, LONGEST_PAUSE);
             }
             return false;

@@ -2,7 +2,7 @@
 
 use super::Exchange;
 use super::job::{Part, State, Traits};
-use crate::context::Context;
+use crate::context::{Context, Pressure};
 use crate::id::LinkId;
 use crate::link::{Link, Owner};
 
@@ -40,7 +40,8 @@ impl Exchange {
             if !is_alone {
                 self.withdraw_reads(id);
             }
-            match is_alone || self.awaits(id) {
+            // Once the shortage has ended, no further tick would close a client that blocks others.
+            match is_alone || (cx.pressure == Pressure::Short && self.awaits(id)) {
                 true => self.paused_links.push(id),
                 false => _ = cx.links.set_paused(id, false, &mut cx.outbox),
             }

@@ -1,6 +1,6 @@
 //! Rule 10: when memory is short, clients wait, and only those without progress are closed.
 
-use shoal_proxy::ConnectionId;
+use shoal_proxy::{Config, ConnectionId};
 
 use crate::harness::{Cluster, Driver, Fault, State, encode};
 
@@ -8,6 +8,12 @@ const LIMIT: usize = 4 << 20;
 
 fn start() -> Driver {
     Driver::new(Cluster::new(3, true), |config| config.max_memory = LIMIT)
+}
+
+fn reconfigure(net: &mut Driver, change: impl FnOnce(&mut Config)) {
+    let mut config = net.proxy.config().clone();
+    change(&mut config);
+    net.proxy.set_config(config);
 }
 
 /// Connects `count` clients, each with `requests` in its socket.
@@ -192,4 +198,33 @@ fn subscribers_get_a_message_whose_copies_do_not_fit_together() {
     }
     net.settle();
     expect_served(&mut net, &clients, 2);
+}
+
+#[test]
+fn link_that_was_paused_for_a_stalled_client_resumes_when_the_shortage_ends() {
+    let mut net = start();
+    let [stalled, other] = [(); 2].map(|()| net.client());
+    net.cluster.nodes[1].always("LPOP", Fault::Large(800_000));
+    net.peer(stalled).read_size = 0;
+    reconfigure(&mut net, |it| it.memory_share = 600_000);
+    net.send(stalled, "LPOP b");
+    assert_eq!(net.call(other, "SET b 1"), "");
+    reconfigure(&mut net, |it| it.memory_share = LIMIT);
+    assert_eq!(net.wait(other, 10_000), "OK");
+}
+
+#[test]
+fn write_that_waits_for_the_link_of_a_silent_node_is_dropped_with_its_client() {
+    let mut net = start();
+    reconfigure(&mut net, |it| it.hold_timeout *= 15);
+    let clients = Vec::from_iter((0..30).map(|_| net.client()));
+    net.cluster.nodes[1].state = State::Stalled;
+    for client in &clients {
+        net.call(*client, &set(10_000));
+    }
+    clients.iter().for_each(|it| net.disconnect(*it));
+    net.advance(2500);
+    net.cluster.replace(1);
+    net.advance(3000);
+    assert_eq!(net.cluster.executed.len(), 0);
 }
