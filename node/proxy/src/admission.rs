@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use shoal_slots::Instant;
 
 use crate::Config;
+use crate::config::COPIES_MAX;
 use crate::id::ClientId;
 
 /// The memory for requests, and the clients that wait for it.
@@ -18,6 +19,8 @@ pub(crate) struct Admission {
     total: Claim,
     /// The leader, and the size of its claim.
     leader: Option<(ClientId, usize)>,
+    /// The size of the leader's request, as far as it has arrived or is about to be read.
+    leader_request: usize,
     /// The leader's place among the waiters, if it waits.
     leader_ticket: Option<Ticket>,
     /// The last time at which a client has become the leader.
@@ -76,6 +79,18 @@ impl Admission {
 
     pub(crate) fn is_leader(&self, client: ClientId) -> bool {
         self.leader.is_some_and(|it| it.0 == client)
+    }
+
+    pub(crate) fn note_request(&mut self, client: ClientId, size: usize) {
+        if self.is_leader(client) {
+            self.leader_request = size;
+        }
+    }
+
+    /// Returns the memory limit that the leader's request needs.
+    pub(crate) fn memory_wanted(&self, config: &Config) -> usize {
+        let request = self.leader.map_or(0, |_| self.leader_request);
+        (request.saturating_mul(COPIES_MAX)).min(config.max_memory_on_demand)
     }
 
     /// Changes the `claim` of a client. A leader without a claim is no longer the leader.

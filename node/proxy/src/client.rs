@@ -120,7 +120,7 @@ impl Client {
             (limits.bulk_len_max, limits.query_buffer_max) = (i64::MAX as u64, usize::MAX);
             let rest = &input[at..];
             at += match self.parser.parse(rest) {
-                Ok(Progress::Request { consumed }) if consumed > cx.config.request_max() => {
+                Ok(Progress::Request { consumed }) if consumed > cx.config.upload_max() => {
                     self.session.refuse_with(&wire::error(TOO_LARGE));
                     consumed
                 }
@@ -143,7 +143,7 @@ impl Client {
                 Ok(Progress::Skipped { consumed }) => consumed,
                 Ok(Progress::Incomplete) => {
                     let missing = self.parser.bytes_wanted(rest.len()).unwrap_or(0);
-                    if rest.len().saturating_add(missing) > cx.config.request_max() {
+                    if rest.len().saturating_add(missing) > cx.config.upload_max() {
                         self.discard_input(cx, TOO_LARGE);
                     }
                     break;
@@ -336,6 +336,7 @@ impl Client {
         let mut demand = Demand {
             backlog,
             planned: job.requests.len(),
+            incomplete: session.queued_len(),
             uncopied: if job.in_flight == 0 {
                 job.requests.len()
             } else {
@@ -352,7 +353,8 @@ impl Client {
             demand.missing = ((is_granted || session.is_idle()) && !will_read).then_some(0);
         } else if session.is_idle() {
             demand.missing = self.parser.bytes_wanted(self.input.len()).or(Some(0));
-            demand.uncopied = self.input.len() + session.queued_len();
+            demand.incomplete += self.input.len();
+            demand.uncopied = demand.incomplete;
         }
         let must_wait = self.intake.regulate(cx, self.id, &demand);
         if demand.missing.is_some() {

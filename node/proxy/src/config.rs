@@ -7,6 +7,9 @@ use shoal_acl::audit::Selection;
 use shoal_commands::Catalog;
 use shoal_slots::Address;
 
+/// The most copies of a request that exist at the same time.
+pub(crate) const COPIES_MAX: usize = 3;
+
 /// The options of a [`Proxy`](crate::Proxy).
 #[derive(Clone, Eq, PartialEq)]
 #[non_exhaustive]
@@ -36,6 +39,10 @@ pub struct Config {
     /// wait so that it stays below this size, apart from one request. Unlike a lower `max_memory`, a
     /// lower share refuses no request. Default: no limit.
     pub memory_share: usize,
+    /// The size to which the driver can raise `max_memory` when it sees
+    /// [`Stats::memory_wanted`](crate::Stats::memory_wanted). A request or a transaction of up to a
+    /// third of it waits for that, instead of being refused. Default: 0.
+    pub max_memory_on_demand: usize,
     /// The maximum number of clients. Default: 10,000.
     pub max_clients: usize,
     /// The maximum number of bytes that a client may send ahead. Default: 1 GiB.
@@ -85,6 +92,7 @@ impl Config {
             order: Order::Slot,
             max_memory: 256 << 20,
             memory_share: usize::MAX,
+            max_memory_on_demand: 0,
             max_clients: 10_000,
             query_buffer_max: 1 << 30,
             protected_mode: true,
@@ -102,9 +110,15 @@ impl Config {
         self.max_memory.min(self.memory_share)
     }
 
-    /// Returns the size limit of a request. Up to three copies of it exist at the same time.
+    /// Returns the size limit of a request or a merged reply that cannot wait for memory.
     pub(crate) const fn request_max(&self) -> usize {
-        self.max_memory / 3
+        self.max_memory / COPIES_MAX
+    }
+
+    /// Returns the size limit of a request or a transaction that a client is still sending.
+    #[inline]
+    pub(crate) fn upload_max(&self) -> usize {
+        self.max_memory.max(self.max_memory_on_demand) / COPIES_MAX
     }
 
     /// Returns the size limit of the script cache.

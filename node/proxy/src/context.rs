@@ -131,6 +131,14 @@ impl Context {
         self.client_memory + self.links.memory() + self.scripts.memory()
     }
 
+    /// Returns whether no connection has to be closed. A request keeps the memory that it was
+    /// granted, even if the driver has lowered the limit before it has seen the demand.
+    #[inline]
+    pub(crate) fn is_within_limit(&self) -> bool {
+        self.memory() <= self.config.max_memory
+            || self.memory() <= self.admission.memory_wanted(&self.config)
+    }
+
     #[inline]
     pub(crate) fn update_pressure(&mut self) {
         let (limit, admission) = (self.config.memory_limit(), &self.admission);
@@ -177,6 +185,7 @@ impl Context {
             links: self.links.len() as u64,
             shards: self.topology.shards().len() as u64,
             memory: self.memory() as u64,
+            memory_wanted: self.admission.memory_wanted(&self.config) as u64,
             ..self.stats
         }
     }

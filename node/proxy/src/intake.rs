@@ -36,6 +36,8 @@ pub(crate) struct Demand {
     pub(crate) backlog: usize,
     /// The requests of the current job.
     pub(crate) planned: usize,
+    /// The incomplete request and the open transaction, without input that is only sent ahead.
+    pub(crate) incomplete: usize,
     /// The requests that have yet to be copied to a link.
     pub(crate) uncopied: usize,
     /// The input that is known to be missing, or `None` if the client needs none to continue.
@@ -104,7 +106,10 @@ impl Intake {
         let Some(missing) = missing.filter(|_| self.grant == 0 && !self.has_lapsed) else {
             return false;
         };
-        let wanted = missing.max(allowance);
+        // An announced length alone must not make the driver raise the limit.
+        let step = demand.backlog.max(cx.config.max_memory / 4);
+        let wanted = missing.min(step).max(allowance);
+        (cx.admission).note_request(id, demand.planned + demand.incomplete + wanted);
         self.ticket.get_or_insert_with(|| {
             cx.admission.enqueue(Waiter {
                 client: id,
@@ -139,6 +144,7 @@ impl Intake {
         let size = COPIES * bytes.saturating_sub(2 * cx.allowance());
         let reserved = size.min(COPIES * self.grant + demand.uncopied);
         (cx.admission).update(id, &mut self.claim, Claim { size, reserved });
+        (cx.admission).note_request(id, demand.planned + demand.incomplete + self.grant);
     }
 
     /// Measures the client's progress, and withdraws a grant that it does not use.

@@ -12,6 +12,9 @@ pub struct Stats {
     pub shards: u64,
     /// The bytes that count toward the memory limit.
     pub memory: u64,
+    /// The memory limit that the current large request needs, up to
+    /// [`Config::max_memory_on_demand`](crate::Config::max_memory_on_demand).
+    pub memory_wanted: u64,
     /// The total of accepted connections.
     pub connections: u64,
     /// The total of connections that the client limit or protected mode refused.

@@ -27,8 +27,8 @@ pub(crate) struct ProxyPort {
     stats: ProxyStats,
     /// The last view that the proxy was notified of.
     view: Cell<Weak<ClusterView>>,
-    /// The proxy's current share of `maxmemory-rss`, and its largest possible share.
-    memory_limits: Cell<[usize; 2]>,
+    /// The last limits from [`DataPlane::share_memory_with_proxy`] that the proxy has received.
+    memory_limits: Cell<[usize; 3]>,
     catalog: Catalog,
     connector: Connector,
     #[cfg_attr(not(feature = "tls"), expect(dead_code))]
@@ -41,7 +41,7 @@ impl ProxyPort {
             running: RefCell::default(),
             stats: ProxyStats::default(),
             view: Cell::default(),
-            memory_limits: Cell::new([usize::MAX; 2]),
+            memory_limits: Cell::new([usize::MAX; 3]),
             catalog,
             connector,
             tls,
@@ -89,10 +89,11 @@ impl ProxyPort {
 
     /// Counts the proxy's buffers in the node's memory budget, and passes on the limits of that budget.
     pub(crate) fn share_memory(&self, plane: &mut DataPlane) {
-        let held = (self.running.borrow().as_ref()).map_or(0, |it| it.stats().memory);
-        let limits = plane.share_memory_with_proxy(held);
-        let new = (limits.map_or([u64::MAX; 2], <[u64; 2]>::from))
-            .map(|it| usize::try_from(it).unwrap_or(usize::MAX));
+        let stats = self.running.borrow().as_ref().map(Handle::stats);
+        let stats = stats.unwrap_or_default();
+        let limits = plane.share_memory_with_proxy(stats.memory, stats.memory_wanted);
+        let new =
+            (limits.unwrap_or([u64::MAX; 3])).map(|it| usize::try_from(it).unwrap_or(usize::MAX));
         let mut changes = new.into_iter().zip(self.memory_limits.get());
         if changes.any(|(new, old)| new.abs_diff(old) > new / 16) {
             self.memory_limits.set(new);
@@ -145,8 +146,9 @@ impl ProxyPort {
         };
         let mut options = Options::new(Address::new(own_host(config), port));
         options.apply(config);
-        let [share, max] = self.memory_limits.get();
+        let [share, max, on_demand] = self.memory_limits.get();
         options.proxy.memory_share = share;
+        options.proxy.max_memory_on_demand = options.proxy.max_memory.min(on_demand);
         options.proxy.max_memory = options.proxy.max_memory.min(max);
         options.proxy.max_links = crate::descriptors::proxy_links_max(config);
         options.proxy.catalog = self.catalog.clone();

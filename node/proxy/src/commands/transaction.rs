@@ -210,7 +210,7 @@ impl Transactions {
         if covers_keys && cx.topology.shards().len() > 1 {
             return Err(SEVERAL_SHARDS.into());
         }
-        if whole.request.len() + request.bytes.len() > cx.config.request_max() {
+        if whole.request.len() + request.bytes.len() > cx.config.upload_max() {
             return Err(TOO_LARGE.into());
         }
         if !transaction.has_failed {

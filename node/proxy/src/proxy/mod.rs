@@ -309,7 +309,7 @@ impl Proxy {
                 self.close_links_of_gone_nodes();
             } else if self.cx.discovery.take_confirmation() {
                 self.wake_until(Instant::from_micros(u64::MAX));
-            } else if self.cx.memory() <= self.cx.config.max_memory || !self.evict() {
+            } else if self.cx.is_within_limit() || !self.evict() {
                 break;
             }
         }

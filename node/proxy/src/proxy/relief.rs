@@ -78,7 +78,7 @@ impl Proxy {
         for (_, client) in self.clients.table.iter_mut() {
             client.trim(&mut self.cx);
         }
-        if self.cx.memory() <= self.cx.config.max_memory {
+        if self.cx.is_within_limit() {
             return true;
         }
         let clients = self.clients.table.iter().map(|(id, it)| (it.accounted, id));

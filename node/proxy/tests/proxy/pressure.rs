@@ -228,3 +228,31 @@ fn write_that_waits_for_the_link_of_a_silent_node_is_dropped_with_its_client() {
     net.advance(3000);
     assert_eq!(net.cluster.executed.len(), 0);
 }
+
+#[test]
+fn request_beyond_the_limit_waits_until_the_driver_has_raised_it() {
+    let transaction = format!("MULTI; {}; EXEC", repeat(&set(100_000), 50));
+    for commands in [set(5_000_000), transaction] {
+        let mut net = start();
+        reconfigure(&mut net, |it| it.max_memory_on_demand = 4 * LIMIT);
+        let request = encode(&commands);
+        let clients = crowd(&mut net, 2, &request[..200_000]);
+        net.settle();
+        assert!(net.proxy.stats().memory_wanted < LIMIT as u64);
+        for client in &clients {
+            net.peer(*client).unsent.extend(&request[200_000..]);
+        }
+        net.advance(500);
+        assert!(net.peak_memory <= LIMIT as u64);
+        for _ in 0..20 {
+            // The driver's figures can be out of date.
+            for wanted in [0, net.proxy.stats().memory_wanted as usize] {
+                reconfigure(&mut net, |it| it.max_memory = wanted.max(LIMIT));
+                net.advance(100);
+            }
+        }
+        assert_eq!(net.proxy.stats().memory_wanted, 0);
+        net.peak_memory = 0;
+        expect_served(&mut net, &clients, commands.split("; ").count());
+    }
+}

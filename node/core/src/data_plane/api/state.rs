@@ -141,15 +141,19 @@ impl DataPlane {
         self.dataset.budget.pool.limit(Consumer::Proxy)
     }
 
-    /// Counts the `held` bytes of the node's proxy toward `maxmemory-rss`. Returns the bytes that
-    /// the proxy may hold now, and those that it could hold if the node had no other buffers.
-    /// Returns `None` if there is no such limit.
-    pub fn share_memory_with_proxy(&mut self, held: u64) -> Option<(u64, u64)> {
+    /// Counts the `held` bytes of the node's proxy toward `maxmemory-rss`. Evicts keys if that is
+    /// the only way to provide the bytes `wanted` for a large request.
+    ///
+    /// Returns the bytes that the proxy may hold now, those that it could hold if the node had no
+    /// other buffers, and the most that it may want. Returns `None` if there is no such limit.
+    pub fn share_memory_with_proxy(&mut self, held: u64, wanted: u64) -> Option<[u64; 3]> {
         /// The lowest value of `proxy-maxmemory`.
         const MIN: u64 = 1 << 20;
-        self.dataset.budget.pool.set(Consumer::Proxy, held);
-        let ceiling = self.dataset.budget.pool.ceiling(Consumer::Proxy)?;
-        Some((self.buffer_allowance()?.max(MIN), ceiling.max(MIN)))
+        let pool = &mut self.dataset.budget.pool;
+        pool.set(Consumer::Proxy, held);
+        let on_demand = pool.raise_ceiling(Consumer::Proxy, wanted)?;
+        let ceiling = pool.ceiling(Consumer::Proxy)?;
+        Some([self.buffer_allowance()?, ceiling, on_demand].map(|it| it.max(MIN)))
     }
 
     /// Sets the process information that `INFO` reports.

@@ -166,6 +166,18 @@ impl Pool {
         true
     }
 
+    /// Claims `bytes` only if they exceed the [ceiling](Self::ceiling). Returns the most that the
+    /// consumer should ask for, which leaves half of the evictable keys for other claims.
+    pub(crate) fn raise_ceiling(&mut self, consumer: Consumer, bytes: u64) -> Option<u64> {
+        let (capacity, ceiling) = (self.capacity?, self.ceiling(consumer)?);
+        let without_claim = match self.loans.iter().any(|(it, _)| *it == consumer) {
+            true => share(capacity.base, 0),
+            false => ceiling,
+        };
+        self.claim(consumer, if bytes > without_claim { bytes } else { 0 });
+        Some(ceiling + capacity.evictable / 2)
+    }
+
     /// Returns what the keys must give for a claim, or `None` if they cannot.
     fn loan_for(&self, consumer: Consumer, bytes: u64) -> Option<u64> {
         let Some(capacity) = self.capacity else {

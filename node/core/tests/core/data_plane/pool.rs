@@ -37,6 +37,19 @@ fn data_gets_four_fifths_of_a_budget_from_256_mib() {
 }
 
 #[test]
+fn proxy_gets_room_from_the_keys_only_for_a_request_above_its_ceiling() {
+    let (mut rig, client, _process) = measured(CACHE);
+    let [_, ceiling, most] = rig.plane.share_memory_with_proxy(0, 0).unwrap();
+    assert!(most > ceiling + MB);
+    for wanted in [ceiling / 2, most, 0] {
+        rig.plane.share_memory_with_proxy(0, wanted);
+        rig.advance_ms(1000);
+        assert!(rig.plane.share_memory_with_proxy(0, wanted).unwrap()[1] >= wanted);
+        assert_eq!(rig.stat(client, "mem_pool_claimed") > 0, wanted == most);
+    }
+}
+
+#[test]
 fn overhead_shrinks_the_pool_to_its_minimum() {
     let (mut rig, client, process) = measured(CACHE);
     let usual = rig.stat(client, "mem_pool_size");
