@@ -346,7 +346,18 @@ impl Budget {
     /// Returns the temporary memory that a command may use even if the pool is empty. Only one
     /// command runs at a time, so it can have the end of the budget, where writes are refused.
     pub(crate) fn temporary_min(&self) -> u64 {
-        self.share(100 - EXHAUSTED_PERCENT).max(1 << 20)
+        let free = self.size.saturating_sub(self.resident);
+        self.share(100 - EXHAUSTED_PERCENT)
+            .min(free / 2)
+            .max(1 << 20)
+    }
+
+    /// Returns the bytes that really are free under pressure, when the pool can promise more.
+    pub(crate) const fn spare(&self) -> u64 {
+        match self.is_under_pressure() {
+            true => self.share(EXHAUSTED_PERCENT).saturating_sub(self.resident),
+            false => u64::MAX,
+        }
     }
 
     /// Returns the bytes by which the keyspace is too large.

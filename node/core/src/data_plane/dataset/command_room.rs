@@ -8,6 +8,7 @@ use core::time::Duration;
 
 use shoal_slots::Instant;
 
+use super::budget::Budget;
 use crate::data_plane::base::{Consumer, Pool};
 
 /// The error for a command that has no room. The handlers of the keyspace use the same text.
@@ -47,6 +48,9 @@ struct Wait {
     bytes: u64,
     /// The largest need for which keys may be evicted.
     claimed: u64,
+    /// The room before the claim. Commands get no more until the wait ends, because the memory of
+    /// evicted keys is not free at once.
+    room: u64,
     least_missing: u64,
     deadline: Instant,
 }
@@ -76,8 +80,10 @@ impl CommandRoom {
     }
 
     /// Recomputes the room. `unit` is the memory for the buffered writes of the running transaction
-    /// or script. `temporary_min` bytes are available even if the pool is empty.
-    pub(crate) fn update(&mut self, pool: &mut Pool, unit: Option<u64>, temporary_min: u64) {
+    /// or script.
+    pub(crate) fn update(&mut self, budget: &mut Budget, unit: Option<u64>) {
+        let (spare, temporary_min, pool) =
+            (budget.spare(), budget.temporary_min(), &mut budget.pool);
         self.is_in_unit = unit.is_some();
         if !self.is_in_unit {
             self.before_unit = self.keyspace;
@@ -93,7 +99,9 @@ impl CommandRoom {
                 .saturating_sub(self.keyspace.saturating_sub(it.keyspace) + temporary)
         });
         let left_of = |bytes: u64| (bytes + self.before_unit).saturating_sub(self.keyspace);
-        let room = pool.room(Consumer::Command).max(granted);
+        let unclaimed = self.wait.as_ref().map_or(u64::MAX, |it| it.room);
+        let usable = spare.min(unclaimed).saturating_sub(temporary);
+        let room = pool.room(Consumer::Command).min(usable).max(granted);
         self.data = room.max(left_of(GROWTH_MIN));
         self.total = room.max(left_of(temporary_min).saturating_sub(temporary));
     }
@@ -127,6 +135,7 @@ impl CommandRoom {
                 *wait = Some(Wait {
                     bytes,
                     claimed,
+                    room: self.data,
                     least_missing: u64::MAX,
                     deadline: now + PATIENCE,
                 })
@@ -167,6 +176,14 @@ impl CommandRoom {
         });
         // With the claim still in force, the new data would evict as many keys again.
         self.end_wait(pool)
+    }
+
+    /// Makes a wait that depends on eviction fail at its next step. Its claim would otherwise keep
+    /// the node over its limit, where all writes are refused.
+    pub(crate) fn abandon_claim(&mut self, now: Instant) {
+        if let Some(wait) = self.wait.as_mut().filter(|it| it.claimed > 0) {
+            (wait.least_missing, wait.deadline) = (0, now);
+        }
     }
 
     /// Ends the wait, and returns `true` if there was one.

@@ -22,12 +22,16 @@ pub(super) fn check_room(plane: &mut DataPlane, account: Account) {
     (room.keyspace, room.overshoot) = (account.keyspace, overshoot);
     update_room(plane);
     let (dataset, now) = (&mut plane.dataset, plane.outbox.now.instant);
+    if dataset.evictor.has_nothing_to_evict() {
+        dataset.command_room.abandon_claim(now);
+    }
     let fragmentation = (dataset.budget.is_under_pressure()).then(|| dataset.defrag.avoidable());
     if !plane.replication.stream.is_open()
         && (dataset.command_room).advance(&mut dataset.budget.pool, fragmentation, now)
     {
         plane.outbox.then(Followup::ReleaseHeld);
-        update_room(plane);
+        // The keys may use the claimed memory again.
+        check_budget(plane, false);
     }
 }
 
@@ -45,8 +49,7 @@ pub(crate) fn update_room(plane: &mut DataPlane) {
         *room = Default::default();
         return plane.keyspace.set_room(Room::UNLIMITED);
     }
-    let temporary_min = budget.temporary_min();
-    room.update(&mut budget.pool, unit, temporary_min);
+    room.update(budget, unit);
     let value = match plane.keyspace.options().policy {
         EvictionPolicy::NoEviction => u64::MAX,
         _ => budget.value_max(),

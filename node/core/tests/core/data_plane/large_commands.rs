@@ -107,6 +107,21 @@ fn write_that_can_fit_waits_for_eviction_and_runs_once() {
 }
 
 #[test]
+fn write_that_is_woken_early_does_not_evict_twice() {
+    let mut node = Node::full(CACHE, "");
+    let other = node.rig.client();
+    node.rig.expect(node.client, "SETRANGE large 5000000 v", "");
+    for _ in 0..100 {
+        node.rig
+            .ask_all(other, &["CLIENT PAUSE 1 WRITE", "CLIENT UNPAUSE"]);
+        node.rig.advance_ms(1);
+    }
+    node.rig.advance_ms(1000);
+    node.rig.expect_output(node.client, ":5000001\r\n");
+    assert!(node.data().abs_diff(DATA_LIMIT) < MB, "{}", node.data());
+}
+
+#[test]
 fn wait_fails_if_no_key_can_be_evicted() {
     let mut node = Node::full("maxmemory-policy volatile-lru\n", "");
     assert_contains(&node.ask("SETRANGE large 6000000 v"), NO_ROOM);
