@@ -230,6 +230,10 @@ impl Connections {
                 continue;
             };
             connection.in_read_queue = false;
+            // A direct read would allocate the whole argument of a client that waits for room.
+            if !connection.accepts_input() {
+                continue;
+            }
             let mut missing = 0;
             if let Some(plane) = plane.filter(|_| !connection.read_size.is_short()) {
                 let mut plane = plane.lock();

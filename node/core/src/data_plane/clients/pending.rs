@@ -245,6 +245,14 @@ impl Pending {
         self.buffer.capacity() - self.buffer_memory() + detached
     }
 
+    /// Frees a large unused part of the buffer, which may be resident from an earlier request.
+    pub(crate) fn shrink(&mut self) {
+        if self.buffer.capacity() > 2 * self.buffer.len() + PAGE {
+            self.buffer = self.rest().to_vec();
+            self.start = 0;
+        }
+    }
+
     pub(crate) fn advance(&mut self, n: usize) {
         self.start = (self.start + n).min(self.buffer.len());
         if self.start > self.buffer.len() / 2 {

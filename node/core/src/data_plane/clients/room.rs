@@ -201,7 +201,8 @@ impl Clients {
                 session.place.idle_polls = 0;
                 continue;
             }
-            let must_read = can_read || session.in_driver > 0;
+            let must_read = (can_read || session.in_driver > 0)
+                && (!session.place.is_unread || session.limited_output_len() >= SMALL);
             let waits_for_node = match session.blocked {
                 Some(blocked) => !blocked.is_blocking_command(),
                 None => {

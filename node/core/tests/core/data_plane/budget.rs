@@ -337,7 +337,8 @@ fn full_cache_makes_room_for_a_large_value_while_it_arrives() {
         rig.send(client, part);
         rig.advance_ms(5);
     }
-    assert!(data(&rig) < DATA_LIMIT - 7 * MB, "{}", data(&rig));
+    // The pool holds the rest.
+    assert!(data(&rig) < DATA_LIMIT - 13 * MB / 2, "{}", data(&rig));
     assert_eq!(
         rig.send(client, &[last, &encode("SET a 1")].concat()),
         OK.repeat(2)
@@ -389,7 +390,8 @@ fn reads_behind_a_large_pop_do_not_lose_its_reply() {
     let commands = ["LPOP list 8", "LLEN list", "LINDEX other 0"];
     let replies = rig.send(client, &commands.map(encode).concat());
     assert!(replies.len() > 8 << 20);
-    assert!(replies.ends_with(&format!("v\r\n:0\r\n{NO_ROOM}")));
+    rig.advance_ms(1);
+    assert!(rig.read(client).starts_with(":0\r\n$1048576\r\n"));
 }
 
 #[test]
@@ -506,7 +508,7 @@ fn relief_closes_no_idle_client_and_spares_few_readers() {
     }
     process.set(&mut rig, 97, 20);
     rig.advance_ms(3000);
-    assert!(rig.closed.contains(&uploads[0]) && rig.closed.contains(&readers[5]));
+    assert!(rig.closed.contains(&uploads[0]) && rig.closed.contains(&readers[1]));
     assert!(!rig.closed.contains(&idle) && !rig.closed.contains(&readers[0]));
 }
 
@@ -542,7 +544,7 @@ fn pipelined_reads_share_the_room_for_replies() {
     let (mut rig, [client]) = Rig::standalone("maxmemory-rss 20mb\n").with_clients();
     rig.call(client, &[b"SET", b"large", &vec![b'v'; 1 << 20]]);
     let replies = rig.send(client, &encode("GETRANGE large 0 -1").repeat(30));
-    assert!(replies.starts_with("$1048576\r\n") && replies.ends_with(NO_ROOM));
+    assert!(replies.starts_with("$1048576\r\n") && replies.ends_with("v\r\n"));
     assert!(replies.len() < 10 << 20, "{}", replies.len());
 }
 
@@ -614,10 +616,14 @@ fn stalled_uploads_do_not_empty_the_cache() {
     let request = encode_args([&b"SET"[..], b"large", &vec![b'v'; 2 << 20]]);
     for _ in 0..20 {
         let stalled = rig.client();
-        rig.send(stalled, &request[..1_100_000]);
+        for part in request[..1_100_000].chunks(1 << 16) {
+            if !is_input_paused(&rig, stalled) {
+                rig.send(stalled, part);
+            }
+        }
         rig.advance_ms(5);
     }
-    assert!(data(&rig) > DATA_LIMIT / 3, "{}", data(&rig));
+    assert!(data(&rig) > DATA_LIMIT / 4 * 3, "{}", data(&rig));
 }
 
 #[test]

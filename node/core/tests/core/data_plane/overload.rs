@@ -77,9 +77,9 @@ fn full_cache_makes_room_for_the_copies_of_a_large_request_while_it_arrives() {
             rig.send(client, part);
             rig.advance_ms(5);
         }
-        // The copies may use 1/16 of the budget without displacing keys.
+        // Only what exceeds three quarters of the pool displaces keys.
         let copies = u64::from(has_backlog) + u64::from(has_aof);
-        let expected = LEN + (copies * LEN).saturating_sub(BUDGET / 16);
+        let expected = (1 + copies) * LEN - BUDGET / 100 * 9 / 4 * 3;
         let evicted = before - data(&rig);
         assert!(evicted.abs_diff(expected) < MB / 8, "{evicted} {expected}");
         assert_eq!(rig.send(client, last), OK);
@@ -249,7 +249,7 @@ fn stalled_subscribers_are_closed_before_a_publisher_that_holds_more() {
     let publish = |len| encode_args([&b"PUBLISH"[..], b"news", &vec![b'm'; len]]);
     rig.send(client, &publish(20_000));
     rig.send(client, &publish(50_000)[..45_000]);
-    Resident::install(&mut rig, 97);
+    Resident::install(&mut rig, 98);
     rig.drain();
     assert!(!rig.closed.is_empty() && !rig.closed.contains(&client));
 }

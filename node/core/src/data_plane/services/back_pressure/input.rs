@@ -88,10 +88,14 @@ fn review_request(plane: &mut DataPlane, client: ClientId) {
 }
 
 fn set_place(plane: &mut DataPlane, client: ClientId, may_read: bool, granted: usize) {
+    let is_leader = plane.clients.room.is_leader(client);
     let Some(session) = plane.clients.get_mut(client) else {
         return;
     };
     session.place.granted = granted;
+    if let Some(pending) = session.pending.as_mut().filter(|_| !may_read && !is_leader) {
+        pending.shrink();
+    }
     match (
         core::mem::replace(&mut session.place.is_unread, !may_read),
         may_read,
@@ -223,7 +227,10 @@ pub(super) fn poll(plane: &mut DataPlane) {
     let size = |it: &Session| {
         let is_leader = leader.is_some_and(|leader| leader.client == it.id);
         let is_large = is_leader || it.counted_requests() > SMALL as u64;
-        (is_large && !it.is_jammed()).then(|| it.counted_requests())
+        // A client that is not read may be unable to read before it has sent everything.
+        let is_excused =
+            it.place.is_unread && !it.blocked.is_some_and(|it| it.is_blocking_command());
+        (is_large && !is_excused).then(|| it.counted_requests())
     };
     (plane.clients).close_stalled(STALLED_POLLS, u64::MAX, size, &mut plane.outbox);
     let Some(mut leader) = waiting.filter(|_| !plane.pause.stops_eviction()) else {

@@ -69,7 +69,10 @@ pub(crate) fn must_wait(plane: &mut DataPlane, client: ClientId, args: Args<'_>)
 
 #[cold]
 fn wait_if_needed(plane: &mut DataPlane, client: ClientId, args: Args<'_>) -> bool {
-    let has_room = plane.clients.copied_output() < limit(plane);
+    let has_room = plane
+        .clients
+        .get(client)
+        .is_some_and(|it| may_spend(plane, it));
     let braked = &plane.clients.room.braked;
     let is_braked = !braked.is_empty()
         && (plane.env.names.resolve(args)).is_ok_and(|it| braked.contains(&it.name));
@@ -150,20 +153,26 @@ fn next_for_room(plane: &DataPlane) -> Option<(ClientId, bool)> {
 
 /// Returns a client that may continue although it has not read its replies.
 fn next_without_reading(plane: &DataPlane) -> Option<ClientId> {
-    let clients = &plane.clients;
-    let is_active =
-        |it: &&Session| it.limited_output_len() >= SMALL && it.place.idle_polls < STARVED_POLLS;
-    let spender = clients.room.spender.and_then(|it| clients.get(it));
-    let session = if !clients.room.is_output_short {
-        readers(plane).find(|it| it.need() == Some(Need::Turn))
-    } else if clients.copied_output() >= limit(plane) {
-        None
-    } else if let Some(spender) = spender.filter(is_active) {
-        Some(spender).filter(|it| it.is_jammed())
+    let session = if plane.clients.room.is_output_short {
+        let next = active_spender(plane).or_else(|| largest_jammed(plane));
+        next.filter(|it| it.is_jammed() && may_spend(plane, it))
     } else {
-        largest_jammed(plane)
+        readers(plane).find(|it| it.need() == Some(Need::Turn))
     };
     session.map(|it| it.id)
+}
+
+/// Returns whether a jammed client has room. It gets the whole limit beside the third that others
+/// may have filled, because they may be waiting for it.
+fn may_spend(plane: &DataPlane, session: &Session) -> bool {
+    let limit = limit(plane);
+    session.copied_output() < limit
+        && plane.clients.copied_output() < limit.saturating_add(limit / 3)
+}
+
+fn active_spender(plane: &DataPlane) -> Option<&Session> {
+    let spender = plane.clients.get(plane.clients.room.spender?);
+    spender.filter(|it| it.limited_output_len() >= SMALL && it.place.idle_polls < STARVED_POLLS)
 }
 
 fn largest_jammed(plane: &DataPlane) -> Option<&Session> {
@@ -198,7 +207,10 @@ pub(super) fn poll(plane: &mut DataPlane) {
     let is_stuck = |it: &Session| it.place.is_unread && it.need() == Some(Need::Drain);
     let is_full = is_full || readers(plane).any(is_stuck);
     // The other jammed clients wait for the largest one, and not by their own fault.
-    let largest = largest_jammed(plane).filter(|_| is_full).map(|it| it.id);
+    let is_deadlocked = is_full && active_spender(plane).is_none();
+    let largest = largest_jammed(plane)
+        .filter(|it| is_deadlocked && !may_spend(plane, it))
+        .map(|it| it.id);
     let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
     let excess = clients.memory.output().saturating_sub(ceiling);
     if excess > 0 {
