@@ -38,6 +38,8 @@ pub(crate) struct ClientUsage {
     output: u64,
     /// The part of `output` that only this session holds.
     copied: u64,
+    /// The subscriptions, watched keys and tracked prefixes.
+    names: u64,
 }
 
 impl ClientUsage {
@@ -146,6 +148,11 @@ impl ClientMemory {
         self.all.copied
     }
 
+    /// Returns the sum of [`ClientUsage::names`].
+    pub(crate) const fn names(&self) -> u64 {
+        self.all.names
+    }
+
     /// Returns the memory that is allocated for clients but not yet resident.
     pub(crate) const fn reserved(&self) -> u64 {
         self.all.reserved
@@ -170,6 +177,7 @@ impl ClientMemory {
         self.all.requests = self.all.requests + to.requests - from.requests;
         self.all.output = self.all.output + to.output - from.output;
         self.all.copied = self.all.copied + to.copied - from.copied;
+        self.all.names = self.all.names + to.names - from.names;
         to.held.saturating_sub(from.held)
     }
 
@@ -202,6 +210,7 @@ impl ClientMemory {
             all.requests += session.counted.requests;
             all.output += session.counted.output;
             all.copied += session.counted.copied;
+            all.names += session.counted.names;
             closing += usize::from(session.is_closing());
         }
         assert_eq!((all, closing), (self.all, self.closing));
@@ -216,6 +225,13 @@ impl Session {
     /// Returns the bytes of output that closing the client frees.
     pub(crate) const fn copied_output(&self) -> u64 {
         self.counted.copied + self.in_driver as u64
+    }
+
+    /// Returns the bytes of the subscriptions, watched keys and tracked prefixes.
+    pub(crate) fn names_memory(&self) -> usize {
+        self.transaction_memory() - self.queued()
+            + self.subscriptions.as_ref().map_or(0, |it| it.memory())
+            + self.tracking.as_ref().map_or(0, |it| it.memory())
     }
 
     /// Returns the memory to charge to this client.
@@ -241,6 +257,7 @@ impl Session {
             requests: requests.max(self.place.granted) as u64,
             output: (self.output.len() + self.shared.len() + self.in_driver) as u64,
             copied: (self.output.len() + self.shared.copied()) as u64,
+            names: self.names_memory() as u64,
             held: (self.memory() - Self::FIXED_MEMORY) as u64,
             announced: self.announced() as u64,
             reserved: self.pending.as_ref().map_or(0, |it| it.reserved()) as u64,
