@@ -181,6 +181,19 @@ fn failing_disk_ends_the_spool_and_its_replica_but_not_the_writes() {
 }
 
 #[test]
+fn stop_of_the_primary_is_not_taken_for_a_stalled_disk() {
+    let mut link = Link::standalone(CACHE, 1200);
+    link.run(4, 5000, 500_000);
+    link.rig.disk_stalls = true;
+    link.run(2, 10_000, 500_000);
+    assert!(link.is_waiting);
+    link.rig.now.instant += core::time::Duration::from_secs(5);
+    assert!(link.is_spooling());
+    link.rig.resume_disk();
+    assert!(!link.rig.logged(CANNOT_SPOOL));
+}
+
+#[test]
 fn shrinking_pool_does_not_disconnect_a_replica() {
     for is_full in [false, true] {
         let mut link = Link::standalone(CACHE, 600);
@@ -239,9 +252,12 @@ fn commands_that_only_read_overtake_waiting_writes() {
             mut rig,
             admin,
             writer,
+            replica,
             ..
         } = Link::new(rig, 1);
         rig.advance_ms(10);
+        rig.read(replica);
+        rig.ask(replica, "REPLCONF ACK 1");
         rig.expect(admin, "PFADD h a", ":1\r\n");
         assert!((0..100).any(|_| rig.ask(writer, &set(0, 10_000)).is_empty()));
         rig.expect(admin, "PFCOUNT h", ":1\r\n");

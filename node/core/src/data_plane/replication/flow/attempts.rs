@@ -4,7 +4,6 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use shoal_replication::ReplicaKey;
-use shoal_slots::Instant;
 
 use super::FlowContext;
 use super::forecast::{Forecast, Need};
@@ -16,7 +15,6 @@ use crate::data_plane::clients::{client_of, replica_name};
 pub(super) struct Attempts {
     running: BTreeMap<ReplicaKey, Attempt>,
     penalties: Penalties,
-    updated: Instant,
 }
 
 /// One connection of a replica.
@@ -32,16 +30,16 @@ struct Attempt {
 
 impl Attempts {
     /// Returns the bytes per second that keep the lag of each full resync below `target`, if writes
-    /// must be limited. `have_waited` is whether they were waiting for a replica until now.
+    /// must be limited. `have_waited` is whether they spent the `passed` time waiting for a replica.
     pub(super) fn update(
         &mut self,
         target: u64,
+        passed: Duration,
         have_waited: bool,
         cx: &mut FlowContext<'_>,
     ) -> Option<u64> {
         self.penalize_departed(cx);
         let (primary, now) = (&mut *cx.primary, cx.outbox.now);
-        let passed = (now.instant).since(core::mem::replace(&mut self.updated, now.instant));
         let limit = super::hard_limit(primary);
         let keep_up = !primary.is_near_lag_limit() || primary.can_resume_writers(now);
         let slowest = (primary.slowest_receiver()).filter(|it| it.1 > 0 && cx.pause.for_snapshot());
@@ -57,7 +55,8 @@ impl Attempts {
                     has_warned: false,
                 }
             });
-            let need = (attempt.forecast).need(lag, (target, limit), cx.keyspace, now.instant);
+            let need =
+                (attempt.forecast).need(lag, (target, limit), (cx.keyspace, primary), now.instant);
             let is_behind = lag.len > target / 3;
             // Pacing that began with a nearly full buffer would almost stop the writes.
             attempt.is_penalized &=

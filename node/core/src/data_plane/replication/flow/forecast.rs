@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use shoal_keyspace::Keyspace;
-use shoal_replication::ReplicaLag;
+use shoal_replication::{Primary, ReplicaLag};
 use shoal_slots::Instant;
 
 use crate::data_plane::base::Pacer;
@@ -45,7 +45,7 @@ impl Forecast {
         &mut self,
         lag: ReplicaLag,
         (target, limit): (u64, u64),
-        keyspace: &Keyspace,
+        (keyspace, primary): (&Keyspace, &Primary),
         now: Instant,
     ) -> Need {
         if lag.snapshot_len.is_some() && !self.sends_file {
@@ -59,7 +59,7 @@ impl Forecast {
             return Need::Nothing;
         }
         let elapsed = now.since(self.began).max(OBSERVATION_MIN).as_secs_f64();
-        let (done, is_reliable) = progress(lag, keyspace);
+        let (done, is_reliable) = progress(lag, keyspace, primary);
         let mut transfer = elapsed * (1.0 - done).max(0.0) / done;
         if !is_reliable || now.since(self.began) < OBSERVATION_MIN {
             transfer = transfer.min(4.0 * elapsed);
@@ -75,14 +75,17 @@ impl Forecast {
 }
 
 /// Returns the share of the snapshot that is done, and whether that figure is reliable.
-fn progress(lag: ReplicaLag, keyspace: &Keyspace) -> (f64, bool) {
+fn progress(lag: ReplicaLag, keyspace: &Keyspace, primary: &Primary) -> (f64, bool) {
     let share = |part: u64, all: u64| part as f64 / all.max(1) as f64;
     match (lag.snapshot_len, keyspace.snapshot_progress()) {
         (Some(len), _) => (share(lag.snapshot_sent, len), true),
         (None, Some(keys)) if !lag.has_snapshot => {
+            // Saved keys can wait in the queue for long, above all those that writes have changed.
+            let queued = primary.slowest_receiver().map_or(0, |(_, len)| len as u64);
+            let sent = share(lag.snapshot_sent, lag.snapshot_sent + queued);
             let bytes = share(lag.snapshot_sent, keyspace.memory_used() as u64);
             (
-                bytes.max(share(keys.done, keys.total)),
+                bytes.max(sent * share(keys.done, keys.total)),
                 keys.done >= SAMPLE_MIN,
             )
         }

@@ -26,8 +26,8 @@ use spool::Spool;
 const MEMORY_MIN: u64 = 128 * 1024;
 /// The memory that other consumers cannot take, because smaller batches would slow the spool.
 const WORKING_MEMORY: u64 = 1024 * 1024;
-/// The longest time for which writers wait for one write to the spool.
-const STALL_TIMEOUT: Duration = Duration::from_secs(3);
+/// A longer time between two updates is a stop of this node, and no fault of the disk or a replica.
+const INTERVAL_MAX: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(crate) struct FlowControl {
@@ -47,6 +47,7 @@ pub(crate) struct FlowControl {
     resync_rate: Option<u64>,
     /// Whether the last [`Self::demand`] was due to `backlog_max`.
     lacks_memory: bool,
+    updated: Instant,
 }
 
 /// The components that [`FlowControl::advance`] needs.
@@ -121,8 +122,8 @@ impl FlowControl {
     pub(crate) fn advance(&mut self, cx: &mut FlowContext<'_>) {
         let (now, pool) = (cx.outbox.now.instant, &cx.budget.pool);
         let waits_for_disk = self.lacks_memory && self.spool.is_usable(now);
-        let is_stalled = |since| now.since(since) >= STALL_TIMEOUT;
-        if waits_for_disk && self.spool.writing_since().is_some_and(is_stalled) {
+        let passed = INTERVAL_MAX.min(now.since(core::mem::replace(&mut self.updated, now)));
+        if waits_for_disk && self.spool.note_wait(passed) {
             (self.spool).fail("the disk is stalled", cx.primary, cx.outbox);
         }
         self.apply_limit(cx.primary.config().clone(), cx);
@@ -144,7 +145,7 @@ impl FlowControl {
             kept + memory
         });
         let have_waited = cx.pause.slowdown() == Some(Slowdown::Replica) && !waits_for_disk;
-        self.resync_rate = self.attempts.update(target, have_waited, cx);
+        self.resync_rate = self.attempts.update(target, passed, have_waited, cx);
     }
 
     /// Returns `false` if [`Self::demand`] would be `None`, and is cheap enough for every write.

@@ -12,12 +12,14 @@ use shoal_slots::{Instant, ReplOffset};
 use crate::data_plane::base::{DiskPurpose, DiskResult, Env, LogLevel, Outbox, SpoolStep, path_of};
 use crate::disk::{DiskDone, DiskOperation, FileKey, Lane};
 
-/// Only a start or a reload uses this lane otherwise, so the spool never waits for an fsync.
+/// The lane that a primary uses least, so that the spool waits for neither the AOF nor a snapshot.
 const LANE: Lane = Lane::Load;
 const WRITE_MAX: u64 = 1024 * 1024;
 const READ_MAX: u64 = 256 * 1024;
 /// The number of files over which a replica's limit is divided.
 const FILES_PER_LIMIT: u64 = 4;
+/// The longest time for which writers wait for one write.
+const STALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// The time for which the disk is not used after a failure.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
 
@@ -27,8 +29,9 @@ pub(crate) struct Spool {
     segments: VecDeque<Segment>,
     /// The handle that appends to the last segment.
     writer: Option<FileKey>,
-    /// The start and the length of the running write, which can outlast its segment.
-    writing: Option<(Instant, u64)>,
+    /// The time for which writers have waited for the running write, and its length. The write can
+    /// outlast its segment.
+    writing: Option<(Duration, u64)>,
     /// The replicas for which a read is running.
     reading: BTreeSet<ReplicaKey>,
     retry_at: Instant,
@@ -63,8 +66,12 @@ impl Spool {
         self.writing.map_or(0, |(_, len)| len) + supplied.unwrap_or(0)
     }
 
-    pub(super) fn writing_since(&self) -> Option<Instant> {
-        self.writing.map(|(since, _)| since)
+    /// Records that writers have waited for the running write. Returns whether it has stalled.
+    pub(super) fn note_wait(&mut self, time: Duration) -> bool {
+        self.writing.as_mut().is_some_and(|(waited, _)| {
+            *waited += time;
+            *waited >= STALL_TIMEOUT
+        })
     }
 
     /// Returns whether [`Self::read`] has work.
@@ -122,7 +129,7 @@ impl Spool {
             self.add_segment(start, env, outbox);
         }
         if let Some((file, last)) = self.writer.zip(self.segments.back()) {
-            self.writing = Some((outbox.now.instant, bytes.len() as u64));
+            self.writing = Some((Duration::ZERO, bytes.len() as u64));
             let bytes = bytes.into();
             last.submit(
                 DiskOperation::Write { file, bytes },
