@@ -24,6 +24,7 @@ mod mode;
 pub(crate) mod module;
 mod persistence;
 pub(crate) mod pubsub;
+mod registrations;
 pub(crate) mod replication;
 mod role;
 pub(crate) mod sentinel;
@@ -39,7 +40,7 @@ use super::base::{AllocatorRequest, Call, Flow, NO_CLUSTER};
 use super::clients::acl::{AclFile, commands as acl};
 use super::clients::node_logins::is_node_login;
 use super::clients::pubsub::Topic;
-use super::clients::{Flags, monitor, tracking, transactions};
+use super::clients::{Flags, monitor};
 use super::execution::scripts::{eval, functions, manage};
 use super::execution::{Handlers, slot_deletion};
 use super::sentinel::standalone::CLUSTER_HIDDEN;
@@ -49,6 +50,7 @@ use super::stats::timing::{command_log, latency};
 use crate::cluster_request;
 use crate::cluster_request::ClusterRequest;
 use crate::messages::VoterRequest;
+use registrations::{tracking, transactions};
 
 /// The entry points through which `execution` calls this layer.
 pub(crate) const DISPATCH: Handlers = Handlers {

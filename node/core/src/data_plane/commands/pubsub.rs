@@ -3,6 +3,8 @@
 use bytes::Bytes;
 use shoal_keyspace::glob_matches;
 
+use super::registrations::{TOO_MANY_NAMES, lacks_room};
+use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, ClientId, Flow, Outbox, Outcome, Reply, ReplyWriterExt};
 use crate::data_plane::clients::Clients;
 use crate::data_plane::clients::pubsub::{PubSub, Topic, write_confirmation};
@@ -70,7 +72,15 @@ impl SubscriptionContext<'_> {
 
 /// Handles `SUBSCRIBE`, `PSUBSCRIBE` and `SSUBSCRIBE`. For shard channels, the caller has already
 /// checked that this node serves their slot.
-pub(crate) fn subscribe(mut cx: SubscriptionContext<'_>, call: &Call<'_>, topic: Topic) -> Flow {
+pub(crate) fn subscribe(plane: &mut DataPlane, call: &Call<'_>, topic: Topic) -> Flow {
+    if lacks_room(plane, call, call.args.len() - 1) {
+        return plane.clients.error(call.client, TOO_MANY_NAMES);
+    }
+    add_names(plane.into(), call, topic)
+}
+
+/// Subscribes the caller to the names in its arguments.
+pub(crate) fn add_names(mut cx: SubscriptionContext<'_>, call: &Call<'_>, topic: Topic) -> Flow {
     for name in call.args.iter().skip(1) {
         let Some(session) = cx.clients.get_mut(call.client) else {
             return Flow::Stop;

@@ -38,7 +38,6 @@ use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::replication::sync::accesses_data;
 use crate::data_plane::services::command_room::{unmet_need_of_exec, wait_for_room};
 use crate::data_plane::services::flow_control::throttle_writers;
-use crate::data_plane::services::registrations::{TOO_MANY_NAMES, registers_too_much};
 use crate::data_plane::services::{
     Router, StateChecks, delete_expired_before_ask, is_out_of_memory,
 };
@@ -287,15 +286,6 @@ pub(super) fn check_and_run(
     // A command that passes the closed gate must not evict keys.
     if !is_gated && is_out_of_memory(plane, client, spec, flags) {
         return Admission::of(plane).reject(client, spec, OUT_OF_MEMORY);
-    }
-    if registers_too_much(plane, client, spec, args) {
-        let flow = Admission::of(plane).reject(client, spec, TOO_MANY_NAMES);
-        if spec.name != "watch" {
-            return flow;
-        }
-        // A pipelined transaction must not run without its `WATCH`.
-        plane.clients.close_after_reply(client);
-        return Flow::Stop;
     }
     if plane
         .clients

@@ -16,7 +16,6 @@ mod placement;
 mod propagation;
 mod publisher;
 mod reconcile;
-pub(crate) mod registrations;
 mod relief;
 pub(crate) mod resync;
 mod routing;

@@ -18,8 +18,6 @@ use super::{Clients, Flags, Session};
 use crate::data_plane::base::{ClientId, Outbox};
 use prefixes::Prefixes;
 
-pub(crate) use commands::{caching, getredir, tracking, trackinginfo};
-
 /// The Pub/Sub channel on which RESP2 clients receive invalidations.
 const CHANNEL: &[u8] = b"__redis__:invalidate";
 /// The memory that the table of tracked keys may use in any budget.

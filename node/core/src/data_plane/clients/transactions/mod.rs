@@ -16,7 +16,7 @@ use super::{Clients, Flags, Session};
 use crate::data_plane::base::{Call, Flow, OwnedRequest};
 use watch::WatchedKey;
 
-pub(crate) use watch::{WatchedKeys, unwatch, watch};
+pub(crate) use watch::{WatchedKeys, unwatch};
 
 /// Flags that `EXEC` inherits if any queued command has them.
 const OF_ANY: CommandFlags = CommandFlags::WRITE

@@ -118,13 +118,13 @@ static COMMON: &[(&str, Handler)] = &[
     ("hello", Handler::Login(connection::hello)),
     ("info", Handler::Shared),
     ("ping", Handler::Shared),
-    ("psubscribe", Handler::Subscription(pubsub::subscribe, Topic::Pattern)),
+    ("psubscribe", Handler::Subscription(pubsub::add_names, Topic::Pattern)),
     ("publish", Handler::Refused("Sentinel processes cannot join a Shoal cluster")),
     ("punsubscribe", Handler::Subscription(pubsub::unsubscribe, Topic::Pattern)),
     ("quit", Handler::Shared),
     ("role", Handler::Own(|plane, call| command::role(plane.into(), call))),
     ("shutdown", Handler::Refused("It would stop the whole node, so send it to the data port")),
-    ("subscribe", Handler::Subscription(pubsub::subscribe, Topic::Channel)),
+    ("subscribe", Handler::Subscription(pubsub::add_names, Topic::Channel)),
     ("unsubscribe", Handler::Subscription(pubsub::unsubscribe, Topic::Channel)),
 ];
 
