@@ -45,6 +45,8 @@ pub(crate) struct Capacity {
     pub(crate) base: u64,
     /// The part of the data limit that the keys do not use.
     pub(crate) unused: u64,
+    /// The part of `unused` that relief has taken from the keys.
+    pub(crate) relieved: u64,
     /// What eviction could add to `unused`.
     pub(crate) evictable: u64,
     /// The part of `base` and `unused` that fragmentation and other overhead occupy.
@@ -108,9 +110,16 @@ impl Pool {
     /// moves this bound, so it suits a step that cannot be undone, such as disconnecting a replica.
     pub(crate) fn ceiling(&self, consumer: Consumer) -> Option<u64> {
         let capacity = self.capacity?;
+        let own = self.granted(consumer);
+        let unused = (capacity.unused - own).saturating_sub(capacity.relieved);
+        Some(own + share(capacity.base + unused, 0))
+    }
+
+    /// Returns the part of a consumer's ceiling that its claim has got from the keys.
+    pub(crate) fn granted(&self, consumer: Consumer) -> u64 {
+        let unused = self.capacity.map_or(0, |it| it.unused);
         let loan = self.loans.iter().find(|(it, _)| *it == consumer);
-        let own = loan.map_or(0, |(_, loan)| capacity.unused.min(*loan));
-        Some(own + share(capacity.base + capacity.unused - own, 0))
+        loan.map_or(0, |(_, loan)| unused.min(*loan))
     }
 
     #[inline]

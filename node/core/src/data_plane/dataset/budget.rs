@@ -233,6 +233,7 @@ impl Budget {
         Capacity {
             base,
             unused: limit.saturating_sub(data),
+            relieved: self.lowered.map_or(0, |it| limit.saturating_sub(it)),
             evictable: if account.can_evict { evictable } else { 0 },
             occupied: needed.saturating_sub(self.share(PRESSURE_PERCENT)),
             min: self.share(PRESSURE_PERCENT - RELIEVED_PERCENT),
@@ -265,7 +266,8 @@ impl Budget {
         let rss = self.gauge.as_mut().map(|gauge| gauge.resident());
         self.resident = rss.unwrap_or(account.total) + promised;
         let uncounted = rss.map_or(0, |rss| self.uncounted(account, rss));
-        self.overhead = self.overhead.min(uncounted);
+        let most = rss.map_or(0, |rss| self.uncounted(account, rss + self.reserved()));
+        self.overhead = self.overhead.min(most);
         // Only a release shows whether growth is overhead or free pages.
         let has_grown = uncounted > self.overhead + self.tolerance()
             && self.committed() >= self.share(RELEASE_PERCENT);
@@ -277,7 +279,8 @@ impl Budget {
         }
         if let Some(stats) = stats {
             self.resident = stats.rss + promised;
-            self.overhead = self.uncounted(account, stats.rss);
+            let most = self.uncounted(account, stats.rss + self.reserved());
+            self.overhead = (self.overhead).clamp(self.uncounted(account, stats.rss), most);
         }
         if self.relieved.is_none() {
             self.pressed = now;
@@ -302,6 +305,16 @@ impl Budget {
             }
             _ => self.sockets.0 = 0,
         }
+    }
+
+    /// Returns the part of the pool that may be held without being resident yet. It must not pass
+    /// for a fall of the overhead.
+    fn reserved(&self) -> u64 {
+        use Consumer::{Aof, Command, Input, Output};
+        [Input, Output, Aof, Command]
+            .map(|it| self.pool.held(it))
+            .iter()
+            .sum()
     }
 
     fn uncounted(&self, account: Account, rss: u64) -> u64 {
@@ -418,7 +431,7 @@ impl Budget {
 
     /// Returns the bytes that relief must free, if it is due.
     pub(crate) fn relief(&self, now: Instant) -> Option<u64> {
-        let is_urgent = self.resident > self.share(URGENT_PERCENT);
+        let is_urgent = self.resident >= self.share(URGENT_PERCENT);
         let is_due = now.since(self.relieved?) >= RELIEF_INTERVAL;
         let excess = self.committed().checked_sub(self.share(RELIEVED_PERCENT));
         excess.filter(|_| is_due || is_urgent)

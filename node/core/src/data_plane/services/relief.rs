@@ -37,9 +37,12 @@ pub(super) fn relieve(plane: &mut DataPlane, account: Account, excess: u64) {
     if has_closed || (budget.excess(account.keyspace) >= excess && can_evict(plane)) {
         return;
     }
-    if has_time(&plane.dataset.budget, now) {
-        returning = plane.dataset.budget.pool.total();
-    }
+    let budget = &plane.dataset.budget;
+    let returning = match has_time(budget, now) {
+        true => budget.pool.total() - budget.pool.held(Consumer::Command),
+        // Eviction would only enlarge a snapshot.
+        false => returning + budget.pool.held(Consumer::Snapshot),
+    };
     // Evicted keys first become fragmentation. Without this, they would cause further evictions.
     let pending =
         plane.dataset.defrag.avoidable() + plane.keyspace.lazy_free_queue().pending_bytes();
@@ -67,8 +70,8 @@ fn has_time(budget: &Budget, now: Instant) -> bool {
 fn shrink(plane: &mut DataPlane, consumer: Consumer, bytes: u64) -> u64 {
     let (budget, outbox) = (&plane.dataset.budget, &mut plane.outbox);
     match consumer {
-        // Timers empty the tracking table under pressure. Eviction would only enlarge a snapshot.
-        Consumer::Tracking | Consumer::Snapshot => return budget.pool.held(consumer),
+        // Timers empty the table under pressure.
+        Consumer::Tracking => return budget.pool.held(consumer),
         Consumer::Input | Consumer::Output => {
             // The kernel holds most of the output of a stalled client.
             let spared = budget.tolerance().saturating_sub(budget.sockets());

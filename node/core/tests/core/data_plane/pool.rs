@@ -38,7 +38,8 @@ fn data_gets_four_fifths_of_a_budget_from_256_mib() {
 
 #[test]
 fn proxy_gets_room_from_the_keys_only_for_a_request_above_its_ceiling() {
-    let (mut rig, client, _process) = measured(CACHE);
+    let (mut rig, client, process) = measured(CACHE);
+    process.set(&mut rig, 40, 0);
     let [_, ceiling, most] = rig.plane.share_memory_with_proxy(0, 0).unwrap();
     assert!(most > ceiling + MB);
     for wanted in [ceiling / 2, most, 0] {
@@ -47,6 +48,11 @@ fn proxy_gets_room_from_the_keys_only_for_a_request_above_its_ceiling() {
         assert!(rig.plane.share_memory_with_proxy(0, wanted).unwrap()[1] >= wanted);
         assert_eq!(rig.stat(client, "mem_pool_claimed") > 0, wanted == most);
     }
+    // The evicted keys are still resident.
+    process.set(&mut rig, 90, 50);
+    rig.plane.share_memory_with_proxy(0, most);
+    rig.advance_ms(300);
+    assert!(rig.plane.share_memory_with_proxy(0, most).unwrap()[1] <= ceiling);
 }
 
 #[test]
@@ -56,6 +62,7 @@ fn overhead_shrinks_the_pool_to_its_minimum() {
     process.set(&mut rig, 90, 20);
     let free = rig.stat(client, "mem_pool_size") - rig.stat(client, "mem_pool_used");
     assert!(free.abs_diff(6 * PERCENT) < 30_000, "{free}");
+    rig.advance_ms(20);
     process.set(&mut rig, 95, 20);
     assert_eq!(rig.stat(client, "mem_pool_size"), 4 * PERCENT);
     process.set(&mut rig, 70, 0);
