@@ -103,6 +103,7 @@ impl Connections {
             close: None,
             read_closed: false,
             is_paused: false,
+            missing: 0,
             read_size: ReadSize::default(),
             is_replica: false,
             is_blocked: false,
@@ -176,6 +177,13 @@ impl Connections {
         }
     }
 
+    /// Records [`DataPlane::missing_input_len`] for a thread that reads without the data plane.
+    pub(crate) fn expect_input(&mut self, client: ClientId, missing: usize) {
+        if let Some(connection) = self.table.get_mut(client) {
+            connection.missing = missing;
+        }
+    }
+
     /// Disables `TCP_NODELAY`, so that the kernel can coalesce small writes.
     pub(crate) fn merge_writes(&self, client: ClientId) {
         if let Some(tcp) = self.table.get(client).and_then(|it| it.stream.tcp()) {
@@ -234,7 +242,7 @@ impl Connections {
             if !connection.accepts_input() {
                 continue;
             }
-            let mut missing = 0;
+            let mut missing = std::mem::take(&mut connection.missing);
             if let Some(plane) = plane.filter(|_| !connection.read_size.is_short()) {
                 let mut plane = plane.lock();
                 missing = plane.missing_input_len(client);
@@ -425,6 +433,8 @@ struct Connection {
     read_closed: bool,
     /// The data plane wants no input for now.
     is_paused: bool,
+    /// The value of [`Connections::expect_input`], until the next read.
+    missing: usize,
     read_size: ReadSize,
     /// The output is the replication stream.
     is_replica: bool,

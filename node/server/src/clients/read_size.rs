@@ -50,7 +50,8 @@ impl ReadSize {
     /// Like [`Self::limit`], while the node has little room for requests. A new request starts with
     /// a short read, which is all that its client holds if it must wait.
     pub(super) fn sparing_limit(&self, missing: usize) -> usize {
-        missing.clamp(if self.was_full { LIMIT } else { LIMIT / 4 }, LIMIT_MAX)
+        let is_pipeline = self.was_full && self.arguments == Arguments::Small;
+        missing.clamp(if is_pipeline { LIMIT } else { LIMIT / 4 }, LIMIT_MAX)
     }
 
     /// Returns a higher limit if `input`, which has reached `limit`, ends in large arguments.

@@ -86,6 +86,8 @@ enum ClientAction {
     MergeWrites,
     /// Stop or resume reading.
     PauseInput(bool),
+    /// This many bytes of an argument are missing. Sent only while room for input is short.
+    ExpectInput(usize),
     /// Give up the client's connection, so that it can migrate to another I/O thread. The `Handle`
     /// is that thread's tokio runtime.
     Release(Handle),

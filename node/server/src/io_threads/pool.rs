@@ -354,6 +354,11 @@ impl IoThreads {
             if let Some(paused) = remote.pause_input.take() {
                 thread.push(client, ClientAction::PauseInput(paused));
             }
+            if plane.is_short_of_input_room()
+                && let missing @ 1.. = plane.missing_input_len(client)
+            {
+                thread.push(client, ClientAction::ExpectInput(missing));
+            }
             let is_last = remote.close >= Some(Close::Now);
             let window = match (is_last, remote.is_blocked) {
                 (true, _) => LAST_WRITE_MAX,

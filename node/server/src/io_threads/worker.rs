@@ -94,6 +94,8 @@ impl Worker {
         self.connections.queue_ready();
         self.handle_messages(cx);
         while (self.connections.has_reads() || !self.closed.is_empty())
+            // While room is short, reading ahead would overtake the pauses that a batch causes.
+            && (self.spare.len() == BATCHES || !self.executor.notifier.is_short_of_input_room())
             && let Some(batch) = self.spare.pop()
         {
             self.process_batch(batch);
@@ -215,6 +217,7 @@ impl Worker {
             ClientAction::Close(close) => self.connections.close(client, close),
             ClientAction::MergeWrites => self.connections.merge_writes(client),
             ClientAction::PauseInput(paused) => self.connections.pause_input(client, paused),
+            ClientAction::ExpectInput(missing) => self.connections.expect_input(client, missing),
             ClientAction::Release(runtime) => self.release(client, &runtime),
             ClientAction::ReleaseIfDrained(runtime) => {
                 self.write();

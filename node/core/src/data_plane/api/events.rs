@@ -224,5 +224,6 @@ impl DataPlane {
     /// Writing output to a replica sets the flag, because it can make the next timeout earlier.
     pub const fn take_timeout_changed(&mut self) -> bool {
         core::mem::replace(&mut self.schedule.timeout_changed, false)
+            | core::mem::replace(&mut self.clients.room.timeout_changed, false)
     }
 }

@@ -83,9 +83,12 @@ impl Clients {
         // Many stalled subscribers can fill the budget while each holds less than their publisher.
         let is_behind =
             |it: &Session| it.flags.intersects(LISTENING) && it.limited_output_len() >= LARGE_CHUNK;
+        let is_queued = |it: &Session| it.place.is_unread && size(it) < LONG_REPLY as u64;
         let others = self.iter().filter(|it| {
             !it.flags.intersects(EXEMPT)
-                && (self.room.is_overrun || is_behind(it) || has_stalled(it, RELIEF_POLLS))
+                && ((self.room.is_overrun && !is_queued(it))
+                    || is_behind(it)
+                    || has_stalled(it, RELIEF_POLLS))
         });
         let (mut readers, mut others): (Vec<_>, Vec<_>) =
             others.partition(|it| it.spared_until > outbox.now.instant);

@@ -94,6 +94,8 @@ pub(crate) struct Room {
     /// The bytes of requests, output and copied output at the last budget check.
     pub(crate) held: [u64; 3],
     pub(crate) next_poll: Option<Instant>,
+    /// Whether a timer may be due earlier than the driver knows.
+    pub(crate) timeout_changed: bool,
     /// The number of polls for which the oldest reader has waited for other clients.
     pub(crate) starved_polls: u16,
     /// The bytes of all [`Lent`] values.

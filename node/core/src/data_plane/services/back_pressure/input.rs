@@ -162,7 +162,7 @@ fn claim_for_leader(plane: &mut DataPlane) -> bool {
     plane.dataset.budget.pool.claim(Consumer::Input, need);
     if plane.dataset.budget.pool.claimed() != before {
         check_budget(plane, false);
-        plane.schedule.timeout_changed = true;
+        plane.clients.room.timeout_changed = true;
     }
     let limit = match leader.denied_polls < STALLED_POLLS {
         true => plane.dataset.budget.pool.limit(Consumer::Input),

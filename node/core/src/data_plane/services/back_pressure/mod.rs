@@ -51,13 +51,13 @@ pub(super) fn refresh(plane: &mut DataPlane) {
     if room.next_poll.is_none() && (room.is_output_short || room.is_input_short || is_pressed) {
         start_polls(plane);
     }
-    plane.schedule.timeout_changed |= plane.clients.room.is_due;
+    plane.clients.room.timeout_changed |= plane.clients.room.is_due;
 }
 
 fn start_polls(plane: &mut DataPlane) {
     if plane.clients.room.next_poll.is_none() {
         plane.clients.room.next_poll = Some(plane.outbox.now.instant + POLL_INTERVAL);
-        plane.schedule.timeout_changed = true;
+        plane.clients.room.timeout_changed = true;
     }
 }
 
