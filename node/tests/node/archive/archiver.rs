@@ -171,7 +171,11 @@ fn archiver_follows_the_failover_of_a_sentinel() {
             sentinel.text(&["SENTINEL", "FAILOVER", &name]) == "OK"
         });
         drop(old);
-        wait_long("the promotion", || new.text(&["INCR", "n"]) == "2");
+        // The Sentinel closes the connections of the new primary's clients.
+        wait_long("the promotion", || {
+            archiver.output().contains("have promoted")
+        });
+        new.text(&["INCR", "n"]);
         archiver.catch_up();
         let target = start_server();
         expect_success(archive.restore(&target.address(), &["--until", "latest"]));
