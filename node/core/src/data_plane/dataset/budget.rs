@@ -399,6 +399,13 @@ impl Budget {
         self.relieved.is_some()
     }
 
+    /// Returns whether the node is under pressure, but would not be without `waste` bytes.
+    pub(crate) fn is_pressed_by(&self, waste: u64) -> bool {
+        self.is_under_pressure()
+            && waste > self.tolerance()
+            && self.committed() < self.share(PRESSURE_PERCENT) + waste
+    }
+
     /// Returns whether the current pressure has lasted for long.
     pub(crate) fn is_lasting(&self, now: Instant) -> bool {
         now.since(self.pressed) >= LASTING_TIME

@@ -8,7 +8,7 @@ use shoal_slots::Instant;
 
 use super::gate::abort_obstructing_script;
 use super::link::serve_link;
-use super::load::advance_load;
+use super::load::{advance_load, load_due};
 use super::options::share_budget;
 use super::pending_work::control_flow;
 use super::set_aside::poll_set_aside;
@@ -146,7 +146,7 @@ timers! { |plane, now|
     Always: plane.persistence.snapshots.transfer.due(&plane.replication.primary, now) => {
         plane.persistence.snapshots.transfer.advance(&mut plane.replication.primary, &mut plane.outbox);
     },
-    ForLoads: plane.persistence.loading.due(&plane.env.settings.saving) => advance_load(plane),
+    ForLoads: load_due(plane) => if is_due(load_due(plane), now) { advance_load(plane) },
     Gated: resync_due(plane.replication.upstream.as_deref(), &plane.env.settings) => {
         if is_due(resync_due(plane.replication.upstream.as_deref(), &plane.env.settings), now) {
             resync::advance(plane);

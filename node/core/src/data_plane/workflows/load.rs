@@ -3,7 +3,7 @@
 
 use shoal_keyspace::Keyspace;
 use shoal_replication::History;
-use shoal_slots::{ReplOffset, Slot, SlotSet};
+use shoal_slots::{Instant, ReplOffset, Slot, SlotSet};
 
 use super::link::serve_link;
 use super::options::share_budget;
@@ -24,7 +24,7 @@ use crate::data_plane::replication::sync::LoadedData;
 use crate::data_plane::replication::{StatusReporter, link_config};
 use crate::data_plane::resharding::slot_migration::SlotMigrator;
 use crate::data_plane::services::{
-    check_maxmemory, propagate_background_effects, resync, update_slow_path,
+    budget, check_maxmemory, propagate_background_effects, resync, update_slow_path,
 };
 use crate::messages::{Ticket, ToControl};
 
@@ -58,6 +58,20 @@ pub(crate) fn reload_snapshot(plane: &mut DataPlane, ticket: Ticket, options: Re
     loading.open_rdb(path, LoadFor::Reload(ticket), loader, &mut plane.outbox);
 }
 
+/// Returns the time of the next step of a load.
+///
+/// An AOF repeats the fragmentation of its writes, much faster than they were made. While that fills
+/// the budget, the load makes only one step per cron tick, so that defragmentation can catch up.
+#[inline]
+pub(super) fn load_due(plane: &DataPlane) -> Option<Instant> {
+    let due = plane.persistence.loading.due(&plane.env.settings.saving)?;
+    let waste = plane.dataset.defrag.avoidable();
+    match plane.dataset.budget.is_pressed_by(waste) && !plane.gate.is_closed() {
+        true => Some(due.max(plane.schedule.next_cron)),
+        false => Some(due),
+    }
+}
+
 /// Loads the next chunk of the file, if a step is due.
 pub(super) fn advance_load(plane: &mut DataPlane) {
     let now = plane.outbox.now;
@@ -86,6 +100,8 @@ pub(super) fn advance_load(plane: &mut DataPlane) {
     let loading = &mut plane.persistence.loading;
     if let Some(file) = loading.chunk_loaded(content, more, saving, outbox) {
         file_loaded(plane, file);
+    } else {
+        budget::check_budget(plane, true);
     }
 }
 

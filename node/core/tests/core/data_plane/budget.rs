@@ -95,6 +95,25 @@ fn is_input_paused(rig: &Rig, client: ClientId) -> bool {
 }
 
 #[test]
+fn replay_of_an_aof_waits_only_for_defragmentation_that_can_end_the_pressure() {
+    let text = format!("{CACHE}appendonly yes\nappendfsync always\n");
+    for (resident, waste, waits) in [(97, 10, true), (80, 10, false), (150, 10, false)] {
+        let (mut before, [client]) = Rig::boot(&text, Default::default()).with_clients();
+        assert_eq!(fill(&mut before, client, 1000), 1000);
+        let (mut rig, process) = (Rig::from_disk(&text, before.disk), Process::default());
+        rig.plane.set_memory_gauge(Box::new(process.clone()));
+        rig.plane.set_defrag_hint(Box::new(MoveAll));
+        process.set(&mut rig, resident, waste);
+        assert_eq!(rig.plane.keyspace().total_keys() < 100, waits, "{resident}");
+        if waits {
+            process.set(&mut rig, 80, 0);
+            rig.advance_ms(200);
+            assert_eq!(rig.plane.keyspace().total_keys(), 1000);
+        }
+    }
+}
+
+#[test]
 fn cache_evicts_at_the_data_limit_and_info_names_the_limit() {
     let (mut rig, [client]) = Rig::standalone(CACHE).with_clients();
     assert_eq!(acting(&mut rig), "");
