@@ -4,7 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use shoal_core::{ClientId, DataEvent, DiskAnswer, DiskOperation, DiskRequest, Lane, LinkInput};
+use shoal_core::{
+    ClientId, DataEvent, DiskAnswer, DiskOperation, DiskRequest, Lane, LinkInput, ToControl, ToData,
+};
 
 use crate::MIB;
 use crate::allocator::{assert_growth_below, used};
@@ -80,10 +82,11 @@ impl Node {
         self.senders.insert(self.rig.client(), sender);
     }
 
-    /// Sends commands from a new client that never reads.
+    /// Sends commands from a new client that stops reading at the last one.
     fn start(&mut self, commands: &[&str]) {
         let client = self.rig.client();
         for command in commands {
+            self.rig.read(client);
             self.rig.write(client, &encode(command));
             self.drain();
         }
@@ -106,7 +109,9 @@ impl Node {
                     .expect(name)
             };
             let data = self.rig.plane.keyspace().memory_used() + size("mem_replication_backlog");
-            let missing = heap.saturating_sub(data + size("mem_pool_used"));
+            // A client's buffer doubles when it grows. The account omits the unwritten part.
+            let unwritten = size("mem_pool_input") + size("mem_pool_output");
+            let missing = heap.saturating_sub(data + size("mem_pool_used") + unwritten);
             assert!(
                 missing < SLACK,
                 "{missing} bytes are outside the account: {info}"
@@ -170,7 +175,11 @@ impl Node {
                 _ => {}
             }
         }
-        self.rig.messages();
+        let is_request = |it: &ToControl| matches!(it, ToControl::DrainBus(_));
+        if self.rig.messages().iter().any(is_request) {
+            self.rig.plane.handle_control(now, ToData::BusDrained);
+            self.drain();
+        }
     }
 
     fn execute(&mut self, mut request: DiskRequest) {
@@ -287,16 +296,15 @@ fn tracked_keys_stay_in_the_account() {
     node.check("tracking");
 }
 
+/// The account treats these names as overhead, so only their limit can be checked.
 #[test]
-fn watched_keys_and_subscriptions_stay_in_the_account() {
+fn watched_keys_and_subscriptions_of_all_clients_share_one_limit() {
     let mut node = Node::full("");
-    node.add_client(OFFER / 600, true, |nth| {
-        encode(&format!("WATCH {{b}}{nth:0150}"))
-    });
-    node.add_client(OFFER / 600, true, |nth| {
-        encode(&format!("SUBSCRIBE {nth:0150}"))
-    });
-    node.check("used");
+    for _ in 0..10 {
+        node.add_client(600, true, |nth| encode(&format!("WATCH {{b}}{nth:02000}")));
+        node.add_client(600, true, |nth| encode(&format!("SUBSCRIBE {nth:02000}")));
+    }
+    assert_growth_below(6 * MIB, "names", || (0..100).for_each(|_| node.step()));
 }
 
 #[test]

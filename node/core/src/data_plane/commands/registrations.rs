@@ -21,17 +21,15 @@ pub(super) fn lacks_room(plane: &DataPlane, call: &Call<'_>, names: usize) -> bo
     let (Some(max), Some(session)) = (max, plane.clients.get(call.client)) else {
         return false;
     };
-    let text = call.args.iter().map(<[u8]>::len).sum::<usize>()
-        + session.transaction_memory()
-        + session.subscriptions.as_ref().map_or(0, |it| it.memory())
-        + session.tracking.as_ref().map_or(0, |it| it.memory());
+    let text = call.args.iter().map(<[u8]>::len).sum::<usize>() + session.names_memory();
+    let others = (plane.clients.memory.names() as usize).saturating_sub(session.names_memory());
     let (own, registry) = (names * ENTRY_BYTES + text * COPIES, &plane.registry);
     let topics = [Topic::Channel, Topic::Pattern, Topic::Shard];
     let subscribed = topics.map(|it| registry.pubsub.listeners(it).len());
     let entries = subscribed.iter().sum::<usize>()
         + registry.watched_keys.keys()
         + registry.tracking.prefixes();
-    own > ALWAYS_ALLOWED && (own + entries * ENTRY_BYTES) as u64 > max
+    own > ALWAYS_ALLOWED && (own + others * COPIES + entries * ENTRY_BYTES) as u64 > max
 }
 
 /// The handlers of transactions, with the limit on watched keys.
