@@ -152,8 +152,18 @@ impl DataPlane {
         let pool = &mut self.dataset.budget.pool;
         pool.set(Consumer::Proxy, held);
         let on_demand = pool.raise_ceiling(Consumer::Proxy, wanted)?;
-        let ceiling = pool.ceiling(Consumer::Proxy)?;
-        Some([self.buffer_allowance()?, ceiling, on_demand].map(|it| it.max(MIN)))
+        let mut unavailable = 0;
+        if wanted > 0 && pool.claimed() > 0 {
+            // Evicted keys stay resident as fragmentation at first.
+            budget::check_budget(self, true);
+            if self.dataset.budget.is_under_pressure() {
+                unavailable = self.dataset.budget.pool.granted(Consumer::Proxy);
+            }
+        }
+        let ceiling = self.dataset.budget.pool.ceiling(Consumer::Proxy)?;
+        let [share, max] =
+            [self.buffer_allowance()?, ceiling].map(|it| it.saturating_sub(unavailable));
+        Some([share, max, on_demand].map(|it| it.max(MIN)))
     }
 
     /// Sets the process information that `INFO` reports.
