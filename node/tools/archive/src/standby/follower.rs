@@ -187,7 +187,7 @@ impl<'a> Follower<'a> {
             self.batch.stored.entry(slot).or_default();
         }
         let is_current = |it: &Marker| {
-            !it.place.is_in_snapshot() && end.index.saturating_sub(it.place.index) < MARKER_AGE_MAX
+            !it.is_rebuilding() && end.index.saturating_sub(it.place.index) < MARKER_AGE_MAX
         };
         let outdated = self
             .batch
@@ -221,6 +221,8 @@ impl<'a> Follower<'a> {
 
     /// Queues the writes to `slots` up to `point`, and commits all batches but the last.
     async fn replay(&mut self, point: &Point, slots: &SlotSet, from: Place) -> Result<()> {
+        let mut stored = self.batch.stored.iter().filter(|it| slots.contains(*it.0));
+        let is_rebuilding = stored.any(|it| it.1.as_ref().is_none_or(Marker::is_rebuilding));
         let (mut replay, mut last) = (Replay::new(self.archive, point, from).await?, from);
         while let Some(segment) = self.target.keep_alive(replay.next()).await? {
             let mut records = segment.records();
@@ -232,7 +234,10 @@ impl<'a> Follower<'a> {
                 // A batch must not end inside a transaction. The stream can start before the
                 // snapshot, and a marker must not go back with it.
                 if place != last && (self.batch.len >= BATCH_LEN || place.offset < last.offset) {
-                    let marker = self.marker(point, last);
+                    let mut marker = self.marker(point, last);
+                    if is_rebuilding {
+                        marker.set_rebuilding();
+                    }
                     self.batch.commit(&mut self.target, marker).await?;
                     replay.report(self.io, "Applying the archive");
                 }

@@ -20,18 +20,34 @@ use crate::replay::Place;
 use crate::target::{Primary, Target};
 
 const ARCHIVE_PREFIX: &str = "archive-";
+/// The value of [`Marker::snapshot`] while a slot is rebuilt from the stream.
+const REBUILDING: u64 = u64::MAX;
 
 #[derive(Clone, Copy)]
 pub(super) struct Marker {
     pub(super) track: TrackId,
     pub(super) place: Place,
-    /// The ID of the snapshot's series, which matters only while `place` is inside it.
+    /// The ID of the snapshot's series, while `place` is inside it. Afterward, only the value
+    /// [`REBUILDING`] matters.
     pub(super) snapshot: u64,
     /// The time that all slots had reached when the marker was written.
     pub(super) applied: Option<UnixMillis>,
 }
 
 struct_codec!(Marker: track, place, snapshot, applied);
+
+impl Marker {
+    /// Returns whether the slot may lack keys that it had at the time `applied`.
+    pub(super) const fn is_rebuilding(&self) -> bool {
+        self.place.is_in_snapshot() || self.snapshot == REBUILDING
+    }
+
+    pub(super) const fn set_rebuilding(&mut self) {
+        if !self.place.is_in_snapshot() {
+            self.snapshot = REBUILDING;
+        }
+    }
+}
 
 /// A marker key that the standby has.
 pub(super) struct Found {

@@ -225,8 +225,8 @@ impl Standby {
             let usable = marker::usable_slots(&mut target).await?;
             let applied = marker::applied(&markers, &target, &usable);
             // A rebuild has deleted keys that the standby had at that time.
-            let mut places = markers.iter().filter_map(|it| Some(it.marker?.place));
-            let is_rebuilding = places.any(|it| it.is_in_snapshot());
+            let mut valid = markers.iter().filter_map(|it| it.marker);
+            let is_rebuilding = valid.any(|it| it.is_rebuilding());
             return Ok((target, applied.filter(|_| !is_rebuilding)));
         }
         let head = archive.head().await?;

@@ -272,6 +272,35 @@ fn forced_promotion_needs_no_archive() {
 }
 
 #[test]
+fn forced_promotion_while_a_moved_slot_is_rebuilt_reports_no_time() {
+    for is_interrupted in [true, false] {
+        let source = start(2, 2, "rdbcompression no\n");
+        let mut rig = following(source, start(1, 1, STANDBY));
+        rig.kill_writer();
+        for key in 0..20 {
+            call(&mut rig.source, &format!("SETRANGE {{b}}{key} 1000000 x"));
+        }
+        migrate(&mut rig.source, "b", HostId(1));
+        rig.run(1000);
+        rig.checkpoint();
+        // The node has no room for the last batch.
+        on(&mut rig.target, FIRST, "CONFIG SET maxmemory 13mb");
+        rig.start_follower();
+        rig.run(100);
+        let bytes = rig.target.data(FIRST).unwrap().keyspace().memory_used();
+        assert!((8_000_000..20_000_000).contains(&bytes), "{bytes}");
+        rig.kill_writer();
+        on(&mut rig.target, FIRST, "CONFIG SET maxmemory 0");
+        if !is_interrupted {
+            rig.start_follower();
+            rig.assert_standby_catches_up();
+            rig.kill_writer();
+        }
+        assert_eq!(promote(&mut rig, true).unwrap().is_none(), is_interrupted);
+    }
+}
+
+#[test]
 fn second_follower_supersedes_the_first() {
     let mut rig = following(start(1, 1, ""), start(2, 2, STANDBY));
     rig.start_follower();
