@@ -18,6 +18,9 @@ pub(crate) const NO_ROOM: &str = "OOM The command needs more memory than 'maxmem
 pub(crate) const GROWTH_MIN: u64 = 128 * 1024;
 /// The time without progress after which a wait fails.
 const PATIENCE: Duration = Duration::from_secs(3);
+/// The further time for a write that awaits defragmentation, which frees few pages before the end
+/// of its pass. Failing earlier would waste the evictions.
+const DEFRAG_PATIENCE: Duration = Duration::from_secs(27);
 /// The time that the waiting commands get to run again, before the result of their wait is dropped.
 const RETRY_TIME: Duration = Duration::from_millis(250);
 
@@ -165,7 +168,11 @@ impl CommandRoom {
         if missing < wait.least_missing {
             (wait.least_missing, wait.deadline) = (missing, now + PATIENCE);
         }
-        if !is_granted && now < wait.deadline {
+        let deadline = match wait.claimed > 0 && fragmentation > Some(0) {
+            true => wait.deadline + DEFRAG_PATIENCE,
+            false => wait.deadline,
+        };
+        if !is_granted && now < deadline {
             return false;
         }
         self.outcome = Some(WaitOutcome {
@@ -182,7 +189,7 @@ impl CommandRoom {
     /// the node over its limit, where all writes are refused.
     pub(crate) fn abandon_claim(&mut self, now: Instant) {
         if let Some(wait) = self.wait.as_mut().filter(|it| it.claimed > 0) {
-            (wait.least_missing, wait.deadline) = (0, now);
+            (wait.claimed, wait.least_missing, wait.deadline) = (0, 0, now);
         }
     }
 
