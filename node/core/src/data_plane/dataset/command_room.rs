@@ -42,6 +42,10 @@ pub(crate) struct CommandRoom {
     outcome: Option<WaitOutcome>,
     /// Whether the command that has just failed is to run again after the wait.
     pub(crate) is_retrying: bool,
+    /// Whether a transaction runs.
+    pub(crate) is_transaction: bool,
+    /// Whether a command has failed for lack of room since the last `EXEC` began.
+    pub(crate) has_refused: bool,
 }
 
 /// The common wait of all commands that lack room.
@@ -76,6 +80,15 @@ impl CommandRoom {
     /// Returns the bytes for that growth and for temporary memory together.
     pub(crate) const fn total(&self) -> u64 {
         self.total
+    }
+
+    /// Returns the bytes by which the running transaction or script has grown the dataset.
+    pub(crate) const fn growth(&self) -> u64 {
+        self.keyspace.saturating_sub(self.before_unit)
+    }
+
+    pub(crate) const fn is_waiting(&self) -> bool {
+        self.wait.is_some()
     }
 
     pub(crate) const fn is_in_unit(&self) -> bool {

@@ -334,7 +334,7 @@ pub(super) fn check_and_run(
         return Admission::of(plane).postpone(client, spec);
     }
     if let Some(bytes) = unmet_need_of_exec(plane, client, spec) {
-        return match wait_for_room(plane, bytes, true) {
+        return match wait_for_room(plane, client, bytes, true) {
             true => Admission::of(plane).postpone(client, spec),
             false => Admission::of(plane).reject(client, spec, NO_ROOM),
         };

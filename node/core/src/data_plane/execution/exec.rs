@@ -21,18 +21,20 @@ use super::operation::suspend_operation;
 use super::run::{run_nested_server_command, run_on_keyspace};
 use super::{KnownKeys, Recorder, serve_ready, sharding};
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{Call, ClientId, Flow};
+use crate::data_plane::base::{Call, ClientId, Flow, MAY_WRITE};
 use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::transactions::{Queued, Transaction};
 use crate::data_plane::clients::{Blocked, Flags, Notifier};
 use crate::data_plane::gate::RunningTransaction;
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::services::back_pressure::input::end_claim;
-use crate::data_plane::services::command_room::release_room;
+use crate::data_plane::services::command_room::{enter_transaction, release_room};
 use crate::data_plane::services::{Propagator, Router, note_offset, reconcile_clients};
 
 const TOO_LARGE: &str = "EXECABORT Transaction discarded because of: OOM The transaction does not \
      fit into 'maxmemory-rss'";
+/// The reply to a write that could destroy the input of an earlier command, which has failed.
+const SKIPPED_WRITE: &str = "OOM An earlier command of the transaction has had no room";
 
 fn begin(plane: &DataPlane, transaction: Box<Transaction>, is_split: bool) -> RunningTransaction {
     RunningTransaction {
@@ -78,6 +80,7 @@ pub(crate) fn exec(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let writes =
         (transaction.queue.iter()).any(|it| it.request.spec.flags.contains(CommandFlags::WRITE));
     plane.clients.set_flag(client, Flags::EXEC_WRITES, writes);
+    plane.dataset.command_room.has_refused = false;
     let running = begin(plane, transaction, false);
     execute_queued(plane, client, running)
 }
@@ -89,10 +92,14 @@ fn execute_queued(
     mut running: RunningTransaction,
 ) -> Flow {
     plane.replication.stream.begin_unit();
+    enter_transaction(plane);
     let asking = running.transaction.asking;
     while let Some(queued) = running.transaction.queue.pop_front() {
         let spec = queued.request.spec;
         let may_run = match running.is_split {
+            _ if plane.dataset.command_room.has_refused && spec.flags.intersects(MAY_WRITE) => {
+                Err(SKIPPED_WRITE.into())
+            }
             true => recheck_queued(plane, client, &queued.request, asking),
             false => Ok(true),
         };
@@ -155,6 +162,7 @@ fn end_writes(plane: &mut DataPlane, client: ClientId, running: &RunningTransact
             "a link that the transaction has created is not up"
         );
     }
+    plane.dataset.command_room.is_transaction = false;
     end_unit_of(plane, client, running.offset);
 }
 
@@ -238,6 +246,7 @@ pub(super) fn resume_split_transaction(plane: &mut DataPlane, client: ClientId) 
     }
     let session = plane.clients.get_mut(client);
     if let Some(transaction) = session.and_then(|it| it.transaction.take()) {
+        plane.dataset.command_room.has_refused = false;
         let running = begin(plane, transaction, true);
         resume_transaction(plane, client, running);
         serve_ready(plane);

@@ -81,7 +81,9 @@ pub(crate) fn is_postponed(plane: &DataPlane, client: ClientId) -> bool {
         .is_some_and(|session| match session.blocked {
             Some(Blocked::Room(_)) => true,
             Some(Blocked::Paused) => {
-                (plane.pause.only_slows_writes() || plane.outbox.bus.is_full())
+                (plane.pause.only_slows_writes()
+                    || plane.outbox.bus.is_full()
+                    || plane.dataset.command_room.is_waiting())
                     && !session.has_stored_command()
             }
             _ => session.flags.contains(Flags::YIELDED),

@@ -2,7 +2,7 @@
 //! [`CommandRoom`](crate::data_plane::dataset::command_room::CommandRoom).
 
 use shoal_keyspace::EvictionPolicy;
-use shoal_keyspace::command::{CommandFlags, CommandSpec};
+use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 use shoal_keyspace::extension::Room;
 
 use super::budget::{can_evict, check_budget};
@@ -54,9 +54,27 @@ pub(crate) fn update_room(plane: &mut DataPlane) {
         EvictionPolicy::NoEviction => u64::MAX,
         _ => budget.value_max(),
     };
-    let [data, total, value] = [room.data(), room.total().max(GROWTH_MIN), value]
-        .map(|it| usize::try_from(it).unwrap_or(usize::MAX));
+    let (mut data, mut total) = (room.data(), room.total().max(GROWTH_MIN));
+    if room.is_transaction && unit.is_some() {
+        // A transaction can neither wait nor be undone, so it gets whatever the node can keep.
+        let max = budget.value_max().saturating_sub(room.growth());
+        total = total.max(max);
+        if can_evict(plane) {
+            data = data.max(max);
+        }
+    }
+    let [data, total, value] =
+        [data, total, value].map(|it| usize::try_from(it).unwrap_or(usize::MAX));
     plane.keyspace.set_room(Room::new(data, total, value));
+}
+
+/// Gives a transaction its room, once its unit is open.
+#[inline]
+pub(crate) fn enter_transaction(plane: &mut DataPlane) {
+    if plane.dataset.budget.size() > 0 {
+        plane.dataset.command_room.is_transaction = true;
+        update_room(plane);
+    }
 }
 
 /// Frees the room of a transaction or script that has propagated `len` bytes.
@@ -80,10 +98,16 @@ pub(crate) fn unit_copies(plane: &DataPlane) -> u64 {
 /// Returns `true` if a command that needs `bytes` must be postponed until they are available, or
 /// `false` if they cannot be found. Keys are evicted only for a command that `writes`.
 #[cold]
-pub(crate) fn wait_for_room(plane: &mut DataPlane, bytes: u64, writes: bool) -> bool {
+pub(crate) fn wait_for_room(
+    plane: &mut DataPlane,
+    client: ClientId,
+    bytes: u64,
+    writes: bool,
+) -> bool {
     let may_claim = writes && (can_evict(plane) || plane.dataset.command_room.overshoot == 0);
     let (dataset, now) = (&mut plane.dataset, plane.outbox.now.instant);
     bytes < dataset.budget.size()
+        && !plane.clients.flags_of(client).contains(Flags::INPUT_ENDED)
         && !plane.replication.stream.is_open()
         && (dataset.command_room).wait_for(&mut dataset.budget.pool, bytes, may_claim, now)
 }
@@ -97,13 +121,16 @@ pub(crate) fn retry_with_room(
     spec: &CommandSpec,
     start: usize,
 ) -> bool {
-    let writes = spec.flags.contains(CommandFlags::WRITE);
+    // Without evictions for `DUMP`, no tool could copy the large keys of a full cache.
+    let writes = spec.flags.contains(CommandFlags::WRITE)
+        || attributes(spec).contains(Attributes::RETURNS_PAYLOAD);
     let needed = plane.keyspace.needed_room();
-    let waits = needed.is_some_and(|it| wait_for_room(plane, it as u64, writes));
+    let waits = needed.is_some_and(|it| wait_for_room(plane, client, it as u64, writes));
     if waits && let Some(session) = plane.clients.get_mut(client) {
         session.output.truncate(start);
     }
     plane.dataset.command_room.is_retrying = waits;
+    plane.dataset.command_room.has_refused |= needed.is_some();
     waits
 }
 

@@ -231,6 +231,38 @@ fn transaction_without_room_for_its_copies_waits_or_has_no_effect() {
 }
 
 #[test]
+fn transaction_never_deletes_the_source_of_a_result_that_had_no_room() {
+    for (text, kept) in [(CACHE, "ZCARD to"), (STORE, "ZCARD z")] {
+        let mut node = Node::full(&text.replace("allkeys", "volatile"), VALUES);
+        node.rig
+            .multi(node.client, &["ZUNIONSTORE to 1 z", "DEL z"]);
+        node.ask("EXEC");
+        assert_eq!(node.ask(kept), ":40000\r\n", "{text}");
+        assert_eq!(node.ask("DEL text a b"), ":3\r\n");
+        node.rig.multi(node.client, &["DEL l"]);
+        assert_eq!(node.ask("EXEC"), "*1\r\n:1\r\n");
+    }
+}
+
+#[test]
+fn half_closed_client_gets_all_replies_although_a_command_waits_for_room() {
+    let Node { mut rig, client } = Node::full(CACHE, "");
+    let requests = [encode("SETRANGE large 6000000 v"), encode("DEL none")];
+    assert_eq!(rig.send(client, &requests.concat()), "");
+    rig.plane.handle_end_of_input(rig.now, client);
+    assert_eq!(rig.read(client), format!("-{NO_ROOM}\r\n:0\r\n"));
+}
+
+#[test]
+fn full_cache_makes_room_for_dump() {
+    let mut node = Node::full(CACHE, VALUES);
+    node.rig.advance_ms(5000);
+    node.ask("TOUCH text");
+    let reply = node.ask("DUMP text");
+    assert!(reply.starts_with('$') && reply.len() > 1000, "{reply}");
+}
+
+#[test]
 fn small_commands_of_one_transaction_share_its_room() {
     let mut node = Node::full(STORE, "");
     let commands = Vec::from_iter((0..500).map(|key| format!("SETRANGE {key} 50000 v")));

@@ -202,7 +202,7 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
             (keys.first()).map(|key| unsharded.unwrap_or_else(|| last_slot.of_key(key)));
     }
     let is_replay = call.client.is_replay();
-    if !is_replay && meter::must_wait(plane, &args, !restrictions.may_only_read()) {
+    if !is_replay && meter::must_wait(plane, call.client, &args, !restrictions.may_only_read()) {
         return Admission::of(plane).postpone(call.client, call.spec);
     }
     let mut state = State::new(call.client, restrictions, saved_db);

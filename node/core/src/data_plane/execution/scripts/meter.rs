@@ -6,7 +6,7 @@ use shoal_keyspace::command::{CommandFlags, CommandSpec};
 
 use super::overdraft::Overdraft;
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{Consumer, MAY_WRITE};
+use crate::data_plane::base::{ClientId, Consumer, MAY_WRITE};
 use crate::data_plane::dataset::command_room::GROWTH_MIN;
 use crate::data_plane::services::budget::check_budget;
 use crate::data_plane::services::command_room::{
@@ -95,7 +95,12 @@ pub(super) fn heap_room(plane: &DataPlane, is_replay: bool) -> Option<u64> {
 /// Returns `true` if a script must be postponed until it has room to store its arguments. It could
 /// not wait once it runs.
 #[inline]
-pub(super) fn must_wait(plane: &mut DataPlane, args: &[&[u8]], writes: bool) -> bool {
+pub(super) fn must_wait(
+    plane: &mut DataPlane,
+    client: ClientId,
+    args: &[&[u8]],
+    writes: bool,
+) -> bool {
     if plane.dataset.budget.size() == 0 {
         return false;
     }
@@ -103,11 +108,11 @@ pub(super) fn must_wait(plane: &mut DataPlane, args: &[&[u8]], writes: bool) -> 
     let copies = 5 + unit_copies(plane);
     let bytes = args.iter().map(|it| it.len() as u64).sum::<u64>() * copies;
     if bytes > plane.dataset.command_room.total() {
-        return wait_for_room(plane, bytes, writes);
+        return wait_for_room(plane, client, bytes, writes);
     }
     writes && is_eviction_behind(plane) && {
         let limit = plane.dataset.budget.pool.limit(Consumer::Command);
-        wait_for_room(plane, limit.unwrap_or(0) / 4 * 3, false)
+        wait_for_room(plane, client, limit.unwrap_or(0) / 4 * 3, false)
     }
 }
 
