@@ -132,6 +132,29 @@ fn large_queue_is_drained_without_a_pause_but_refilled_only_within_the_pool() {
 }
 
 #[test]
+fn pops_from_the_tail_that_outrun_a_resync_wait_often_but_briefly() {
+    let (mut rig, client) = server("RPUSH q");
+    rig.ask(client, "CONFIG SET maxmemory-rss 80mb");
+    let replica = rig.client();
+    rig.ask(replica, "REPLCONF capa eof");
+    rig.ask(replica, "PSYNC ? -1");
+    rig.advance_ms(1);
+    let mut is_waiting = false;
+    // Each round sends 1/70 of the list, and must let the waiting command run.
+    for round in 0..40 {
+        let mut left = MIB / 2;
+        while let Some(bytes) = rig.plane.take_output(replica, left) {
+            left -= bytes.len();
+            rig.run_pending();
+        }
+        rig.advance_ms(25);
+        assert!(!is_waiting || !rig.read(client).is_empty(), "{round}");
+        is_waiting = (0..100).any(|_| rig.ask(client, "RPOPLPUSH q q").is_empty());
+    }
+    assert!(is_waiting && rig.closed.is_empty());
+}
+
+#[test]
 fn write_to_a_large_hash_waits_within_the_pool_until_it_is_saved_or_the_disk_stalls() {
     for stalls in [false, true] {
         let (mut rig, client) = server("HSET q #");

@@ -15,6 +15,9 @@
 //! 5. Rule 3 must not prevent snapshots forever. Without a budget, each abort doubles the hard
 //!    limit. With one, scripts wait for the keys that have caused aborts, and as the last resort
 //!    writes pause for a whole snapshot.
+//! 6. Removed data, such as the tail of a list, may stay until the snapshot ends, so a pause at the
+//!    limit could last as long. The second half of its room therefore opens in step with the
+//!    consumer, which turns that pause into many short ones.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -61,6 +64,8 @@ pub(super) struct CowBuffer {
     pub(super) window: usize,
     /// Whether the pool has room to serialize for a waiting write despite a full output queue.
     pub(super) may_overrun: bool,
+    /// Whether the consumer is fast enough to set the pace of writes under rule 6.
+    sets_pace: bool,
     /// The bytes that write commands have added to the snapshot's output queue, by saving the old
     /// values of keys. Reset to 0 whenever the snapshot's own scan of the keyspace adds data to the
     /// queue.
@@ -79,6 +84,7 @@ impl CowBuffer {
             dataset,
             window: usize::MAX,
             may_overrun: true,
+            sets_pace: false,
             from_writes: 0,
             previous: 0,
             largest_step: 0,
@@ -130,6 +136,8 @@ struct Level {
     /// Data that has moved from the keys to the snapshot, and that new data has not replaced. It
     /// takes no additional memory, so `len` excludes it.
     moved: usize,
+    /// The removed data that `len` includes.
+    replaced: usize,
 }
 
 /// Tracks the write pause that applies while a disk or replica cannot keep up with a snapshot. This
@@ -264,6 +272,7 @@ impl<'a> CowGauge<'a> {
                 limit: LIMIT_MIN.max(job.cow_buffer.dataset / DATASET_DIVISOR),
                 hard_limit: None,
                 moved: 0,
+                replaced: displaced,
             };
         };
         let moved = match flushed - displaced {
@@ -283,7 +292,22 @@ impl<'a> CowGauge<'a> {
             limit: share - PROGRESS_MIN.max(share / 8),
             hard_limit: Some(share),
             moved,
+            replaced: flushed - moved,
         }
+    }
+
+    /// Returns whether rule 6 pauses writes.
+    fn is_ahead_of_consumer(&self) -> bool {
+        let Some(job) = self.writing_job().filter(|job| job.cow_buffer.sets_pace) else {
+            return false;
+        };
+        let (level, buffer) = (self.level(job), &job.cow_buffer);
+        let output = 2 * PROGRESS_MIN + job.file.as_ref().map_or(0, |_| buffer.window);
+        let room = (level.limit / 2).saturating_sub(output) as u128;
+        let used = level.replaced.saturating_sub(level.limit / 2) as u128;
+        room > 0
+            && used * buffer.dataset as u128 > room * u128::from(job.consumed(self.primary))
+            && self.passive_consumer().is_none()
     }
 
     /// Returns whether rule 5 pauses writes for the whole snapshot.
@@ -310,7 +334,9 @@ impl<'a> CowGauge<'a> {
 
     fn has_drained(&self) -> bool {
         let level = self.writing_job().map(|job| self.level(job));
-        level.is_none_or(|it| it.len + PROGRESS_MIN <= it.limit) && !self.is_last_resort()
+        level.is_none_or(|it| it.len + PROGRESS_MIN <= it.limit)
+            && !self.is_last_resort()
+            && !self.is_ahead_of_consumer()
     }
 
     fn has_consumer_advanced(&self, wait: Wait) -> bool {
@@ -387,7 +413,7 @@ impl CowLimiter<'_> {
                 "it is passive or cannot catch up, and reads its snapshot too slowly",
             );
         }
-        self.gauge().is_last_resort()
+        self.gauge().is_last_resort() || self.gauge().is_ahead_of_consumer()
     }
 
     /// Returns whether too many old values are buffered for the snapshot.
@@ -440,7 +466,11 @@ impl CowLimiter<'_> {
         }
         let level = self.gauge().level(self.gauge().writing_job()?);
         let max = level.hard_limit.unwrap_or(usize::MAX);
-        let buffer = &mut self.snapshots.job.as_mut()?.cow_buffer;
+        let job = self.snapshots.job.as_mut()?;
+        let seconds = self.outbox.now.instant.since(job.started.instant).as_secs();
+        let is_fast = job.consumed(self.primary) / PROGRESS_MIN as u64 >= seconds;
+        let buffer = &mut job.cow_buffer;
+        buffer.sets_pace = is_fast && level.hard_limit.is_some();
         // Both stay below the limit, so that the snapshot's own progress pauses no writes.
         (buffer.window, buffer.may_overrun) = (max / 4, level.len < max / 2);
         let queues_max = level.moved + level.limit / 2;
