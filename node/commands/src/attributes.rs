@@ -153,6 +153,10 @@ bitflags! {
         const COVERS_DATABASE = 1 << 54;
         /// Deletes the keys of all databases.
         const COVERS_ALL_DATABASES = 1 << 55;
+        /// Can pause and resume background saves.
+        const PAUSES_SAVES = 1 << 56;
+        /// Can let the client write to a standby.
+        const OPENS_STANDBY = 1 << 57;
     }
 }
 

@@ -1287,7 +1287,7 @@ macro_rules! full_table {
     /// Sets whether this connection can access expired keys while import-mode is on.
     client ImportSource "CLIENT IMPORT-SOURCE enabled=(ON | OFF)" => client::import_source {
         group: Connection, since: "8.1.0", cost: "O(1)", flags: "noscript loading stale",
-    }
+    } with OPENS_STANDBY
     /// Describes this connection, in the format of CLIENT LIST.
     client Info "CLIENT INFO" => client::info {
         group: Connection, since: "6.2.0", cost: "O(1)", flags: "noscript loading stale",
@@ -1938,7 +1938,7 @@ macro_rules! full_table {
         group: Server, since: "1.0.0", cost: "O(1)", flags: "admin noscript no_async_loading",
         added: "3.2.2 SCHEDULE; 8.1.0 CANCEL",
         history: &[("3.2.2", "Added `SCHEDULE`."), ("8.1.0", "Added `CANCEL`.")],
-    }
+    } with PAUSES_SAVES
     /// Returns the Unix time at which the last RDB snapshot was saved.
     node Lastsave "LASTSAVE" => persistence::lastsave {
         group: Server, since: "1.0.0", cost: "O(1)", flags: "loading stale fast", acl: "@admin @dangerous",

@@ -53,11 +53,9 @@ pub(crate) fn implied_commands(
     is_standby: bool,
 ) -> impl Iterator<Item = &'static CommandSpec> + use<> {
     let is = |index: usize, word| args.get(index).is_some_and(|it| is_word(it, word));
-    let suspends_option = match spec.name {
-        "bgsave" => is(1, "PAUSE") || is(1, "RESUME"),
-        "client|import-source" => is_standby && is(2, "ON"),
-        _ => false,
-    };
+    let has = |attribute| attributes(spec).contains(attribute);
+    let suspends_option = (has(Attributes::PAUSES_SAVES) && (is(1, "PAUSE") || is(1, "RESUME")))
+        || (has(Attributes::OPENS_STANDBY) && is_standby && is(2, "ON"));
     let setter = suspends_option.then(|| find_by_full_name(b"config|set"));
     ordinary_commands(spec, args, is_managed).chain(setter.flatten())
 }
