@@ -95,6 +95,20 @@ fn is_input_paused(rig: &Rig, client: ClientId) -> bool {
 }
 
 #[test]
+fn large_request_waits_for_defragmentation_even_under_lasting_pressure() {
+    let (mut rig, client, process) = measured(CACHE);
+    let request = encode_args(["SET", "large", &"v".repeat(2_000_000)]);
+    process.set(&mut rig, 96, 10);
+    rig.send(client, &request[..1_200_000]);
+    rig.advance_ms(3500);
+    assert!(is_input_paused(&rig, client));
+    process.set(&mut rig, 70, 0);
+    rig.advance_ms(100);
+    assert!(!is_input_paused(&rig, client));
+    assert_eq!(rig.send(client, &request[1_200_000..]), OK);
+}
+
+#[test]
 fn replay_of_an_aof_waits_only_for_defragmentation_that_can_end_the_pressure() {
     let text = format!("{CACHE}appendonly yes\nappendfsync always\n");
     for (resident, waste, waits) in [(97, 10, true), (80, 10, false), (150, 10, false)] {

@@ -164,6 +164,10 @@ fn claim_for_leader(plane: &mut DataPlane) -> bool {
         check_budget(plane, false);
         plane.clients.room.timeout_changed = true;
     }
+    // The memory of evicted keys is free only after defragmentation.
+    if (plane.dataset.budget).is_pressed_by(plane.dataset.defrag.avoidable()) {
+        return false;
+    }
     let limit = match leader.denied_polls < STALLED_POLLS {
         true => plane.dataset.budget.pool.limit(Consumer::Input),
         false => plane.dataset.budget.pool.ceiling(Consumer::Input),
