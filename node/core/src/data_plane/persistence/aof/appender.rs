@@ -251,6 +251,13 @@ impl Appender {
         self.output.buffered()
     }
 
+    /// Frees the empty buffers if the memory budget leaves little room.
+    pub(super) fn shrink(&mut self, context: AofContext) {
+        if (context.memory_max).is_some_and(|max| self.memory() as u64 > max / 2) {
+            self.output.free_empty_buffers();
+        }
+    }
+
     /// Returns the memory allocated for buffers, in bytes.
     pub(super) const fn memory(&self) -> usize {
         self.output.memory()

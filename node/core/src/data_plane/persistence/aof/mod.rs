@@ -369,6 +369,7 @@ impl Aof {
     ) {
         self.appender.retry(outbox);
         self.appender.flush(context, outbox);
+        self.appender.shrink(context);
         self.maintain_reserve(outbox);
         let is_busy = self.is_loading() || self.is_rewriting() || context.snapshot;
         if loading || is_busy || self.is_final {

@@ -83,6 +83,14 @@ impl Output {
             + self.failed.as_ref().map_or(0, |failed| failed.bytes.len())
     }
 
+    /// Frees the buffers that are only kept for reuse.
+    pub(super) fn free_empty_buffers(&mut self) {
+        self.spare = Vec::new();
+        if self.buffer.is_empty() {
+            self.buffer = Vec::new();
+        }
+    }
+
     /// Returns the memory allocated for buffers, in bytes.
     pub(super) const fn memory(&self) -> usize {
         let kept = self.buffer.capacity() + self.spare.capacity();
