@@ -38,11 +38,9 @@ spec:
             {{- if eq $role "archive" }}
             - --keep-for={{ $values.keepFor | default "7d" }}
             {{- end }}
+            {{- if $.Values.metrics.enabled }}
             - --metrics-port=9121
-          # There is no liveness probe, because a restart drops the writes that wait for the store.
-          readinessProbe:
-            httpGet: {path: /ready, port: 9121}
-            timeoutSeconds: 5
+            {{- end }}
           env:
             - {name: NAME, value: {{ include "shoal.name" $ }}}
             - {name: DOMAIN, value: {{ include "shoal.domain" $ }}}
@@ -87,8 +85,6 @@ metadata:
   annotations: {{ toJson $.Values.metrics.annotations }}
 spec:
   clusterIP: None
-  # The metrics matter most while the pod lags.
-  publishNotReadyAddresses: true
   selector:
     {{- $labels | nindent 4 }}
   ports:

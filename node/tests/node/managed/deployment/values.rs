@@ -207,12 +207,6 @@ fn chart_archiver_gets_the_store_and_each_new_secret_but_no_clients() {
     let container = &pod["spec"]["containers"][0];
     assert_eq!(container["envFrom"], json!([{"secretRef": {"name": "s3"}}]));
     assert_contains!(container["env"].to_string(), "s3://bucket/a");
-    let probe = &container["readinessProbe"]["httpGet"];
-    assert_eq!(probe["path"], "/ready");
-    assert_contains!(
-        container["args"].to_string(),
-        &format!("--metrics-port={}", probe["port"])
-    );
     let services = (release.objects.iter()).filter(|it| it["kind"] == "Service");
     let own = services.filter(|it| selects(&it["spec"]["selector"], &pod["metadata"]["labels"]));
     assert_eq!(
