@@ -406,9 +406,14 @@ impl Budget {
             && self.committed() < self.share(PRESSURE_PERCENT) + waste
     }
 
+    /// Returns the duration of the current pressure.
+    pub(crate) fn pressure_time(&self, now: Instant) -> Duration {
+        now.since(self.pressed)
+    }
+
     /// Returns whether the current pressure has lasted for long.
     pub(crate) fn is_lasting(&self, now: Instant) -> bool {
-        now.since(self.pressed) >= LASTING_TIME
+        self.pressure_time(now) >= LASTING_TIME
     }
 
     /// Returns whether the writes that need memory must be refused under any policy.

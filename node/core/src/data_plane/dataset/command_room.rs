@@ -20,7 +20,7 @@ pub(crate) const GROWTH_MIN: u64 = 128 * 1024;
 const PATIENCE: Duration = Duration::from_secs(3);
 /// The further time for a write that awaits defragmentation, which frees few pages before the end
 /// of its pass. Failing earlier would waste the evictions.
-const DEFRAG_PATIENCE: Duration = Duration::from_secs(27);
+pub(crate) const DEFRAG_PATIENCE: Duration = Duration::from_secs(27);
 /// The time that the waiting commands get to run again, before the result of their wait is dropped.
 const RETRY_TIME: Duration = Duration::from_millis(250);
 

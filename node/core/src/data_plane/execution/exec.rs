@@ -131,6 +131,7 @@ fn execute_queued(
                 plane.gate.keep(running);
             }
             _ => {
+                running.transaction.lacked_room = plane.dataset.command_room.has_refused;
                 end_writes(plane, client, &running);
                 if let Some(session) = plane.clients.get_mut(client) {
                     session.transaction = Some(running.transaction);
@@ -246,7 +247,7 @@ pub(super) fn resume_split_transaction(plane: &mut DataPlane, client: ClientId) 
     }
     let session = plane.clients.get_mut(client);
     if let Some(transaction) = session.and_then(|it| it.transaction.take()) {
-        plane.dataset.command_room.has_refused = false;
+        plane.dataset.command_room.has_refused = transaction.lacked_room;
         let running = begin(plane, transaction, true);
         resume_transaction(plane, client, running);
         serve_ready(plane);

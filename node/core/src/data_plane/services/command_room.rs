@@ -131,6 +131,13 @@ pub(crate) fn retry_with_room(
     }
     plane.dataset.command_room.is_retrying = waits;
     plane.dataset.command_room.has_refused |= needed.is_some();
+    // The rest of the pipeline might delete the input of a command that only had no time to wait.
+    if needed.is_some()
+        && plane.clients.flags_of(client).contains(Flags::INPUT_ENDED)
+        && !plane.replication.stream.is_open()
+    {
+        plane.clients.close_after_reply(client);
+    }
     waits
 }
 

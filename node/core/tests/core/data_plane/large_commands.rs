@@ -245,12 +245,21 @@ fn transaction_never_deletes_the_source_of_a_result_that_had_no_room() {
 }
 
 #[test]
-fn half_closed_client_gets_all_replies_although_a_command_waits_for_room() {
+fn script_without_room_stops_the_later_writes_of_its_transaction() {
+    let mut node = Node::full(STORE, VALUES);
+    let commands = ["EVAL redis.call('copy','text','to') 0", "DEL text"];
+    node.rig.multi(node.client, &commands);
+    assert_contains(&node.ask("EXEC"), NO_ROOM);
+    assert_eq!(node.ask("EXISTS text"), ":1\r\n");
+}
+
+#[test]
+fn half_closed_client_learns_that_its_pipeline_has_stopped_for_lack_of_room() {
     let Node { mut rig, client } = Node::full(CACHE, "");
     let requests = [encode("SETRANGE large 6000000 v"), encode("DEL none")];
     assert_eq!(rig.send(client, &requests.concat()), "");
     rig.plane.handle_end_of_input(rig.now, client);
-    assert_eq!(rig.read(client), format!("-{NO_ROOM}\r\n:0\r\n"));
+    assert_eq!(rig.read(client), format!("-{NO_ROOM}\r\n"));
 }
 
 #[test]

@@ -46,6 +46,8 @@ pub(crate) struct Transaction {
     missing: CommandFlags,
     /// Whether a command could not be queued, which makes `EXEC` fail.
     pub(crate) failed: bool,
+    /// Whether a command had no room in the memory budget before the transaction was split.
+    pub(crate) lacked_room: bool,
     /// Whether the failure is that `maxmemory-rss` had no room for the queue.
     pub(crate) is_abandoned: bool,
     /// Whether a watched key was modified, which makes `EXEC` return null.

@@ -193,6 +193,7 @@ impl<'a> Host<'a> {
             return Err("-OOM command not allowed when used memory > 'maxmemory'.".into());
         }
         if !meter::admits(self.plane, spec, call.encoded.len(), self.state.wrote) {
+            self.plane.dataset.command_room.has_refused = true;
             return Err(format!("-{NO_ROOM}").into());
         }
         if spec.flags.contains(CommandFlags::WRITE) {
@@ -381,6 +382,8 @@ impl<'a> Host<'a> {
             blocking: Blocking::Scripted,
             effects: &mut plane.dataset.effects,
         });
+        plane.dataset.command_room.has_refused |=
+            plane.keyspace.needed_room().is_some() || (limit == room && reply.len() > limit);
         let mut removed = 0;
         if reply.len() > limit {
             *reply = Vec::new();

@@ -11,6 +11,7 @@ use crate::data_plane::clients::Session;
 use crate::data_plane::clients::eviction::{PATIENT_POLLS, STALLED_POLLS};
 use crate::data_plane::clients::pending::LARGE_ARGUMENT;
 use crate::data_plane::clients::room::{Leader, NEVER_WAITS, PRIVILEGED, SMALL};
+use crate::data_plane::dataset::command_room::DEFRAG_PATIENCE;
 use crate::data_plane::services::budget::{check_budget, copies};
 
 const TOO_LARGE: &str = "OOM The request does not fit into 'maxmemory-rss'";
@@ -165,7 +166,10 @@ fn claim_for_leader(plane: &mut DataPlane) -> bool {
         plane.clients.room.timeout_changed = true;
     }
     // The memory of evicted keys is free only after defragmentation.
-    if (plane.dataset.budget).is_pressed_by(plane.dataset.defrag.avoidable()) {
+    let budget = &plane.dataset.budget;
+    if budget.is_pressed_by(plane.dataset.defrag.avoidable())
+        && budget.pressure_time(plane.outbox.now.instant) < DEFRAG_PATIENCE
+    {
         return false;
     }
     let limit = match leader.denied_polls < STALLED_POLLS {
