@@ -370,12 +370,15 @@ pub(super) fn check_and_run(
                 run_blocking(plane, client, spec, run, request, attempt)
             } else {
                 let keys = KnownKeys { slot, hash: None };
-                run_on_keyspace(plane, client, spec, run, request, keys);
+                let failed = run_on_keyspace(plane, client, spec, run, request, keys).is_some();
                 if core::mem::take(&mut plane.dataset.command_room.is_retrying) {
                     plane.telemetry.slot_stats.cancel();
                     return Admission::of(plane).postpone(client, spec);
                 }
-                Flow::Next
+                match failed && plane.clients.flags_of(client).contains(Flags::CLOSING) {
+                    true => Flow::Stop,
+                    false => Flow::Next,
+                }
             };
             Notifier::of(plane).track_reads(client, None, spec, args);
             flow
