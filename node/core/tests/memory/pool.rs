@@ -97,11 +97,15 @@ impl Node {
         let (field, mut most) = (format!("mem_pool_{consumer}"), 0);
         for _ in 0..100 {
             let room = (self.baseline + self.own_memory() + HEAP_MAX).saturating_sub(used());
-            assert_growth_below(room, consumer, || (0..25).for_each(|_| self.step()));
-            let heap = used() - self.baseline - self.own_memory();
+            assert_growth_below(room, consumer, || {
+                (0..25).for_each(|_| self.step());
+                self.await_scripts();
+            });
             self.rig.write(self.admin, &encode("INFO memory"));
             self.drain();
             let info = self.rig.read(self.admin);
+            // Any command can evict keys first, so this must follow `INFO`.
+            let heap = used() - self.baseline - self.own_memory();
             let size = |name| {
                 info_field(&info, name)
                     .expect(name)
@@ -119,6 +123,19 @@ impl Node {
             most = most.max(size(&field));
         }
         assert!(most > SLACK / 8, "{field} has reached only {most}");
+    }
+
+    /// Runs until the node answers, which it does not during a script.
+    fn await_scripts(&mut self) {
+        self.rig.write(self.admin, &encode("PING"));
+        self.drain();
+        for _ in 0..1000 {
+            if !self.rig.read(self.admin).is_empty() {
+                return;
+            }
+            self.step();
+        }
+        panic!("the node does not answer");
     }
 
     fn own_memory(&self) -> usize {
