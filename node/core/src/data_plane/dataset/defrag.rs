@@ -82,6 +82,8 @@ pub(crate) struct Defragmenter {
     pass: Option<Pass>,
     /// The bytes that the last pass moved, until the next allocator sample shows its effect.
     last_moved: Option<u64>,
+    /// The waste at the start of the last pass, which says nothing about waste that arose later.
+    examined: u64,
     /// The waste that a futile pass left behind, such as the padding of large allocations. Only
     /// waste beyond this amount starts another pass.
     unavoidable: u64,
@@ -129,7 +131,7 @@ impl Defragmenter {
         }
         let waste = stats.active.saturating_sub(stats.allocated);
         self.unavoidable = match self.last_moved.take() {
-            Some(moved) if moved.saturating_mul(FUTILE_FACTOR) < waste => waste,
+            Some(moved) if moved.saturating_mul(FUTILE_FACTOR) < waste => waste.min(self.examined),
             _ => self.unavoidable.min(waste),
         };
         self.avoidable = waste - self.unavoidable;
@@ -146,6 +148,9 @@ impl Defragmenter {
             }
             return;
         };
+        if self.pass.is_none() {
+            self.examined = waste;
+        }
         let pass = self.pass.get_or_insert_with(|| Pass {
             cursor: DefragCursor::default(),
             started: now,

@@ -120,6 +120,15 @@ fn futile_pass_is_not_repeated_until_the_waste_grows() {
 }
 
 #[test]
+fn waste_that_arises_during_a_futile_pass_starts_another() {
+    let (mut rig, client) = populated("", false);
+    assert_eq!(sample(&mut rig, client, 100, 10), 1);
+    rig.advance_ms(20_000);
+    assert_eq!(rig.stat(client, "active_defrag_running"), 0);
+    assert_eq!(sample(&mut rig, client, 10, 100), 25);
+}
+
+#[test]
 fn disabling_activedefrag_ends_the_pass() {
     let (mut rig, client) = populated("", true);
     sample(&mut rig, client, 100, 100);
