@@ -129,13 +129,11 @@ impl Node {
     fn await_scripts(&mut self) {
         self.rig.write(self.admin, &encode("PING"));
         self.drain();
-        for _ in 0..1000 {
-            if !self.rig.read(self.admin).is_empty() {
-                return;
-            }
+        let mut steps = 0..1000;
+        while self.rig.read(self.admin).is_empty() {
+            assert!(steps.next().is_some(), "the node does not answer");
             self.step();
         }
-        panic!("the node does not answer");
     }
 
     fn own_memory(&self) -> usize {
