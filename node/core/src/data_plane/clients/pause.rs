@@ -149,9 +149,11 @@ impl Pause {
         self.slowdown.is_some() || self.for_full_buffer()
     }
 
-    /// Returns whether writes are slowed, and no pause forbids them.
+    /// Returns whether writes are slowed, and no pause forbids them. The pause for the AOF does,
+    /// because it bounds what a power cut can lose.
     pub(crate) const fn only_slows_writes(&self) -> bool {
         self.slows_writes()
+            && !self.for_disk()
             && !(self.for_client() || self.for_handover_or_shutdown() || self.for_thaw())
     }
 
