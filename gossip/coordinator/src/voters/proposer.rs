@@ -221,6 +221,11 @@ impl Proposer {
         let cancel = undecided.map(|key| Step::Propose(Change::Touch(key)));
         let mut step = None;
         self.requests.retain_mut(|request| {
+            // The new primary deletes the imported keys. The request may wait for its outcome until
+            // this node is promoted again, and must then not propose the move once more.
+            if matches!(request.goal, Goal::Import(..)) && cx.gossip.myself().is_replica() {
+                request.deadline = Some(cx.now);
+            }
             let is_first = step.is_none();
             let owns_undecided =
                 request.has_proposed && (undecided.is_some() || cx.may_have_missed_commit);

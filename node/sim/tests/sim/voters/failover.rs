@@ -215,6 +215,31 @@ fn target_that_restarts_before_it_learns_of_its_takeover_keeps_the_imported_keys
     assert_eq!(call(&mut world, B, "GET b"), "$5\r\nvalue\r\n");
 }
 
+/// The other node of the target's shard deletes the imported keys while it is the primary.
+#[test]
+fn target_that_is_demoted_and_promoted_again_does_not_resume_its_takeover() {
+    let mut world = cluster(4, 2);
+    world.add_voters(&[C]).unwrap();
+    for host in world.hosts() {
+        ok(&mut world, host, "CONFIG SET cluster-node-timeout 15000");
+    }
+    ok(&mut world, A, "SET b value");
+    let delay = Duration::from_millis(300);
+    world.network_mut().slow_down(B, C, delay);
+    let command = migrate_slot(Slot::of_key(b"b"), &id(&world, B));
+    ok(&mut world, A, &command);
+    world.advance_ms(100);
+    assert!(call(&mut world, B, "CLUSTER GETSLOTMIGRATIONS").contains("failover-granted"));
+
+    for (new, old) in [(D, B), (B, D)] {
+        ok(&mut world, new, "CLUSTER FAILOVER FORCE");
+        world.wait_for(5000, |world| replicates(world, old, new));
+    }
+    world.advance_ms(3000);
+    let owner = world.owner_of(b"b").unwrap();
+    assert_eq!(call(&mut world, owner, "GET b"), "$5\r\nvalue\r\n");
+}
+
 #[test]
 fn failover_completes_when_an_election_outlasts_the_first_retry() {
     for millis in [200, 500] {
