@@ -123,7 +123,11 @@ impl Config {
     /// Returns an option as CONFIG GET formats it.
     #[must_use]
     pub fn display(&self, id: Id) -> Vec<u8> {
-        show(id.definition(), self.raw(id))
+        match id {
+            // Clients parse this option as a number.
+            Id::REPL_BACKLOG_SIZE => self.repl_backlog_size().to_string().into_bytes(),
+            _ => show(id.definition(), self.raw(id)),
+        }
     }
 
     /// Returns whether an option has its default value.

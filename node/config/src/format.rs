@@ -154,6 +154,10 @@ pub(crate) const MEMORY_OR_AUTO: Format<Option<u64>> = Format {
         crate::number::memory(value.bytes()?)
     })
 };
+/// A size, or `auto`, which decodes to its least size: the default of Redis.
+pub(crate) const BACKLOG_SIZE: Format<u64> = format(Kind::Memory(1, i64::MAX as i128), |value| {
+    Option::decode(value).unwrap_or(1 << 20)
+});
 /// `auto`, which decodes to `None`, or a number of shards.
 pub(crate) const SHARD_COUNT: Format<Option<u16>> = Format {
     validate: |value| match value.string().unwrap_or_default() {

@@ -105,6 +105,9 @@ fn values(option: &Definition) -> String {
         }
         Kind::Int(min, max) => format!("{} to {}", bound(min), bound(max)),
         Kind::Memory(-1, max) => format!("Size, 0 to {}, or `-1`", bound(max)),
+        Kind::Memory(min, max) if option.flags.contains(Flags::AUTO) => {
+            format!("Size, {} to {}, or `auto`", show_memory(min), bound(max))
+        }
         Kind::Memory(min, max) => format!("Size, {} to {}", show_memory(min), bound(max)),
         Kind::MemoryOrPercent(max) => format!("Size, or 0% to {max}%"),
         Kind::Octal(max) => format!("Octal, 0 to {max:o}"),
@@ -140,7 +143,9 @@ fn bound(number: i128) -> String {
 fn default(option: &Definition) -> String {
     match (option.kind, option.default) {
         (_, "") => "Empty".into(),
-        (Kind::Memory(..), bytes) => format!("`{}`", show_memory(bytes.parse().unwrap())),
+        (Kind::Memory(..), bytes) if bytes != "auto" => {
+            format!("`{}`", show_memory(bytes.parse().unwrap()))
+        }
         (_, text) => format!("`{text}`"),
     }
 }

@@ -48,6 +48,8 @@ fn rewrite_option(config: &Config, spec: &Definition, rewriter: &mut Rewriter) {
         // `bind`. Any existing line for the option is removed.
         (_, Value::Text(None) | Value::Primary(None)) => {}
         (Kind::Bind, _) if !changed => {}
+        // Earlier releases cannot parse the default `auto`.
+        _ if spec.id == Id::REPL_BACKLOG_SIZE && !changed => {}
         (Kind::ReplicaOf, _) if config.cluster_enabled() => {}
         (Kind::Dir | Kind::OptionalText(_), Value::Text(Some(text))) => {
             rewriter.write_line(name, quoted(name, text), true)

@@ -110,7 +110,7 @@ fn resolve_options<'a>(
 fn clamp(id: Id, new: Value) -> Value {
     match (id, &new) {
         (Id::HZ, &Value::Number(hz)) => Value::Number(hz.clamp(HZ_BOUNDS.0, HZ_BOUNDS.1)),
-        (Id::REPL_BACKLOG_SIZE, &Value::Number(size)) => Value::Number(size.max(BACKLOG_MIN)),
+        (Id::REPL_BACKLOG_SIZE, &Value::Number(size @ 1..)) => Value::Number(size.max(BACKLOG_MIN)),
         _ => new,
     }
 }
@@ -171,6 +171,16 @@ mod tests {
         assert_eq!(config.maxclients(), 5);
         config.revert(changes);
         assert_eq!(config, Config::new());
+    }
+
+    #[test]
+    fn backlog_size_is_rewritten_unless_it_is_auto() {
+        let (mut config, mut file) = (Config::new(), Vec::new());
+        for (value, is_written) in [("1mb", true), ("auto", false)] {
+            set(&mut config, &[("repl-backlog-size", value)]).unwrap();
+            file = config.rewrite(&file, None);
+            assert_eq!(lossy(&file).contains("repl-backlog-size"), is_written);
+        }
     }
 
     #[test]

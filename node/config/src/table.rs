@@ -658,8 +658,10 @@ options! {
     /// Has no effect, because Shoal does not support RDMA.
     (RDMA_RX_SIZE: u32, "rdma-rx-size", "", int(64 << 10, 16 << 20), "1048576", IMMUTABLE | SILENT | LENIENT),
     /// Size of the replication backlog, which allows a disconnected replica to resume with a
-    /// partial resync. `CONFIG SET` raises a smaller value to 16kb.
-    (REPL_BACKLOG_SIZE: u64, "repl-backlog-size", "", memory(1, LONG_MAX), "1048576", MUTABLE) => repl_backlog_size,
+    /// partial resync. `CONFIG SET` raises a smaller value to 16kb. `auto` is 1mb, which a node with
+    /// `cluster-managed yes` raises to 1/64 of its memory limit, at most 64mb. `CONFIG GET` shows
+    /// `auto` as 1048576, and `INFO replication` has the size in effect.
+    (REPL_BACKLOG_SIZE: u64, "repl-backlog-size", "", BACKLOG_SIZE, "auto", AUTO) => repl_backlog_size,
     /// Seconds for which a primary keeps the replication backlog after its last replica
     /// disconnects. `0` keeps the backlog indefinitely.
     (REPL_BACKLOG_TTL: Option<Duration>, "repl-backlog-ttl", "", nonzero_seconds(0, LONG_MAX), "3600", MUTABLE) => repl_backlog_ttl,

@@ -104,6 +104,7 @@ fn entry(config: &Config, id: Id) -> (Vec<u8>, Vec<u8>) {
     let value = match id {
         // `CONFIG GET` omits the class `n` whenever it shows `A`.
         Id::NOTIFY_KEYSPACE_EVENTS => config.notify_keyspace_events(),
+        Id::REPL_BACKLOG_SIZE if config.has_default(id) => b"auto".into(),
         _ => config.display(id),
     };
     (id.definition().name.into(), value)

@@ -260,7 +260,10 @@ fn no_secret_path_address_or_per_node_option_can_be_shared() {
             || name.starts_with("cluster-auth")
             || single.contains(&name);
         assert!(!(must_stay_local && can_share(option.id)), "{name}");
-        let value = String::from_utf8(Config::new().display(option.id)).unwrap();
+        let value = match option.id {
+            Id::REPL_BACKLOG_SIZE => option.default.into(),
+            id => String::from_utf8(Config::new().display(id)).unwrap(),
+        };
         match edit_with(&fresh(), "cluster|config-set", &[name, &value]) {
             _ if option.id == Id::REQUIREPASS => {}
             Err(error) => assert!(!can_share(option.id), "{error}"),

@@ -12,6 +12,8 @@ use crate::weights::Weights;
 const HEADROOM_PERCENT: u64 = 10;
 /// The share of `maxmemory` from which a node that keeps evicting keys counts as a full cache.
 const FULL_PERCENT: u64 = 95;
+/// The divisor of `maxmemory` for `repl-backlog-size auto`.
+const AUTO_BACKLOG_DIVISOR: u64 = 64;
 
 /// The memory usage and limit of a node. Sizes are in bytes. The default has no limit.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
@@ -117,7 +119,11 @@ impl Memory {
 
     /// Returns `true` if the limit leaves as much for keys as that of `other`.
     fn covers(&self, other: &Self) -> bool {
-        let extra_backlog = self.backlog_size.saturating_sub(other.backlog_size);
+        // Counting an automatic backlog would keep an upgraded node from replacing a full one.
+        let extra_backlog = match self.backlog_size <= self.limit / AUTO_BACKLOG_DIVISOR {
+            true => 0,
+            false => self.backlog_size.saturating_sub(other.backlog_size),
+        };
         self.limit == 0 || (1..=self.limit.saturating_sub(extra_backlog)).contains(&other.limit)
     }
 

@@ -26,6 +26,9 @@ const DATA_PERCENT: u64 = 85;
 const PROGRAM_BYTES: u64 = 16 << 20;
 /// The budget from which the data gets at least four fifths.
 const ROOMY_BYTES: u64 = 256 << 20;
+/// The divisor of the memory limit, and the largest size, of an automatic replication backlog.
+const BACKLOG_DIVISOR: u64 = 64;
+const BACKLOG_MAX: u64 = 64 << 20;
 /// The pool of a full node with little overhead.
 const POOL_PERCENT: u64 = 9;
 /// The share from which free pages are released, so that the pool's room is not resident already.
@@ -70,6 +73,8 @@ pub(crate) struct Budget {
     container: Option<u64>,
     /// The budget in bytes, or zero for none.
     size: u64,
+    /// The bytes that `repl-backlog-size auto` adds to the backlog, and so to the data limit.
+    pub(crate) extra_backlog: u64,
     /// The last measurement, plus the copies that a replica is about to make.
     resident: u64,
     /// [`Account::input`] and [`Account::total`] at the last measurement.
@@ -108,12 +113,14 @@ impl Budget {
     pub(crate) fn reconfigure(&mut self, config: &Config) {
         let size = config.read(options::MAXMEMORY_RSS).or(self.container);
         let size = size.unwrap_or(0);
+        self.extra_backlog = extra_backlog(config, size);
         if size != self.size {
             *self = Self {
                 pool: core::mem::take(&mut self.pool),
                 gauge: self.gauge.take(),
                 container: self.container,
                 size,
+                extra_backlog: self.extra_backlog,
                 ..Self::default()
             };
             self.keyspace_max = self.data_limit().unwrap_or(0);
@@ -162,7 +169,7 @@ impl Budget {
 
     fn usual_data_limit(&self) -> u64 {
         let limit = (self.share(DATA_PERCENT)).saturating_sub(PROGRAM_BYTES.min(self.size / 4));
-        limit.max(self.size.saturating_sub(self.size.max(ROOMY_BYTES) / 5))
+        limit.max(self.size.saturating_sub(self.size.max(ROOMY_BYTES) / 5)) + self.extra_backlog
     }
 
     /// Returns the size below which neither relief nor a claim takes the data.
@@ -289,7 +296,7 @@ impl Budget {
         if let Some(spare) = self.share(RELIEVED_PERCENT).checked_sub(self.committed()) {
             let raised = account.keyspace + account.backlog + spare;
             let lowered = self.lowered.map(|it| it.max(raised));
-            self.lowered = lowered.filter(|it| *it < self.share(DATA_PERCENT));
+            self.lowered = lowered.filter(|it| *it < self.share(DATA_PERCENT) + self.extra_backlog);
         }
         stats
     }
@@ -475,4 +482,15 @@ impl Budget {
         let poll = self.relieved.and(self.released)? + POLL_INTERVAL;
         Some(self.pacer.due().map_or(poll, |due| due.min(poll)))
     }
+}
+
+/// Returns the bytes by which a node with a budget of `size` bytes enlarges its backlog.
+fn extra_backlog(config: &Config, size: u64) -> u64 {
+    if !config.read(options::CLUSTER_MANAGED) || !config.has_default(options::Id::REPL_BACKLOG_SIZE)
+    {
+        return 0;
+    }
+    let limits = [size, config.maxmemory()].into_iter().filter(|it| *it > 0);
+    let backlog = limits.fold(BACKLOG_MAX, |max, it| max.min(it / BACKLOG_DIVISOR));
+    backlog.saturating_sub(config.repl_backlog_size())
 }

@@ -10,7 +10,9 @@ use crate::data_plane::stats::limits::Limit;
 pub(crate) fn limit_buffers(plane: &mut DataPlane) {
     let queued = plane.resharding.slot_migrations.memory();
     let (flow, mut cx) = borrow(plane);
-    flow.configure(settings::primary_config(&cx.env.config), &mut cx);
+    let mut config = settings::primary_config(&cx.env.config);
+    config.backlog_size += cx.budget.extra_backlog;
+    flow.configure(config, &mut cx);
     let max = flow.migration_limit(queued, &cx);
     plane.resharding.slot_migrations.set_backlog_max(max);
 }
