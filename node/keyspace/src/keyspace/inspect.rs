@@ -95,6 +95,13 @@ impl Keyspace {
         }))
     }
 
+    /// Returns the bytes that a key uses, even if it has expired.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn key_memory(&self, db: usize, key: &[u8]) -> Option<usize> {
+        Some(self.tables.get(db, key)?.memory())
+    }
+
     /// Returns information about a key, even if it has expired.
     #[must_use]
     pub fn key_info(&self, db: usize, key: &[u8], now: UnixMillis) -> Option<KeyInfo> {

@@ -18,6 +18,7 @@ pub(crate) const SMALL: usize = 16 * 1024;
 /// and a client whose input has ended gets no further turn.
 pub(crate) const NEVER_WAITS: Flags = Flags::REPLICA
     .union(Flags::SLOT_IMPORT)
+    .union(Flags::FOLLOWER)
     .union(Flags::NODE)
     .union(Flags::INTERNAL)
     .union(Flags::INPUT_ENDED)

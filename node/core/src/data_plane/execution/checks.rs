@@ -39,7 +39,7 @@ use crate::data_plane::replication::sync::accesses_data;
 use crate::data_plane::services::command_room::{unmet_need_of_exec, wait_for_room};
 use crate::data_plane::services::flow_control::throttle_writers;
 use crate::data_plane::services::{
-    Router, StateChecks, delete_expired_before_ask, is_out_of_memory,
+    Router, StateChecks, delete_expired_before_ask, is_out_of_memory, standby_room,
 };
 
 /// The flags of commands that may read or write keys. A primary refuses such commands on a
@@ -284,7 +284,10 @@ pub(super) fn check_and_run(
         Err(text) => return Admission::of(plane).redirect(client, spec, &text),
     };
     // A command that passes the closed gate must not evict keys.
-    if !is_gated && is_out_of_memory(plane, client, spec, flags) {
+    if !is_gated
+        && is_out_of_memory(plane, client, spec, flags)
+        && !standby_room::is_exempt(plane, client, spec, args)
+    {
         return Admission::of(plane).reject(client, spec, OUT_OF_MEMORY);
     }
     if plane

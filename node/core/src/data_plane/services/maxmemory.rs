@@ -4,7 +4,7 @@ use shoal_config::options;
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 
 use super::import_mode::is_in_import_mode;
-use super::{Propagator, propagate_background_effects, update_slow_path};
+use super::{Propagator, propagate_background_effects, standby_room, update_slow_path};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::ClientId;
 use crate::data_plane::clients::Flags;
@@ -83,9 +83,17 @@ pub(super) fn check_limits(plane: &mut DataPlane) {
 }
 
 #[inline]
-fn maxmemory_excess(plane: &DataPlane) -> u64 {
+pub(super) fn maxmemory_excess(plane: &DataPlane) -> u64 {
     match plane.env.settings.maxmemory {
         0 => 0,
+        limit if plane.env.settings.standby => {
+            let usage = memory_usage(plane);
+            let used = plane.dataset.memory.limited(&usage);
+            standby_room::excess(
+                used.saturating_sub(usage.clients).saturating_sub(limit),
+                limit,
+            )
+        }
         limit => {
             let usage = memory_usage(plane);
             let exempt = usage.eviction_output + usage.delayed_output;
@@ -99,9 +107,13 @@ fn maxmemory_excess(plane: &DataPlane) -> u64 {
 /// Returns the bytes by which the keys exceed the budget's data limit. A replica must keep all keys
 /// of its primary, whatever `replica-ignore-maxmemory` says.
 #[inline]
-fn budget_excess(plane: &DataPlane) -> u64 {
+pub(super) fn budget_excess(plane: &DataPlane) -> u64 {
     match plane.dataset.budget.size() == 0 || plane.is_replica() {
         true => 0,
+        false if plane.env.settings.standby => standby_room::excess(
+            plane.dataset.command_room.overshoot,
+            plane.dataset.budget.data_limit().unwrap_or(0),
+        ),
         false => (plane.dataset.budget).excess(plane.keyspace.memory_used() as u64),
     }
 }

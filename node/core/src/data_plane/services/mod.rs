@@ -21,6 +21,7 @@ pub(crate) mod resync;
 mod routing;
 pub(crate) mod scheduler;
 mod slow_path;
+pub(crate) mod standby_room;
 mod state_checks;
 pub(crate) mod unblock;
 

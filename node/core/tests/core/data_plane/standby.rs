@@ -134,3 +134,41 @@ fn standby_opens_no_slot_for_a_key_by_key_migration() {
         rig.expect_prefix(client, &command, "-STANDBY");
     }
 }
+
+#[test]
+fn full_standby_has_a_margin_and_then_refuses_only_growth() {
+    for (limit, full) in [("maxmemory 20mb", 20), ("maxmemory-rss 40mb", 24)] {
+        let conf = format!("standby yes\n{limit}");
+        let (mut rig, [follower]) = Rig::standalone(&conf).with_clients();
+        rig.expect(follower, FOLLOW, OK);
+        let mut is_refused = |key: &u32| {
+            let reply = rig.ask(follower, &format!("SETRANGE {key} 1048000 x"));
+            reply.starts_with("-OOM")
+        };
+        let held = (0..40).find(&mut is_refused).unwrap();
+        assert!((full + 3..full + 7).contains(&held), "{limit}: {held}");
+        rig.multi(
+            follower,
+            &["SELECT 0", "RPUSH shoal:standby:{a} x", "DEL 0"],
+        );
+        rig.expect(follower, "EXEC", "*3\r\n+OK\r\n:1\r\n:1\r\n");
+    }
+}
+
+#[test]
+fn managed_node_sizes_its_backlog_from_its_limit_unless_a_size_is_stated() {
+    let mut rig = super::node_login::managed("");
+    let client = rig.client();
+    assert_eq!(rig.stat(client, "repl_backlog_size"), 64 << 20);
+    rig.plane.set_container_memory(Some(256 << 20));
+    assert_eq!(rig.stat(client, "repl_backlog_size"), 4 << 20);
+    rig.expect_contains(client, "CONFIG GET repl-backlog-size", "1048576");
+    for (conf, mebibytes) in [
+        ("maxmemory-rss 1gb", 16),
+        ("maxmemory-rss 1gb\nmaxmemory 128mb", 2),
+        ("maxmemory-rss 1gb\nrepl-backlog-size 1mb", 1),
+    ] {
+        let (mut rig, [client]) = super::node_login::managed(conf).with_clients();
+        assert_eq!(rig.stat(client, "repl_backlog_size"), mebibytes << 20);
+    }
+}
