@@ -182,3 +182,46 @@ fn archiver_follows_the_failover_of_a_sentinel() {
         assert_eq!(target.text(&["GET", "n"]), "2");
     });
 }
+
+#[test]
+#[ignore = "needs Valkey 9"]
+fn json_of_valkey_is_restored_as_valkey_has_it_or_not_at_all() {
+    let (source, archive) = (
+        start_program(crate::harness::valkey()),
+        Archive::in_directory(),
+    );
+    let mut archiver = archive.record(&source.address(), &["--interval", "1s"]);
+    archiver.catch_up();
+    // The commands stand in for those of valkey-json.
+    let replicate = |line| source.ok(&words(&format!("DEBUG REPLICATE {line}")));
+    replicate("JSON.SET k $ 1");
+    replicate("PEXPIREAT k 99999999999999");
+    replicate(r#"JSON.SET k $ {"n":"ann"}"#);
+    archiver.catch_up();
+    let (target, standby) = (
+        start_server(),
+        Server::start_program(&shoal(), &["--standby", "yes"]),
+    );
+    let restore = || archive.restore(&target.address(), &words("--until latest --replace"));
+    expect_success(restore());
+    let mut follower = archive.follow(&standby.address(), &[]);
+    follower.catch_up();
+    for server in [&target, &standby] {
+        assert_eq!(server.text(&["JSON.GET", "k"]), r#"{"n":"ann"}"#);
+        assert_eq!(server.text(&["TTL", "k"]), "-1");
+    }
+
+    let delay_snapshots =
+        |seconds| source.ok(&["CONFIG", "SET", "repl-diskless-sync-delay", seconds]);
+    delay_snapshots("600");
+    replicate("JSON.CLEAR k $.n");
+    let cause = "JSON.CLEAR: Valkey may have computed another value for the key 'k'";
+    wait_long("the warnings", || {
+        archiver.output().contains(cause) && follower.output().contains(cause)
+    });
+    expect_failure(restore(), cause);
+    expect_failure(run_shoal(&["backup", "--verify", &archive.location]), cause);
+    delay_snapshots("0");
+    archiver.catch_up();
+    expect_success(restore());
+}

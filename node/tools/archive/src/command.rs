@@ -1,43 +1,177 @@
-//! Classifies the commands of a replication stream.
+//! Classifies the commands of a replication stream, for imports, archives, restores and standbys.
+
+mod dialect;
 
 use core::str::FromStr;
 
 use bytes::Bytes;
-use shoal_commands::{Args, Catalog, Command};
+use shoal_commands::{Args, Catalog, Command, KeyFlags};
 use shoal_keyspace::idmpauto_id;
 use shoal_slots::{DatabaseSet, Slot, SlotSet};
 
 use crate::error::{Error, Result};
 use crate::format::Record;
 use crate::mark::slot_of;
+pub use dialect::Dialect;
 
 /// The start of the names of a follower's own keys, which are not archived.
 pub(crate) const OWN_KEY_PREFIX: &str = "shoal:standby:";
 
+/// The name of the record `AMBIGUOUS key command...`, which stands for a write of Valkey that may
+/// have another result here. No release knows this command, so none replays the write.
+const AMBIGUOUS: &str = "SHOAL-AMBIGUOUS";
+
+/// The meaning of a replicated command.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum Class<'a> {
+    /// The command changes keys.
+    Write(Effect<'a>),
+    /// The command equals one command of this name for each group of this many arguments.
+    Split(&'static str, usize),
+    /// The command stores a key that has migrated from another shard. The key is argument 1.
+    MigratedKey,
+    /// The command changes the function libraries.
+    Functions,
+    /// The command publishes a Pub/Sub message.
+    Publish,
+    /// The command is a script, which can write keys that it does not declare. Only servers before
+    /// Redis 7 can replicate a script instead of its writes.
+    Script,
+    /// This program does not know the keys of the command.
+    Unknown,
+    /// The command changes no data.
+    Nothing,
+}
+
+impl<'a> Class<'a> {
+    /// Classifies a command as a server has replicated it.
+    #[must_use]
+    pub fn of(catalog: &Catalog, args: Args<'a>) -> Self {
+        let Some(command) = catalog.find(args) else {
+            return Self::Unknown;
+        };
+        match command.name.split('|').next().unwrap_or_default() {
+            "del" | "unlink" => Self::Split("UNLINK", 1),
+            // A server replicates MSETNX only if it has set all keys.
+            "mset" | "msetnx" => Self::Split("SET", 2),
+            "restore-asking" if args.len() > 1 => Self::MigratedKey,
+            "move" if number::<u32>(args, 2).is_none() => Self::Unknown,
+            "function" => Self::Functions,
+            "publish" | "spublish" => Self::Publish,
+            "ping" | "replconf" | "script" => Self::Nothing,
+            _ => Self::of_whole(command, args),
+        }
+    }
+
+    fn of_whole(command: &'static Command, args: Args<'a>) -> Self {
+        Self::Write(match (command.name, command.keys(args).next()) {
+            ("eval" | "evalsha" | "fcall", _) => return Self::Script,
+            (_, Some(first)) => Effect::Keys(first.key, command),
+            ("flushall", _) => Effect::Clear(Box::new(SlotSet::full())),
+            ("flushdb", _) => Effect::FlushDb,
+            ("swapdb", _) => Effect::SwapDb,
+            _ => match removed_slots(args) {
+                Some(slots) => Effect::Clear(Box::new(slots)),
+                None => return Self::Unknown,
+            },
+        })
+    }
+}
+
 /// The data that a replicated command changes.
-pub(crate) enum Effect<'a> {
-    /// The command accesses this key, and possibly others of the same slot.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum Effect<'a> {
+    /// The command accesses this key, and possibly others.
     Keys(&'a [u8], &'static Command),
     /// The command deletes the keys of these slots in all databases.
     Clear(Box<SlotSet>),
+    /// The command deletes the keys of its database.
     FlushDb,
+    /// The command swaps two databases.
     SwapDb,
 }
 
 impl<'a> Effect<'a> {
+    /// Returns the effect of an archived command. Fails if it cannot be replayed.
     pub(crate) fn of(catalog: &Catalog, args: Args<'a>) -> Result<Self> {
-        let unknown = || replay_error(args, b"this program does not know the command's effect");
-        let command = catalog.find(args).ok_or_else(unknown)?;
-        Ok(match (command.name, command.keys(args).next()) {
-            // Servers before Redis 7 can replicate a script instead of its writes.
-            ("eval" | "evalsha", _) => return Err(unknown()),
-            (_, Some(first)) => Self::Keys(first.key, command),
-            ("flushall", _) => Self::Clear(Box::new(SlotSet::full())),
-            ("flushdb", _) => Self::FlushDb,
-            ("swapdb", _) => Self::SwapDb,
-            _ => Self::Clear(Box::new(removed_slots(args).ok_or_else(unknown)?)),
-        })
+        match catalog.find(args).map(|it| Class::of_whole(it, args)) {
+            Some(Class::Write(effect)) => Ok(effect),
+            _ if is(args, 0, AMBIGUOUS) => {
+                let [key, name] = [1, 2].map(|at| args.get(at).unwrap_or_default().escape_ascii());
+                Err(Error::Replay(format!(
+                    "{name}: Valkey may have computed another value for the key '{key}'"
+                )))
+            }
+            _ => Err(replay_error(
+                args,
+                b"this program does not know the command's effect",
+            )),
+        }
     }
+}
+
+/// One key of a command.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct KeyAccess {
+    /// The key's database.
+    pub db: u32,
+    /// The index of the argument with the key's name.
+    pub index: usize,
+    /// Whether the command can change the key.
+    pub is_write: bool,
+}
+
+/// Returns the keys that a command names if it runs in `db`.
+pub fn accesses(
+    command: &'static Command,
+    db: u32,
+    args: Args<'_>,
+) -> impl Iterator<Item = KeyAccess> {
+    let moved = (command.name == "move").then(|| number(args, 2)).flatten();
+    let option = || (3..args.len()).rfind(|at| is(args, *at, "DB"));
+    let copied = (command.name == "copy")
+        .then(|| number(args, option()? + 1))
+        .flatten();
+    let named = command.keys(args).map(move |found| {
+        let is_write = !command.flags_of(&found, args).contains(KeyFlags::RO);
+        KeyAccess {
+            db: copied.filter(|_| is_write).unwrap_or(db),
+            index: found.index,
+            is_write,
+        }
+    });
+    named.chain(moved.map(|db| KeyAccess {
+        db,
+        index: 1,
+        is_write: true,
+    }))
+}
+
+/// Returns whether a primary can use a command to delete the keys of slots that it has lost.
+#[must_use]
+pub fn is_deletion(args: &[Bytes]) -> bool {
+    let names = [
+        "DEL",
+        "UNLINK",
+        "FLUSHALL",
+        "FLUSHDB",
+        "TRIMSLOTS",
+        "CLUSTER",
+    ];
+    names.iter().any(|name| is(Args::from_bytes(args), 0, name))
+}
+
+/// Returns whether a replicated command proves that a client still writes to the source.
+///
+/// A deletion proves nothing, because the source also replicates an expiry or eviction as one.
+#[must_use]
+pub fn is_client_write(args: &[Bytes]) -> bool {
+    let is = |name| is(Args::from_bytes(args), 0, name);
+    let is_expiry = is("HDEL") || (args.len() == 2 && (is("DEL") || is("UNLINK")));
+    !(is_expiry || is("PUBLISH") || is("SPUBLISH") || is("PING") || is("REPLCONF"))
 }
 
 /// Returns whether the keys of a command are in several slots, which `sentinel-port` permits.
@@ -77,22 +211,33 @@ pub(crate) fn number<T: FromStr>(args: Args<'_>, index: usize) -> Option<T> {
 }
 
 /// Passes the archived form of a command to `write`: nothing if it changes no data, and one command
-/// per key if its keys are independent.
-pub(crate) fn normalize(args: Args<'_>, write: &mut dyn FnMut(Args<'_>)) {
-    let is_any = |names: &[&str]| names.iter().any(|name| is(args, 0, name));
-    let mut rest = args.iter().skip(1);
-    if is_any(&["DEL", "UNLINK"]) {
-        rest.for_each(|key| write(Args::from_slices(&[b"UNLINK", key])));
-    } else if is_any(&["MSET", "MSETNX"]) {
-        // A server replicates MSETNX only if it has set all keys.
-        while let Some((key, value)) = rest.next().zip(rest.next()) {
-            write(Args::from_slices(&[b"SET", key, value]));
+/// per key if its keys are independent. That form means the same whatever the source's dialect.
+pub(crate) fn normalize(dialect: &Dialect, args: Args<'_>, write: &mut dyn FnMut(Args<'_>)) {
+    match Class::of(dialect.catalog(), args) {
+        Class::Split(name, width) => {
+            for end in (width..args.len()).step_by(width) {
+                let [key, value] =
+                    [end + 1 - width, end].map(|at| args.get(at).unwrap_or_default());
+                write(Args::from_slices(&[name.as_bytes(), key, value][..=width]));
+            }
         }
-    } else if is_any(&["RESTORE-ASKING"]) {
-        let restore = Vec::from_iter([&b"RESTORE"[..]].into_iter().chain(rest));
-        write(Args::from_slices(&restore));
-    } else if !is_any(&["PUBLISH", "SPUBLISH", "PING", "REPLCONF", "SCRIPT"]) {
-        write(args);
+        Class::MigratedKey => {
+            let restore = [&b"RESTORE"[..]].into_iter().chain(args.iter().skip(1));
+            write(Args::from_slices(&Vec::from_iter(restore)));
+        }
+        Class::Write(Effect::Keys(key, command)) => match dialect.removed_ttls(command, args) {
+            Some(keys) => {
+                write(args);
+                keys.iter()
+                    .for_each(|key| write(Args::from_slices(&[b"PERSIST", key])));
+            }
+            None => {
+                let marked = [AMBIGUOUS.as_bytes(), key].into_iter().chain(args.iter());
+                write(Args::from_slices(&Vec::from_iter(marked)));
+            }
+        },
+        Class::Publish | Class::Nothing => {}
+        Class::Write(_) | Class::Functions | Class::Script | Class::Unknown => write(args),
     }
 }
 

@@ -5,7 +5,8 @@ mod action;
 mod archive;
 mod archiver;
 mod chain;
-mod command;
+#[doc(hidden)]
+pub mod command;
 mod connection;
 mod database_map;
 mod error;

@@ -11,13 +11,13 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use shoal_capture::{Change, Position};
-use shoal_commands::{Args, Catalog};
+use shoal_commands::Args;
 use shoal_keyspace::Extensions;
 use shoal_slots::{Address, Instant, SlotSet, UnixMillis};
 
 use crate::action::{Request, Response};
 use crate::archive::Archive;
-use crate::command::is;
+use crate::command::{Dialect, is};
 use crate::error::{Error, Result};
 use crate::event::{Event, Flush, ReadEvent, Status};
 use crate::format::{Index, PRECISION_MS, Point, encode, index_name, seal};
@@ -173,7 +173,8 @@ async fn claim(io: &Io, archive: &Archive, reader: &Reader) -> Result<(Rc<Index>
 struct Archiver {
     io: Io,
     config: ArchiveConfig,
-    catalog: Catalog,
+    /// The dialect of the node that sends each track.
+    dialects: BTreeMap<TrackId, Dialect>,
     reader: Reader,
     uploads: Uploads,
     /// The tracks whose first snapshot is incomplete.
@@ -252,7 +253,7 @@ impl Archiver {
             reader.resume(state.id, track);
         }
         Ok(Self {
-            catalog: config.extensions.catalog(),
+            dialects: BTreeMap::new(),
             reader,
             uploads,
             new_tracks: BTreeMap::new(),
@@ -323,6 +324,11 @@ impl Archiver {
     }
 
     fn handle_event(&mut self, event: ReadEvent) -> Result<()> {
+        if let ReadEvent::Connected { track, .. } = event {
+            let dialect = self.reader.dialect_of(track, &self.config.extensions);
+            self.dialects
+                .insert(track, dialect.expect("a node has just accepted the track"));
+        }
         match event {
             ReadEvent::Connected { track, address } if self.tracks.contains_key(&track) => {
                 self.io
@@ -341,6 +347,7 @@ impl Archiver {
                 _ = self.renewal.take_if(|it| it.track == track)
             }
             ReadEvent::Ended { track } => {
+                self.dialects.remove(&track);
                 self.new_tracks.remove(&track);
                 if let Some(writer) = self.tracks.get_mut(&track) {
                     writer.has_ended = true;
@@ -365,7 +372,12 @@ impl Archiver {
         } else if let Some(writer) = self.tracks.get_mut(&track)
             && let Change::Transaction { commands, position } = change
         {
-            writer.write(&commands, position, &self.catalog, &mut self.uploads);
+            writer.write(
+                &commands,
+                position,
+                &self.dialects[&track],
+                &mut self.uploads,
+            );
             for command in &commands {
                 let args = Args::from_bytes(&command.args);
                 let db = is(args, 0, "FLUSHDB").then_some(command.db);
@@ -379,8 +391,15 @@ impl Archiver {
                 if let Some(renewal) = self.renewal.as_mut().filter(|it| it.track == track) {
                     renewal.writer.snapshot.set_broken();
                 }
+                let was_broken = writer.state.snapshot.is_broken();
                 writer.state.snapshot.set_broken();
-                self.warn(format!("{BROKEN}. {error}"));
+                // Each error can name another key.
+                let is_recent = |it: &(String, Instant)| {
+                    it.0.starts_with(BROKEN) && self.io.now() < it.1 + REPEAT_INTERVAL
+                };
+                if !was_broken || !self.warnings.iter().any(is_recent) {
+                    self.warn(format!("{BROKEN}. {error}"));
+                }
             }
         }
         Ok(())

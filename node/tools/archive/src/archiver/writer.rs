@@ -8,7 +8,7 @@ use shoal_rdb::{VERSION_MAX, dump};
 use shoal_slots::{DatabaseSet, Instant, SlotSet, UnixMillis};
 
 use super::uploads::Uploads;
-use crate::command::{Effect, OWN_KEY_PREFIX, is, normalize, spans_slots};
+use crate::command::{Dialect, Effect, OWN_KEY_PREFIX, is, normalize, spans_slots};
 use crate::error::{Error, Result};
 use crate::format::{Record, Snapshot, TrackState};
 use crate::io::Io;
@@ -141,7 +141,7 @@ impl TrackWriter {
         &mut self,
         commands: &[Command],
         end: Position,
-        catalog: &Catalog,
+        dialect: &Dialect,
         uploads: &mut Uploads,
     ) {
         for command in commands {
@@ -149,8 +149,8 @@ impl TrackWriter {
             if is(args, 0, "FUNCTION") && self.libraries.apply(args).is_some() {
                 self.state.libraries = None;
             } else {
-                normalize(args, &mut |args| {
-                    self.write_record(Record { offset, db, args }, catalog)
+                normalize(dialect, args, &mut |args| {
+                    self.write_record(Record { offset, db, args }, dialect.catalog())
                 });
             }
         }

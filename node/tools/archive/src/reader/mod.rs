@@ -9,9 +9,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use shoal_capture::Position;
+use shoal_keyspace::Extensions;
 use shoal_replication::Primary;
 use shoal_slots::{Address, DatabaseSet, Instant, NodeId, ReplId, UnixMillis};
 
+use crate::command::Dialect;
 use crate::error::{Error, Result};
 use crate::event::{Event, ReadEvent};
 use crate::io::{Io, suspend};
@@ -241,6 +243,12 @@ impl Reader {
         let peer = self.peers.values().find(|it| it.track() == Some(track))?;
         let stream = peer.stream.as_ref().filter(|it| it.accepted.is_some())?;
         Some((&peer.prober.address, stream.unsharded))
+    }
+
+    /// Returns the dialect of the node that sends a track.
+    pub(crate) fn dialect_of(&self, track: TrackId, extensions: &Extensions) -> Option<Dialect> {
+        let peer = self.peers.values().find(|it| it.track() == Some(track))?;
+        Some(Dialect::new(extensions, &peer.prober.server))
     }
 
     /// Returns the position after the last change of a track, and any keepalive messages.

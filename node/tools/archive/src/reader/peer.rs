@@ -80,7 +80,7 @@ impl Stream {
 }
 
 impl Peer {
-    pub(super) const fn new(address: Address, now: Instant) -> Self {
+    pub(super) fn new(address: Address, now: Instant) -> Self {
         Self {
             prober: Prober::new(address),
             stream: None,

@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use shoal_observer::Info;
 use shoal_slots::{Address, Instant, NodeId, UnixMillis};
 
 use crate::connection::{Connection, text};
@@ -20,9 +21,11 @@ pub(super) struct Prober {
     pub(super) is_primary: bool,
     /// Whether the last query has succeeded.
     pub(super) is_reachable: bool,
+    /// The Server and Modules sections of the node's `INFO` at the last connection.
+    pub(super) server: Info,
     due: Instant,
     connection: Option<(Connection, bool)>,
-    job: Job<Result<(Connection, Answer)>>,
+    job: Job<Result<(Connection, Option<Info>, Answer)>>,
 }
 
 pub(super) struct Answer {
@@ -43,12 +46,13 @@ impl Answer {
 }
 
 impl Prober {
-    pub(super) const fn new(address: Address) -> Self {
+    pub(super) fn new(address: Address) -> Self {
         Self {
             address,
             extra: None,
             is_primary: false,
             is_reachable: false,
+            server: Info::default(),
             due: Instant::ORIGIN,
             connection: None,
             job: Job::Idle,
@@ -74,9 +78,14 @@ impl Prober {
         let (io, address, was_primary) = (io.clone(), self.address.clone(), self.is_primary);
         let reused = self.connection.take();
         self.job = Job::start(async move {
+            let is_new = reused.is_none();
             let (mut connection, is_cluster) = match reused {
                 Some(reused) => reused,
                 None => probe::connect(&io, &address).await?,
+            };
+            let server = match is_new {
+                true => Some(identify(&mut connection).await?),
+                false => None,
             };
             let survey = match is_survey {
                 true => Some(survey(&mut connection, is_cluster, is_restricted).await?),
@@ -93,6 +102,7 @@ impl Prober {
             }
             Ok((
                 connection,
+                server,
                 Answer {
                     probe,
                     is_cluster,
@@ -108,12 +118,23 @@ impl Prober {
     pub(super) fn poll(&mut self) -> Option<Result<Answer>> {
         let result = self.job.poll()?;
         self.is_reachable = result.is_ok();
-        Some(result.map(|(connection, answer)| {
+        Some(result.map(|(connection, server, answer)| {
+            if let Some(server) = server {
+                self.server = server;
+            }
             self.connection = Some((connection, answer.is_cluster));
             self.is_primary = answer.probe.mark.is_some();
             answer
         }))
     }
+}
+
+async fn identify(connection: &mut Connection) -> Result<Info> {
+    // Servers before Redis 7 accept only one section.
+    connection.send_lines(&["INFO server", "INFO modules"]);
+    let (server, modules) = (connection.success().await?, connection.reply().await?);
+    let sections = [&server, &modules].map(|it| it.as_bytes().unwrap_or_default());
+    Ok(Info::new(String::from_utf8_lossy(&sections.concat())))
 }
 
 async fn survey(

@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 
-use super::command::Key;
+use super::key::Key;
 use super::mirror::{Mirror, TargetScan};
 use super::replay::Replay;
 use super::sampler::{Sampler, SourceScan};

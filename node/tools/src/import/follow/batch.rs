@@ -5,7 +5,7 @@ use shoal_client::{Destination, Request};
 use shoal_resp::Frame;
 use shoal_slots::Slot;
 
-use super::command::Key;
+use super::key::Key;
 use crate::import::compare::{TTL_SLACK_MS, is_same};
 use crate::import::entry::explain_rejection;
 
@@ -194,7 +194,7 @@ impl Operation {
 
 #[cfg(test)]
 pub(super) mod tests {
-    use super::super::command::tests::{args, key};
+    use super::super::key::tests::{args, key};
     use super::*;
 
     /// Returns the commands of each request, and empties the batch. RESTORE's value is omitted.

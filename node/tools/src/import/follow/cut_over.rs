@@ -167,7 +167,7 @@ mod tests {
     use shoal_slots::SlotSet;
 
     use super::super::batch::Batch;
-    use super::super::command::tests::key;
+    use super::super::key::tests::key;
     use super::super::replay::Content;
     use super::super::slots::Slots;
     use super::*;

@@ -8,9 +8,10 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use shoal_archive::Mark;
+use shoal_archive::command::{is_client_write, is_deletion};
 use shoal_capture::{Change, Command};
 
-use super::command::{Key, is_client_write, is_deletion};
+use super::key::Key;
 use super::replay::Content;
 use super::sampler::content_of;
 

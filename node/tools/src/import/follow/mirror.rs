@@ -12,9 +12,9 @@ use tokio::time::Instant;
 
 use super::Stop;
 use super::batch::{Batch, Defect};
-use super::command::Key;
 use super::cut_over::lagging_replica;
 use super::import_mode::{EnabledNodes, IMPORT_SOURCE, ImportMode};
+use super::key::Key;
 use super::slots::Slots;
 use crate::import::functions;
 use crate::import::scan::parse_scan_reply;

@@ -6,13 +6,13 @@
 
 mod adoption;
 mod batch;
-mod command;
 mod cut_over;
 mod feed;
 mod history;
 mod import_mode;
 mod inbox;
 mod interruption;
+mod key;
 mod mirror;
 mod replay;
 mod sampler;
@@ -20,7 +20,6 @@ mod session;
 mod shard;
 mod shards;
 mod slots;
-mod source_commands;
 mod status;
 
 use std::cell::Cell;

@@ -13,13 +13,18 @@ use std::ops::AddAssign;
 
 use bytes::Bytes;
 use shoal_archive::DatabaseMap;
+use shoal_archive::command::{
+    Class, Dialect, Effect, KeyAccess, accesses, is_client_write, is_deletion, removed_slots,
+    rewrite_idempotent_add,
+};
 use shoal_capture::{MigrationEvent, Position, ReplId};
+use shoal_commands::{Args, Command};
+use shoal_observer::Info;
 use shoal_slots::{Slot, SlotSet};
 
 use super::batch::{Batch, Defect, Operation, Purpose};
-use super::command::{Effect, Key, is_client_write, is_deletion};
+use super::key::Key;
 use super::slots::Slots;
-use super::source_commands::SourceCommands;
 use crate::extensions::extensions;
 use crate::import::source::KeyError;
 
@@ -135,7 +140,7 @@ pub(super) struct Replay {
     /// The keys that cannot be copied and are missing in the target, each with the reason.
     refused: BTreeMap<Key, String>,
     pub(super) counters: Counters,
-    pub(super) commands: SourceCommands,
+    pub(super) dialect: Dialect,
 }
 
 impl Replay {
@@ -151,7 +156,7 @@ impl Replay {
             sample_bytes: 0,
             refused: BTreeMap::new(),
             counters: Counters::default(),
-            commands: SourceCommands::new(extensions().catalog()),
+            dialect: Dialect::new(extensions(), &Info::default()),
         }
     }
 
@@ -237,7 +242,7 @@ impl Replay {
             compared: 0,
             ..std::mem::take(&mut old.counters)
         };
-        (self.slots, self.commands) = (slots, old.commands.clone());
+        (self.slots, self.dialect) = (slots, old.dialect.clone());
     }
 
     pub(super) fn handle_migration(&mut self, event: MigrationEvent) {
@@ -312,45 +317,79 @@ impl Replay {
     ) -> Result<Option<Action>, ReplayError> {
         self.counters.commands += 1;
         self.counters.client_writes += u64::from(is_client_write(&args));
-        match Effect::of(&self.commands, db, &args) {
-            Effect::OneKey(index) => self.write(db, args, index, batch)?,
-            Effect::Rewritten(commands) => {
-                (commands.into_iter()).try_for_each(|args| self.write(db, args, 1, batch))?;
+        let request = Args::from_bytes(&args);
+        match Class::of(self.dialect.catalog(), request) {
+            Class::Write(Effect::Keys(_, command)) => {
+                self.handle_write(command, db, args, batch)?
             }
-            Effect::Split { name, width } => {
+            Class::Write(Effect::Clear(slots)) if removed_slots(request).is_some() => {
+                self.recopy(&slots)
+            }
+            Class::Write(Effect::Clear(_)) => return Ok(Some(Action::Flush(None))),
+            Class::Write(Effect::FlushDb) => return Ok(Some(Action::Flush(Some(db)))),
+            Class::Write(Effect::SwapDb) => return Ok(Some(Action::StartOver)),
+            Class::Split(name, width) => {
                 for group in args[1..].chunks_exact(width) {
                     let args = [name.into()].into_iter().chain(group.iter().cloned());
                     self.write(db, args.collect(), 1, batch)?;
                 }
             }
-            Effect::OneSlot { read, written } => {
-                if read.iter().chain(&written).any(|key| self.is_wrong(key)) {
-                    written.into_iter().try_for_each(|it| self.invalidate(it))?;
-                } else if let Some(slot) = self.admit(db, &written[0].name)? {
-                    let purpose = Purpose::MultiKeyWrite(written);
-                    batch.push(Operation {
-                        db,
-                        slot,
-                        args,
-                        purpose,
-                    });
-                }
-            }
-            Effect::Recopy(keys) => keys.into_iter().try_for_each(|it| self.invalidate(it))?,
-            Effect::Flush(db) => return Ok(Some(Action::Flush(db))),
-            Effect::SwapDb => return Ok(Some(Action::StartOver)),
-            Effect::Functions => return Ok(Some(Action::CopyFunctions)),
-            Effect::Unknown => return Ok(Some(Action::FindKeys(args))),
-            Effect::MigratedKey => {
+            Class::Functions => return Ok(Some(Action::CopyFunctions)),
+            Class::MigratedKey => {
                 self.slots.explain([self.slots.of(db, &args[1])]);
                 self.invalidate(Key::new(db, &args[1]))?;
             }
-            Effect::EmptySlots(slots) => self.recopy(&slots),
-            Effect::Script => return Err(ReplayError::Script),
-            Effect::Publish => self.counters.messages += 1,
-            Effect::None => {}
+            Class::Script => return Err(ReplayError::Script),
+            Class::Publish => self.counters.messages += 1,
+            Class::Nothing => {}
+            _ => return Ok(Some(Action::FindKeys(args))),
         }
         Ok(None)
+    }
+
+    /// Replays a command with keys. If the cluster cannot execute it as the source did, the keys
+    /// that it writes become stale instead.
+    fn handle_write(
+        &mut self,
+        command: &'static Command,
+        db: u32,
+        args: Vec<Bytes>,
+        batch: &mut Batch,
+    ) -> Result<(), ReplayError> {
+        if command.name == "xadd"
+            && let Some(commands) = rewrite_idempotent_add(&args)
+        {
+            return (commands.into_iter()).try_for_each(|args| self.write(db, args, 1, batch));
+        }
+        let is_replayable = match command.name {
+            // The patterns read keys in any slot, and the order depends on the server's locale.
+            "sort" => false,
+            // The option `DB` has the source's number of the database.
+            "copy" => args.len() < 5,
+            _ => self.dialect.is_exact(command),
+        };
+        let all = || accesses(command, db, Args::from_bytes(&args));
+        let last = all().enumerate().last();
+        if let (Some((0, only)), true) = (last, is_replayable) {
+            return self.write(db, args, only.index, batch);
+        }
+        let key = |it: KeyAccess| Key::new(it.db, &args[it.index]);
+        let written = Vec::from_iter(all().filter(|it| it.is_write).map(key));
+        let home = written.first().map(|it| (db, it.slot()));
+        let is_usable = |it: Key| Some((it.db, it.slot())) == home && !self.is_wrong(&it);
+        if !(is_replayable && all().map(key).all(is_usable)) {
+            return written.into_iter().try_for_each(|it| self.invalidate(it));
+        }
+        if let Some(slot) = self.admit(db, &written[0].name)? {
+            let purpose = Purpose::MultiKeyWrite(written);
+            batch.push(Operation {
+                db,
+                slot,
+                args,
+                purpose,
+            });
+        }
+        Ok(())
     }
 
     /// Like [`Self::handle_command`], if the shard may have lost slots before the command. Instead of
@@ -362,7 +401,7 @@ impl Replay {
         batch: &mut Batch,
     ) -> Result<Option<Action>, ReplayError> {
         if is_deletion(&args)
-            && let Effect::OneKey(_) | Effect::Split { .. } = Effect::of(&self.commands, db, &args)
+            && let Class::Split(..) = Class::of(self.dialect.catalog(), Args::from_bytes(&args))
         {
             (args[1..].iter()).try_for_each(|name| self.invalidate(Key::new(db, name)))?;
         }
@@ -515,5 +554,7 @@ fn operation<const N: usize>(
     }
 }
 
+#[cfg(test)]
+mod command_tests;
 #[cfg(test)]
 mod tests;

@@ -8,8 +8,8 @@ use shoal_rdb::{Family, VERSION_MAX, Value};
 use shoal_resp::{Frame, write_command};
 use shoal_slots::SlotSet;
 
-use super::command::Key;
 use super::cut_over::Checkpoint;
+use super::key::Key;
 use super::replay::{Content, Replay, Sample, Scope};
 use crate::import::entry::{Entry, write_payload};
 use crate::import::info::{free_memory, predates_functions};

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use serde_json::json;
+use shoal_archive::command::is_client_write;
 use shoal_capture::{Change, Command};
 use shoal_platform::clock::Clock;
 use tokio::time::Instant;
 
 use super::batch::Batch;
-use super::command::is_client_write;
 use super::cut_over::{WriteWatch, compare_counts};
 use super::feed::Feed;
 use super::history::count_keys;

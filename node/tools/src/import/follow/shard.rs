@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use shoal_archive::command::Dialect;
 use shoal_archive::{Mark, TrackId};
 use shoal_capture::Position;
 use shoal_observer::Info;
@@ -11,16 +12,17 @@ use tokio::time::Instant;
 
 use super::adoption::{Adoption, StepError};
 use super::batch::Batch;
-use super::command::Key;
 use super::cut_over::Checkpoint;
 use super::history::{History, count_keys};
 use super::inbox::{Event, Inbox};
 use super::interruption::InterruptionDetector;
+use super::key::Key;
 use super::mirror::Mirror;
 use super::replay::{Replay, Sample, Scope};
 use super::sampler::Sampler;
 use super::slots::Slots;
 use super::{Follower, RETRY_DELAY, RETRY_TIMEOUT, Stop};
+use crate::extensions::extensions;
 use crate::import::check::replica_error;
 use crate::remote::{Access, Address, Failure, may_retry};
 
@@ -194,7 +196,7 @@ impl Shard {
         scope: Scope,
         can_fail_over: bool,
     ) -> Result<(), Stop> {
-        self.replay.commands.handle_info(info);
+        self.replay.dialect = Dialect::new(extensions(), info);
         match Checkpoint::of(info) {
             Some(checkpoint) => {
                 self.source_offset = checkpoint.offset;

@@ -1,5 +1,5 @@
 use super::super::batch::tests::drain;
-use super::super::command::tests::{args, key};
+use super::super::key::tests::{args, key};
 use super::*;
 
 /// A replay of all slots whose stream is at offset 100.
