@@ -24,20 +24,30 @@ fn backups_are_listed_and_verify_names_any_missing_or_damaged_file() {
     drop(source);
     assert_eq!(home.list("backup", "time").len(), 2);
     assert_contains!(expect_success(inspect("--verify")), "2 backups are intact");
-    for path in home.paths().iter().filter(|it| it.is_file()).take(4) {
+    for path in home.paths().iter().filter(|it| it.is_file()).take(5) {
         let (name, intact) = (path.to_str().unwrap(), fs::read(path).unwrap());
-        let mut altered = intact.clone();
-        altered[0] ^= 1;
-        for damaged in [&altered, &intact[..intact.len() - 2]] {
+        let mut variants = vec![[&intact[..], b"\n"].concat()];
+        for at in [0, intact.len() / 2, intact.len() - 1] {
+            let mut altered = intact.clone();
+            altered[at] ^= 1;
+            variants.extend([altered, intact[..at].to_vec()]);
+        }
+        for damaged in variants {
             fs::write(path, damaged).unwrap();
             expect_failure(inspect("--verify"), name);
         }
         fs::remove_file(path).unwrap();
-        let dir = path.parent().unwrap().to_str().unwrap();
-        assert!(!run_shoal(&["backup", "--verify", dir]).0);
-        match name.ends_with("manifest.json") {
-            true => assert_contains!(inspect("--verify").1, "has no manifest"),
-            false => drop(expect_failure(inspect("--verify"), name)),
+        if name.ends_with("manifest.sha256") {
+            // An earlier release writes no checksum, and an unfinished run no manifest either.
+            expect_success(inspect("--verify"));
+            let [manifest, aside] = ["json", "aside"].map(|it| path.with_extension(it));
+            fs::rename(&manifest, &aside).unwrap();
+            assert_contains!(expect_success(inspect("--verify")), "has no manifest");
+            fs::rename(aside, manifest).unwrap();
+        } else {
+            let dir = path.parent().unwrap().to_str().unwrap();
+            expect_failure(run_shoal(&["backup", "--verify", dir]), name);
+            expect_failure(inspect("--verify"), name);
         }
         fs::write(path, intact).unwrap();
     }

@@ -13,6 +13,7 @@ use crate::format::{
 };
 use crate::io::Job;
 use crate::libraries::Libraries;
+use crate::receipt;
 use crate::store::Store;
 
 /// The number of indexes that stay in memory, because a follower reads each once per shard.
@@ -38,16 +39,40 @@ impl Archive {
         self.index(self.head_number().await?).await
     }
 
-    /// Returns the newest index that is not damaged, and the number of the head.
+    /// Returns the newest index that is neither damaged nor missing, and the number of the head.
     pub(crate) async fn readable_head(&self) -> Result<(Rc<Index>, u64)> {
         let newest = self.head_number().await?;
         for number in (1..=newest).rev().take(HEAD_CANDIDATES) {
             match self.index(number).await {
                 Err(error) if error.is_loss() => {}
-                result => return Ok((result?, newest)),
+                result => {
+                    let index = result?;
+                    let newest = self.skip_lost(index.archive, newest).await?;
+                    return Ok((index, newest));
+                }
             }
         }
         Err(Error::Damaged(index_name(newest)))
+    }
+
+    /// Returns the error for a head that [`Self::readable_head`] could not read.
+    pub(crate) async fn loss_of(&self, number: u64) -> Error {
+        let error = self.index(number).await.err();
+        error.unwrap_or_else(|| Error::Damaged(index_name(number)))
+    }
+
+    /// Returns the last of the lost indexes that directly follow `number`, or else `number`.
+    async fn skip_lost(&self, archive: u64, mut number: u64) -> Result<u64> {
+        let mut step = 1;
+        while step > 0 {
+            // In this order, the reads cannot mistake a new commit for a loss.
+            let next = number + step;
+            match receipt::exists(&self.store, archive, next).await? && !self.exists(next).await? {
+                true => (number, step) = (next, step * 2),
+                false => step /= 2,
+            }
+        }
+        Ok(number)
     }
 
     async fn head_number(&self) -> Result<u64> {

@@ -18,6 +18,7 @@ mod listing;
 mod mark;
 mod probe;
 mod reader;
+mod receipt;
 mod replay;
 mod restore;
 mod standby;

@@ -16,7 +16,9 @@ pub(crate) async fn run(io: Io) -> Result<()> {
     let (head, newest) = archive.readable_head().await?;
     let (mut listing, loss) = recorded(&archive, &head).await?;
     let mut losses = Vec::from_iter(loss);
-    losses.extend((newest > head.number).then(|| Error::Damaged(index_name(newest))));
+    if newest > head.number {
+        losses.push(archive.loss_of(newest).await);
+    }
     let (mut start, mut end) = (UnixMillis(0), head.settled);
     let oldest = archive.oldest(&head).await?;
     if oldest > head.first {

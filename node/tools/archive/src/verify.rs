@@ -37,7 +37,11 @@ pub(crate) async fn run(io: Io, extensions: Extensions) -> Result<()> {
 }
 
 async fn replay_newest(io: &Io, archive: &Archive, extensions: Extensions) -> Result<()> {
-    let cut = &archive.head().await?.latest;
+    let (head, newest) = archive.readable_head().await?;
+    if newest > head.number {
+        return Err(archive.loss_of(newest).await);
+    }
+    let cut = &head.latest;
     let time = cut.time().ok_or(Error::Gap(cut.missing()))?;
     // An evaluation connects to no node.
     let mut config = RestoreConfig::new(Address::new("", 0));

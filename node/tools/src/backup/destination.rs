@@ -8,7 +8,7 @@ use std::path::Path;
 
 use shoal_platform::error_text;
 
-use super::manifest::{FILE_NAME, Manifest};
+use super::manifest::{FILE_NAME, Manifest, RECEIPT_NAME};
 use crate::store::{Store, Upload};
 
 /// A store that is protected against concurrent backups.
@@ -67,7 +67,11 @@ impl Destination {
             // A failed request to S3 may still take effect, and the files are then needed.
             _ => self.is_temporary = false,
         }
-        written.map_err(|error| self.describe(FILE_NAME, &error))
+        written.map_err(|error| self.describe(FILE_NAME, &error))?;
+        manifest.write_receipt(&self.store).map_err(|error| {
+            let reason = self.store.describe(RECEIPT_NAME, &error);
+            format!("Cannot write {reason}. The backup can be restored, but not fully verified")
+        })
     }
 }
 

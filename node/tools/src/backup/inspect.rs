@@ -29,6 +29,12 @@ pub(super) async fn run(store: &Store, mode: Mode, console: &Console) -> Result<
         .map(|it| (store.join(it), true))
         .chain([(store.clone(), false)])
     {
+        if let Mode::Verify = mode
+            && let Err(fault) = Manifest::check_receipt(&dir)
+        {
+            faults.push(fault);
+            continue;
+        }
         let result = Manifest::read(&dir).and_then(|manifest| match mode {
             Mode::List => {
                 list(&dir, &manifest, console);

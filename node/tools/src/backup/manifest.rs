@@ -5,12 +5,16 @@ use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 use shoal_slots::SlotSet;
 
-use super::checked::CheckedFile;
+use super::checked::{CheckedFile, hex};
 use crate::store::Store;
 
 pub(crate) const FILE_NAME: &str = "manifest.json";
+/// The checksum of the manifest, in the format of `sha256sum`. It is written after the manifest and
+/// deleted before it, and so distinguishes a lost manifest from an unfinished backup.
+pub(super) const RECEIPT_NAME: &str = "manifest.sha256";
 /// Changes only if earlier releases must not read the backup. They ignore unknown fields.
 const FORMAT: u32 = 1;
 /// The size above which a file cannot be a manifest: 16,384 shards need about 5 MB.
@@ -117,8 +121,50 @@ impl Manifest {
 
     /// Writes the manifest atomically. Its presence marks the backup as complete.
     pub(crate) fn write(&self, store: &Store) -> io::Result<()> {
-        let text = serde_json::to_string_pretty(self)? + "\n";
-        store.put_new(FILE_NAME, text.as_bytes())
+        store.put_new(FILE_NAME, self.text()?.as_bytes())
+    }
+
+    /// Writes the receipt, in place of one whose manifest was deleted by hand.
+    pub(super) fn write_receipt(&self, store: &Store) -> io::Result<()> {
+        let receipt = receipt_of(self.text()?.as_bytes());
+        match store.put_new(RECEIPT_NAME, receipt.as_bytes()) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+                store.delete(RECEIPT_NAME)?;
+                store.put_new(RECEIPT_NAME, receipt.as_bytes())
+            }
+            result => result,
+        }
+    }
+
+    /// Fails if `store` has a receipt, but not the manifest for which it was written.
+    pub(super) fn check_receipt(store: &Store) -> Result<(), String> {
+        let read = |name| match store.get(name, LEN_MAX) {
+            Err(error)
+                if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) =>
+            {
+                Ok(None)
+            }
+            result => result
+                .map(Some)
+                .map_err(|error| store.describe(name, &error)),
+        };
+        let (Some(receipt), path) = (read(RECEIPT_NAME)?, store.join(FILE_NAME)) else {
+            return Ok(());
+        };
+        match read(FILE_NAME)? {
+            Some(text) if receipt_of(&text).as_bytes() == receipt => Ok(()),
+            Some(_) => Err(format!(
+                "{path} or its checksum in {} is damaged. Replace both with copies",
+                store.join(RECEIPT_NAME)
+            )),
+            // `--keep` has begun to delete the backup.
+            None if read(RECEIPT_NAME)?.is_none() => Ok(()),
+            None => Err(format!("{path} is missing. Put it back")),
+        }
+    }
+
+    fn text(&self) -> io::Result<String> {
+        Ok(serde_json::to_string_pretty(self)? + "\n")
     }
 
     pub(crate) fn read(store: &Store) -> Result<Self, String> {
@@ -167,6 +213,10 @@ impl Manifest {
             )),
         }
     }
+}
+
+fn receipt_of(manifest: &[u8]) -> String {
+    format!("{}  {FILE_NAME}\n", hex(Sha256::new_with_prefix(manifest)))
 }
 
 /// Returns a file that the manifest in `store` names.

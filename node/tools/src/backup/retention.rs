@@ -15,7 +15,7 @@ use rustix::fs::{AtFlags, FileType, Mode, OFlags, openat, renameat, statat, unli
 use rustix::io::Errno;
 use shoal_platform::error_text;
 
-use super::manifest::{FILE_NAME, LEN_MAX, Manifest, Origin, is_plain_name};
+use super::manifest::{FILE_NAME, LEN_MAX, Manifest, Origin, RECEIPT_NAME, is_plain_name};
 use crate::store::{Prefix, Store};
 
 /// The format of a backup's name, which sorts by time.
@@ -130,6 +130,7 @@ fn delete_from_s3(
         return Ok(false);
     };
     store.put_new(DELETING, &text)?;
+    store.delete(RECEIPT_NAME)?;
     store.delete(FILE_NAME)?;
     manifest
         .files()
@@ -181,6 +182,10 @@ impl LocalBackup {
     fn delete(self, parent: &File, name: &str) -> io::Result<bool> {
         if let Err(TryLockError::WouldBlock) = self.dir.try_lock() {
             return Ok(false);
+        }
+        match unlinkat(&self.dir, RECEIPT_NAME, AtFlags::empty()) {
+            Err(Errno::NOENT) => {}
+            deleted => deleted?,
         }
         if !self.is_being_deleted {
             match renameat(&self.dir, FILE_NAME, &self.dir, DELETING) {
@@ -237,7 +242,9 @@ mod tests {
             sha256: String::new(),
         };
         let manifest = Manifest::new(String::new(), cluster(ids), vec![shard]);
-        manifest.write(&Store::open(&dir).unwrap()).unwrap();
+        let store = Store::open(&dir).unwrap();
+        manifest.write(&store).unwrap();
+        manifest.write_receipt(&store).unwrap();
         dir
     }
 

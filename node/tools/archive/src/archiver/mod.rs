@@ -24,6 +24,7 @@ use crate::format::{Index, PRECISION_MS, Point, encode, index_name, seal};
 use crate::io::{Io, Job, suspend};
 use crate::mark::{Mark, TrackId};
 use crate::reader::{Flow, Link, ReadConfig, Reader, Track};
+use crate::receipt;
 use crate::store::Store;
 use checks::Checks;
 use draft::Draft;
@@ -150,7 +151,7 @@ async fn claim(io: &Io, archive: &Archive, reader: &Reader) -> Result<(Rc<Index>
         draft.index.writer = io.random();
         if newest > head.number {
             io.notice(format!(
-                "Starting with new snapshots, because {} is damaged",
+                "Starting with new snapshots, because {} is damaged or missing",
                 index_name(newest)
             ));
             draft.index.number = newest + 1;
@@ -165,7 +166,11 @@ async fn claim(io: &Io, archive: &Archive, reader: &Reader) -> Result<(Rc<Index>
             .await
         {
             Err(Error::Superseded) => io.sleep(Duration::from_millis(100)).await,
-            result => return result.map(|()| (index, draft)),
+            Err(error) => return Err(error),
+            Ok(()) => {
+                receipt::put(store.clone(), index.archive, index.number).await?;
+                return Ok((index, draft));
+            }
         }
     }
 }

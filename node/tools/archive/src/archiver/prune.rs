@@ -8,8 +8,8 @@ use crate::archive::Archive;
 use crate::error::{Error, Result};
 use crate::format::{INDEX_PREFIX, Index, SEGMENT_PREFIX, Series, index_name, index_number};
 use crate::io::Job;
-use crate::listing;
 use crate::store::Store;
+use crate::{listing, receipt};
 
 const PAGE_LEN: usize = 1000;
 const CONCURRENCY: usize = 16;
@@ -33,6 +33,9 @@ pub(super) async fn prune(
     }
     let horizon = last.map_or(horizon, |it| horizon.min(*it.end()));
     let (store, first) = (&archive.store, head.first);
+    let is_old = |name: &str| receipt::number(name).is_some_and(|it| it < first);
+    let after = receipt::name(u64::MAX, first);
+    delete(store, receipt::PREFIX, Some(after), &is_old).await?;
     delete(store, SEGMENT_PREFIX, None, &|name| {
         Series::is_before(name, first)
     })

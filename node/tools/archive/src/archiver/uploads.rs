@@ -9,6 +9,7 @@ use shoal_slots::Instant;
 use crate::error::Result;
 use crate::format::{Index, Series, encode, index_name, seal};
 use crate::io::{Io, Job};
+use crate::receipt;
 use crate::store::Store;
 
 const CONCURRENCY: usize = 8;
@@ -67,7 +68,7 @@ impl Uploads {
     pub(super) fn push_segment(&mut self, series: &mut Series, content: &mut Vec<u8>) {
         if !content.is_empty() {
             let name = series.name(series.count);
-            self.push(seal(&name, content), name, false);
+            self.push(seal(&name, content), name, None);
             series.count += 1;
             content.clear();
             content.shrink_to(2 * self.segment_len);
@@ -76,13 +77,21 @@ impl Uploads {
 
     pub(super) fn push_index(&mut self, index: &Index) {
         let name = index_name(index.number);
-        self.push(seal(&name, &encode(index)), name, true);
+        self.push(seal(&name, &encode(index)), name, Some(index));
         self.index = index.number + 1;
     }
 
-    fn push(&mut self, data: Bytes, name: String, is_index: bool) {
+    fn push(&mut self, data: Bytes, name: String, index: Option<&Index>) {
         let len = data.len() as u64;
-        let put = Job::Running(Box::pin(Store::retrying_forever(&self.io).put(name, data)));
+        let (store, is_index) = (Store::retrying_forever(&self.io), index.is_some());
+        let committed = index.map(|it| (it.archive, it.number));
+        let put = Job::Running(Box::pin(async move {
+            store.clone().put(name, data).await?;
+            match committed {
+                Some((archive, number)) => receipt::put(store, archive, number).await,
+                None => Ok(()),
+            }
+        }));
         self.queue.push_back(Upload { put, len, is_index });
         self.queued_bytes += len;
         self.io.wake_at(self.io.now());

@@ -9,7 +9,7 @@ use crate::archive::Archive;
 use crate::command::{is, removed_slots};
 use crate::error::{Error, Result};
 use crate::event::Event;
-use crate::format::{Cut, Index, PRECISION_MS, Part, Point, index_name};
+use crate::format::{Cut, Index, PRECISION_MS, Part, Point};
 use crate::io::Io;
 use crate::listing;
 use crate::mark::Mark;
@@ -26,7 +26,7 @@ pub(super) async fn choose(
 ) -> Result<(Cut, UnixMillis)> {
     let ((head, newest), mut until) = (archive.readable_head().await?, config.until);
     if newest > head.number && until.is_none_or(|it| it > head.settled) {
-        return Err(Error::Damaged(index_name(newest)));
+        return Err(archive.loss_of(newest).await);
     }
     let cut = match until {
         _ if config.before_flush => {

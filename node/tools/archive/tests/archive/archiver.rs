@@ -178,7 +178,7 @@ fn pruning_bounds_the_archive_and_keeps_every_recent_second() {
     rig.checkpoint();
     rig.kill_archiver();
     assert!(
-        rig.store.objects.len() < 70,
+        rig.store.objects.len() < 100,
         "{:?}",
         rig.store.objects.keys()
     );

@@ -30,7 +30,8 @@ fn archived() -> Rig {
 }
 
 fn head_name(rig: &Rig) -> String {
-    rig.store.objects.keys().next().unwrap().clone()
+    let mut names = rig.store.objects.keys();
+    names.find(|it| it.starts_with("index/")).unwrap().clone()
 }
 
 /// Restores the first and the last second of each listed period, and returns the number of periods.
@@ -60,22 +61,22 @@ fn verify_names_any_single_missing_truncated_or_altered_object() {
     rig.kill_archiver();
     rig.store.objects.remove("probe");
     assert_eq!(verify(&mut rig), Ok(()));
-    let head = head_name(&rig);
-    for (name, data) in rig.store.objects.clone() {
+    let mut needed = rig.store.objects.clone();
+    needed.retain(|name, _| !name.starts_with("commit/"));
+    for (name, data) in needed {
         let mut altered = data.to_vec();
         altered[data.len() / 2] ^= 1;
         for damaged in [
             altered.into(),
             data.slice(..data.len() - 1),
             data.slice(..0),
+            [&data[..], b"\n"].concat().into(),
         ] {
             rig.store.objects.insert(name.clone(), damaged);
             assert_eq!(verify(&mut rig), Err(Error::Damaged(name.clone())));
         }
         rig.store.objects.remove(&name);
-        // Without its head, an archive equals one whose archiver has crashed a little earlier.
-        let expected = (name != head).then(|| Error::Missing(name.clone()));
-        assert_eq!(verify(&mut rig).err(), expected);
+        assert_eq!(verify(&mut rig), Err(Error::Missing(name.clone())));
         rig.store.objects.insert(name, data);
     }
 }
@@ -149,6 +150,25 @@ fn damaged_head_affects_neither_earlier_times_nor_the_next_archiver() {
     rig.start_archiver();
     rig.assert_restores_the_present();
     assert_eq!(restore_listed(&mut rig), 2);
+}
+
+#[test]
+fn lost_newest_indexes_are_not_taken_for_an_earlier_end() {
+    for count in 1..4 {
+        let mut rig = archived();
+        rig.run(6000);
+        rig.kill_archiver();
+        let head = head_name(&rig);
+        for _ in 0..count {
+            rig.store.objects.remove(&head_name(&rig));
+        }
+        assert!(matches!(verify(&mut rig), Err(Error::Missing(_))));
+        assert_eq!(rig.restore_with(|_| ()).unwrap_err(), Error::Missing(head));
+        assert_eq!(restore_listed(&mut rig), 1);
+        rig.start_archiver();
+        rig.assert_restores_the_present();
+        assert_eq!(restore_listed(&mut rig), 2);
+    }
 }
 
 #[test]

@@ -249,8 +249,8 @@ fn objects_of_an_hour_are_restored_within_a_minute_from_a_distant_store() {
     let mut rig = Rig::idle(start(3, 3, ""), start(1, 1, ""));
     rig.config.commit_interval = Duration::from_millis(10);
     rig.start_archiver();
-    // An hour has 1,800 indexes, each with a segment for each shard.
-    while rig.store.objects.len() < 4 * 1800 {
+    // An hour has 1,800 indexes, each with a receipt, and a segment for each shard.
+    while rig.store.objects.len() < 5 * 1800 {
         for key in ["a", "b", "c"] {
             call(&mut rig.source, &format!("INCR {key}"));
         }
