@@ -153,7 +153,7 @@ fn archiver_needs_only_the_documented_rights() {
 
 #[test]
 #[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
-fn archiver_follows_the_failover_of_a_sentinel() {
+fn archiver_follows_a_failover_given_a_sentinel_or_the_primary() {
     with_each_peer(|program| {
         let (old, new, archive) = (
             start_program(program),
@@ -165,21 +165,28 @@ fn archiver_follows_the_failover_of_a_sentinel() {
         new.wait_for_text(&["GET", "n"], "1");
         let sentinel = Server::start_sentinel(program, old.port, "");
         let name = sentinel.text(&["ROLE"]).replace("sentinel ", "");
-        let mut archiver = archive.record(&sentinel.address(), &["--interval", "1s"]);
-        archiver.catch_up();
+        old.wait_for_text(&["PUBSUB", "NUMSUB", "__sentinel__:hello"], " 1");
+        let other = Archive::in_directory();
+        let mut archivers = [(&archive, &sentinel), (&other, &old)]
+            .map(|(archive, node)| archive.record(&node.address(), &["--interval", "1s"]));
+        archivers.iter_mut().for_each(|it| it.catch_up());
         wait_long("the failover", || {
             sentinel.text(&["SENTINEL", "FAILOVER", &name]) == "OK"
         });
         drop(old);
         // The Sentinel closes the connections of the new primary's clients.
         wait_long("the promotion", || {
-            archiver.output().contains("have promoted")
+            archivers
+                .iter()
+                .all(|it| it.output().contains("have promoted"))
         });
         new.text(&["INCR", "n"]);
-        archiver.catch_up();
-        let target = start_server();
-        expect_success(archive.restore(&target.address(), &["--until", "latest"]));
-        assert_eq!(target.text(&["GET", "n"]), "2");
+        archivers.iter_mut().for_each(|it| it.catch_up());
+        for archive in [&archive, &other] {
+            let target = start_server();
+            expect_success(archive.restore(&target.address(), &["--until", "latest"]));
+            assert_eq!(target.text(&["GET", "n"]), "2");
+        }
     });
 }
 

@@ -158,14 +158,19 @@ fn start_informed_sentinel(program: &Path, primary: &Server) -> Server {
 
 #[test]
 #[ignore = "needs Valkey 9"]
-fn import_from_a_monitored_primary_warns_about_its_sentinels() {
+fn import_from_a_monitored_primary_finds_its_sentinels_but_withholds_the_login_of_the_source() {
     let valkey = valkey();
     let (primary, target) = (Server::start_program(valkey, &OPTIONS), Cluster::start());
-    let _sentinel = start_informed_sentinel(valkey, &primary);
+    let sentinel = start_informed_sentinel(valkey, &primary);
     let mut client = primary.client();
     client.wait_for_text(&["PUBSUB", "NUMSUB", "__sentinel__:hello"], " 1");
-    let mut follower = Follower::start_until_ready(primary.port, target.0[0].port, &[]);
-    let output = follower.cut_over();
+    sentinel.ok(&["ACL", "SETUSER", "default", "resetpass", ">secret"]);
+    let run = |option| {
+        Follower::start_until_ready(primary.port, target.0[0].port, &[option, "secret"]).cut_over()
+    };
+    assert!(!run("--sentinel-pass").contains("name a Sentinel"));
+    let output = run("--from-pass");
+    assert_contains!(output, "needs --sentinel-pass");
     assert_contains!(output, "name a Sentinel");
     assert_contains!(output, "until SENTINEL RESET");
 }

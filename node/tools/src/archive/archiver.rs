@@ -14,13 +14,16 @@ use super::session::{Session, show};
 use super::time::timestamp;
 use crate::console::PlanStep;
 use crate::extensions::extensions;
-use crate::remote::sentinels::Sentinels;
+use crate::remote::sentinels::{Lookup, Sentinels};
 use crate::terminal::stop_signal;
 
 const SENTINEL_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval between searches for Sentinels, while the source has none that can be used.
+const LOOKUP_INTERVAL: Duration = Duration::from_secs(30);
 
 pub(crate) async fn run(
     session: &Session<'_>,
+    lookup: &Lookup<'_>,
     sentinels: Option<Sentinels>,
     keep_for: Option<Duration>,
     interval: Option<Duration>,
@@ -52,6 +55,10 @@ pub(crate) async fn run(
     let failovers = stream::unfold(
         (sentinels, node.clone()),
         |(mut sentinels, old)| async move {
+            while sentinels.is_none() {
+                tokio::time::sleep(LOOKUP_INTERVAL).await;
+                sentinels = lookup.monitoring().await.unwrap_or(None);
+            }
             let new = next_primary(sentinels.as_mut()?, &old).await;
             Some((new.clone(), (sentinels, new)))
         },

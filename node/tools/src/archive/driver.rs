@@ -16,17 +16,15 @@ use tokio::time::{Instant, sleep_until};
 
 use super::connection::{Connection, Input};
 use super::scratch::Scratch;
-use crate::remote::{Access, Address};
+use crate::remote::Access;
 use crate::store::Store;
 
 /// The size above which an object cannot belong to an archive.
 const OBJECT_LEN_MAX: u64 = 4 << 30;
 
 pub(crate) struct Driver {
-    pub(super) task: Task,
+    pub(crate) task: Task,
     access: Access,
-    /// The address that replaces those that the task connects to.
-    redirection: Option<Address>,
     clock: Clock,
     connections: BTreeMap<ConnectionId, Connection>,
     inputs: (UnboundedSender<Input>, UnboundedReceiver<Input>),
@@ -42,7 +40,6 @@ impl Driver {
         Self {
             task,
             access,
-            redirection: None,
             clock: Clock::start(),
             connections: BTreeMap::new(),
             inputs: unbounded_channel(),
@@ -58,23 +55,13 @@ impl Driver {
         self
     }
 
-    /// Closes all connections, and opens all later ones to `server`, which has taken over from the
-    /// task's standalone server.
-    pub(crate) fn redirect(&mut self, server: Address) {
-        self.redirection = Some(server);
-        for id in std::mem::take(&mut self.connections).into_keys() {
-            self.task.handle_closed(id, "the server has been replaced");
-        }
-    }
-
     /// Runs the task until its next event. Returns `None` at its end. This method is cancel safe.
     pub(crate) async fn next(&mut self) -> Result<Option<Event>, Error> {
         loop {
             match self.task.poll(self.clock.now()) {
                 Action::Connect(id, address) => {
                     let (access, inputs) = (self.access.clone(), self.inputs.0.clone());
-                    let address = self.redirection.clone().unwrap_or((&address).into());
-                    let connection = Connection::open(id, access, address, inputs);
+                    let connection = Connection::open(id, access, (&address).into(), inputs);
                     self.connections.insert(id, connection);
                 }
                 Action::Send(id, bytes) => {

@@ -27,7 +27,7 @@ use tokio::time::Instant;
 
 use crate::archive::{self, MetricsOptions, Session};
 use crate::console::{Console, ConsoleOptions, PlanStep};
-use crate::remote::sentinels::{SentinelOptions, Sentinels};
+use crate::remote::sentinels::{Lookup, SentinelOptions};
 use crate::remote::{
     Access, Address, Client, Deployment, Endpoint, Login, bypass_proxy, may_retry,
 };
@@ -125,12 +125,19 @@ async fn back_up(options: &Options, console: &Console) -> Result<String, String>
         };
         return inspect::run(&Store::open(location)?, mode, console).await;
     };
-    let (access, mut node) = (options.login.prepare(node)?, node.clone());
-    let prepare = |it: &_| options.login.prepare(it);
-    let mut sentinels = match options.follow || options.sentinel.is_given() {
-        true => Sentinels::discover(&options.sentinel, &node, &access, prepare).await?,
+    let access = options.login.prepare(node)?;
+    let lookup = Lookup {
+        options: &options.sentinel,
+        source: node,
+        access: &access,
+        prepare: &|it| options.login.prepare(it),
+    };
+    let mut sentinels = match options.follow {
+        true => lookup.any(|text| console.warn(text)).await?,
+        false if options.sentinel.is_given() => lookup.named().await?,
         false => None,
     };
+    let mut node = node.clone();
     node.address = match &mut sentinels {
         Some(sentinels) => sentinels.confirmed_primary().await?,
         None => bypass_proxy(&access, &node.address).await?,
@@ -143,7 +150,8 @@ async fn back_up(options: &Options, console: &Console) -> Result<String, String>
             metrics,
             ..
         } = options;
-        return archive::archiver::run(&session, sentinels, *keep_for, *interval, metrics).await;
+        return archive::archiver::run(&session, &lookup, sentinels, *keep_for, *interval, metrics)
+            .await;
     }
     let node = &node.address;
     let (parent, name) = (Store::open(dest)?, retention::name(Timestamp::now()));

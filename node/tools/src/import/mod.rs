@@ -37,7 +37,7 @@ use clap::{Args, Parser};
 use shoal_archive::DatabaseMap;
 
 use crate::console::{Console, ConsoleOptions};
-use crate::remote::sentinels::{SentinelOptions, Sentinels};
+use crate::remote::sentinels::{Lookup, SentinelOptions};
 use crate::remote::{Endpoint, Login, SourceLogin};
 use crate::terminal::{self, plural, print};
 use cut_over_record::CutOverRecord;
@@ -184,7 +184,16 @@ async fn import(
             false => text.clone(),
         };
         let prepare = |it: &_| (options.source_login).prepare(it, &options.login, &options.target);
-        let sentinels = Sentinels::discover(&options.sentinel, &endpoint, &access, prepare).await?;
+        let lookup = Lookup {
+            options: &options.sentinel,
+            source: &endpoint,
+            access: &access,
+            prepare: &prepare,
+        };
+        let sentinels = match options.follow.enabled {
+            true => lookup.any(|text| console.warn(text)).await?,
+            false => lookup.named().await?,
+        };
         let (name, seed) = match sentinels {
             Some(found) => (
                 format!("{name}/{}", found.name),

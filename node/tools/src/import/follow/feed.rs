@@ -74,7 +74,7 @@ async fn read(
                 Err(Error::Refused(node, why)) => return refusal(&(&node).into(), &why),
                 Err(error) => return Stop::Restart(format!("Cannot read the source {error}")),
             },
-            Ok(()) = server.changed() => driver.redirect(server.borrow().clone()),
+            Ok(()) = server.changed() => driver.task.relocate(server.borrow().clone().into()),
             () = ready(()), if !group.is_empty() => {
                 // The session drops this future together with the receiver.
                 let _ = sender.send(std::mem::take(&mut group)).await;

@@ -30,7 +30,6 @@ use std::time::Duration;
 
 use shoal_archive::DatabaseMap;
 use shoal_platform::clock::unix_micros;
-use shoal_resp::Frame;
 use shoal_slots::Slot;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
@@ -43,7 +42,7 @@ use super::target::Target;
 use super::{Options, check};
 use crate::console::{Console, PlanStep};
 use crate::remote::sentinels::Sentinels;
-use crate::remote::{Access, Address, Client, may_retry};
+use crate::remote::{Access, Address, may_retry};
 use crate::terminal;
 use history::History;
 use import_mode::EnabledNodes;
@@ -102,12 +101,6 @@ pub(super) async fn run(
         Seed::Node(address) => (address, None),
         Seed::Sentinels(sentinels) => (servers.first_node(), Some(Sentinels::clone(sentinels))),
     };
-    if sentinels.is_none() && is_monitored(access, seed).await {
-        console.warn(&format!(
-            "Sentinels monitor the source {seed}. To follow their failovers, name a Sentinel as \
-             the source. They list the import as a replica with port 0 until SENTINEL RESET"
-        ));
-    }
     let mut follower = Follower {
         options,
         console,
@@ -144,17 +137,6 @@ pub(super) async fn run(
         console.warn(&advice);
     }
     result
-}
-
-/// Returns whether a Sentinel has subscribed to its channel on `server`.
-async fn is_monitored(access: &Access, server: &Address) -> bool {
-    let Ok(mut client) = Client::connect(access, server).await else {
-        return false;
-    };
-    let reply = client
-        .query_frame(&["PUBSUB", "NUMSUB", "__sentinel__:hello"])
-        .await;
-    reply.is_ok_and(|reply| matches!(reply.as_items(), Some([_, Frame::Integer(1..)])))
 }
 
 /// Shows the data that `--flush` deletes, if there is any. Fails if the user declines.
@@ -206,7 +188,7 @@ struct Follower<'a> {
     source: Access,
     /// The known nodes of the source, starting with the one to query. Never empty.
     source_nodes: Vec<Address>,
-    /// Present if the source was named by a Sentinel.
+    /// Present if Sentinels monitor the source.
     sentinels: Option<Sentinels>,
     target: Access,
     /// The known nodes of the target, starting with the one to connect to. Never empty.

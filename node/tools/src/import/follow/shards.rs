@@ -262,7 +262,7 @@ impl Shards {
         Ok(())
     }
 
-    /// Converts an address of the reader, which does not know of [`Self::set_server`].
+    /// Converts an address of the reader, whose event may precede [`Self::set_server`].
     fn resolve(&self, address: &shoal_slots::Address) -> Address {
         match self.is_cluster {
             true => address.into(),

@@ -3,7 +3,7 @@
 use clap::Args;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-use crate::remote::{Endpoint, environment};
+use crate::remote::{Address, Endpoint, environment};
 
 /// The environment variable that holds the password for the Sentinels.
 const PASSWORD: &str = "SHOAL_SENTINEL_PASS";
@@ -35,16 +35,27 @@ impl SentinelOptions {
 
     /// Returns the endpoints with which to try to log in to a Sentinel at `source`, in order.
     pub(super) fn endpoints(&self, source: &Endpoint, tls: bool) -> Result<Vec<Endpoint>, String> {
-        let password = self.sentinel_pass.clone().or_else(|| environment(PASSWORD));
-        let password = password.filter(|password| !password.is_empty());
+        let own = self.endpoint(&source.address, tls)?;
+        Ok(
+            match self.password().is_some() || self.sentinel_user.is_some() {
+                true => vec![own],
+                false => vec![source.clone(), own],
+            },
+        )
+    }
+
+    /// Returns the endpoint of a Sentinel, with only the login in these options.
+    pub(super) fn endpoint(&self, address: &Address, tls: bool) -> Result<Endpoint, String> {
+        let password = self.password();
         // A user without a password accepts any.
         let login = [self.user(), password.as_deref().unwrap_or("none")];
         let [user, secret] = login.map(|text| utf8_percent_encode(text, NON_ALPHANUMERIC));
         let scheme = if tls { "rediss" } else { "redis" };
-        let own = format!("{scheme}://{user}:{secret}@{}", source.address).parse()?;
-        Ok(match password.is_some() || self.sentinel_user.is_some() {
-            true => vec![own],
-            false => vec![source.clone(), own],
-        })
+        format!("{scheme}://{user}:{secret}@{address}").parse()
+    }
+
+    pub(super) fn password(&self) -> Option<String> {
+        let password = self.sentinel_pass.clone().or_else(|| environment(PASSWORD));
+        password.filter(|password| !password.is_empty())
     }
 }

@@ -1,6 +1,7 @@
-//! A source that is named by one of its Sentinels, which may be the Sentinel port of a Shoal node.
+//! The Sentinels of a source, which may be the Sentinel ports of Shoal nodes.
 
 mod login;
+mod lookup;
 mod tally;
 
 use std::time::Duration;
@@ -10,8 +11,9 @@ use shoal_resp::Frame;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
-use crate::remote::{Access, Address, Client, Endpoint, Failure, field, text_of};
+use crate::remote::{Access, Address, Client, Failure, field, text_of};
 pub(crate) use login::SentinelOptions;
+pub(crate) use lookup::Lookup;
 use tally::{Report, Tally};
 
 /// The maximum number of Sentinel addresses that are queried.
@@ -37,55 +39,18 @@ pub(crate) struct Sentinels {
 }
 
 impl Sentinels {
-    /// Returns the Sentinels if `source` is one, and `None` for any other server. `access` is for
-    /// the data servers, and `prepare` loads the credentials for an endpoint.
-    pub(crate) async fn discover(
-        options: &SentinelOptions,
-        source: &Endpoint,
-        access: &Access,
-        prepare: impl Fn(&Endpoint) -> Result<Access, String>,
-    ) -> Result<Option<Self>, String> {
-        let (seed, mut failure) = (&source.address, None);
-        let endpoints = options.endpoints(source, access.has_tls())?;
-        for (attempt, endpoint) in endpoints.into_iter().enumerate() {
-            let access = prepare(&endpoint)?;
-            let names = async { master_names(&mut Client::connect(&access, seed).await?).await };
-            match names.await {
-                Ok(Some(names)) => {
-                    let mut sentinels = Self {
-                        has_password: attempt == 0 && access.passwords().next().is_some(),
-                        access,
-                        name: choose_name(seed, options.master_name.as_ref(), &names)?,
-                        addresses: vec![seed.clone()],
-                        tally: Tally::default(),
-                        replies: 0,
-                        last_failure: None,
-                    };
-                    sentinels.poll(Duration::ZERO).await;
-                    return Ok(Some(sentinels));
-                }
-                Ok(None) => failure = None,
-                Err(error) if error.is("WRONGPASS") => {
-                    failure = Some(error);
-                    continue;
-                }
-                Err(error) => failure = Some(error),
-            }
-            break;
-        }
-        match failure {
-            _ if !options.is_given() => Ok(None),
-            // The advice in such a failure names the options of the data servers.
-            Some(failure) if failure.is("WRONGPASS") || failure.is("NOAUTH") => Err(format!(
-                "The Sentinel {seed} refused the login of user '{}'. Check --sentinel-user, and \
-                 --sentinel-pass or SHOAL_SENTINEL_PASS",
-                options.user().escape_debug()
-            )),
-            Some(failure) => Err(format!("Cannot query the Sentinel {seed}: {failure}")),
-            None => Err(format!(
-                "The source {seed} is not a Sentinel. Name a Sentinel, or omit the Sentinel options"
-            )),
-        }
+    async fn new(access: Access, has_password: bool, name: String, seed: &Address) -> Self {
+        let mut sentinels = Self {
+            access,
+            has_password,
+            name,
+            addresses: vec![seed.clone()],
+            tally: Tally::default(),
+            replies: 0,
+            last_failure: None,
+        };
+        sentinels.poll(Duration::ZERO).await;
+        sentinels
     }
 
     /// Returns the newest primary that any Sentinel has reported, even during a failover.
