@@ -31,6 +31,10 @@ const SURVEY_INTERVAL: Duration = Duration::from_secs(1);
 const SURVEY_TIMEOUT: Duration = Duration::from_secs(3);
 /// The time for which a track without a connection and without slots can still be resumed.
 const TRACK_TIMEOUT: Duration = Duration::from_secs(10);
+/// The interval at which replicas are queried after a stream has ended, and for how long. The backlog
+/// of a promoted replica must hold all writes until the stream resumes.
+const HANDOVER_INTERVAL: Duration = Duration::from_millis(20);
+const HANDOVER_TIME: Duration = Duration::from_millis(500);
 
 /// The settings of [`Task::read`](crate::Task::read).
 #[derive(Clone, Debug)]
@@ -181,7 +185,14 @@ impl Reader {
         for (id, answer) in Vec::from_iter(answers) {
             self.handle_answer(id, answer, flow)?;
         }
+        let is_orphaned = |it: &Track| {
+            it.detached.is_some_and(|at| io.now() < at + HANDOVER_TIME) && !it.slots.is_empty()
+        };
+        let expects_promotion = self.shared.tracks.values().any(is_orphaned);
         for peer in self.peers.values_mut() {
+            if expects_promotion && peer.prober.is_reachable && !peer.prober.is_primary {
+                (peer.prober.extra).get_or_insert(io.now() + HANDOVER_INTERVAL);
+            }
             let is_survey = is_lost
                 || (peer.has_slots && self.survey_at <= io.now() && peer.prober.is_reachable);
             if peer.prober.start(
@@ -219,7 +230,12 @@ impl Reader {
                 Err(error @ Error::Refused(..)) if peer.has_slots && !self.has_marked => {
                     return Err(error);
                 }
-                Err(error) => peer.fail(&mut self.shared, &error),
+                Err(error) => {
+                    peer.fail(&mut self.shared, &error);
+                    self.shared
+                        .io
+                        .wake_at(self.shared.io.now() + HANDOVER_INTERVAL);
+                }
                 Ok(()) => {}
             }
         }
