@@ -1341,8 +1341,8 @@ macro_rules! full_table {
         group: Connection, since: "2.9.50", cost: "O(1)", flags: "admin noscript loading stale", added: "6.2.0 mode",
         history: &[("6.2.0", "Added `WRITE` and `ALL`.")],
     }
-    /// Marks a proxy's connection, or probes for BUSY and OOM. Shoal only.
-    client Proxy "CLIENT PROXY mode=(PRIVATE | SHARED | PROBE)" => client::proxy {
+    /// Marks a proxy's connection, or probes for BUSY, OOM or a pause. Shoal only.
+    client Proxy "CLIENT PROXY mode=(PRIVATE | SHARED | PROBE | PAUSED)" => client::proxy {
         group: Connection, since: "9.0.0", cost: "O(1)", flags: "noscript loading stale no_auth allow_busy",
     } with NOT_QUEUED | QUICK | ALLOW_PAUSED
     /// Turns replies to this connection on or off, or skips the next reply.

@@ -199,10 +199,14 @@ impl Data {
         })
     }
 
-    /// Executes the remaining requests of a client whose input has ended.
-    pub(crate) fn end_input(self: &Rc<Self>, client: ClientId) {
+    /// Reports the end of a client's input. Returns whether to close the connection now. Otherwise
+    /// the data plane closes it after the remaining requests.
+    pub(crate) fn end_input(self: &Rc<Self>, client: ClientId) -> bool {
         let now = self.clock.now();
-        self.call(|plane| plane.handle_end_of_input(now, client));
+        self.call(|plane| {
+            plane.handle_end_of_input(now, client);
+            !plane.has_delayed_requests(client)
+        })
     }
 
     /// Reports a closed client connection to the data plane.

@@ -35,8 +35,9 @@ pub(crate) fn serve_ready(data: &Rc<Data>) {
             (connections.borrow_mut()).read(&mut batch, Some(&data.plane), is_short);
         for (inputs, ended) in split_at_disconnects(batch.inputs()) {
             data.execute(batch.buffer(), inputs);
-            if let Some(client) = ended {
-                data.end_input(client);
+            if let Some(client) = ended
+                && data.end_input(client)
+            {
                 connections.borrow_mut().close(client, Close::Now);
             }
             write(data);

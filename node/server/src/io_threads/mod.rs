@@ -49,6 +49,9 @@ enum FromWorker {
     /// The client's connection should move to another I/O thread. The number of active I/O threads
     /// has changed, and clients are assigned to threads modulo that number.
     NeedsMigration(ClientId),
+    /// The socket is closed. A later batch reports the disconnection, which could otherwise be a
+    /// half-close.
+    Closed(ClientId),
     /// The reply to [`ClientAction::Release`]. It carries the connection to migrate, or `None` if
     /// the worker keeps the connection.
     Released(ClientId, Option<MovedConnection>),

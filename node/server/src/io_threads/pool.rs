@@ -86,6 +86,8 @@ struct RemoteClient {
     /// the data thread. The move is attempted only once.
     is_replica: bool,
     is_queued: bool,
+    /// The worker has closed the socket.
+    is_closed: bool,
     /// A close request not yet sent to the worker.
     close: Option<Close>,
     merges_writes: bool,
@@ -216,6 +218,7 @@ impl IoThreads {
             moves_to: None,
             is_replica: false,
             is_queued: false,
+            is_closed: false,
             close: None,
             merges_writes: false,
             pause_input: None,
@@ -386,6 +389,10 @@ impl IoThreads {
         }
     }
 
+    fn is_closed(&self, client: ClientId) -> bool {
+        self.clients.get(client).is_none_or(|it| it.is_closed)
+    }
+
     /// Handles a client's EOF: sends the pending output and closes the connection.
     fn handle_disconnect(&mut self, client: ClientId) {
         // Cancel any pending migration of the connection to another thread. The migration would
@@ -453,6 +460,11 @@ pub(crate) async fn serve(data: Rc<Data>) {
                 }
                 FromWorker::Load(percent) => pool.borrow_mut().record_load(thread, percent),
                 FromWorker::NeedsMigration(client) => pool.borrow_mut().start_migration(client),
+                FromWorker::Closed(client) => {
+                    if let Some(remote) = pool.borrow_mut().clients.get_mut(client) {
+                        remote.is_closed = true;
+                    }
+                }
                 FromWorker::Released(client, moved) => {
                     let connections = &mut data.io.connections.borrow_mut();
                     pool.borrow_mut()
@@ -495,8 +507,9 @@ fn execute(data: &Rc<Data>, thread: usize, mut batch: Batch) {
                 plane.with_prepared(buffer, prepared, execute);
             });
         }
-        if let Some(client) = closed {
-            data.end_input(client);
+        if let Some(client) = closed
+            && (pool.borrow().is_closed(client) || data.end_input(client))
+        {
             pool.borrow_mut().handle_disconnect(client);
             collect(data);
         }

@@ -263,6 +263,7 @@ impl Worker {
         self.connections.write(&mut self.backlogs);
         while let Some(client) = self.connections.next_closed() {
             self.backlogs.remove(client);
+            self.report(FromWorker::Closed(client));
             self.closed.push(client);
         }
         while let Some((client, progress)) = self.backlogs.next_progress() {

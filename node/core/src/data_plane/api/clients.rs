@@ -177,18 +177,26 @@ impl DataPlane {
     }
 
     /// Reports that a client sends no more input, and executes the requests that
-    /// [`Self::set_turn_budget`], flow control or `maxmemory-rss` has delayed. Call this before the
-    /// last write to the connection, because a half-closed client still reads their replies.
+    /// [`Self::set_turn_budget`] has delayed. Call this before the last write to the connection,
+    /// because a half-closed client still reads their replies.
     pub fn handle_end_of_input(&mut self, now: Now, client: ClientId) {
-        // The requests that an I/O thread has left may use up a turn, too.
-        if self.needs_catch_up() {
-            self.catch_up(now);
-        }
-        if turns::is_postponed(self, client) {
-            run_timed_call(self, now, |plane| {
-                turns::resume_for_last_turn(plane, client)
-            });
-        }
+        run_call(self, now, |plane| _ = plane.end_input(client));
+    }
+
+    /// Returns whether requests of a client are still waiting after [`Self::handle_end_of_input`],
+    /// for example for memory or the disk. They run in any case. To deliver their replies, keep the
+    /// connection open until [`DataEvent::Close`].
+    #[must_use]
+    pub fn has_delayed_requests(&self, client: ClientId) -> bool {
+        self.clients.flags_of(client) & (Flags::INPUT_ENDED | Flags::CLOSING) == Flags::INPUT_ENDED
+    }
+
+    /// Returns whether the client's session stays until its requests have run.
+    fn end_input(&mut self, client: ClientId) -> bool {
+        turns::resume_now(self, client);
+        let max = self.env.settings.clients_max;
+        self.clients
+            .end_input(client, &self.pause, max, &mut self.outbox)
     }
 
     /// Lets a driver read the rest of a large argument from a client's socket directly into the
@@ -324,8 +332,10 @@ impl DataPlane {
 
     /// Reports that a client connection has closed for any reason, including [`DataEvent::Close`].
     pub fn handle_closed(&mut self, now: Now, client: ClientId) {
-        self.handle_end_of_input(now, client);
-        run_call(self, now, |plane| submit(plane, Input::Closed(client)));
+        run_call(self, now, |plane| match plane.end_input(client) {
+            true => plane.clients.detach(client, &plane.outbox),
+            false => submit(plane, Input::Closed(client)),
+        });
     }
 }
 

@@ -8,6 +8,7 @@ pub(crate) mod acl;
 pub(crate) mod blocked;
 pub(crate) mod blocking;
 mod buffers;
+mod departure;
 pub(crate) mod eviction;
 pub(crate) mod filter;
 mod leaving_keys;
@@ -126,6 +127,8 @@ pub(crate) struct Clients {
     changed: bool,
     /// Clients to close after their last reply.
     closing: VecDeque<ClientId>,
+    /// The closing clients that have no connection.
+    departed: Vec<ClientId>,
     ended: VecDeque<Registrations>,
 }
 
@@ -948,20 +951,24 @@ impl Clients {
 
     /// Closes a client and discards its unsent output.
     pub(crate) fn close_now(&mut self, client: ClientId, outbox: &mut Outbox) {
-        let mut was_deferred = false;
-        if let Some(session) = self.sessions.get_mut(client) {
-            session.sent = 0;
-            session.in_driver = 0;
-            was_deferred = session.held.take().is_some_and(|held| held.defers_close());
-            session.shared = SharedOutput::default();
-            session.flags.insert(Flags::DISCARD_OUTPUT);
-            self.buffers.give_back(core::mem::take(&mut session.output));
-        }
-        self.pushes.take(client);
+        let was_deferred = self.discard_output(client);
+        self.set_flag(client, Flags::DISCARD_OUTPUT, true);
         if self.begin_closing(client) || was_deferred {
             outbox.push(DataEvent::Close(client));
         }
         self.count_memory_of(client);
+    }
+
+    /// Frees a client's unsent output. Returns whether [`DataEvent::Close`] has waited for it.
+    fn discard_output(&mut self, client: ClientId) -> bool {
+        self.pushes.take(client);
+        let Some(session) = self.sessions.get_mut(client) else {
+            return false;
+        };
+        (session.sent, session.in_driver) = (0, 0);
+        session.shared = SharedOutput::default();
+        self.buffers.give_back(core::mem::take(&mut session.output));
+        session.held.take().is_some_and(|held| held.defers_close())
     }
 
     /// Stops all output and events for a session that outlives its connection.
@@ -970,6 +977,7 @@ impl Clients {
         self.begin_closing(client);
     }
 
+    /// Returns whether the driver has yet to be asked to close the connection.
     fn begin_closing(&mut self, client: ClientId) -> bool {
         let session = self.sessions.get_mut(client);
         let Some(session) = session.filter(|session| !session.is_closing()) else {
@@ -978,9 +986,11 @@ impl Clients {
         session.flags.insert(Flags::CLOSING);
         session.pending = None;
         session.place.granted = 0;
+        let is_detached = session.flags.contains(Flags::DETACHED);
+        self.departed.extend(is_detached.then_some(client));
         self.memory.closing += 1;
         self.deregister(client);
-        true
+        !is_detached
     }
 
     /// Cancels a client's blocked command, transaction, subscriptions, tracking and `MONITOR`.
@@ -1043,6 +1053,8 @@ impl Clients {
             let (readers, senders) = (&self.room.readers, &self.room.senders);
             assert_eq!(session.need().is_some(), readers.contains(&session.id));
             assert_eq!(session.place.is_unread, senders.contains(&session.id));
+            let stays = session.flags.contains(Flags::INPUT_ENDED) && !session.is_closing();
+            assert!(!stays || !session.is_receiving());
             self.barrier.check_invariants(session);
         }
     }

@@ -149,12 +149,10 @@ impl Pause {
         self.slowdown.is_some() || self.for_full_buffer()
     }
 
-    /// Returns whether writes are slowed, and no pause forbids them. The pause for the AOF does,
-    /// because it bounds what a power cut can lose.
-    pub(crate) const fn only_slows_writes(&self) -> bool {
-        self.slows_writes()
-            && !self.for_disk()
-            && !(self.for_client() || self.for_handover_or_shutdown() || self.for_thaw())
+    /// Returns whether a pause is active that Redis has too. A client that closes its connection
+    /// during such a pause cancels its postponed commands.
+    pub(crate) const fn is_deliberate(&self) -> bool {
+        self.for_client() || self.for_handover_or_shutdown()
     }
 
     pub(crate) const fn for_disk(&self) -> bool {

@@ -15,13 +15,13 @@ use crate::data_plane::base::ClientId;
 pub(crate) const SMALL: usize = 16 * 1024;
 
 /// The clients that never wait for room. Delaying the cluster's own traffic could cause timeouts,
-/// and a client whose input has ended gets no further turn.
+/// and a client without a connection gets no replies.
 pub(crate) const NEVER_WAITS: Flags = Flags::REPLICA
     .union(Flags::SLOT_IMPORT)
     .union(Flags::FOLLOWER)
     .union(Flags::NODE)
     .union(Flags::INTERNAL)
-    .union(Flags::INPUT_ENDED)
+    .union(Flags::DETACHED)
     .union(Flags::CLOSING);
 
 /// The clients that do not queue behind others: operators, and the links that a proxy's clients

@@ -119,8 +119,10 @@ bitflags! {
         const FOLLOWER = 1 << 38;
         /// The client has used up its turn, and waits for the next one (`turns.rs`).
         const YIELDED = 1 << 39;
-        /// The client's input ended while it waited for a turn, for room or for a slowdown.
+        /// The client's input has ended while its requests were waiting (`departure.rs`).
         const INPUT_ENDED = 1 << 40;
+        /// The same client has also lost its connection.
+        const DETACHED = 1 << 45;
         /// The client's script has failed to overtake the slowed writes, and does not try again.
         const SCRIPT_WAITS = 1 << 48;
     }
@@ -139,6 +141,7 @@ impl Flags {
     pub(crate) const SLOW_PATH: Self = Self::UNAUTHENTICATED
         .union(Self::ASKING)
         .union(Self::REPLY_OFF)
+        .union(Self::DETACHED)
         .union(Self::REPLY_SKIP_NEXT)
         .union(Self::REPLY_SKIP)
         .union(Self::REPLICA)
@@ -172,7 +175,11 @@ impl Flags {
 
     /// Returns whether the reply to the current command must be discarded.
     pub(crate) const fn suppresses_reply(self) -> bool {
-        self.intersects(Self::REPLY_OFF.union(Self::REPLY_SKIP))
+        self.intersects(
+            Self::REPLY_OFF
+                .union(Self::REPLY_SKIP)
+                .union(Self::DETACHED),
+        )
     }
 }
 
@@ -416,6 +423,7 @@ impl Session {
             | Flags::STANDALONE
             | Flags::RESERVE
             | Flags::INPUT_ENDED
+            | Flags::DETACHED
             | Flags::IMPORT_SOURCE;
         // After `CLIENT REPLY SKIP`, the reply to `RESET` itself must still be skipped.
         self.flags &= kept | Flags::REPLY_SKIP;

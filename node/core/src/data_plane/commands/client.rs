@@ -145,7 +145,7 @@ pub(crate) fn ordered(clients: &mut Clients, call: &Call<'_>) -> Outcome {
     Ok(Reply::count(u64::from(has_stopped)))
 }
 
-/// `CLIENT PROXY PRIVATE|SHARED|PROBE`.
+/// `CLIENT PROXY PRIVATE|SHARED|PROBE|PAUSED`.
 pub(crate) fn proxy(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let clients = &mut plane.clients;
     let caller = clients.flags_of(call.client);
@@ -154,6 +154,9 @@ pub(crate) fn proxy(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         let full = (evictor.is_over() && evictor.has_failed).then_some(OUT_OF_MEMORY);
         let error = script.map(|it| it.busy_text()).or(full);
         return Ok(error.map_or(Reply::Ok, |it| Reply::Simple(it.into())));
+    }
+    if call.arg_is(2, "PAUSED") && !caller.contains(Flags::UNAUTHENTICATED) {
+        return Ok(Reply::count(u64::from(plane.pause.is_deliberate())));
     }
     let is_shared = call.arg_choice(2, &[("PRIVATE", false), ("SHARED", true)]);
     clients.set_flag(call.client, Flags::SHARED, is_shared.ok_or(SYNTAX)?);

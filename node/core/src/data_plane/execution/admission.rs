@@ -115,10 +115,9 @@ impl Admission<'_> {
         {
             return Flow::Hold;
         }
-        let waits_for_bus = self.outbox.bus.is_full() && !self.pause.is_active();
-        let text = match self.pause.only_slows_writes() || waits_for_bus {
-            true => "EXCLUSIVE Writes are slowed",
-            false => "EXCLUSIVE The command would have to wait",
+        let text = match self.pause.is_deliberate() {
+            true => "EXCLUSIVE The command would have to wait",
+            false => "EXCLUSIVE Writes are slowed",
         };
         self.redirect(client, spec, text)
     }

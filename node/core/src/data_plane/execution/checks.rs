@@ -22,7 +22,6 @@ use super::run::{run_blocking, run_on_keyspace, run_server_command};
 use super::scripts::eval::admit_directly;
 use super::shared_settings::checked_as;
 use super::sync_checks::Verdict;
-use super::turns::is_last_turn;
 use super::{Admission, Holds, KnownKeys, SyncChecks, only_key, serve_ready, sharding};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, Flow, MAY_WRITE, OwnedRequest, Request, SlowPath};
@@ -246,10 +245,7 @@ pub(super) fn check_and_run(
             None => {}
         }
     }
-    if plane.outbox.bus.is_full()
-        && !caller.contains(Flags::INPUT_ENDED)
-        && may_publish(plane, client, spec)
-    {
+    if plane.outbox.bus.is_full() && may_publish(plane, client, spec) {
         return Admission::of(plane).postpone(client, spec);
     }
     if admit_directly(plane, client, caller, spec, args, attempt.asking) {
@@ -328,7 +324,6 @@ pub(super) fn check_and_run(
         && !is_replica
         && (from_node.is_none() || flags.intersects(MAY_WRITE))
         && !attributes(spec).contains(Attributes::ALLOW_PAUSED)
-        && !is_last_turn(plane, caller, spec)
         && plane.pause.holds(flags.intersects(MAY_WRITE));
     if paused && !may_overtake(plane, client, spec, flags, args)
         || Holds::of(plane).awaits_migration(client, spec, args)

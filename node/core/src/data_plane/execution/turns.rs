@@ -7,15 +7,14 @@
 
 use core::time::Duration;
 
-use shoal_keyspace::command::{CommandFlags, CommandSpec};
 use shoal_slots::Instant;
 
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::ClientId;
-use crate::data_plane::clients::{Blocked, Flags};
+use crate::data_plane::clients::Flags;
 
 /// The clients that never yield. Delaying the cluster's own traffic could cause timeouts, and a
-/// client whose input has ended gets no further turn.
+/// client whose input has ended has little left.
 const EXEMPT: Flags = Flags::REPLICA
     .union(Flags::SLOT_IMPORT)
     .union(Flags::NODE)
@@ -72,41 +71,12 @@ pub(crate) fn resume_all(plane: &mut DataPlane) {
     }
 }
 
-/// Returns whether a client's requests wait only because the node has postponed their turn. A server
-/// without turns, flow control and back-pressure would already have executed them.
-pub(crate) fn is_postponed(plane: &DataPlane, client: ClientId) -> bool {
-    plane
-        .clients
-        .get(client)
-        .is_some_and(|session| match session.blocked {
-            Some(Blocked::Room(_)) => true,
-            Some(Blocked::Paused) => {
-                (plane.pause.only_slows_writes()
-                    || plane.outbox.bus.is_full()
-                    || plane.dataset.command_room.is_waiting())
-                    && !session.has_stored_command()
-            }
-            _ => session.flags.contains(Flags::YIELDED),
-        })
-}
-
-/// Returns whether a command passes a slowdown, because its client has no later turn. A blocking
-/// command does not, because clients cancel it by closing the connection.
-pub(super) const fn is_last_turn(plane: &DataPlane, caller: Flags, spec: &CommandSpec) -> bool {
-    caller.contains(Flags::INPUT_ENDED)
-        && plane.pause.only_slows_writes()
-        && !spec.flags.contains(CommandFlags::BLOCKING)
-}
-
-/// Schedules a turn without a budget for a client that [is postponed](is_postponed).
-pub(crate) fn resume_for_last_turn(plane: &mut DataPlane, client: ClientId) {
-    if !is_postponed(plane, client) {
-        return;
+/// Schedules a client's next turn at once, if it has yielded.
+pub(crate) fn resume_now(plane: &mut DataPlane, client: ClientId) {
+    if plane.clients.flags_of(client).contains(Flags::YIELDED) {
+        plane.executor.turns.yielded.retain(|it| *it != client);
+        resume(plane, client);
     }
-    plane.clients.clear_blocked(client);
-    plane.executor.turns.yielded.retain(|it| *it != client);
-    resume(plane, client);
-    plane.clients.set_flag(client, Flags::INPUT_ENDED, true);
 }
 
 fn resume(plane: &mut DataPlane, client: ClientId) {

@@ -11,7 +11,7 @@
 use shoal_slots::Now;
 
 use super::disk::flush_aof;
-use super::gate::open_gate;
+use super::gate::{open_gate, submit};
 use super::invariants::check_invariants;
 use super::migrations::advance_slot_migrations;
 use super::replicas::serve_replicas;
@@ -20,6 +20,7 @@ use super::{follow_up, pause_changed};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::DataEvent;
 use crate::data_plane::execution::{run_pending, serve_ready};
+use crate::data_plane::gate::Input;
 use crate::data_plane::services::{
     back_pressure, flow_control, reconcile_clients, update_slow_path,
 };
@@ -332,5 +333,9 @@ fn run_resumed_clients(plane: &mut DataPlane) {
                 plane.clients.announce(client, &mut plane.outbox);
             }
         }
+        plane.clients.close_if_finished(client, &plane.pause);
+    }
+    while let Some(client) = plane.clients.next_departed() {
+        submit(plane, Input::Closed(client));
     }
 }

@@ -299,23 +299,16 @@ fn write_behind_unread_replies_runs_when_the_client_closes() {
 }
 
 #[test]
-fn slowed_write_runs_when_the_client_closes_unless_it_is_paused_or_blocking() {
-    let text = "maxmemory-rss 20mb\n";
-    let (mut rig, [probe, half, silent, popper, paused]) = Rig::standalone(text).with_clients();
-    rig.ask(probe, "RPUSH list a");
-    super::budget::slow_writes(&mut rig);
-    rig.ask_all(half, &["INCR n", "MULTI", "INCR n", "EXEC"]);
-    rig.ask_all(silent, &["CLIENT REPLY OFF", "INCR n"]);
-    rig.block(popper, "BLPOP list 0");
-    rig.block(paused, "INCR n");
-    rig.plane.handle_end_of_input(rig.now, half);
-    rig.expect_output(half, ":1\r\n+OK\r\n+QUEUED\r\n*1\r\n:2\r\n");
-    rig.disconnect(silent);
-    rig.disconnect(popper);
-    rig.expect(probe, "CLIENT PAUSE 1000 WRITE", OK);
-    rig.disconnect(paused);
-    rig.expect(probe, "GET n", &bulk(3));
-    rig.expect(probe, "LLEN list", ":1\r\n");
+fn half_closed_client_gets_all_replies_within_the_pool() {
+    let mut node = Node::new(CACHE);
+    node.add(1, &encode(READ).repeat(40), LEN);
+    node.run(5);
+    node.rig
+        .plane
+        .handle_end_of_input(node.rig.now, node.peers[0].id);
+    node.run(1000);
+    assert!(node.peers[0].output == value().repeat(40).as_bytes());
+    assert!(node.rig.closed.contains(&node.peers[0].id) && node.peak < 4 << 20);
 }
 
 #[test]

@@ -254,12 +254,13 @@ fn script_without_room_stops_the_later_writes_of_its_transaction() {
 }
 
 #[test]
-fn half_closed_client_learns_that_its_pipeline_has_stopped_for_lack_of_room() {
+fn half_closed_client_waits_for_room() {
     let Node { mut rig, client } = Node::full(CACHE, "");
     let requests = [encode("SETRANGE large 6000000 v"), encode("DEL none")];
     assert_eq!(rig.send(client, &requests.concat()), "");
     rig.plane.handle_end_of_input(rig.now, client);
-    assert_eq!(rig.read(client), format!("-{NO_ROOM}\r\n"));
+    rig.advance_ms(3000);
+    assert_eq!(rig.read(client), ":6000001\r\n:0\r\n");
 }
 
 #[test]

@@ -7,10 +7,10 @@
 use super::{LIMIT_MIN, start_polls};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, Consumer, LogLevel};
-use crate::data_plane::clients::Session;
 use crate::data_plane::clients::eviction::{PATIENT_POLLS, STALLED_POLLS};
 use crate::data_plane::clients::pending::LARGE_ARGUMENT;
 use crate::data_plane::clients::room::{Leader, NEVER_WAITS, PRIVILEGED, SMALL};
+use crate::data_plane::clients::{Flags, Session};
 use crate::data_plane::dataset::command_room::DEFRAG_PATIENCE;
 use crate::data_plane::services::budget::{check_budget, copies};
 
@@ -61,7 +61,7 @@ fn review_request(plane: &mut DataPlane, client: ClientId) {
     let request = session.unread() + session.pending.as_ref().map_or(0, |it| it.missing());
     let (need, room) = (request + session.queued(), &plane.clients.room);
     let is_free = need <= SMALL
-        || session.flags.intersects(NEVER_WAITS)
+        || session.flags.intersects(NEVER_WAITS | Flags::INPUT_ENDED)
         || (session.flags.intersects(PRIVILEGED) && need < LARGE_ARGUMENT);
     // Requests run one at a time, so only this one needs room for its copies.
     let total = held.saturating_sub(session.counted_requests()) + need as u64;
