@@ -49,6 +49,7 @@ pub struct Capture {
     keep_encoding: bool,
     keep_extended_streams: bool,
     keep_module_values: bool,
+    keep_parts: bool,
     snapshot: Option<Snapshot>,
     /// The changes of the last command or `MULTI` block that have not been returned.
     queued: VecDeque<Change>,
@@ -77,7 +78,9 @@ impl Capture {
             change_len_max: config.change_len_max,
             keep_encoding: config.keep_encoding,
             keep_module_values: config.keep_module_values,
-            keep_extended_streams: config.keep_encoding && config.keep_extended_streams,
+            keep_extended_streams: (config.keep_encoding || config.keep_parts)
+                && config.keep_extended_streams,
+            keep_parts: config.keep_parts,
             snapshot: None,
             queued: VecDeque::new(),
             position,
@@ -174,6 +177,9 @@ impl Capture {
                 }
                 if self.keep_module_values {
                     snapshot.keep_module_values();
+                }
+                if self.keep_parts {
+                    snapshot.keep_parts();
                 }
                 self.snapshot = Some(snapshot);
                 Some(Change::FullResync)
@@ -307,6 +313,9 @@ pub struct Config {
     /// count for `WAIT` or `min-replicas-to-write`, and its lag delays no write, failover or
     /// shutdown. Redis and Valkey ignore this. Defaults to `false`.
     pub passive: bool,
+    /// Whether the keys of a snapshot are returned as [`Change::KeyPart`], so that the capture never
+    /// holds a large value. Implies [`Self::keep_encoding`]. Defaults to `false`.
+    pub keep_parts: bool,
 }
 
 impl Default for Config {
@@ -319,6 +328,7 @@ impl Default for Config {
             keep_extended_streams: false,
             keep_module_values: false,
             passive: false,
+            keep_parts: false,
         }
     }
 }

@@ -82,6 +82,20 @@ pub enum Change {
         /// snapshot, or if further changes of the same command or `MULTI` block follow.
         position: Option<Position>,
     },
+    /// The next part of a key of the snapshot, in place of [`Self::Key`] and [`Self::EncodedKey`]
+    /// if [`Config::keep_parts`](crate::Config::keep_parts) is set. A small value has one part.
+    KeyPart {
+        /// The database index.
+        db: u32,
+        /// The key.
+        key: Bytes,
+        /// Some elements, as in [`shoal_rdb::Item::More`], or some bytes of a string.
+        value: shoal_rdb::Value,
+        /// The expiry time. If it is in the past, a later transaction deletes the key.
+        expire_at: Option<UnixMillis>,
+        /// Whether the part completes the value.
+        is_last: bool,
+    },
 }
 
 /// A command of a [`Change::Transaction`].

@@ -1,4 +1,4 @@
-//! Conversion of an incoming RDB snapshot to whole keys.
+//! Conversion of an incoming RDB snapshot to keys.
 
 use alloc::collections::VecDeque;
 use alloc::string::ToString;
@@ -19,12 +19,16 @@ pub(crate) struct Snapshot {
     reader: Reader,
     len_max: usize,
     keep_encoding: bool,
+    keep_parts: bool,
     /// The file offset after the last item.
     item_end: u64,
     db: u32,
     stream_db: Option<u32>,
     /// The last key. Its value is complete only once the reader returns another kind of item.
     open: Option<OpenKey>,
+    /// With `keep_parts`, the newest part instead, with its key and the key's expiry time.
+    part: Option<(Bytes, shoal_rdb::Value)>,
+    expire_at: Option<UnixMillis>,
     /// An item that is handled after the key or the import before it is returned.
     deferred: Option<Item>,
     /// The unfinished migrations of the last AUX field that have not been returned.
@@ -55,7 +59,10 @@ impl Snapshot {
             item_end: 0,
             db: 0,
             stream_db: None,
+            keep_parts: false,
             open: None,
+            part: None,
+            expire_at: None,
             deferred: None,
             migrations: VecDeque::new(),
             imports_returned: 0,
@@ -68,6 +75,11 @@ impl Snapshot {
 
     pub(crate) fn keep_module_values(&mut self) {
         self.reader.keep_module_values();
+    }
+
+    pub(crate) const fn keep_parts(&mut self) {
+        self.keep_parts = true;
+        self.reader.split_long_strings();
     }
 
     pub(crate) fn feed(&mut self, bytes: &[u8]) {
@@ -87,9 +99,18 @@ impl Snapshot {
             let Some(item) = self.next_item()? else {
                 return Ok(None);
             };
-            if !matches!(item, Item::More { .. })
-                && let Some(open) = self.open.take()
-            {
+            let is_last = !matches!(item, Item::More { .. });
+            if let Some((key, value)) = self.part.take() {
+                self.deferred = Some(item);
+                return Ok(Some(Change::KeyPart {
+                    db: self.db,
+                    key,
+                    value,
+                    expire_at: self.expire_at,
+                    is_last,
+                }));
+            }
+            if is_last && let Some(open) = self.open.take() {
                 self.deferred = Some(item);
                 return Ok(Some(open.into_change(self.db)));
             }
@@ -132,6 +153,15 @@ impl Snapshot {
 
     fn handle_item(&mut self, item: Item) -> Result<Option<Change>, CaptureError> {
         match item {
+            Item::Entry {
+                key,
+                value,
+                attributes,
+            } if self.keep_parts => {
+                self.expire_at = attributes.expire_at.map(UnixMillis);
+                self.part = Some((key, value));
+            }
+            Item::More { key, value } if self.keep_parts => self.part = Some((key, value)),
             Item::Entry {
                 key,
                 value,

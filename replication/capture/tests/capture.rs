@@ -371,3 +371,32 @@ fn keep_encoding_returns_a_large_value_whole_and_within_the_size_limit() {
         Err(CaptureError::TooLarge { .. })
     ));
 }
+
+#[test]
+fn keep_parts_returns_a_long_string_in_bounded_parts() {
+    let text = Vec::from_iter((0..500_000).flat_map(|it| format!("line {it}").into_bytes()));
+    let bytes = full_resync(&rdb(|out| {
+        out.string(&Attributes::default(), b"one", &text);
+        out.string(&Attributes::default(), b"two", &text);
+    }));
+    let mut config = Config::default();
+    config.keep_parts = true;
+    let (mut joined, mut keys) = (Vec::new(), Vec::new());
+    for change in feed(&mut Capture::new(config, None, NOW), &bytes, 4096).unwrap() {
+        if let Change::KeyPart {
+            key,
+            value: shoal_rdb::Value::String(part),
+            is_last,
+            ..
+        } = change
+        {
+            assert!(part.len() < 1 << 20);
+            joined.extend_from_slice(&part);
+            if is_last {
+                assert!(std::mem::take(&mut joined) == text);
+                keys.push(key);
+            }
+        }
+    }
+    assert_eq!(keys, ["one", "two"]);
+}

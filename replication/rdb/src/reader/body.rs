@@ -358,6 +358,9 @@ impl Reader {
     pub(super) fn continue_long_string(&mut self) -> Result<Step, Stop> {
         let string = self.long_string.as_mut();
         let is_complete = string.map_or(Ok(false), |it| it.step(&mut self.input))?;
+        if let Some(item) = self.string_part(is_complete) {
+            return Ok(Step::Item(item));
+        }
         let Some(string) = self.long_string.take_if(|_| is_complete) else {
             return Ok(Step::Continue);
         };
@@ -372,6 +375,33 @@ impl Reader {
             value.push_long_string(string.finish());
         }
         Ok(Step::Continue)
+    }
+
+    /// Returns the new text of a long string value, if the reader splits those and it is enough.
+    fn string_part(&mut self, is_last: bool) -> Option<Item> {
+        const LEN_MIN: usize = 256 * 1024;
+        let (is_begun, State::LongString(key)) = (self.is_string_begun?, &self.state) else {
+            return None;
+        };
+        let mut part = None;
+        self.long_string.as_mut()?.hand_out(|text| {
+            part = (is_last || text.len() >= LEN_MIN).then(|| Bytes::copy_from_slice(text));
+            part.is_some()
+        });
+        let (value, key) = (Value::String(part?), key.clone());
+        self.is_string_begun = Some(!is_last);
+        if is_last {
+            (self.state, self.long_string) = (State::Body, None);
+        }
+        let attributes = core::mem::take(&mut self.attributes);
+        Some(match is_begun {
+            true => Item::More { key, value },
+            false => Item::Entry {
+                key,
+                value,
+                attributes,
+            },
+        })
     }
 
     /// Reads a key whose value is stored as one string.

@@ -81,6 +81,8 @@ pub struct Reader {
     long_string: Option<StringAssembly>,
     /// Whether the last call of `next` has paused in a long string, or `None` if it never does.
     is_paused: Option<bool>,
+    /// Whether a part of the long string value has been returned, or `None` if none ever is.
+    is_string_begun: Option<bool>,
 }
 
 #[derive(Debug)]
@@ -132,6 +134,7 @@ impl Reader {
             state: State::Header,
             long_string: None,
             is_paused: None,
+            is_string_begun: None,
         }
     }
 
@@ -169,6 +172,13 @@ impl Reader {
     #[doc(hidden)]
     pub const fn pause_in_long_strings(&mut self) {
         self.is_paused = Some(false);
+    }
+
+    /// Makes the reader return a string value of more than a megabyte in parts, like a large
+    /// collection. The caller must concatenate them. Call this before feeding any input.
+    #[doc(hidden)]
+    pub const fn split_long_strings(&mut self) {
+        self.is_string_begun = Some(false);
     }
 
     /// Returns whether [`Self::next`] can continue without more input.
