@@ -35,6 +35,18 @@ const NOT_SUMMED: [&str; 7] = [
     "total_system",
 ];
 
+/// The fields that the section `Proxy` repeats for each primary. With them, `shoal restore` detects a
+/// failover or a restart behind the proxy, and waits for the replicas.
+const PER_PRIMARY: [&str; 7] = [
+    "role",
+    "run_id",
+    "master_replid",
+    "master_repl_offset",
+    "evicted_keys",
+    "maxmemory",
+    "maxmemory_rss",
+];
+
 struct Section<'a> {
     name: &'a str,
     fields: Vec<(&'a str, String)>,
@@ -51,7 +63,9 @@ pub(crate) fn merge_info(texts: &[String], stats: &Stats, nodes: Option<String>)
             None => merged.push(section),
         }
     }
+    let mut primaries = String::new();
     if let Some(nodes) = nodes {
+        primaries.extend(texts.iter().enumerate().filter_map(describe_primary));
         let fields = stats
             .fields()
             .map(|(name, value)| (name, value.to_string()));
@@ -61,7 +75,24 @@ pub(crate) fn merge_info(texts: &[String], stats: &Stats, nodes: Option<String>)
         });
     }
     let texts = merged.iter().map(|section| section.render(stats));
-    Vec::from_iter(texts).join("\r\n")
+    Vec::from_iter(texts).join("\r\n") + &primaries
+}
+
+/// Returns the lines for a primary and its replicas, if its text has the section `Replication`.
+fn describe_primary((number, text): (usize, &String)) -> Option<String> {
+    let fields = || text.lines().filter_map(|line| line.split_once(':'));
+    fields().find(|it| it.0 == "role")?;
+    let own = fields().filter(|it| PER_PRIMARY.contains(&it.0));
+    let own = Vec::from_iter(own.map(|(name, value)| format!("{name}={value}")));
+    let mut lines = format!("proxy_primary{number}:{}\r\n", own.join(","));
+    for (name, value) in fields().filter(|it| is_replica(it.0)) {
+        let _ = write!(lines, "proxy_primary{number}_{name}:{value}\r\n");
+    }
+    Some(lines)
+}
+
+fn is_replica(field: &str) -> bool {
+    (field.strip_prefix("slave")).is_some_and(|it| it.parse::<u32>().is_ok())
 }
 
 fn parse(text: &str) -> Vec<Section<'_>> {
@@ -111,11 +142,8 @@ impl Section<'_> {
                 let field = self.fields.iter().find(|it| it.0 == plain)?;
                 field.1.parse().ok()
             });
-            let is_replica = name
-                .strip_prefix("slave")
-                .is_some_and(|it| it.parse::<u32>().is_ok());
             let value = match FIXED.iter().find(|it| it.0 == *name) {
-                _ if is_replica => continue,
+                _ if is_replica(name) => continue,
                 Some((_, fixed)) => (*fixed).to_owned(),
                 None if *name == "connected_clients" => stats.clients.to_string(),
                 None => bytes.map_or_else(|| value.clone(), human_size),
@@ -176,6 +204,17 @@ mod tests {
              used_memory_human:2.00K\r\n\r\n# Replication\r\n\r\n# Keyspace\r\ndb0:keys=4,avg_ttl=5\r\n\
              db1:keys=1,avg_ttl=0\r\ndb2:keys=1,avg_ttl=0\r\n"
         );
+    }
+
+    #[test]
+    fn proxy_section_lists_each_primary_with_its_replicas() {
+        let nodes = ["a\r\nslave0:ip=r,offset=7", "b"]
+            .map(|rest| format!("# Replication\r\nrole:master\r\nmaster_replid:{rest}\r\n"));
+        let merged = merge_info(&nodes, &Stats::default(), Some(String::new()));
+        assert!(merged.ends_with(
+            "proxy_primary0:role=master,master_replid=a\r\nproxy_primary0_slave0:ip=r,offset=7\r\n\
+             proxy_primary1:role=master,master_replid=b\r\n"
+        ));
     }
 
     #[test]
