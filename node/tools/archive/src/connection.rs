@@ -113,6 +113,23 @@ impl Connection {
         self.success().await
     }
 
+    /// Returns the next reply, and fails if it is an error that may pass.
+    pub(crate) async fn final_reply(&mut self) -> Result<Frame> {
+        let reply = self.reply().await?;
+        match (reply.as_error()).map(|it| Error::of_reply(&self.address, it)) {
+            None | Some(Error::Refused(..)) => Ok(reply),
+            Some(error) => Err(error),
+        }
+    }
+
+    /// Like [`Self::call`], but returns a permanent error as the reply.
+    pub(crate) async fn final_call(&mut self, args: &[&[u8]]) -> Result<Frame> {
+        let mut bytes = Vec::new();
+        write_command(&mut bytes, args);
+        self.send(bytes);
+        self.final_reply().await
+    }
+
     pub(crate) fn unavailable(&self, reason: &str) -> Error {
         Error::Unavailable(self.address.clone(), reason.into())
     }

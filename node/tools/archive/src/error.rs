@@ -2,6 +2,8 @@
 
 use shoal_slots::Address;
 
+use crate::writer::Refusal;
+
 pub(crate) type Result<T, E = Error> = core::result::Result<T, E>;
 
 /// The reason why a [`Task`](crate::Task) has failed.
@@ -50,6 +52,18 @@ pub enum Error {
     /// A node of the target is not a standby.
     #[error("{0} is not a standby: it has been promoted, or lacks the option `standby yes`")]
     NotStandby(Address),
+    /// A node of the target has refused a write with this `OOM` error.
+    #[error("{0}: {1} (the target is out of memory; raise its maxmemory or maxmemory-rss)")]
+    Full(Address, String),
+    /// The target has evicted this many keys, which may include written ones.
+    #[error(
+        "The target evicted {0} of its keys, so the copy is incomplete. Raise its maxmemory or \
+         maxmemory-rss"
+    )]
+    Evicted(u64),
+    /// Writes may be missing in the target, for this reason.
+    #[error("The target may have lost writes ({0})")]
+    Lost(String),
 }
 
 impl Error {
@@ -60,12 +74,11 @@ impl Error {
 
     /// Classifies an error reply.
     pub(crate) fn of_reply(address: &Address, reply: &[u8]) -> Self {
-        const PERMANENT: [&str; 5] = ["ERR", "NOAUTH", "NOPERM", "STANDBY", "WRONG"];
         let text = String::from_utf8_lossy(reply).replace(char::is_control, " ");
-        let is_permanent = PERMANENT.iter().any(|code| text.starts_with(code));
-        match is_permanent && !text.starts_with("ERR max number of clients") {
-            true => Self::Refused(address.clone(), text),
-            false => Self::Unavailable(address.clone(), text),
+        match Refusal::of(reply) {
+            Refusal::Full => Self::Full(address.clone(), text),
+            refusal if refusal.may_pass() => Self::Unavailable(address.clone(), text),
+            _ => Self::Refused(address.clone(), text),
         }
     }
 }

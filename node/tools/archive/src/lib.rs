@@ -16,6 +16,8 @@ mod io;
 mod libraries;
 mod listing;
 mod mark;
+#[doc(hidden)]
+pub mod piece;
 mod probe;
 mod reader;
 mod receipt;
@@ -26,6 +28,8 @@ mod store;
 mod target;
 mod task;
 mod verify;
+#[doc(hidden)]
+pub mod writer;
 
 pub use action::{Action, ConnectionId, MemoryStore, Request, RequestId, Response, StoreError};
 pub use archiver::ArchiveConfig;
@@ -35,6 +39,8 @@ pub use database_map::DatabaseMap;
 pub use error::Error;
 pub use event::{Event, Flush, Listing, Plan, ReadEvent, Status};
 pub use mark::{Mark, TrackId};
+#[doc(hidden)]
+pub use piece::{PIECE_LEN, Piece, Splitter};
 pub use reader::ReadConfig;
 pub use restore::RestoreConfig;
 pub use standby::StandbyConfig;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use shoal_rdb::dump_functions;
 use shoal_resp::{Args, split_args};
 
@@ -27,6 +28,10 @@ impl Libraries {
 
     pub(crate) fn payload(&self) -> Vec<u8> {
         dump_functions::write(PORTABLE_VERSION, false, self.0.values().map(Vec::as_slice))
+    }
+
+    pub(crate) fn codes(&self) -> Vec<Bytes> {
+        self.0.values().cloned().map(Bytes::from).collect()
     }
 
     /// Adds a library, whose first line has the form `#!lua name=library`.

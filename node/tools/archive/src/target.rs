@@ -3,15 +3,15 @@
 use core::pin::pin;
 use core::task::{Context, Poll, Waker};
 use core::time::Duration;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use shoal_observer::Info;
 use shoal_slots::{Address, DatabaseSet, Instant, ReplId, SLOT_COUNT, Slot, SlotSet};
 
-use crate::connection::Connection;
+use crate::connection::{Connection, text};
 use crate::error::{Error, Result};
 use crate::io::{Io, suspend};
-use crate::libraries::Libraries;
 use crate::probe::{self, Probe};
 
 /// The longest silence of a node that executes a batch of writes.
@@ -19,8 +19,11 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// The longest pause between attempts on a target that is out of memory.
 const OOM_DELAY_MAX: Duration = Duration::from_secs(60);
+/// The time for which a task with a timeout waits for memory, which buffers may be about to release.
+const OOM_TIMEOUT: Duration = Duration::from_secs(3);
 /// Half of the shortest idle `timeout` that a node can have.
 const PING_INTERVAL: Duration = Duration::from_millis(500);
+const NOT_SERVING: &str = "the node does not serve its slots";
 
 /// The addresses of a target, and the state of the retries on it.
 pub(crate) struct Locator {
@@ -28,6 +31,10 @@ pub(crate) struct Locator {
     seed: Address,
     /// The nodes at the last connection.
     pub(crate) members: Vec<Address>,
+    /// The nodes that redirections have named. They are connected even if they have no slots.
+    pub(crate) named: BTreeSet<Address>,
+    /// Whether the primaries must agree on the slots, because the caller follows no redirections.
+    is_exact: bool,
     attempts: usize,
     timeout: Duration,
     /// The start of the current series of failures, and the last of them.
@@ -40,37 +47,53 @@ impl Locator {
             io: io.clone(),
             seed: seed.clone(),
             members: Vec::new(),
+            named: BTreeSet::new(),
+            is_exact: true,
             attempts: 0,
             timeout,
             failure: None,
         }
     }
 
+    /// Takes the slots from one node's `CLUSTER SLOTS`, which also works while they keep moving.
+    pub(crate) const fn following_redirects(mut self) -> Self {
+        self.is_exact = false;
+        self
+    }
+
     /// Connects to all primaries with slots, and retries until they serve every slot.
     pub(crate) async fn connect(&mut self) -> Result<Target> {
+        self.reconnect(None).await
+    }
+
+    /// Like [`Self::connect`], but keeps those connections of `old` that still lead to primaries.
+    pub(crate) async fn reconnect(&mut self, old: Option<Target>) -> Result<Target> {
+        let mut open = old.map_or(Vec::new(), |it| it.primaries);
         loop {
-            match self.try_connect().await {
+            match self.try_connect(&mut open).await {
                 Err(error) if !self.members.is_empty() => self.back_off(error).await?,
                 result => return result,
             }
-            self.attempts += 1;
         }
     }
 
     /// Waits before a retry. Returns `error` if it is permanent, or failures have lasted too long.
     pub(crate) async fn back_off(&mut self, error: Error) -> Result<()> {
         let since = self.failure.as_ref().map_or(self.io.now(), |it| it.0);
-        if !matches!(error, Error::Unavailable(..)) || self.io.now() - since > self.timeout {
-            return Err(error);
-        }
+        let waited = self.io.now() - since;
+        let delay = match error {
+            Error::Unavailable(..) if waited <= self.timeout => RETRY_DELAY,
+            // A lack of memory lasts long, and each attempt may read a whole snapshot.
+            Error::Full(..) if waited <= OOM_TIMEOUT || self.timeout == Duration::MAX => {
+                waited.min(OOM_DELAY_MAX)
+            }
+            _ => return Err(error),
+        };
         if self.failure.as_ref().is_none_or(|it| it.1 != error) {
             self.io.notice(format!("Waiting for the target. {error}"));
         }
-        // A lack of memory lasts long, and each attempt may read a whole snapshot.
-        let delay = match error.to_string().contains(" OOM ") {
-            true => (self.io.now() - since).min(OOM_DELAY_MAX.min(self.timeout / 10)),
-            false => RETRY_DELAY,
-        };
+        // The node that was asked for the slots may be cut off.
+        self.attempts += 1;
         self.failure = Some((since, error));
         self.io.sleep(delay.max(RETRY_DELAY)).await;
         Ok(())
@@ -80,67 +103,93 @@ impl Locator {
         self.failure = None;
     }
 
-    async fn try_connect(&mut self) -> Result<Target> {
+    async fn try_connect(&mut self, open: &mut Vec<Primary>) -> Result<Target> {
         let member = (self.attempts % (self.members.len() + 1)).checked_sub(1);
         let address = member.map_or(&self.seed, |it| &self.members[it]);
         let (mut first, is_cluster) = probe::connect(&self.io, address).await?;
-        let (owners, members) = match is_cluster {
-            true => {
-                let all = probe::members(&mut first).await?;
-                let owners = all
-                    .iter()
-                    .filter(|it| it.has_slots)
-                    .map(|it| it.address.clone());
-                (
-                    owners.collect(),
-                    all.into_iter().map(|it| it.address).collect(),
-                )
-            }
-            false => {
-                let primary = Probe::take(&mut first, false).await?.primary();
-                let only = vec![primary.unwrap_or_else(|| address.clone())];
-                (only.clone(), only)
-            }
-        };
-        if self.members.is_empty() {
-            self.members.clone_from(&members);
-        }
         let mut target = Target {
             primaries: Vec::new(),
             unsharded: None,
             owners: vec![0; SLOT_COUNT.into()],
             ping_at: self.io.now() + PING_INTERVAL,
         };
+        // An owner without a set of slots is asked for its own.
+        let (mut owners, mut members) = (Vec::new(), Vec::new());
+        if !is_cluster {
+            let primary = Probe::take(&mut first, false).await?.primary();
+            members.push(primary.unwrap_or_else(|| address.clone()));
+            owners.push((members[0].clone(), None));
+        } else if self.is_exact {
+            for member in probe::members(&mut first).await? {
+                owners.extend(member.has_slots.then(|| (member.address.clone(), None)));
+                members.push(member.address);
+            }
+        } else {
+            for (member, slots) in probe::serving_members(&mut first).await? {
+                owners.extend((member.has_slots).then(|| (member.address.clone(), Some(slots))));
+                members.push(member.address);
+            }
+            let info = first.final_call(&[b"CLUSTER", b"INFO"]).await?;
+            target.unsharded = Some(DatabaseSet::from_cluster_info(text(&info)));
+        }
+        if self.members.is_empty() {
+            self.members.clone_from(&members);
+        }
         let mut unserved = SlotSet::full();
-        for address in owners {
-            let (mut connection, _) = probe::connect(&self.io, &address).await?;
-            let probe = Probe::take(&mut connection, is_cluster).await?;
-            let mark = probe
-                .mark
-                .as_ref()
-                .filter(|it| probe.is_serving() && it.slots.is_subset(&unserved));
-            let mark =
-                mark.ok_or_else(|| connection.unavailable("the node does not serve its slots"))?;
-            unserved.subtract(&mark.slots);
-            for range in mark.slots.ranges() {
+        for (address, slots) in owners {
+            let primary = self.primary(open, &address, slots).await?;
+            if !primary.slots.is_subset(&unserved) {
+                return Err(primary.connection.unavailable(NOT_SERVING));
+            }
+            unserved.subtract(&primary.slots);
+            for range in primary.slots.ranges() {
                 target.owners[range.start().index()..=range.end().index()]
                     .fill(target.primaries.len() as u16);
             }
-            target.unsharded = mark.unsharded;
-            connection.timeout = WRITE_TIMEOUT;
-            let (replid, slots) = (mark.replid, mark.slots.clone());
-            target.primaries.push(Primary {
-                connection,
-                replid,
-                slots,
-                probe,
-            });
+            let unsharded = primary.probe.mark.as_ref().and_then(|it| it.unsharded);
+            target.unsharded = unsharded.or(target.unsharded);
+            target.primaries.push(primary);
         }
         if !unserved.is_empty() {
             return Err(first.unavailable("the cluster does not serve all slots"));
         }
+        for address in core::mem::take(&mut self.named) {
+            if target.index_of(&address).is_none()
+                && let Ok(primary) = self.primary(open, &address, Some(SlotSet::new())).await
+            {
+                target.primaries.push(primary);
+                self.named.insert(address);
+            }
+        }
         self.members = members;
         Ok(target)
+    }
+
+    /// Takes the primary at `address` from `open`, or connects to it.
+    async fn primary(
+        &self,
+        open: &mut Vec<Primary>,
+        address: &Address,
+        slots: Option<SlotSet>,
+    ) -> Result<Primary> {
+        let slots = slots.map(Rc::new);
+        if let Some(index) = open.iter().position(|it| it.connection.address == *address) {
+            let primary = open.swap_remove(index);
+            let slots = slots.unwrap_or(primary.slots);
+            return Ok(Primary { slots, ..primary });
+        }
+        let (mut connection, is_cluster) = probe::connect(&self.io, address).await?;
+        let probe = Probe::take(&mut connection, is_cluster && slots.is_none()).await?;
+        let mark = probe.mark.as_ref().filter(|_| probe.is_serving());
+        let mark = mark.ok_or_else(|| connection.unavailable(NOT_SERVING))?;
+        connection.timeout = WRITE_TIMEOUT;
+        Ok(Primary {
+            connection,
+            replid: mark.replid,
+            slots: slots.unwrap_or_else(|| mark.slots.clone()),
+            probe,
+            db: 0,
+        })
     }
 }
 
@@ -158,12 +207,26 @@ pub(crate) struct Primary {
     pub(crate) replid: ReplId,
     pub(crate) slots: Rc<SlotSet>,
     pub(crate) probe: Probe,
+    /// The database that [`Target::select`] has last selected.
+    db: u32,
 }
 
 impl Target {
     /// Returns the index of a slot's primary.
     pub(crate) fn owner(&self, slot: Slot) -> usize {
         self.owners[slot.index()].into()
+    }
+
+    pub(crate) fn set_owner(&mut self, slot: Slot, owner: usize) {
+        self.owners[slot.index()] = owner as u16;
+    }
+
+    pub(crate) fn index_of(&self, primary: &Address) -> Option<usize> {
+        (self.primaries.iter()).position(|it| it.connection.address == *primary)
+    }
+
+    pub(crate) fn io(&self) -> &Io {
+        &self.primaries[0].connection.io
     }
 
     pub(crate) fn connection_for(&mut self, slot: Slot) -> &mut Connection {
@@ -176,7 +239,7 @@ impl Target {
         &mut self,
         work: impl Future<Output = Result<T>>,
     ) -> Result<T> {
-        let (mut work, io) = (pin!(work), self.primaries[0].connection.io.clone());
+        let (mut work, io) = (pin!(work), self.io().clone());
         loop {
             while io.is_due(self.ping_at) {
                 for primary in &self.primaries {
@@ -221,31 +284,25 @@ impl Target {
         Ok(())
     }
 
-    /// Waits until the connected replicas have all writes, for up to five seconds per shard.
-    pub(crate) async fn await_replicas(&mut self) -> Result<()> {
-        for Primary {
-            connection, probe, ..
-        } in &mut self.primaries
-        {
-            let replicas = probe.replication.replicas().count();
-            connection.send_lines(&[&format!("WAIT {replicas} 5000")]);
-            connection.reply().await?;
-        }
-        self.check_unchanged().await
-    }
-
+    /// Selects a database on all primaries. A caller that sends `SELECT` itself must undo it.
     pub(crate) async fn select(&mut self, db: u32) -> Result<()> {
-        for primary in &mut self.primaries {
-            match primary.connection.query(&format!("SELECT {db}")).await {
+        for primary in self.primaries.iter().filter(|it| it.db != db) {
+            primary.connection.send_lines(&[&format!("SELECT {db}")]);
+        }
+        let mut result = Ok(());
+        for primary in self.primaries.iter_mut().filter(|it| it.db != db) {
+            match primary.connection.success().await {
+                Ok(_) => primary.db = db,
+                // The other replies are still read, so that the connections stay usable.
                 Err(error @ Error::Refused(..)) => {
-                    return Err(Error::Unsuitable(format!(
-                        "The archive uses database {db}, which the target lacks. {error}"
+                    result = Err(Error::Unsuitable(format!(
+                        "The data uses database {db}, which the target lacks. {error}"
                     )));
                 }
-                result => result?,
-            };
+                Err(error) => return Err(error),
+            }
         }
-        Ok(())
+        result
     }
 
     /// Fails unless every primary has the database `db`.
@@ -263,32 +320,5 @@ impl Target {
             keys += Info::from(&primary.connection.query("INFO keyspace").await?).key_count();
         }
         Ok(keys)
-    }
-
-    /// Gives each primary the libraries that `update` computes from its current ones.
-    pub(crate) async fn update_libraries(
-        &mut self,
-        update: &dyn Fn(&Libraries) -> Libraries,
-    ) -> Result<()> {
-        for Primary { connection, .. } in &mut self.primaries {
-            let payload = connection.query("FUNCTION DUMP").await?;
-            let current = payload.as_bytes().and_then(Libraries::parse);
-            let current = current
-                .ok_or_else(|| connection.unavailable("the reply to FUNCTION DUMP is invalid"))?;
-            let wanted = update(&current);
-            if wanted != current {
-                let deletes = current.0.keys().any(|name| !wanted.0.contains_key(name));
-                let policy = if deletes { "FLUSH" } else { "REPLACE" };
-                connection
-                    .call(&[
-                        b"FUNCTION",
-                        b"RESTORE",
-                        &wanted.payload(),
-                        policy.as_bytes(),
-                    ])
-                    .await?;
-            }
-        }
-        Ok(())
     }
 }

@@ -1,6 +1,9 @@
 //! The state machine that a driver runs.
 
 use core::fmt;
+use core::ops::ControlFlow;
+use core::pin::Pin;
+use core::task::{Context, Poll, Waker};
 
 use shoal_keyspace::Extensions;
 use shoal_slots::{Address, Now};
@@ -14,6 +17,7 @@ use crate::io::{Io, Job};
 use crate::reader::{self, ReadConfig};
 use crate::restore::{self, RestoreConfig};
 use crate::standby::{self, StandbyConfig};
+use crate::writer::{WriteConfig, Writer};
 use crate::{listing, verify};
 
 /// A procedure on an archive. The [crate documentation](crate) shows a driver.
@@ -70,6 +74,44 @@ impl Task {
     #[must_use]
     pub fn read(config: ReadConfig, seed: u64) -> Self {
         Self::new(seed, |io| reader::run(io, config))
+    }
+
+    /// Creates a task that runs `procedure`, which may wait only for its writer.
+    #[doc(hidden)]
+    pub fn write<F: Future<Output = Result<()>> + 'static>(
+        config: WriteConfig,
+        seed: u64,
+        procedure: impl FnOnce(Writer) -> F,
+    ) -> Self {
+        Self::new(seed, |io| procedure(Writer::new(&io, config)))
+    }
+
+    /// Creates a writer, and an endless task that runs its calls in [`Self::poll_call`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_writer(config: WriteConfig, seed: u64) -> (Self, Writer) {
+        let task = Self::new(seed, |_| core::future::pending());
+        let writer = Writer::new(&task.io, config);
+        (task, writer)
+    }
+
+    /// Like [`Self::poll`], for a `call` of this task's writer. Ends with the call's output.
+    #[doc(hidden)]
+    pub fn poll_call<T>(
+        &mut self,
+        now: Now,
+        call: Pin<&mut impl Future<Output = T>>,
+    ) -> ControlFlow<T, Action> {
+        if self.io.mailbox().actions.is_empty() {
+            self.io.set_now(now);
+            self.io.mailbox().wake_at = None;
+            if let Poll::Ready(output) = call.poll(&mut Context::from_waker(Waker::noop())) {
+                return ControlFlow::Break(output);
+            }
+        }
+        let mut mailbox = self.io.mailbox();
+        let wait = Action::Wait(mailbox.wake_at);
+        ControlFlow::Continue(mailbox.actions.pop_front().unwrap_or(wait))
     }
 
     fn new<F: Future<Output = Result<()>> + 'static>(seed: u64, run: impl FnOnce(Io) -> F) -> Self {

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
+use std::ops::ControlFlow;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -59,31 +61,54 @@ impl Driver {
     pub(crate) async fn next(&mut self) -> Result<Option<Event>, Error> {
         loop {
             match self.task.poll(self.clock.now()) {
-                Action::Connect(id, address) => {
-                    let (access, inputs) = (self.access.clone(), self.inputs.0.clone());
-                    let connection = Connection::open(id, access, (&address).into(), inputs);
-                    self.connections.insert(id, connection);
-                }
-                Action::Send(id, bytes) => {
-                    self.connections.get(&id).inspect(|it| it.send(bytes));
-                }
-                Action::Receive(id) => {
-                    self.connections.get(&id).inspect(|it| it.receive());
-                }
-                Action::Close(id) => drop(self.connections.remove(&id)),
-                Action::Store(id, request) => {
-                    let store = self.store.clone();
-                    (self.requests).spawn_blocking(move || (id, execute(store, request)));
-                }
-                Action::Scratch(id, request) => {
-                    self.task.handle_response(id, self.scratch.execute(request));
-                    // A long evaluation would otherwise show no progress.
-                    yield_now().await;
-                }
                 Action::Event(event) => return Ok(Some(event)),
-                Action::Wait(until) => self.wait(self.clock.deadline(until)).await,
                 Action::Finished(result) => return result.map(|()| None),
+                action => self.perform(action).await,
             }
+        }
+    }
+
+    /// Runs a `call` of the task's writer to its end, and passes its notices to `notify`.
+    pub(crate) async fn complete<T>(
+        &mut self,
+        call: impl Future<Output = T>,
+        notify: fn(&str),
+    ) -> T {
+        let mut call = pin!(call);
+        loop {
+            match self.task.poll_call(self.clock.now(), call.as_mut()) {
+                ControlFlow::Break(output) => return output,
+                ControlFlow::Continue(Action::Event(Event::Notice(text))) => notify(&text),
+                ControlFlow::Continue(action) => self.perform(action).await,
+            }
+        }
+    }
+
+    async fn perform(&mut self, action: Action) {
+        match action {
+            Action::Connect(id, address) => {
+                let (access, inputs) = (self.access.clone(), self.inputs.0.clone());
+                let connection = Connection::open(id, access, (&address).into(), inputs);
+                self.connections.insert(id, connection);
+            }
+            Action::Send(id, bytes) => {
+                self.connections.get(&id).inspect(|it| it.send(bytes));
+            }
+            Action::Receive(id) => {
+                self.connections.get(&id).inspect(|it| it.receive());
+            }
+            Action::Close(id) => drop(self.connections.remove(&id)),
+            Action::Store(id, request) => {
+                let store = self.store.clone();
+                (self.requests).spawn_blocking(move || (id, execute(store, request)));
+            }
+            Action::Scratch(id, request) => {
+                self.task.handle_response(id, self.scratch.execute(request));
+                // A long evaluation would otherwise show no progress.
+                yield_now().await;
+            }
+            Action::Wait(until) => self.wait(self.clock.deadline(until)).await,
+            Action::Event(_) | Action::Finished(_) => {}
         }
     }
 

@@ -3,11 +3,12 @@
 use std::time::Instant;
 
 use bytes::Bytes;
-use shoal_client::{Destination, Request};
+use shoal_archive::writer::Command;
 use shoal_rdb::{ExtendedStream, FieldWithTtl, Limits, Value, dump};
 use shoal_resp::Frame;
 
-use super::entry::{Databases, Entry, idempotent_id_expiry, now_ms, read_payload};
+use super::copy::read_ahead;
+use super::entry::{Databases, Entry, idempotent_id_expiry, now_ms, read_payload, time_to_live};
 use super::plan::Existing;
 use super::report::{CopyErrors, speed};
 use super::scan::Budget;
@@ -24,20 +25,26 @@ pub(super) const TTL_SLACK_MS: i64 = 2000;
 
 impl Import {
     /// Compares the target with the source and copies the differing keys. Repeats until a pass
-    /// finds nothing to copy, at most [`ROUNDS`] times. Returns the counters of the last pass.
-    pub(super) async fn converge(&mut self, source: &mut Source) -> Result<PassStats, String> {
+    /// finds nothing to copy, at most [`ROUNDS`] times. Returns the counters of the last pass, or
+    /// `None` if the target may have lost writes meanwhile.
+    pub(super) async fn converge(
+        &mut self,
+        source: &mut Source,
+    ) -> Result<Option<PassStats>, String> {
         let only_db0 = self.databases == Databases::Skip;
         source.rewind(only_db0).await?;
         let mut stats = PassStats::default();
         for _ in 0..ROUNDS {
             stats = self.compare(source).await?;
-            self.check_evictions().await?;
+            if !self.confirm().await? {
+                return Ok(None);
+            }
             stats.resharded = !source.rewind(only_db0).await?;
             if stats.written == 0 && !stats.resharded {
                 break;
             }
         }
-        Ok(stats)
+        Ok(Some(stats))
     }
 
     /// Returns one error message for each problem that leaves the import incomplete. `last` holds
@@ -79,7 +86,7 @@ impl Import {
         while let Some(current) = batch {
             self.record_names(&current.entries);
             let (next, differing) =
-                tokio::join!(source.next(), self.differing(&current.entries, budget));
+                tokio::join!(read_ahead(source), self.differing(&current.entries, budget));
             let differing = differing?;
             equal += (current.entries.len() - differing.len()) as u64;
             self.store(differing, &mut stats).await?;
@@ -115,18 +122,19 @@ impl Import {
         // because the target may hold a much larger value under the same key.
         let mut sizes = vec![0; entries.len()];
         if budget.free.is_some() {
-            let measure = |_, key: &[u8]| read(key, &Budget::measure(key));
-            let replies = self.query(entries, 1, measure).await?;
+            let measure = |db, key: &Bytes| [Command::new(db, key, &Budget::measure(key))];
+            let replies = self.query(entries, measure).await?;
             sizes = replies.iter().map(|reply| budget.size_in(reply)).collect();
         }
-        let ttl_then_dump =
-            |index: usize, key: &[u8]| read(key, &[[b"PTTL", b"DUMP"][index % 2], key]);
+        let ttl_then_dump = |db, key: &Bytes| {
+            [b"PTTL", b"DUMP"].map(|name| Command::new(db, key, &[&name[..], key]))
+        };
         let mut differing = Vec::new();
         while !entries.is_empty() {
             let count = budget.fitting(sizes.iter().copied());
             sizes.drain(..count);
             let pipeline = entries.split_off(..count).unwrap_or_default();
-            let replies = self.query(pipeline, 2, ttl_then_dump).await?;
+            let replies = self.query(pipeline, ttl_then_dump).await?;
             let pairs = pipeline.iter().zip(replies.chunks(2));
             let found = pairs.filter(|(entry, reply)| !target_has_entry(entry, reply));
             differing.extend(found.map(|(entry, _)| entry.clone()));
@@ -135,15 +143,10 @@ impl Import {
     }
 }
 
-/// Returns a read-only request for `key`.
-fn read(key: &[u8], args: &[&[u8]]) -> Request {
-    Request::new(Destination::key(key), args).read_only()
-}
-
 /// Returns whether the target has an equal copy of `entry`. `reply` holds the target's replies to
 /// `PTTL` and `DUMP` for the key.
 fn target_has_entry(entry: &Entry, reply: &[Frame]) -> bool {
-    let Some(left) = entry.time_to_live() else {
+    let Some(left) = time_to_live(entry) else {
         return true;
     };
     match reply {

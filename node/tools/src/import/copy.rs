@@ -1,21 +1,27 @@
 //! Writes keys and function libraries to the target.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
+use bytes::Bytes;
 use indicatif::ProgressBar;
-use shoal_client::{Destination, Request};
-use shoal_rdb::{Family, dump};
+use shoal_archive::writer::{Command, Conflict, Outcome};
 use shoal_resp::Frame;
+use tokio::task::yield_now;
 
-use super::entry::{Databases, Entry, explain_rejection, is_extended_stream};
+use super::entry::{Databases, Entry, explain_rejection};
 use super::plan::{Existing, check_fit};
+use super::progress::Progress;
 use super::report::{bar, speed};
 use super::source::{Batch, KeyError, Position, Source};
-use super::{Import, PassStats, functions};
+use super::{Import, PassStats};
 use crate::terminal::plural;
 
-/// The interval between checks for evictions in the target while keys are copied.
-const EVICTION_CHECK: Duration = Duration::from_secs(1);
+/// Reads the next batch, after the commands for the previous one have had the chance to leave.
+/// Reading a file blocks the thread.
+pub(super) async fn read_ahead(source: &mut Source) -> Result<Option<Batch>, String> {
+    yield_now().await;
+    source.next().await
+}
 
 impl Import {
     /// Copies all keys to the target, resuming from the position in the state file if there is one.
@@ -39,7 +45,7 @@ impl Import {
             None => self.journal.record(Position::Start)?,
         }
         let (began, before) = (Instant::now(), self.journal.copied);
-        let (mut stats, mut checked) = (PassStats::default(), began);
+        let (mut stats, mut progress) = (PassStats::default(), Progress::new());
         bar.set_position(before);
         let mut batch = source.next().await?;
         while let Some(Batch {
@@ -50,21 +56,16 @@ impl Import {
         }) = batch
         {
             self.record_names(&entries);
-            // Read the next batch while this one is written.
-            let (next, stored) = tokio::join!(source.next(), self.store(entries, &mut stats));
+            let (next, stored) = tokio::join!(read_ahead(source), self.store(entries, &mut stats));
             stored?;
-            self.journal.copied = before + stats.written;
-            self.journal.record(position)?;
+            self.save_progress(&mut progress, position, before + stats.written)
+                .await?;
             bar.inc(read);
-            if checked.elapsed() >= EVICTION_CHECK {
-                self.check_evictions().await?;
-                checked = Instant::now();
-            }
             batch = next?;
         }
-        self.journal.record(Position::End)?;
         bar.finish_and_clear();
-        self.check_evictions().await?;
+        self.save_progress(&mut progress, Position::End, before + stats.written)
+            .await?;
         (self.print)(&speed("copied", stats.written, began.elapsed()));
         Ok(())
     }
@@ -93,18 +94,6 @@ impl Import {
         }
     }
 
-    /// Fails if the target has evicted keys since the last check.
-    pub(super) async fn check_evictions(&mut self) -> Result<(), String> {
-        match self.target.newly_evicted().await? {
-            0 => Ok(()),
-            evicted => Err(format!(
-                "The cluster evicted {} during the import, so the copy is incomplete. Raise its \
-                 maxmemory, then run the same command again",
-                plural(evicted, "key", "keys")
-            )),
-        }
-    }
-
     /// Writes entries to the target, and records those that it rejects.
     pub(super) async fn store(
         &mut self,
@@ -116,108 +105,62 @@ impl Import {
             entries.retain(|entry| !names.is_shadowed(entry));
             stats.shadowed += (before - entries.len()) as u64;
         }
-        // Redis and Valkey serialize hash field TTLs differently, and one cluster may contain both
-        // servers. If a node rejects a hash with field TTLs, retry in Valkey's format. Shoal
-        // accepts either format.
-        let mut for_valkey = Vec::new();
-        for (entry, error) in self.restore(entries, stats).await? {
-            let version = Family::Valkey.version_with_field_ttls();
-            let converted = dump::family(&entry.payload)
-                .filter(|_| !is_extended_stream(&entry.payload))
-                .and_then(|_| dump::for_version(&entry.payload, version).ok())
-                .map(|payload| payload.into_owned().into());
-            match converted {
-                Some(payload) => for_valkey.push(Entry { payload, ..entry }),
-                None => {
-                    let why = explain_rejection(&entry.payload, &error);
-                    (self.refused).extend([KeyError::new(entry.database, &entry.key, &why)]);
-                }
-            }
+        // List a key before it is written, so that a killed process leaves a complete list.
+        // Without `REPLACE`, only the reply shows whether the key is a copy.
+        let replace = self.existing == Existing::Replace;
+        if replace {
+            self.record_copies(entries.iter())?;
         }
-        for (entry, error) in self.restore(for_valkey, stats).await? {
-            let why = format!("{error} (hash field TTLs need Redis 7.4, Valkey 9 or Shoal)");
-            self.refused
-                .extend([KeyError::new(entry.database, &entry.key, &why)]);
+        let placed = entries.iter().map(|entry| self.placed(entry));
+        let placed = placed.collect::<Result<Vec<_>, _>>()?;
+        let outcomes = self
+            .write(async |it| it.put(&placed, replace).await)
+            .await?;
+        if !replace {
+            let written = (entries.iter().zip(&outcomes)).filter(|it| *it.1 == Outcome::Written);
+            self.record_copies(written.map(|(entry, _)| entry))?;
+        }
+        for (entry, outcome) in entries.iter().zip(outcomes) {
+            stats.written += u64::from(outcome == Outcome::Written);
+            stats.taken += u64::from(outcome == Outcome::Kept);
+            if let Outcome::Rejected(error) = outcome {
+                let why = explain_rejection(&entry.payload, &error);
+                (self.refused).extend([KeyError::new(entry.database, &entry.key, &why)]);
+            }
         }
         Ok(())
     }
 
-    /// Sends RESTORE for each entry that has not expired. Returns the rejected ones with the error.
-    async fn restore(
-        &mut self,
-        entries: Vec<Entry>,
-        stats: &mut PassStats,
-    ) -> Result<Vec<(Entry, String)>, String> {
-        let alive = entries.into_iter().filter_map(|entry| {
-            let left = entry.time_to_live()?;
-            Some((entry, left.to_string()))
-        });
-        let (entries, lefts): (Vec<Entry>, Vec<String>) = alive.unzip();
-        let count = if self.existing == Existing::Replace {
-            5
-        } else {
-            4
-        };
-        let restore = |index: usize, key: &[u8]| {
-            let (left, payload) = (lefts[index].as_bytes(), &entries[index].payload);
-            let args: [&[u8]; 5] = [b"RESTORE", key, left, payload, b"REPLACE"];
-            Request::new(Destination::key(key), &args[..count])
-        };
-        // List a key before it is written, so that a killed process leaves a complete list.
-        // Without `REPLACE`, only the reply shows whether the key is a copy.
-        let is_replacing = self.existing == Existing::Replace;
-        if is_replacing {
-            self.record_copies(entries.iter())?;
-        }
-        let replies = self.query(&entries, 1, restore).await?;
-        if !is_replacing {
-            let written = entries.iter().zip(&replies);
-            let written = written.filter(|(_, reply)| reply.as_error().is_none());
-            self.record_copies(written.map(|(entry, _)| entry))?;
-        }
-        let mut rejected = Vec::new();
-        for (entry, reply) in entries.into_iter().zip(replies) {
-            let error = reply.as_error();
-            match error.map(String::from_utf8_lossy) {
-                None => stats.written += 1,
-                Some(error) if error.starts_with("BUSYKEY") => stats.taken += 1,
-                Some(error) if error.starts_with("OOM") => {
-                    return Err(format!(
-                        "The cluster is out of memory. Raise its maxmemory, then run the same \
-                         command again: {error}"
-                    ));
-                }
-                Some(error) => rejected.push((entry, error.into_owned())),
-            }
-        }
-        Ok(rejected)
+    /// Returns `entry` with its database and its name in the target.
+    pub(super) fn placed(&self, entry: &Entry) -> Result<Entry, String> {
+        Ok(Entry {
+            database: self.database_for(entry.database)?,
+            key: self.databases.name(entry),
+            payload: entry.payload.clone(),
+            expires: entry.expires,
+        })
     }
 
-    /// Sends `width` requests for each entry to the entry's database in the target. Returns all
-    /// replies in order.
-    ///
-    /// The callback `request` receives the index of the reply and the key's name in the target.
-    pub(super) async fn query(
+    /// Returns the database that receives the keys of the source's database `db`.
+    pub(super) fn database_for(&self, db: u32) -> Result<u32, String> {
+        let is_kept = self.databases == Databases::Same;
+        self.target_databases
+            .target_of(if is_kept { db } else { 0 })
+    }
+
+    /// Sends `N` repeatable commands for each entry, and returns all replies in order. `commands`
+    /// receives the key's database and name in the target.
+    pub(super) async fn query<const N: usize>(
         &mut self,
         entries: &[Entry],
-        width: usize,
-        request: impl Fn(usize, &[u8]) -> Request,
+        commands: impl Fn(u32, &Bytes) -> [Command; N],
     ) -> Result<Vec<Frame>, String> {
-        let databases = self.databases;
-        let database = |entry: &Entry| match databases {
-            Databases::Same => entry.database,
-            _ => 0,
-        };
-        let mut replies = Vec::with_capacity(entries.len() * width);
-        for run in entries.chunk_by(|one, other| database(one) == database(other)) {
-            let mapped = self.target_databases.target_of(database(&run[0]))?;
-            self.target.select(mapped).await?;
-            let done = replies.len();
-            let request =
-                |index: usize| request(done + index, &databases.name(&run[index / width]));
-            replies.extend(self.target.query(run.len() * width, request).await?);
+        let mut all = Vec::with_capacity(entries.len() * N);
+        for entry in entries {
+            let db = self.database_for(entry.database)?;
+            all.extend(commands(db, &self.databases.name(entry)));
         }
-        Ok(replies)
+        self.write(async |it| it.query(&all).await).await
     }
 
     /// Copies the function libraries. Returns a description of each one that could not be copied.
@@ -226,7 +169,13 @@ impl Import {
             Ok(libraries) => libraries,
             Err(error) => return Ok(vec![format!("all function libraries: {error}")]),
         };
-        let outcome = functions::copy(&mut self.target, libraries, self.replace_functions).await?;
+        let conflict = match self.replace_functions {
+            true => Conflict::Replace,
+            false => Conflict::Keep,
+        };
+        let outcome = self
+            .write(async |it| it.load_libraries(&libraries, conflict).await)
+            .await?;
         if outcome.copied > 0 {
             let copied = plural(outcome.copied as u64, "library", "libraries");
             (self.print)(&format!("Functions: {copied} copied"));

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use shoal_client::{Destination, Request};
+use shoal_archive::writer::Command;
 use shoal_resp::{Frame, write_command};
 use shoal_slots::{DatabaseSet, SlotMap};
 
@@ -118,11 +118,12 @@ impl Import {
     }
 
     /// Deletes the listed keys that the source no longer has, if existing keys may be overwritten.
-    pub(super) async fn remove_deleted(&mut self, source: &Source) -> Result<(), String> {
+    /// Returns `false` if the target may have lost the deletions. The keys then stay listed.
+    pub(super) async fn remove_deleted(&mut self, source: &Source) -> Result<bool, String> {
         let (Source::Servers(servers, access, _), Some(list), Existing::Replace) =
             (source, &self.copies, self.existing)
         else {
-            return Ok(());
+            return Ok(true);
         };
         let path = list.path.clone();
         let file_error = |error: io::Error| format!("{}: {error}", path.display());
@@ -143,20 +144,17 @@ impl Import {
             unsharded: servers.unsharded,
             clients: BTreeMap::new(),
         };
-        let mut removed = 0;
+        let (mut removed, mut has_deletions) = (0, false);
         while listed.peek().is_some() {
             let entries = listed.by_ref().take(KEYS).collect::<io::Result<_>>();
             let (present, deleted) = lookup.partition(entries.map_err(file_error)?).await?;
             kept.append(present.iter()).map_err(file_error)?;
-            let unlink =
-                |_, key: &[u8]| Request::new(Destination::key(key), &[&b"UNLINK"[..], key]);
-            for reply in self.query(&deleted, 1, unlink).await? {
+            let unlink = |db, key: &Bytes| [Command::new(db, key, &[&b"UNLINK"[..], key])];
+            has_deletions |= !deleted.is_empty();
+            for reply in self.query(&deleted, unlink).await? {
                 Failure::check(&reply).map_err(|it| format!("Cannot delete a key: {it}"))?;
                 removed += u64::from(reply == Frame::Integer(1));
             }
-        }
-        if let Some(list) = &mut self.copies {
-            list.replace(kept).map_err(file_error)?;
         }
         if removed > 0 {
             // Under `--databases merge`, a deleted key no longer hides one in a higher database.
@@ -164,7 +162,11 @@ impl Import {
             let keys = plural(removed, "key", "keys");
             (self.print)(&format!("Removed {keys} that the source has deleted"));
         }
-        Ok(())
+        let is_safe = !has_deletions || self.confirm().await?;
+        if is_safe && let Some(list) = &mut self.copies {
+            list.replace(kept).map_err(file_error)?;
+        }
+        Ok(is_safe)
     }
 }
 

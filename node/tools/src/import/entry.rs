@@ -1,9 +1,8 @@
 //! A key being imported, its `DUMP` payload, and the mapping of source databases to the target.
 
-use std::borrow::Cow;
-
 use bytes::Bytes;
 use clap::ValueEnum;
+pub(super) use shoal_archive::writer::Entry;
 use shoal_platform::clock::unix_micros;
 use shoal_rdb::dump::{self, DumpError, Parts};
 use shoal_rdb::{ExtendedStream, Limits, StreamId, StreamIdempotency, Value, ValueType};
@@ -14,28 +13,16 @@ use super::modules;
 pub(super) const EXTENDED_STREAM_UNSUPPORTED: &str =
     "a stream with IDMP, XCFGSET or XNACK state needs Redis 8.8 or Shoal";
 
-#[derive(Clone, Debug)]
-pub(super) struct Entry {
-    pub(super) database: u32,
-    pub(super) key: Bytes,
-    /// The value in `DUMP` format.
-    pub(super) payload: Bytes,
-    /// The expiration time, in milliseconds since the Unix epoch.
-    pub(super) expires: Option<i64>,
+/// Converts a `PTTL` reply to a Unix time in milliseconds, or `None` if there is no TTL.
+pub(super) fn expires_in(millis: i64) -> Option<i64> {
+    (millis >= 0).then(|| now_ms().saturating_add(millis))
 }
 
-impl Entry {
-    /// Converts a `PTTL` reply to a Unix time in milliseconds, or `None` if there is no TTL.
-    pub(super) fn expires_in(millis: i64) -> Option<i64> {
-        (millis >= 0).then(|| now_ms().saturating_add(millis))
-    }
-
-    /// Returns the TTL in milliseconds: 0 if the key is persistent, `None` if it has expired.
-    pub(super) fn time_to_live(&self) -> Option<i64> {
-        match self.expires {
-            None => Some(0),
-            Some(at) => Some(at - now_ms()).filter(|left| *left > 0),
-        }
+/// Returns the TTL in milliseconds: 0 if the key is persistent, `None` if it has expired.
+pub(super) fn time_to_live(entry: &Entry) -> Option<i64> {
+    match entry.expires {
+        None => Some(0),
+        Some(at) => Some(at - now_ms()).filter(|left| *left > 0),
     }
 }
 
@@ -57,6 +44,9 @@ pub(super) fn explain_rejection(payload: &[u8], error: &str) -> String {
             format!("{error} (the value has the module type {name})")
         }
         _ if is_extended_stream(payload) => format!("{error} ({EXTENDED_STREAM_UNSUPPORTED})"),
+        _ if dump::family(payload).is_some() && error.starts_with("ERR") => {
+            format!("{error} (hash field TTLs need Redis 7.4, Valkey 9 or Shoal)")
+        }
         _ => error.to_owned(),
     }
 }
@@ -120,12 +110,12 @@ pub(super) enum Databases {
 }
 
 impl Databases {
-    pub(super) fn name(self, entry: &Entry) -> Cow<'_, [u8]> {
+    pub(super) fn name(self, entry: &Entry) -> Bytes {
         match (self, entry.database) {
             (Self::Prefix, database @ 1..) => {
-                Cow::Owned([format!("db{database}:").as_bytes(), &entry.key].concat())
+                Bytes::from([format!("db{database}:").as_bytes(), &entry.key].concat())
             }
-            _ => Cow::Borrowed(&entry.key),
+            _ => entry.key.clone(),
         }
     }
 }
@@ -161,9 +151,9 @@ mod tests {
             payload: Bytes::new(),
             expires,
         };
-        assert_eq!(entry(None).time_to_live(), Some(0));
-        assert_eq!(entry(Some(1)).time_to_live(), None);
-        let left = entry(Some(now_ms() + 60_000)).time_to_live().unwrap();
+        assert_eq!(time_to_live(&entry(None)), Some(0));
+        assert_eq!(time_to_live(&entry(Some(1))), None);
+        let left = time_to_live(&entry(Some(now_ms() + 60_000))).unwrap();
         assert!((1..=60_000).contains(&left));
     }
 }

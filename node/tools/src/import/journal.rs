@@ -2,16 +2,12 @@
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
 use clap::ValueEnum;
 use shoal_archive::DatabaseMap;
 
 use super::entry::Databases;
 use super::source::Position;
-
-/// The minimum interval between saves while keys are being copied.
-const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The state file of an import. Its three lines hold the [`SavedOptions`], the number of keys
 /// copied, and the position in the source from which to resume.
@@ -23,7 +19,6 @@ pub(super) struct Journal {
     pub(super) map: DatabaseMap,
     pub(super) copied: u64,
     pub(super) position: Option<Position>,
-    written: Option<Instant>,
 }
 
 /// The options of an import that are saved in its state file. A resumed import reuses them unless
@@ -68,7 +63,6 @@ impl Journal {
             map,
             copied,
             position: Some(position),
-            written: None,
         });
         journal.map(Some).ok_or_else(|| {
             let path = path.display();
@@ -83,23 +77,12 @@ impl Journal {
             map,
             copied: 0,
             position: None,
-            written: None,
         }
     }
 
-    /// Records that all keys before `position` are copied, and saves the file if a save is due.
+    /// Records that all keys before `position` are copied, and replaces the state file atomically.
     pub(super) fn record(&mut self, position: Position) -> Result<(), String> {
-        let due = matches!(position, Position::Start | Position::End | Position::Done)
-            || self.written.is_none_or(|at| at.elapsed() >= SAVE_INTERVAL);
-        self.position = Some(position);
-        if due { self.write() } else { Ok(()) }
-    }
-
-    /// Replaces the state file atomically.
-    pub(super) fn write(&mut self) -> Result<(), String> {
-        let Some(position) = &self.position else {
-            return Ok(());
-        };
+        let position = self.position.insert(position);
         let with_context = |error: io::Error| format!("{}: {error}", self.path.display());
         if let Some(folder) = self.path.parent() {
             std::fs::create_dir_all(folder).map_err(with_context)?;
@@ -114,9 +97,7 @@ impl Journal {
         writeln!(file, "{}\n{}\n{position}", options.trim_end(), self.copied)
             .map_err(with_context)?;
         file.sync_all().map_err(with_context)?;
-        std::fs::rename(&temp_path, &self.path).map_err(with_context)?;
-        self.written = Some(Instant::now());
-        Ok(())
+        std::fs::rename(&temp_path, &self.path).map_err(with_context)
     }
 }
 

@@ -19,6 +19,7 @@ mod keyspace;
 mod modules;
 mod names;
 mod plan;
+mod progress;
 mod rdb_items;
 mod report;
 pub(crate) mod restore;
@@ -39,7 +40,7 @@ use shoal_archive::DatabaseMap;
 use crate::console::{Console, ConsoleOptions};
 use crate::remote::sentinels::{Lookup, SentinelOptions};
 use crate::remote::{Endpoint, Login, SourceLogin};
-use crate::terminal::{self, plural, print};
+use crate::terminal::{self, plural};
 use cut_over_record::CutOverRecord;
 use deletions::CopiedKeys;
 use entry::Databases;
@@ -222,8 +223,8 @@ async fn import(
     }
     let default_state = || Journal::default_path(&name, &address.to_string());
     let state = options.state.clone().unwrap_or_else(default_state);
-    let mut import = Import::prepare(&options.conflicts, state.clone(), &source, target).await?;
-    import.print = console.printer();
+    let mut import =
+        Import::prepare(&options.conflicts, state.clone(), &source, target, console).await?;
     if let Source::File(_) = source {
         terminal::interruptible(STOPPED, import.run(source)).await?;
         return Ok("The import is complete".into());
@@ -244,7 +245,11 @@ impl Import {
         state: PathBuf,
         source: &Source,
         mut target: Target,
+        console: &Console,
     ) -> Result<Self, String> {
+        let print = console.printer();
+        target.notify = print;
+        target.use_relative_ttls();
         let target_databases = TargetDatabases::of(&mut target, conflicts).await?;
         let (journal, existing) =
             plan(conflicts, &state, source, &mut target, &target_databases).await?;
@@ -269,13 +274,18 @@ impl Import {
             source.keep_only_db0();
         }
         let evicted_before = source.evicted_keys();
-        self.check_evictions().await?;
         if !matches!(self.journal.position, Some(Position::End | Position::Done)) {
             self.copy(&mut source).await?;
         }
-        self.remove_deleted(&source).await?;
-        let libraries = self.copy_functions(&source).await?;
-        let last = self.converge(&mut source).await?;
+        // Repeat these steps until the target has kept its primaries throughout.
+        let (libraries, last) = loop {
+            if self.remove_deleted(&source).await? {
+                let libraries = self.copy_functions(&source).await?;
+                if let Some(last) = self.converge(&mut source).await? {
+                    break (libraries, last);
+                }
+            }
+        };
         self.journal.record(Position::Done)?;
 
         let evicted = source.evicted_keys().saturating_sub(evicted_before);

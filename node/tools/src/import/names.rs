@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 
-use super::entry::Entry;
+use super::entry::{Entry, time_to_live};
 
 /// Detects keys that have the same name in several source databases. Maps each key name to the
 /// lowest-numbered database in which it has been seen.
@@ -22,9 +22,7 @@ pub(super) struct MergedNames {
 impl MergedNames {
     /// Records the names of the entries that have not expired.
     pub(super) fn record(&mut self, entries: &[Entry]) {
-        let alive = entries
-            .iter()
-            .filter(|entry| entry.time_to_live().is_some());
+        let alive = entries.iter().filter(|entry| time_to_live(entry).is_some());
         for entry in alive {
             let hash = self.hash(entry);
             let lowest = self.lowest.entry(hash).or_insert(entry.database);

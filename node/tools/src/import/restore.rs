@@ -184,7 +184,7 @@ async fn prepare(
             )
         }
         Deployment::Standalone(_, info) => (
-            Target::open_as(access.clone(), address.clone(), true).await?,
+            Target::open_for(access.clone(), address.clone(), true).await?,
             info.get("run_id").unwrap_or_default().to_owned(),
         ),
     };
@@ -193,8 +193,7 @@ async fn prepare(
     let snapshot = tokio::task::spawn_blocking(|| Snapshot::of_shards(files)).await;
     let source = Source::File(Box::new(snapshot.map_err(|error| error.to_string())??));
     let state = Journal::default_path(&manifest.id(), &id);
-    let mut import = Import::prepare(&options.conflicts, state, &source, target).await?;
-    import.print = console.printer();
+    let import = Import::prepare(&options.conflicts, state, &source, target, console).await?;
     Ok((import, source))
 }
 

@@ -9,7 +9,7 @@ use shoal_resp::{Frame, write_command};
 use shoal_slots::topology::parse_slots;
 use shoal_slots::{DatabaseSet, Slot, SlotMap, SlotSet};
 
-use super::entry::Entry;
+use super::entry::{Entry, expires_in};
 use super::functions;
 use super::info::{NOT_IN_SYNC, evicted_keys, incomplete_data_error, predates_functions};
 use super::keyspace::{self, Keyspace};
@@ -389,7 +389,7 @@ impl SourceDatabase {
                     database: self.database,
                     payload,
                     key,
-                    expires: Entry::expires_in(expires),
+                    expires: expires_in(expires),
                 }),
                 Err(why) => refused.push(KeyError::new(self.database, &key, &why)),
             }

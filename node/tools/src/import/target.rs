@@ -1,37 +1,26 @@
-//! The target cluster of an import.
+//! The target cluster of an import, which drives a [`Writer`].
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
-use shoal_client::{Cause, Config, Destination, Error, Request};
+use shoal_archive::writer::{WriteConfig, Writer};
+use shoal_archive::{Error, Task};
 use shoal_observer::Info;
 use shoal_resp::Frame;
-use shoal_slots::{Address as NodeAddress, SLOT_COUNT, SlotMap};
-use tokio::time::Instant;
+use shoal_slots::topology::parse_slots;
+use shoal_slots::{Address as NodeAddress, SLOT_COUNT, SlotSet};
 
-use super::info::{evicted_keys, free_memory};
+use super::info::free_memory;
 use super::keyspace::{self, Keyspace};
 use super::scan::Budget;
+use crate::archive::Driver;
 use crate::remote::sentinels::{master_names, primary_of};
-use crate::remote::{
-    Access, Address, Client, Cluster, Failure, connect_cluster, field, is_in_cluster, may_retry,
-    text_of,
-};
-
-/// The import fails if retried commands make no progress for this long. The timeout is long enough
-/// to wait out a failover in the target cluster.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
-/// The delay before repeating commands that the client has not retried itself.
-const RETRY_DELAY: Duration = Duration::from_millis(200);
+use crate::remote::{Access, Address, Client, Failure, field, is_in_cluster, text_of};
 
 pub(super) struct Target {
     access: Access,
-    config: Config,
-    cluster: Cluster,
-    /// The clients for the databases that were selected earlier.
-    unselected: BTreeMap<u32, Cluster>,
-    /// The `evicted_keys` counter of each primary at the last check.
-    evicted: BTreeMap<NodeAddress, u64>,
+    is_cluster: bool,
+    writer: Writer,
+    driver: Driver,
+    /// Prints the reason for a wait.
+    pub(super) notify: fn(&str),
 }
 
 impl Target {
@@ -62,119 +51,41 @@ impl Target {
                  use REPLICAOF instead"
             ));
         }
-        Self::open_as(access, seed, !is_cluster).await
-    }
-
-    /// Like [`Self::open`], for a caller that knows whether `seed` is a standalone server.
-    pub(super) async fn open_as(
-        access: Access,
-        seed: Address,
-        is_standalone: bool,
-    ) -> Result<Self, String> {
-        let mut config = Config::new(NodeAddress::new(&seed.host, seed.port));
-        config.standalone = is_standalone;
-        config.response_timeout = RETRY_TIMEOUT;
-        config.retry_timeout = RETRY_TIMEOUT;
-        config.max_attempts = u32::MAX;
-        let cluster = connect_cluster(access.clone(), config.clone()).await;
-        let cluster = cluster.map_err(|error| error.to_string())?;
-        match cluster.slot_map().covered() {
-            covered if covered == usize::from(SLOT_COUNT) => Ok(Self {
-                access,
-                config,
-                cluster,
-                unselected: BTreeMap::new(),
-                evicted: BTreeMap::new(),
-            }),
-            covered => Err(format!(
-                "The target cluster at {seed} serves only {covered} of {SLOT_COUNT} slots. Assign \
-                 all slots before importing"
-            )),
-        }
+        check_writable(&mut client, &seed, is_cluster).await?;
+        let random = getrandom::u64().map_err(|error| error.to_string())?;
+        let (task, writer) = Task::with_writer(WriteConfig::new(seed.into()), random);
+        let mut target = Self {
+            driver: Driver::new(task, access.clone()),
+            access,
+            is_cluster,
+            writer,
+            notify: |_| {},
+        };
+        // Learn the other nodes now, because the seed may fail later.
+        target.info("server").await?;
+        Ok(target)
     }
 
     pub(super) const fn access(&self) -> &Access {
         &self.access
     }
 
-    pub(super) fn map(&self) -> SlotMap {
-        self.cluster.slot_map()
+    pub(super) const fn writer(&self) -> &Writer {
+        &self.writer
     }
 
-    /// Makes later queries use `database`. Each database has its own connections.
-    pub(super) async fn select(&mut self, database: u32) -> Result<(), String> {
-        let before = self.config.database;
-        if database == before {
-            return Ok(());
-        }
-        let cluster = match self.unselected.remove(&database) {
-            Some(cluster) => cluster,
-            None => {
-                let mut config = self.config.clone();
-                config.database = database;
-                config.extra_seed_nodes = self.map().primaries().cloned().collect();
-                let cluster = connect_cluster(self.access.clone(), config).await;
-                cluster.map_err(|error| error.to_string())?
-            }
-        };
-        self.config.database = database;
-        let cluster = std::mem::replace(&mut self.cluster, cluster);
-        self.unselected.insert(before, cluster);
-        Ok(())
+    /// Makes the writer send the remaining TTLs instead of the expiry times.
+    pub(super) const fn use_relative_ttls(&mut self) {
+        self.writer.config_mut().relative_ttls = true;
     }
 
-    /// Returns the result of each request. Unlike [`Self::query`], never repeats a write that may
-    /// have been executed.
-    pub(super) async fn pipeline(
+    /// Runs `call`, which may wait only for the writer.
+    pub(super) async fn run<T>(
         &mut self,
-        requests: impl IntoIterator<Item = Request>,
-    ) -> Vec<Result<Frame, Error>> {
-        self.cluster.send(requests).await
-    }
-
-    /// Returns the replies to `count` requests, which `request` builds from their indices.
-    ///
-    /// A request whose connection fails is sent again even if it may have been executed, so the
-    /// requests must be safe to repeat and to reorder.
-    ///
-    /// # Errors
-    /// Fails if no request succeeds for [`RETRY_TIMEOUT`].
-    pub(super) async fn query(
-        &mut self,
-        count: usize,
-        request: impl Fn(usize) -> Request,
-    ) -> Result<Vec<Frame>, String> {
-        let mut replies = vec![Frame::Null; count];
-        let mut open: Vec<usize> = (0..count).collect();
-        let mut deadline = Instant::now() + RETRY_TIMEOUT;
-        loop {
-            let results = self.cluster.send(open.iter().copied().map(&request)).await;
-            let (before, mut last_error) = (open.len(), None);
-            for (index, result) in std::mem::take(&mut open).into_iter().zip(results) {
-                match result {
-                    Ok(reply) => replies[index] = reply,
-                    Err(Error::NotApplied(cause @ Cause::Handshake(..))) => {
-                        return Err(cause.to_string());
-                    }
-                    Err(error) => {
-                        open.push(index);
-                        last_error = Some(error);
-                    }
-                }
-            }
-            let Some(error) = last_error else {
-                return Ok(replies);
-            };
-            if open.len() < before {
-                deadline = Instant::now() + RETRY_TIMEOUT;
-            }
-            if !may_retry(deadline, RETRY_DELAY).await {
-                let cause = error.cause();
-                return Err(format!(
-                    "Timed out retrying commands on the target cluster: {cause}"
-                ));
-            }
-        }
+        call: impl AsyncFnOnce(&mut Writer) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let call = call(&mut self.writer);
+        self.driver.complete(call, self.notify).await
     }
 
     /// Sends a command to every primary, and returns the replies.
@@ -197,16 +108,8 @@ impl Target {
         &mut self,
         args: &[&[u8]],
     ) -> Result<Vec<(NodeAddress, Frame)>, String> {
-        let mut primaries: Vec<NodeAddress> =
-            self.cluster.slot_map().primaries().cloned().collect();
-        primaries.sort();
-        let request =
-            |address: &NodeAddress| Request::new(Destination::node(address.clone()), args);
-        let results = self.cluster.send(primaries.iter().map(request)).await;
-        let replies = primaries.into_iter().zip(results).map(|(address, result)| {
-            Ok((address, result.map_err(|error| error.cause().to_string())?))
-        });
-        replies.collect()
+        let replies = self.run(async |it| it.broadcast(args).await).await;
+        replies.map_err(|error| error.to_string())
     }
 
     /// Returns one section of `INFO` from each primary, ordered by address.
@@ -216,18 +119,7 @@ impl Target {
     }
 
     async fn info_texts(&mut self, section: &str) -> Result<Vec<(NodeAddress, String)>, String> {
-        let args = [b"INFO", section.as_bytes()];
-        let replies = match self.query_primaries(&args).await {
-            Ok(replies) => replies,
-            // A primary may have been replaced since the last command.
-            Err(_) => {
-                self.cluster
-                    .refresh()
-                    .await
-                    .map_err(|error| error.to_string())?;
-                self.query_primaries(&args).await?
-            }
-        };
+        let replies = self.query_primaries(&[b"INFO", section.as_bytes()]).await?;
         let infos = replies.into_iter().map(|(address, reply)| {
             Failure::check(&reply).map_err(|failure| format!("{address}: {failure}"))?;
             Ok((address, text_of(&reply)))
@@ -264,29 +156,53 @@ impl Target {
         Ok(Budget { free })
     }
 
-    /// Returns the number of keys that the target's primaries have evicted since the previous call.
-    /// The first call returns 0.
-    pub(super) async fn newly_evicted(&mut self) -> Result<u64, String> {
-        let mut evicted = 0;
-        for (address, info) in self.info("stats").await? {
-            let now = evicted_keys(&info);
-            evicted += now.saturating_sub(self.evicted.insert(address, now).unwrap_or(now));
-        }
-        Ok(evicted)
-    }
-
     /// Returns the lowest `cluster-databases` value among the primaries. A server that lacks this
     /// option, such as Redis, counts as 1. For a standalone server, returns `databases`.
     pub(super) async fn databases(&mut self) -> Result<u32, String> {
-        let name = match self.config.standalone {
-            true => "databases",
-            false => "cluster-databases",
+        let name = match self.is_cluster {
+            true => "cluster-databases",
+            false => "databases",
         };
         let option: [&[u8]; 3] = [b"CONFIG", b"GET", name.as_bytes()];
         let replies = self.broadcast(&option).await?;
         let count = |reply| text_of(field(reply, name)?).parse().ok();
         let counts = replies.iter().map(|reply| count(reply).unwrap_or(1));
         Ok(counts.min().unwrap_or(1))
+    }
+}
+
+/// Fails if `seed` is a standalone replica, or a node of a cluster with unassigned slots.
+async fn check_writable(
+    client: &mut Client,
+    seed: &Address,
+    is_cluster: bool,
+) -> Result<(), String> {
+    let failed = |failure| format!("{seed}: {failure}");
+    if !is_cluster {
+        let info = client
+            .info(&["INFO", "replication"])
+            .await
+            .map_err(failed)?;
+        return match info.get("master_host") {
+            Some(_) => Err(format!("{seed} is a replica. Specify its primary")),
+            None => Ok(()),
+        };
+    }
+    let reply = client
+        .query_frame(&["CLUSTER", "SLOTS"])
+        .await
+        .map_err(failed)?;
+    let topology = parse_slots(&reply).map_err(|error| format!("{seed}: {error}"))?;
+    let ranges = topology
+        .shards
+        .iter()
+        .flat_map(|it| it.slots.iter().cloned());
+    match SlotSet::from_iter(ranges).len() {
+        covered if covered == usize::from(SLOT_COUNT) => Ok(()),
+        covered => Err(format!(
+            "The target cluster at {seed} serves only {covered} of {SLOT_COUNT} slots. Assign all \
+             slots before importing"
+        )),
     }
 }
 

@@ -5,7 +5,6 @@ mod address;
 mod advice;
 mod certificates;
 mod client;
-mod cluster;
 mod deployment;
 mod endpoint;
 mod member;
@@ -25,7 +24,6 @@ pub(crate) use access::{
 };
 pub(crate) use address::Address;
 pub(crate) use client::{Client, Failure, encode};
-pub(crate) use cluster::{Cluster, connect_cluster};
 pub(crate) use deployment::{Deployment, Role, Server, is_in_cluster};
 pub(crate) use endpoint::Endpoint;
 pub(crate) use member::parse_member;

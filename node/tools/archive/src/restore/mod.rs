@@ -8,26 +8,26 @@ mod replica;
 mod spool;
 mod usage;
 
-use shoal_slots::ReplId;
-
 use crate::archive::Archive;
 use crate::error::{Error, Result};
 use crate::event::Event;
 use crate::io::{Io, suspend};
 use crate::libraries::Libraries;
-use crate::store::{RETRY_TIMEOUT, Store};
-use crate::target::{Locator, Primary, Target};
+use crate::store::Store;
+use crate::target::{Primary, Target};
+use crate::writer::{Copied, WriteConfig, Writer};
 pub use config::RestoreConfig;
 pub(crate) use evaluate::Evaluator;
-pub(crate) use load::{Keys, Loader};
+pub(crate) use load::Spooled;
 
 pub(crate) async fn run(io: Io, config: RestoreConfig) -> Result<()> {
     let archive = Archive::new(Store::new(&io));
     let (cut, time) = moment::choose(&io, &archive, &config).await?;
     // Detect a wrong address before the long evaluation.
-    let mut locator = Locator::new(&io, &config.node, RETRY_TIMEOUT);
+    let mut writer = Writer::new(&io, WriteConfig::new(config.node.clone()));
     let is_standby = |it: &Primary| it.probe.replication.get("standby").is_some();
-    if locator.connect().await?.primaries.iter().any(is_standby) {
+    let has_standby = async |it: &mut Target| Ok(it.primaries.iter().any(is_standby));
+    if writer.retry(has_standby).await? {
         return Err(Error::Unsuitable(
             "The target is a standby. Promote it first, or choose another target".into(),
         ));
@@ -38,7 +38,7 @@ pub(crate) async fn run(io: Io, config: RestoreConfig) -> Result<()> {
         evaluator.add_part(part).await?;
     }
     let Evaluator {
-        mut keys,
+        keys,
         mut plan,
         db_max,
         ..
@@ -48,76 +48,18 @@ pub(crate) async fn run(io: Io, config: RestoreConfig) -> Result<()> {
         false => Libraries::default(),
     };
     plan.libraries = libraries.0.len();
-    locator.reset_timeout();
-    plan.existing_keys = loop {
-        match inspect(locator.connect().await?, db_max).await {
-            Ok(count) => break count,
-            Err(error) => locator.back_off(error).await?,
-        }
-    };
+    plan.existing_keys = writer.retry(async |it| inspect(it, db_max).await).await?;
     io.emit(Event::Plan(plan));
     suspend().await;
 
-    locator.reset_timeout();
-    let mut target = locator.connect().await?;
-    let mut written = 0;
-    'all: loop {
-        let (mut loader, mut histories) = (Loader::new(config.replace), histories_of(&target));
-        for number in 0..keys.chunks() {
-            let chunk = keys.read(number).await?;
-            let mut unconfirmed = Keys::parse(&chunk)?;
-            loop {
-                let mut result = loader.load(&mut target, &mut unconfirmed).await;
-                if result.is_ok() && number + 1 == keys.chunks() {
-                    result = finish(&mut target, &libraries, config.replace).await;
-                }
-                let Err(error) = result else { break };
-                locator.back_off(error).await?;
-                target = locator.connect().await?;
-                let before = core::mem::replace(&mut histories, histories_of(&target));
-                if before.iter().any(|it| !histories.contains(it)) {
-                    io.notice(
-                        "Writing all keys again, because the target has lost a primary".into(),
-                    );
-                    written += loader.written;
-                    continue 'all;
-                }
-            }
-            locator.reset_timeout();
-            io.progress("Writing keys", loader.written + loader.kept, plan.keys);
-        }
-        let written = plan.keys.min(written + loader.written);
-        io.emit(Event::Restored {
-            written,
-            kept: plan.keys - written,
-        });
-        return Ok(());
-    }
+    let (mut keys, libraries) = (Spooled::new(&io, keys, plan.keys), libraries.codes());
+    let Copied { written, kept } = writer.copy(&mut keys, &libraries, config.replace).await?;
+    io.emit(Event::Restored { written, kept });
+    Ok(())
 }
 
 /// Checks that the target has the database `db_max`, and returns its number of keys.
-async fn inspect(mut target: Target, db_max: u32) -> Result<u64> {
+async fn inspect(target: &mut Target, db_max: u32) -> Result<u64> {
     target.check_database(db_max).await?;
     target.count_keys().await
-}
-
-fn histories_of(target: &Target) -> Vec<ReplId> {
-    target.primaries.iter().map(|it| it.replid).collect()
-}
-
-async fn finish(target: &mut Target, archived: &Libraries, replace: bool) -> Result<()> {
-    let merge = |current: &Libraries| {
-        let (weaker, stronger) = if replace {
-            (current, archived)
-        } else {
-            (archived, current)
-        };
-        let mut merged = weaker.clone();
-        merged.0.extend(stronger.0.clone());
-        merged
-    };
-    if !archived.0.is_empty() {
-        target.update_libraries(&merge).await?;
-    }
-    target.await_replicas().await
 }

@@ -11,7 +11,7 @@ use shoal_slots::SlotSet;
 use super::cut_over::Checkpoint;
 use super::key::Key;
 use super::replay::{Content, Replay, Sample, Scope};
-use crate::import::entry::{Entry, write_payload};
+use crate::import::entry::{expires_in, write_payload};
 use crate::import::info::{free_memory, predates_functions};
 use crate::import::keyspace::{self, Keyspace};
 use crate::import::scan::{Budget, Scan};
@@ -278,7 +278,7 @@ impl Sampler {
         let offset = role.as_items()?.get(1)?.as_integer()?.try_into().ok()?;
         let expires = match self.has_expire_time == Some(true) {
             true => Some(*expiry).filter(|at| *at >= 0),
-            false => Entry::expires_in(*expiry),
+            false => expires_in(*expiry),
         };
         let content = match value {
             Frame::Bulk(payload) => match convert_payload(payload, [VERSION_MAX, TIMED_HASH]) {

@@ -1,0 +1,16 @@
+//! A key that is being copied.
+
+use bytes::Bytes;
+
+/// A key with its value.
+#[derive(Clone, Debug)]
+pub struct Entry {
+    /// The database.
+    pub database: u32,
+    /// The name.
+    pub key: Bytes,
+    /// The value in `DUMP` format.
+    pub payload: Bytes,
+    /// The expiry time, in milliseconds since the Unix epoch.
+    pub expires: Option<i64>,
+}

@@ -1,0 +1,148 @@
+//! Copies function libraries to every primary.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use shoal_rdb::dump_functions;
+use shoal_resp::Frame;
+
+use super::Writer;
+use crate::connection::{Connection, text};
+use crate::error::{Error, Result};
+use crate::libraries::PORTABLE_VERSION;
+use crate::target::Target;
+
+/// The treatment of the libraries that the target has.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub enum Conflict {
+    /// Changes none.
+    Keep,
+    /// Overwrites those with the name of a copied library.
+    Replace,
+    /// Deletes all but the copied libraries.
+    Mirror,
+}
+
+/// The result of [`Writer::load_libraries`].
+#[derive(Debug, Default)]
+pub struct Loaded {
+    /// The number of libraries that every primary now has.
+    pub copied: usize,
+    /// The error replies for libraries that exist in the target with other code.
+    pub taken: Vec<String>,
+    /// The error replies for libraries that the target rejects for another reason.
+    pub refused: Vec<String>,
+}
+
+impl Loaded {
+    /// Fails if a library was refused.
+    pub(crate) fn complete(self) -> Result<()> {
+        self.refused.first().map_or(Ok(()), |error| {
+            Err(Error::Unsuitable(format!(
+                "The target refuses a function library: {error}"
+            )))
+        })
+    }
+}
+
+impl Writer {
+    /// Loads the libraries with the source code `codes`.
+    pub async fn load_libraries(&mut self, codes: &[Bytes], conflict: Conflict) -> Result<Loaded> {
+        self.observe_if_due().await?;
+        self.retry(async |it| it.load_libraries(codes, conflict).await)
+            .await
+    }
+}
+
+impl Target {
+    pub(crate) async fn load_libraries(
+        &mut self,
+        codes: &[Bytes],
+        conflict: Conflict,
+    ) -> Result<Loaded> {
+        if codes.is_empty() && conflict != Conflict::Mirror {
+            return Ok(Loaded::default());
+        }
+        let mut errors = BTreeMap::new();
+        for primary in &mut self.primaries {
+            errors.extend(load(&mut primary.connection, codes, conflict).await?);
+        }
+        let copied = codes.len() - errors.len();
+        let (taken, refused) = (errors.into_values())
+            .partition(|it| it.starts_with("ERR Library ") && it.ends_with("already exists"));
+        Ok(Loaded {
+            copied,
+            taken,
+            refused,
+        })
+    }
+}
+
+/// Loads libraries into one primary. Returns those that it lacks afterward, each with the error.
+async fn load<'a>(
+    connection: &mut Connection,
+    codes: &'a [Bytes],
+    conflict: Conflict,
+) -> Result<Vec<(&'a Bytes, String)>> {
+    let current = list(connection).await?;
+    let flushes = conflict == Conflict::Mirror
+        && (current.as_ref()).is_none_or(|all| all.iter().any(|it| !codes.contains(it)));
+    let kept = current.filter(|_| !flushes).unwrap_or_default();
+    let mut missing = Vec::from_iter(codes.iter().filter(|it| !kept.contains(it)));
+    if missing.is_empty() && !flushes {
+        return Ok(Vec::new());
+    }
+    let policy: &[u8] = match conflict {
+        _ if flushes => b"FLUSH",
+        Conflict::Keep => b"APPEND",
+        _ => b"REPLACE",
+    };
+    // With one command, clients never miss a function.
+    let payload = dump_functions::write(PORTABLE_VERSION, false, missing.iter().map(|it| &it[..]));
+    let restore: [&[u8]; 4] = [b"FUNCTION", b"RESTORE", &payload, policy];
+    if connection.final_call(&restore).await?.as_error().is_none() {
+        return Ok(Vec::new());
+    }
+    if flushes {
+        connection.query("FUNCTION FLUSH").await?;
+    }
+    // Load the acceptable libraries singly. Function names are unique, so a library may become
+    // acceptable once another has been replaced.
+    loop {
+        let mut failed = Vec::new();
+        for &code in &missing {
+            let args: &[&[u8]] = match conflict {
+                Conflict::Replace => &[b"FUNCTION", b"LOAD", b"REPLACE", code],
+                _ => &[b"FUNCTION", b"LOAD", code],
+            };
+            if let Some(error) = connection.final_call(args).await?.as_error() {
+                let error = String::from_utf8_lossy(error).replace(char::is_control, " ");
+                failed.push((code, error));
+            }
+        }
+        if failed.len() == missing.len() {
+            // In a managed cluster, a library can arrive from another primary meanwhile.
+            let current = list(connection).await?.unwrap_or_default();
+            failed.retain(|it| !current.contains(it.0));
+            return Ok(failed);
+        }
+        missing = failed.into_iter().map(|it| it.0).collect();
+    }
+}
+
+/// Returns a primary's libraries, unless it denies the query.
+async fn list(connection: &mut Connection) -> Result<Option<Vec<Bytes>>> {
+    connection.send_lines(&["FUNCTION LIST WITHCODE"]);
+    Ok(parse_libraries(&connection.final_reply().await?))
+}
+
+/// Returns the source code of each library in a RESP2 reply to `FUNCTION LIST WITHCODE`.
+#[must_use]
+pub fn parse_libraries(reply: &Frame) -> Option<Vec<Bytes>> {
+    let codes = reply.as_items()?.iter().map(|library| {
+        let mut fields = library.as_items()?.chunks(2);
+        let field = fields.find(|it| text(&it[0]) == "library_code")?;
+        field.get(1)?.as_bytes().map(Bytes::copy_from_slice)
+    });
+    codes.collect()
+}

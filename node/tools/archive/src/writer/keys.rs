@@ -1,0 +1,132 @@
+//! Writes keys with their values.
+
+use bytes::Bytes;
+
+use super::{Command, Conflict, Entry, Writer};
+use crate::error::{Error, Result};
+
+/// The length at which the name of a key is cut off in a message.
+const NAME_LEN_MAX: usize = 100;
+
+/// The result of writing one key.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub enum Outcome {
+    /// The primary has accepted the key.
+    Written,
+    /// The target has a key of this name, which is unchanged.
+    Kept,
+    /// The key has expired, and was not sent.
+    Expired,
+    /// The target has refused the key with this error.
+    Rejected(String),
+}
+
+/// Keys that can be read more than once.
+pub trait Source {
+    /// Returns the keys for one pipeline, or `None` at the end.
+    fn next(&mut self) -> impl Future<Output = Result<Option<Vec<Entry>>>>;
+
+    /// Returns to the first key.
+    fn rewind(&mut self);
+}
+
+/// The result of [`Writer::copy`].
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+#[non_exhaustive]
+pub struct Copied {
+    /// The number of keys that were written.
+    pub written: u64,
+    /// The number of keys that existed and were left unchanged.
+    pub kept: u64,
+}
+
+impl Writer {
+    /// Writes keys, and overwrites existing ones if `replace` is set.
+    pub async fn put(&mut self, entries: &[Entry], replace: bool) -> Result<Vec<Outcome>> {
+        self.restore(entries, replace).await
+    }
+
+    /// Like [`Self::put`], with one `RESTORE` for each key.
+    pub(super) async fn restore(
+        &mut self,
+        entries: &[Entry],
+        replace: bool,
+    ) -> Result<Vec<Outcome>> {
+        let (is_relative, now) = (self.config.relative_ttls, self.io.unix().0);
+        let is_sent = |it: &Entry| !is_relative || it.expires.is_none_or(|at| at > now);
+        let mut sent = Vec::from_iter(entries.iter().enumerate().filter(|it| is_sent(it.1)));
+        // Each change of the database costs a round trip.
+        sent.sort_by_key(|it| it.1.database);
+        let commands = (sent.iter()).map(|it| Command::restore_with(it.1, replace, is_relative));
+        let replies = self.query(&Vec::from_iter(commands)).await?;
+        let mut outcomes = vec![Outcome::Expired; entries.len()];
+        for ((index, _), reply) in sent.into_iter().zip(replies) {
+            outcomes[index] = match reply.as_error() {
+                None => Outcome::Written,
+                Some(error) if error.starts_with(b"BUSYKEY") => Outcome::Kept,
+                Some(error) => Outcome::Rejected(String::from_utf8_lossy(error).into()),
+            };
+        }
+        Ok(outcomes)
+    }
+
+    /// Writes all keys of `source` and the function `libraries`, and confirms them. Starts over
+    /// whenever the target may have lost writes. If the target rejects keys, writes the others, and
+    /// then fails.
+    pub async fn copy(
+        &mut self,
+        source: &mut impl Source,
+        libraries: &[Bytes],
+        replace: bool,
+    ) -> Result<Copied> {
+        let mut written = 0;
+        loop {
+            let mut pass = Copied::default();
+            let result = self.copy_once(source, libraries, replace, &mut pass).await;
+            // A later pass takes the keys of an earlier one for existing keys.
+            written += pass.written;
+            let Err(error @ Error::Lost(_)) = result else {
+                let total = pass.written + pass.kept;
+                let written = total.min(written);
+                let kept = total - written;
+                return result.map(|()| Copied { written, kept });
+            };
+            self.io.notice(format!("{error}. Writing all keys again"));
+            source.rewind();
+        }
+    }
+
+    async fn copy_once(
+        &mut self,
+        source: &mut impl Source,
+        libraries: &[Bytes],
+        replace: bool,
+        copied: &mut Copied,
+    ) -> Result<()> {
+        let (mut first_rejected, mut rejected) = (None, 0u64);
+        while let Some(entries) = source.next().await? {
+            for (entry, outcome) in entries.iter().zip(self.put(&entries, replace).await?) {
+                copied.written += u64::from(outcome == Outcome::Written);
+                copied.kept += u64::from(outcome == Outcome::Kept);
+                if let Outcome::Rejected(why) = outcome {
+                    let name = entry.key[..entry.key.len().min(NAME_LEN_MAX)].escape_ascii();
+                    first_rejected.get_or_insert_with(|| format!("{why} (for the key '{name}')"));
+                    rejected += 1;
+                }
+            }
+            self.watch.take_loss()?;
+        }
+        let conflict = match replace {
+            true => Conflict::Replace,
+            false => Conflict::Keep,
+        };
+        let loaded = self.load_libraries(libraries, conflict).await?;
+        self.confirm().await?;
+        if let Some(first) = first_rejected {
+            let first = first.replace(char::is_control, " ");
+            let text = format!("{first}. Rejected keys: {rejected}");
+            return Err(Error::Refused(self.config.node.clone(), text));
+        }
+        loaded.complete()
+    }
+}

@@ -1,0 +1,266 @@
+//! Writes copied data to a server or a cluster, and proves that it has arrived.
+//!
+//! Imports, restores and standbys share these safeguards:
+//!
+//! | Module | Safeguard |
+//! | --- | --- |
+//! | `room` | Refuses data that cannot fit, before the first write |
+//! | `refusal` | Decides which failed commands are sent again |
+//! | `watch` | Detects evictions, and changes of the primaries that may have lost writes |
+//! | `replicas` | Waits until the replicas have the writes |
+//!
+//! This module serves Shoal's own tools and simulator, and is not a stable interface.
+
+mod command;
+mod entry;
+mod functions;
+mod keys;
+mod pipeline;
+mod refusal;
+mod replicas;
+mod report;
+mod room;
+mod watch;
+
+use core::fmt;
+use core::time::Duration;
+
+use shoal_resp::{Frame, write_command};
+use shoal_slots::{Address, Instant};
+
+use crate::connection::Connection;
+use crate::error::{Error, Result};
+use crate::io::Io;
+use crate::store::RETRY_TIMEOUT;
+use crate::target::{Locator, Target};
+pub use command::Command;
+pub use entry::Entry;
+pub use functions::{Conflict, Loaded, parse_libraries};
+pub use keys::{Copied, Outcome, Source};
+pub use refusal::Refusal;
+pub use replicas::Checkpoint;
+pub use room::Demand;
+use watch::Watch;
+
+/// The longest time between two checks for evictions while commands are sent.
+const WATCH_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The settings of a [`Writer`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct WriteConfig {
+    /// Any node of a cluster, a proxy, or a standalone server.
+    pub node: Address,
+    /// The longest time without progress. Default: 60 seconds, which outlasts a failover.
+    pub timeout: Duration,
+    /// Whether [`Writer::put`] sends the remaining TTLs and skips expired keys, so that the target's
+    /// clock has no effect. Default: `false`, which sends the exact expiry times.
+    pub relative_ttls: bool,
+}
+
+impl WriteConfig {
+    /// Returns the default settings.
+    #[must_use]
+    pub fn new(node: Address) -> Self {
+        Self {
+            node,
+            timeout: RETRY_TIMEOUT,
+            relative_ttls: false,
+        }
+    }
+}
+
+/// The writer of a [`Task::write`](crate::Task::write). A reply proves nothing by itself: data is
+/// in the target only once [`Self::confirm`] has succeeded.
+pub struct Writer {
+    io: Io,
+    config: WriteConfig,
+    /// `None` if the connections are the caller's, and must not be replaced.
+    locator: Option<Locator>,
+    /// `None` while replies are outstanding, so that a canceled call closes the connections.
+    target: Option<Target>,
+    /// Whether the slot map must be read again before the next command.
+    is_stale: bool,
+    watch: Watch,
+    watch_at: Instant,
+    /// The last fallback version of `DUMP` payloads that the target has accepted.
+    version: Option<u16>,
+}
+
+impl Writer {
+    pub(crate) fn new(io: &Io, config: WriteConfig) -> Self {
+        Self {
+            io: io.clone(),
+            locator: Some(Locator::new(io, &config.node, config.timeout).following_redirects()),
+            config,
+            target: None,
+            is_stale: false,
+            watch: Watch::default(),
+            watch_at: io.now(),
+            version: None,
+        }
+    }
+
+    /// Returns a writer that uses only the connections of `target`, and fails instead of waiting.
+    pub(crate) fn on(target: Target) -> Self {
+        let Connection { io, address, .. } = &target.primaries[0].connection;
+        let mut writer = Self::new(io, WriteConfig::new(address.clone()));
+        (writer.locator, writer.target) = (None, Some(target));
+        writer
+    }
+
+    /// Returns the connections, with database 0 selected. They outlast an error reply.
+    pub(crate) async fn into_target(mut self) -> Result<Target> {
+        let mut target = self.take_target().await?;
+        target.select(0).await?;
+        Ok(target)
+    }
+
+    /// Returns the settings. A change of the node or the timeout does not affect the connections.
+    pub const fn config_mut(&mut self) -> &mut WriteConfig {
+        &mut self.config
+    }
+
+    /// Returns the nodes that were known at the last connection, including replicas.
+    #[must_use]
+    pub fn members(&self) -> &[Address] {
+        self.locator.as_ref().map_or(&[], |it| &it.members)
+    }
+
+    /// Returns the primaries as of the last call, if that has succeeded.
+    #[must_use]
+    pub fn primaries(&self) -> Vec<Address> {
+        let primaries = self.target.iter().flat_map(|it| &it.primaries);
+        primaries.map(|it| it.connection.address.clone()).collect()
+    }
+
+    /// Sends a command that may be repeated to every primary, in any database. Returns the replies,
+    /// ordered by address.
+    pub async fn broadcast(&mut self, args: &[&[u8]]) -> Result<Vec<(Address, Frame)>> {
+        let mut replies = self.retry(async |it| it.broadcast(args).await).await?;
+        replies.sort_by(|one, other| one.0.cmp(&other.0));
+        Ok(replies)
+    }
+
+    /// Sends a command that may be repeated to one primary.
+    pub async fn call(&mut self, primary: &Address, db: u32, args: &[&[u8]]) -> Result<Frame> {
+        self.retry(async |target| {
+            let replaced = || Error::Lost(format!("{primary} is no longer a primary"));
+            let index = target.index_of(primary).ok_or_else(replaced)?;
+            target.select(db).await?;
+            let connection = &mut target.primaries[index].connection;
+            connection.final_call(args).await
+        })
+        .await
+    }
+
+    /// Returns the position of all writes so far.
+    ///
+    /// # Errors
+    /// Returns [`Error::Evicted`] if the target has evicted keys since the first command. Returns
+    /// [`Error::Lost`] once if earlier writes may be missing. The caller may then write them again.
+    pub async fn check(&mut self) -> Result<Checkpoint> {
+        self.observe().await?;
+        self.watch.take_loss()?;
+        Ok(Checkpoint::of(self.watch.reports()))
+    }
+
+    /// Queries the primaries, and fails if they have evicted keys.
+    async fn observe(&mut self) -> Result<()> {
+        let reports = self.retry(async |it| it.reports().await).await?;
+        self.watch.update(reports, self.io.now());
+        self.watch_at = self.io.now() + WATCH_INTERVAL;
+        self.watch.check_evictions()
+    }
+
+    /// Must precede each write, so that the first observation precedes them all.
+    async fn observe_if_due(&mut self) -> Result<()> {
+        match self.io.now() >= self.watch_at {
+            true => self.observe().await,
+            false => Ok(()),
+        }
+    }
+
+    /// Runs `work`, and repeats it on new connections while it fails temporarily.
+    pub(crate) async fn retry<T>(
+        &mut self,
+        mut work: impl AsyncFnMut(&mut Target) -> Result<T>,
+    ) -> Result<T> {
+        self.reset_timeout();
+        loop {
+            let mut target = self.take_target().await?;
+            match work(&mut target).await {
+                Ok(output) => {
+                    self.target = Some(target);
+                    return Ok(output);
+                }
+                Err(error) => {
+                    drop(target);
+                    self.back_off(error).await?;
+                }
+            }
+        }
+    }
+
+    /// Takes the connections, after opening those that are missing.
+    async fn take_target(&mut self) -> Result<Target> {
+        let Some(locator) = &mut self.locator else {
+            let closed = || Error::Unavailable(self.config.node.clone(), "disconnected".into());
+            return self.target.take().ok_or_else(closed);
+        };
+        let is_stale = core::mem::take(&mut self.is_stale);
+        if let Some(target) = self.target.take_if(|_| !is_stale) {
+            return Ok(target);
+        }
+        loop {
+            let mut target = locator.reconnect(self.target.take()).await?;
+            if self.watch.reports().is_empty() {
+                return Ok(target);
+            }
+            // No write may reach a primary that the watch has not seen.
+            match target.reports().await {
+                Ok(reports) => {
+                    self.watch.update(reports, self.io.now());
+                    return Ok(target);
+                }
+                Err(error) => locator.back_off(error).await?,
+            }
+        }
+    }
+
+    async fn back_off(&mut self, error: Error) -> Result<()> {
+        self.is_stale = true;
+        match &mut self.locator {
+            Some(locator) => locator.back_off(error).await,
+            None => Err(error),
+        }
+    }
+
+    fn reset_timeout(&mut self) {
+        if let Some(locator) = &mut self.locator {
+            locator.reset_timeout();
+        }
+    }
+}
+
+impl fmt::Debug for Writer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Writer").finish_non_exhaustive()
+    }
+}
+
+impl Target {
+    /// Returns each primary's reply to a command. Fails on an error reply that may pass.
+    async fn broadcast(&mut self, args: &[&[u8]]) -> Result<Vec<(Address, Frame)>> {
+        let (mut bytes, mut replies) = (Vec::new(), Vec::new());
+        write_command(&mut bytes, args);
+        for primary in &self.primaries {
+            primary.connection.send(bytes.clone());
+        }
+        for primary in &mut self.primaries {
+            let reply = primary.connection.final_reply().await?;
+            replies.push((primary.connection.address.clone(), reply));
+        }
+        Ok(replies)
+    }
+}

@@ -1,0 +1,66 @@
+//! Detects that acknowledged writes may be gone.
+
+use shoal_slots::Instant;
+
+use super::report::Report;
+use crate::error::{Error, Result};
+
+/// Compares successive reports of the primaries.
+#[derive(Default)]
+pub(super) struct Watch {
+    reports: Vec<Report>,
+    evicted: u64,
+    /// The cause of a possible loss that the caller has not learned of.
+    loss: Option<String>,
+    /// The last time at which a primary was found to have fewer replicas.
+    pub(super) replica_left_at: Option<Instant>,
+}
+
+impl Watch {
+    /// Returns the last reports, or none before the first write.
+    pub(super) fn reports(&self) -> &[Report] {
+        &self.reports
+    }
+
+    pub(super) fn update(&mut self, reports: Vec<Report>, now: Instant) {
+        let mut unchanged = 0;
+        for new in &reports {
+            let Some(old) = self.reports.iter().find(|it| it.identity == new.identity) else {
+                continue;
+            };
+            unchanged += 1;
+            // `CONFIG RESETSTAT` restarts the counter.
+            self.evicted += new.evicted.checked_sub(old.evicted).unwrap_or(new.evicted);
+            if new.replicas.len() < old.replicas.len() {
+                self.replica_left_at = Some(now);
+            }
+        }
+        // An additional primary counts too: it may have received keys, and evicted them unobserved.
+        if !self.reports.is_empty() && unchanged < reports.len().max(self.reports.len()) {
+            self.lose("a primary was replaced, restarted, added or removed".into());
+        }
+        self.reports = reports;
+    }
+
+    /// Records that writes may be missing, and returns the corresponding error.
+    pub(super) fn lose(&mut self, cause: String) -> Error {
+        Error::Lost(self.loss.insert(cause).clone())
+    }
+
+    pub(super) const fn has_loss(&self) -> bool {
+        self.loss.is_some() || self.evicted > 0
+    }
+
+    /// Fails if writes may have been lost since the last call.
+    pub(super) fn take_loss(&mut self) -> Result<()> {
+        self.loss.take().map_or(Ok(()), |it| Err(Error::Lost(it)))
+    }
+
+    /// Fails if any key has been evicted since the first reports.
+    pub(super) const fn check_evictions(&self) -> Result<()> {
+        match self.evicted {
+            0 => Ok(()),
+            count => Err(Error::Evicted(count)),
+        }
+    }
+}
