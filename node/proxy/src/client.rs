@@ -258,9 +258,10 @@ impl Client {
     /// sent the commands again on another connection.
     #[inline]
     fn check_departure(&mut self, cx: &mut Context) {
+        let leaves_at = self.leaves_at;
         let has_given_up =
             |at| self.is_overdue(cx, at) || self.session.is_blocking() || self.session.is_held();
-        if self.leaves_at.is_some_and(has_given_up)
+        if leaves_at.is_some_and(has_given_up)
             || (cx.is_shutting_down && self.session.is_blocking())
         {
             self.session.end(cx);
@@ -268,10 +269,17 @@ impl Client {
     }
 
     /// Returns whether the commands of a client that `leaves_at` some time have waited too long.
-    fn is_overdue(&self, cx: &Context, leaves_at: Instant) -> bool {
-        match self.session.exchange.job.hold.is_slowed {
+    #[cold]
+    fn is_overdue(&mut self, cx: &mut Context, leaves_at: Instant) -> bool {
+        let exchange = &mut self.session.exchange;
+        let is_slowed = exchange.job.hold.is_slowed;
+        if !is_slowed && cx.now >= leaves_at {
+            exchange.begin_inquiry(cx.now);
+        }
+        let is_inquiring = exchange.advance_inquiry(cx);
+        match is_slowed {
             true => cx.now >= leaves_at + cx.config.hold_timeout,
-            false => cx.now >= leaves_at,
+            false => cx.now >= leaves_at && !is_inquiring,
         }
     }
 
@@ -470,6 +478,9 @@ impl Client {
         }
         self.session.reach_all_primaries(cx);
         self.session.probe_links(cx);
+        if self.leaves_at.is_some() {
+            self.session.exchange.begin_inquiry(cx.now);
+        }
         self.leaves_at.is_some() || self.session.has_ended() || self.is_stalled
     }
 

@@ -15,7 +15,7 @@ pub(crate) enum Rejection {
     Unavailable,
     /// The command would have made the other clients of a shared link wait.
     WouldWait,
-    /// The same, because the node slows all writes.
+    /// The same, for another reason than a pause that Redis has too.
     Slowed,
     /// The reply would have made the node close a shared link.
     TooLong,

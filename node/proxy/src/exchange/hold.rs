@@ -4,6 +4,7 @@ use core::time::Duration;
 
 use shoal_slots::Instant;
 
+use super::inquiry::Inquiry;
 use crate::context::Context;
 use crate::id::{ClientId, LinkId};
 
@@ -27,6 +28,7 @@ pub(crate) struct Hold {
     /// Whether the job was last delayed by back-pressure, which does not cancel the commands of a
     /// client that has left.
     pub(crate) is_slowed: bool,
+    pub(super) inquiry: Inquiry,
     /// The end of the current pause, which is also in the context's list of waiting sessions.
     pub(crate) wake_at: Option<Instant>,
     /// The link whose handshake the job is waiting for.

@@ -8,6 +8,7 @@ mod attempt;
 mod blocking;
 mod congestion;
 mod hold;
+mod inquiry;
 mod job;
 mod replies;
 mod retry;

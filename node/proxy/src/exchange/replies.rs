@@ -91,6 +91,7 @@ impl Exchange {
                 }
                 self.handle_early_error(index, reply);
             }
+            Expect::Inquiry(_) => self.end_inquiry(reply),
             Expect::End(_) => self.handle_end(cx, link, wire::integer(reply) == Some(1)),
             _ => {}
         }

@@ -91,6 +91,8 @@ pub(crate) enum Expect {
     Begin,
     /// The reply to a session's `CLIENT ORDERED OFF`.
     End(ClientId),
+    /// The reply to a session's `CLIENT PROXY PAUSED`.
+    Inquiry(ClientId),
     /// The reply to `SCRIPT LOAD`.
     Load,
     Handshake(Step),
@@ -105,7 +107,7 @@ impl Expect {
             | Self::Preamble { part, .. }
             | Self::Multi { part, .. }
             | Self::Confirmations { part, .. } => Some(part.client),
-            Self::End(client) => Some(client),
+            Self::End(client) | Self::Inquiry(client) => Some(client),
             Self::Begin | Self::Load | Self::Handshake(_) | Self::Ignored => None,
         }
     }

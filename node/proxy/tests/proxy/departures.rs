@@ -1,6 +1,6 @@
 //! Rule 11: nothing runs long after its client has left. Also the shutdown.
 
-use crate::harness::{Fault, State};
+use crate::harness::{Cluster, Driver, Fault, State};
 use crate::{on_both, shoal};
 
 #[test]
@@ -54,6 +54,30 @@ fn writes_of_a_client_that_leaves_survive_a_slowdown_but_not_a_pause() {
         net.advance(2500);
         net.cluster.nodes[1].state = State::Up;
         assert_eq!(net.wait(client, 100), replies);
+    }
+}
+
+#[test]
+fn writes_of_a_client_that_leaves_wait_on_a_private_link_unless_the_node_is_paused() {
+    for (answer, replies) in [
+        (":0\r\n", "OK; OK; closed"),
+        (":1\r\n", "closed"),
+        ("-ERR syntax error\r\n", "closed"),
+    ] {
+        for delay in [0, 1200] {
+            let mut net = Driver::new(Cluster::new(3, true), |it| it.hold_timeout *= 15);
+            let client = net.client();
+            assert_eq!(net.call(client, "WAIT 0 1; GET b"), "0; b");
+            net.cluster.nodes[1].always("CLIENT PROXY PAUSED", Fault::Reply(answer));
+            net.link(|it| it.last == "GET b").is_blocked = true;
+            net.send(client, "SET b 1");
+            net.send(client, "SET b 2");
+            net.advance(delay);
+            net.proxy.handle_end_of_input(net.now, client);
+            net.advance(5000);
+            net.links.values_mut().for_each(|it| it.unblock(""));
+            assert_eq!(net.wait(client, 0), replies);
+        }
     }
 }
 
