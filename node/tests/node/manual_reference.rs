@@ -128,7 +128,10 @@ fn documented_info_fields_match_the_source() {
     let page = read("node/docs/info.md");
     let documented = entries(&page);
     // The source assembles these names at run time.
-    let is_literal = |name: &&&str| !name.starts_with("tls_") && **name != "set_aside_file0";
+    let is_literal = |name: &&&str| {
+        let prefixes = ["tls_", "set_aside_file0", "proxy_primary0"];
+        !prefixes.iter().any(|it| name.starts_with(it))
+    };
     let unknown = Vec::from_iter(documented.difference(&fields).filter(is_literal));
     assert!(unknown.is_empty(), "not in the source: {unknown:?}");
 
