@@ -14,6 +14,7 @@ use crate::exchange::Abort;
 use crate::id::ClientId;
 use crate::intake::{Demand, Intake};
 use crate::session::Session;
+use crate::session::upload::{Start, Stop, TOO_LARGE, Upload};
 use crate::{Output, wire};
 
 /// The output from which replies are written without waiting for the rest of a pipeline.
@@ -24,7 +25,6 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
 /// would reset the connection before the client has read the error.
 const LINGER: Duration = Duration::from_secs(1);
 
-const TOO_LARGE: &str = "OOM The request exceeds a third of proxy-maxmemory";
 const TOO_MANY: &str =
     "OOM The proxy has reached proxy-maxmemory, and this client has sent too much ahead";
 
@@ -32,6 +32,8 @@ pub(crate) struct Client {
     id: ClientId,
     input: Buffer,
     parser: RequestParser,
+    /// Set while the input goes to a link instead of the parser.
+    upload: Option<Box<Upload>>,
     pub(crate) intake: Intake,
     pub(crate) session: Session,
     /// The last time at which the client has sent or read something, or has begun a job.
@@ -64,6 +66,7 @@ impl Client {
             input: Buffer::default(),
             parser: RequestParser::new(Limits::unauthenticated()),
             session: Session::new(cx, id, peer),
+            upload: None,
             intake: Intake::default(),
             used_at: cx.now,
             leaves_at: None,
@@ -94,7 +97,7 @@ impl Client {
         if !self.is_stalled {
             self.used_at = cx.now;
         }
-        if self.input.is_empty() && self.session.is_idle() {
+        if self.input.is_empty() && self.session.is_idle() && self.upload.is_none() {
             bytes = &bytes[self.plan(cx, bytes)..];
         }
         if self.session.is_open() {
@@ -119,7 +122,30 @@ impl Client {
             limits.unauthenticated = self.session.access() != Access::Granted;
             (limits.bulk_len_max, limits.query_buffer_max) = (i64::MAX as u64, usize::MAX);
             let rest = &input[at..];
-            at += match self.parser.parse(rest) {
+            let progress = self.parser.parse(rest);
+            let size = match progress {
+                Ok(Progress::Request { consumed }) => consumed,
+                Ok(Progress::Incomplete) => rest
+                    .len()
+                    .saturating_add(self.parser.bytes_wanted(rest.len()).unwrap_or(0)),
+                _ => 0,
+            };
+            if size > 0
+                && cx
+                    .config
+                    .streams(size.saturating_add(self.session.queued_len()))
+            {
+                match Upload::begin(cx, &mut self.session, rest) {
+                    Start::Begun(upload) => {
+                        self.parser = RequestParser::new(Limits::unauthenticated());
+                        self.upload = Some(upload);
+                        break;
+                    }
+                    Start::Later => break,
+                    Start::Impossible => {}
+                }
+            }
+            at += match progress {
                 Ok(Progress::Request { consumed }) if consumed > cx.config.upload_max() => {
                     self.session.refuse_with(&wire::error(TOO_LARGE));
                     consumed
@@ -142,8 +168,7 @@ impl Client {
                 }
                 Ok(Progress::Skipped { consumed }) => consumed,
                 Ok(Progress::Incomplete) => {
-                    let missing = self.parser.bytes_wanted(rest.len()).unwrap_or(0);
-                    if rest.len().saturating_add(missing) > cx.config.upload_max() {
+                    if size > cx.config.upload_max() {
                         self.discard_input(cx, TOO_LARGE);
                     }
                     break;
@@ -195,7 +220,11 @@ impl Client {
         self.is_active = true;
         loop {
             self.check_departure(cx);
-            if !self.session.advance(cx) || !self.plan_next(cx) {
+            let is_idle = self.session.advance(cx);
+            if self.upload.is_some() {
+                self.advance_upload(cx);
+            }
+            if !is_idle || self.upload.is_some() || !self.plan_next(cx) {
                 break;
             }
         }
@@ -215,6 +244,28 @@ impl Client {
         self.session
             .closes_at
             .is_some_and(|at| is_drained || cx.now >= at)
+    }
+
+    #[cold]
+    fn advance_upload(&mut self, cx: &mut Context) {
+        let Some(upload) = self.upload.as_mut().filter(|_| self.session.is_open()) else {
+            return self.session.end(cx);
+        };
+        let before = self.input.len();
+        match upload.advance(cx, &mut self.session, &mut self.input) {
+            Stop::NeedsInput if self.leaves_at.is_some() => self.session.end(cx),
+            Stop::NeedsInput | Stop::NeedsLink => {}
+            Stop::Ended => self.upload = None,
+            Stop::Failed(error) => {
+                self.session.exchange.write(&wire::error(error));
+                self.session.end(cx);
+                self.lingers_until = Some(cx.now + LINGER);
+            }
+        }
+        if self.input.len() < before {
+            (self.is_stalled, self.used_at) = (false, cx.now);
+            self.leaves_at = self.leaves_at.map(|_| cx.now + LEAVE_TIMEOUT);
+        }
     }
 
     /// Plans the next job of an idle session. Returns whether there is anything new to do.
@@ -242,7 +293,10 @@ impl Client {
             input.consume(consumed);
             self.input = input;
         }
-        let has_work = consumed > 0 || !self.session.is_idle() || !self.session.is_open();
+        let has_work = consumed > 0
+            || self.upload.is_some()
+            || !self.session.is_idle()
+            || !self.session.is_open();
         if has_work {
             self.used_at = cx.now;
         }
@@ -353,8 +407,8 @@ impl Client {
             missing: None,
             is_ahead: session.exchange.credit > 0,
         };
-        if self.leaves_at.is_some() {
-            // No further input can arrive.
+        if self.leaves_at.is_some() || self.upload.is_some() {
+            // No further input has to be kept.
         } else if session.exchange.is_clogged(cx) {
             // Many clients read no reply before they have sent their whole pipeline.
             let will_read = is_tight && self.intake.is_reading();
@@ -367,6 +421,9 @@ impl Client {
         let must_wait = self.intake.regulate(cx, self.id, &demand);
         if demand.missing.is_some() {
             return must_wait;
+        }
+        if self.upload.is_some() {
+            return self.input.len() >= cx.allowance();
         }
         if is_tight {
             return backlog >= cx.allowance();
@@ -471,7 +528,7 @@ impl Client {
         }
         let is_late = |timeout| cx.now > self.used_at + timeout;
         if cx.config.idle_timeout.is_some_and(is_late)
-            && self.session.is_idle()
+            && (self.session.is_idle() || (self.upload.is_some() && !self.is_paused))
             && !self.session.is_subscribed()
         {
             self.kill(cx);

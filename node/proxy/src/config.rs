@@ -43,6 +43,10 @@ pub struct Config {
     /// [`Stats::memory_wanted`](crate::Stats::memory_wanted). A request or a transaction of up to a
     /// third of it waits for that, instead of being refused. Default: 0.
     pub max_memory_on_demand: usize,
+    /// The size limit of a request or a transaction that is passed to its node as it arrives, and so
+    /// needs no memory, but cannot be retried. If this exceeds a third of `max_memory`, it applies from
+    /// a quarter on, provided that the first arguments determine the node. Default: 0.
+    pub max_streamed_request: usize,
     /// The maximum number of clients. Default: 10,000.
     pub max_clients: usize,
     /// The maximum number of bytes that a client may send ahead. Default: 1 GiB.
@@ -93,6 +97,7 @@ impl Config {
             max_memory: 256 << 20,
             memory_share: usize::MAX,
             max_memory_on_demand: 0,
+            max_streamed_request: 0,
             max_clients: 10_000,
             query_buffer_max: 1 << 30,
             protected_mode: true,
@@ -119,6 +124,15 @@ impl Config {
     #[inline]
     pub(crate) fn upload_max(&self) -> usize {
         self.max_memory.max(self.max_memory_on_demand) / COPIES_MAX
+    }
+
+    /// Returns whether a request of `size` bytes should not be buffered. That begins below
+    /// [`Self::request_max`], so that a growing request never asks the driver for memory.
+    #[inline]
+    pub(crate) const fn streams(&self, size: usize) -> bool {
+        size > self.max_memory / (COPIES_MAX + 1)
+            && size <= self.max_streamed_request
+            && self.request_max() < self.max_streamed_request
     }
 
     /// Returns the size limit of the script cache.

@@ -90,6 +90,8 @@ pub(crate) enum Errand {
     Query(ClientId),
     /// Close this shared link, unless a client still waits for it.
     Abandon(LinkId),
+    /// Close this link, so that the node drops its incomplete upload.
+    Close(LinkId),
     /// Close idle links, because a new one could not be opened.
     Reclaim,
 }

@@ -148,6 +148,7 @@ impl ProxyPort {
         options.apply(config);
         let [share, max, on_demand] = self.memory_limits.get();
         options.proxy.memory_share = share;
+        options.proxy.max_streamed_request = options.proxy.max_memory / 3;
         options.proxy.max_memory_on_demand = options.proxy.max_memory.min(on_demand);
         options.proxy.max_memory = options.proxy.max_memory.min(max);
         options.proxy.max_links = crate::descriptors::proxy_links_max(config);

@@ -74,6 +74,8 @@ pub(crate) enum Finish {
     FailedExec,
     Watch,
     WatchedExec,
+    /// A transaction that is passed on as it arrives.
+    Upload,
     Batch(Batch),
     /// Splits the command after all if the only shard refuses keys of several slots.
     Whole,

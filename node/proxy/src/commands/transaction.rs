@@ -46,6 +46,8 @@ struct Transaction {
     /// Whether a command has several slots, and cannot be split.
     is_indivisible: bool,
     has_failed: bool,
+    /// The error with which its upload has ended before `EXEC`.
+    upload_error: Option<Vec<u8>>,
 }
 
 impl Transaction {
@@ -57,6 +59,7 @@ impl Transaction {
             covers_keys: false,
             is_indivisible: false,
             has_failed: false,
+            upload_error: None,
         }
     }
 }
@@ -244,6 +247,9 @@ impl Transactions {
         let Some(transaction) = self.open.take() else {
             return refuse(exchange, "ERR EXEC without MULTI");
         };
+        if let Some(error) = &transaction.upload_error {
+            return self.abort(cx, exchange, error);
+        }
         if transaction.has_failed {
             self.unwatch(cx, exchange);
             // A standalone server reports a long script before it looks at earlier errors.
@@ -286,6 +292,62 @@ impl Transactions {
             self.send(cx, exchange, piece, may_write);
         }
         Next::finish(Finish::Batch(batch))
+    }
+
+    /// Returns whether the open transaction can go to its node before the last command is known.
+    pub(crate) fn can_upload(&self, cx: &Context, exchange: &Exchange) -> bool {
+        self.of_database.is_some()
+            && self.of_database == exchange.router.database_slot(cx)
+            && self.watch.is_none()
+            && !self.has_failed()
+            && exchange.trail.is_none()
+            && !exchange.router.is_tracking()
+    }
+
+    /// Plans the commands so far as the start of an [upload](crate::session::upload).
+    pub(crate) fn begin_upload(&mut self, cx: &Context, exchange: &mut Exchange) -> Next {
+        let Some(Transaction { whole, .. }) = self.open.as_deref_mut() else {
+            return Next::Done;
+        };
+        let (request, target) = (
+            core::mem::take(&mut whole.request),
+            Target::Slot(exchange.router.home(cx)),
+        );
+        let extra = exchange
+            .job
+            .push(&request, target, Traits::TRANSACTION)
+            .extra();
+        (extra.queued, extra.scripts) = (whole.queued, core::mem::take(&mut whole.scripts));
+        Next::finish(Finish::Upload)
+    }
+
+    /// Returns whether the command with this `stub` may be passed on, which includes `EXEC`.
+    pub(crate) fn continue_upload(
+        &mut self,
+        cx: &mut Context,
+        exchange: &mut Exchange,
+        stub: Request<'_>,
+    ) -> bool {
+        if stub.class == Class::Exec {
+            self.open = None;
+        } else if stub.attributes.contains(Attributes::NOT_QUEUED)
+            || self.add(cx, stub, self.of_database).is_err()
+        {
+            return false;
+        } else {
+            exchange.write(QUEUED);
+            exchange.is_flush_due = true;
+        }
+        true
+    }
+
+    pub(crate) fn finish_upload(&mut self, exchange: &mut Exchange) -> Next {
+        let Some(transaction) = &mut self.open else {
+            return Next::forward(exchange, 0);
+        };
+        transaction.upload_error = Some(exchange.job.parts[0].reply.clone());
+        self.fail();
+        Next::conclude(exchange, &[])
     }
 
     /// Splits the job's original request, which a node has refused with `CROSSSLOT`. Returns `None`

@@ -11,6 +11,8 @@ use crate::wire;
 
 /// The silence from which a full link may be waiting for a failover, and not only for a slow node.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
+const NOT_KEPT: &str =
+    "TRYAGAIN The request was not executed, and is too large for the proxy to repeat";
 const BEGIN: &[u8] = b"*3\r\n$6\r\nCLIENT\r\n$7\r\nORDERED\r\n$2\r\nON\r\n";
 const END: &[u8] = b"*3\r\n$6\r\nCLIENT\r\n$7\r\nORDERED\r\n$3\r\nOFF\r\n";
 
@@ -35,6 +37,9 @@ impl Attempt {
     #[inline]
     pub(super) fn run(cx: &mut Context, exchange: &mut Exchange) {
         let job = &mut exchange.job;
+        if job.upload_link().is_some() {
+            return exchange.complete(0, &wire::error(NOT_KEPT));
+        }
         job.hold.is_circling = false;
         job.hold.window = match core::mem::take(&mut job.hold.has_rejection) {
             true => Some(1),
@@ -204,6 +209,9 @@ impl Attempt {
             let request = &job.requests[part.request.clone()];
             send_part(link, part, request, PartRef { client, index });
             cx.links.flush(part.link, &mut cx.outbox);
+            if part.traits.contains(Traits::UPLOAD | Traits::TRANSACTION) {
+                (part.request, job.requests) = (0..0, Vec::new());
+            }
         }
         for id in self.bracketed {
             if let Some(link) = cx.links.get_mut(id) {
@@ -242,5 +250,10 @@ fn send_part(link: &mut Link, part: &Part, request: &[u8], at: PartRef) {
             return link.send(request, Expect::Confirmations { part: at, count });
         }
     }
-    link.send_part(request, at);
+    match part.is(Traits::UPLOAD) {
+        true if part.is(Traits::TRANSACTION) => link.begin_upload(request, at),
+        // The request is only a stub.
+        true => link.begin_upload(&[], at),
+        false => link.send_part(request, at),
+    }
 }

@@ -76,6 +76,8 @@ bitflags! {
         const DIVISIBLE = 1 << 17;
         /// A node has refused the divisible part with `CROSSSLOT`, and has run nothing behind it.
         const MUST_SPLIT = 1 << 18;
+        /// The request is [passed on as it arrives](crate::session::upload), and so only once.
+        const UPLOAD = 1 << 19;
     }
 }
 
@@ -281,6 +283,21 @@ impl Job {
             extra: None,
         });
         &mut self.parts[index]
+    }
+
+    /// Makes the only part an upload, unless its command has been answered without a node.
+    pub(crate) fn turn_into_upload(&mut self) {
+        debug_assert!(self.parts.len() <= 1);
+        if let Some(part) = self.parts.first_mut() {
+            part.traits -= Traits::REPEATABLE | Traits::STALE | Traits::DIVISIBLE;
+            part.traits |= Traits::UPLOAD | Traits::PRIVATE | Traits::BARE;
+        }
+    }
+
+    /// Returns the link on which the upload has begun.
+    pub(crate) fn upload_link(&self) -> Option<LinkId> {
+        let part = self.parts.first().filter(|it| it.is(Traits::UPLOAD))?;
+        (part.link != LinkId::NONE).then_some(part.link)
     }
 
     /// Returns the replies of all parts. That of an optional part may be empty.

@@ -149,7 +149,7 @@ impl Exchange {
 
     /// Writes a reply, or a piece of one.
     #[inline]
-    fn write(&mut self, reply: &[u8]) {
+    pub(crate) fn write(&mut self, reply: &[u8]) {
         if self.replies == Replies::On {
             self.output.extend(reply);
         }

@@ -27,6 +27,8 @@ const LOADED_MAX: usize = 1024;
 const UNSENT_MIN: usize = 64 << 10;
 /// The largest job that does not queue behind others for room in a link.
 const SMALL_JOB: usize = 4 << 10;
+/// The end of a request whose upload is incomplete.
+const OPEN_END: u64 = u64::MAX;
 const MULTI: &[u8] = b"*1\r\n$5\r\nMULTI\r\n";
 /// The start of the reply to the `EXEC` of one command.
 const WRAPPER: &[u8] = b"*1\r\n";
@@ -138,6 +140,8 @@ pub(crate) struct Link {
     /// The sessions that wait for room in `output`. They also try again after a pause.
     pub(crate) senders: Vec<ClientId>,
     output: Buffer,
+    /// Set during an upload: the commands that follow it.
+    after_upload: Option<Vec<u8>>,
     /// The number of bytes that the driver has taken.
     written: u64,
     expected: VecDeque<Expect>,
@@ -164,6 +168,7 @@ impl Link {
             handshake: Handshake::default(),
             heard_at: now,
             output: Buffer::default(),
+            after_upload: None,
             senders: Vec::new(),
             written: 0,
             expected: VecDeque::new(),
@@ -199,7 +204,10 @@ impl Link {
 
     /// Queues a command. Call [`Links::flush`] afterward.
     pub(crate) fn send(&mut self, command: &[u8], expect: Expect) {
-        self.output.extend(command);
+        match &mut self.after_upload {
+            Some(later) => later.extend_from_slice(command),
+            None => self.output.extend(command),
+        }
         self.expected.push_back(expect);
     }
 
@@ -225,6 +233,61 @@ impl Link {
         let (end, wrapper) = (self.written + self.output.len() as u64, WRAPPER.len() as u8);
         self.expected
             .push_back(Expect::Reply { part, end, wrapper });
+    }
+
+    /// Queues the `start` of a part's request. No other part may follow until [`Self::end_upload`].
+    pub(crate) fn begin_upload(&mut self, start: &[u8], part: PartRef) {
+        self.send(
+            start,
+            Expect::Reply {
+                part,
+                end: OPEN_END,
+                wrapper: 0,
+            },
+        );
+        self.after_upload = Some(Vec::new());
+    }
+
+    pub(crate) fn continue_upload(&mut self, bytes: &[u8]) {
+        self.output.extend(bytes);
+    }
+
+    /// Announces the reply to a further command of the transaction that is being uploaded.
+    pub(crate) fn expect_queued(&mut self) {
+        for at in 0..self.expected.len() {
+            match &mut self.expected[at] {
+                Expect::Preamble { count, .. } => return *count += 1,
+                &mut Expect::Reply { part, .. } => {
+                    return self
+                        .expected
+                        .insert(at, Expect::Preamble { part, count: 1 });
+                }
+                _ => {}
+            }
+        }
+    }
+
+    pub(crate) fn end_upload(&mut self) {
+        for expect in &mut self.expected {
+            if let Expect::Reply {
+                end: end @ OPEN_END,
+                ..
+            } = expect
+            {
+                *end = self.written + self.output.len() as u64;
+            }
+        }
+        self.output
+            .extend(&self.after_upload.take().unwrap_or_default());
+    }
+
+    /// Returns the session whose upload is incomplete.
+    #[inline]
+    pub(crate) const fn uploader(&self) -> Option<ClientId> {
+        match (self.owner, &self.after_upload) {
+            (Owner::Session(client), Some(_)) => Some(client),
+            _ => None,
+        }
     }
 
     /// Announces a reply to the request that is sent next.

@@ -216,6 +216,10 @@ impl Proxy {
             Kind::Link => {
                 let memory = (cx.config.memory_limit(), cx.pressure >= Pressure::Crowded);
                 cx.links.consume_output(id, count, memory, &mut cx.outbox);
+                if let Some(client) = cx.links.get(id).and_then(|it| it.uploader()) {
+                    self.clients.touch(client);
+                    self.run_clients();
+                }
             }
             _ => cx.discovery.consume_output(id, count),
         }
@@ -328,6 +332,7 @@ impl Proxy {
             match self.cx.errands.pop() {
                 Some(Errand::Query(client)) => self.answer_query(client),
                 Some(Errand::Abandon(link)) => self.close_abandoned_link(link),
+                Some(Errand::Close(link)) => self.close_link(link),
                 Some(Errand::Reclaim) => self.reclaim_links(),
                 None if self.cx.admission.has_waiters() && self.wake_waiter() => {}
                 None if self.cx.turns.has_waiters() && self.wake_link() => {}

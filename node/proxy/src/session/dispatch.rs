@@ -275,6 +275,7 @@ impl Session {
             Finish::TrackingOff => tracking.finish_off(cx, exchange),
             Finish::Probe { needs_memory } => transactions.finish_probe(exchange, needs_memory),
             Finish::FailedExec => Transactions::finish_failed_exec(exchange),
+            Finish::Upload => transactions.finish_upload(exchange),
             Finish::Watch => transactions.finish_watch(cx, exchange),
             Finish::WatchedExec => transactions.finish_exec(cx, exchange),
             Finish::Whole => keys::finish_whole(cx, exchange),

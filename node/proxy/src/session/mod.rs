@@ -6,6 +6,7 @@
 mod audit;
 mod describe;
 mod dispatch;
+pub(crate) mod upload;
 
 use core::net::SocketAddr;
 use core::time::Duration;

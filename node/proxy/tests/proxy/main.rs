@@ -18,6 +18,7 @@ mod repetition;
 mod script_cache;
 mod scripts;
 mod unsharded;
+mod uploads;
 mod watch;
 
 use harness::{Cluster, Driver};

@@ -1,0 +1,148 @@
+//! Requests and transactions that are too large to buffer pass through as they arrive.
+
+use shoal_proxy::ConnectionId;
+
+use crate::harness::{Cluster, Driver, Fault, State, encode};
+
+const LIMIT: usize = 1 << 20;
+
+/// Starts a proxy for an unsharded database on node 0, or for a sharded one.
+fn start(is_unsharded: bool, knows_ordered: bool) -> (Driver, ConnectionId) {
+    let mut cluster = Cluster::new(3, knows_ordered);
+    if is_unsharded {
+        cluster.unsharded = "0";
+    }
+    let mut net = Driver::new(cluster, |it| {
+        (it.max_memory, it.max_memory_on_demand) = (LIMIT, 2 * LIMIT);
+        it.max_streamed_request = 4 * LIMIT;
+    });
+    let client = net.connect();
+    assert_eq!(net.call(client, "GET a"), "a");
+    net.cluster.executed.clear();
+    (net, client)
+}
+
+fn set(len: usize) -> String {
+    format!("SET a {}", "x".repeat(len))
+}
+
+/// Sends `bytes` at the proxy's pace, and checks that it needs no further memory.
+fn feed(net: &mut Driver, client: ConnectionId, bytes: &[u8]) -> String {
+    net.peer(client).unsent.extend(bytes);
+    while net.round(10_007) {
+        assert!(net.peak_memory.max(net.proxy.stats().memory_wanted) <= LIMIT as u64);
+    }
+    net.wait(client, 100)
+}
+
+#[test]
+fn request_above_the_memory_limit_arrives_whole_and_in_order() {
+    let value = "x".repeat(2 * LIMIT);
+    for (is_unsharded, knows_ordered) in [(true, true), (false, true), (false, false)] {
+        for command in [
+            format!("SET a {value} EX 1"),
+            format!("EVAL x 1 a {value} OK"),
+            format!("LPUSH a{} OK", format!(" {}", &value[..100]).repeat(15_000)),
+        ] {
+            let (mut net, client) = start(is_unsharded, knows_ordered);
+            let request = encode(&format!("SET a 1; {command}; GET a"));
+            assert_eq!(feed(&mut net, client, &request), "OK; OK; a");
+            assert!(net.cluster.executed == ["0: SET a 1", &format!("0: {command}"), "0: GET a"]);
+        }
+    }
+}
+
+#[test]
+fn transaction_above_the_memory_limit_arrives_whole() {
+    for (count, len) in [(1, 2 * LIMIT), (2000, 1000)] {
+        let (mut net, client) = start(true, true);
+        let commands = format!(
+            "MULTI; {}EXEC; GET a",
+            format!("{}; ", set(len)).repeat(count)
+        );
+        let expected = format!(
+            "OK; {}[{}]; a",
+            "QUEUED; ".repeat(count),
+            vec!["OK"; count].join(" ")
+        );
+        assert_eq!(feed(&mut net, client, &encode(&commands)), expected);
+        assert_eq!(net.cluster.executed.len(), count + 1);
+    }
+}
+
+#[test]
+fn uploaded_transaction_that_fails_or_is_discarded_runs_nothing() {
+    for (end, replies) in [
+        ("DISCARD", "OK"),
+        ("GET; SET a 1; EXEC", "-ERR; QUEUED; -EXECABORT"),
+        ("DEBUG SLEEP 0; EXEC", "-ERR; -EXECABORT"),
+    ] {
+        let (mut net, client) = start(true, true);
+        let request = encode(&format!("MULTI; {}; {end}; GET a", set(LIMIT)));
+        assert_eq!(
+            feed(&mut net, client, &request),
+            format!("OK; QUEUED; {replies}; a")
+        );
+        assert_eq!(net.cluster.executed, ["0: GET a"]);
+    }
+}
+
+#[test]
+fn upload_whose_link_breaks_runs_nothing_and_keeps_its_client() {
+    for (commands, replies) in [
+        (set(LIMIT), "-TRYAGAIN; a"),
+        (
+            format!("MULTI; {}; SET a 1; EXEC", set(LIMIT)),
+            "QUEUED; -EXECABORT; a",
+        ),
+    ] {
+        let (mut net, client) = start(true, true);
+        let request = encode(&format!("{commands}; GET a"));
+        feed(&mut net, client, &request[..LIMIT / 2]);
+        net.restart(0);
+        assert_eq!(feed(&mut net, client, &request[LIMIT / 2..]), replies);
+        assert_eq!(net.cluster.executed, ["0: GET a"]);
+    }
+}
+
+#[test]
+fn complete_upload_is_never_sent_again() {
+    for (fault, reply) in [
+        (Fault::reject("CLUSTERDOWN now"), "-TRYAGAIN"),
+        (Fault::Crash(""), "closed"),
+    ] {
+        let (mut net, client) = start(true, true);
+        net.cluster.nodes[0].once("SET", fault);
+        assert_eq!(feed(&mut net, client, &encode(&set(LIMIT))), reply);
+        assert_eq!(net.cluster.count_received("SET"), 1);
+    }
+}
+
+#[test]
+fn upload_waits_in_its_socket_for_a_slow_node() {
+    let (mut net, client) = start(true, true);
+    let request = encode(&set(3 * LIMIT));
+    feed(&mut net, client, &request[..1000]);
+    net.cluster.nodes[0].state = State::Stalled;
+    feed(&mut net, client, &request[1000..]);
+    assert_eq!(net.wait(client, 5000), "");
+    net.cluster.nodes[0].state = State::Up;
+    assert_eq!(feed(&mut net, client, &[]), "OK");
+}
+
+#[test]
+fn upload_that_is_malformed_oversized_or_cut_short_closes_its_client() {
+    for (end, replies) in [
+        ("$01\r\nx\r\n", "-ERR; closed"),
+        ("$9999999\r\n", "-OOM; closed"),
+        ("$1\r\n", "closed"),
+    ] {
+        let (mut net, client) = start(true, true);
+        let request = encode(&format!("{} x", set(LIMIT)));
+        feed(&mut net, client, &request[..request.len() - 7]);
+        net.send_bytes(client, end.as_bytes());
+        net.proxy.handle_end_of_input(net.now, client);
+        assert_eq!(net.wait(client, 0), replies);
+        assert_eq!(net.cluster.executed, [""; 0]);
+    }
+}
