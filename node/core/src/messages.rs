@@ -162,6 +162,12 @@ pub enum ToData {
     ThawHandled(Instant),
     /// The response to [`ToControl::DrainBus`].
     BusDrained,
+    /// The driver has had to drop a [`Self::Published`]. Its subscribers are closed, so that they
+    /// notice the gap.
+    MessageLost {
+        /// The channel or shard channel, or `None` for any.
+        channel: Option<Bytes>,
+    },
 }
 
 /// A message from the data plane to the control plane.

@@ -158,15 +158,10 @@ impl Plane for ControlPlane {
         while let Some(transmit) = self.poll_transmit() {
             control.io.bus.send(transmit);
         }
-        while let Some(mut message) = self.poll_to_data() {
-            if control.io.inbox.admit(&mut message) {
+        while let Some(message) = self.poll_to_data() {
+            if let Some(message) = control.io.inbox.admit(message, control.clock.instant()) {
                 // Ignore a send error, which occurs only while the node is stopping.
                 let _ = control.io.to_data.send(message);
-            } else if control.io.inbox.dropped.get() == 1 {
-                log::warning(
-                    "Dropping Pub/Sub messages from other nodes: they arrive faster than this node \
-                     delivers them, and do not fit into maxmemory-rss",
-                );
             }
         }
     }

@@ -231,6 +231,7 @@ impl Gate {
                 ToData::Published { .. }
                 | ToData::BusBuffers(_)
                 | ToData::BusDrained
+                | ToData::MessageLost { .. }
                 | ToData::Sentinel(_)
                 | ToData::Manager(_),
             ) => true,

@@ -279,6 +279,14 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
             }
             plane.pause.release(&mut plane.clients, &plane.outbox);
         }
+        ToData::MessageLost { channel } => {
+            let text = "Dropping Pub/Sub messages from other nodes, and closing their subscribers: \
+                 the messages arrived during a long command, and did not fit into maxmemory-rss";
+            plane.clients.warn_rate_limited(text, &mut plane.outbox);
+            for client in plane.registry.pubsub.subscribers_of(channel.as_deref()) {
+                plane.clients.close_after_reply(client);
+            }
+        }
         ToData::Published {
             channel,
             message,

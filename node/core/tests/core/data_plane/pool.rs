@@ -187,3 +187,15 @@ fn publishers_wait_for_the_bus_and_lose_no_message() {
     rig.disconnect(publisher);
     assert_eq!(first + second + published(&mut rig), 6000);
 }
+
+#[test]
+fn lost_message_from_the_bus_closes_exactly_its_subscribers() {
+    let (mut rig, [named, pattern, other, _idle]) = Rig::standalone("").with_clients();
+    rig.ask(named, "SUBSCRIBE news");
+    rig.ask(pattern, "PSUBSCRIBE n*");
+    rig.ask_all(other, &["SUBSCRIBE sports", "PSUBSCRIBE s*"]);
+    for (channel, closed) in [(Some("news".into()), 2), (None, 3)] {
+        rig.control(ToData::MessageLost { channel });
+        assert!(rig.closed.iter().eq(&[named, pattern, other][..closed]));
+    }
+}

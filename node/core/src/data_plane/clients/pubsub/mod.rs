@@ -190,6 +190,27 @@ impl PubSub {
         delivered
     }
 
+    /// Returns the subscribers of any kind to `channel`, or to any channel, with repetitions.
+    pub(crate) fn subscribers_of(&self, channel: Option<&[u8]>) -> Vec<ClientId> {
+        let by_name = [&self.channels, &self.shard].into_iter();
+        let mut lists = match channel {
+            Some(channel) => Vec::from_iter(by_name.filter_map(|it| it.get(channel))),
+            None => Vec::from_iter(by_name.flat_map(BTreeMap::values)),
+        };
+        let matches = |pattern| channel.is_none_or(|it| glob_matches(pattern, it));
+        lists.extend(
+            self.patterns
+                .iter()
+                .filter(|it| matches(it.0))
+                .map(|it| it.1),
+        );
+        lists
+            .into_iter()
+            .flat_map(BTreeMap::values)
+            .copied()
+            .collect()
+    }
+
     /// Delivers a message whose text depends on the subscriber's connection to the subscribers of
     /// `channel` and of matching patterns.
     pub(crate) fn deliver_per_client(
