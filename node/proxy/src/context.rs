@@ -145,7 +145,7 @@ impl Context {
     pub(crate) fn update_pressure(&mut self) {
         let (limit, admission) = (self.config.memory_limit(), &self.admission);
         let memory = self.memory() + admission.total().reserved;
-        self.pressure = if memory > limit / 2 {
+        self.pressure = if self.is_short_with(0) {
             Pressure::Short
         } else if admission.has_waiters()
             || self.turns.has_waiters()
@@ -160,6 +160,12 @@ impl Context {
         if self.pressure >= Pressure::Tight {
             self.tick_at.get_or_insert(self.now + TICK);
         }
+    }
+
+    /// Returns whether `bytes` of further memory would mean [`Pressure::Short`].
+    #[inline]
+    pub(crate) fn is_short_with(&self, bytes: usize) -> bool {
+        self.memory() + self.admission.total().reserved + bytes > self.config.memory_limit() / 2
     }
 
     /// Returns the *allowance*: the bytes of requests that each client may send without waiting.

@@ -29,23 +29,29 @@ impl Exchange {
 
     /// Moves the client off the shared links that are paused for it, as far as that is possible.
     pub(crate) fn vacate_shared_links(&mut self, cx: &mut Context) {
-        let client = self.router.client;
         for id in core::mem::take(&mut self.paused_links) {
-            let Some(link) = cx.links.get(id) else {
-                continue;
-            };
-            self.router.prefers_private |= link.owner != Owner::Session(client);
-            let is_alone = link.clients().all(|it| it == client);
-            cx.links.retire(id);
-            if !is_alone {
-                self.withdraw_reads(id);
-            }
+            let is_alone = self.vacate(cx, id);
             // Once the shortage has ended, no further tick would close a client that blocks others.
             match is_alone || (cx.pressure == Pressure::Short && self.awaits(id)) {
                 true => self.paused_links.push(id),
                 false => _ = cx.links.set_paused(id, false, &mut cx.outbox),
             }
         }
+    }
+
+    /// Keeps new commands off a link that this client holds up, and withdraws its reads if others wait
+    /// behind them. Returns whether the link serves only this client.
+    pub(crate) fn vacate(&mut self, cx: &mut Context, id: LinkId) -> bool {
+        let (client, Some(link)) = (self.router.client, cx.links.get(id)) else {
+            return false;
+        };
+        self.router.prefers_private |= link.owner != Owner::Session(client);
+        let is_alone = link.clients().all(|it| it == client);
+        cx.links.retire(id);
+        if !is_alone {
+            self.withdraw_reads(id);
+        }
+        is_alone
     }
 
     /// Returns whether the client cannot take more than `limit` bytes from `link` for now.
@@ -70,7 +76,7 @@ impl Exchange {
 
     /// Drops the replies of the last reads on `link`, and repeats those reads afterward. A read
     /// before a write must stay, because the write has run.
-    pub(crate) fn withdraw_reads(&mut self, link: LinkId) {
+    fn withdraw_reads(&mut self, link: LinkId) {
         let job = &mut self.job;
         let is_pipeline = job.is_pipeline();
         let parts = job.parts.iter_mut().rev();

@@ -1,5 +1,7 @@
 //! Decides what a reply, or the loss of its link, says about the execution of a part.
 
+use shoal_resp::canonical_integer;
+
 use super::job::{EARLY_REPLIES_MAX, Ordering, Part, State, Target, Traits};
 use super::{Exchange, Replies};
 use crate::cluster::NodeIndex;
@@ -24,7 +26,7 @@ impl Exchange {
         if part.state == State::Sent {
             part.state = match part.ordering == Ordering::Follows && job.hold.has_rejection {
                 true => State::Discarding,
-                false if !is_last && is_pipeline && may_move(part, bytes) => State::Collecting,
+                false if !is_last && is_pipeline && may_move(cx, part, bytes) => State::Collecting,
                 false => State::Receiving,
             };
         }
@@ -276,10 +278,12 @@ impl Exchange {
 }
 
 /// Returns whether a part may have to move to a private link, given the `start` of its reply. A
-/// string of less than a million bytes is short enough for a shared one.
-fn may_move(part: &Part, start: &[u8]) -> bool {
-    let is_short = start.starts_with(b"$") && start.iter().take(8).any(|it| *it == b'\r');
-    part.traits.contains(Traits::POOLED | Traits::REPEATABLE) && !is_short
+/// string of less than a million bytes can stay, unless it would make memory short.
+fn may_move(cx: &Context, part: &Part, start: &[u8]) -> bool {
+    let end = start.iter().take(8).position(|it| *it == b'\r');
+    let len = end.and_then(|end| canonical_integer(start[..end].strip_prefix(b"$")?));
+    let can_stay = len.is_some_and(|it| !cx.is_short_with(2 * it.unsigned_abs() as usize));
+    part.traits.contains(Traits::POOLED | Traits::REPEATABLE) && !can_stay
 }
 
 /// Completes a node's `CROSSSLOT`. With one shard, the proxy leaves that check to the node.

@@ -150,12 +150,7 @@ impl Proxy {
         };
         // The replies of other sessions behind this one must not wait for it. If it cannot be dropped,
         // it is buffered until memory is short.
-        let is_alone = link.clients().all(|it| it == client);
-        exchange.router.prefers_private |= link.owner != Owner::Session(client);
-        cx.links.retire(id);
-        if !is_alone {
-            exchange.withdraw_reads(id);
-        }
+        let is_alone = exchange.vacate(cx, id);
         exchange.stop_collecting(id);
         if is_alone
             && exchange.is_congested(id, limit)
@@ -165,7 +160,8 @@ impl Proxy {
         }
     }
 
-    /// Stops reading from a link, even a shared one, until its next client has read some replies.
+    /// Stops reading from a link until its next client has read some replies. A shared link stops only
+    /// for a reply that cannot be requested again.
     #[cold]
     fn pace_link(&mut self, id: LinkId) {
         let cx = &mut self.cx;
@@ -183,8 +179,14 @@ impl Proxy {
             return;
         };
         let has_long_push = is_private && link.input_memory() >= cx.reply_allowance();
-        exchange.stop_collecting(id);
-        if exchange.is_congested(id, cx.reply_allowance())
+        let limit = cx.reply_allowance();
+        if exchange.is_collecting(id, limit)
+            || (exchange.is_congested(id, limit) && exchange.awaits(id))
+        {
+            exchange.vacate(cx, id);
+            exchange.stop_collecting(id);
+        }
+        if exchange.is_congested(id, limit)
             && (is_private || exchange.awaits(id))
             && cx.links.set_paused(id, true, &mut cx.outbox)
             && !exchange.paused_links.contains(&id)

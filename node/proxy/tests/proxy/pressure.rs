@@ -155,6 +155,26 @@ fn slow_readers_of_one_link_get_replies_that_do_not_fit_together() {
 }
 
 #[test]
+fn small_write_does_not_wait_behind_the_long_reads_of_stalled_clients() {
+    for (len, count) in [(300_000, 1), (500_000, 2), (3000, 100)] {
+        let mut net = start();
+        net.cluster.nodes[1].always("GET", Fault::Large(len));
+        let other = net.client();
+        let clients = Vec::from_iter((0..40).map(|_| net.client()));
+        for client in &clients {
+            net.peer(*client).read_size = 0;
+            net.send(*client, &repeat("GET b", count));
+        }
+        assert_eq!(net.call(other, "SET b 1"), "OK", "{len}");
+        clients
+            .iter()
+            .for_each(|it| net.peer(*it).read_size = 50_000);
+        net.advance(100);
+        expect_served(&mut net, &clients, count);
+    }
+}
+
+#[test]
 fn pipelines_that_are_written_before_any_read_complete_if_their_replies_fit() {
     let short_replies = format!("LPUSH b {} {}", "x".repeat(2000), "y".repeat(200));
     for (clients, command, count) in [
