@@ -100,6 +100,21 @@ impl Pending {
         }
     }
 
+    /// Returns whether the next request stores its large arguments as strings, which take over their
+    /// allocations. Any other type copies them.
+    pub(crate) fn stores_strings(&self) -> bool {
+        const NAMES: [&str; 8] = [
+            "set", "setex", "psetex", "setnx", "getset", "mset", "msetnx", "msetex",
+        ];
+        let range = self.parser.ranges().and_then(|it| it.first());
+        let name = range.and_then(|it| self.rest().get(it.start..it.end));
+        name.is_none_or(|name| {
+            NAMES
+                .iter()
+                .any(|it| name.eq_ignore_ascii_case(it.as_bytes()))
+        })
+    }
+
     /// Returns whether an argument of the next request is stored outside the buffer.
     pub(crate) const fn has_detached(&self) -> bool {
         self.arriving.is_some() || !self.detached.is_empty()

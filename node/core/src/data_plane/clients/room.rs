@@ -71,6 +71,38 @@ pub(crate) struct Leader {
     pub(crate) unread: usize,
     /// The number of polls at which the keys could not give the room.
     pub(crate) denied_polls: u16,
+    pub(crate) since: Instant,
+}
+
+/// The waiting reader that goes next. A stalled client shows only once it has a reply, and then holds
+/// its room for seconds. In one line, a healthy client would wait for a whole crowd of them.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) enum Pick {
+    #[default]
+    LongestWait,
+    MostRead,
+    NewestConnection,
+}
+
+impl Pick {
+    pub(crate) fn among<'a>(
+        self,
+        mut line: impl Iterator<Item = &'a Session>,
+    ) -> Option<&'a Session> {
+        match self {
+            Self::LongestWait => line.next(),
+            Self::MostRead => line.max_by_key(|it| (it.traffic.output, it.number)),
+            Self::NewestConnection => line.max_by_key(|it| it.number),
+        }
+    }
+
+    pub(crate) const fn advance(&mut self) {
+        *self = match self {
+            Self::LongestWait => Self::MostRead,
+            Self::MostRead => Self::NewestConnection,
+            Self::NewestConnection => Self::LongestWait,
+        };
+    }
 }
 
 /// The state of back-pressure. The default value makes no client wait.
@@ -99,6 +131,8 @@ pub(crate) struct Room {
     pub(crate) timeout_changed: bool,
     /// The number of polls for which the oldest reader has waited for other clients.
     pub(crate) starved_polls: u16,
+    /// The choice of the next reader for a part of the room, and for all of it.
+    pub(crate) picks: [Pick; 2],
     /// The bytes of all [`Lent`] values.
     lent: Arc<AtomicUsize>,
 }

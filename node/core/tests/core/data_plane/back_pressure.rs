@@ -245,6 +245,35 @@ fn client_that_quits_without_reading_is_closed_when_another_needs_its_room() {
 }
 
 #[test]
+fn healthy_readers_pass_a_crowd_of_stalled_ones() {
+    let mut node = Node::new(CACHE);
+    node.add(1, &encode(READ), LEN);
+    node.add(80, &encode(READ), 0);
+    node.run(100);
+    node.peers[0].input.extend(encode(READ));
+    node.add(40, &encode(READ), 0);
+    node.add(1, &encode(READ), LEN);
+    node.run(3500);
+    assert!(node.peers[0].output == value().repeat(2).as_bytes());
+    assert!(node.peers[121].output == value().as_bytes());
+}
+
+#[test]
+fn large_element_claims_room_for_one_more_copy_than_a_string() {
+    let [string, element] = ["SET", "RPUSH"].map(|name| {
+        let mut node = Node::new(CACHE);
+        node.add(
+            1,
+            &encode(&format!("{name} a {}", "v".repeat(3_000_000)))[..2_900_000],
+            LEN,
+        );
+        node.run(1500);
+        node.rig.stat(node.probe, "mem_pool_claimed")
+    });
+    assert!(element > string + 2_800_000, "{string} {element}");
+}
+
+#[test]
 fn slow_readers_stay_connected_and_starve_nobody() {
     let mut node = Node::new(CACHE);
     node.add(9, &encode(READ), 10);

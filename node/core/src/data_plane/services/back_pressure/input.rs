@@ -1,22 +1,21 @@
 //! Admits only as many partial requests, waiting pipelines and queued transactions as fit.
 //!
-//! A client is granted room for a whole argument, or else is not read. The grants share half of the
-//! limit, because each waiting client also holds the read that revealed its need. The oldest
-//! waiting client becomes the [`Leader`], for which keys are evicted if necessary.
+//! A client is granted room for a whole argument, or else is not read. The oldest waiting client
+//! becomes the [`Leader`], for which keys are evicted if necessary.
 
-use super::{LIMIT_MIN, start_polls};
+use super::{LIMIT_MIN, mark_of, start_polls};
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{ClientId, Consumer, LogLevel};
+use crate::data_plane::base::{ClientId, Consumer, LogLevel, share};
 use crate::data_plane::clients::eviction::{PATIENT_POLLS, STALLED_POLLS};
 use crate::data_plane::clients::pending::LARGE_ARGUMENT;
 use crate::data_plane::clients::room::{Leader, NEVER_WAITS, PRIVILEGED, SMALL};
 use crate::data_plane::clients::{Flags, Session};
 use crate::data_plane::dataset::command_room::DEFRAG_PATIENCE;
-use crate::data_plane::services::budget::{check_budget, copies};
+use crate::data_plane::services::budget::{can_evict, check_budget, copies};
 
 const TOO_LARGE: &str = "OOM The request does not fit into 'maxmemory-rss'";
 
-/// Returns the bytes that all clients but the leader hold, and the bytes that they may be granted.
+/// Returns the bytes that all clients but the leader hold, and their limit.
 fn shared_room(plane: &DataPlane) -> (u64, u64) {
     let (clients, budget) = (&plane.clients, &plane.dataset.budget);
     let leader = clients.room.leader.and_then(|it| clients.get(it.client));
@@ -26,12 +25,12 @@ fn shared_room(plane: &DataPlane) -> (u64, u64) {
         Some(_) if budget.is_under_pressure() => 0,
         Some(limit) => limit.saturating_sub(budget.pool.claimed()),
     };
-    (held, limit.max(LIMIT_MIN) / 2)
+    (held, limit.max(LIMIT_MIN))
 }
 
 pub(super) fn is_short(plane: &DataPlane) -> bool {
     let (held, max) = shared_room(plane);
-    held > max / 2
+    held > mark_of(max)
 }
 
 /// Decides whether to go on reading from a client, after its input has grown or run.
@@ -64,8 +63,8 @@ fn review_request(plane: &mut DataPlane, client: ClientId) {
         || session.flags.intersects(NEVER_WAITS | Flags::INPUT_ENDED)
         || (session.flags.intersects(PRIVILEGED) && need < LARGE_ARGUMENT);
     // Requests run one at a time, so only this one needs room for its copies.
-    let total = held.saturating_sub(session.counted_requests()) + need as u64;
-    let fits = total <= max && request as u64 * copies(plane) <= max;
+    let others = held.saturating_sub(session.counted_requests());
+    let fits = need as u64 + request as u64 * copies(plane) <= share(max, others);
     let may_lead = room.leader.is_none() && session.is_receiving();
     let (may_read, granted) = if room.is_leader(client) && session.is_receiving() {
         (claim_for_leader(plane), 0)
@@ -79,6 +78,7 @@ fn review_request(plane: &mut DataPlane, client: ClientId) {
             queued: session.queued(),
             unread: session.unread(),
             denied_polls: 0,
+            since: plane.outbox.now.instant,
         });
         start_polls(plane);
         (claim_for_leader(plane), 0)
@@ -148,7 +148,19 @@ fn follow_leader(plane: &mut DataPlane) {
 
 /// Returns the bytes that all requests need, with the copies of the leader's current one.
 fn total_need(plane: &DataPlane, leader: Leader) -> u64 {
-    shared_room(plane).0 + leader.queued as u64 + leader.unread as u64 * (1 + copies(plane))
+    let pending = plane
+        .clients
+        .get(leader.client)
+        .and_then(|it| it.pending.as_ref());
+    let is_copied = pending.is_some_and(|it| {
+        !it.stores_strings()
+            && plane
+                .dataset
+                .budget
+                .can_hold((it.len() + it.missing()) as u64, copies(plane) + 1)
+    });
+    let copies = copies(plane) + u64::from(is_copied);
+    shared_room(plane).0 + leader.queued as u64 + leader.unread as u64 * (1 + copies)
 }
 
 /// Claims room for the bytes that the leader has sent, so that a mere length prefix evicts nothing.
@@ -165,10 +177,18 @@ fn claim_for_leader(plane: &mut DataPlane) -> bool {
         check_budget(plane, false);
         plane.clients.room.timeout_changed = true;
     }
-    // The memory of evicted keys is free only after defragmentation.
+    // The memory of evicted keys is free only after defragmentation, or after a snapshot.
     let budget = &plane.dataset.budget;
-    if budget.is_pressed_by(plane.dataset.defrag.avoidable())
-        && budget.pressure_time(plane.outbox.now.instant) < DEFRAG_PATIENCE
+    let has_evicted = budget.pool.granted(Consumer::Input) > 0 && can_evict(plane);
+    if (budget.is_pressed_by(plane.dataset.defrag.avoidable())
+        || (has_evicted && budget.is_under_pressure()))
+        && plane
+            .outbox
+            .now
+            .instant
+            .since(leader.since)
+            .min(budget.pressure_time(plane.outbox.now.instant))
+            < DEFRAG_PATIENCE
     {
         return false;
     }

@@ -3,16 +3,24 @@
 //! [`input`] stops reading from a client, and [`output`] stops executing its commands. A waiting
 //! client continues when memory is freed. While room is short, a *poll* also runs at intervals. It
 //! closes the clients that make no progress while others wait for their room.
+//!
+//! Clients divide their limit by the rule of the pool: each may take its [`share`] of what the others
+//! leave.
 
 pub(crate) mod input;
 pub(crate) mod output;
 
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::Consumer;
+use crate::data_plane::base::{Consumer, share};
 use crate::data_plane::clients::eviction::POLL_INTERVAL;
 
 /// The bytes that input and output may each use in any pool.
 const LIMIT_MIN: u64 = 256 * 1024;
+
+/// Returns the bytes above which room is *short*: a lone client's share of `limit` no longer fits.
+const fn mark_of(limit: u64) -> u64 {
+    limit - share(limit, 0)
+}
 
 /// Tells the pool what the clients hold.
 #[inline]

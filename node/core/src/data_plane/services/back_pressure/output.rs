@@ -1,24 +1,24 @@
 //! Postpones commands while their replies have no room.
 //!
-//! The size of a reply is unknown until it is built. Room is therefore *short* from a third of the
+//! The size of a reply is unknown until it is built. Room is therefore *short* from a mark below the
 //! limit on, which leaves the rest for the reply that crosses that mark, and for small ones. Then:
 //!
 //! - A client with unsent replies waits until it has read them.
-//! - A read may use a quarter of the remaining room. If it needs more, it runs again later.
+//! - A read may use its share of the remaining room. If it needs more, it runs again later.
 //! - A write, script or transaction cannot run again. Once such a command has exceeded the limit,
 //!   further calls of it wait.
 
 use shoal_keyspace::command::CommandFlags;
 use shoal_resp::Args;
 
-use super::LIMIT_MIN;
+use super::{LIMIT_MIN, mark_of};
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{ClientId, Consumer};
+use crate::data_plane::base::{ClientId, Consumer, share};
 use crate::data_plane::clients::Session;
 use crate::data_plane::clients::eviction::{PATIENT_POLLS, STALLED_POLLS};
 use crate::data_plane::clients::room::{LISTENING, NEVER_WAITS, Need, PRIVILEGED, SMALL};
 
-/// The number of polls after which the oldest waiting command runs anyway: one second. Clients that
+/// The number of polls after which one waiting command runs anyway: one second. Clients that
 /// read slowly, or that must not be closed, could otherwise hold the room forever.
 const STARVED_POLLS: u16 = 50;
 /// The number of polls without progress that close a subscriber beyond the pool. It cannot be made
@@ -41,8 +41,8 @@ fn ceiling(plane: &DataPlane) -> u64 {
 #[inline]
 fn mark(plane: &DataPlane) -> u64 {
     match plane.dataset.budget.is_under_pressure() {
-        true => LIMIT_MIN / 3,
-        false => limit(plane) / 3,
+        true => mark_of(LIMIT_MIN),
+        false => mark_of(limit(plane)),
     }
 }
 
@@ -52,7 +52,7 @@ pub(super) fn refresh(plane: &mut DataPlane) {
     let all = plane.clients.memory.output().max(copied);
     let is_short = all > 0 && all > mark(plane);
     let room = (is_short && copied > mark(plane)).then(|| limit(plane).saturating_sub(copied));
-    let read_max = room.map(|room| (room / 4).max(SMALL as u64));
+    let read_max = room.map(|room| share(room, 0).max(SMALL as u64));
     let reply_max = ceiling(plane).min(budget.buffer_max());
     (plane.clients.reply_limits).set_budget(reply_max, read_max, budget.size());
     plane.clients.room.is_output_short = is_short;
@@ -124,6 +124,7 @@ const fn waits_for_others(session: &Session) -> bool {
 pub(super) fn serve(plane: &mut DataPlane) -> bool {
     let now = plane.outbox.now.instant;
     if let Some((client, is_favored)) = next_for_room(plane) {
+        plane.clients.room.picks[usize::from(is_favored)].advance();
         resume(plane, client, is_favored);
         return true;
     }
@@ -139,16 +140,19 @@ pub(super) fn serve(plane: &mut DataPlane) -> bool {
     plane.clients.has_resumed()
 }
 
-/// Returns the oldest client for which others have left enough room, and whether it may use all.
+/// Returns the next client for which others have left enough room, and whether it may use all.
 fn next_for_room(plane: &DataPlane) -> Option<(ClientId, bool)> {
     let (room, read_max) = (&plane.clients.room, plane.clients.reply_limits.read_max());
     let is_favored = read_max == usize::MAX || room.starved_polls >= STARVED_POLLS;
-    let session = readers(plane).find(|it| match it.need() {
+    let line = readers(plane).filter(|it| match it.need() {
         Some(Need::Reply(tried)) => is_favored || read_max / 2 >= tried,
         Some(Need::Brake) => is_favored || room.braked.is_empty(),
         _ => false,
     });
-    Some((session?.id, is_favored))
+    Some((
+        room.picks[usize::from(is_favored)].among(line)?.id,
+        is_favored,
+    ))
 }
 
 /// Returns a client that may continue although it has not read its replies.
@@ -162,12 +166,12 @@ fn next_without_reading(plane: &DataPlane) -> Option<ClientId> {
     session.map(|it| it.id)
 }
 
-/// Returns whether a jammed client has room. It gets the whole limit beside the third that others
+/// Returns whether a jammed client has room. It gets the whole limit beside the mark that others
 /// may have filled, because they may be waiting for it.
 fn may_spend(plane: &DataPlane, session: &Session) -> bool {
     let limit = limit(plane);
     session.copied_output() < limit
-        && plane.clients.copied_output() < limit.saturating_add(limit / 3)
+        && plane.clients.copied_output() < limit.saturating_add(mark_of(limit))
 }
 
 fn active_spender(plane: &DataPlane) -> Option<&Session> {
