@@ -25,6 +25,8 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
 /// would reset the connection before the client has read the error.
 const LINGER: Duration = Duration::from_secs(1);
 
+const TLS_RECORD: usize = 16 << 10;
+
 const TOO_MANY: &str =
     "OOM The proxy has reached proxy-maxmemory, and this client has sent too much ahead";
 
@@ -57,6 +59,8 @@ pub(crate) struct Client {
     pub(crate) is_queued: bool,
     /// This client's share of the context's `client_memory`.
     pub(crate) accounted: usize,
+    /// This client's share of the statistic of the same name.
+    pub(crate) tls_memory: u64,
 }
 
 impl Client {
@@ -79,6 +83,7 @@ impl Client {
             is_active: true,
             is_queued: false,
             accounted: 0,
+            tls_memory: 0,
         }
     }
 
@@ -238,6 +243,9 @@ impl Client {
             _ => self.trim(cx),
         }
         self.update_reading(cx);
+        if cx.config.tls {
+            self.count_tls_memory(cx);
+        }
         let is_lingering =
             self.leaves_at.is_none() && self.lingers_until.is_some_and(|it| cx.now < it);
         let is_drained = self.session.exchange.output.is_empty() && !is_lingering;
@@ -547,6 +555,14 @@ impl Client {
         let memory = size_of::<Self>() + self.input.capacity() + arguments + self.session.memory();
         cx.client_memory = cx.client_memory - self.accounted + memory;
         self.accounted = memory;
+    }
+
+    fn count_tls_memory(&mut self, cx: &mut Context) {
+        let exchange = &self.session.exchange;
+        let paused = usize::from(self.is_paused) + exchange.paused_links.len();
+        let memory = (2 * paused * TLS_RECORD + exchange.output.len().min(TLS_RECORD)) as u64;
+        cx.counters().tls_memory += memory;
+        cx.counters().tls_memory -= core::mem::replace(&mut self.tls_memory, memory);
     }
 
     pub(crate) fn check_invariants(&self, cx: &Context) {

@@ -15,6 +15,9 @@ pub struct Stats {
     /// The memory limit that the current large request needs, up to
     /// [`Config::max_memory_on_demand`](crate::Config::max_memory_on_demand).
     pub memory_wanted: u64,
+    /// The further bytes that TLS may hold for waiting connections, if [`Config::tls`](crate::Config::tls)
+    /// is set: one record for a client that does not read, and two for a connection that is not read.
+    pub tls_memory: u64,
     /// The total of accepted connections.
     pub connections: u64,
     /// The total of connections that the client limit or protected mode refused.

@@ -91,7 +91,8 @@ impl ProxyPort {
     pub(crate) fn share_memory(&self, plane: &mut DataPlane) {
         let stats = self.running.borrow().as_ref().map(Handle::stats);
         let stats = stats.unwrap_or_default();
-        let limits = plane.share_memory_with_proxy(stats.memory, stats.memory_wanted);
+        let limits =
+            plane.share_memory_with_proxy(stats.memory + stats.tls_memory, stats.memory_wanted);
         let new =
             (limits.unwrap_or([u64::MAX; 3])).map(|it| usize::try_from(it).unwrap_or(usize::MAX));
         let mut changes = new.into_iter().zip(self.memory_limits.get());

@@ -111,7 +111,11 @@ impl Listeners {
             let _ = admit.send(());
             let result = permit.run(tls::accept(&acceptor, stream)).await;
             match result.unwrap_or_else(|| Err(io::ErrorKind::TimedOut.into())) {
-                Ok(stream) => Accepted::Client(Stream::layered(stream), peer),
+                Ok(mut stream) => {
+                    // `Stats::tls_memory` counts one record of output.
+                    stream.get_mut().1.set_buffer_limit(Some(16 << 10));
+                    Accepted::Client(Stream::layered(stream), peer)
+                }
                 Err(error) => Accepted::FailedHandshake(error, peer),
             }
         });

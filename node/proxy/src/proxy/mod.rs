@@ -370,6 +370,7 @@ impl Proxy {
             client.is_queued = false;
             if client.run(cx) {
                 cx.client_memory -= client.accounted;
+                cx.counters().tls_memory -= client.tls_memory;
                 cx.counters().clients -= 1;
                 cx.outbox.push_back(Output::Close(id));
                 self.clients.table.remove(id);

@@ -276,3 +276,17 @@ fn request_beyond_the_limit_waits_until_the_driver_has_raised_it() {
         expect_served(&mut net, &clients, commands.split("; ").count());
     }
 }
+
+#[test]
+fn tls_buffers_count_while_a_client_and_its_link_wait() {
+    let mut net = start();
+    let client = net.client();
+    reconfigure(&mut net, |it| it.tls = true);
+    net.cluster.nodes[1].once("GET", Fault::Large(LIMIT));
+    net.peer(client).read_size = 0;
+    net.call(client, "GET b");
+    assert_eq!(net.proxy.stats().tls_memory, 48 << 10);
+    net.disconnect(client);
+    net.settle();
+    assert_eq!(net.proxy.stats().tls_memory, 0);
+}

@@ -23,7 +23,7 @@ const CLIENT: &str = "a client connection";
 /// Registers a connection with the data plane, or sends the error reply if it is rejected.
 pub(crate) fn admit<S: ClientStream + ?Sized>(
     data: &Rc<Data>,
-    stream: Box<S>,
+    mut stream: Box<S>,
     peer: PeerInfo,
 ) -> Option<(ClientId, Box<S>)> {
     let now = data.clock.now();
@@ -31,6 +31,9 @@ pub(crate) fn admit<S: ClientStream + ?Sized>(
         let client = plane.connect_with_reserve(now, peer)?;
         if let Some(names) = stream.certified_names(plane.config()) {
             plane.authenticate_certificate(client, &names);
+        }
+        if plane.has_memory_budget() {
+            stream.limit_buffer();
         }
         Ok(client)
     });

@@ -14,6 +14,9 @@ pub(crate) trait ClientStream: AsyncRead + AsyncWrite + Send + Unpin + 'static {
     /// Signals the end of output, on transports that need more than closing the socket.
     fn send_close_notify(&mut self, _cx: &mut Context<'_>) {}
 
+    /// Lowers the output that the transport buffers to what the memory budget counts.
+    fn limit_buffer(&mut self) {}
+
     /// Returns the underlying TCP stream, if any.
     fn tcp(&self) -> Option<&TcpStream> {
         self.plain_tcp()

@@ -13,11 +13,17 @@ use tokio_rustls::server::TlsStream;
 
 use crate::clients::ClientStream;
 
+const RECORD_LEN: usize = 16 * 1024;
+
 impl ClientStream for TlsStream<TcpStream> {
     fn send_close_notify(&mut self, cx: &mut Context<'_>) {
         // Send the TLS `close_notify` alert, which lets the client distinguish a clean close from
         // truncation. Try only once, and give up if the socket's send buffer is full.
         let _ = Pin::new(self).poll_shutdown(cx);
+    }
+
+    fn limit_buffer(&mut self) {
+        self.get_mut().1.set_buffer_limit(Some(RECORD_LEN));
     }
 
     fn tcp(&self) -> Option<&TcpStream> {

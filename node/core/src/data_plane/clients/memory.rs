@@ -12,6 +12,8 @@ use super::Session;
 
 /// An output buffer of at most this many bytes does not count toward its client's memory usage.
 const UNCHARGED_OUTPUT_MAX: usize = 16 * 1024;
+/// The size of a TLS record, which is also the output that a driver with a budget lets TLS buffer.
+const TLS_RECORD: usize = 16 * 1024;
 /// The lowest effective `maxmemory-clients`, in bytes. A lower limit would evict every client.
 const LIMIT_MIN: u64 = 128 * 1024;
 
@@ -234,6 +236,16 @@ impl Session {
             + self.tracking.as_ref().map_or(0, |it| it.memory())
     }
 
+    /// Returns the input and output that TLS may hold for a waiting client. Input stops with one record
+    /// decrypted, and the next one begun.
+    fn tls_buffers(&self) -> (usize, usize) {
+        let record = |waits: bool| usize::from(waits && self.info.peer.tls) * TLS_RECORD;
+        (
+            2 * record(self.place.is_unread),
+            record(self.limited_output_len() >= TLS_RECORD),
+        )
+    }
+
     /// Returns the memory to charge to this client.
     #[inline]
     pub(super) fn count(&self) -> ClientUsage {
@@ -253,10 +265,11 @@ impl Session {
             return ClientUsage::default();
         }
         let requests = self.pending.as_ref().map_or(0, |it| it.memory()) + self.queued();
+        let (tls_input, tls_output) = self.tls_buffers();
         ClientUsage {
-            requests: requests.max(self.place.granted) as u64,
-            output: (self.output.len() + self.shared.len() + self.in_driver) as u64,
-            copied: (self.output.len() + self.shared.copied()) as u64,
+            requests: (requests.max(self.place.granted) + tls_input) as u64,
+            output: (self.output.len() + self.shared.len() + self.in_driver + tls_output) as u64,
+            copied: (self.output.len() + self.shared.copied() + tls_output) as u64,
             names: self.names_memory() as u64,
             held: (self.memory() - Self::FIXED_MEMORY) as u64,
             announced: self.announced() as u64,

@@ -1,6 +1,6 @@
 //! The clients of a full node wait for room, and only stalled ones are closed.
 
-use shoal_core::{ClientId, DataEvent, MemoryDisk};
+use shoal_core::{ClientId, DataEvent, MemoryDisk, PeerInfo};
 
 use crate::support::{Rig, assert_contains, bulk, encode, encode_args};
 
@@ -353,4 +353,23 @@ fn stalled_upload_returns_its_room_to_the_keys() {
         assert_eq!(node.evicted_clients(), closed);
     }
     assert_eq!(node.rig.stat(node.probe, "mem_pool_claimed"), 0);
+}
+
+#[test]
+fn tls_buffers_of_waiting_clients_count_in_the_pool() {
+    let [plain, tls] = [false, true].map(|tls| {
+        let Node { mut rig, probe, .. } = Node::new(CACHE);
+        let upload = &set("a", 3_000_000)[..20_000];
+        for input in [&encode(READ)[..], upload, upload] {
+            let peer = PeerInfo {
+                tls,
+                unix: true,
+                ..PeerInfo::default()
+            };
+            let client = rig.plane.connect(rig.now, peer).expect("accepted");
+            rig.write(client, input);
+        }
+        ["mem_pool_input", "mem_pool_output"].map(|it| rig.stat(probe, it))
+    });
+    assert_eq!(tls, [plain[0] + (32 << 10), plain[1] + (16 << 10)]);
 }
