@@ -7,6 +7,7 @@ pub(crate) mod cpu_time;
 pub(crate) mod prober;
 pub(crate) mod process;
 pub(crate) mod program;
+pub(crate) mod recommended;
 pub(crate) mod server;
 
 use std::error::Error;

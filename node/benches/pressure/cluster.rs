@@ -8,15 +8,9 @@ use std::time::Duration;
 use shoal_testkit::{Connection, Server, free_port, poll_until, text_of};
 
 use crate::options::Options;
-use crate::process;
 use crate::report::Report;
+use crate::{process, recommended};
 
-const RECOMMENDED: &str = include_str!("../../packaging/recommended.conf");
-const SYNCHRONOUS: [&str; 3] = [
-    "sync-replication",
-    "appendfsync",
-    "cluster-autopilot-replicas",
-];
 /// The unsharded database that fills its shard.
 pub(crate) const HOME: &str = "1";
 /// The unsharded database that migrates between the shards.
@@ -39,19 +33,12 @@ pub(crate) struct Node {
 
 impl Cluster {
     pub(crate) fn found(options: &Options) -> Self {
-        let mut conf = RECOMMENDED.to_owned();
-        for name in SYNCHRONOUS.iter().filter(|_| options.is_synchronous) {
-            assert!(conf.contains(&format!("# {name} ")), "no line for {name}");
-            conf = conf.replace(&format!("# {name} "), &format!("{name} "));
-        }
         let count = if options.is_synchronous { 6 } else { 4 };
         let ports = Vec::from_iter((0..count).map(|_| free_port()));
-        let founders = Vec::from_iter(ports[..3].iter().map(|it| format!("127.0.0.1:{it}")));
-        let (founders, budget) = (founders.join(" "), options.budget);
+        let mut conf = recommended::file(&ports[..3], options.is_synchronous);
+        let budget = options.budget;
         conf += &format!(
-            "cluster-name pressure\ncluster-auth-secret 0123456789abcdef0123456789abcdef\n\
-             cluster-founders {founders}\ncluster-seeds {founders}\n\
-             cluster-autopilot-shards 2\ncluster-autopilot-grace 5\n\
+            "cluster-autopilot-shards 2\ncluster-autopilot-grace 5\n\
              maxmemory-rss {budget}\nmaxmemory-policy volatile-lru\n\
              bind 127.0.0.1\nlogfile log.txt\n"
         );

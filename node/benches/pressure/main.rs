@@ -19,6 +19,8 @@ mod options;
 #[path = "../parts/process.rs"]
 #[allow(dead_code, reason = "every bench uses its own part")]
 mod process;
+#[path = "../parts/recommended.rs"]
+mod recommended;
 mod report;
 mod task;
 

@@ -17,19 +17,28 @@ impl OneCore {
         let reason = "this benchmark needs CPU affinity and /proc, which only Linux has";
         Err(io::Error::new(io::ErrorKind::Unsupported, reason))
     }
+
+    pub(crate) fn pin_to_first() -> io::Result<Self> {
+        Self::pin()
+    }
 }
 
 #[cfg(target_os = "linux")]
 impl OneCore {
     /// Pins this thread, and its future threads and children, to the last core that it may use.
     pub(crate) fn pin() -> io::Result<Self> {
+        Self::pin_to_any((0..CpuSet::MAX_CPU).rev())
+    }
+
+    /// Like [`Self::pin`], with the first core.
+    pub(crate) fn pin_to_first() -> io::Result<Self> {
+        Self::pin_to_any(0..CpuSet::MAX_CPU)
+    }
+
+    fn pin_to_any(mut cpus: impl Iterator<Item = usize>) -> io::Result<Self> {
         let before = sched_getaffinity(None)?;
-        let last = (0..CpuSet::MAX_CPU)
-            .rev()
-            .find(|&cpu| before.is_set(cpu))
-            .unwrap_or(0);
         let mut one = CpuSet::new();
-        one.set(last);
+        one.set(cpus.find(|&cpu| before.is_set(cpu)).unwrap_or(0));
         sched_setaffinity(None, &one)?;
         Ok(Self { before })
     }

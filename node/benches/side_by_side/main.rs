@@ -13,8 +13,8 @@
 //!
 //! - `SIDE_BY_SIDE=GET,zset` selects rows by a part of their name. The filters `commands`,
 //!   `families`, `reporting`, `memory`, `threads`, `scenarios`, `sync-replication`, `read-leases`,
-//!   `self-management`, `proxy`, `proxy-port`, `replicas`, `values` and `json` each select a whole
-//!   section.
+//!   `self-management`, `proxy`, `proxy-port`, `recommended`, `replicas`, `values` and `json` each
+//!   select a whole section.
 //! - `SIDE_BY_SIDE_SHOAL=path` measures another build.
 //! - `SIDE_BY_SIDE_PEER=redis8,valkey` lists the servers to compare with. Each is `redis` (the
 //!   default), `redis8`, `valkey` or a path. An empty list measures only Shoal.
@@ -38,6 +38,7 @@ mod parts;
 mod proxy;
 mod proxy_port;
 mod read_leases;
+mod recommended;
 mod replicas;
 mod scenarios;
 mod self_management;
@@ -145,6 +146,7 @@ fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
         self_management::compare,
         cluster_proxy::compare,
         proxy_port::compare,
+        recommended::compare,
         replicas::compare,
         values::compare,
     ];
