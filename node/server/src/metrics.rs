@@ -13,6 +13,8 @@ use axum::routing::get;
 use axum::{Extension, Router};
 use shoal_config::Config;
 use shoal_core::{DataPlane, PeerInfo};
+use shoal_gossip::nodes_conf::parse_nodes;
+use shoal_gossip::wire::NodeFlags;
 use shoal_observer::metrics::{COMMANDS, page, proxy_page};
 use shoal_observer::reply::text_of;
 use shoal_observer::{Info, readiness};
@@ -77,6 +79,7 @@ impl Metrics {
                 .route("/metrics", get(metrics).layer(Extension(proxy)))
                 .route("/health", get(health))
                 .route("/ready", get(ready))
+                .route("/primary", get(primary))
                 .with_state(connector);
             http::serve(listeners, routes).await;
         };
@@ -169,6 +172,31 @@ async fn ready(
         Ok(Err(reason)) => text_response(StatusCode::SERVICE_UNAVAILABLE, &reason),
         Err(response) => response,
     }
+}
+
+/// Returns 200 if the node is a ready primary with slots, so that its proxy can avoid a hop.
+async fn primary(connector: State<Connector>, peer: ConnectInfo<SocketAddr>) -> Response {
+    let commands: [&[&str]; 2] = [&["INFO", "replication", "cluster"], &["CLUSTER", "NODES"]];
+    match query(&connector, *peer, &commands).await {
+        Ok(replies) if serves_writes(&replies) => ready(connector, peer).await,
+        Ok(_) => text_response(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "is a replica, or has no slots",
+        ),
+        Err(response) => response,
+    }
+}
+
+fn serves_writes(replies: &[Frame]) -> bool {
+    let [info, nodes] = replies else {
+        return false;
+    };
+    let info = Info::from(info);
+    let nodes = parse_nodes(&text_of(nodes)).unwrap_or_default();
+    let has_slots = nodes
+        .iter()
+        .any(|it| it.flags.contains(NodeFlags::MYSELF) && !it.slots.is_empty());
+    info.get("role") == Some("master") && (has_slots || !readiness::is_cluster_node(&info))
 }
 
 fn check_ready(replies: &[Frame]) -> Result<(), String> {

@@ -171,6 +171,7 @@ fn loading_node_is_healthy_but_not_ready() {
     client.ok(&["CONFIG", "SET", "metrics-port", &port.to_string()]);
     assert_eq!(get(port, "/health"), (200, "ok\n".into()));
     assert_eq!(get(port, "/ready"), (200, "ok\n".into()));
+    assert_eq!(get(port, "/primary").0, 200);
     assert_eq!(get(port, "/other").0, 404);
 
     client.ask(&["DEBUG", "POPULATE", "3000"]);

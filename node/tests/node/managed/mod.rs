@@ -6,6 +6,8 @@ mod founding;
 
 pub(crate) mod recommended;
 
+mod balancer;
+
 mod rights;
 
 mod settings;

@@ -1,0 +1,76 @@
+//! HAProxy prefers the primary's proxy, with the configuration of the manual.
+
+use std::process::{Command, Stdio};
+
+use super::recommended::Recommended;
+use crate::harness::cluster::wait_long;
+use crate::harness::{Client, Process, free_port, tool};
+use crate::metrics::get;
+
+/// Returns the configuration of the manual, with the ports of this test.
+fn configuration(port: u16, proxies: &[u16], metrics: &[u16]) -> String {
+    let mut blocks = include_str!("../../../docs/proxy.md").split("```");
+    let block = blocks.find(|it| it.contains("use_backend")).unwrap();
+    let mut conf = block.replacen("text", "global\nmaxconn 100", 1);
+    for (index, (proxy, metrics)) in proxies.iter().zip(metrics).enumerate() {
+        let documented = format!("db-{index}.example:6380 port 9121");
+        conf = conf.replace(&documented, &format!("127.0.0.1:{proxy} port {metrics}"));
+    }
+    assert!(!conf.contains("example") && conf.contains("bind :6380"));
+    conf.replace("bind :6380", &format!("bind 127.0.0.1:{port}"))
+}
+
+#[test]
+#[ignore = "needs HAProxy"]
+fn haproxy_prefers_the_primary_and_falls_back_to_the_other_nodes() {
+    let mut command = Command::new(tool("haproxy"));
+    let (mut cluster, port) = (Recommended::found(""), free_port());
+    let metrics = [(); 3].map(|()| free_port());
+    for (node, port) in cluster.nodes.iter().zip(metrics) {
+        assert_eq!(
+            node.text(&["CONFIG", "SET", "metrics-port", &port.to_string()]),
+            "OK"
+        );
+    }
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, configuration(port, &cluster.proxies, &metrics)).unwrap();
+    command.args(["-db", "-q", "-f"]).arg(file.path());
+    let _haproxy = Process::spawn(command.stdout(Stdio::null()));
+
+    // The proxy of node `n` gets `10 * n` idle clients, so that a connection can tell them apart.
+    let idle = (0..3).flat_map(|n| std::iter::repeat_n(cluster.proxies[n], 10 * n));
+    let mut idle = Vec::from_iter(idle.map(Client::connect));
+    for client in &mut idle {
+        client.text(&["PING"]);
+    }
+    let reached = || {
+        let info = Client::try_connect(port)?.try_text(&["INFO", "proxy"])?;
+        let clients = info
+            .lines()
+            .find_map(|it| it.strip_prefix("proxy_clients:"))?;
+        Some(clients.parse::<usize>().ok()? / 10).filter(|it| *it < 3)
+    };
+    let wait_for_primary = |cluster: &Recommended| {
+        wait_long("all new connections to reach the primary", || {
+            let first = reached().filter(|it| !cluster.nodes[*it].is_replica());
+            first.filter(|_| (0..10).all(|_| reached() == first))
+        })
+    };
+    let primary = wait_for_primary(&cluster);
+    let replica = (primary + 1) % 3;
+    assert_eq!(get(metrics[replica], "/primary").0, 503);
+
+    let forbid_failover = |cluster: &Recommended, value| {
+        for index in (0..3).filter(|it| *it != primary) {
+            let set = ["CONFIG", "SET", "cluster-replica-no-failover", value];
+            assert_eq!(cluster.nodes[index].text(&set), "OK");
+        }
+    };
+    forbid_failover(&cluster, "yes");
+    cluster.nodes[primary].kill();
+    wait_long("a replica to get connections", || {
+        reached() == Some(replica)
+    });
+    forbid_failover(&cluster, "no");
+    assert_ne!(wait_for_primary(&cluster), primary);
+}
