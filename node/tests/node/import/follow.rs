@@ -504,11 +504,39 @@ fn follow_reports_keys_of_an_unsupported_type_and_copies_the_others() {
     let mut follower = setup.follow_until_ready(&[]);
     setup.run(&["VADD after VALUES 1 1 x", "DEL deleted"]);
     follower.press_enter();
+    follower.wait_for("key 'after'");
+    assert!(!follower.output().contains("Clients may switch"));
+    follower.press_enter();
     let output = follower.expect_exit(3);
     let (_, result) = output.split_once("Clients may switch").unwrap();
     assert_contains!(result, "2 items cannot be copied");
     assert!(result.contains("key 'before'") && result.contains("key 'after'"));
     assert_eq!(setup.cluster.size(), 1);
+}
+
+#[test]
+#[ignore = "slow"]
+fn follow_copies_values_above_the_longest_argument_in_pieces() {
+    let setup = Setup::new(&shoal());
+    for node in &setup.cluster.0 {
+        node.ok(&["CONFIG", "SET", "proto-max-bulk-len", "1mb"]);
+    }
+    let mut client = setup.source.client();
+    for number in 0..100 {
+        let element = format!("{number:05}").repeat(20_000);
+        client.text(&["RPUSH", "queue", &element]);
+        client.text(&["HSET", "hash", &number.to_string(), &element[..20_000]]);
+    }
+    setup.run(&["CONFIG SET rdbcompression no", "EXPIRE queue 100000"]);
+    let mut follower = setup.follow_until_ready(&[]);
+    // The larger value is verified by its length.
+    assert_contains!(
+        client.text(&["INFO", "commandstats"]),
+        "cmdstat_dump:calls=1,"
+    );
+    setup.run(&["LPOP queue", "RENAME hash renamed", "HSET renamed last 1"]);
+    follower.cut_over();
+    setup.assert_identical(2);
 }
 
 #[test]

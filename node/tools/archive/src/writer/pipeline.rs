@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_rdb::VERSION_WITH_FIELD_TTLS;
 use shoal_resp::{Frame, write_command};
-use shoal_slots::{Address, RedirectKind, Slot};
+use shoal_slots::{Address, DatabaseSet, RedirectKind, Slot};
 
 use super::{Command, Refusal, Writer};
 use crate::error::{Error, Result};
@@ -123,9 +123,10 @@ impl Writer {
         let results = target.round(open).await;
         let (count, is_intact) = (open.len(), results.iter().all(Result::is_ok));
         let (mut pause, mut postponed) = (None, Postponed::default());
+        let unsharded = target.unsharded;
         for (mut attempt, result) in core::mem::take(open).into_iter().zip(results) {
             match self.judge(&mut target, &mut attempt, result) {
-                Verdict::Final(_) if postponed.must_precede(attempt.command) => {
+                Verdict::Final(_) if postponed.must_precede(attempt.command, unsharded) => {
                     return Err(match pause {
                         Some(full @ Error::Full(..)) => full,
                         _ => (self.watch).lose("a write has overtaken one that was refused".into()),
@@ -145,7 +146,7 @@ impl Writer {
                 Verdict::Repeat => {}
             }
             if !is_repeatable {
-                postponed.insert(attempt.command);
+                postponed.insert(attempt.command, unsharded);
             }
             open.push(attempt);
         }
@@ -201,20 +202,20 @@ impl Writer {
     }
 }
 
-/// The keys of the commands that are to be repeated, by hash slot. `None` stands for any key.
+/// The keys of the commands that are to be repeated, by slot. `None` stands for any key.
 #[derive(Default)]
 struct Postponed<'a>(BTreeMap<Slot, BTreeSet<Option<&'a [u8]>>>);
 
 impl<'a> Postponed<'a> {
-    fn insert(&mut self, command: &'a Command) {
-        let keys = self.0.entry(Slot::of_key(&command.key)).or_default();
+    fn insert(&mut self, command: &'a Command, unsharded: Option<DatabaseSet>) {
+        let keys = self.0.entry(command.slot(unsharded)).or_default();
         keys.insert((!command.has_other_keys).then_some(&command.key));
     }
 
     /// Returns whether one of the commands may share a key with `later`.
-    fn must_precede(&self, later: &'a Command) -> bool {
+    fn must_precede(&self, later: &'a Command, unsharded: Option<DatabaseSet>) -> bool {
         !self.0.is_empty()
-            && self.0.get(&Slot::of_key(&later.key)).is_some_and(|keys| {
+            && self.0.get(&later.slot(unsharded)).is_some_and(|keys| {
                 later.has_other_keys || keys.contains(&None) || keys.contains(&Some(&later.key))
             })
     }

@@ -1,9 +1,11 @@
 //! The commands that are sent to the target in one pipeline, and the meaning of their replies.
 
+use std::collections::HashSet;
+
 use bytes::Bytes;
-use shoal_client::{Destination, Request};
+use shoal_archive::piece::{PIECE_LEN, Piece};
+use shoal_archive::writer::{Command, Entry, Refusal};
 use shoal_resp::Frame;
-use shoal_slots::Slot;
 
 use super::key::Key;
 use crate::import::compare::{TTL_SLACK_MS, is_same};
@@ -13,7 +15,6 @@ use crate::import::entry::explain_rejection;
 #[derive(Debug)]
 pub(super) struct Operation {
     pub(super) db: u32,
-    pub(super) slot: Slot,
     pub(super) args: Vec<Bytes>,
     pub(super) purpose: Purpose,
 }
@@ -25,10 +26,12 @@ pub(super) enum Purpose {
     Write(usize),
     /// Replays a command that accesses several keys, and writes these.
     MultiKeyWrite(Vec<Key>),
-    /// Replaces the key with a copy from the source.
-    Restore,
+    /// Replaces the key with this payload or piece, and this expiry time.
+    Restore(Bytes, Option<i64>),
     /// Checks that `DUMP` returns this value.
     CompareValue(Bytes),
+    /// Checks that a command such as `LLEN` returns this number.
+    CompareLength(i64),
     /// Checks that `PEXPIRETIME` returns this Unix time in milliseconds.
     CompareExpiry(Option<i64>),
 }
@@ -47,17 +50,16 @@ pub(super) enum Defect {
 #[derive(Debug, Default)]
 pub(super) struct Batch {
     operations: Vec<Operation>,
-    /// The total length of all arguments.
+    /// The total length of all arguments and payloads.
     bytes: usize,
-    needs_sorting: bool,
 }
 
 impl Batch {
     pub(super) fn push(&mut self, operation: Operation) {
-        let first = self.operations.first();
-        self.needs_sorting |=
-            operation.is_multi_key() || first.is_some_and(|first| first.db != operation.db);
         self.bytes += operation.args.iter().map(Bytes::len).sum::<usize>();
+        if let Purpose::Restore(payload, _) = &operation.purpose {
+            self.bytes += payload.len();
+        }
         self.operations.push(operation);
     }
 
@@ -68,105 +70,89 @@ impl Batch {
 
     pub(super) fn clear(&mut self) {
         self.operations.clear();
-        (self.bytes, self.needs_sorting) = (0, false);
+        self.bytes = 0;
     }
 
-    /// Divides the operations into requests, ordered by database. Each slot keeps its order.
-    ///
-    /// All operations of a slot with a multi-key command become one transaction. Otherwise, the
-    /// cluster client would wait for a round trip before and after each multi-key command.
-    pub(super) fn groups(&mut self) -> Vec<Group<'_>> {
-        if self.needs_sorting {
-            self.operations.sort_by_key(|it| (it.db, it.slot));
-        }
-        let mut groups = Vec::with_capacity(self.operations.len());
-        for run in (self.operations).chunk_by(|a, b| (a.db, a.slot) == (b.db, b.slot)) {
-            match run.iter().any(Operation::is_multi_key) {
-                true => groups.push(Group(run)),
-                false => groups.extend(run.chunks(1).map(Group)),
-            }
-        }
-        groups
+    /// Divides the operations into runs in one database, of which all or none are
+    /// [large](Operation::is_large). Each database keeps its order.
+    pub(super) fn runs(&mut self) -> impl Iterator<Item = &[Operation]> {
+        self.operations.sort_by_key(|it| it.db);
+        (self.operations).chunk_by(|a, b| (a.db, a.is_large()) == (b.db, b.is_large()))
     }
 }
 
-/// The operations of one request: at least one, and all in the same slot and database.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Group<'a>(&'a [Operation]);
+/// The keys that are wrong in the target after the operations of a batch.
+#[derive(Debug, Default)]
+pub(super) struct Defects {
+    pub(super) list: Vec<(Key, Defect)>,
+    keys: HashSet<Key>,
+}
 
-impl Group<'_> {
-    pub(super) const fn db(self) -> u32 {
-        self.0[0].db
-    }
-
-    pub(super) fn request(self) -> Request {
-        match self.0 {
-            [only] if only.is_multi_key() => Request::new(Destination::slot(only.slot), &only.args),
-            [only] => Request::new(Destination::key(only.key_name()), &only.args),
-            all => {
-                let commands = all.iter().map(|operation| &operation.args);
-                Request::transaction(Destination::slot(all[0].slot), commands)
-            }
-        }
-    }
-
-    /// Appends the keys that are wrong in the target, given the reply to [`Self::request`].
+impl Defects {
+    /// Handles the reply to the next operation.
     ///
     /// # Errors
     /// Returns an error reply that copying the key again cannot cure.
-    pub(super) fn check(
-        self,
-        reply: &Frame,
-        defects: &mut Vec<(Key, Defect)>,
-    ) -> Result<(), String> {
-        let replies = match self.0 {
-            [_] => std::slice::from_ref(reply),
-            _ => reply.as_items().unwrap_or_default(),
-        };
-        let is_aborted = replies.len() != self.0.len();
-        let before = defects.len();
-        for (index, operation) in self.0.iter().enumerate() {
-            let reply = if is_aborted { reply } else { &replies[index] };
-            let error = reply.as_error().map(String::from_utf8_lossy);
-            let defect = match (&operation.purpose, error) {
-                (_, Some(error)) if is_fatal(&error) => return Err(error.into_owned()),
-                _ if is_aborted => Defect::NotReplayed,
-                (Purpose::Restore, Some(error)) => {
-                    Defect::Rejected(explain_rejection(operation.payload(), &error))
-                }
-                (_, Some(_)) => Defect::NotReplayed,
-                (_, None) if operation.matches(reply) => continue,
-                (_, None) => Defect::Differs,
-            };
-            defects.push((Key::new(operation.db, operation.key_name()), defect));
-        }
-        if defects.len() == before {
-            return Ok(());
-        }
-        // A multi-key command may have computed its result from a wrong value.
-        for operation in self.0 {
-            if let Purpose::MultiKeyWrite(written) = &operation.purpose {
-                defects.extend(written.iter().map(|key| (key.clone(), Defect::NotReplayed)));
+    pub(super) fn check(&mut self, operation: &Operation, reply: &Frame) -> Result<(), String> {
+        let error = reply.as_error().map(String::from_utf8_lossy);
+        let defect = match (&operation.purpose, error) {
+            (_, Some(error)) if Refusal::of(error.as_bytes()) != Refusal::Invalid => {
+                return Err(error.into_owned());
             }
-        }
+            (Purpose::MultiKeyWrite(written), error) => {
+                // The command may have computed its result from a wrong value.
+                let is_wrong = |arg| self.keys.contains(&Key::new(operation.db, arg));
+                if error.is_some() || !self.keys.is_empty() && operation.args.iter().any(is_wrong) {
+                    written
+                        .iter()
+                        .for_each(|key| self.add(key.clone(), Defect::NotReplayed));
+                }
+                return Ok(());
+            }
+            (Purpose::Restore(payload, _), Some(error)) => {
+                Defect::Rejected(explain_rejection(payload, &error))
+            }
+            (_, Some(_)) => Defect::NotReplayed,
+            (_, None) if operation.matches(reply) => return Ok(()),
+            (_, None) => Defect::Differs,
+        };
+        self.add(Key::new(operation.db, operation.key_name()), defect);
         Ok(())
     }
-}
 
-fn is_fatal(error: &str) -> bool {
-    let codes = ["OOM", "NOPERM", "NOAUTH", "MISCONF", "NOREPLICAS"];
-    let cause = error.strip_prefix("EXECABORT Transaction discarded because of: ");
-    (codes.iter()).any(|code| cause.unwrap_or(error).starts_with(code))
+    fn add(&mut self, key: Key, defect: Defect) {
+        self.keys.insert(key.clone());
+        self.list.push((key, defect));
+    }
 }
 
 impl Operation {
-    const fn is_multi_key(&self) -> bool {
-        matches!(self.purpose, Purpose::MultiKeyWrite(_))
+    /// Returns whether the operation writes a value that the writer must build in pieces.
+    pub(super) fn is_large(&self) -> bool {
+        matches!(&self.purpose, Purpose::Restore(it, _) if it.len() > PIECE_LEN || Piece::parse(it).is_some())
     }
 
-    /// Returns the payload of this `RESTORE` command.
-    fn payload(&self) -> &[u8] {
-        self.args.get(3).map_or(&[], |payload| payload)
+    /// Returns the key that the operation replaces, in the target's `database`.
+    pub(super) fn entry(&self, database: u32) -> Option<Entry> {
+        let Purpose::Restore(payload, expires) = &self.purpose else {
+            return None;
+        };
+        Some(Entry {
+            database,
+            key: self.key_name().clone(),
+            payload: payload.clone(),
+            expires: *expires,
+        })
+    }
+
+    /// Returns the command for the target's `database`.
+    pub(super) fn command(&self, database: u32) -> Command {
+        let plain = || Command::new(database, self.key_name(), &self.args);
+        match (&self.purpose, self.entry(database)) {
+            (_, Some(entry)) => Command::restore(&entry),
+            (Purpose::MultiKeyWrite(_), _) => plain().with_other_keys(),
+            _ => plain(),
+        }
     }
 
     /// Returns the name of the operation's key, or of the first key that it writes.
@@ -182,6 +168,7 @@ impl Operation {
     fn matches(&self, reply: &Frame) -> bool {
         match (&self.purpose, reply) {
             (Purpose::CompareValue(payload), Frame::Bulk(found)) => is_same(payload, found),
+            (Purpose::CompareLength(len), found) => found.as_integer() == Some(*len),
             (Purpose::CompareExpiry(None), Frame::Integer(found)) => *found == -1,
             (Purpose::CompareExpiry(Some(at)), Frame::Integer(found)) => {
                 at.abs_diff(*found) < TTL_SLACK_MS.unsigned_abs()
@@ -197,30 +184,23 @@ pub(super) mod tests {
     use super::super::key::tests::{args, key};
     use super::*;
 
-    /// Returns the commands of each request, and empties the batch. RESTORE's value is omitted.
+    /// Returns the commands, and empties the batch. RESTORE's value is omitted.
     pub(crate) fn drain(batch: &mut Batch) -> Vec<String> {
         let command = |operation: &Operation| {
-            let len = match operation.purpose {
-                Purpose::Restore => 3,
-                _ => operation.args.len(),
-            };
-            String::from_utf8(operation.args[..len].join(&b' ')).unwrap()
+            let text = String::from_utf8(operation.args.join(&b' ')).unwrap();
+            match operation.purpose {
+                Purpose::Restore(_, expires) => format!("{text} {}", expires.unwrap_or(0)),
+                _ => text,
+            }
         };
-        let request = |group: Group<'_>| Vec::from_iter(group.0.iter().map(command)).join("; ");
-        let requests = batch.groups().into_iter().map(request).collect();
+        let commands = batch.runs().flatten().map(command).collect();
         batch.clear();
-        requests
+        commands
     }
 
     fn operation(db: u32, text: &'static str, purpose: Purpose) -> Operation {
         let args = args(text);
-        let slot = Slot::of_key(&args[1]);
-        Operation {
-            db,
-            slot,
-            args,
-            purpose,
-        }
+        Operation { db, args, purpose }
     }
 
     fn copy() -> Operation {
@@ -228,41 +208,48 @@ pub(super) mod tests {
         operation(0, "COPY {t}a {t}b", purpose)
     }
 
+    /// Returns the defects if the first operation gets `reply`, and the others succeed.
     fn defects(operations: &[Operation], reply: &Frame) -> Result<Vec<(Key, Defect)>, String> {
-        let mut defects = Vec::new();
-        Group(operations).check(reply, &mut defects)?;
-        Ok(defects)
+        let mut defects = Defects::default();
+        defects.check(&operations[0], reply)?;
+        for operation in &operations[1..] {
+            defects.check(operation, &Frame::Integer(1))?;
+        }
+        Ok(defects.list)
     }
 
     #[test]
-    fn slot_with_a_multi_key_command_becomes_one_transaction_in_stream_order() {
+    fn each_database_keeps_the_order_of_the_stream() {
         let mut batch = Batch::default();
         batch.push(operation(1, "INCR {t}a", Purpose::Write(1)));
         batch.push(operation(0, "INCR {t}a", Purpose::Write(1)));
         batch.push(operation(1, "DECR {t}a", Purpose::Write(1)));
         batch.push(copy());
-        let expected = ["INCR {t}a; COPY {t}a {t}b", "INCR {t}a", "DECR {t}a"];
+        let expected = ["INCR {t}a", "COPY {t}a {t}b", "INCR {t}a", "DECR {t}a"];
         assert_eq!(drain(&mut batch), expected);
     }
 
     #[test]
     fn failed_write_also_invalidates_the_keys_computed_from_its_key() {
-        let group = [operation(0, "INCR {t}a", Purpose::Write(1)), copy()];
-        let reply = Frame::array([Frame::error("ERR syntax error"), Frame::Integer(1)]);
+        let run = [operation(0, "INCR {t}a", Purpose::Write(1)), copy()];
         let both = ["{t}a", "{t}b"].map(|name| (key(0, name), Defect::NotReplayed));
-        assert_eq!(defects(&group, &reply), Ok(both.into()));
-        let reply = Frame::array([Frame::Integer(1), Frame::Integer(1)]);
-        assert_eq!(defects(&group, &reply), Ok(Vec::new()));
+        assert_eq!(
+            defects(&run, &Frame::error("ERR syntax error")),
+            Ok(both.into())
+        );
+        assert_eq!(defects(&run, &Frame::Integer(1)), Ok(Vec::new()));
     }
 
     #[test]
-    fn restore_is_rejected_only_by_its_own_error() {
-        let group = [operation(0, "RESTORE {t}a 0", Purpose::Restore), copy()];
-        let aborted = defects(&group, &Frame::error("ERR unknown command")).unwrap();
-        assert_eq!(aborted[0].1, Defect::NotReplayed);
-        let alone = defects(&group[..1], &Frame::error("ERR Bad data")).unwrap();
-        assert_eq!(alone[0].1, Defect::Rejected("ERR Bad data".into()));
-        assert_eq!(defects(&group, &Frame::error("OOM x")), Err("OOM x".into()));
+    fn restore_is_rejected_only_for_its_value() {
+        let run = [operation(
+            0,
+            "RESTORE a",
+            Purpose::Restore(Bytes::new(), None),
+        )];
+        let found = defects(&run, &Frame::error("ERR Bad data")).unwrap();
+        assert_eq!(found[0].1, Defect::Rejected("ERR Bad data".into()));
+        assert_eq!(defects(&run, &Frame::error("OOM x")), Err("OOM x".into()));
     }
 
     #[test]
@@ -276,6 +263,7 @@ pub(super) mod tests {
             Purpose::CompareValue("x".into()),
             Frame::bulk("x")
         ));
+        assert!(differs(Purpose::CompareLength(2), Frame::Integer(1)));
         let expiry = |at, found| differs(Purpose::CompareExpiry(at), Frame::Integer(found));
         assert!(expiry(None, 9000) && expiry(Some(9000), -1));
         assert!(!expiry(None, -1) && !expiry(Some(9000), 9000));

@@ -119,17 +119,6 @@ impl Checkpoint {
     }
 }
 
-/// Returns the address of a replica that has not acknowledged `offset`, given the reply of its
-/// primary to `INFO replication`.
-pub(super) fn lagging_replica(info: &Info, offset: u64) -> Option<String> {
-    info.replicas().find_map(|line| {
-        let field = |name| Info::subfield(line, name).unwrap_or_default();
-        let has_all =
-            field("state") == "online" && field("offset").parse().is_ok_and(|it: u64| it >= offset);
-        (!has_all).then(|| format!("{}:{}", field("ip"), field("port")))
-    })
-}
-
 /// Checks that each database of the target has as many keys as the source, apart from the refused
 /// keys. Each replay must have stopped at its checkpoint. Returns the total number of keys.
 ///

@@ -4,6 +4,7 @@ use std::future::ready;
 use std::time::Duration;
 
 use shoal_archive::{Error, Event, ReadConfig, ReadEvent, Task};
+use shoal_capture::Change;
 use shoal_platform::clock::unix_micros;
 use tokio::sync::{mpsc, watch};
 
@@ -38,7 +39,7 @@ impl Feed {
         config.follows_primary = false;
         config.is_restricted =
             source.slots().covered() > 0 && denies_cluster_nodes(&access, &node).await;
-        config.capture.keep_encoding = true;
+        config.capture.keep_parts = true;
         config.capture.keep_extended_streams = true;
         config.capture.keep_module_values = true;
         let driver = Driver::new(Task::read(config, unix_micros()), access);
@@ -67,7 +68,7 @@ async fn read(
     loop {
         tokio::select! {
             biased;
-            event = driver.next(), if group.len() < GROUP_LEN_MAX => match event {
+            event = driver.next(), if !is_full(&group) => match event {
                 Ok(Some(Event::Read(event))) => group.push(event),
                 Ok(Some(_)) => {}
                 Ok(None) => return Stop::Restart("The replication has ended".into()),
@@ -81,6 +82,18 @@ async fn read(
             }
         }
     }
+}
+
+/// Returns whether a group must be sent. Each part of a large value ends one, to bound its size.
+fn is_full(group: &[ReadEvent]) -> bool {
+    let Some(ReadEvent::Change {
+        change: Change::KeyPart { is_last: false, .. },
+        ..
+    }) = group.last()
+    else {
+        return group.len() >= GROUP_LEN_MAX;
+    };
+    true
 }
 
 /// Returns the error for a failure of the reader that a retry would not cure.

@@ -7,7 +7,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use shoal_client::{Destination, Request};
 use shoal_slots::Address as NodeAddress;
 use tokio::time::Instant;
 
@@ -52,11 +51,10 @@ impl ImportMode {
             match check(&reply, "CLIENT IMPORT-LEASE") {
                 Ok(()) => mode.leased.insert(primary),
                 // The server lacks the command, or the user lacks the permission.
-                Err(Stop::Fail(_)) => {
+                Err(_) => {
                     *has_option = true;
                     mode.configured.insert(primary)
                 }
-                Err(temporary) => return Err(temporary),
             };
         }
         send(target, &mode.configured, OPTION_ON).await?;
@@ -141,9 +139,10 @@ async fn send(
     args: &[&str],
 ) -> Result<(), Stop> {
     let bytes = Vec::from_iter(args.iter().map(|arg| arg.as_bytes()));
-    let request = |node: &NodeAddress| Request::new(Destination::node(node.clone()), &bytes);
-    for result in target.pipeline(nodes.into_iter().map(request)).await {
-        let reply = result.map_err(|error| lost(error.cause()))?;
+    for node in nodes {
+        let reply = target
+            .run(async |it| it.call(node, 0, &bytes).await)
+            .await?;
         check(&reply, &args[..3].join(" "))?;
     }
     Ok(())

@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use shoal_archive::Mark;
 use shoal_archive::command::{is_client_write, is_deletion};
+use shoal_archive::piece::{PIECE_LEN, Splitter};
 use shoal_capture::{Change, Command};
 
 use super::key::Key;
@@ -30,15 +31,62 @@ pub(super) enum Event {
     Mark(Box<Mark>),
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Inbox {
     events: VecDeque<Event>,
     size: usize,
+    splitter: Splitter,
     /// The offset up to which the shard's slots are known.
     pub(super) confirmed: u64,
 }
 
 impl Inbox {
+    pub(super) fn new() -> Self {
+        Self {
+            events: VecDeque::new(),
+            size: 0,
+            splitter: Splitter::new(PIECE_LEN),
+            confirmed: 0,
+        }
+    }
+
+    pub(super) fn push_change(&mut self, change: Change) {
+        match change {
+            Change::KeyPart {
+                db,
+                key: name,
+                value,
+                expire_at,
+                is_last,
+            } => {
+                let (key, expires) = (Key { db, name }, expire_at.map(|at| at.0));
+                if let Some(whole) = self.splitter.push(value, is_last) {
+                    return self.push(Event::SnapshotKey(key, content_of(&whole, expires)));
+                }
+                while let Some(piece) = self.splitter.pop() {
+                    self.push(Event::SnapshotKey(
+                        key.clone(),
+                        Content::Value(piece.into(), expires),
+                    ));
+                }
+            }
+            Change::Unsupported {
+                db,
+                key: name,
+                reason,
+            } => {
+                self.push(Event::SnapshotKey(
+                    Key { db, name },
+                    Content::Unsupported(reason),
+                ));
+            }
+            Change::Transaction { commands, position } => {
+                self.push(Event::Transaction(commands, position.offset.0))
+            }
+            other => self.push(Event::Change(Box::new(other))),
+        }
+    }
+
     pub(super) fn push(&mut self, event: Event) {
         self.size += event.size();
         self.events.push_back(event);
@@ -86,30 +134,5 @@ impl Event {
             Self::Offset(_) => 0,
         };
         size_of::<Self>() + contents
-    }
-}
-
-impl From<Change> for Event {
-    fn from(change: Change) -> Self {
-        match change {
-            Change::EncodedKey {
-                db,
-                key: name,
-                value,
-                expire_at,
-            } => Self::SnapshotKey(
-                Key { db, name },
-                content_of(&value, expire_at.map(|at| at.0)),
-            ),
-            Change::Unsupported {
-                db,
-                key: name,
-                reason,
-            } => Self::SnapshotKey(Key { db, name }, Content::Unsupported(reason)),
-            Change::Transaction { commands, position } => {
-                Self::Transaction(commands, position.offset.0)
-            }
-            other => Self::Change(Box::new(other)),
-        }
     }
 }

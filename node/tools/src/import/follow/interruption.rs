@@ -4,23 +4,15 @@
 //! no interruption, because operators use it to stop the writers for the cut-over. Postponed
 //! clients are therefore no evidence either: Redis does not report which pause has postponed them.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use shoal_archive::writer::Refusal;
 use shoal_observer::Info;
 use shoal_slots::Instant;
 
 /// The longest pause for `CLUSTER FAILOVER`, which a primary abandons after 5 seconds.
 const MANUAL_FAILOVER_PAUSE: Duration = Duration::from_secs(6);
-/// The codes of the errors after which a client is likely to repeat its write.
-const REFUSALS: [&str; 7] = [
-    "BUSY",
-    "CLUSTERDOWN",
-    "LOADING",
-    "MISCONF",
-    "NOREPLICAS",
-    "OOM",
-    "TRYAGAIN",
-];
 
 /// Compares successive reports of one primary.
 #[derive(Debug, Default)]
@@ -29,8 +21,8 @@ pub(super) struct InterruptionDetector {
     failover_requests: u64,
     /// The latest time at which the pause for the last of those requests ends.
     failover_end: Option<Instant>,
-    /// The number of replies with each of [`REFUSALS`].
-    refusals: Option<[u64; REFUSALS.len()]>,
+    /// The number of replies with each error after which a client is likely to repeat its write.
+    refusals: Option<BTreeMap<String, u64>>,
 }
 
 impl InterruptionDetector {
@@ -81,15 +73,19 @@ impl InterruptionDetector {
     }
 
     /// Returns an error code that the primary has sent since the previous report.
-    fn new_refusal(&mut self, info: &Info) -> Option<&'static str> {
-        let count = |code| {
-            let line = info.get(&format!("errorstat_{code}"))?;
-            Info::subfield(line, "count")?.parse().ok()
-        };
-        let counts = REFUSALS.map(|code| count(code).unwrap_or(0));
-        let before = self.refusals.replace(counts)?;
-        let index = (0..REFUSALS.len()).find(|&index| counts[index] > before[index])?;
-        Some(REFUSALS[index])
+    fn new_refusal(&mut self, info: &Info) -> Option<String> {
+        let counts = info.fields().filter_map(|(name, line)| {
+            let code = name.strip_prefix("errorstat_")?;
+            let count = Info::subfield(line, "count")?.parse().ok()?;
+            Refusal::of(code.as_bytes())
+                .may_pass()
+                .then(|| (code.to_owned(), count))
+        });
+        let before = self.refusals.replace(counts.collect())?;
+        let mut counts = self.refusals.iter().flatten();
+        counts
+            .find(|(code, count)| Some(*count) > before.get(*code))
+            .map(|it| it.0.clone())
     }
 }
 
@@ -144,7 +140,8 @@ mod tests {
         let detector = &mut InterruptionDetector::default();
         assert!(!detects(detector, 0, "errorstat_OOM:count=4"));
         assert!(detects(detector, 1, "errorstat_OOM:count=5"));
-        let others = "errorstat_OOM:count=5 errorstat_NOPERM:count=1";
+        let others = "errorstat_OOM:count=5 errorstat_NOPERM:count=1 errorstat_MOVED:count=1";
         assert!(!detects(detector, 2, others));
+        assert!(detects(detector, 3, "errorstat_NOSYNCREPLICAS:count=1"));
     }
 }

@@ -1,7 +1,6 @@
 //! The name of a key, with its database.
 
 use bytes::Bytes;
-use shoal_slots::Slot;
 
 /// A key name in one database.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
@@ -14,10 +13,6 @@ impl Key {
     pub(super) fn new(db: u32, name: &Bytes) -> Self {
         let name = name.clone();
         Self { db, name }
-    }
-
-    pub(super) fn slot(&self) -> Slot {
-        Slot::of_key(&self.name)
     }
 }
 

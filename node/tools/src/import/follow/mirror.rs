@@ -1,24 +1,22 @@
 //! The target cluster while it follows the source.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
 use shoal_archive::DatabaseMap;
-use shoal_client::{Destination, Request};
+use shoal_archive::piece::STAGING_PREFIX;
+use shoal_archive::writer::{Command, Conflict, Outcome};
 use shoal_resp::Frame;
-use shoal_slots::{Rejection, SlotMap, SlotSet};
-use tokio::time::Instant;
+use shoal_slots::topology::parse_slots;
+use shoal_slots::{Address as NodeAddress, DatabaseSet, NodeId, SlotSet};
 
 use super::Stop;
-use super::batch::{Batch, Defect};
-use super::cut_over::lagging_replica;
+use super::batch::{Batch, Defect, Defects};
 use super::import_mode::{EnabledNodes, IMPORT_SOURCE, ImportMode};
 use super::key::Key;
 use super::slots::Slots;
-use crate::import::functions;
 use crate::import::scan::parse_scan_reply;
-use crate::import::servers::members;
 use crate::import::target::Target;
 use crate::remote::{Access, Address, Failure, text_of};
 
@@ -34,17 +32,47 @@ pub(super) struct Mirror {
     /// The value of `--map-database`. All methods take and return the source's database numbers.
     pub(super) databases: DatabaseMap,
     import_mode: ImportMode,
-    /// The slot map and the primaries' replication IDs at the start. A failover or restart changes
-    /// them, and may have lost writes that were already acknowledged.
-    map: SlotMap,
-    replids: Vec<String>,
+    /// The layout at the start. After a change, a scan or a migration may have missed keys.
+    layout: Layout,
+    /// Whether the target can have the temporary key of an unfinished value.
+    has_staged: bool,
+}
+
+/// The places of the target's keys.
+#[derive(Eq, PartialEq)]
+struct Layout {
+    unsharded: DatabaseSet,
+    slots: BTreeMap<Option<NodeId>, SlotSet>,
+}
+
+impl Layout {
+    async fn read(target: &mut Target) -> Result<Self, Stop> {
+        let mut slots = BTreeMap::<_, SlotSet>::new();
+        // The union of all views changes as soon as one primary knows of a move.
+        for reply in target
+            .broadcast(&[b"CLUSTER", b"SLOTS"])
+            .await
+            .map_err(lost)?
+        {
+            for shard in parse_slots(&reply).map_err(lost)?.shards {
+                let owned = slots.entry(shard.primary.and_then(|it| it.id)).or_default();
+                owned.union_with(&shard.slots.into_iter().collect());
+            }
+        }
+        let infos = target
+            .broadcast(&[b"CLUSTER", b"INFO"])
+            .await
+            .map_err(lost)?;
+        let unsharded = DatabaseSet::from_cluster_info(&text_of(&infos[0]));
+        Ok(Self { unsharded, slots })
+    }
 }
 
 /// A position in a scan of the target's keys.
 #[derive(Clone)]
 pub(super) struct TargetScan {
     /// The databases and primaries that remain. The last one is being scanned.
-    parts: Vec<(u32, Address)>,
+    parts: Vec<(u32, NodeAddress)>,
     cursor: Bytes,
 }
 
@@ -59,16 +87,17 @@ impl Mirror {
     ) -> Result<Self, Stop> {
         let target = Target::open(access.with_setup(IMPORT_SOURCE), seed).await;
         let mut target = target.map_err(Stop::Restart)?;
-        let map = target.map();
+        let layout = Layout::read(&mut target).await?;
         Self::claim(&mut target, name).await?;
         let mut mirror = Self {
             import_mode: ImportMode::start(&mut target, name, enabled).await?,
             target,
-            map,
-            replids: Vec::new(),
+            layout,
+            has_staged: false,
             databases: DatabaseMap::default(),
         };
-        mirror.replids = mirror.read_replids().await?;
+        // The writer detects the losses and evictions that follow its first check.
+        mirror.check_unchanged().await?;
         mirror.flush(None, None).await?;
         mirror.replace_functions(Vec::new()).await?;
         Ok(mirror)
@@ -100,29 +129,52 @@ impl Mirror {
         Ok(())
     }
 
+    pub(super) const fn report_waits(&mut self, print: fn(&str)) {
+        self.target.notify = print;
+    }
+
     pub(super) fn members(&self) -> Vec<Address> {
-        members(&self.map)
+        self.target
+            .writer()
+            .members()
+            .iter()
+            .map(Address::from)
+            .collect()
+    }
+
+    /// Returns the unsharded databases, by the target's numbers.
+    pub(super) const fn unsharded(&self) -> DatabaseSet {
+        self.layout.unsharded
     }
 
     /// Executes and empties `batch`. Returns the keys that are wrong afterwards.
     pub(super) async fn apply(&mut self, batch: &mut Batch) -> Result<Vec<(Key, Defect)>, Stop> {
-        let mut defects = Vec::new();
-        for groups in batch.groups().chunk_by(|a, b| a.db() == b.db()) {
-            self.select(groups[0].db()).await?;
-            let requests = groups.iter().map(|group| group.request());
-            for (group, result) in groups.iter().zip(self.target.pipeline(requests).await) {
-                // A write with an unknown outcome is never sent again.
-                let reply = result.map_err(|error| lost(error.cause()))?;
-                group.check(&reply, &mut defects).map_err(|error| {
-                    format!(
-                        "The cluster refused a write: {error}. Remove the cause, then run the \
-                         command again with --flush"
-                    )
-                })?;
+        let mut defects = Defects::default();
+        for run in batch.runs() {
+            let db = self.target_of(run[0].db)?;
+            let replies = if run[0].is_large() {
+                self.has_staged = true;
+                let entries = Vec::from_iter(run.iter().filter_map(|it| it.entry(db)));
+                let outcomes = self
+                    .target
+                    .run(async |it| it.put(&entries, true).await)
+                    .await?;
+                Vec::from_iter(outcomes.iter().map(|outcome| match outcome {
+                    Outcome::Rejected(error) => Frame::error(error),
+                    _ => Frame::Null,
+                }))
+            } else {
+                let commands = Vec::from_iter(run.iter().map(|it| it.command(db)));
+                self.target
+                    .run(async |it| it.execute(&commands).await)
+                    .await?
+            };
+            for (operation, reply) in run.iter().zip(&replies) {
+                defects.check(operation, reply).map_err(refused)?;
             }
         }
         batch.clear();
-        Ok(defects)
+        Ok(defects.list)
     }
 
     /// Deletes the keys of the source's `shard` from the database `db`. `None` stands for all.
@@ -133,15 +185,18 @@ impl Mirror {
     ) -> Result<(), Stop> {
         let Some(shard) = shard.filter(|it| !it.followed().is_full()) else {
             for db in self.databases(db).await? {
-                self.select(db).await?;
-                self.broadcast(&["FLUSHDB", "ASYNC"]).await?;
+                for primary in self.target.writer().primaries() {
+                    self.call(&primary, db, &[b"FLUSHDB", b"ASYNC"]).await?;
+                }
             }
             return Ok(());
         };
         let mut scan = self.start_scan(db, shard.followed()).await?;
-        while let Some((_, keys)) = self.scan(&mut scan, shard, shard.followed()).await? {
-            let unlink = |key: &Bytes| Request::new(Destination::key(key), &[&b"UNLINK"[..], key]);
-            self.execute(keys.iter().map(unlink), "UNLINK").await?;
+        while let Some((db, keys)) = self.scan(&mut scan, shard, shard.followed()).await? {
+            let db = self.target_of(db)?;
+            let unlink = |key: &Bytes| Command::new(db, key, &[&b"UNLINK"[..], key]);
+            self.query(&Vec::from_iter(keys.iter().map(unlink)), "UNLINK")
+                .await?;
         }
         Ok(())
     }
@@ -155,15 +210,20 @@ impl Mirror {
         let mut parts = Vec::new();
         for db in self.databases(db).await? {
             // The database may be unsharded in one of the clusters, so any primary can have its keys.
-            let primaries = self.map.primaries().filter(|_| !slots.is_empty());
-            parts.extend(primaries.map(|it| (db, it.into())));
+            let primaries = self
+                .target
+                .writer()
+                .primaries()
+                .into_iter()
+                .filter(|_| !slots.is_empty());
+            parts.extend(primaries.map(|it| (db, it)));
         }
         let cursor = "0".into();
         Ok(TargetScan { parts, cursor })
     }
 
     /// Returns a database and its next keys that are in `slots` on the source's `shard`, or `None`
-    /// at the end. Selects that database.
+    /// at the end.
     pub(super) async fn scan(
         &mut self,
         scan: &mut TargetScan,
@@ -173,18 +233,18 @@ impl Mirror {
         let Some((db, primary)) = scan.parts.last().cloned() else {
             return Ok(None);
         };
-        self.select(db).await?;
         self.import_mode.keep_alive(&mut self.target).await?;
         let args: [&[u8]; 4] = [b"SCAN", &scan.cursor, b"COUNT", b"2000"];
-        let request = Request::new(Destination::node(primary.into()), &args);
-        let reply = self.execute([request], "SCAN").await?.pop();
-        let reply = reply.and_then(parse_scan_reply);
+        let reply = parse_scan_reply(self.call(&primary, db, &args).await?);
         let (next, mut keys) = reply.ok_or_else(|| lost("unexpected reply to SCAN"))?;
         if next == "0" {
             scan.parts.pop();
         }
         scan.cursor = next;
-        keys.retain(|key| slots.contains(shard.of(db, key)));
+        // A temporary key can belong to the snapshot of another shard.
+        let is_temporary =
+            |key: &Bytes| self.has_staged && key.starts_with(STAGING_PREFIX.as_bytes());
+        keys.retain(|key| slots.contains(shard.of(db, key)) && !is_temporary(key));
         Ok(Some((db, keys)))
     }
 
@@ -193,15 +253,24 @@ impl Mirror {
         &mut self,
         libraries: Vec<Bytes>,
     ) -> Result<Vec<String>, Stop> {
-        self.broadcast(&["FUNCTION", "FLUSH"]).await?;
-        let outcome = functions::copy(&mut self.target, libraries, false).await;
-        let outcome = outcome.map_err(lost)?;
+        let outcome = self
+            .target
+            .run(async |it| it.load_libraries(&libraries, Conflict::Mirror).await)
+            .await?;
         let errors = outcome.refused.iter().chain(&outcome.taken);
         Ok(errors.map(|it| format!("function library: {it}")).collect())
     }
 
     /// Returns a database index and a key count for each database of each primary.
     pub(super) async fn counts(&mut self) -> Result<Vec<(u32, u64)>, Stop> {
+        let counts = self.target.counts().await.map_err(lost)?.into_iter();
+        Ok(counts
+            .filter_map(|(db, keys)| Some((self.databases.source_of(db)?, keys)))
+            .collect())
+    }
+
+    /// Like [`Self::counts`], but fails if a database that the import does not use has keys.
+    pub(super) async fn final_counts(&mut self) -> Result<Vec<(u32, u64)>, Stop> {
         let mut counts = self.target.counts().await.map_err(lost)?;
         for (db, _) in &mut counts {
             *db = self.databases.source_of(*db).ok_or_else(|| {
@@ -216,32 +285,25 @@ impl Mirror {
 
     /// Fails if the cluster may have lost a write or a key since [`Self::open`].
     pub(super) async fn check_unchanged(&mut self) -> Result<(), Stop> {
-        let replids = self.read_replids().await?;
-        if replids != self.replids || !self.map.ranges().eq(self.target.map().ranges()) {
-            return Err(lost("a primary was replaced, or slots have moved"));
+        self.target.run(async |it| it.check().await).await?;
+        if Layout::read(&mut self.target).await? != self.layout {
+            return Err(lost(
+                "slots have moved, or a database was sharded or unsharded",
+            ));
         }
         self.import_mode.renew(&mut self.target).await
     }
 
-    /// Waits briefly until all connected replicas have the data. Returns one that does not.
+    /// Deletes the values of interrupted snapshots, and waits briefly until all connected replicas
+    /// have the data. Returns one that does not. No snapshot may be in progress.
     pub(super) async fn await_replicas(&mut self) -> Result<Option<String>, Stop> {
-        let deadline = Instant::now() + REPLICA_TIMEOUT;
-        let mut infos = self.target.info("replication").await.map_err(lost)?;
-        let offsets = infos
-            .iter()
-            .map(|(_, info)| info.number("master_repl_offset"));
-        let offsets = offsets.collect::<Option<Vec<u64>>>();
-        let offsets = offsets.ok_or_else(|| lost("a primary reports no replication offset"))?;
-        loop {
-            let mut primaries = infos.iter().zip(&offsets);
-            let lagging = primaries.find_map(|((_, info), offset)| lagging_replica(info, *offset));
-            if lagging.is_none() || Instant::now() >= deadline {
-                return Ok(lagging);
-            }
-            // A WAIT that cannot succeed makes the replicas acknowledge their offsets at once.
-            self.broadcast(&["WAIT", "1000000", "10"]).await?;
-            infos = self.target.info("replication").await.map_err(lost)?;
+        if std::mem::take(&mut self.has_staged) {
+            self.target.run(async |it| it.sweep().await).await?;
         }
+        Ok(self
+            .target
+            .run(async |it| it.lagging_replica(REPLICA_TIMEOUT).await)
+            .await?)
     }
 
     /// Returns whether a `DEL`, `UNLINK` or `HDEL` of the source concerns a key or field that is not
@@ -257,9 +319,8 @@ impl Mirror {
             [_, key, field, ..] if is("HDEL") => &[b"HPTTL", key, b"FIELDS", b"1", field],
             _ => return Ok(false),
         };
-        self.select(db).await?;
-        let request = Request::new(Destination::key(&args[1]), query);
-        let replies = self.execute([request], "PTTL").await?;
+        let command = Command::new(self.target_of(db)?, &args[1], query);
+        let replies = self.query(&[command], "PTTL").await?;
         let ttl = replies[0]
             .as_items()
             .and_then(<[_]>::first)
@@ -274,27 +335,22 @@ impl Mirror {
         self.import_mode.end(&mut self.target, enabled).await
     }
 
-    async fn select(&mut self, db: u32) -> Result<(), Stop> {
-        let db = self.databases.target_of(db).map_err(|it| it.to_string())?;
-        self.target.select(db).await.map_err(lost)
+    fn target_of(&self, db: u32) -> Result<u32, String> {
+        self.databases.target_of(db).map_err(|it| it.to_string())
     }
 
-    /// Returns the replication ID of each primary. Fails if one has become a replica.
-    async fn read_replids(&mut self) -> Result<Vec<String>, Stop> {
-        let infos = self.target.info("replication").await.map_err(lost)?;
-        let replids = infos.iter().map(|(node, info)| {
-            let is_primary = info.get("role") == Some("master");
-            let replid = info.get("master_replid").filter(|_| is_primary);
-            let missing = || lost(format!("{node} does not report a primary's replication ID"));
-            replid.map(str::to_owned).ok_or_else(missing)
-        });
-        replids.collect()
-    }
-
-    async fn broadcast(&mut self, args: &[&str]) -> Result<(), Stop> {
-        let bytes = Vec::from_iter(args.iter().map(|arg| arg.as_bytes()));
-        let replies = self.target.broadcast(&bytes).await.map_err(lost)?;
-        replies.iter().try_for_each(|it| check(it, &args.join(" ")))
+    async fn call(
+        &mut self,
+        primary: &NodeAddress,
+        db: u32,
+        args: &[&[u8]],
+    ) -> Result<Frame, Stop> {
+        let db = self.target_of(db)?;
+        let reply = self
+            .target
+            .run(async |it| it.call(primary, db, args).await)
+            .await?;
+        check(&reply, &String::from_utf8_lossy(args[0])).map(|()| reply)
     }
 
     /// Returns the databases that have keys: all of them, or at most `only`.
@@ -305,18 +361,18 @@ impl Mirror {
             .collect())
     }
 
-    async fn execute(
-        &mut self,
-        requests: impl IntoIterator<Item = Request>,
-        name: &str,
-    ) -> Result<Vec<Frame>, Stop> {
-        let results = self.target.pipeline(requests).await.into_iter();
-        let replies = results.map(|result| {
-            let reply = result.map_err(|error| lost(error.cause()))?;
-            check(&reply, name).map(|()| reply)
-        });
-        replies.collect()
+    async fn query(&mut self, commands: &[Command], name: &str) -> Result<Vec<Frame>, Stop> {
+        let replies = self.target.run(async |it| it.query(commands).await).await?;
+        replies.iter().try_for_each(|it| check(it, name))?;
+        Ok(replies)
     }
+}
+
+pub(super) fn refused(error: impl ToString) -> Stop {
+    let error = error.to_string();
+    Stop::Fail(format!(
+        "The cluster refused a write: {error}. Remove the cause, then run the command again with --flush"
+    ))
 }
 
 pub(super) fn lost(cause: impl ToString) -> Stop {
@@ -326,10 +382,6 @@ pub(super) fn lost(cause: impl ToString) -> Stop {
 
 /// Fails if `reply`, the reply to `command`, is an error.
 pub(super) fn check(reply: &Frame, command: &str) -> Result<(), Stop> {
-    let rejection = reply.as_error().and_then(Rejection::parse);
-    let is_temporary = matches!(rejection, Some(Rejection::Busy | Rejection::Unavailable));
-    Failure::check(reply).map_err(|failure| match is_temporary {
-        true => lost(failure),
-        false => Stop::Fail(format!("The cluster refused {command}: {failure}")),
-    })
+    Ok(Failure::check(reply)
+        .map_err(|failure| format!("The cluster refused {command}: {failure}"))?)
 }

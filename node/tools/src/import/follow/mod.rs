@@ -28,7 +28,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use shoal_archive::DatabaseMap;
+use shoal_archive::{DatabaseMap, Error};
 use shoal_platform::clock::unix_micros;
 use shoal_slots::Slot;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -67,6 +67,16 @@ enum Stop {
 impl From<String> for Stop {
     fn from(message: String) -> Self {
         Self::Fail(message)
+    }
+}
+
+impl From<Error> for Stop {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Lost(cause) => mirror::lost(cause),
+            Error::Unavailable(..) => mirror::lost(error),
+            _ => mirror::refused(error),
+        }
     }
 }
 
@@ -245,6 +255,7 @@ impl Follower<'_> {
         }
         let seed = self.target_nodes[0].clone();
         let mut mirror = Mirror::open(&self.target, seed, &self.name, &mut self.enabled).await?;
+        mirror.report_waits(self.console.printer());
         mirror.databases = self.databases.clone();
         self.record.remove();
         self.target_nodes = mirror.members();
@@ -287,16 +298,24 @@ impl Trigger {
         let flag = Arc::new(AtomicBool::new(false));
         let (mut lines, shared) = (terminal::lines(), flag.clone());
         tokio::spawn(async move {
-            tokio::select! {
-                Some(_) = lines.recv() => {}
-                _ = signal.recv() => {}
+            loop {
+                tokio::select! {
+                    Some(_) = lines.recv() => {}
+                    Some(()) = signal.recv() => {}
+                    else => return,
+                }
+                shared.store(true, Ordering::Relaxed);
             }
-            shared.store(true, Ordering::Relaxed);
         });
         Self {
             has_auto_option,
             is_requested: flag,
         }
+    }
+
+    /// Discards a request by hand.
+    fn reset(&self) {
+        self.is_requested.store(false, Ordering::Relaxed);
     }
 
     fn is_set(&self) -> bool {

@@ -17,10 +17,11 @@ use shoal_archive::command::{
     Class, Dialect, Effect, KeyAccess, accesses, is_client_write, is_deletion, removed_slots,
     rewrite_idempotent_add,
 };
+use shoal_archive::piece::Piece;
 use shoal_capture::{MigrationEvent, Position, ReplId};
 use shoal_commands::{Args, Command};
 use shoal_observer::Info;
-use shoal_slots::{Slot, SlotSet};
+use shoal_slots::{DatabaseSet, SlotSet};
 
 use super::batch::{Batch, Defect, Operation, Purpose};
 use super::key::Key;
@@ -53,8 +54,10 @@ pub(super) struct Sample {
 #[derive(Debug)]
 pub(super) enum Content {
     Missing,
-    /// A value in `DUMP` format, and its expiry time in Unix milliseconds.
+    /// A value in `DUMP` format or a piece of one, and its expiry time in Unix milliseconds.
     Value(Bytes, Option<i64>),
+    /// A value that is too large for `DUMP`: a command such as `LLEN`, its reply, and the expiry time.
+    Length(&'static str, i64, Option<i64>),
     /// A value that cannot be copied, for this reason.
     Unsupported(String),
 }
@@ -128,6 +131,8 @@ pub(super) struct Replay {
     slots: Slots,
     scope: Scope,
     pub(super) databases: DatabaseMap,
+    /// The target's databases in which a command can combine any keys.
+    pub(super) unsharded: DatabaseSet,
     /// The replication ID and the offset up to which the stream is handled. `None` until the
     /// snapshot is complete.
     position: Option<(ReplId, u64)>,
@@ -149,6 +154,7 @@ impl Replay {
             slots,
             scope,
             databases: DatabaseMap::default(),
+            unsharded: DatabaseSet::default(),
             position: None,
             stale: HashSet::new(),
             wanted: BTreeSet::new(),
@@ -258,8 +264,9 @@ impl Replay {
         content: Content,
         batch: &mut Batch,
     ) -> Result<(), ReplayError> {
-        if self.admit(key.db, &key.name)?.is_some() {
-            self.counters.loaded += 1;
+        if self.admit(key.db, &key.name)? {
+            let is_partial = matches!(&content, Content::Value(it, _) if !Piece::ends_key(it));
+            self.counters.loaded += u64::from(!is_partial);
             self.replace(key, content, batch);
         } else if !self.slots.follows(key.db, &key.name) {
             self.slots.explain([self.slots.of(key.db, &key.name)]);
@@ -375,19 +382,20 @@ impl Replay {
         }
         let key = |it: KeyAccess| Key::new(it.db, &args[it.index]);
         let written = Vec::from_iter(all().filter(|it| it.is_write).map(key));
-        let home = written.first().map(|it| (db, it.slot()));
-        let is_usable = |it: Key| Some((it.db, it.slot())) == home && !self.is_wrong(&it);
+        let target = self.databases.target_of(db).unwrap_or(db) as usize;
+        let slot = |key: &Key| self.unsharded.slot_of_key(target, &key.name);
+        let home = written.first().map(|it| (db, slot(it)));
+        let is_usable = |it: Key| {
+            Some((it.db, slot(&it))) == home
+                && self.slots.follows(db, &it.name)
+                && !self.is_wrong(&it)
+        };
         if !(is_replayable && all().map(key).all(is_usable)) {
             return written.into_iter().try_for_each(|it| self.invalidate(it));
         }
-        if let Some(slot) = self.admit(db, &written[0].name)? {
+        if self.admit(db, &written[0].name)? {
             let purpose = Purpose::MultiKeyWrite(written);
-            batch.push(Operation {
-                db,
-                slot,
-                args,
-                purpose,
-            });
+            batch.push(Operation { db, args, purpose });
         }
         Ok(())
     }
@@ -436,7 +444,7 @@ impl Replay {
 
     /// Marks a key as stale.
     pub(super) fn invalidate(&mut self, key: Key) -> Result<(), ReplayError> {
-        if self.admit(key.db, &key.name)?.is_some() && self.stale.insert(key.clone()) {
+        if self.admit(key.db, &key.name)? && self.stale.insert(key.clone()) {
             self.refused.remove(&key);
             self.wanted.insert(key);
         }
@@ -451,15 +459,14 @@ impl Replay {
         self.slots.explain(&slots);
     }
 
-    /// Returns the slot of a key's name, or `None` if the key is not copied from this shard.
-    fn admit(&self, db: u32, name: &[u8]) -> Result<Option<Slot>, ReplayError> {
-        let slot = Slot::of_key(name);
+    /// Returns whether a key is copied from this shard.
+    fn admit(&self, db: u32, name: &[u8]) -> Result<bool, ReplayError> {
         match self.scope {
-            _ if !self.slots.follows(db, name) => Ok(None),
+            _ if !self.slots.follows(db, name) => Ok(false),
             Scope::All(count) if self.databases.target_of(db)? >= count => {
                 Err(ReplayError::NoSuchDatabase(db))
             }
-            scope => Ok(scope.includes(db).then_some(slot)),
+            scope => Ok(scope.includes(db)),
         }
     }
 
@@ -488,44 +495,48 @@ impl Replay {
                 return self.invalidate(key);
             }
         }
-        if let Some(slot) = self.admit(db, &args[index])? {
+        if self.admit(db, &args[index])? {
             let purpose = Purpose::Write(index);
-            batch.push(Operation {
-                db,
-                slot,
-                args,
-                purpose,
-            });
+            batch.push(Operation { db, args, purpose });
         }
         Ok(())
     }
 
     fn use_sample(&mut self, Sample { key, content, .. }: Sample, batch: &mut Batch) {
+        if matches!(content, Content::Length(..)) && self.stale.contains(&key) {
+            self.wanted.insert(key);
+            return;
+        }
         if self.stale.remove(&key) {
             self.wanted.remove(&key);
             return self.replace(key, content, batch);
         }
-        // A missing key is not compared. Reading it may have expired it, and the stream has that
-        // deletion only after the sample's offset.
-        if let (Content::Value(payload, expires), false) = (content, self.is_wrong(&key)) {
-            self.counters.compared += 1;
-            let (value, expiry) = (
-                Purpose::CompareValue(payload),
-                Purpose::CompareExpiry(expires),
-            );
-            batch.push(operation("DUMP", &key, [], value));
-            batch.push(operation("PEXPIRETIME", &key, [], expiry));
-        }
+        let (name, purpose, expires) = match content {
+            _ if self.is_wrong(&key) => return,
+            Content::Value(payload, expires) => ("DUMP", Purpose::CompareValue(payload), expires),
+            Content::Length(name, len, expires) => (name, Purpose::CompareLength(len), expires),
+            // A missing key is not compared. Reading it may have expired it, and the stream has
+            // that deletion only after the sample's offset.
+            Content::Missing | Content::Unsupported(_) => return,
+        };
+        self.counters.compared += 1;
+        batch.push(operation(name, &key, purpose));
+        batch.push(operation(
+            "PEXPIRETIME",
+            &key,
+            Purpose::CompareExpiry(expires),
+        ));
     }
 
     fn replace(&mut self, key: Key, content: Content, batch: &mut Batch) {
         if let Content::Value(payload, expires) = content {
-            // RESTORE takes 0 for a key without an expiry time.
-            let expires = expires.map_or("0".into(), |at| at.max(1).to_string().into());
-            let args = [expires, payload, "REPLACE".into(), "ABSTTL".into()];
-            return batch.push(operation("RESTORE", &key, args, Purpose::Restore));
+            return batch.push(operation(
+                "RESTORE",
+                &key,
+                Purpose::Restore(payload, expires),
+            ));
         }
-        batch.push(operation("UNLINK", &key, [], Purpose::Write(1)));
+        batch.push(operation("UNLINK", &key, Purpose::Write(1)));
         if let Content::Unsupported(why) = content {
             self.refused.insert(key, why);
         }
@@ -539,17 +550,10 @@ impl Sample {
     }
 }
 
-fn operation<const N: usize>(
-    name: &'static str,
-    key: &Key,
-    rest: [Bytes; N],
-    purpose: Purpose,
-) -> Operation {
-    let args = [name.into(), key.name.clone()].into_iter().chain(rest);
+fn operation(name: &'static str, key: &Key, purpose: Purpose) -> Operation {
     Operation {
         db: key.db,
-        slot: key.slot(),
-        args: args.collect(),
+        args: vec![name.into(), key.name.clone()],
         purpose,
     }
 }

@@ -21,6 +21,8 @@ use crate::remote::{Access, Address, Client, Failure, encode};
 
 /// The number of replies to the transaction that reads one sample.
 const REPLIES: usize = 5;
+/// The memory usage above which the verification compares only the length of a value.
+const COMPARED_SIZE_MAX: u64 = 8 << 20;
 
 pub(super) struct Sampler {
     access: Access,
@@ -40,6 +42,8 @@ pub(super) struct SourceScan {
     /// The remaining databases; `None` until the scan starts.
     databases: Option<VecDeque<u32>>,
     keys: Scan,
+    /// [`Scan::last_size`], which outlasts the end of a database.
+    last_size: Option<u64>,
 }
 
 impl SourceScan {
@@ -47,6 +51,7 @@ impl SourceScan {
         Self {
             databases: None,
             keys: Scan::new(),
+            last_size: None,
         }
     }
 }
@@ -160,7 +165,10 @@ impl Sampler {
         let (mut samples, mut bytes) = (Vec::new(), 0);
         while !scan.is_done() && bytes < bytes_max {
             let names = scan.next_keys(&mut client).await?;
-            let read = self.read_pipeline(&mut client, db, names, replay).await?;
+            let is_large = scan.last_size > Some(PAYLOAD_MAX as u64);
+            let read = self
+                .read_group(&mut client, db, names, is_large, replay)
+                .await?;
             bytes += read.iter().map(Sample::size).sum::<usize>();
             samples.extend(read);
         }
@@ -179,7 +187,10 @@ impl Sampler {
         let follows = |db, name: &[u8]| replay.slots().follows(db, name);
         if let Some((db, names)) = self.scan(&mut scan, scope, follows).await? {
             let mut client = self.select(db).await?;
-            samples = self.read_pipeline(&mut client, db, names, replay).await?;
+            let is_large = scan.last_size > Some(COMPARED_SIZE_MAX);
+            samples = self
+                .read_group(&mut client, db, names, is_large, replay)
+                .await?;
             self.connection = Some((client, db));
         }
         self.unverified = scan;
@@ -209,6 +220,7 @@ impl Sampler {
             .keys
             .next_selected(&mut client, |name| select(db, name))
             .await?;
+        scan.last_size = scan.keys.last_size;
         if scan.keys.is_done() {
             scan.databases.as_mut().and_then(VecDeque::pop_front);
             scan.keys = Scan::new();
@@ -243,35 +255,76 @@ impl Sampler {
         Ok(client)
     }
 
-    /// Reads each key in one transaction with `ROLE`, whose reply has the replication offset.
-    async fn read_pipeline(
+    /// Reads the values of a group of keys. Of a single key that `is_large`, or that the source has
+    /// no memory to send, reads only the length if that is possible.
+    async fn read_group(
         &self,
         client: &mut Client,
         db: u32,
         names: Vec<Bytes>,
+        is_large: bool,
+        replay: &Replay,
+    ) -> Result<Vec<Sample>, Failure> {
+        if !is_large || names.len() != 1 {
+            match self.read_pipeline(client, db, &names, "DUMP", replay).await {
+                Err(failure) if failure.is("OOM") && names.len() == 1 => {}
+                result => return result,
+            }
+        }
+        let replies = client
+            .exchange(&encode(&[b"TYPE", &names[0][..]]), 1)
+            .await?;
+        let command = match replies[0].as_bytes().unwrap_or_default() {
+            b"string" => "STRLEN",
+            b"list" => "LLEN",
+            b"set" => "SCARD",
+            b"zset" => "ZCARD",
+            b"hash" => "HLEN",
+            b"stream" => "XLEN",
+            _ => "DUMP",
+        };
+        match self
+            .read_pipeline(client, db, &names, command, replay)
+            .await
+        {
+            Err(failure) if failure.is("NOPERM") || failure.is("WRONGTYPE") => {
+                self.read_pipeline(client, db, &names, "DUMP", replay).await
+            }
+            result => result,
+        }
+    }
+
+    /// Runs `command` for each key, in a transaction with `ROLE`, which returns the replication offset.
+    async fn read_pipeline(
+        &self,
+        client: &mut Client,
+        db: u32,
+        names: &[Bytes],
+        command: &'static str,
         replay: &Replay,
     ) -> Result<Vec<Sample>, Failure> {
         let mut request = Vec::new();
-        for name in &names {
+        for name in names {
             write_command(&mut request, &[b"MULTI"]);
             write_command(&mut request, &[self.expiry_command(), name]);
-            write_command(&mut request, &[b"DUMP", name]);
+            write_command(&mut request, &[command.as_bytes(), name]);
             write_command(&mut request, &[b"ROLE"]);
             write_command(&mut request, &[b"EXEC"]);
         }
         let frames = client.exchange(&request, REPLIES * names.len()).await?;
         frames.iter().try_for_each(Failure::check)?;
         offset_in(&client.info(&["INFO", "replication"]).await?, replay)?;
-        let samples = names.into_iter().zip(frames.chunks(REPLIES));
+        let samples = names.iter().zip(frames.chunks(REPLIES));
         let samples = samples.map(|(name, frames)| {
             let results = frames.last().and_then(Frame::as_items).unwrap_or_default();
             results.iter().try_for_each(Failure::check)?;
-            self.sample(Key { db, name }, results).ok_or_else(replaced)
+            self.sample(Key::new(db, name), command, results)
+                .ok_or_else(replaced)
         });
         samples.collect()
     }
 
-    fn sample(&self, key: Key, results: &[Frame]) -> Option<Sample> {
+    fn sample(&self, key: Key, command: &'static str, results: &[Frame]) -> Option<Sample> {
         let [Frame::Integer(expiry), value, role] = results else {
             return None;
         };
@@ -285,7 +338,8 @@ impl Sampler {
                 Ok(payload) => Content::Value(payload, expires),
                 Err(why) => Content::Unsupported(why),
             },
-            Frame::Null => Content::Missing,
+            Frame::Integer(len) if *expiry != -2 => Content::Length(command, *len, expires),
+            Frame::Null | Frame::Integer(_) => Content::Missing,
             _ => return None,
         };
         Some(Sample {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use shoal_archive::command::Dialect;
+use shoal_archive::writer::Refusal;
 use shoal_archive::{Mark, TrackId};
 use shoal_capture::Position;
 use shoal_observer::Info;
@@ -18,12 +19,13 @@ use super::inbox::{Event, Inbox};
 use super::interruption::InterruptionDetector;
 use super::key::Key;
 use super::mirror::Mirror;
-use super::replay::{Replay, Sample, Scope};
+use super::replay::{Content, Replay, Sample, Scope};
 use super::sampler::Sampler;
 use super::slots::Slots;
 use super::{Follower, RETRY_DELAY, RETRY_TIMEOUT, Stop};
 use crate::extensions::extensions;
 use crate::import::check::replica_error;
+use crate::import::source::KeyError;
 use crate::remote::{Access, Address, Failure, may_retry};
 
 /// The maximum number of stale keys to measure in one pipeline.
@@ -80,7 +82,7 @@ impl Shard {
             track,
             is_connected: track.is_some(),
             down_since: None,
-            inbox: Inbox::default(),
+            inbox: Inbox::new(),
             epoch: None,
             owned: SlotSet::new(),
             adoption: None,
@@ -226,6 +228,12 @@ impl Shard {
             && let Some((db, names)) = self.replay.wanted(KEYS_MAX)
         {
             let samples = (self.sampler.read(db, names, room, &self.replay)).await;
+            // Only a snapshot has a consistent copy of a value that `DUMP` cannot read.
+            let is_large = |it: &&Sample| matches!(it.content, Content::Length(..));
+            if let Some(Sample { key, .. }) = samples.iter().flatten().find(is_large) {
+                let error = KeyError::new(key.db, &key.name, "it is too large for DUMP");
+                return Err(Stop::Restart(format!("Cannot read again the {error}")));
+            }
             if !self.accept(samples, batch)? {
                 return Ok(false);
             }
@@ -339,8 +347,10 @@ impl Shard {
             (self.retry_at, self.failing_since) = (now + RETRY_DELAY, None);
             return Ok(());
         }
+        let is_final =
+            matches!(failure, Failure::Refused(it) if !Refusal::of(it.as_bytes()).may_pass());
         let failing_for = now - *self.failing_since.get_or_insert(now);
-        if failure.is("NOPERM") || failure.is("ERR") || failing_for > RETRY_TIMEOUT {
+        if is_final || failing_for > RETRY_TIMEOUT {
             return Err(Stop::Fail(format!(
                 "Cannot read keys from the source {}: {failure}. Remove the cause, then run the \
                  command again with --flush",

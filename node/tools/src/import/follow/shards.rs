@@ -30,6 +30,7 @@ pub(super) struct Shards {
     databases: DatabaseMap,
     pub(super) is_cluster: bool,
     unsharded: DatabaseSet,
+    unsharded_in_target: DatabaseSet,
     /// The number of slots that the source served at the start.
     slot_count: usize,
     /// The last time at which a slot was moving or being copied again.
@@ -39,7 +40,12 @@ pub(super) struct Shards {
 }
 
 impl Shards {
-    pub(super) fn new(feed: Feed, follower: &Follower<'_>, source: &Servers) -> Self {
+    pub(super) fn new(
+        feed: Feed,
+        follower: &Follower<'_>,
+        source: &Servers,
+        unsharded_in_target: DatabaseSet,
+    ) -> Self {
         let mut shards = Self {
             list: Vec::new(),
             feed,
@@ -48,6 +54,7 @@ impl Shards {
             databases: follower.databases.clone(),
             is_cluster: source.slots().covered() > 0,
             unsharded: source.unsharded,
+            unsharded_in_target,
             slot_count: 0,
             moved: None,
             interruptions: Vec::new(),
@@ -206,6 +213,7 @@ impl Shards {
     fn add(&mut self, track: Option<TrackId>, primary: Address, slots: SlotSet) {
         let mut replay = Replay::new(Slots::new(slots, self.unsharded), self.scope);
         replay.databases = self.databases.clone();
+        replay.unsharded = self.unsharded_in_target;
         let mut shard = Shard::new(&self.access, track, primary, replay);
         if !self.is_cluster {
             shard.inbox.confirmed = u64::MAX;
@@ -224,7 +232,7 @@ impl Shards {
         match event {
             ReadEvent::Connected { track, address } => self.connect(track, self.resolve(&address)),
             ReadEvent::Change { track, change } => {
-                self.with(track, |it| it.inbox.push(change.into()));
+                self.with(track, |it| it.inbox.push_change(change));
             }
             ReadEvent::Advanced { track, position } => {
                 self.with(track, |it| it.inbox.push(Event::Offset(position.offset.0)));

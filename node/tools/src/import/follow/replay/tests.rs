@@ -1,3 +1,5 @@
+use shoal_slots::Slot;
+
 use super::super::batch::tests::drain;
 use super::super::key::tests::{args, key};
 use super::*;
@@ -95,6 +97,24 @@ fn sample_of_a_replayed_key_is_compared_at_its_offset() {
     }
     assert_eq!(it.replay.counters.differed, 1);
     assert_eq!(it.sample(110, "a", value()), ["RESTORE a 0"]);
+}
+
+#[test]
+fn length_of_a_large_key_is_compared_but_never_replaces_a_stale_key() {
+    let (mut it, length) = (Fixture::new(Scope::All(1)), || {
+        Content::Length("LLEN", 9, None)
+    });
+    assert_eq!(it.sample(100, "b", length()), ["LLEN b", "PEXPIRETIME b"]);
+    it.run(110, "COPY a b");
+    assert!(it.sample(110, "b", length()).is_empty());
+    assert_eq!(it.wanted(), ["b"]);
+}
+
+#[test]
+fn command_across_slots_is_replayed_in_an_unsharded_database() {
+    let mut it = Fixture::new(Scope::All(2));
+    (it.replay.databases, it.replay.unsharded) = ("0:1".parse().unwrap(), "1".parse().unwrap());
+    assert_eq!(it.run(110, "RPOPLPUSH a b"), ["RPOPLPUSH a b"]);
 }
 
 #[test]
