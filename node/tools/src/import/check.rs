@@ -3,6 +3,7 @@
 use std::fmt;
 
 use serde_json::json;
+use shoal_archive::Piece;
 use shoal_rdb::Value;
 use shoal_resp::Frame;
 
@@ -64,7 +65,7 @@ pub(super) async fn run(
     {
         for entry in &entries {
             match check_payload(&entry.payload, has_extended_streams, &types) {
-                Ok(()) => keys += 1,
+                Ok(()) => keys += u64::from(Piece::ends_key(&entry.payload)),
                 Err(why) => refused.push(KeyError::new(entry.database, &entry.key, &why)),
             }
         }
@@ -117,6 +118,9 @@ fn check_payload(
     has_extended_streams: bool,
     types: &TargetTypes,
 ) -> Result<(), String> {
+    if Piece::parse(payload).is_some() {
+        return Ok(());
+    }
     if is_extended_stream(payload) && !has_extended_streams {
         return Err(EXTENDED_STREAM_UNSUPPORTED.into());
     }

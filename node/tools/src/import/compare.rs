@@ -3,12 +3,14 @@
 use std::time::Instant;
 
 use bytes::Bytes;
+use shoal_archive::Piece;
 use shoal_archive::writer::Command;
 use shoal_rdb::{ExtendedStream, FieldWithTtl, Limits, Value, dump};
 use shoal_resp::Frame;
 
 use super::copy::read_ahead;
 use super::entry::{Databases, Entry, idempotent_id_expiry, now_ms, read_payload, time_to_live};
+use super::large_compare::LargeComparison;
 use super::plan::Existing;
 use super::report::{CopyErrors, speed};
 use super::scan::Budget;
@@ -39,7 +41,7 @@ impl Import {
             if !self.confirm().await? {
                 return Ok(None);
             }
-            stats.resharded = !source.rewind(only_db0).await?;
+            stats.resharded |= !source.rewind(only_db0).await?;
             if stats.written == 0 && !stats.resharded {
                 break;
             }
@@ -83,8 +85,15 @@ impl Import {
         let bar = self.begin_pass("comparing", source)?;
         let budget = self.target.budget().await?;
         let mut batch = source.next().await?;
-        while let Some(current) = batch {
+        let mut large = LargeComparison::default();
+        while let Some(mut current) = batch {
             self.record_names(&current.entries);
+            for piece in current
+                .entries
+                .extract_if(.., |it| Piece::parse(&it.payload).is_some())
+            {
+                large.add(self, piece, budget, &mut stats).await?;
+            }
             let (next, differing) =
                 tokio::join!(read_ahead(source), self.differing(&current.entries, budget));
             let differing = differing?;
@@ -94,6 +103,8 @@ impl Import {
             bar.inc(current.read);
             batch = next?;
         }
+        equal += large.equal;
+        large.finish(self, source, &mut stats).await?;
         bar.finish_and_clear();
         (self.print)(&speed("verified", equal, began.elapsed()));
         if stats.written > 0 {
@@ -152,12 +163,7 @@ fn target_has_entry(entry: &Entry, reply: &[Frame]) -> bool {
     match reply {
         _ if reply.iter().any(|frame| frame.as_error().is_some()) => false,
         [Frame::Integer(there), Frame::Bulk(payload)] => {
-            let in_time = match (*there, left) {
-                (-1, 0) => true,
-                (-1, _) | (_, 0) => false,
-                (there, left) => (there - left).abs() < TTL_SLACK_MS,
-            };
-            in_time && is_same(&entry.payload, payload)
+            is_same_ttl(*there, left) && is_same(&entry.payload, payload)
         }
         // The target does not have the key. Still count the two sides as equal if the source's key
         // is about to expire, because the target's copy may have expired first. The same applies to
@@ -172,6 +178,15 @@ fn target_has_entry(entry: &Entry, reply: &[Frame]) -> bool {
             (1..TTL_SLACK_MS).contains(&left)
                 || (dump::family(&entry.payload).is_some() && no_fields_left())
         }
+    }
+}
+
+/// Compares the target's reply to `PTTL` with the result of [`time_to_live`].
+pub(super) const fn is_same_ttl(there: i64, left: i64) -> bool {
+    match (there, left) {
+        (-1, 0) => true,
+        (-1, _) | (_, 0) => false,
+        _ => (there - left).abs() < TTL_SLACK_MS,
     }
 }
 

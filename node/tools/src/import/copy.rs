@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use indicatif::ProgressBar;
+use shoal_archive::Piece;
 use shoal_archive::writer::{Command, Conflict, Outcome};
 use shoal_resp::Frame;
 use tokio::task::yield_now;
@@ -101,15 +102,14 @@ impl Import {
         stats: &mut PassStats,
     ) -> Result<(), String> {
         if let Some(names) = &self.names {
-            let before = entries.len();
-            entries.retain(|entry| !names.is_shadowed(entry));
-            stats.shadowed += (before - entries.len()) as u64;
+            let shadowed = entries.extract_if(.., |entry| names.is_shadowed(entry));
+            stats.shadowed += shadowed.filter(|it| Piece::ends_key(&it.payload)).count() as u64;
         }
         // List a key before it is written, so that a killed process leaves a complete list.
         // Without `REPLACE`, only the reply shows whether the key is a copy.
         let replace = self.existing == Existing::Replace;
         if replace {
-            self.record_copies(entries.iter())?;
+            self.record_copies(entries.iter().filter(|it| Piece::ends_key(&it.payload)))?;
         }
         let placed = entries.iter().map(|entry| self.placed(entry));
         let placed = placed.collect::<Result<Vec<_>, _>>()?;

@@ -16,6 +16,8 @@ mod functions;
 mod info;
 mod journal;
 mod keyspace;
+mod large_compare;
+mod large_read;
 mod modules;
 mod names;
 mod plan;
@@ -273,6 +275,7 @@ impl Import {
         if self.databases == Databases::Skip {
             source.keep_only_db0();
         }
+        self.write(async |it| it.sweep().await).await?;
         let evicted_before = source.evicted_keys();
         if !matches!(self.journal.position, Some(Position::End | Position::Done)) {
             self.copy(&mut source).await?;

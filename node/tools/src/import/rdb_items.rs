@@ -1,22 +1,26 @@
-//! Reads the keys of one RDB file, each with its complete value.
+//! Reads the keys of one RDB file.
 
 use std::io::{self, Read};
 
 use bytes::Bytes;
-use shoal_rdb::{Attributes, Item, Limits, ModuleName, RdbErrorKind, Reader, Value};
+use shoal_archive::piece::{FileItem, FileKey, FileReader, PIECE_LEN};
+use shoal_rdb::{Item, ModuleName, RdbErrorKind, Value};
 
 use super::source::KeyError;
 
 /// The maximum number of module types whose auxiliary data is reported.
 pub(super) const AUXILIARY_MAX: usize = 100;
 
-/// A reader that reassembles the chunks of large values into complete entries.
+/// A small value, or the next piece of a large one.
+pub(super) enum Content {
+    Whole(Value),
+    Piece(Vec<u8>),
+}
+
+/// A reader that returns the keys, and collects the other items.
 pub(super) struct Items {
     file: Box<dyn Read + Send + Sync>,
-    reader: Reader,
-    database: u32,
-    /// The key that is being read, with the part of its value that has been decoded so far.
-    open: Option<(Bytes, Value, Attributes)>,
+    reader: FileReader,
     pub(super) functions: Vec<Bytes>,
     /// The keys that were skipped because Shoal does not support their value type.
     pub(super) unsupported: Vec<KeyError>,
@@ -29,87 +33,57 @@ pub(super) struct Items {
 
 impl Items {
     pub(super) fn new(file: Box<dyn Read + Send + Sync>) -> Self {
-        let mut reader = Reader::new(Limits::default());
-        reader.skip_unsupported();
-        reader.keep_extended_streams();
-        reader.keep_module_values();
         Self {
             file,
-            reader,
+            reader: FileReader::new(PIECE_LEN),
             unsupported: Vec::new(),
             auxiliary: Vec::new(),
-            database: 0,
-            open: None,
             functions: Vec::new(),
             layout: shoal_slots::DatabaseLayout::default(),
             ended: false,
         }
     }
 
-    /// Returns the database, key, value and attributes of the next entry.
-    pub(super) fn next(&mut self) -> Result<Option<(u32, Bytes, Value, Attributes)>, String> {
+    pub(super) fn next(&mut self) -> Result<Option<(FileKey, Content)>, String> {
         loop {
-            let item = if self.ended { None } else { self.item()? };
-            let database = self.database;
-            let whole = |open: Option<(Bytes, Value, Attributes)>| {
-                open.map(|(key, value, attributes)| (database, key, value, attributes))
+            let item = match if self.ended { None } else { self.item()? } {
+                Some(FileItem::Whole(key, value)) => return Ok(Some((key, Content::Whole(value)))),
+                Some(FileItem::Piece(key, piece)) => return Ok(Some((key, Content::Piece(piece)))),
+                Some(FileItem::Other(item)) => item,
+                None => return Ok(None),
             };
             match item {
-                Some(Item::More { value, .. }) => {
-                    self.open = self
-                        .open
-                        .take()
-                        .map(|(key, before, attributes)| (key, before.joined(value), attributes));
-                }
-                Some(Item::Entry {
-                    key,
-                    value,
-                    attributes,
-                }) => {
-                    let before = self.open.replace((key, value, attributes));
-                    if before.is_some() {
-                        return Ok(whole(before));
-                    }
-                }
-                Some(Item::SelectDb(number)) => {
-                    self.database = number;
-                    let before = self.open.take();
-                    if before.is_some() {
-                        return Ok(whole(before));
-                    }
-                }
-                Some(Item::LeftOut {
+                Item::LeftOut {
                     key: None,
                     why: RdbErrorKind::Module(name),
-                }) => {
+                } => {
                     if self.auxiliary.len() < AUXILIARY_MAX && !self.auxiliary.contains(&name) {
                         self.auxiliary.push(name);
                     }
                 }
-                Some(Item::LeftOut { key, why }) => {
+                Item::LeftOut { key, why } => {
                     let key = key.unwrap_or_default();
                     self.unsupported
-                        .push(KeyError::new(database, &key, &why.to_string()));
+                        .push(KeyError::new(self.reader.db(), &key, &why.to_string()));
                 }
-                Some(Item::Aux { name, value }) if name == "shoal-databases" => {
+                Item::Aux { name, value } if name == "shoal-databases" => {
                     let layout = String::from_utf8_lossy(&value).parse();
                     self.layout = layout.map_err(|error| format!("shoal-databases: {error}"))?;
                 }
-                Some(Item::Function(code)) => self.functions.push(code),
-                Some(Item::Eof(_)) => {
+                Item::Function(code) => self.functions.push(code),
+                Item::Eof(_) => {
                     // The checksum of a backup's file is compared at the end of the file.
                     io::copy(&mut self.file, &mut io::sink()).map_err(|it| it.to_string())?;
                     self.ended = true;
                 }
-                Some(_) => {}
-                None => return Ok(whole(self.open.take())),
+                _ => {}
             }
         }
     }
 
-    fn item(&mut self) -> Result<Option<Item>, String> {
+    fn item(&mut self) -> Result<Option<FileItem>, String> {
         loop {
-            if let Some(item) = self.reader.next().map_err(|error| error.to_string())? {
+            if let Some(item) = self.reader.poll().map_err(|error| error.to_string())? {
                 return Ok(Some(item));
             }
             let mut chunk = vec![0; 1 << 18];

@@ -25,6 +25,9 @@ const BYTES_MAX: u64 = 2 << 20;
 /// On a server with `maxmemory`, such a value is assumed to exceed every limit.
 const UNKNOWN_SIZE: u64 = 16 << 10;
 
+/// The memory usage in bytes above which a value is read in ranges, and not with `DUMP`.
+const DUMP_MAX: u64 = 16 << 20;
+
 /// The limit on the total size of the replies to one pipeline, derived from the server's free
 /// memory.
 #[derive(Clone, Copy, Debug)]
@@ -43,6 +46,11 @@ impl Budget {
         // clients.
         self.free
             .map_or(BYTES_MAX, |free| (free / 4).clamp(BYTES_MIN, BYTES_MAX))
+    }
+
+    /// Returns the size of the replies with which a large value is read.
+    pub(super) fn range_len(self) -> usize {
+        self.bytes() as usize
     }
 
     /// Returns a `MEMORY USAGE` command for `key`. Pass the reply to [`Self::size_in`].
@@ -83,7 +91,11 @@ pub(super) struct Scan {
     next: Option<Bytes>,
     /// Keys that are still to be read, each with its size in bytes.
     waiting: VecDeque<(Bytes, u64)>,
-    budget: Budget,
+    pub(super) budget: Budget,
+    /// Whether the last group is one key that is known to be too large for `DUMP`.
+    pub(super) is_large: bool,
+    /// The memory usage of the first key of the last group, if it is known.
+    pub(super) last_size: Option<u64>,
 }
 
 impl Scan {
@@ -93,6 +105,8 @@ impl Scan {
             cursor: START,
             waiting: VecDeque::new(),
             budget: Budget::SMALLEST,
+            is_large: false,
+            last_size: None,
         }
     }
 
@@ -126,6 +140,9 @@ impl Scan {
         if self.waiting.is_empty() {
             self.find_keys(client, &select).await?;
         }
+        let first = self.waiting.front();
+        self.last_size = first.map(|it| it.1).filter(|it| *it < u64::MAX);
+        self.is_large = self.last_size >= Some(DUMP_MAX);
         let count = self.budget.fitting(self.waiting.iter().map(|it| it.1));
         let keys = self.waiting.drain(..count).map(|(key, _)| key);
         Ok(keys.filter(|key| select(key)).collect())

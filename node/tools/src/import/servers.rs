@@ -3,6 +3,8 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
+use shoal_archive::piece::{PIECE_LEN, Piece, split};
+use shoal_archive::writer::Refusal;
 use shoal_observer::Info;
 use shoal_rdb::VERSION_WITH_FIELD_TTLS;
 use shoal_resp::{Frame, write_command};
@@ -13,6 +15,7 @@ use super::entry::{Entry, expires_in};
 use super::functions;
 use super::info::{NOT_IN_SYNC, evicted_keys, incomplete_data_error, predates_functions};
 use super::keyspace::{self, Keyspace};
+use super::large_read::{LargeRead, Next};
 use super::scan::Scan;
 use super::source::{Batch, KeyError, Position, VERSION, convert_payload};
 use super::target::{connect, connect_seed};
@@ -39,6 +42,8 @@ pub(super) struct Servers {
     /// The connection for the first of `source_dbs`, with its database selected.
     client: Option<Client>,
     scan: Scan,
+    /// The keys of the scan's last group that are still to be read in ranges.
+    large: Vec<LargeRead>,
 }
 
 /// One database on one source server, which is the unit that a `SCAN` iterates over.
@@ -122,6 +127,7 @@ impl Servers {
             source_dbs: VecDeque::new(),
             client: None,
             scan: Scan::new(),
+            large: Vec::new(),
         })
     }
 
@@ -232,7 +238,7 @@ impl Servers {
     pub(super) async fn next(&mut self) -> Result<Option<Batch>, String> {
         while let Some(source_db) = self.source_dbs.front() {
             let scan = &mut self.scan;
-            if scan.is_done() {
+            if scan.is_done() && self.large.is_empty() {
                 self.source_dbs.pop_front();
                 (self.client, *scan) = (None, Scan::new());
                 continue;
@@ -255,21 +261,11 @@ impl Servers {
                     client
                 }
             };
-            let keys = scan.next_keys(&mut client).await.map_err(with_context)?;
-            let mut request = Vec::new();
-            for key in &keys {
-                // Send `PTTL` before `DUMP`, so that `DUMP` is the last command of the pipeline.
-                // This matters for a huge value, which is requested alone. Its `DUMP` reply can
-                // push the server over `maxmemory`, and the server would then evict keys before it
-                // runs a following `PTTL`.
-                write_command(&mut request, &[b"PTTL", key]);
-                write_command(&mut request, &[b"DUMP", key]);
-            }
-            let frames = client.exchange(&request, 2 * keys.len()).await;
-            let frames = frames.map_err(with_context)?;
+            let batch = source_db.read(&mut client, scan, &mut self.large).await;
+            let batch = batch.map_err(with_context)?;
             self.client = Some(client);
-            if !keys.is_empty() {
-                return source_db.batch(&scan.cursor, keys, &frames).map(Some);
+            if batch.read > 0 || !batch.entries.is_empty() {
+                return Ok(Some(batch));
             }
         }
         Ok(None)
@@ -358,15 +354,69 @@ async fn incomplete_cluster_error(
         .then_some("is migrating a slot. Finish the migration, then run the command again")
 }
 
+/// Returns the replies to `PTTL` and `DUMP` for each key.
+async fn dump(client: &mut Client, keys: &[Bytes]) -> Result<Vec<Frame>, Failure> {
+    let mut request = Vec::new();
+    for key in keys {
+        // Send `PTTL` before `DUMP`, so that `DUMP` is the last command of the pipeline.
+        // This matters for a huge value, which is requested alone. Its `DUMP` reply can
+        // push the server over `maxmemory`, and the server would then evict keys before it
+        // runs a following `PTTL`.
+        write_command(&mut request, &[b"PTTL", key]);
+        write_command(&mut request, &[b"DUMP", key]);
+    }
+    client.exchange(&request, 2 * keys.len()).await
+}
+
 impl SourceDatabase {
     /// Returns the identifier of this database in the state file.
     fn text(&self) -> String {
         format!("{} {} {}", self.node, self.run_id, self.database)
     }
 
+    /// Reads the next piece of one of the `large` keys, or else the next keys of `scan`.
+    async fn read(
+        &self,
+        client: &mut Client,
+        scan: &mut Scan,
+        large: &mut Vec<LargeRead>,
+    ) -> Result<Batch, Failure> {
+        if let Some(mut read) = large.pop() {
+            let mut batch = self.batch(&scan.cursor, Vec::new(), &[])?;
+            match read.next(client).await? {
+                Next::Piece(entry) => {
+                    batch.read = Piece::ends_key(&entry.payload).into();
+                    large.extend((batch.read == 0).then_some(read));
+                    batch.entries.push(entry);
+                }
+                Next::Gone => batch.read = 1,
+                Next::NeedsDump(key) => {
+                    let keys = vec![key];
+                    let frames = dump(client, &keys).await?;
+                    batch = self.batch(&scan.cursor, keys, &frames)?;
+                }
+            }
+            return Ok(batch);
+        }
+        let mut keys = scan.next_keys(client).await?;
+        let in_ranges = |key| LargeRead::new(self.database, key, scan.budget);
+        if scan.is_large {
+            large.extend(keys.drain(..).map(in_ranges));
+        }
+        let mut frames = dump(client, &keys).await?;
+        for at in (0..keys.len()).rev() {
+            let refusal = frames[2 * at + 1].as_error().map(Refusal::of);
+            if matches!(refusal, Some(Refusal::Full | Refusal::Invalid)) {
+                frames.drain(2 * at..2 * at + 2);
+                large.push(in_ranges(keys.remove(at)));
+            }
+        }
+        self.batch(&scan.cursor, keys, &frames)
+    }
+
     /// Builds a batch from `frames`, the replies to `PTTL` and `DUMP` for each of `keys`. `cursor`
     /// is the cursor of the `SCAN` call that returned those keys.
-    fn batch(&self, cursor: &[u8], keys: Vec<Bytes>, frames: &[Frame]) -> Result<Batch, String> {
+    fn batch(&self, cursor: &[u8], keys: Vec<Bytes>, frames: &[Frame]) -> Result<Batch, Failure> {
         let (mut entries, mut refused) = (Vec::with_capacity(keys.len()), Vec::new());
         let read = keys.len();
         for (key, frames) in keys.into_iter().zip(frames.chunks(2)) {
@@ -378,20 +428,24 @@ impl SourceDatabase {
                 other => {
                     let mut errors = other.iter().filter_map(Frame::as_error);
                     let error = String::from_utf8_lossy(errors.next().unwrap_or_default());
-                    return Err(format!(
-                        "{}: {error}. Run the same command to resume the import",
-                        self.node
-                    ));
+                    return Err(Failure::Refused(error.into()));
                 }
             };
-            match convert_payload(payload, [VERSION, VERSION_WITH_FIELD_TTLS]) {
-                Ok(payload) => entries.push(Entry {
-                    database: self.database,
-                    payload,
-                    key,
-                    expires: expires_in(expires),
-                }),
-                Err(why) => refused.push(KeyError::new(self.database, &key, &why)),
+            let entry = |payload| Entry {
+                database: self.database,
+                key: key.clone(),
+                payload,
+                expires: expires_in(expires),
+            };
+            let added = match split(payload, PIECE_LEN) {
+                Some(pieces) => (pieces.collect::<Result<Vec<_>, _>>())
+                    .map(|all| entries.extend(all.into_iter().map(Bytes::from).map(entry)))
+                    .map_err(|error| error.to_string()),
+                None => convert_payload(payload, [VERSION, VERSION_WITH_FIELD_TTLS])
+                    .map(|it| entries.push(entry(it))),
+            };
+            if let Err(why) = added {
+                refused.push(KeyError::new(self.database, &key, &why));
             }
         }
         // Record the cursor that returned these keys as the resume position, not the next cursor.

@@ -6,11 +6,13 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
-use shoal_rdb::{Attributes, Value};
+use shoal_archive::piece::{FileKey, Piece};
+use shoal_archive::writer::Demand;
+use shoal_rdb::Value;
 use shoal_slots::SlotSet;
 
-use super::entry::{Entry, write_payload};
-use super::rdb_items::{AUXILIARY_MAX, Items};
+use super::entry::{Entry, now_ms, write_payload};
+use super::rdb_items::{AUXILIARY_MAX, Content, Items};
 use super::source::{Batch, KeyError, PAYLOAD_MAX, Position, TOO_LONG, VERSION};
 use crate::backup::checked::CheckedFile;
 
@@ -29,6 +31,8 @@ pub(super) struct Snapshot {
     unsupported: Vec<KeyError>,
     /// Pairs of a database number and its key count.
     pub(super) databases: Vec<(u32, u64)>,
+    /// The memory of the unexpired keys, by their databases in the files.
+    pub(super) demand: Demand,
     pub(super) functions: Vec<Bytes>,
     /// A message for each module type whose auxiliary data is not copied.
     pub(super) warnings: Vec<String>,
@@ -72,6 +76,7 @@ impl Snapshot {
             current: 0,
             unsupported: Vec::new(),
             databases: Vec::new(),
+            demand: Demand::default(),
             functions: Vec::new(),
             warnings: Vec::new(),
             items,
@@ -79,7 +84,18 @@ impl Snapshot {
             skip: 0,
             only_db0: false,
         };
-        while let Some((database, ..)) = snapshot.next_key()? {
+        let now = now_ms();
+        while let Some((key, content)) = snapshot.next_key()? {
+            let (database, demand) = (key.db, &mut snapshot.demand);
+            match &content {
+                _ if key.expire_at.is_some_and(|it| it <= now) => {}
+                Content::Whole(Value::String(text)) => demand.add(database, &key.name, text.len()),
+                Content::Whole(_) => demand.add(database, &key.name, 0),
+                Content::Piece(piece) => demand.add_payload(database, &key.name, piece),
+            }
+            if !ends_key(&content) {
+                continue;
+            }
             match snapshot.databases.last_mut() {
                 Some((last, keys)) if *last == database => *keys += 1,
                 _ => snapshot.databases.push((database, 1)),
@@ -95,8 +111,8 @@ impl Snapshot {
         Ok(())
     }
 
-    /// Returns the database, key, value and attributes of the next key in any of the files.
-    fn next_key(&mut self) -> Result<Option<(u32, Bytes, Value, Attributes)>, String> {
+    /// Returns the next key or piece in any of the files.
+    fn next_key(&mut self) -> Result<Option<(FileKey, Content)>, String> {
         loop {
             let (file, slots) = &self.files[self.current];
             let next = self.items.next();
@@ -122,7 +138,9 @@ impl Snapshot {
                 layout.closed.contains(db) || slots.contains(layout.unsharded.slot_of_key(db, key))
             };
             match (next, self.files.get(self.current + 1)) {
-                (Some(next), _) if is_own(next.0 as usize, &next.1) => return Ok(Some(next)),
+                (Some(next), _) if is_own(next.0.db as usize, &next.0.name) => {
+                    return Ok(Some(next));
+                }
                 (Some(_), _) => {}
                 (None, Some((file, _))) => {
                     (self.items, self.current) = (file.items()?, self.current + 1)
@@ -150,16 +168,27 @@ impl Snapshot {
         let (mut entries, mut refused, mut bytes) = (Vec::new(), Vec::new(), 0);
         let before = self.read.max(self.skip);
         while entries.len() < KEYS && bytes < BYTES {
-            let Some((database, key, value, attributes)) = self.next_key()? else {
+            let Some((
+                FileKey {
+                    db: database,
+                    name: key,
+                    expire_at,
+                    ..
+                },
+                content,
+            )) = self.next_key()?
+            else {
                 break;
             };
-            self.read += 1;
-            if self.read <= self.skip || (self.only_db0 && database != 0) {
-                continue;
-            }
-            let payload = write_payload(&value, VERSION);
+            let is_skipped = self.read < self.skip || (self.only_db0 && database != 0);
+            self.read += u64::from(ends_key(&content));
+            let payload = match content {
+                _ if is_skipped => continue,
+                Content::Whole(value) => write_payload(&value, VERSION),
+                Content::Piece(piece) => piece,
+            };
             bytes += payload.len();
-            if payload.len() > PAYLOAD_MAX {
+            if payload.len() > PAYLOAD_MAX && Piece::parse(&payload).is_none() {
                 refused.push(KeyError::new(database, &key, TOO_LONG));
                 continue;
             }
@@ -167,7 +196,7 @@ impl Snapshot {
                 database,
                 key,
                 payload: payload.into(),
-                expires: attributes.expire_at,
+                expires: expire_at,
             });
         }
         refused.append(&mut self.unsupported);
@@ -176,13 +205,19 @@ impl Snapshot {
             stamp: self.stamp.clone(),
             keys: self.read,
         };
-        Ok((read > 0 || !refused.is_empty()).then_some(Batch {
-            entries,
-            refused,
-            read,
-            position,
-        }))
+        Ok(
+            (read > 0 || bytes > 0 || !refused.is_empty()).then_some(Batch {
+                entries,
+                refused,
+                read,
+                position,
+            }),
+        )
     }
+}
+
+fn ends_key(content: &Content) -> bool {
+    !matches!(content, Content::Piece(piece) if !Piece::ends_key(piece))
 }
 
 enum Input {

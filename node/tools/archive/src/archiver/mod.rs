@@ -23,6 +23,7 @@ use crate::event::{Event, Flush, ReadEvent, Status};
 use crate::format::{Index, PRECISION_MS, Point, encode, index_name, seal};
 use crate::io::{Io, Job, suspend};
 use crate::mark::{Mark, TrackId};
+use crate::piece::PIECE_LEN;
 use crate::reader::{Flow, Link, ReadConfig, Reader, Track};
 use crate::receipt;
 use crate::store::Store;
@@ -63,6 +64,8 @@ pub struct ArchiveConfig {
     pub snapshot_interval: Duration,
     /// The size in bytes, before compression, at which a segment ends. Default: 2 MiB.
     pub segment_len: usize,
+    /// The size in bytes above which a value is stored in pieces of that size. Default: 1 MB.
+    pub piece_len: usize,
 }
 
 impl ArchiveConfig {
@@ -76,6 +79,7 @@ impl ArchiveConfig {
             commit_interval: Duration::from_secs(2),
             snapshot_interval: Duration::from_secs(6 * 3600),
             segment_len: 2 << 20,
+            piece_len: PIECE_LEN,
         }
     }
 }
@@ -222,7 +226,7 @@ impl Archiver {
             .min(config.keep_for.unwrap_or(Duration::MAX));
         let mut read = ReadConfig::new(config.node.clone());
         read.capture.passive = true;
-        read.capture.keep_encoding = true;
+        read.capture.keep_parts = true;
         read.capture.keep_extended_streams = true;
         read.capture.keep_module_values = true;
         let mut reader = Reader::open(&io, read).await?;
@@ -342,7 +346,12 @@ impl Archiver {
             ReadEvent::Connected { track, address } => {
                 self.io.notice(format!("Archiving a snapshot of {address}"));
                 let unsharded = self.reader.source_of(track).and_then(|it| it.1);
-                let writer = SnapshotWriter::new(&self.uploads, self.io.unix(), unsharded);
+                let writer = SnapshotWriter::new(
+                    &self.uploads,
+                    self.io.unix(),
+                    unsharded,
+                    self.config.piece_len,
+                );
                 self.new_tracks.insert(track, writer);
             }
             ReadEvent::Change { track, change } => self.handle_change(track, change)?,
@@ -508,7 +517,12 @@ impl Archiver {
             self.renewal = Some(Renewal {
                 track,
                 link: Some(Link::open(io, address, &self.reader.config.capture, None)),
-                writer: SnapshotWriter::new(&self.uploads, io.unix(), unsharded),
+                writer: SnapshotWriter::new(
+                    &self.uploads,
+                    io.unix(),
+                    unsharded,
+                    self.config.piece_len,
+                ),
                 requested: writer.state.end,
             });
         }

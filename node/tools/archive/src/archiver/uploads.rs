@@ -66,6 +66,16 @@ impl Uploads {
 
     /// Queues `content` as the next segment of `series`, unless it is empty, and clears it.
     pub(super) fn push_segment(&mut self, series: &mut Series, content: &mut Vec<u8>) {
+        self.push_sealed(series, content, seal);
+    }
+
+    /// Like [`Self::push_segment`], with the envelope of `seal`.
+    pub(super) fn push_sealed(
+        &mut self,
+        series: &mut Series,
+        content: &mut Vec<u8>,
+        seal: fn(&str, &[u8]) -> Bytes,
+    ) {
         if !content.is_empty() {
             let name = series.name(series.count);
             self.push(seal(&name, content), name, None);

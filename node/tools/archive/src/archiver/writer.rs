@@ -10,10 +10,11 @@ use shoal_slots::{DatabaseSet, Instant, SlotSet, UnixMillis};
 use super::uploads::Uploads;
 use crate::command::{Dialect, Effect, OWN_KEY_PREFIX, is, normalize, spans_slots};
 use crate::error::{Error, Result};
-use crate::format::{Record, Snapshot, TrackState};
+use crate::format::{Record, Snapshot, TrackState, seal, seal_pieces};
 use crate::io::Io;
 use crate::libraries::Libraries;
 use crate::mark::{TrackId, slot_of};
+use crate::piece::Splitter;
 
 /// The least amount of writes that causes a snapshot ahead of schedule.
 const EARLY_SNAPSHOT_LEN: u64 = 1 << 30;
@@ -27,11 +28,19 @@ pub(super) struct SnapshotWriter {
     unsharded: Option<DatabaseSet>,
     used: SlotSet,
     libraries: Libraries,
+    splitter: Splitter,
     records: Vec<u8>,
+    /// Whether any of `records` is a piece.
+    has_pieces: bool,
 }
 
 impl SnapshotWriter {
-    pub(super) fn new(uploads: &Uploads, time: UnixMillis, unsharded: Option<DatabaseSet>) -> Self {
+    pub(super) fn new(
+        uploads: &Uploads,
+        time: UnixMillis,
+        unsharded: Option<DatabaseSet>,
+        piece_len: usize,
+    ) -> Self {
         Self {
             snapshot: Snapshot {
                 keys: uploads.new_series(),
@@ -42,26 +51,31 @@ impl SnapshotWriter {
             unsharded,
             used: SlotSet::new(),
             libraries: Libraries::default(),
+            splitter: Splitter::new(piece_len),
             records: Vec::new(),
+            has_pieces: false,
         }
     }
 
     pub(super) fn write(&mut self, change: Change, uploads: &mut Uploads) -> Result<()> {
         match change {
-            Change::EncodedKey {
+            Change::KeyPart {
                 db,
                 key,
                 value,
                 expire_at,
+                is_last,
             } if !key.starts_with(OWN_KEY_PREFIX.as_bytes()) => {
-                let payload = dump::write(VERSION_MAX, false, |writer| writer.value(&value));
-                Record::write_key(
-                    db,
-                    &key,
-                    expire_at.map(|it| it.0),
-                    &payload,
-                    &mut self.records,
-                );
+                let expiry = expire_at.map(|it| it.0);
+                if let Some(value) = self.splitter.push(value, is_last) {
+                    let payload = dump::write(VERSION_MAX, false, |writer| writer.value(&value));
+                    Record::write_key(db, &key, expiry, &payload, &mut self.records);
+                }
+                while let Some(piece) = self.splitter.pop() {
+                    Record::write_key(db, &key, expiry, &piece, &mut self.records);
+                    self.has_pieces = true;
+                    self.end_full_segment(uploads);
+                }
                 self.used.insert(slot_of(self.unsharded, db, &key));
             }
             Change::FunctionLibrary(code) => self.libraries.load(&code),
@@ -76,11 +90,17 @@ impl SnapshotWriter {
             }
             _ => {}
         }
+        self.end_full_segment(uploads);
+        Ok(())
+    }
+
+    fn end_full_segment(&mut self, uploads: &mut Uploads) {
         if self.records.len() >= uploads.segment_len || self.end.is_some() {
             self.snapshot.len += self.records.len() as u64;
-            uploads.push_segment(&mut self.snapshot.keys, &mut self.records);
+            let seal = if self.has_pieces { seal_pieces } else { seal };
+            uploads.push_sealed(&mut self.snapshot.keys, &mut self.records, seal);
+            self.has_pieces = false;
         }
-        Ok(())
     }
 
     pub(super) fn into_track(self, id: TrackId, end: Position, uploads: &Uploads) -> TrackWriter {

@@ -29,12 +29,12 @@ pub(crate) fn decode<T: Codec>(mut input: &[u8]) -> Option<T> {
     T::read(&mut input).filter(|_| input.is_empty())
 }
 
-pub(super) fn write_bytes(bytes: &[u8], out: &mut Vec<u8>) {
+pub(crate) fn write_bytes(bytes: &[u8], out: &mut Vec<u8>) {
     (bytes.len() as u64).write(out);
     out.extend_from_slice(bytes);
 }
 
-pub(super) fn read_bytes<'a>(input: &mut &'a [u8]) -> Option<&'a [u8]> {
+pub(crate) fn read_bytes<'a>(input: &mut &'a [u8]) -> Option<&'a [u8]> {
     let len = u64::read(input)?.try_into().ok()?;
     input.split_off(..len)
 }

@@ -10,6 +10,8 @@ pub(crate) const INDEX_PREFIX: &str = "index/";
 pub(crate) const SEGMENT_PREFIX: &str = "segment/";
 const MAGIC: &[u8] = b"SHOALARC";
 const VERSION: u8 = 1;
+/// The version of a segment with pieces, which earlier releases would take for `DUMP` payloads.
+const VERSION_WITH_PIECES: u8 = 2;
 const NUMBER_MAX: u64 = (1 << 48) - 1;
 /// The greatest compression ratio of LZ4.
 const RATIO_MAX: usize = 255;
@@ -71,7 +73,16 @@ fn parse_path(text: &str) -> Option<u64> {
 
 /// Returns the object with this name and content.
 pub(crate) fn seal(name: &str, content: &[u8]) -> Bytes {
-    let mut header = [MAGIC, &[VERSION]].concat();
+    seal_as(VERSION, name, content)
+}
+
+/// Like [`seal`], for a segment that has pieces of a large value.
+pub(crate) fn seal_pieces(name: &str, content: &[u8]) -> Bytes {
+    seal_as(VERSION_WITH_PIECES, name, content)
+}
+
+fn seal_as(version: u8, name: &str, content: &[u8]) -> Bytes {
+    let mut header = [MAGIC, &[version]].concat();
     write_bytes(name.as_bytes(), &mut header);
     (content.len() as u64).write(&mut header);
     let (block, mut checksum) = (lz4_flex::block::compress(content), Crc64::new());
@@ -92,7 +103,9 @@ pub(crate) fn open(name: &str, object: &[u8]) -> Result<Vec<u8>> {
         return Err(damaged());
     }
     match body.strip_prefix(MAGIC) {
-        Some([VERSION, rest @ ..]) => decompress(name, rest).ok_or_else(damaged),
+        Some([VERSION | VERSION_WITH_PIECES, rest @ ..]) => {
+            decompress(name, rest).ok_or_else(damaged)
+        }
         Some([version, ..]) => Err(Error::Version(*version)),
         _ => Err(damaged()),
     }

@@ -22,7 +22,7 @@ impl<'a> Record<'a> {
         self.args.iter().for_each(|arg| write_bytes(arg, out));
     }
 
-    /// Writes the record of a whole key: `RESTORE key expiry payload ABSTTL`.
+    /// Writes the record of a whole key or of a piece: `RESTORE key expiry payload ABSTTL`.
     pub(crate) fn write_key(
         db: u32,
         key: &[u8],

@@ -4,6 +4,7 @@ use shoal_keyspace::Extensions;
 use shoal_slots::{Address, UnixMillis};
 
 use crate::database_map::DatabaseMap;
+use crate::piece::PIECE_LEN;
 
 /// The settings of [`Task::restore`](crate::Task::restore).
 #[derive(Clone, Debug)]
@@ -29,6 +30,8 @@ pub struct RestoreConfig {
     pub replace: bool,
     /// The number of bytes of keys and writes to execute in memory at a time. Default: 32 MiB.
     pub partition_len: usize,
+    /// The size in bytes above which a value is written in pieces of that size. Default: 1 MB.
+    pub piece_len: usize,
 }
 
 impl RestoreConfig {
@@ -45,6 +48,7 @@ impl RestoreConfig {
             databases: DatabaseMap::default(),
             replace: false,
             partition_len: 32 << 20,
+            piece_len: PIECE_LEN,
         }
     }
 }

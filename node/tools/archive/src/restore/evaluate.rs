@@ -2,7 +2,7 @@
 //!
 //! The first pass summarizes the writes. The second distributes the snapshot and the writes among
 //! partitions in temporary storage, and passes unchanged keys straight to the result. Each partition
-//! is then executed in memory.
+//! is then executed in memory, apart from its large values.
 
 use std::collections::BTreeSet;
 
@@ -10,6 +10,7 @@ use shoal_commands::{Catalog, glob_matches};
 use shoal_slots::{SlotSet, UnixMillis};
 
 use super::config::RestoreConfig;
+use super::pager::Pager;
 use super::replica::Replica;
 use super::spool::Spool;
 use super::usage::{Usage, hash};
@@ -20,7 +21,9 @@ use crate::event::Plan;
 use crate::format::{Part, Point, Record, Records};
 use crate::io::{Io, suspend};
 use crate::mark::{Mark, slot_of};
+use crate::piece::Piece;
 use crate::replay::{Place, Replay};
+use crate::writer::Demand;
 
 const PARTITIONS_MAX: u64 = 4096;
 /// The least number of chunks into which a full partition is divided.
@@ -31,13 +34,18 @@ pub(crate) struct Evaluator<'a> {
     archive: &'a Archive,
     config: &'a RestoreConfig,
     catalog: Catalog,
-    /// One record for each key.
+    /// One record for each key, or for each piece of a large one.
     pub(crate) keys: Spool,
     pub(crate) plan: Plan,
+    pub(crate) demand: Demand,
+    /// Whether `keys` includes expired ones, which a later write may renew.
+    pub(crate) keeps_expired: bool,
     /// The greatest database number among `keys`.
     pub(crate) db_max: u32,
     /// The keys so far, while the slots are split between two shards.
     seen: Option<BTreeSet<(u32, Vec<u8>)>>,
+    /// Whether the last key, of which more pieces may follow, belongs to the result.
+    is_included: bool,
 }
 
 impl<'a> Evaluator<'a> {
@@ -59,6 +67,9 @@ impl<'a> Evaluator<'a> {
             },
             db_max: 0,
             seen: None,
+            demand: Demand::default(),
+            keeps_expired: false,
+            is_included: false,
         }
     }
 
@@ -159,16 +170,23 @@ impl<'a> Evaluator<'a> {
                 if usage.is_cleared_after(slot, writes) {
                     continue;
                 }
-                if usage.spans_slots && usage.combined.contains(key) {
-                    record.write(&mut partitions[0].tail);
+                let partition = if usage.spans_slots && usage.combined.contains(key) {
+                    &mut partitions[0]
                 } else if !slots.contains(slot) {
                     continue;
                 } else if is_key && !usage.written.contains(key) {
-                    self.add_key(record)?;
+                    self.add_key(record).await?;
+                    continue;
                 } else if usage.combined.contains(key) {
-                    record.write(&mut partitions[slot.index() % count].tail);
+                    &mut partitions[slot.index() % count]
                 } else if self.matches(key) {
-                    record.write(&mut partitions[hash(key) % count].tail);
+                    &mut partitions[hash(key) % count]
+                } else {
+                    continue;
+                };
+                match is_key {
+                    true => partition.push_key(record, self.config.piece_len).await?,
+                    false => record.write(&mut partition.tail),
                 }
             }
             for spool in partitions.iter_mut().chain([&mut self.keys]) {
@@ -187,34 +205,64 @@ impl<'a> Evaluator<'a> {
         mark: &Mark,
         slots: &SlotSet,
     ) -> Result<()> {
-        let mut replica = Replica::new(db_max, &self.config.extensions, self.io.random())?;
+        let replica = Replica::new(db_max, &self.config.extensions, self.io.random(), mark.time)?;
+        let (mut pager, mut records) = (Pager::new(self.io, replica, self.config), Vec::new());
         for chunk in 0..partition.chunks() {
-            let chunk = partition.read(chunk).await?;
-            let mut records = Records::new(Spool::NAME, &chunk);
-            while let Some(record) = records.next()? {
-                replica.execute(record.db, record.args, mark.time)?;
+            records.extend(partition.read(chunk).await?);
+            if records.len() >= pager.window_len() || chunk + 1 == partition.chunks() {
+                pager.execute(&records).await?;
+                records.clear();
             }
-            replica.reclaim();
         }
         partition.delete().await?;
-        for db in replica.databases() {
+        while pager.drain(&mut records).await? {
+            self.take_keys(&mut records, mark, slots).await?;
+        }
+        for db in pager.replica.databases() {
             let mut next = Some(0);
             while let Some(cursor) = next {
-                let mut dumped = Vec::new();
-                next = replica.dump(db, cursor, &mut dumped)?;
-                let mut records = Records::new(Spool::NAME, &dumped);
-                while let Some(record) = records.next()? {
-                    if slots.contains(slot_of(mark.unsharded, db, record.arg(1))) {
-                        self.add_key(record)?;
-                    }
-                }
-                self.keys.spill().await?;
+                next = pager.replica.dump(db, cursor, &mut records)?;
+                self.take_keys(&mut records, mark, slots).await?;
             }
         }
         Ok(())
     }
 
-    fn add_key(&mut self, mut record: Record<'_>) -> Result<()> {
+    /// Adds the keys of `slots` that are in `dumped`, and clears it.
+    async fn take_keys(
+        &mut self,
+        dumped: &mut Vec<u8>,
+        mark: &Mark,
+        slots: &SlotSet,
+    ) -> Result<()> {
+        let mut records = Records::new(Spool::NAME, dumped);
+        while let Some(record) = records.next()? {
+            if slots.contains(slot_of(mark.unsharded, record.db, record.arg(1))) {
+                self.add_key(record).await?;
+            }
+        }
+        dumped.clear();
+        self.keys.spill().await
+    }
+
+    async fn add_key(&mut self, mut record: Record<'_>) -> Result<()> {
+        let (key, payload) = (record.arg(1), record.arg(3));
+        if Piece::begins_key(payload) {
+            self.is_included = self.admit(record);
+        }
+        if self.is_included {
+            record.db = self.config.databases.target_of(record.db)?;
+            self.keys.push_key(record, self.config.piece_len).await?;
+            self.demand.add_payload(record.db, key, payload);
+            self.plan.keys += u64::from(Piece::ends_key(payload));
+            self.plan.bytes += (key.len() + payload.len()) as u64;
+            self.db_max = self.db_max.max(record.db);
+        }
+        Ok(())
+    }
+
+    /// Returns whether a key belongs to the result.
+    fn admit(&mut self, record: Record<'_>) -> bool {
         let key = record.arg(1);
         if !self.matches(key)
             || self
@@ -222,21 +270,15 @@ impl<'a> Evaluator<'a> {
                 .as_mut()
                 .is_some_and(|it| !it.insert((record.db, key.into())))
         {
-            return Ok(());
+            return false;
         }
         match number(record.args, 2) {
-            Some(expiry @ 1..) if expiry < self.io.unix().0 => {
+            Some(expiry @ 1..) if expiry < self.io.unix().0 && !self.keeps_expired => {
                 self.plan.expired += u64::from(expiry >= self.plan.time.0);
+                false
             }
-            _ => {
-                record.db = self.config.databases.target_of(record.db)?;
-                record.write(&mut self.keys.tail);
-                self.plan.keys += 1;
-                self.plan.bytes += (key.len() + record.arg(3).len()) as u64;
-                self.db_max = self.db_max.max(record.db);
-            }
+            _ => true,
         }
-        Ok(())
     }
 
     fn matches(&self, key: &[u8]) -> bool {

@@ -7,6 +7,7 @@ use super::spool::Spool;
 use crate::error::{Error, Result};
 use crate::format::Records;
 use crate::io::Io;
+use crate::piece::Piece;
 use crate::writer::{Entry, Source};
 
 /// The keys in a spool of `RESTORE` records.
@@ -58,7 +59,10 @@ impl Source for Spooled {
         }
         let entries = Self::parse(&self.spool.read(self.chunk).await?.into())?;
         self.chunk += 1;
-        self.read += entries.len() as u64;
+        self.read += entries
+            .iter()
+            .filter(|it| Piece::ends_key(&it.payload))
+            .count() as u64;
         Ok(Some(entries))
     }
 

@@ -4,6 +4,7 @@ mod config;
 mod evaluate;
 mod load;
 mod moment;
+mod pager;
 mod replica;
 mod spool;
 mod usage;
@@ -19,12 +20,14 @@ use crate::writer::{Copied, WriteConfig, Writer};
 pub use config::RestoreConfig;
 pub(crate) use evaluate::Evaluator;
 pub(crate) use load::Spooled;
+pub(crate) use spool::Spool;
 
 pub(crate) async fn run(io: Io, config: RestoreConfig) -> Result<()> {
     let archive = Archive::new(Store::new(&io));
     let (cut, time) = moment::choose(&io, &archive, &config).await?;
     // Detect a wrong address before the long evaluation.
     let mut writer = Writer::new(&io, WriteConfig::new(config.node.clone()));
+    writer.config_mut().piece_len = config.piece_len;
     let is_standby = |it: &Primary| it.probe.replication.get("standby").is_some();
     let has_standby = async |it: &mut Target| Ok(it.primaries.iter().any(is_standby));
     if writer.retry(has_standby).await? {

@@ -17,21 +17,61 @@ const BEFORE_EXPIRY: UnixMillis = UnixMillis(0);
 /// Nothing expires or is evicted here, so that a later command can renew any key.
 pub(super) struct Replica {
     keyspace: Keyspace,
+    /// The time at which archived commands run.
+    now: UnixMillis,
     reply: Vec<u8>,
 }
 
 impl Replica {
-    pub(super) fn new(db_max: u32, extensions: &Extensions, seed: u64) -> Result<Self> {
+    pub(super) fn new(
+        db_max: u32,
+        extensions: &Extensions,
+        seed: u64,
+        now: UnixMillis,
+    ) -> Result<Self> {
         let databases = u16::try_from(u64::from(db_max) + 1);
         let databases = databases.map_err(|_| Error::Replay(format!("database {db_max}")))?;
         let config = KeyspaceConfig::standalone(databases).with_extensions(extensions.clone());
         let mut keyspace = Keyspace::new(config, seed);
         keyspace.set_replica(true);
         let reply = Vec::new();
-        Ok(Self { keyspace, reply })
+        Ok(Self {
+            keyspace,
+            now,
+            reply,
+        })
     }
 
-    pub(super) fn execute(&mut self, db: u32, args: Args<'_>, now: UnixMillis) -> Result<()> {
+    pub(super) fn execute(&mut self, db: u32, args: Args<'_>) -> Result<()> {
+        self.execute_at(db, args, self.now)
+    }
+
+    /// Executes a command that sees expired keys and fields, and returns its reply.
+    pub(super) fn call(&mut self, db: u32, args: &[&[u8]]) -> Result<Frame> {
+        self.execute_at(db, Args::from_slices(args), BEFORE_EXPIRY)?;
+        self.reply()
+    }
+
+    /// Returns the reply to the last command.
+    pub(super) fn reply(&self) -> Result<Frame> {
+        let reply = Decoder::new(Limits::default()).decode(&mut BytesMut::from(&self.reply[..]));
+        let too_long = || Error::Replay("a key whose name or element is too long".into());
+        reply.ok().flatten().ok_or_else(too_long)
+    }
+
+    pub(super) fn contains(&self, db: u32, key: &[u8]) -> bool {
+        self.keyspace.contains(db as usize, key, BEFORE_EXPIRY)
+    }
+
+    pub(super) fn payload(&self, db: u32, key: &[u8]) -> Option<Vec<u8>> {
+        Some(
+            self.keyspace
+                .dump_key(db as usize, key, BEFORE_EXPIRY)?
+                .payload,
+        )
+    }
+
+    fn execute_at(&mut self, db: u32, args: Args<'_>, now: UnixMillis) -> Result<()> {
         let command = self.keyspace.extensions().commands().resolve(args);
         let Ok(Handler::Keyspace(handler)) = command.map(|it| it.handler) else {
             return Err(replay_error(args, b"the command needs a server"));
@@ -73,11 +113,9 @@ impl Replica {
     pub(super) fn dump(&mut self, db: u32, cursor: u64, out: &mut Vec<u8>) -> Result<Option<u64>> {
         let cursor = cursor.to_string();
         let scan = [b"SCAN", cursor.as_bytes(), b"COUNT", b"100"];
-        self.execute(db, Args::from_slices(&scan), BEFORE_EXPIRY)?;
-        let reply = Decoder::new(Limits::default()).decode(&mut BytesMut::from(&self.reply[..]));
-        let reply = reply.ok().flatten();
-        let Some([cursor, keys]) = reply.as_ref().and_then(Frame::as_items) else {
-            return Err(Error::Replay("a key whose name is too long".into()));
+        let reply = self.call(db, &scan)?;
+        let Some([cursor, keys]) = reply.as_items() else {
+            return Err(Error::Replay("SCAN: unexpected reply".into()));
         };
         for key in keys
             .as_items()

@@ -2,9 +2,11 @@
 
 use bytes::Bytes;
 
+use crate::command::number;
 use crate::error::Result;
-use crate::format::{open, seal};
+use crate::format::{Record, open, seal};
 use crate::io::{Io, Job};
+use crate::piece::split;
 use crate::store::Store;
 
 /// A sequence of records, of which only the last chunk is in memory.
@@ -32,6 +34,20 @@ impl Spool {
             read_ahead: None,
             tail: Vec::new(),
         }
+    }
+
+    /// Appends the record of a key, in pieces if it is whole and large.
+    pub(super) async fn push_key(&mut self, record: Record<'_>, piece_len: usize) -> Result<()> {
+        let Some(pieces) = split(record.arg(3), piece_len) else {
+            record.write(&mut self.tail);
+            return Ok(());
+        };
+        let expiry = number(record.args, 2).filter(|it| *it > 0);
+        for piece in pieces {
+            Record::write_key(record.db, record.arg(1), expiry, &piece?, &mut self.tail);
+            self.spill().await?;
+        }
+        Ok(())
     }
 
     /// Stores the tail if it is long enough.

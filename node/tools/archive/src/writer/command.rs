@@ -69,6 +69,11 @@ impl Command {
         command.with_other_keys()
     }
 
+    /// Returns a transaction of `count` commands in RESP, in the database and the slot of `entry`.
+    pub(super) fn encoded_for(entry: &Entry, bytes: Vec<u8>, count: usize) -> Self {
+        Self::with_body(entry.database, &entry.key, Body::Encoded(count, bytes)).with_other_keys()
+    }
+
     /// Returns a command that replaces a key, and sets its exact expiry time.
     #[must_use]
     pub fn restore(entry: &Entry) -> Self {

@@ -9,7 +9,7 @@ pub struct Entry {
     pub database: u32,
     /// The name.
     pub key: Bytes,
-    /// The value in `DUMP` format.
+    /// The value in `DUMP` format, or its next [piece](crate::piece).
     pub payload: Bytes,
     /// The expiry time, in milliseconds since the Unix epoch.
     pub expires: Option<i64>,

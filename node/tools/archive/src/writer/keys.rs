@@ -19,6 +19,8 @@ pub enum Outcome {
     Expired,
     /// The target has refused the key with this error.
     Rejected(String),
+    /// More pieces of the value must follow, or [`Writer::check`] reports its loss.
+    Pending,
 }
 
 /// Keys that can be read more than once.
@@ -43,7 +45,17 @@ pub struct Copied {
 impl Writer {
     /// Writes keys, and overwrites existing ones if `replace` is set.
     pub async fn put(&mut self, entries: &[Entry], replace: bool) -> Result<Vec<Outcome>> {
-        self.restore(entries, replace).await
+        if !entries.iter().any(|it| self.is_large(it)) {
+            return self.restore(entries, replace).await;
+        }
+        let (large, small): (Vec<_>, _) = entries.iter().cloned().partition(|it| self.is_large(it));
+        let mut small = self.restore(&small, replace).await?.into_iter();
+        let mut large = self.stage(&large, replace).await?.into_iter();
+        let outcomes = entries.iter().filter_map(|it| match self.is_large(it) {
+            true => large.next(),
+            false => small.next(),
+        });
+        Ok(outcomes.collect())
     }
 
     /// Like [`Self::put`], with one `RESTORE` for each key.
@@ -79,6 +91,7 @@ impl Writer {
         libraries: &[Bytes],
         replace: bool,
     ) -> Result<Copied> {
+        self.sweep().await?;
         let mut written = 0;
         loop {
             let mut pass = Copied::default();

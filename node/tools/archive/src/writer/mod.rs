@@ -20,6 +20,7 @@ mod refusal;
 mod replicas;
 mod report;
 mod room;
+mod staging;
 mod watch;
 
 use core::fmt;
@@ -31,6 +32,7 @@ use shoal_slots::{Address, Instant};
 use crate::connection::Connection;
 use crate::error::{Error, Result};
 use crate::io::Io;
+use crate::piece::PIECE_LEN;
 use crate::store::RETRY_TIMEOUT;
 use crate::target::{Locator, Target};
 pub use command::Command;
@@ -40,7 +42,8 @@ pub use keys::{Copied, Outcome, Source};
 pub use refusal::Refusal;
 pub use replicas::Checkpoint;
 pub use room::Demand;
-use watch::Watch;
+use staging::Staging;
+pub(crate) use watch::Watch;
 
 /// The longest time between two checks for evictions while commands are sent.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
@@ -56,6 +59,8 @@ pub struct WriteConfig {
     /// Whether [`Writer::put`] sends the remaining TTLs and skips expired keys, so that the target's
     /// clock has no effect. Default: `false`, which sends the exact expiry times.
     pub relative_ttls: bool,
+    /// The size in bytes above which a whole value is written in pieces. Default: 1 MB.
+    pub piece_len: usize,
 }
 
 impl WriteConfig {
@@ -66,6 +71,7 @@ impl WriteConfig {
             node,
             timeout: RETRY_TIMEOUT,
             relative_ttls: false,
+            piece_len: PIECE_LEN,
         }
     }
 }
@@ -81,6 +87,7 @@ pub struct Writer {
     target: Option<Target>,
     /// Whether the slot map must be read again before the next command.
     is_stale: bool,
+    staging: Staging,
     watch: Watch,
     watch_at: Instant,
     /// The last fallback version of `DUMP` payloads that the target has accepted.
@@ -95,6 +102,7 @@ impl Writer {
             config,
             target: None,
             is_stale: false,
+            staging: Staging::default(),
             watch: Watch::default(),
             watch_at: io.now(),
             version: None,

@@ -39,6 +39,7 @@ impl Checkpoint {
 impl Writer {
     /// Waits until the connected replicas have all writes, and then acts like [`Self::check`].
     pub async fn confirm(&mut self) -> Result<()> {
+        self.sweep_own().await?;
         let (goal, timeout) = (self.check().await?, self.config.timeout);
         let (mut before, mut deadline) = (None, self.io.now() + timeout);
         while let Some(replica) = self.await_checkpoint(&goal, NOTICE_DELAY).await? {

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use super::Writer;
 use crate::error::{Error, Result};
+use crate::piece::{Elements, Kind, Piece};
 use crate::target::Target;
 
 /// A lower bound on the memory that keys need.
@@ -23,6 +24,20 @@ impl Demand {
         let len = (key.len() + string_len) as u64;
         *self.bytes.entry(db).or_default() += len;
         self.largest = self.largest.max(len);
+    }
+
+    /// Adds a key with a `DUMP` payload, or one of its pieces.
+    pub fn add_payload(&mut self, db: u32, key: &[u8], payload: &[u8]) {
+        // The type and the footer take 11 bytes, and the length of a string at most 5.
+        match (Piece::parse(payload), payload) {
+            (Some(piece), _) if piece.is_last => self.add(db, key, 0),
+            (Some(piece), _) if piece.kind == Kind::Text => {
+                self.add(db, b"", Elements(piece.body).map(|it| it.name.len()).sum());
+            }
+            (Some(_), _) => {}
+            (None, [0, ..]) => self.add(db, key, payload.len().saturating_sub(16)),
+            (None, _) => self.add(db, key, 0),
+        }
     }
 
     /// Returns the demand if each database goes to the one that `target_of` returns, if any.

@@ -4,14 +4,17 @@ use shoal_slots::Instant;
 
 use super::report::Report;
 use crate::error::{Error, Result};
+use crate::target::Target;
 
 /// Compares successive reports of the primaries.
 #[derive(Default)]
-pub(super) struct Watch {
+pub(crate) struct Watch {
     reports: Vec<Report>,
     evicted: u64,
     /// The cause of a possible loss that the caller has not learned of.
     loss: Option<String>,
+    /// The number of possible losses so far.
+    pub(super) losses: u64,
     /// The last time at which a primary was found to have fewer replicas.
     pub(super) replica_left_at: Option<Instant>,
 }
@@ -42,8 +45,15 @@ impl Watch {
         self.reports = reports;
     }
 
+    /// Queries the primaries of `target`, and fails if they have evicted keys.
+    pub(crate) async fn observe(&mut self, target: &mut Target) -> Result<()> {
+        self.update(target.reports().await?, target.io().now());
+        self.check_evictions()
+    }
+
     /// Records that writes may be missing, and returns the corresponding error.
     pub(super) fn lose(&mut self, cause: String) -> Error {
+        self.losses += 1;
         Error::Lost(self.loss.insert(cause).clone())
     }
 

@@ -1,0 +1,90 @@
+//! Compares large values without holding them.
+
+use core::hash::{Hash, Hasher};
+use std::collections::BTreeMap;
+use std::hash::DefaultHasher;
+
+use shoal_rdb::Crc64;
+
+use super::Piece;
+use super::element::{Elements, Kind, unpack};
+
+/// The time within which the expiry of hash fields is tolerated.
+const HORIZON_MS: u64 = 6 * 3600 * 1000;
+
+/// A checksum of a value that does not depend on the boundaries of its pieces.
+///
+/// It omits the delivery times, delivery counters and idempotent IDs of a stream.
+#[derive(Clone, Debug)]
+pub struct Digest {
+    began: u64,
+    /// The checksum and the length of a string.
+    text: Option<(Crc64, usize)>,
+    list_len: u64,
+    /// The sums of the elements' hashes, by the second in which the elements expire.
+    sums: BTreeMap<u64, u64>,
+}
+
+impl Digest {
+    /// Returns the digest of a missing key. Both sides of a comparison need the same `now`, in Unix
+    /// milliseconds.
+    #[must_use]
+    pub fn new(now: i64) -> Self {
+        Self {
+            began: now.max(0) as u64,
+            text: None,
+            list_len: 0,
+            sums: BTreeMap::new(),
+        }
+    }
+
+    /// Adds the next piece.
+    pub fn add(&mut self, piece: Piece<'_>) {
+        for element in Elements(piece.body) {
+            let (mut hasher, mut second) = (DefaultHasher::new(), u64::MAX);
+            match piece.kind {
+                Kind::Text => {
+                    let (checksum, len) = self.text.get_or_insert((Crc64::new(), 0));
+                    checksum.update(element.name);
+                    *len += element.name.len();
+                    continue;
+                }
+                Kind::List => {
+                    self.list_len += 1;
+                    self.list_len.hash(&mut hasher);
+                }
+                Kind::Set | Kind::Entries => element.data.hash(&mut hasher),
+                // The addition removes the sign of a zero, which not all encodings keep.
+                Kind::Zset => (element.score() + 0.0).to_bits().hash(&mut hasher),
+                Kind::Hash => {
+                    element.data.hash(&mut hasher);
+                    let (expiry, _) = element.field();
+                    if (1..self.began + HORIZON_MS).contains(&expiry) {
+                        second = expiry.max(self.began) / 1000;
+                    }
+                }
+                Kind::StreamState => {
+                    let compared = match element.name {
+                        b"XGROUP" => 3,
+                        b"XCLAIM" | b"XCFGSET" => 4,
+                        b"XNACK" | b"XSETID" => 5,
+                        _ => continue,
+                    };
+                    let args = unpack(element.data).take(compared);
+                    args.for_each(|it| it.hash(&mut hasher));
+                }
+            }
+            (piece.kind as u8, element.name).hash(&mut hasher);
+            let sum = self.sums.entry(second).or_default();
+            *sum = sum.wrapping_add(hasher.finish());
+        }
+    }
+
+    /// Returns whether the values are equal, apart from hash fields that expire up to `until`.
+    #[must_use]
+    pub fn matches(&self, other: &Self, until: i64) -> bool {
+        let lasting = until.max(0) as u64 / 1000 + 1;
+        let text = |it: &Self| it.text.as_ref().map(|it| (it.0.value(), it.1));
+        text(self) == text(other) && self.sums.range(lasting..).eq(other.sums.range(lasting..))
+    }
+}

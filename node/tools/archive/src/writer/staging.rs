@@ -1,0 +1,304 @@
+//! Builds large values under temporary names, so that no reader sees a part of one.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use shoal_resp::{Args, Frame, write_args, write_command};
+
+use super::{Command, Entry, Outcome, Writer};
+use crate::error::{Error, Result};
+use crate::piece::{Kind, Piece, STAGING_PREFIX, aside_name, split, staging_name};
+
+/// A set in database 0 with the member `writer database name` for each unfinished value.
+const UNFINISHED: &str = "shoal:piece:unfinished";
+
+#[derive(Default)]
+pub(super) struct Staging {
+    /// The random ID of the writer, once it has begun a value.
+    owner: Option<u64>,
+    builds: BTreeMap<(u32, Vec<u8>), Build>,
+}
+
+#[derive(Clone)]
+struct Build {
+    name: Bytes,
+    /// The number of the next piece.
+    next: u64,
+    /// The target's number of possible losses before the first piece.
+    losses: u64,
+    /// The result, if no further piece is to be sent.
+    outcome: Option<Outcome>,
+    has_ended: bool,
+}
+
+impl Writer {
+    /// Deletes the temporary keys of unfinished values, also those of other writers. A writer that
+    /// is still running then starts over.
+    pub async fn sweep(&mut self) -> Result<()> {
+        self.sweep_matching("").await
+    }
+
+    /// Deletes the temporary keys of the values that this writer has not finished.
+    pub(super) async fn sweep_own(&mut self) -> Result<()> {
+        match self.staging.owner {
+            Some(owner) => self.sweep_matching(&format!("{owner} ")).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn sweep_matching(&mut self, prefix: &str) -> Result<()> {
+        self.staging.builds.clear();
+        let members = self.on_unfinished("SMEMBERS", None).await?;
+        let members = members.as_items().unwrap_or_default().iter();
+        for member in members.filter_map(|it| str::from_utf8(it.as_bytes()?).ok()) {
+            if let [_, db, name] = Vec::from_iter(member.splitn(3, ' '))[..]
+                && let Ok(db) = db.parse()
+                && member.starts_with(prefix)
+                && name.starts_with(STAGING_PREFIX)
+            {
+                self.unlink(db, name.as_bytes()).await?;
+                self.on_unfinished("SREM", Some(member)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether `entry` needs [`Self::stage`].
+    pub(super) fn is_large(&self, entry: &Entry) -> bool {
+        entry.payload.len() > self.config.piece_len || Piece::parse(&entry.payload).is_some()
+    }
+
+    /// Writes pieces and large whole values. A call that has failed can be repeated.
+    pub(super) async fn stage(&mut self, entries: &[Entry], replace: bool) -> Result<Vec<Outcome>> {
+        let mut outcomes = Vec::new();
+        for entry in entries {
+            let result = self.stage_entry(entry, replace).await;
+            if self.locator.is_some() && matches!(result, Err(Error::Full(..) | Error::Evicted(_)))
+            {
+                // The target's clients need the memory. If this fails too, the next run frees it.
+                _ = self.sweep_own().await;
+            }
+            outcomes.push(result?);
+        }
+        self.staging.builds.retain(|_, it| !it.has_ended);
+        Ok(outcomes)
+    }
+
+    async fn stage_entry(&mut self, entry: &Entry, replace: bool) -> Result<Outcome> {
+        if let Some(piece) = Piece::parse(&entry.payload) {
+            return self.stage_piece(entry, piece, replace).await;
+        }
+        let Some(pieces) = split(&entry.payload, self.config.piece_len) else {
+            let whole = self.restore(core::slice::from_ref(entry), replace).await;
+            return Ok(whole?.remove(0));
+        };
+        let mut outcome = Outcome::Pending;
+        for payload in pieces {
+            if let Some(piece) = Piece::parse(&payload?) {
+                outcome = self.stage_piece(entry, piece, replace).await?;
+            }
+        }
+        Ok(outcome)
+    }
+
+    async fn stage_piece(
+        &mut self,
+        entry: &Entry,
+        piece: Piece<'_>,
+        replace: bool,
+    ) -> Result<Outcome> {
+        let id = (entry.database, entry.key.to_vec());
+        let mut build = match self.staging.builds.get(&id) {
+            _ if piece.number == 0 => self.begin(entry, replace).await?,
+            Some(build) if piece.number <= build.next => build.clone(),
+            _ => return Err(self.watch.lose("a large value was interrupted".into())),
+        };
+        if build.outcome.is_none() && piece.number == build.next {
+            build.outcome = match self.send_piece(entry, piece, &build, replace).await {
+                // The next check reports the loss.
+                Err(Error::Lost(_)) if self.locator.is_some() => Some(Outcome::Pending),
+                other => other?,
+            };
+            if let Some(outcome) = &build.outcome {
+                if *outcome != Outcome::Written {
+                    self.unlink(entry.database, &build.name).await?;
+                }
+                self.register("SREM", entry, &build.name).await?;
+            }
+        }
+        (build.next, build.has_ended) = (build.next.max(piece.number + 1), piece.is_last);
+        let outcome = build.outcome.clone().filter(|_| piece.is_last);
+        self.staging.builds.insert(id, build);
+        Ok(outcome.unwrap_or(Outcome::Pending))
+    }
+
+    async fn begin(&mut self, entry: &Entry, replace: bool) -> Result<Build> {
+        // The caller's own connections exclude other writers.
+        let owner = match self.locator {
+            Some(_) => *self.staging.owner.get_or_insert_with(|| self.io.random()),
+            None => 0,
+        };
+        let name = Bytes::from(staging_name(owner, &entry.key));
+        let exists = [Command::new(
+            entry.database,
+            &entry.key,
+            &[b"EXISTS", &entry.key[..]],
+        )];
+        let outcome = if self.config.relative_ttls
+            && entry.expires.is_some_and(|it| it <= self.io.unix().0)
+        {
+            Some(Outcome::Expired)
+        } else if !replace && self.query(&exists).await? == [Frame::Integer(1)] {
+            Some(Outcome::Kept)
+        } else {
+            self.register("SADD", entry, &name).await?;
+            None
+        };
+        Ok(Build {
+            name,
+            next: 0,
+            losses: self.watch.losses,
+            outcome,
+            has_ended: false,
+        })
+    }
+
+    /// Returns the outcome of the value if this piece decides it.
+    async fn send_piece(
+        &mut self,
+        entry: &Entry,
+        piece: Piece<'_>,
+        build: &Build,
+        replace: bool,
+    ) -> Result<Option<Outcome>> {
+        // A promoted replica can lack the last pieces, unless it has the key under this name.
+        let complete = complete_name(&build.name);
+        let commands = |emit: &mut dyn FnMut(Args<'_>)| match piece.is_last {
+            true => emit(Args::from_slices(&[b"RENAME", &build.name, &complete])),
+            false => piece.commands(&build.name, &entry.key, None, emit),
+        };
+        let replies = self.transact(entry, commands).await?;
+        if self.watch.losses != build.losses {
+            return Err(self
+                .watch
+                .lose("the primaries changed during a large value".into()));
+        }
+        match self.rejection(&replies).await? {
+            None if piece.is_last => self
+                .publish(entry, piece.kind, &build.name, replace)
+                .await
+                .map(Some),
+            outcome => Ok(outcome),
+        }
+    }
+
+    async fn publish(
+        &mut self,
+        entry: &Entry,
+        kind: Kind,
+        name: &[u8],
+        replace: bool,
+    ) -> Result<Outcome> {
+        let complete = complete_name(name);
+        let (expire, origin) = match self.config.relative_ttls {
+            true => ("PEXPIRE", self.io.unix().0),
+            false => ("PEXPIREAT", 0),
+        };
+        let commands = |emit: &mut dyn FnMut(Args<'_>)| {
+            let mut run = |args: &[&[u8]]| emit(Args::from_slices(args));
+            run(&[b"RENAME", &complete, &complete]);
+            if kind == Kind::Hash {
+                run(&[b"HDEL", &complete, name]);
+            }
+            if let Some(time) = entry
+                .expires
+                .map(|it| it.saturating_sub(origin).to_string())
+            {
+                run(&[expire.as_bytes(), &complete, time.as_bytes()]);
+            }
+            run(&[
+                if replace { b"RENAME" } else { b"RENAMENX" },
+                &complete,
+                &entry.key,
+            ]);
+        };
+        let mut replies = self.transact(entry, commands).await?;
+        // The key, or all of its fields, may have expired just before the last command.
+        if replies.len() > 1 && replies.pop_if(|it| is_missing(it)).is_some() {
+            if replace && replies.iter().all(|it| it.as_error().is_none()) {
+                let unlink = Command::new(entry.database, &entry.key, &[b"UNLINK", &entry.key[..]]);
+                replies = self.query(&[unlink]).await?;
+            }
+        } else if replies.last() == Some(&Frame::Integer(0)) {
+            return Ok(Outcome::Kept);
+        }
+        Ok(self.rejection(&replies).await?.unwrap_or(Outcome::Written))
+    }
+
+    /// Returns the replies of a transaction, or the error that has aborted it.
+    async fn transact(
+        &mut self,
+        entry: &Entry,
+        commands: impl FnOnce(&mut dyn FnMut(Args<'_>)),
+    ) -> Result<Vec<Frame>> {
+        let (mut bytes, mut count) = (Vec::new(), 2);
+        write_command(&mut bytes, &[b"MULTI"]);
+        commands(&mut |args| {
+            write_args(&mut bytes, args);
+            count += 1;
+        });
+        write_command(&mut bytes, &[b"EXEC"]);
+        let command = Command::encoded_for(entry, bytes, count);
+        let reply = self.execute(&[command]).await?.remove(0);
+        Ok(reply.as_items().map(Vec::from).unwrap_or(vec![reply]))
+    }
+
+    /// Returns the first error in `replies`. Fails if the temporary key has vanished.
+    async fn rejection(&mut self, replies: &[Frame]) -> Result<Option<Outcome>> {
+        let failed = replies.iter().find(|it| it.as_error().is_some());
+        if failed.is_some_and(is_missing) {
+            self.observe().await?;
+            return Err(self
+                .watch
+                .lose("the temporary key of a large value has vanished".into()));
+        }
+        let error = failed.and_then(Frame::as_error);
+        Ok(error.map(|it| Outcome::Rejected(String::from_utf8_lossy(it).into())))
+    }
+
+    async fn unlink(&mut self, db: u32, name: &[u8]) -> Result<()> {
+        let names = [name.into(), aside_name(name), complete_name(name)].map(Bytes::from);
+        let commands = names.map(|it| Command::new(db, &it, &[b"UNLINK", &it[..]]));
+        self.query(&commands).await.map(drop)
+    }
+
+    async fn register(&mut self, command: &str, entry: &Entry, name: &[u8]) -> Result<()> {
+        let (owner, name) = (
+            self.staging.owner.unwrap_or(0),
+            String::from_utf8_lossy(name),
+        );
+        let member = format!("{owner} {} {name}", entry.database);
+        self.on_unfinished(command, Some(&member)).await.map(drop)
+    }
+
+    /// Sends a command for [`UNFINISHED`]. A standby has no such key: it deletes all unknown keys.
+    async fn on_unfinished(&mut self, command: &str, member: Option<&str>) -> Result<Frame> {
+        if self.locator.is_none() {
+            return Ok(Frame::Null);
+        }
+        let key = Bytes::from(UNFINISHED);
+        let mut args = vec![command.as_bytes(), &key];
+        args.extend(member.map(str::as_bytes));
+        Ok(self.query(&[Command::new(0, &key, &args)]).await?.remove(0))
+    }
+}
+
+fn complete_name(name: &[u8]) -> Vec<u8> {
+    [name, b":complete"].concat()
+}
+
+fn is_missing(reply: &Frame) -> bool {
+    reply
+        .as_error()
+        .is_some_and(|it| it.starts_with(b"ERR no such key"))
+}

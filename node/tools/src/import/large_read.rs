@@ -1,0 +1,73 @@
+//! Reads a key of a live source without `DUMP`.
+
+use bytes::Bytes;
+use shoal_archive::piece::{PIECE_LEN, Piece, RangeReader};
+use shoal_resp::{Args, Frame, write_args};
+
+use super::entry::{Entry, expires_in, now_ms};
+use super::scan::Budget;
+use crate::remote::{Client, Failure};
+
+pub(super) struct LargeRead {
+    /// The key, with the last piece as its payload.
+    entry: Entry,
+    reader: RangeReader,
+}
+
+pub(super) enum Next {
+    Piece(Entry),
+    /// The key no longer exists, so its pieces must not be completed.
+    Gone,
+    /// Only `DUMP` can read this key. No piece has been returned.
+    NeedsDump(Bytes),
+}
+
+impl LargeRead {
+    pub(super) fn new(database: u32, key: Bytes, budget: Budget) -> Self {
+        Self {
+            reader: RangeReader::new(key.clone(), budget.range_len(), PIECE_LEN),
+            entry: Entry {
+                database,
+                key,
+                payload: Bytes::new(),
+                expires: None,
+            },
+        }
+    }
+
+    pub(super) async fn next(&mut self, client: &mut Client) -> Result<Next, Failure> {
+        let is_first = self.entry.payload.is_empty();
+        self.entry.payload = loop {
+            if let Some(piece) = self.reader.pop() {
+                break piece.into();
+            }
+            let Some(request) = self.reader.request() else {
+                return Ok(Next::Gone);
+            };
+            let result = self.reader.handle(&call(client, &request).await?, now_ms());
+            if is_first && (result.is_err() || self.reader.is_lossy()) {
+                return Ok(Next::NeedsDump(self.entry.key.clone()));
+            }
+            result.map_err(|error| Failure::Refused(error.to_string()))?;
+        };
+        if is_first || Piece::ends_key(&self.entry.payload) {
+            let reply = call(client, &["PTTL".into(), self.entry.key.clone()]).await?;
+            Failure::check(&reply)?;
+            match reply.as_integer() {
+                Some(-2) => return Ok(Next::Gone),
+                millis => self.entry.expires = millis.and_then(expires_in),
+            }
+        }
+        Ok(Next::Piece(self.entry.clone()))
+    }
+}
+
+async fn call(client: &mut Client, args: &[Bytes]) -> Result<Frame, Failure> {
+    let mut request = Vec::new();
+    write_args(&mut request, Args::from_bytes(args));
+    Ok(client
+        .exchange(&request, 1)
+        .await?
+        .pop()
+        .unwrap_or(Frame::Null))
+}
