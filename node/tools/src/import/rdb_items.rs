@@ -57,9 +57,9 @@ impl Items {
                     key: None,
                     why: RdbErrorKind::Module(name),
                 } => {
-                    if self.auxiliary.len() < AUXILIARY_MAX && !self.auxiliary.contains(&name) {
-                        self.auxiliary.push(name);
-                    }
+                    let is_listed =
+                        self.auxiliary.len() < AUXILIARY_MAX && !self.auxiliary.contains(&name);
+                    self.auxiliary.extend(is_listed.then_some(name));
                 }
                 Item::LeftOut { key, why } => {
                     let key = key.unwrap_or_default();

@@ -19,7 +19,6 @@ pub(super) struct Staging {
     builds: BTreeMap<(u32, Vec<u8>), Build>,
 }
 
-#[derive(Clone)]
 struct Build {
     name: Bytes,
     /// The number of the next piece.
@@ -28,7 +27,6 @@ struct Build {
     losses: u64,
     /// The result, if no further piece is to be sent.
     outcome: Option<Outcome>,
-    has_ended: bool,
 }
 
 impl Writer {
@@ -68,19 +66,17 @@ impl Writer {
         entry.payload.len() > self.config.piece_len || Piece::parse(&entry.payload).is_some()
     }
 
-    /// Writes pieces and large whole values. A call that has failed can be repeated.
+    /// Writes pieces and large whole values.
     pub(super) async fn stage(&mut self, entries: &[Entry], replace: bool) -> Result<Vec<Outcome>> {
         let mut outcomes = Vec::new();
         for entry in entries {
             let result = self.stage_entry(entry, replace).await;
-            if self.locator.is_some() && matches!(result, Err(Error::Full(..) | Error::Evicted(_)))
-            {
+            if matches!(result, Err(Error::Full(..) | Error::Evicted(_))) {
                 // The target's clients need the memory. If this fails too, the next run frees it.
                 _ = self.sweep_own().await;
             }
             outcomes.push(result?);
         }
-        self.staging.builds.retain(|_, it| !it.has_ended);
         Ok(outcomes)
     }
 
@@ -108,15 +104,15 @@ impl Writer {
         replace: bool,
     ) -> Result<Outcome> {
         let id = (entry.database, entry.key.to_vec());
-        let mut build = match self.staging.builds.get(&id) {
+        let mut build = match self.staging.builds.remove(&id) {
             _ if piece.number == 0 => self.begin(entry, replace).await?,
-            Some(build) if piece.number <= build.next => build.clone(),
+            Some(build) if piece.number == build.next => build,
             _ => return Err(self.watch.lose("a large value was interrupted".into())),
         };
-        if build.outcome.is_none() && piece.number == build.next {
+        if build.outcome.is_none() {
             build.outcome = match self.send_piece(entry, piece, &build, replace).await {
                 // The next check reports the loss.
-                Err(Error::Lost(_)) if self.locator.is_some() => Some(Outcome::Pending),
+                Err(Error::Lost(_)) => Some(Outcome::Pending),
                 other => other?,
             };
             if let Some(outcome) = &build.outcome {
@@ -126,18 +122,16 @@ impl Writer {
                 self.register("SREM", entry, &build.name).await?;
             }
         }
-        (build.next, build.has_ended) = (build.next.max(piece.number + 1), piece.is_last);
-        let outcome = build.outcome.clone().filter(|_| piece.is_last);
+        if piece.is_last {
+            return Ok(build.outcome.unwrap_or(Outcome::Pending));
+        }
+        build.next += 1;
         self.staging.builds.insert(id, build);
-        Ok(outcome.unwrap_or(Outcome::Pending))
+        Ok(Outcome::Pending)
     }
 
     async fn begin(&mut self, entry: &Entry, replace: bool) -> Result<Build> {
-        // The caller's own connections exclude other writers.
-        let owner = match self.locator {
-            Some(_) => *self.staging.owner.get_or_insert_with(|| self.io.random()),
-            None => 0,
-        };
+        let owner = *self.staging.owner.get_or_insert_with(|| self.io.random());
         let name = Bytes::from(staging_name(owner, &entry.key));
         let exists = [Command::new(
             entry.database,
@@ -159,7 +153,6 @@ impl Writer {
             next: 0,
             losses: self.watch.losses,
             outcome,
-            has_ended: false,
         })
     }
 
@@ -281,11 +274,8 @@ impl Writer {
         self.on_unfinished(command, Some(&member)).await.map(drop)
     }
 
-    /// Sends a command for [`UNFINISHED`]. A standby has no such key: it deletes all unknown keys.
+    /// Sends a command for [`UNFINISHED`].
     async fn on_unfinished(&mut self, command: &str, member: Option<&str>) -> Result<Frame> {
-        if self.locator.is_none() {
-            return Ok(Frame::Null);
-        }
         let key = Bytes::from(UNFINISHED);
         let mut args = vec![command.as_bytes(), &key];
         args.extend(member.map(str::as_bytes));
