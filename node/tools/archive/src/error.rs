@@ -64,6 +64,9 @@ pub enum Error {
     /// Writes may be missing in the target, for this reason.
     #[error("The target may have lost writes ({0})")]
     Lost(String),
+    /// The source has lost its data, by this evidence, and the standby has stopped following it.
+    #[error("The source has lost its data, probably in a restart: {0}. The standby keeps its copy")]
+    SourceLostData(String),
 }
 
 impl Error {

@@ -49,6 +49,14 @@ pub enum Event {
         /// The time of their state.
         time: UnixMillis,
     },
+    /// Precedes [`Self::Promoted`] if slots were being loaded or rebuilt, and so may lack keys or
+    /// have outdated ones.
+    Incomplete {
+        /// The slots. A standalone server has all.
+        slots: Box<SlotSet>,
+        /// The unsharded databases in those slots.
+        databases: Vec<u32>,
+    },
 }
 
 /// The state of an archiver.

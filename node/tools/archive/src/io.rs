@@ -8,7 +8,7 @@ use core::future::poll_fn;
 use core::pin::Pin;
 use core::task::{Context, Poll, Waker};
 use core::time::Duration;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use bytes::BytesMut;
@@ -16,7 +16,7 @@ use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use shoal_slots::{Address, Instant, Now, UnixMillis};
 
-use crate::action::{Action, ConnectionId, RequestId, Response, StoreError};
+use crate::action::{Action, ConnectionId, Request, RequestId, Response, StoreError};
 use crate::event::Event;
 
 /// A handle to the mailbox.
@@ -34,6 +34,8 @@ pub(crate) struct Mailbox {
     pub(crate) sockets: BTreeMap<ConnectionId, Socket>,
     /// The requests that are awaited, and their results.
     pub(crate) responses: BTreeMap<RequestId, Option<Result<Response, StoreError>>>,
+    /// The names of the objects in temporary storage.
+    pub(crate) scratch: BTreeSet<String>,
     pub(crate) store_errors: u64,
     pub(crate) is_stopping: bool,
     pub(crate) wants_snapshots: bool,
@@ -110,7 +112,15 @@ impl Io {
     }
 
     pub(crate) fn act(&self, action: Action) {
-        self.mailbox().actions.push_back(action);
+        let mut mailbox = self.mailbox();
+        match &action {
+            Action::Scratch(_, Request::Put { name, .. }) => {
+                _ = mailbox.scratch.insert(name.clone())
+            }
+            Action::Scratch(_, Request::Delete { name }) => _ = mailbox.scratch.remove(name),
+            _ => {}
+        }
+        mailbox.actions.push_back(action);
     }
 
     pub(crate) fn emit(&self, event: Event) {

@@ -14,6 +14,7 @@ mod event;
 mod format;
 mod io;
 mod libraries;
+mod lineage;
 mod listing;
 mod mark;
 #[doc(hidden)]
@@ -38,6 +39,8 @@ pub use command::{removed_slots, rewrite_idempotent_add};
 pub use database_map::DatabaseMap;
 pub use error::Error;
 pub use event::{Event, Flush, Listing, Plan, ReadEvent, Status};
+#[doc(hidden)]
+pub use lineage::Lineage;
 pub use mark::{Mark, TrackId};
 #[doc(hidden)]
 pub use piece::{PIECE_LEN, Piece, Splitter};

@@ -46,6 +46,15 @@ impl Store {
         }
     }
 
+    /// Empties the temporary storage, which otherwise lasts as long as the task.
+    pub(crate) async fn clear_scratch(io: &Io) -> Result<()> {
+        let names = core::mem::take(&mut io.mailbox().scratch);
+        for name in names {
+            Self::scratch(io).delete(name).await?;
+        }
+        Ok(())
+    }
+
     /// Creates an object. Fails with [`Error::Superseded`] if the name has other content.
     pub(crate) async fn put(self, name: String, data: Bytes) -> Result<()> {
         let request = Request::Put {

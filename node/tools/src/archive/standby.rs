@@ -14,13 +14,14 @@ use crate::console::PlanStep;
 use crate::extensions::extensions;
 use crate::terminal::{interruptible, stop_signal};
 
-/// The exit code of a follower that must not be restarted: its target is not a standby, or another
-/// follower or a promotion has taken over.
+/// The exit code of a follower that must not be restarted: its target is not a standby, a promotion
+/// is decided, or another follower has taken over.
 const RELIEVED: u8 = 3;
 
 pub(crate) async fn follow(
     session: &Session<'_>,
     metrics: &MetricsOptions,
+    accepts_loss: bool,
     exit_code: &Cell<Option<ExitCode>>,
 ) -> Result<String, String> {
     let Session {
@@ -34,7 +35,9 @@ pub(crate) async fn follow(
         check_archive(session).await?;
         return Ok(ending);
     }
-    let mut driver = session.start(Task::follow, config(session, false));
+    let mut config = config(session, false);
+    config.accepts_loss = accepts_loss;
+    let mut driver = session.start(Task::follow, config);
     let mut stopped = pin!(stop_signal()?);
     let mut lag = Lag::start(metrics, "shoal_standby", &driver).await?;
     loop {
@@ -53,7 +56,7 @@ pub(crate) async fn follow(
                 if matches!(error, Error::NotStandby { .. } | Error::Superseded) {
                     exit_code.set(Some(RELIEVED.into()));
                 }
-                return Err(error.to_string());
+                return Err(explain(error));
             }
         }
     }
@@ -69,10 +72,7 @@ pub(crate) async fn promote(session: &Session<'_>, force: bool) -> Result<String
     let mut steps = vec![PlanStep::new("fence", "Stop the follower")];
     let mut warnings = vec!["Later writes to the source do not reach a promoted standby".into()];
     match force {
-        true => warnings.push(
-            "A slot that is being loaded or rebuilt stays incomplete, and can be a whole database"
-                .into(),
-        ),
+        true => warnings.push("Archived writes that the standby lacks are not applied".into()),
         false => steps.push(PlanStep::new("apply", format!("Apply the rest of {store}"))),
     }
     steps.push(PlanStep::new(
@@ -87,8 +87,20 @@ pub(crate) async fn promote(session: &Session<'_>, force: bool) -> Result<String
     }
     let mut driver = session.start(Task::promote, config(session, force));
     let work = async {
-        while let Some(event) = driver.next().await.map_err(|error| error.to_string())? {
+        while let Some(event) = driver.next().await.map_err(explain)? {
             match event {
+                Event::Incomplete { slots, databases } => {
+                    let mut text = format!("These slots are incomplete: {slots}");
+                    if !databases.is_empty() {
+                        let list = Vec::from_iter(databases.iter().map(u32::to_string)).join(", ");
+                        text += &format!(". They hold these unsharded databases: {list}");
+                    }
+                    let slots = slots.to_string();
+                    console.emit(
+                        json!({"event": "incomplete", "slots": slots, "databases": databases}),
+                        &text,
+                    );
+                }
                 Event::Promoted(time) => {
                     let time = time.map(|it| timestamp(it).to_string());
                     let text = format!(
@@ -103,6 +115,16 @@ pub(crate) async fn promote(session: &Session<'_>, force: bool) -> Result<String
         Ok("The standby is promoted, and accepts writes".into())
     };
     interruptible("Stopped. To finish, run the same command again", work).await
+}
+
+fn explain(error: Error) -> String {
+    match error {
+        Error::SourceLostData(_) => format!(
+            "{error}. To use that copy, run this command with --promote --force. To delete it, run \
+             it with --follow --accept-loss"
+        ),
+        _ => error.to_string(),
+    }
 }
 
 /// Fails unless the location has a readable archive.

@@ -72,6 +72,9 @@ struct ArchiveOptions {
     /// Keep a standby current. Its nodes need the option 'standby yes'.
     #[arg(long, conflicts_with_all = ["replace", "keep", "map_database"])]
     follow: bool,
+    /// With --follow, delete the standby's keys too if the source has restarted without its data.
+    #[arg(long, requires = "follow", conflicts_with_all = ["until", "promote"])]
+    accept_loss: bool,
     /// Apply the rest of the archive to a standby, and open it for writes.
     #[arg(long, conflicts_with_all = ["replace", "keep", "map_database"])]
     promote: bool,
@@ -100,7 +103,9 @@ pub(crate) fn main() -> ExitCode {
                 };
                 archive::restore::run(&session()?, &scope).await
             }
-            None if mode.follow => standby::follow(&session()?, &mode.metrics, &exit_code).await,
+            None if mode.follow => {
+                standby::follow(&session()?, &mode.metrics, mode.accept_loss, &exit_code).await
+            }
             None if mode.promote => standby::promote(&session()?, mode.force).await,
             None => restore(&options, console).await,
         }
@@ -191,9 +196,9 @@ async fn prepare(
     console.progress("Verifying the backup".into());
     let files = manifest.shard_files(store)?;
     let snapshot = tokio::task::spawn_blocking(|| Snapshot::of_shards(files)).await;
-    let source = Source::File(Box::new(snapshot.map_err(|error| error.to_string())??));
+    let mut source = Source::File(Box::new(snapshot.map_err(|error| error.to_string())??));
     let state = Journal::default_path(&manifest.id(), &id);
-    let import = Import::prepare(&options.conflicts, state, &source, target, console).await?;
+    let import = Import::prepare(&options.conflicts, state, &mut source, target, console).await?;
     Ok((import, source))
 }
 

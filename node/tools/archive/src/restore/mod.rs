@@ -44,6 +44,7 @@ pub(crate) async fn run(io: Io, config: RestoreConfig) -> Result<()> {
         keys,
         mut plan,
         db_max,
+        demand,
         ..
     } = evaluator;
     let libraries = match config.patterns.is_empty() {
@@ -52,6 +53,10 @@ pub(crate) async fn run(io: Io, config: RestoreConfig) -> Result<()> {
     };
     plan.libraries = libraries.0.len();
     plan.existing_keys = writer.retry(async |it| inspect(it, db_max).await).await?;
+    // A kept key can be smaller than the archived one.
+    if config.replace || plan.existing_keys == 0 {
+        writer.check_room(&demand).await?;
+    }
     io.emit(Event::Plan(plan));
     suspend().await;
 

@@ -4,13 +4,23 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use shoal_resp::{Args, Frame, write_args, write_command};
-use shoal_slots::{DatabaseSet, Slot};
+use shoal_slots::{DatabaseSet, Slot, SlotSet};
 
 use super::marker::{self, Marker};
+use super::refusal;
 use crate::command::{highest_db, is, number, rewrite_idempotent_add};
 use crate::error::{Error, Result};
 use crate::format::{Record, encode};
+use crate::piece::{Piece, staging_name};
 use crate::target::Target;
+use crate::writer::Command;
+
+/// The range of the sizes at which a batch is committed.
+const LEN_MIN: u64 = 256 << 10;
+const LEN_MAX: u64 = 8 << 20;
+/// The divisors of a node's memory limit for a batch, whose slots take effect out of order, and for
+/// one transaction, of which the node makes several copies.
+const DIVISORS: [u64; 2] = [32, 256];
 
 /// Deletes the keys of the slot `ARGV[1]` in the selected database, except for `ARGV[2]`.
 const FLUSH_SCRIPT: &[u8] = b"\
@@ -34,7 +44,13 @@ pub(super) struct Batch {
     pub(super) stored: BTreeMap<Slot, Option<Marker>>,
     transactions: BTreeMap<Slot, Transaction>,
     /// The size of the queued writes in bytes.
-    pub(super) len: usize,
+    len: usize,
+    /// The size of the largest transaction.
+    largest: usize,
+    /// The limits of `len` and `largest`.
+    limits: [usize; 2],
+    /// The slots whose first load is incomplete after the next commit.
+    pub(super) loading: SlotSet,
 }
 
 #[derive(Default)]
@@ -43,17 +59,38 @@ struct Transaction {
     commands: usize,
     db: u32,
     db_max: u32,
+    /// The size of the batch after the last command that may need memory.
+    grown_at: usize,
 }
 
 impl Batch {
-    pub(super) const fn new(archive_name: Vec<u8>, unsharded: Option<DatabaseSet>) -> Self {
+    pub(super) fn new(
+        archive_name: Vec<u8>,
+        unsharded: Option<DatabaseSet>,
+        memory_limit: u64,
+    ) -> Self {
         Self {
             archive_name,
             unsharded,
             stored: BTreeMap::new(),
             transactions: BTreeMap::new(),
             len: 0,
+            largest: 0,
+            limits: DIVISORS.map(|it| (memory_limit / it).clamp(LEN_MIN, LEN_MAX) as usize),
+            loading: SlotSet::new(),
         }
+    }
+
+    /// Returns whether to commit before `next`. A large write needs the room of earlier deletions.
+    pub(super) fn is_full(&self, next: Args<'_>) -> bool {
+        let next: usize = next.iter().map(<[u8]>::len).sum();
+        self.len + next >= self.limits[0] || self.largest + next >= self.limits[1]
+    }
+
+    /// Drops the queued writes, whose slots must then be rebuilt.
+    pub(super) fn discard(&mut self) {
+        self.transactions.clear();
+        (self.len, self.largest) = (0, 0);
     }
 
     /// Makes the next commit write the marker of `slot`.
@@ -83,18 +120,29 @@ impl Batch {
         })
     }
 
-    pub(super) fn write(&mut self, slot: Slot, Record { db, args, .. }: Record<'_>) {
+    /// Queues a write. `grows` is whether it may need memory.
+    pub(super) fn write(&mut self, slot: Slot, record: Record<'_>, grows: bool) {
+        let (Record { offset, db, args }, len) = (record, self.len);
         let transaction = self.transaction(slot);
         let before = transaction.bytes.len();
         let owned =
             is(args, 0, "XADD").then(|| Vec::from_iter(args.iter().map(Bytes::copy_from_slice)));
-        match owned.and_then(|it| rewrite_idempotent_add(&it)) {
-            Some(commands) => commands
-                .iter()
-                .for_each(|it| transaction.add_args(db, Args::from_bytes(it))),
-            None => transaction.add_args(db, args),
+        let mut add = |args: Args<'_>| transaction.add_args(db, args);
+        if let Some(commands) = owned.and_then(|it| rewrite_idempotent_add(&it)) {
+            commands.iter().for_each(|it| add(Args::from_bytes(it)));
+        } else if offset == 0
+            && let Some(piece) = Piece::parse(record.arg(3))
+        {
+            let (key, expiry) = (record.arg(1), number(args, 2).filter(|it| *it != 0));
+            piece.commands(&staging_name(0, key), key, expiry, &mut add);
+        } else {
+            add(args);
         }
-        self.len += transaction.bytes.len() - before;
+        let after = transaction.bytes.len();
+        if grows {
+            transaction.grown_at = len + after - before;
+        }
+        (self.len, self.largest) = (len + after - before, self.largest.max(after));
     }
 
     /// Empties a slot in all databases.
@@ -129,7 +177,7 @@ impl Batch {
 
     /// Executes `SWAPDB` on a standalone server, and keeps the marker in database 0.
     pub(super) fn swap_db(&mut self, slot: Slot, record: Record<'_>) {
-        self.write(slot, record);
+        self.write(slot, record, false);
         if let [Some(0), Some(other @ 1..)] | [Some(other @ 1..), Some(0)] =
             [1, 2].map(|at| number(record.args, at))
         {
@@ -143,60 +191,52 @@ impl Batch {
         // A transaction would continue after a failed `SELECT` or `MOVE`, and update its marker.
         let db_max = self.transactions.values().map(|it| it.db_max).max();
         target.check_database(db_max.unwrap_or(0)).await?;
-        let (value, mut sent) = (encode(&new), Vec::new());
-        let mut outputs = vec![Vec::new(); target.primaries.len()];
-        for (slot, mut transaction) in core::mem::take(&mut self.transactions) {
+        let mut transactions = Vec::from_iter(core::mem::take(&mut self.transactions));
+        // A write that takes the node beyond its limit must not overtake those that still fitted.
+        transactions.sort_by_key(|it| it.1.grown_at);
+        (self.len, self.largest) = (0, 0);
+        let (mut commands, mut sent, mut loading) = (Vec::new(), Vec::new(), new);
+        loading.set_rebuilding();
+        let values = [new, loading].map(|it| (it, encode(&it)));
+        for (slot, mut transaction) in transactions {
+            let (new, value) = &values[usize::from(self.loading.contains(slot))];
             let (key, old) = (
                 marker::key(slot),
-                self.stored.insert(slot, Some(new)).flatten(),
+                self.stored.insert(slot, Some(*new)).flatten(),
             );
             let db = marker::database(self.unsharded, slot);
-            transaction.add(db, &[b"RPUSH", &key, &value]);
+            transaction.add(db, &[b"RPUSH", &key, value]);
             if let Some(old) = &old {
                 transaction.add(db, &[b"LREM", &key, b"1", &encode(old)]);
             }
-            let output = &mut outputs[target.owner(slot)];
-            output.extend_from_slice(&transaction.bytes);
-            write_command(output, &[b"EXEC"]);
-            if db != 0 {
-                write_command(output, &[b"SELECT", b"0"]);
-            }
-            sent.push((slot, db, transaction.commands, old.is_some()));
+            transaction.add(0, &[b"EXEC"]);
+            commands.push(Command::encoded(
+                slot,
+                transaction.bytes,
+                transaction.commands,
+            ));
+            sent.push((slot, db, old.is_some()));
         }
-        self.len = 0;
-        for (primary, output) in target.primaries.iter().zip(outputs) {
-            primary.connection.send(output);
-        }
-        let (mut result, mut failed) = (Ok(()), Vec::new());
-        for (slot, db, commands, had_marker) in sent {
-            let (connection, mut reply) = (target.connection_for(slot), Frame::Null);
-            for _ in 0..=commands {
-                reply = connection.reply().await?;
-                if let Some(error) = reply.as_error()
-                    && result.is_ok()
-                {
-                    result = Err(match error.starts_with(b"STANDBY") {
-                        true => Error::NotStandby(connection.address.clone()),
-                        false => Error::of_reply(&connection.address, error),
-                    });
-                }
-            }
+        let (mut result, mut failed) = (Ok(()), SlotSet::new());
+        for ((slot, db, had_marker), reply) in
+            sent.into_iter().zip(target.exchange(&commands).await?)
+        {
             let replies = reply.as_items().unwrap_or_default();
-            if had_marker && !replies.ends_with(&[Frame::Integer(3), Frame::Integer(1)]) {
-                result = result
-                    .and_then(|()| Err(connection.unavailable("a slot has an unexpected marker")));
+            // The last command may be `SELECT 0`.
+            let replies = &replies[..replies.len().saturating_sub(usize::from(db != 0))];
+            if let Some(error) = reply.as_error() {
+                result = result.and_then(|()| Err(refusal(target, slot, error)));
+            } else if had_marker && !replies.ends_with(&[Frame::Integer(3), Frame::Integer(1)]) {
+                result = result.and(Err(target
+                    .connection_for(slot)
+                    .unavailable(marker::UNEXPECTED)));
             } else if let Some(error) = replies.iter().find_map(Frame::as_error) {
-                let error = Error::of_reply(&connection.address, error);
+                let error = refusal(target, slot, error);
                 result = Err(Error::Replay(format!("a write in slot {slot} on {error}")));
-                failed.push(slot);
-            }
-            if db != 0 {
-                connection.success().await?;
+                failed.insert(slot);
             }
         }
-        for slot in failed {
-            marker::invalidate(target, slot).await?;
-        }
+        marker::invalidate(target, &failed).await?;
         result
     }
 }

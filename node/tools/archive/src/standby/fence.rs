@@ -7,13 +7,14 @@ use crate::io::Io;
 use crate::target::{Primary, Target};
 
 const NAME_PREFIX: &str = "shoal-standby-";
+const PROMOTE: &str = "promote";
 
 /// The client name of a process. The greatest name wins: a promotion, or else the newest follower.
 pub(super) struct Fence(String);
 
 impl Fence {
     pub(super) fn new(io: &Io, is_promotion: bool) -> Self {
-        let kind = if is_promotion { "promote" } else { "follow" };
+        let kind = if is_promotion { PROMOTE } else { "follow" };
         Self(format!(
             "{NAME_PREFIX}{kind}-{:016}-{:x}",
             io.unix().0,
@@ -41,7 +42,11 @@ impl Fence {
                 if !name.starts_with(NAME_PREFIX) || id.parse().ok() == own_id {
                     continue;
                 } else if *name > *self.0 {
-                    return Err(Error::Superseded);
+                    // The promotion may still fail, and the follower must then continue.
+                    return Err(match name.contains(PROMOTE) && !self.0.contains(PROMOTE) {
+                        true => connection.unavailable("a promotion is running"),
+                        false => Error::Superseded,
+                    });
                 }
                 connection.query(&format!("CLIENT KILL ID {id}")).await?;
             }

@@ -1,22 +1,30 @@
 //! Brings each slot of a standby to its newest archived state.
 
-use shoal_commands::Catalog;
+use std::collections::BTreeMap;
+
+use shoal_commands::{Catalog, CommandFlags};
 use shoal_slots::{SLOT_COUNT, Slot, SlotSet, UnixMillis};
 
 use super::batch::Batch;
-use super::layout;
+use super::leftovers::Side;
 use super::marker::{self, Inventory, Marker};
-use crate::archive::Archive;
-use crate::command::{Effect, highest_db, replay_error, spans_slots};
+use super::note::Note;
+use super::rebuild::{Goal, Rebuild};
+use super::{Standby, layout, loss, memory};
+use crate::command::{Effect, replay_error, spans_slots};
 use crate::error::{Error, Result};
 use crate::format::{Index, Part, Point, Record, Series};
-use crate::io::Io;
+use crate::lineage::Lineage;
 use crate::mark::{FIRST_SLOT, slot_of};
+use crate::piece::{PIECE_LEN, split};
 use crate::replay::{Place, Replay};
+use crate::store::Store;
 use crate::target::Target;
+use crate::writer::Conflict;
 
-/// The size of the writes at which a batch is committed.
-const BATCH_LEN: usize = 8 << 20;
+/// The number of batches after a connection that end with their first deletions. A node that has
+/// refused a write may need those, and refuses them too if they share its transaction.
+const SHORT_BATCHES: u32 = 4;
 /// The number of indexes after which the marker of an idle slot is rewritten. It limits the reading
 /// after a restart.
 const MARKER_AGE_MAX: u64 = 30;
@@ -25,9 +33,11 @@ const INDEX_MARGIN: u64 = 16;
 
 /// The state of a standby, which is valid until the first error or change of its primaries.
 pub(super) struct Follower<'a> {
-    io: &'a Io,
-    archive: &'a Archive,
+    standby: &'a Standby,
     catalog: Catalog,
+    short_batches: u32,
+    /// The last values of the markers at the start, including invalid ones and strays.
+    origins: BTreeMap<Slot, Marker>,
     pub(super) target: Target,
     /// The slots that can have a marker.
     pub(super) usable: SlotSet,
@@ -43,13 +53,16 @@ pub(super) struct Follower<'a> {
 impl<'a> Follower<'a> {
     /// Reads the markers. Fails if the standby has data that is not from this archive.
     pub(super) async fn open(
-        io: &'a Io,
-        archive: &'a Archive,
-        catalog: Catalog,
+        standby: &'a Standby,
         mut target: Target,
         head: &Index,
     ) -> Result<Self> {
         layout::check_placed(&mut target).await?;
+        match Note::HALTED.read(&mut target).await? {
+            Some(_) if standby.config.accepts_loss => Note::HALTED.delete(&mut target).await?,
+            Some(evidence) => return Err(Error::SourceLostData(evidence)),
+            None => {}
+        }
         let Inventory {
             markers: found,
             occupied,
@@ -71,7 +84,7 @@ impl<'a> Follower<'a> {
             ));
         }
         check_not_ahead(found.iter().filter_map(|it| it.marker.as_ref()), head)?;
-        let mut batch = Batch::new(name, target.unsharded);
+        let mut batch = Batch::new(name, target.unsharded, memory::limit(&mut target).await?);
         // A conversion leaves keys in slots that have no marker.
         batch
             .stored
@@ -84,9 +97,13 @@ impl<'a> Follower<'a> {
             progress[found.slot.index()] = found.marker;
         }
         Ok(Self {
-            io,
-            archive,
-            catalog,
+            standby,
+            catalog: standby.config.extensions.catalog(),
+            short_batches: SHORT_BATCHES,
+            origins: found
+                .iter()
+                .filter_map(|it| Some((it.slot, it.origin?)))
+                .collect(),
             target,
             usable,
             batch,
@@ -101,12 +118,25 @@ impl<'a> Follower<'a> {
     pub(super) async fn advance(&mut self, head: &Index, is_final: bool) -> Result<()> {
         check_not_ahead(self.batch.stored.values().flatten(), head)?;
         // An operator may have converted the standby since the last call.
-        self.target.check_unchanged().await?;
+        self.check_target().await?;
         layout::align(&mut self.target, &head.latest).await?;
+        if self.batch.stored.is_empty() && self.applied.is_none() {
+            memory::check_room(&self.standby.archive, &mut self.target, &head.latest).await?;
+        }
+        let is_due = |part: &&Part| is_final || part.importer.is_none();
+        let goals = head.latest.parts.iter().filter(is_due).filter_map(|part| {
+            let slots = self.detached_slots(head, part);
+            let has_keys = slots.iter().any(|it| self.batch.stored.contains_key(&it));
+            has_keys.then(|| self.goal(part, slots))
+        });
+        self.rebuild(head, &Vec::from_iter(goals)).await?;
         let mut applied = head.latest.time();
         for part in &head.latest.parts {
-            if is_final || part.importer.is_none() {
-                self.advance_part(head, part).await?;
+            if is_due(&part) {
+                if !self.advance_part(head, part).await? {
+                    self.rebuild(head, &[self.goal(part, self.slots_of(part))])
+                        .await?;
+                }
             } else {
                 let times = part
                     .slots
@@ -117,16 +147,41 @@ impl<'a> Follower<'a> {
         }
         let libraries = Some(head.latest.libraries());
         if self.libraries != libraries && head.latest.missing() == 0 {
-            let wanted = self.archive.libraries_at(&head.latest).await?;
-            self.target.update_libraries(&|_| wanted.clone()).await?;
+            let wanted = self
+                .standby
+                .archive
+                .libraries_at(&head.latest)
+                .await?
+                .codes();
+            self.target
+                .load_libraries(&wanted, Conflict::Mirror)
+                .await?
+                .complete()?;
             self.libraries = libraries;
         }
-        self.target.check_unchanged().await?;
+        self.check_target().await?;
         if applied.is_some() {
             self.applied = applied;
             self.store_applied().await?;
         }
         Ok(())
+    }
+
+    /// Fails if the standby may have lost writes. The markers reveal any loss but an eviction, which
+    /// needs a node that has been without `standby yes`.
+    async fn check_target(&mut self) -> Result<()> {
+        self.target.check_unchanged().await?;
+        let mut watch = self.standby.watch.take();
+        let result = watch.observe(&mut self.target).await;
+        self.standby.watch.set(watch);
+        if let Err(Error::Evicted(_)) = result {
+            marker::invalidate(
+                &mut self.target,
+                &self.batch.stored.keys().copied().collect(),
+            )
+            .await?;
+        }
+        result
     }
 
     /// Stores the time in one marker of each shard, for a promotion that cannot read the archive.
@@ -143,41 +198,153 @@ impl<'a> Follower<'a> {
         Ok(())
     }
 
-    async fn advance_part(&mut self, head: &Index, part: &Part) -> Result<()> {
-        let (point, end) = (
-            &*part.point,
-            Place::in_stream(part.point.mark.offset, part.point.index),
-        );
-        let slots = match self.target.unsharded {
-            Some(_) => &part.slots,
-            None => &SlotSet::from_iter([FIRST_SLOT]),
+    /// Returns the slots of the standby that hold the keys of `part`.
+    fn slots_of(&self, part: &Part) -> SlotSet {
+        match self.target.unsharded {
+            Some(_) => part.slots.clone(),
+            None => SlotSet::from_iter([FIRST_SLOT]),
+        }
+    }
+
+    /// Returns the slots from whose state no writes lead to `part`.
+    fn detached_slots(&self, head: &Index, part: &Part) -> SlotSet {
+        let is_detached = |it: &Slot| {
+            self.progress[it.index()].is_none_or(|it| !leads_to(&it, &part.point, head))
         };
-        let (mut from, mut rebuilt) = (end, SlotSet::new());
-        for slot in slots {
-            match &self.progress[slot.index()] {
-                Some(marker) if leads_to(marker, point, head) => {
-                    from = from.including(marker.place)
-                }
-                _ => _ = rebuilt.insert(slot),
-            }
+        self.slots_of(part).iter().filter(is_detached).collect()
+    }
+
+    fn goal<'p>(&self, part: &'p Part, slots: SlotSet) -> Goal<'p> {
+        let end = Place::in_stream(part.point.mark.offset, part.point.index);
+        let marker = self.marker(&part.point, end);
+        Goal {
+            part,
+            slots,
+            marker,
         }
-        if !rebuilt.is_empty() {
-            let sources = self.target.unsharded.map_or(&part.slots, |_| &rebuilt);
-            let search = Place::where_empty(self.archive, point, sources);
-            let start = self.target.keep_alive(search).await?;
-            self.verify(point, start).await?;
-            self.set_progress(&rebuilt, self.marker(point, start));
-            for (_, marker) in self
-                .batch
+    }
+
+    async fn rebuild(&mut self, head: &Index, goals: &[Goal<'_>]) -> Result<()> {
+        if goals.is_empty() {
+            return Ok(());
+        }
+        let rebuild = Rebuild::prepare(self.standby, &mut self.target, goals).await?;
+        for goal in goals.iter().filter(|_| !self.standby.config.accepts_loss) {
+            self.check_loss(head, goal, &rebuild).await?;
+        }
+        let occupied = rebuild.occupied.clone();
+        rebuild.apply(&mut self.target, head.archive, goals).await?;
+        for Goal { slots, marker, .. } in goals {
+            self.batch.stored.retain(|slot, _| !slots.contains(*slot));
+            let written = slots.intersection(&occupied);
+            self.batch
                 .stored
-                .iter_mut()
-                .filter(|it| rebuilt.contains(*it.0))
-            {
-                *marker = None;
-            }
-            from = from.including(start);
+                .extend(written.iter().map(|it| (it, Some(*marker))));
+            self.set_progress(slots, *marker);
         }
-        self.replay(point, slots, from).await?;
+        self.target
+            .keep_alive(Store::clear_scratch(&self.standby.io))
+            .await
+    }
+
+    /// Halts the standby, at the last state before the loss, if the source has lost the slots' data.
+    async fn check_loss(&mut self, head: &Index, goal: &Goal<'_>, rebuild: &Rebuild) -> Result<()> {
+        let (archive, track) = (&self.standby.archive, goal.part.point.track);
+        // A conversion moves keys away from their marker.
+        let newest = self.origins.values().max_by_key(|it| it.place.index);
+        let origin =
+            |it: Slot| self.progress[it.index()].or(self.origins.get(&it).or(newest).copied());
+        let search = loss::unrelated_slots(archive, head, goal, origin);
+        let slots = self.target.keep_alive(search).await?;
+        let (copied, keys) = (
+            rebuild.count(Side::Standby, &slots),
+            rebuild.count(Side::Source, &goal.slots),
+        );
+        if keys >= Lineage::Unrelated.keys_min(copied) {
+            return Ok(());
+        }
+        if let Some(old) = slots.iter().find_map(|it| self.progress[it.index()]) {
+            let is_early = |index: &Index| {
+                let has = |track| index.latest.points().any(|it| it.track == track);
+                has(old.track) && !has(track)
+            };
+            let search = archive.search(old.place.index.max(head.first)..head.number, &is_early);
+            if let Some(last) = self.target.keep_alive(search).await? {
+                self.catch_up(&last).await?;
+            }
+        }
+        let evidence = format!("a new replication history has {keys} instead of {copied} keys");
+        Note::HALTED.write(&mut self.target, &evidence).await?;
+        Err(Error::SourceLostData(evidence))
+    }
+
+    /// Applies those parts of an earlier index that need no rebuild.
+    async fn catch_up(&mut self, index: &Index) -> Result<()> {
+        let mut applied = index.latest.time();
+        for part in &index.latest.parts {
+            let detached = self.detached_slots(index, part);
+            if part.importer.is_some()
+                || detached
+                    .iter()
+                    .any(|it| self.batch.stored.contains_key(&it))
+            {
+                applied = None;
+                continue;
+            }
+            match self.advance_part(index, part).await {
+                Ok(true) => {}
+                Err(error) if !is_break(&error) => return Err(error),
+                _ => return Ok(()),
+            }
+        }
+        if applied > self.applied {
+            self.applied = applied;
+            self.store_applied().await?;
+        }
+        Ok(())
+    }
+
+    /// Replays the archive up to `part`. Its detached slots must be empty. Returns `false` if only a
+    /// rebuild can continue.
+    async fn advance_part(&mut self, head: &Index, part: &Part) -> Result<bool> {
+        let (point, slots) = (&*part.point, &self.slots_of(part));
+        let (end, empty) = (
+            Place::in_stream(point.mark.offset, point.index),
+            self.detached_slots(head, part),
+        );
+        if !empty.is_empty() {
+            let sources = self.target.unsharded.map_or(&part.slots, |_| &empty);
+            let search = Place::where_empty(&self.standby.archive, point, sources);
+            let start = self.target.keep_alive(search).await?;
+            self.set_progress(&empty, self.marker(point, start));
+        }
+        let mut from = end;
+        self.batch.loading = empty;
+        for (slot, marker) in slots
+            .iter()
+            .filter_map(|it| Some((it, self.progress[it.index()]?)))
+        {
+            from = from.including(marker.place);
+            if marker.is_rebuilding() {
+                self.batch.loading.insert(slot);
+            }
+        }
+        let result = self.replay(point, slots, from).await;
+        self.batch.loading = SlotSet::new();
+        if result != Ok(true) {
+            self.batch.discard();
+            let has_later_snapshot =
+                from.offset < point.snapshot.offset && !point.snapshot.is_broken();
+            return match result {
+                Err(error) if is_break(&error) && has_later_snapshot => {
+                    self.standby
+                        .io
+                        .notice(format!("Rebuilding from a later snapshot. {error}"));
+                    Ok(false)
+                }
+                result => result,
+            };
+        }
 
         // After a restart, a used slot without a marker would be rebuilt.
         let used = head
@@ -200,87 +367,86 @@ impl<'a> Follower<'a> {
         let (marker, applied) = (self.marker(point, end), Some(point.mark.asked));
         self.batch.commit(&mut self.target, marker).await?;
         self.set_progress(slots, Marker { applied, ..marker });
-        Ok(())
+        Ok(true)
     }
 
-    /// Checks that slots can be rebuilt, before their only copy in the standby is deleted.
-    async fn verify(&mut self, point: &Point, from: Place) -> Result<()> {
-        let (mut replay, mut db_max) = (Replay::new(self.archive, point, from).await?, 0);
-        while let Some(segment) = self.target.keep_alive(replay.next()).await? {
-            let mut records = segment.records();
-            while let Some(record) = records.next()? {
-                if from.offset < record.offset && record.offset <= point.mark.offset {
-                    self.effect_of(record)?;
-                }
-                db_max = db_max.max(highest_db(record.db, record.args));
-            }
-            replay.report(self.io, "Verifying the archive");
-        }
-        self.target.check_database(db_max).await
-    }
-
-    /// Queues the writes to `slots` up to `point`, and commits all batches but the last.
-    async fn replay(&mut self, point: &Point, slots: &SlotSet, from: Place) -> Result<()> {
-        let mut stored = self.batch.stored.iter().filter(|it| slots.contains(*it.0));
-        let is_rebuilding = stored.any(|it| it.1.as_ref().is_none_or(Marker::is_rebuilding));
-        let (mut replay, mut last) = (Replay::new(self.archive, point, from).await?, from);
+    /// Queues the writes to `slots` up to `point`, and commits all batches but the last. Returns
+    /// `false` at a large value that an earlier release has stored whole, since no marker can be
+    /// inside it.
+    async fn replay(&mut self, point: &Point, slots: &SlotSet, from: Place) -> Result<bool> {
+        let mut replay = Replay::new(&self.standby.archive, point, from).await?;
+        let (mut last, mut may_have_freed) = (from, false);
         while let Some(segment) = self.target.keep_alive(replay.next()).await? {
             let mut records = segment.records();
             while let Some(record) = records.next()? {
                 let place = segment.place_after(record.offset);
                 if place.offset > point.mark.offset || !from.lacks(place) {
                     continue;
+                } else if place.is_in_snapshot()
+                    && self.is_due(
+                        slot_of(self.target.unsharded, record.db, record.arg(1)),
+                        place,
+                        slots,
+                    )
+                    && split(record.arg(3), PIECE_LEN).is_some()
+                {
+                    return Ok(false);
                 }
+                let effect = self.effect_of(record)?;
+                let is_short = self.short_batches > 0 && may_have_freed && grows(&effect);
                 // A batch must not end inside a transaction. The stream can start before the
                 // snapshot, and a marker must not go back with it.
-                if place != last && (self.batch.len >= BATCH_LEN || place.offset < last.offset) {
-                    let mut marker = self.marker(point, last);
-                    if is_rebuilding {
-                        marker.set_rebuilding();
-                    }
+                if place != last
+                    && (is_short || self.batch.is_full(record.args) || place.offset < last.offset)
+                {
+                    let marker = self.marker(point, last);
                     self.batch.commit(&mut self.target, marker).await?;
-                    replay.report(self.io, "Applying the archive");
+                    replay.report(&self.standby.io, "Applying the archive");
+                    (self.short_batches, may_have_freed) =
+                        (self.short_batches - u32::from(is_short), false);
                 }
                 last = place;
-                self.queue(record, place, slots)?;
+                may_have_freed |= self.queue(record, &effect, place, slots) && !grows(&effect);
             }
         }
-        Ok(())
+        Ok(true)
     }
 
-    fn queue(&mut self, record: Record<'_>, place: Place, slots: &SlotSet) -> Result<()> {
-        let effect = self.effect_of(record)?;
-        let Self {
-            batch,
-            progress,
-            target,
-            ..
-        } = self;
-        let is_due = |slot: &Slot| {
-            slots.contains(*slot) && progress[slot.index()].is_some_and(|it| it.place.lacks(place))
-        };
+    fn is_due(&self, slot: Slot, place: Place, slots: &SlotSet) -> bool {
+        slots.contains(slot) && self.progress[slot.index()].is_some_and(|it| it.place.lacks(place))
+    }
 
+    /// Queues a write, and returns whether any of `slots` lacks it.
+    fn queue(
+        &mut self,
+        record: Record<'_>,
+        effect: &Effect<'_>,
+        place: Place,
+        slots: &SlotSet,
+    ) -> bool {
+        let unsharded = self.target.unsharded;
         if let Effect::Keys(key, _) = effect {
-            let slot = slot_of(target.unsharded, record.db, key);
-            if is_due(&slot) {
-                batch.write(slot, record);
+            let slot = slot_of(unsharded, record.db, key);
+            let is_due = self.is_due(slot, place, slots);
+            if is_due {
+                self.batch.write(slot, record, grows(effect));
             }
-            return Ok(());
+            return is_due;
         }
-        let only = target
-            .unsharded
-            .and_then(|it| it.slot_of(record.db as usize));
-        for slot in Vec::from_iter(batch.stored.keys().copied().filter(is_due)) {
-            match &effect {
-                Effect::Clear(cleared) if cleared.contains(slot) => batch.clear(slot),
+        let only = unsharded.and_then(|it| it.slot_of(record.db as usize));
+        let stored = self.batch.stored.keys().copied();
+        let due = Vec::from_iter(stored.filter(|it| self.is_due(*it, place, slots)));
+        for &slot in &due {
+            match effect {
+                Effect::Clear(cleared) if cleared.contains(slot) => self.batch.clear(slot),
                 Effect::FlushDb if only.is_none_or(|it| it == slot) => {
-                    batch.flush_db(slot, record.db)
+                    self.batch.flush_db(slot, record.db)
                 }
-                Effect::SwapDb => batch.swap_db(slot, record),
+                Effect::SwapDb => self.batch.swap_db(slot, record),
                 _ => {}
             }
         }
-        Ok(())
+        !due.is_empty()
     }
 
     /// Returns the effect of a write. Fails unless it keeps to the data of single markers.
@@ -315,6 +481,15 @@ impl<'a> Follower<'a> {
             self.progress[range.start().index()..=range.end().index()].fill(Some(marker));
         }
     }
+}
+
+fn grows(effect: &Effect<'_>) -> bool {
+    matches!(effect, Effect::Keys(_, command) if command.flags.contains(CommandFlags::DENYOOM))
+}
+
+/// Returns whether a replay from the same place would fail again.
+const fn is_break(error: &Error) -> bool {
+    error.is_loss() || matches!(error, Error::Replay(_))
 }
 
 fn check_not_ahead<'m>(mut markers: impl Iterator<Item = &'m Marker>, head: &Index) -> Result<()> {

@@ -2,7 +2,8 @@
 //!
 //! A marker is a list of the archive's name and one [`Marker`]. Each transaction appends the new
 //! value and removes the one that the follower expects. If the slot was in another state, the list
-//! therefore keeps a wrong shape, and the slot is rebuilt.
+//! therefore keeps a wrong shape, and the slot is rebuilt. A rebuild stores the new value at its
+//! start, behind an extra element that it removes at its end.
 //!
 //! The conversion of a database moves its markers like any keys. They are then *strays*, which still
 //! identify the archive, but store no slot's progress.
@@ -14,13 +15,15 @@ use shoal_slots::{DatabaseSet, Slot, SlotSet, UnixMillis};
 use crate::command::OWN_KEY_PREFIX;
 use crate::connection::Connection;
 use crate::error::{Error, Result};
-use crate::format::{decode, struct_codec};
+use crate::format::{decode, encode, struct_codec};
 use crate::mark::{FIRST_SLOT, TrackId, slot_of};
 use crate::replay::Place;
 use crate::target::{Primary, Target};
+use crate::writer::Command;
 
+pub(super) const UNEXPECTED: &str = "a slot has an unexpected marker";
 const ARCHIVE_PREFIX: &str = "archive-";
-/// The value of [`Marker::snapshot`] while a slot is rebuilt from the stream.
+/// The value of [`Marker::snapshot`] while a slot is first loaded from the stream.
 const REBUILDING: u64 = u64::MAX;
 
 #[derive(Clone, Copy)]
@@ -59,6 +62,8 @@ pub(super) struct Found {
     pub(super) archive: Option<Vec<u8>>,
     /// `None` if the list has a wrong shape.
     pub(super) marker: Option<Marker>,
+    /// The last value in a list of any shape.
+    pub(super) origin: Option<Marker>,
 }
 
 /// The content of a standby.
@@ -198,6 +203,7 @@ impl Inventory {
                     is_stray,
                     archive,
                     marker,
+                    origin: rest.iter().rev().find_map(|it| decode(it)),
                 });
             }
         }
@@ -205,7 +211,7 @@ impl Inventory {
     }
 }
 
-fn strings(reply: &Frame) -> impl Iterator<Item = &[u8]> {
+pub(super) fn strings(reply: &Frame) -> impl Iterator<Item = &[u8]> {
     reply
         .as_items()
         .into_iter()
@@ -227,13 +233,96 @@ pub(super) fn applied(found: &[Found], target: &Target, usable: &SlotSet) -> Opt
     times.min()?
 }
 
-/// Records that the keys of a slot correspond to no place in the archive.
-pub(super) async fn invalidate(target: &mut Target, slot: Slot) -> Result<()> {
-    let db = database(target.unsharded, slot);
-    let connection = target.connection_for(slot);
-    if db != 0 {
-        connection.query(&format!("SELECT {db}")).await?;
+/// Returns the slots that may lack keys, or mix two states.
+pub(super) fn incomplete(all: &Inventory, target: &Target, usable: &SlotSet) -> SlotSet {
+    let is_complete = |it: &Found| it.marker.is_some_and(|it| !it.is_rebuilding());
+    let mut slots = SlotSet::new();
+    for primary in &target.primaries {
+        let own = Vec::from_iter(
+            all.markers
+                .iter()
+                .filter(|it| primary.slots.contains(it.slot)),
+        );
+        // A slot without a marker is known to be empty only once the shard has been current.
+        if own
+            .iter()
+            .all(|it| it.origin.is_none_or(|it| it.applied.is_none()))
+        {
+            let loaded = own.iter().filter(|it| is_complete(it) && !it.is_stray);
+            let loaded = SlotSet::from_iter(loaded.map(|it| it.slot));
+            let expected = match target.unsharded {
+                Some(_) => primary.slots.intersection(usable),
+                None => SlotSet::from_iter([FIRST_SLOT]),
+            };
+            slots = slots.union(&expected.difference(&loaded));
+        }
     }
-    connection.call(&[b"RPUSH", &key(slot), b"invalid"]).await?;
-    connection.query("SELECT 0").await.map(drop)
+    for found in all.markers.iter().filter(|it| !is_complete(it)) {
+        slots.insert(found.slot);
+        // A conversion has moved the keys of the marker's former slot.
+        if found.is_stray {
+            return slots.union(&all.occupied);
+        }
+    }
+    slots
+}
+
+/// Records that the keys of `slots` correspond to no place in the archive.
+pub(super) async fn invalidate(target: &mut Target, slots: &SlotSet) -> Result<()> {
+    edit(target, slots, &[&[b"RPUSH", b"invalid"]])
+        .await
+        .map(drop)
+}
+
+/// Gives `slots` the marker `new`, which is invalid until [`end_rebuild`] with the same `token`.
+pub(super) async fn begin_rebuild(
+    target: &mut Target,
+    slots: &SlotSet,
+    archive: u64,
+    token: &str,
+    new: Marker,
+) -> Result<()> {
+    let push: [&[u8]; 4] = [
+        b"RPUSH",
+        &archive_name(archive),
+        token.as_bytes(),
+        &encode(&new),
+    ];
+    edit(target, slots, &[&[b"DEL"], &push]).await.map(drop)
+}
+
+pub(super) async fn end_rebuild(target: &mut Target, slots: &SlotSet, token: &str) -> Result<()> {
+    let replies = edit(target, slots, &[&[b"LREM", b"1", token.as_bytes()]]).await?;
+    let is_removed = |it: &Frame| {
+        it.as_items()
+            .is_some_and(|it| it.contains(&Frame::Integer(1)))
+    };
+    match slots.iter().zip(replies).find(|it| !is_removed(&it.1)) {
+        Some((slot, _)) => Err(target.connection_for(slot).unavailable(UNEXPECTED)),
+        None => Ok(()),
+    }
+}
+
+/// Executes one transaction for each slot. Each command gets the marker as its first argument.
+async fn edit(target: &mut Target, slots: &SlotSet, commands: &[&[&[u8]]]) -> Result<Vec<Frame>> {
+    let transactions = Vec::from_iter(slots.iter().map(|slot| {
+        let (key, db, mut bytes) = (key(slot), database(target.unsharded, slot), Vec::new());
+        write_command(&mut bytes, &[b"MULTI"]);
+        write_command(&mut bytes, &[b"SELECT", db.to_string().as_bytes()]);
+        for args in commands {
+            write_command(&mut bytes, &[&[args[0], &key], &args[1..]].concat());
+        }
+        write_command(&mut bytes, &[b"SELECT", b"0"]);
+        write_command(&mut bytes, &[b"EXEC"]);
+        Command::encoded(slot, bytes, commands.len() + 4)
+    }));
+    let replies = target.exchange(&transactions).await?;
+    match slots
+        .iter()
+        .zip(&replies)
+        .find_map(|(slot, it)| Some((slot, it.as_error()?)))
+    {
+        Some((slot, error)) => Err(super::refusal(target, slot, error)),
+        None => Ok(replies),
+    }
 }

@@ -4,31 +4,44 @@ mod batch;
 mod fence;
 mod follower;
 mod layout;
+mod leftovers;
+mod loss;
 mod marker;
+mod memory;
+mod note;
+mod overwrite;
+mod rebuild;
 
+use core::cell::Cell;
 use core::convert::Infallible;
 use core::time::Duration;
 use std::rc::Rc;
 
+use bytes::Bytes;
 use shoal_keyspace::Extensions;
 use shoal_observer::Info;
-use shoal_resp::write_command;
-use shoal_slots::{Address, UnixMillis};
+use shoal_slots::{Address, Slot, SlotSet};
 
 use crate::archive::Archive;
-use crate::connection::{Connection, text};
 use crate::error::{Error, Result};
 use crate::event::Event;
 use crate::format::Index;
 use crate::io::Io;
-use crate::mark::{FIRST_SLOT, slot_of};
+use crate::piece::STAGING_PREFIX;
 use crate::probe;
-use crate::restore::{Evaluator, Keys, Loader, RestoreConfig};
+use crate::restore::{Evaluator, RestoreConfig, Spooled};
 use crate::store::{RETRY_TIMEOUT, Store};
 use crate::target::{Locator, Target};
+use crate::writer::{Watch, Writer};
 use fence::{Fence, become_writer};
 use follower::Follower;
+use note::{Decision, Note};
 
+/// The range of the pauses while the archive is broken. Each attempt may read a whole snapshot.
+const REPAIR_PAUSE_MIN: Duration = Duration::from_secs(1);
+const REPAIR_PAUSE_MAX: Duration = Duration::from_secs(60);
+/// The time for which each attempt of a promotion waits for the replicas.
+const REPLICA_PATIENCE: Duration = Duration::from_secs(5);
 /// The interval at which a follower looks for the next index.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The number of reads after which a follower lists the store instead, which costs more.
@@ -42,9 +55,14 @@ pub struct StandbyConfig {
     pub node: Address,
     /// The extensions whose commands the archive may have. Default: none.
     pub extensions: Extensions,
-    /// Whether a promotion takes the standby as it is, without reading the archive. A slot that was
-    /// being rebuilt is then incomplete. Default: `false`.
+    /// Whether a promotion takes the standby as it is, without reading the archive. It then reports
+    /// any [`Event::Incomplete`]. Default: `false`.
     pub force: bool,
+    /// Whether to follow a source that has lost its data, and so to delete the standby's copy,
+    /// instead of failing with [`Error::SourceLostData`]. Default: `false`.
+    pub accepts_loss: bool,
+    /// Like [`RestoreConfig::partition_len`], for a rebuild.
+    pub partition_len: usize,
 }
 
 impl StandbyConfig {
@@ -52,48 +70,78 @@ impl StandbyConfig {
     #[must_use]
     pub fn new(node: Address) -> Self {
         Self {
+            partition_len: RestoreConfig::new(node.clone()).partition_len,
             node,
             extensions: Extensions::default(),
             force: false,
+            accepts_loss: false,
         }
+    }
+
+    fn for_restore(&self) -> RestoreConfig {
+        let mut config = RestoreConfig::new(self.node.clone());
+        (config.extensions, config.partition_len) = (self.extensions.clone(), self.partition_len);
+        config
     }
 }
 
 pub(crate) async fn follow(io: Io, config: StandbyConfig) -> Result<()> {
     let mut head = Archive::new(Store::new(&io)).head().await?;
-    let mut standby = Standby {
+    let (mut locator, mut pause) = (
+        Locator::new(&io, &config.node, Duration::MAX),
+        REPAIR_PAUSE_MIN,
+    );
+    let standby = Standby {
         archive: Archive::new(Store::retrying_forever(&io)),
-        locator: Locator::new(&io, &config.node, Duration::MAX),
         fence: Fence::new(&io, false),
+        watch: Cell::default(),
         io,
         config,
     };
     loop {
-        let target = standby.locator.connect().await?;
-        let Err(error) = standby.follow(target, &mut head).await;
-        // Pruning can overtake a slow follower.
-        if !matches!(error, Error::Missing(_)) || standby.archive.head().await?.first == head.first
-        {
-            standby.locator.back_off(error).await?;
+        let target = locator.connect().await?;
+        let on_progress = || {
+            locator.reset_timeout();
+            pause = REPAIR_PAUSE_MIN;
+        };
+        let Err(error) = standby.follow(target, &mut head, on_progress).await;
+        Store::clear_scratch(&standby.io).await?;
+        let needs_snapshot = match error {
+            Error::Replay(_) => head.tracks.iter().any(|it| it.snapshot.is_broken()),
+            _ => error.is_loss() || error == Error::NoArchive,
+        };
+        if needs_snapshot {
+            standby
+                .io
+                .notice(format!("Waiting for a new snapshot. {error}"));
+            standby.io.sleep(pause).await;
+            pause = REPAIR_PAUSE_MAX.min(pause * 2);
+        } else {
+            locator.back_off(error).await?;
         }
     }
 }
 
 pub(crate) async fn promote(io: Io, config: StandbyConfig) -> Result<()> {
-    let mut standby = Standby {
+    let mut locator = Locator::new(&io, &config.node, RETRY_TIMEOUT);
+    let standby = Standby {
         archive: Archive::new(Store::new(&io)),
-        locator: Locator::new(&io, &config.node, RETRY_TIMEOUT),
         fence: Fence::new(&io, true),
+        watch: Cell::default(),
         io,
         config,
     };
     let mut decision = None;
     loop {
-        let target = standby.locator.connect().await?;
-        match standby.promote(target, &mut decision).await {
+        let target = locator.connect().await?;
+        match standby
+            .promote(target, &locator.members, &mut decision)
+            .await
+        {
             Ok(()) => return Ok(()),
-            Err(error) => standby.locator.back_off(error).await?,
+            Err(error) => locator.back_off(error).await?,
         }
+        Store::clear_scratch(&standby.io).await?;
     }
 }
 
@@ -101,55 +149,37 @@ struct Standby {
     io: Io,
     config: StandbyConfig,
     archive: Archive,
-    locator: Locator,
     fence: Fence,
-}
-
-/// The record that a promotion has finished writing data, with the last time applied. The standby
-/// stores it until the promotion ends, so that a repeated promotion never overwrites clients' writes.
-#[derive(Clone, Copy)]
-struct Decision(Option<UnixMillis>);
-
-impl Decision {
-    fn key() -> Vec<u8> {
-        [&marker::key(FIRST_SLOT)[..], b":promoted"].concat()
-    }
-
-    fn connection(target: &mut Target) -> &mut Connection {
-        target.connection_for(slot_of(target.unsharded, 0, &Self::key()))
-    }
-
-    async fn read(target: &mut Target) -> Result<Option<Self>> {
-        let value = Self::connection(target)
-            .call(&[b"GET", &Self::key()])
-            .await?;
-        Ok((!value.is_null()).then(|| Self(text(&value).parse().ok().map(UnixMillis))))
-    }
-
-    async fn write(self, target: &mut Target) -> Result<()> {
-        let value = self.0.map(|it| it.0.to_string()).unwrap_or_default();
-        Self::connection(target)
-            .call(&[b"SET", &Self::key(), value.as_bytes()])
-            .await?;
-        target.await_replicas().await
-    }
+    /// Outlasts the connections.
+    watch: Cell<Watch>,
 }
 
 impl Standby {
-    async fn follow(&mut self, mut target: Target, head: &mut Rc<Index>) -> Result<Infallible> {
+    async fn follow(
+        &self,
+        mut target: Target,
+        head: &mut Rc<Index>,
+        mut on_progress: impl FnMut(),
+    ) -> Result<Infallible> {
         self.fence.raise(&mut target).await?;
         become_writer(&mut target).await?;
-        if Decision::read(&mut target).await?.is_some() {
+        if Note::PROMOTED.read(&mut target).await?.is_some() {
             return Err(Error::NotStandby(self.config.node.clone()));
         }
         // An earlier follower may have applied further indexes before it was fenced.
         *head = self.archive.head().await?;
-        let (catalog, id) = (self.config.extensions.catalog(), head.archive);
-        let mut follower = Follower::open(&self.io, &self.archive, catalog, target, head).await?;
+        let (mut follower, id) = (Follower::open(self, target, head).await?, head.archive);
+        let mut fits = true;
         while head.archive == id {
             follower.advance(head, false).await?;
-            self.locator.reset_timeout();
-            if let Some(time) = follower.applied {
+            on_progress();
+            let fit = memory::check_fit(&mut follower.target).await;
+            match (core::mem::replace(&mut fits, fit.is_ok()), fit) {
+                (true, Err(error @ Error::Full(..))) => self.io.notice(error.to_string()),
+                (false, Err(Error::Full(..))) => {}
+                (_, fit) => fit?,
+            }
+            if let Some(time) = follower.applied.filter(|_| fits) {
                 self.io.emit(Event::Applied(time));
             }
             *head = self.next_head(head.number).await?;
@@ -172,95 +202,98 @@ impl Standby {
         self.archive.head().await
     }
 
-    async fn promote(&self, mut target: Target, decision: &mut Option<Decision>) -> Result<()> {
+    async fn promote(
+        &self,
+        mut target: Target,
+        members: &[Address],
+        decision: &mut Option<Decision>,
+    ) -> Result<()> {
         self.fence.raise(&mut target).await?;
-        let decided = match decision.or(Decision::read(&mut target).await?) {
+        let stored = Note::PROMOTED.read(&mut target).await?;
+        let decided = match decision.clone().or(stored.as_deref().map(Decision::parse)) {
             Some(decided) => decided,
             None => {
-                let applied;
+                let decided;
                 become_writer(&mut target).await?;
-                (target, applied) = self.finish(target).await?;
-                target.await_replicas().await?;
-                Decision(applied).write(&mut target).await?;
-                Decision(applied)
+                match self.config.force {
+                    true => decided = take_as_is(&mut target).await?,
+                    false => (target, decided) = self.finish(target).await?,
+                }
+                Note::PROMOTED.write(&mut target, &decided.encode()).await?;
+                *decision = Some(decided.clone());
+                // A full cache would otherwise evict keys for them.
+                delete_own_keys(&mut target, &decided.incomplete).await?;
+                decided
             }
         };
-        *decision = Some(decided);
-        self.switch_off(&mut target).await?;
-        let markers = marker::read_all(&mut target).await?.markers;
+        *decision = Some(decided.clone());
+        self.switch_off(&mut target, members).await?;
         for primary in &mut target.primaries {
             primary.connection.query("CLIENT IMPORT-SOURCE OFF").await?;
-            let own = Vec::from_iter(markers.iter().filter(|it| primary.slots.contains(it.slot)));
-            let connection = &mut primary.connection;
-            for own in own.chunk_by(|one, other| one.db == other.db) {
-                connection.query(&format!("SELECT {}", own[0].db)).await?;
-                let mut commands = Vec::new();
-                own.iter()
-                    .for_each(|it| write_command(&mut commands, &[b"DEL", &it.key]));
-                connection.send(commands);
-                for _ in own {
-                    connection.success().await?;
-                }
-            }
-            connection.query("SELECT 0").await?;
         }
+        // An interruption or a failover may have left some.
+        delete_own_keys(&mut target, &decided.incomplete).await?;
         target.await_replicas().await?;
-        Decision::connection(&mut target)
-            .call(&[b"DEL", &Decision::key()])
-            .await?;
-        self.io.emit(Event::Promoted(decided.0));
+        Note::PROMOTED.delete(&mut target).await?;
+        if !decided.incomplete.is_empty() {
+            let (set, slots) = (target.unsharded.unwrap_or_default(), decided.incomplete);
+            let databases = set
+                .iter()
+                .filter(|db| set.slot_of(*db).is_some_and(|it| slots.contains(it)));
+            self.io.emit(Event::Incomplete {
+                databases: databases.map(|it| it as u32).collect(),
+                slots: Box::new(target.unsharded.map_or(SlotSet::full(), |_| slots)),
+            });
+        }
+        self.io.emit(Event::Promoted(decided.applied));
         Ok(())
     }
 
-    /// Applies the rest of the archive, and returns the time that all slots have reached.
-    async fn finish(&self, mut target: Target) -> Result<(Target, Option<UnixMillis>)> {
-        let Self {
-            io,
-            archive,
-            config,
-            ..
-        } = self;
-        if config.force {
-            let markers = marker::read_all(&mut target).await?.markers;
-            let usable = marker::usable_slots(&mut target).await?;
-            let applied = marker::applied(&markers, &target, &usable);
-            // A rebuild has deleted keys that the standby had at that time.
-            let mut valid = markers.iter().filter_map(|it| it.marker);
-            let is_rebuilding = valid.any(|it| it.is_rebuilding());
-            return Ok((target, applied.filter(|_| !is_rebuilding)));
-        }
-        let head = archive.head().await?;
+    /// Applies the rest of the archive.
+    async fn finish(&self, target: Target) -> Result<(Target, Decision)> {
+        let head = self.archive.head().await?;
         let time = head
             .latest
             .time()
             .ok_or(Error::Gap(head.latest.missing()))?;
-        let mut follower =
-            Follower::open(io, archive, config.extensions.catalog(), target, &head).await?;
+        let mut follower = Follower::open(self, target, &head).await?;
         follower.advance(&head, true).await?;
 
         // Add the keys that had already left the slots that the source was moving key by key.
-        let (mut target, mut restore) = (follower.target, RestoreConfig::new(config.node.clone()));
-        restore.extensions = config.extensions.clone();
-        let mut moved = Evaluator::new(io, archive, &restore, time);
+        let (mut target, restore) = (follower.target, self.config.for_restore());
+        let mut moved = Evaluator::new(&self.io, &self.archive, &restore, time);
         for part in &head.latest.parts {
             if let Some(importer) = &part.importer {
                 target.keep_alive(moved.add(importer, &part.slots)).await?;
-                for slot in &part.slots.intersection(&follower.usable) {
-                    marker::invalidate(&mut target, slot).await?;
-                }
+                marker::invalidate(&mut target, &part.slots.intersection(&follower.usable)).await?;
             }
         }
-        for number in 0..moved.keys.chunks() {
-            let chunk = moved.keys.read(number).await?;
-            Loader::new(false)
-                .load(&mut target, &mut Keys::parse(&chunk)?)
-                .await?;
+        if moved.plan.keys > 0 {
+            let (mut writer, mut keys) = (
+                Writer::on(target),
+                Spooled::new(&self.io, moved.keys, moved.plan.keys),
+            );
+            writer.copy(&mut keys, &[], false).await?;
+            target = writer.into_target().await?;
         }
-        Ok((target, Some(time)))
+        memory::check_fit(&mut target).await?;
+        if let Some(replica) = target.lagging_replica(REPLICA_PATIENCE).await? {
+            let text =
+                format!("the replica {replica} does not have the data, which only --force accepts");
+            return Err(Error::Unavailable(self.config.node.clone(), text));
+        }
+        let (applied, incomplete) = (Some(time), SlotSet::new());
+        Ok((
+            target,
+            Decision {
+                applied,
+                incomplete,
+            },
+        ))
     }
 
     /// Sets `standby no` on all nodes. Fails unless that has taken effect on every primary.
-    async fn switch_off(&self, target: &mut Target) -> Result<()> {
+    async fn switch_off(&self, target: &mut Target, members: &[Address]) -> Result<()> {
         let first = &mut target.primaries[0];
         if first.probe.cluster.get("cluster_membership").is_some() {
             first
@@ -279,7 +312,7 @@ impl Standby {
                     Info::subfield(line, "port")?.parse().ok()?,
                 ))
             });
-            for address in self.locator.members.iter().cloned().chain(replicas) {
+            for address in members.iter().cloned().chain(replicas) {
                 if let Err(error) = self.switch_node_off(&address).await {
                     self.io.notice(format!(
                         "Set `standby no` in this node's configuration yourself. {error}"
@@ -304,5 +337,45 @@ impl Standby {
         let (mut connection, _) = probe::connect(&self.io, address).await?;
         connection.query("CONFIG SET standby no").await?;
         connection.query("CONFIG REWRITE").await.map(drop)
+    }
+}
+
+/// Returns the state of the standby according to its markers.
+async fn take_as_is(target: &mut Target) -> Result<Decision> {
+    target.await_replicas().await?;
+    let (all, usable) = (
+        marker::read_all(target).await?,
+        marker::usable_slots(target).await?,
+    );
+    let incomplete = marker::incomplete(&all, target, &usable);
+    let applied = marker::applied(&all.markers, target, &usable).filter(|_| incomplete.is_empty());
+    Ok(Decision {
+        applied,
+        incomplete,
+    })
+}
+
+/// Deletes all keys of the follower but the decision, including unfinished large values.
+async fn delete_own_keys(target: &mut Target, incomplete: &SlotSet) -> Result<()> {
+    let markers = marker::read_all(target).await?.markers.into_iter();
+    let mut names = Vec::from_iter(markers.map(|it| (it.db, Bytes::from(it.key))));
+    if !incomplete.is_empty() {
+        leftovers::list(target, incomplete, async |_, db, key| {
+            let is_unfinished = key.starts_with(STAGING_PREFIX.as_bytes());
+            names.extend(is_unfinished.then(|| (db, Bytes::copy_from_slice(key))));
+            Ok(())
+        })
+        .await?;
+    }
+    leftovers::unlink(target, &names).await?;
+    Note::HALTED.delete(target).await
+}
+
+/// Classifies the error reply to a write in `slot`.
+fn refusal(target: &Target, slot: Slot, error: &[u8]) -> Error {
+    let address = &target.primaries[target.owner(slot)].connection.address;
+    match error.starts_with(b"STANDBY") {
+        true => Error::NotStandby(address.clone()),
+        false => Error::of_reply(address, error),
     }
 }

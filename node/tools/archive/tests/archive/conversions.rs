@@ -5,6 +5,7 @@ use std::time::Duration;
 use shoal_archive::{Error, Event};
 use shoal_sim::{HostId, Loss, World};
 
+use crate::rebuilds::{force, memory};
 use crate::standby::{following, promote};
 use crate::support::*;
 
@@ -131,16 +132,13 @@ fn forced_promotion_during_a_rebuild_reports_no_time() {
     );
     convert(&mut rig.source, "0-1");
     rig.checkpoint();
-    // The standby has no room for the last batch of these keys.
-    write(&mut rig.target, "CONFIG SET maxmemory 20mb");
-    rig.start_follower();
-    rig.run(3000);
+    rig.start_follower().has_faults = true;
+    rig.run_until(|it| memory(&it.target) > 2_000_000);
     rig.kill_writer();
     let primary = rig.target.owner_of(b"1").unwrap();
     let keys = rig.target.data(primary).unwrap().keyspace().db_size(0);
     assert!((10..300).contains(&keys), "{keys}");
-    write(&mut rig.target, "CONFIG SET maxmemory 0");
-    assert_eq!(promote(&mut rig, true).unwrap(), None);
+    assert_eq!(force(&mut rig).1, [0]);
 }
 
 #[test]

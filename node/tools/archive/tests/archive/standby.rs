@@ -6,6 +6,7 @@ use shoal_archive::{Error, Event, StandbyConfig, Task, UnixMillis};
 use shoal_resp::Frame;
 use shoal_sim::{HostId, Slot, World};
 
+use crate::rebuilds::{force, memory};
 use crate::support::*;
 
 pub(crate) fn following(mut source: World, target: World) -> Rig {
@@ -52,10 +53,10 @@ fn follower_that_is_killed_inside_a_large_snapshot_continues_there() {
     }
     let mut rig = Rig::new(source, start(1, 1, STANDBY));
     let keys = |rig: &Rig| rig.target.data(FIRST).unwrap().keyspace().total_keys();
-    // The node has room for only the first batch.
-    on(&mut rig.target, FIRST, "CONFIG SET maxmemory 13mb");
-    rig.start_follower();
-    rig.run(10);
+    // The limit shortens the batches.
+    on(&mut rig.target, FIRST, "CONFIG SET maxmemory 40mb");
+    rig.start_follower().has_faults = true;
+    rig.run_until(|it| keys(it) > 0);
     assert!((1..20).contains(&keys(&rig)), "{}", keys(&rig));
     rig.kill_writer();
     on(&mut rig.target, FIRST, "CONFIG SET maxmemory 0");
@@ -283,20 +284,18 @@ fn forced_promotion_while_a_moved_slot_is_rebuilt_reports_no_time() {
         migrate(&mut rig.source, "b", HostId(1));
         rig.run(1000);
         rig.checkpoint();
-        // The node has no room for the last batch.
-        on(&mut rig.target, FIRST, "CONFIG SET maxmemory 13mb");
-        rig.start_follower();
-        rig.run(100);
-        let bytes = rig.target.data(FIRST).unwrap().keyspace().memory_used();
+        rig.start_follower().has_faults = true;
+        rig.run_until(|it| memory(&it.target) > 8_000_000);
+        let bytes = memory(&rig.target);
         assert!((8_000_000..20_000_000).contains(&bytes), "{bytes}");
         rig.kill_writer();
-        on(&mut rig.target, FIRST, "CONFIG SET maxmemory 0");
         if !is_interrupted {
             rig.start_follower();
             rig.assert_standby_catches_up();
             rig.kill_writer();
         }
-        assert_eq!(promote(&mut rig, true).unwrap().is_none(), is_interrupted);
+        let slots = Vec::from_iter(is_interrupted.then(|| Slot::of_key(b"b")));
+        assert_eq!(force(&mut rig), (slots, Vec::new()));
     }
 }
 

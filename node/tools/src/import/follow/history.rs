@@ -1,5 +1,6 @@
 //! Detects a source that has lost its data, before the import deletes the copy. Performs no I/O.
 
+use shoal_archive::Lineage;
 use shoal_capture::ReplId;
 use shoal_observer::Info;
 
@@ -17,21 +18,18 @@ pub(super) struct History {
 impl History {
     /// Fails if the shard's primary `source`, whose reply to `INFO` is `info`, has another
     /// replication ID and has lost the keys.
-    ///
-    /// Clients can write to a restarted primary before the import reconnects. A primary that does
-    /// not descend from this history therefore needs half of the keys, and any other needs one.
     pub(super) fn check(self, source: &Address, info: &Info, scope: Scope) -> Result<(), String> {
         let is_known = |name| {
             let replid = info.get(name).map(|it| ReplId::parse(it.as_bytes()));
             replid.is_some_and(|it| it.is_ok_and(|it| it == self.replid))
         };
-        let keys_min = match (is_known("master_replid"), is_known("master_replid2")) {
-            (true, _) => 0,
-            (false, true) => self.keys.min(1),
-            (false, false) => self.keys.div_ceil(2),
+        let lineage = match (is_known("master_replid"), is_known("master_replid2")) {
+            (true, _) => Lineage::Same,
+            (false, true) => Lineage::Successor,
+            (false, false) => Lineage::Unrelated,
         };
         match count_keys(info.databases(), scope) {
-            keys if keys >= keys_min => Ok(()),
+            keys if keys >= lineage.keys_min(self.keys) => Ok(()),
             keys => Err(format!(
                 "The source {source} has lost its data, probably in a restart: it has a new \
                  replication ID and {} instead of {}",

@@ -1,0 +1,74 @@
+//! The keys that store a state of the whole standby.
+
+use shoal_slots::{Slot, SlotSet, UnixMillis};
+
+use super::marker;
+use crate::connection::text;
+use crate::error::Result;
+use crate::mark::{FIRST_SLOT, slot_of};
+use crate::target::Target;
+
+/// A string in database 0, by the end of its name.
+#[derive(Clone, Copy)]
+pub(super) struct Note(&'static str);
+
+impl Note {
+    /// A [`Decision`].
+    pub(super) const PROMOTED: Self = Self(":promoted");
+    /// The evidence that the source has lost its data. It would vanish once clients refill the source.
+    pub(super) const HALTED: Self = Self(":halted");
+
+    pub(super) async fn read(self, target: &mut Target) -> Result<Option<String>> {
+        self.call(target, "GET", None).await
+    }
+
+    pub(super) async fn write(self, target: &mut Target, value: &str) -> Result<()> {
+        self.call(target, "SET", Some(value)).await?;
+        target.await_replicas().await
+    }
+
+    pub(super) async fn delete(self, target: &mut Target) -> Result<()> {
+        self.call(target, "DEL", None).await.map(drop)
+    }
+
+    async fn call(
+        self,
+        target: &mut Target,
+        name: &str,
+        value: Option<&str>,
+    ) -> Result<Option<String>> {
+        let key = [&marker::key(FIRST_SLOT), self.0.as_bytes()].concat();
+        let mut args = vec![name.as_bytes(), &key];
+        args.extend(value.map(str::as_bytes));
+        let reply = target
+            .connection_for(slot_of(target.unsharded, 0, &key))
+            .call(&args)
+            .await?;
+        Ok((!reply.is_null()).then(|| text(&reply).into()))
+    }
+}
+
+/// The record that a promotion has finished writing data. The standby stores it until the promotion
+/// ends, so that a repeated promotion never overwrites clients' writes.
+#[derive(Clone)]
+pub(super) struct Decision {
+    pub(super) applied: Option<UnixMillis>,
+    pub(super) incomplete: SlotSet,
+}
+
+impl Decision {
+    /// Parses the time, which may be empty, and then a space before each slot.
+    pub(super) fn parse(text: &str) -> Self {
+        let mut words = text.split(' ');
+        Self {
+            applied: words.next().and_then(|it| it.parse().ok()).map(UnixMillis),
+            incomplete: words.filter_map(|it| it.parse::<Slot>().ok()).collect(),
+        }
+    }
+
+    pub(super) fn encode(&self) -> String {
+        let mut text = self.applied.map(|it| it.0.to_string()).unwrap_or_default();
+        text.extend(self.incomplete.iter().map(|it| format!(" {it}")));
+        text
+    }
+}
