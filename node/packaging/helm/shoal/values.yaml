@@ -111,6 +111,8 @@ archive:
 # Installs the cluster as a read-only copy that follows the archive of another cluster.
 standby:
   enabled: false
+  # Whether to follow a source that has restarted without its data, which deletes the standby's copy.
+  acceptLoss: false
   url: ""
   existingSecret: ""
   existingClaim: ""

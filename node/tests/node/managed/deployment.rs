@@ -414,7 +414,10 @@ fn chart_standby_follows_the_archive_and_stays_promoted_when_all_pods_restart() 
     let (mut nodes, mut follower) =
         install_with("standby", [4, 5, 6, 7].map(|it| network.host(it)));
     assert_eq!(cli(&source, "incr k"), "1");
+    let probe = words("bash /etc/shoal/follow.sh ready");
+    expect_failure(archiver.container.run(&probe), "9121");
     archiver.start();
+    archiver.wait_until_ready();
     expect_log(&archiver, "is restorable up to");
     assert_contains!(archiver.get("/metrics").1, "\nshoal_archive_lag_seconds ");
     archiver.container.process = None;
@@ -423,6 +426,7 @@ fn chart_standby_follows_the_archive_and_stays_promoted_when_all_pods_restart() 
     drop(source);
 
     follower.start();
+    follower.wait_until_ready();
     let copied = poll_until(READY_MAX, PROBE_INTERVAL, || cli(&nodes, "get k") == "1");
     assert!(copied.is_some(), "{}", follower.container.log());
     assert_contains!(follower.get("/metrics").1, "\nshoal_standby_lag_seconds ");
@@ -438,9 +442,7 @@ fn chart_standby_follows_the_archive_and_stays_promoted_when_all_pods_restart() 
         process.signal("TERM");
         assert!(process.wait_for_exit().success());
         pod.start();
-        if !pod.readiness.is_empty() {
-            pod.wait_until_ready();
-        }
+        pod.wait_until_ready();
     }
     expect_log(&follower, "standby.enabled=false");
     assert_eq!(cli(&nodes, "incr k"), "3");

@@ -1,13 +1,27 @@
 #!/bin/bash
 # Runs the archiver or the standby's follower, or promotes the standby. The first argument is archive,
-# standby or promote, and the others are further options for that command.
+# standby or promote, and the others are further options for that command. With ready, the script is
+# the pod's readiness probe.
 set -euo pipefail
 : "${NAME:?}" "${DOMAIN:?}" "${ARCHIVE:?}"
 role=$1
+idle=${TMPDIR:-/tmp}/idle
+if [ "$role" = ready ]; then
+    [ ! -e "$idle" ] || exit 0
+    exec 3<>/dev/tcp/127.0.0.1/9121 || exec 3<>/dev/tcp/::1/9121
+    printf 'GET /ready HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n' >&3
+    read -r _ status _ <&3
+    tail -n 1 <&3
+    # An earlier image has no /ready.
+    [[ $status = 200 || $status = 404 ]]
+    exit
+fi
 read -ra tls <<<"${TLS:-}"
 options=("${@:2}" --yes "${tls[@]}")
 if [[ $* = *--metrics-port* ]]; then
     if [[ ${POD_IP:-} = *:* ]]; then options+=(--bind ::); else options+=(--bind 0.0.0.0); fi
+elif [ "$role" != promote ]; then
+    options+=(--metrics-port 9121)
 fi
 trap 'kill %% 2>/dev/null || true; exit 0' TERM
 
@@ -26,6 +40,7 @@ find_node() {
 # The container must outlive the follower, because a promotion runs in it and ends the follower.
 follow() {
     local info
+    rm -f "$idle"
     while true; do
         if info=$(shoal call "$node" --node "$node" "${tls[@]}" INFO replication); then
             [[ $info = *' standby:1'* ]] || break
@@ -37,6 +52,7 @@ follow() {
         sleep 2
         find_node
     done
+    touch "$idle"
     echo "The cluster has been promoted, or has another follower. To remove this pod, set standby.enabled=false"
     while true; do sleep 2; done
 }
@@ -47,7 +63,7 @@ archive) exec shoal backup "$node" "$ARCHIVE" --follow "${options[@]}" ;;
 promote) exec shoal restore "$ARCHIVE" "$node" --promote "${options[@]}" ;;
 standby) follow ;;
 *)
-    echo "Usage: $0 archive|standby|promote [OPTION...]" >&2
+    echo "Usage: $0 archive|standby|promote|ready [OPTION...]" >&2
     exit 2
     ;;
 esac

@@ -41,7 +41,15 @@ spec:
             {{- if $.Values.metrics.enabled }}
             - --metrics-port=9121
             {{- end }}
+            {{- if $values.acceptLoss }}
+            - --accept-loss
+            {{- end }}
+          readinessProbe:
+            exec: {command: [bash, /etc/shoal/follow.sh, ready]}
+            periodSeconds: 5
+            timeoutSeconds: 5
           env:
+            - {name: TMPDIR, value: /scratch}
             - {name: NAME, value: {{ include "shoal.name" $ }}}
             - {name: DOMAIN, value: {{ include "shoal.domain" $ }}}
             - {name: ARCHIVE, value: {{ $values.url | default "/volume/archive" | quote }}}
@@ -55,12 +63,15 @@ spec:
           resources: {{ $values.resources | default dict | toJson }}
           volumeMounts:
             - {name: config, mountPath: /etc/shoal}
+            - {name: scratch, mountPath: /scratch}
             {{- range $volume, $source := dict "tls" $.Values.tls.existingSecret "store" $values.existingSecret "volume" $values.existingClaim }}
             {{- if $source }}
             - {name: {{ $volume }}, mountPath: /{{ $volume }}}
             {{- end }}
             {{- end }}
       volumes:
+        - name: scratch
+          emptyDir: {}
         - name: config
           configMap: {name: {{ include "shoal.name" $ }}}
         {{- with $.Values.tls.existingSecret }}
@@ -85,6 +96,8 @@ metadata:
   annotations: {{ toJson $.Values.metrics.annotations }}
 spec:
   clusterIP: None
+  # The metrics matter most while the pod lags.
+  publishNotReadyAddresses: true
   selector:
     {{- $labels | nindent 4 }}
   ports:
