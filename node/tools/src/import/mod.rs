@@ -25,6 +25,7 @@ mod progress;
 mod rdb_items;
 mod report;
 pub(crate) mod restore;
+mod room;
 mod scan;
 mod servers;
 pub(crate) mod snapshot;
@@ -174,7 +175,7 @@ async fn import(
     let address = &options.target.address;
     let (text, access) = (&options.source, options.login.prepare(&options.target)?);
     let mut target = Target::open_for(access, address.clone(), Source::is_file(text)).await?;
-    let (source, name) = if Source::is_file(text) {
+    let (mut source, name) = if Source::is_file(text) {
         // Canonicalize the path, so that the state file gets the same name from any directory.
         let name = std::fs::canonicalize(text).map_or(text.clone(), |it| it.display().to_string());
         (Source::open_file(text.as_ref())?, name)
@@ -218,6 +219,8 @@ async fn import(
         return check::run(options, source, target, console).await;
     }
     if options.follow.enabled {
+        let conflicts = &options.conflicts;
+        room::check(&mut source, &mut target, conflicts, conflicts.databases).await?;
         return follow::run(options, &source, target, console, has_switched).await;
     }
     if let Some(warning) = CutOverRecord::of(&mut target).await?.warning() {
@@ -225,8 +228,14 @@ async fn import(
     }
     let default_state = || Journal::default_path(&name, &address.to_string());
     let state = options.state.clone().unwrap_or_else(default_state);
-    let mut import =
-        Import::prepare(&options.conflicts, state.clone(), &source, target, console).await?;
+    let mut import = Import::prepare(
+        &options.conflicts,
+        state.clone(),
+        &mut source,
+        target,
+        console,
+    )
+    .await?;
     if let Source::File(_) = source {
         terminal::interruptible(STOPPED, import.run(source)).await?;
         return Ok("The import is complete".into());
@@ -245,7 +254,7 @@ impl Import {
     async fn prepare(
         conflicts: &Conflicts,
         state: PathBuf,
-        source: &Source,
+        source: &mut Source,
         mut target: Target,
         console: &Console,
     ) -> Result<Self, String> {
@@ -255,6 +264,16 @@ impl Import {
         let target_databases = TargetDatabases::of(&mut target, conflicts).await?;
         let (journal, existing) =
             plan(conflicts, &state, source, &mut target, &target_databases).await?;
+        // A kept key can be smaller than the source's. A later run must not delay the cut-over.
+        if existing == Existing::Replace && journal.position != Some(Position::Done) {
+            room::check(
+                source,
+                &mut target,
+                conflicts,
+                Some(journal.rules.databases),
+            )
+            .await?;
+        }
         Ok(Self {
             target,
             target_databases,

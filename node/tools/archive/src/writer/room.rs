@@ -19,6 +19,13 @@ pub struct Demand {
 }
 
 impl Demand {
+    /// Returns the demand of many small keys in one database.
+    #[must_use]
+    pub fn of(db: u32, bytes: u64) -> Self {
+        let bytes = BTreeMap::from([(db, bytes)]);
+        Self { bytes, largest: 0 }
+    }
+
     /// Adds a key. `string_len` is the length of its value if that is a string, and otherwise 0.
     pub fn add(&mut self, db: u32, key: &[u8], string_len: usize) {
         let len = (key.len() + string_len) as u64;

@@ -1,0 +1,228 @@
+//! The safeguards of the writer. Node 0 has the key `b`. In a cluster of six, node 3 is its replica.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use shoal_archive::writer::{Command, Conflict, Demand, Entry, Source, WriteConfig, Writer};
+use shoal_archive::{Bytes, Error, Task};
+use shoal_rdb::{Value, dump};
+use shoal_resp::Frame;
+use shoal_sim::{HostId, Loss, World};
+
+use crate::support::*;
+
+const B: Bytes = Bytes::from_static(b"b");
+const REPLICA: HostId = HostId(3);
+const YEAR_2100: i64 = 4_102_444_800_000;
+
+/// Strings of 1 kB in the slot of `b`, in batches of ten.
+struct Strings {
+    next: usize,
+    count: usize,
+}
+
+impl Source for Strings {
+    async fn next(&mut self) -> Result<Option<Vec<Entry>>, Error> {
+        let numbers = self.next..self.count.min(self.next + 10);
+        self.next = numbers.end;
+        let value = Value::String(vec![b'x'; 1000].into());
+        let entries = Vec::from_iter(numbers.map(|number| Entry {
+            database: 0,
+            key: format!("{{b}}{number}").into(),
+            payload: dump::write(10, false, |writer| writer.value(&value)).into(),
+            expires: Some(YEAR_2100),
+        }));
+        Ok((!entries.is_empty()).then_some(entries))
+    }
+
+    fn rewind(&mut self) {
+        self.next = 0;
+    }
+}
+
+fn write(target: World, procedure: impl AsyncFnOnce(Writer) -> Result<(), Error> + 'static) -> Rig {
+    let mut rig = Rig::idle(start(1, 0, ""), target);
+    rig.spawn(|seed| Task::write(WriteConfig::new(node()), seed, |it| procedure(it)));
+    rig
+}
+
+fn copy(target: World, count: usize) -> Rig {
+    write(target, async move |mut writer| {
+        let mut source = Strings { next: 0, count };
+        writer.copy(&mut source, &[], false).await.map(drop)
+    })
+}
+
+fn keys_on(rig: &Rig, host: HostId) -> usize {
+    rig.target.data(host).unwrap().keyspace().total_keys()
+}
+
+/// Returns a cluster whose node 0 has a connected replica that receives nothing.
+fn with_stalled_replica() -> World {
+    let mut target = start(6, 3, "repl-timeout 600\n");
+    target.run_for(Duration::from_secs(6)).unwrap();
+    target.suspend_process(REPLICA);
+    target
+}
+
+#[test]
+fn copy_fails_if_the_target_evicts_or_is_full() {
+    let run = |policy| {
+        let conf = format!("maxmemory 3mb\nmaxmemory-policy {policy}\n");
+        copy(start(1, 1, &conf), 4000).join()
+    };
+    assert!(matches!(run("allkeys-lru"), Err(Error::Evicted(1..))));
+    assert!(matches!(run("noeviction"), Err(Error::Full(..))));
+}
+
+#[test]
+fn copy_writes_the_other_keys_before_it_fails_for_a_rejected_one() {
+    let mut target = start(1, 1, "");
+    on(
+        &mut target,
+        FIRST,
+        "ACL SETUSER default resetkeys ~{b}[^0]*",
+    );
+    let mut rig = copy(target, 30);
+    assert!(matches!(rig.join(), Err(Error::Refused(_, text)) if text.contains("'{b}0'")));
+    assert_eq!(keys_on(&rig, FIRST), 29);
+}
+
+#[test]
+fn copy_starts_over_after_a_restart_of_the_target() {
+    let mut target = start(1, 0, "appendonly yes\nappendfsync always\n");
+    target.run_for(Duration::from_secs(1)).unwrap();
+    let mut rig = copy(target, 300);
+    rig.run_until(|it| keys_on(it, FIRST) > 20);
+    on(&mut rig.target, FIRST, "DEL {b}0");
+    rig.target.crash(FIRST, Loss::Nothing);
+    rig.target.restart(FIRST).unwrap();
+    rig.join().unwrap();
+    assert_eq!(keys_on(&rig, FIRST), 300);
+    let expiry = on(&mut rig.target, FIRST, "PEXPIRETIME {b}0");
+    assert_eq!(expiry, Frame::Integer(YEAR_2100));
+}
+
+#[test]
+fn copy_succeeds_only_once_the_replica_has_the_keys() {
+    let mut rig = copy(with_stalled_replica(), 30);
+    rig.run(20_000);
+    assert_eq!(rig.writers[0].result, None);
+    rig.target.resume_process(REPLICA).unwrap();
+    rig.join().unwrap();
+    assert_eq!(keys_on(&rig, REPLICA), 30);
+    let result = copy(with_stalled_replica(), 30).join();
+    assert!(matches!(result, Err(Error::Unavailable(_, text)) if text.contains("replica")));
+}
+
+#[test]
+fn checkpoint_is_replicated_only_after_the_replica_has_acknowledged_it() {
+    let has_checked = Rc::new(Cell::new(false));
+    let flag = has_checked.clone();
+    let mut rig = write(with_stalled_replica(), async move |mut writer| {
+        writer
+            .execute(&[Command::new(0, &B, &["INCR", "b"])])
+            .await?;
+        let checkpoint = writer.check().await?;
+        assert!(!writer.is_replicated(&checkpoint));
+        flag.set(true);
+        writer.confirm().await?;
+        assert!(writer.is_replicated(&checkpoint));
+        Ok(())
+    });
+    rig.run_until(|_| has_checked.get());
+    rig.target.resume_process(REPLICA).unwrap();
+    rig.join().unwrap();
+}
+
+#[test]
+fn copy_follows_a_slot_to_a_node_without_slots_with_few_permissions() {
+    let mut target = start(2, 2, "");
+    let to = target.id_of(FIRST).unwrap();
+    on(
+        &mut target,
+        HostId(1),
+        "CONFIG SET cluster-allow-replica-migration no",
+    );
+    on(
+        &mut target,
+        HostId(1),
+        &format!("CLUSTER MIGRATESLOTS SLOTSRANGE 8192 16383 NODE {to}"),
+    );
+    target.run_for(Duration::from_secs(5)).unwrap();
+    split_slot(&mut target);
+    for host in target.hosts() {
+        on(
+            &mut target,
+            host,
+            "ACL SETUSER default -@all +info +cluster|slots +restore +asking",
+        );
+    }
+    let mut rig = copy(target, 30);
+    rig.join().unwrap();
+    assert_eq!(keys_on(&rig, HostId(1)), 30);
+}
+
+#[test]
+fn command_with_an_unknown_outcome_is_not_repeated() {
+    let mut target = start(1, 1, "");
+    on(&mut target, FIRST, "CLIENT PAUSE 2000 WRITE");
+    let mut rig = write(target, async |mut writer| {
+        let result = writer.execute(&[Command::new(0, &B, &["INCR", "b"])]).await;
+        assert!(matches!(result, Err(Error::Lost(_))));
+        assert!(matches!(writer.confirm().await, Err(Error::Lost(_))));
+        writer.confirm().await
+    });
+    rig.run(1000);
+    on(&mut rig.target, FIRST, "CLIENT KILL TYPE normal");
+    rig.join().unwrap();
+}
+
+#[test]
+fn refused_write_is_not_repeated_after_a_later_one_of_its_key() {
+    let mut rig = write(start(1, 1, "maxmemory 1\n"), async |mut writer| {
+        let commands = ["INCR", "DEL"].map(|name| Command::new(0, &B, &[name, "b"]));
+        writer.execute(&commands).await.map(drop)
+    });
+    rig.run(1000);
+    on(&mut rig.target, FIRST, "CONFIG SET maxmemory 0");
+    assert!(rig.join().is_err());
+    assert_eq!(keys_on(&rig, FIRST), 0);
+}
+
+#[test]
+fn room_is_refused_only_beyond_the_limits_of_the_shards_that_get_the_keys() {
+    let conf = "maxmemory 10mb\ncluster-unsharded-databases 1\n";
+    let mut rig = write(start(2, 2, conf), async |mut writer| {
+        for (db, mib, fits) in [(0, 20, true), (0, 21, false), (1, 10, true), (1, 11, false)] {
+            let mut demand = Demand::default();
+            (0..mib << 10).for_each(|_| demand.add(db, b"", 1 << 10));
+            assert_eq!(writer.check_room(&demand).await.is_ok(), fits, "{db} {mib}");
+        }
+        Ok(())
+    });
+    rig.join().unwrap();
+}
+
+#[test]
+fn libraries_are_kept_replaced_or_mirrored_despite_an_invalid_one() {
+    let library = |name, function| {
+        let body = format!("redis.register_function('{function}', function() end)");
+        Bytes::from(format!("#!lua name={name}\n{body}"))
+    };
+    let mut rig = write(start(2, 2, ""), async move |mut writer| {
+        for (libraries, conflict, expected) in [
+            ([("a", "f"), ("b", "-")], Conflict::Keep, [1, 0, 1]),
+            ([("a", "h"), ("b", "g")], Conflict::Keep, [1, 1, 0]),
+            ([("a", "g"), ("b", "f")], Conflict::Replace, [2, 0, 0]),
+            ([("c", "f"), ("d", "-")], Conflict::Mirror, [1, 0, 1]),
+        ] {
+            let codes = libraries.map(|(name, function)| library(name, function));
+            let it = writer.load_libraries(&codes, conflict).await?;
+            assert_eq!([it.copied, it.taken.len(), it.refused.len()], expected);
+        }
+        Ok(())
+    });
+    rig.join().unwrap();
+}
