@@ -39,7 +39,7 @@ fn haproxy_prefers_the_primary_and_falls_back_to_the_other_nodes() {
 
     // The proxy of node `n` gets `10 * n` idle clients, so that a connection can tell them apart.
     let idle = (0..3).flat_map(|n| std::iter::repeat_n(cluster.proxies[n], 10 * n));
-    let mut idle = Vec::from_iter(idle.map(Client::connect));
+    let mut idle = Vec::from_iter(idle.map(|it| Client::try_connect(it).unwrap()));
     for client in &mut idle {
         client.text(&["PING"]);
     }
