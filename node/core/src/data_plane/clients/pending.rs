@@ -10,6 +10,7 @@ use core::ops::Range;
 
 use bytes::buf::Limit;
 use bytes::{BufMut, Bytes};
+use shoal_keyspace::command::{Group, lookup};
 use shoal_resp::RequestParser;
 
 /// Arguments of at least this many bytes are moved into the keyspace instead of being copied.
@@ -103,16 +104,10 @@ impl Pending {
     /// Returns whether the next request stores its large arguments as strings, which take over their
     /// allocations. Any other type copies them.
     pub(crate) fn stores_strings(&self) -> bool {
-        const NAMES: [&str; 8] = [
-            "set", "setex", "psetex", "setnx", "getset", "mset", "msetnx", "msetex",
-        ];
         let range = self.parser.ranges().and_then(|it| it.first());
         let name = range.and_then(|it| self.rest().get(it.start..it.end));
-        name.is_none_or(|name| {
-            NAMES
-                .iter()
-                .any(|it| name.eq_ignore_ascii_case(it.as_bytes()))
-        })
+        name.and_then(lookup)
+            .is_none_or(|it| it.group == Group::String)
     }
 
     /// Returns whether an argument of the next request is stored outside the buffer.

@@ -224,12 +224,13 @@ fn client_whose_pipeline_cannot_fit_is_closed_instead_of_hanging() {
 fn stalled_sender_is_closed_only_when_another_needs_its_room() {
     let mut node = Node::new(CACHE);
     let request = encode(&format!("EXISTS {}", "k".repeat(1_000_000)));
-    node.add(1, &request[..900_000], LEN);
+    // One gets a grant, and the other leads.
+    node.add(2, &request[..900_000], LEN);
     node.run(5000);
     assert_eq!(node.evicted_clients(), 0);
     node.add(1, &request, LEN);
     node.expect(1, ":0\r\n");
-    assert_eq!(node.evicted_clients(), 1);
+    assert_eq!(node.evicted_clients(), 2);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 
 use rand_core::{Rng as _, SeedableRng};
 use rand_pcg::Pcg64Mcg;
-use shoal_core::PrimaryLinkInput;
+use shoal_core::{PrimaryLinkInput, ToControl, ToData};
 
 use crate::support::{Rig, encode, whole_cluster};
 
@@ -114,6 +114,15 @@ fn corrupt_requests_do_not_affect_other_clients() {
         }
         for client in clients {
             rig.disconnect(client);
+        }
+        // The requests behind a `CLUSTER` command run once the control plane has answered it.
+        while let Some(message) = rig.plane.poll_to_control() {
+            if let ToControl::Cluster(request) = message {
+                rig.control(ToData::AdminReply {
+                    ticket: request.ticket,
+                    reply: b"+OK\r\n".to_vec(),
+                });
+            }
         }
         rig.advance_ms(200);
         let healthy = rig.client();

@@ -19,6 +19,7 @@ fn close_during_wait(mut rig: Rig, end: impl FnOnce(&mut Rig, ClientId)) {
     rig.plane.handle_end_of_input(rig.now, half);
     rig.disconnect(closed);
     rig.disconnect(popper);
+    rig.drain();
     assert!(rig.plane.has_delayed_requests(half) && rig.closed.is_empty());
     rig.expect_output(half, "");
     rig.expect(probe, "EXISTS h c list", ":0\r\n");
@@ -51,6 +52,7 @@ fn send_and_close(rig: &mut Rig, commands: &[&str]) {
         &Vec::from_iter(commands.iter().flat_map(|it| encode(it))),
     );
     rig.disconnect(client);
+    rig.drain();
 }
 
 #[test]

@@ -64,15 +64,24 @@ fn large_restore_with_duplicate_field_fails() {
 
 #[test]
 fn large_restore_completes_after_client_of_an_earlier_restore_disconnects() {
-    let (mut rig, [client, second]) = Rig::standalone("").with_clients();
-    let payload = payload(false);
-    restore(&mut rig, client, "a", &payload);
-    restore(&mut rig, second, "b", &payload);
-    rig.advance_ms(1);
-    rig.disconnect(client);
-    rig.advance_ms(100);
-    rig.expect_output(second, "+OK\r\n");
-    rig.expect(second, "EXISTS a b", ":1\r\n");
+    for (is_killed, keys) in [(false, ":2\r\n"), (true, ":1\r\n")] {
+        let (mut rig, [client, second, operator]) = Rig::standalone("").with_clients();
+        let (payload, id) = (payload(false), rig.ask(client, "CLIENT ID"));
+        restore(&mut rig, client, "a", &payload);
+        restore(&mut rig, second, "b", &payload);
+        rig.advance_ms(1);
+        if is_killed {
+            rig.expect(
+                operator,
+                &format!("CLIENT KILL ID {}", id[1..].trim()),
+                ":1\r\n",
+            );
+        }
+        rig.disconnect(client);
+        rig.advance_ms(100);
+        rig.expect_output(second, "+OK\r\n");
+        rig.expect(second, "EXISTS a b", keys);
+    }
 }
 
 #[test]

@@ -185,6 +185,7 @@ fn publishers_wait_for_the_bus_and_lose_no_message() {
     let second = published(&mut rig);
     assert!((500..1500).contains(&second), "{second}");
     rig.disconnect(publisher);
+    (0..10).for_each(|_| rig.control(ToData::BusDrained));
     assert_eq!(first + second + published(&mut rig), 6000);
 }
 

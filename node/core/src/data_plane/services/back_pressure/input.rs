@@ -64,7 +64,11 @@ fn review_request(plane: &mut DataPlane, client: ClientId) {
         || (session.flags.intersects(PRIVILEGED) && need < LARGE_ARGUMENT);
     // Requests run one at a time, so only this one needs room for its copies.
     let others = held.saturating_sub(session.counted_requests());
-    let fits = need as u64 + request as u64 * copies(plane) <= share(max, others);
+    let fits = match session.need() {
+        None => need as u64 + request as u64 * copies(plane) <= share(max, others),
+        // This input would take the room for which its own replies wait.
+        Some(_) => others + need as u64 <= mark_of(max),
+    };
     let may_lead = room.leader.is_none() && session.is_receiving();
     let (may_read, granted) = if room.is_leader(client) && session.is_receiving() {
         (claim_for_leader(plane), 0)
