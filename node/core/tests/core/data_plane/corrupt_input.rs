@@ -119,7 +119,7 @@ fn corrupt_requests_do_not_affect_other_clients() {
         while let Some(message) = rig.plane.poll_to_control() {
             if let ToControl::Cluster(request) = message {
                 rig.control(ToData::AdminReply {
-                    ticket: request.ticket,
+                    ticket: request.ticket(),
                     reply: b"+OK\r\n".to_vec(),
                 });
             }
