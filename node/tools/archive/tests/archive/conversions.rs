@@ -5,7 +5,7 @@ use std::time::Duration;
 use shoal_archive::{Error, Event};
 use shoal_sim::{HostId, Loss, World};
 
-use crate::rebuilds::{force, memory};
+use crate::rebuilds::force;
 use crate::standby::{following, promote};
 use crate::support::*;
 
@@ -128,12 +128,14 @@ fn forced_promotion_during_a_rebuild_reports_no_time() {
     rig.kill_writer();
     write(
         &mut rig.source,
-        r#"EVAL "for i = 1, 300 do redis.call('SETRANGE', i, 100000, 1) end" 0"#,
+        r#"EVAL "for i = 1, 300 do redis.call('RPUSH', i, ('x'):rep(100000)) end" 0"#,
     );
     convert(&mut rig.source, "0-1");
     rig.checkpoint();
-    rig.start_follower().has_faults = true;
-    rig.run_until(|it| memory(&it.target) > 2_000_000);
+    // The standby has no room for the last of these keys.
+    write(&mut rig.target, "CONFIG SET maxmemory 20mb");
+    rig.start_follower();
+    rig.run(3000);
     rig.kill_writer();
     let primary = rig.target.owner_of(b"1").unwrap();
     let keys = rig.target.data(primary).unwrap().keyspace().db_size(0);

@@ -278,18 +278,20 @@ fn forced_promotion_while_a_moved_slot_is_rebuilt_reports_no_time() {
         let source = start(2, 2, "rdbcompression no\n");
         let mut rig = following(source, start(1, 1, STANDBY));
         rig.kill_writer();
-        for key in 0..20 {
-            call(&mut rig.source, &format!("SETRANGE {{b}}{key} 1000000 x"));
-        }
+        let script = "for i = 1, 200 do redis.call('RPUSH', '{b}' .. i, ('x'):rep(100000)) end";
+        on(&mut rig.source, FIRST, &format!("EVAL {script:?} 1 b"));
         migrate(&mut rig.source, "b", HostId(1));
         rig.run(1000);
         rig.checkpoint();
-        rig.start_follower().has_faults = true;
-        rig.run_until(|it| memory(&it.target) > 8_000_000);
+        // The node has no room for the last keys.
+        on(&mut rig.target, FIRST, "CONFIG SET maxmemory 13mb");
+        rig.start_follower();
+        rig.run(100);
         let bytes = memory(&rig.target);
         assert!((8_000_000..20_000_000).contains(&bytes), "{bytes}");
         rig.kill_writer();
         if !is_interrupted {
+            on(&mut rig.target, FIRST, "CONFIG SET maxmemory 0");
             rig.start_follower();
             rig.assert_standby_catches_up();
             rig.kill_writer();
