@@ -20,10 +20,12 @@ mod entry;
 mod error_reply;
 mod events;
 mod eviction;
+mod expiring_bytes;
 mod expiry;
 mod export;
 pub mod extension;
 mod field_expiry;
+mod forecast;
 mod hashing;
 mod hidden;
 mod hyperloglog;
@@ -37,6 +39,7 @@ mod numbers;
 mod options;
 mod placement;
 mod rdb;
+mod reply_room;
 mod room;
 mod signals;
 mod snapshot;
@@ -63,6 +66,8 @@ pub use export::{ExportEncoding, ExportProgress, SlotExporter};
 pub use extension::{Extension, Extensions};
 pub use field_expiry::FieldCycleReport;
 #[doc(hidden)]
+pub use forecast::Forecast;
+#[doc(hidden)]
 pub use keyspace::inspect::{KeyInfo, QuicklistStats, StringInfo};
 pub use keyspace::loading::Loaded;
 pub use keyspace::migrate::DumpedValue;
@@ -78,6 +83,8 @@ pub use lazy_free::LazyFreeQueue;
 pub use options::Options;
 #[doc(hidden)]
 pub use rdb::{IncrementalDump, IncrementalRestore};
+#[doc(hidden)]
+pub use room::Shortage;
 pub use signals::{Interest, KeyName};
 pub use snapshot::{
     CommandWriter, SnapshotBusy, SnapshotOptions, SnapshotProgress, SnapshotWriter,

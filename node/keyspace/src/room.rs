@@ -25,6 +25,8 @@ pub struct Room {
     total: usize,
     /// The bytes to which one value may grow.
     value: usize,
+    /// Whether every check fails, so that a handler reports its need instead of making a change.
+    is_probe: bool,
 }
 
 impl Room {
@@ -34,7 +36,41 @@ impl Room {
     #[doc(hidden)]
     #[must_use]
     pub const fn new(data: usize, total: usize, value: usize) -> Self {
-        Self { data, total, value }
+        Self {
+            data,
+            total,
+            value,
+            is_probe: false,
+        }
+    }
+
+    pub(crate) const fn for_probe(self) -> Self {
+        Self {
+            is_probe: true,
+            ..self
+        }
+    }
+
+    /// Ends a [probe](crate::Forecast) on a path that makes a change without needing any room.
+    #[inline]
+    pub(crate) const fn end_probe(self) -> Result<(), Shortage> {
+        match self.is_probe {
+            true => Err(Shortage::new(0, 0)),
+            false => Ok(()),
+        }
+    }
+
+    /// Checks that the command may allocate `bytes` in all to compute and hold its reply.
+    ///
+    /// # Errors
+    /// Returns an `OOM` error, as [`Self::check_growth`] does.
+    #[inline]
+    pub fn check_reply(self, bytes: usize) -> Result<(), Error> {
+        let shortage = Shortage {
+            reply: bytes,
+            ..Shortage::default()
+        };
+        self.admit(0, bytes).map_err(|_| Error::no_room(shortage))
     }
 
     /// Checks that a value of `size` bytes may grow by `added` bytes. A new value has the size zero.
@@ -52,9 +88,9 @@ impl Room {
     #[inline]
     pub(crate) const fn grow(self, size: usize, added: usize) -> Result<(), Shortage> {
         if size > self.value {
-            Err(Shortage(usize::MAX))
-        } else if added > self.data {
-            Err(Shortage(added))
+            Err(Shortage::new(usize::MAX, 0))
+        } else if added > self.data || self.is_probe {
+            Err(Shortage::new(added, 0))
         } else {
             Ok(())
         }
@@ -65,15 +101,16 @@ impl Room {
     pub(crate) const fn pad(self, len: usize, end: usize) -> Result<(), Shortage> {
         match end > len {
             true => self.grow(end, end - len),
-            false => Ok(()),
+            false => self.end_probe(),
         }
     }
 
     /// Checks that a new value of `stored` bytes fits beside `temporary` bytes.
+    #[inline]
     pub(crate) const fn admit(self, stored: usize, temporary: usize) -> Result<(), Shortage> {
         let total = stored.saturating_add(temporary);
-        if stored <= self.value && total > self.total {
-            return Err(Shortage(total));
+        if stored <= self.value && (total > self.total || self.is_probe) {
+            return Err(Shortage::new(stored, temporary));
         }
         self.grow(stored, stored)
     }
@@ -83,9 +120,37 @@ impl Room {
     }
 }
 
-/// The bytes that a refused command needs in all, or `usize::MAX` if no amount suffices.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) struct Shortage(pub(crate) usize);
+/// The bytes that a refused command needs.
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+#[non_exhaustive]
+pub struct Shortage {
+    /// The growth of the dataset, or `usize::MAX` if no room suffices.
+    pub stored: usize,
+    /// The length of the reply, if it is known.
+    pub reply: usize,
+    /// The memory that is free again when the command ends.
+    pub temporary: usize,
+}
+
+impl Shortage {
+    /// Returns a need for `stored` bytes of data, and for `temporary` bytes beside them.
+    #[must_use]
+    pub const fn new(stored: usize, temporary: usize) -> Self {
+        Self {
+            stored,
+            reply: 0,
+            temporary,
+        }
+    }
+
+    /// Returns the sum of all parts.
+    #[must_use]
+    pub const fn total(self) -> usize {
+        self.stored
+            .saturating_add(self.reply)
+            .saturating_add(self.temporary)
+    }
+}
 
 impl From<Shortage> for ErrorReply {
     fn from(shortage: Shortage) -> Self {

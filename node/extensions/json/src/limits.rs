@@ -2,7 +2,7 @@
 //!
 //! Every limit is measured on the JSON text of a document, never on its layout in memory.
 
-use shoal_keyspace::extension::Error;
+use shoal_keyspace::extension::{Error, Room};
 
 /// The most containers that a client can nest, as in Redis, which refuses the 128th.
 const MAX_DEPTH: usize = 127;
@@ -15,6 +15,8 @@ const MAX_DOCUMENT_BYTES: usize = 500_000_000;
 const MAX_REPLY_BYTES: usize = 512 << 20;
 pub(crate) const MAX_PATH_BYTES: usize = 64 << 10;
 const MAX_MATCHES: usize = 10_000_000;
+/// The memory that a command needs for each match of a path, in lists that double.
+const MATCH_BYTES: usize = 96;
 /// The steps that every command may take. A step is about the work of visiting one value.
 const BASE_STEPS: usize = 2_000_000;
 /// The further steps for each byte of the command's documents and values.
@@ -61,17 +63,20 @@ impl Source {
     }
 }
 
-/// The work and the reply size that remain for one command.
+/// The work, the reply size and the memory that remain for one command.
 #[derive(Debug)]
 pub(crate) struct Budget {
     pub(crate) source: Source,
     steps: usize,
     matches: usize,
     reply_bytes: usize,
+    room: Room,
+    /// The temporary memory so far, in bytes.
+    memory: usize,
 }
 
 impl Budget {
-    pub(crate) fn new(source: Source) -> Self {
+    pub(crate) fn new(source: Source, room: Room) -> Self {
         let limit = |limit| match source {
             Source::Client => limit,
             Source::Replay => usize::MAX,
@@ -81,6 +86,8 @@ impl Budget {
             steps: limit(BASE_STEPS),
             matches: limit(MAX_MATCHES),
             reply_bytes: limit(MAX_REPLY_BYTES),
+            room,
+            memory: 0,
         }
     }
 
@@ -107,6 +114,9 @@ impl Budget {
 
     #[inline]
     pub(crate) fn spend_match(&mut self) -> Result<(), Error> {
+        // The number of further matches is unknown, so the next attempt asks for twice as much.
+        self.spend_memory(MATCH_BYTES)
+            .or_else(|_| self.spend_memory(self.memory))?;
         take(
             &mut self.matches,
             1,
@@ -116,6 +126,14 @@ impl Budget {
 
     pub(crate) fn refund_matches(&mut self, count: usize) {
         self.matches += count;
+        self.memory = self.memory.saturating_sub(count * MATCH_BYTES);
+    }
+
+    /// Accounts for `bytes` of temporary memory, before they are allocated.
+    #[inline]
+    pub(crate) fn spend_memory(&mut self, bytes: usize) -> Result<(), Error> {
+        self.memory = self.memory.saturating_add(bytes);
+        self.room.check_reply(self.memory)
     }
 
     #[inline]

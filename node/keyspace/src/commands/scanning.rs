@@ -8,6 +8,7 @@ use crate::Keyspace;
 use crate::entry::Entry;
 use crate::error_reply::ErrorReply;
 use crate::numbers::parse_int;
+use crate::room::{ELEMENT_BYTES, Room};
 use crate::table::{END, Table, reverse_cursor_bits};
 use shoal_commands::Glob;
 
@@ -115,6 +116,8 @@ pub(crate) enum Scanned {
 #[derive(Clone, Debug)]
 pub(crate) struct ScanOptions<'a> {
     pub(crate) count: usize,
+    /// The bytes of elements after which a step ends early.
+    bytes_max: usize,
     /// Whether to omit hash values (NOVALUES) or scores (NOSCORES).
     pub(crate) names_only: bool,
     pattern: Option<Glob<'a>>,
@@ -122,9 +125,11 @@ pub(crate) struct ScanOptions<'a> {
 }
 
 impl<'a> ScanOptions<'a> {
-    pub(crate) fn parse(args: Args<'a>, scanned: Scanned) -> Result<Self, ErrorReply> {
+    pub(crate) fn parse(args: Args<'a>, scanned: Scanned, room: Room) -> Result<Self, ErrorReply> {
         let mut options = Self {
             count: COUNT,
+            // The elements are collected and then copied to the reply, in buffers that double.
+            bytes_max: room.total() / 4,
             names_only: false,
             pattern: None,
             kind: None,
@@ -167,6 +172,11 @@ impl<'a> ScanOptions<'a> {
         Ok(options)
     }
 
+    /// Returns whether a step goes on after it has `examined` items, and found `bytes` of elements.
+    pub(crate) const fn wants_more(&self, examined: usize, bytes: usize) -> bool {
+        examined < self.count && bytes <= self.bytes_max
+    }
+
     /// Returns the number of reply elements per hash field or sorted set member: one with NOVALUES
     /// or NOSCORES, and otherwise two.
     pub(crate) const fn elements_per_item(&self) -> usize {
@@ -188,23 +198,25 @@ impl<'a> ScanOptions<'a> {
 }
 
 /// Performs one scan step on a hash table: calls `f` for roughly COUNT entries, starting at
-/// `cursor`. Returns the next cursor.
+/// `cursor`. Returns the next cursor. `f` returns whether it keeps the entry.
 pub(crate) fn scan_table<'t>(
     table: &'t Table,
     cursor: Cursor,
     options: &ScanOptions<'_>,
-    f: &mut dyn FnMut(&'t Entry),
+    f: &mut dyn FnMut(&'t Entry) -> bool,
 ) -> Cursor {
     let mut position = match cursor.0 {
         known @ 0..END => reverse_cursor_bits(known),
         _ => END,
     };
-    let mut examined = 0;
-    while examined < options.count && position < END {
+    let (mut examined, mut bytes) = (0, 0);
+    while options.wants_more(examined, bytes) && position < END {
         examined += 1;
         position = table.scan(position, &mut |entry| {
             examined += 1;
-            f(entry);
+            if f(entry) {
+                bytes += entry.memory() + ELEMENT_BYTES;
+            }
         });
     }
     if position < END {

@@ -90,6 +90,7 @@ impl Evictor {
         options: &Options,
         rng: &mut Pcg64Mcg,
         now: UnixMillis,
+        is_spared: &impl Fn(&[u8]) -> bool,
     ) -> Result<Location, Eviction> {
         debug_assert!(*self.excluded.slots() == self.exempt.slots().union(tables.hidden().slots()));
         let (filter, order) = options.policy.rule().ok_or(Eviction::Nothing)?;
@@ -108,15 +109,16 @@ impl Evictor {
             _ => options.eviction_samples.max(1),
         };
         for _ in 0..ROUNDS {
-            if !self.sample_keys(samples, rng, tables, rule) {
+            if !self.sample_keys(samples, rng, tables, rule, is_spared) {
                 return Err(Eviction::Nothing);
             }
-            if let Some(victim) = self.best_candidate(tables, rule) {
+            if let Some(victim) = self.best_candidate(tables, rule, is_spared) {
                 return Ok(victim);
             }
         }
         self.sweep(tables, rule);
-        self.best_candidate(tables, rule).ok_or(Eviction::Searching)
+        self.best_candidate(tables, rule, is_spared)
+            .ok_or(Eviction::Searching)
     }
 
     /// Offers `count` random keys to the pool. Returns `false` if no key is evictable.
@@ -126,6 +128,7 @@ impl Evictor {
         rng: &mut Pcg64Mcg,
         tables: &Tables,
         rule: Rule,
+        is_spared: &impl Fn(&[u8]) -> bool,
     ) -> bool {
         let population = Population::new(tables.databases(), &self.excluded, rule.filter);
         if population.total() == 0 {
@@ -136,7 +139,7 @@ impl Evictor {
             let samples = sampling::sample(&population, rule.filter, rng, batch);
             for found in samples.into_iter().flatten() {
                 let score = rule.score(found.entry);
-                if self.pool.wants(score) {
+                if self.pool.wants(score) && !is_spared(found.entry.key()) {
                     let key = found.entry.key();
                     self.pool.add(Candidate {
                         score,
@@ -153,13 +156,18 @@ impl Evictor {
 
     /// Pops the best eviction candidate that is still valid. A candidate is discarded if its key
     /// was deleted, accessed or made persistent after it entered the pool.
-    fn best_candidate(&mut self, tables: &Tables, rule: Rule) -> Option<Location> {
+    fn best_candidate(
+        &mut self,
+        tables: &Tables,
+        rule: Rule,
+        is_spared: &impl Fn(&[u8]) -> bool,
+    ) -> Option<Location> {
         while let Some(best) = self.pool.take_best() {
             let location = tables.locate_in(best.db, best.table, best.hash, &best.key);
             let is_valid = tables.databases().entry(location).is_some_and(|entry| {
                 rule.filter.includes(entry) && rule.score(entry) >= best.score
             });
-            if is_valid {
+            if is_valid && !is_spared(&best.key) {
                 return Some(location);
             }
         }

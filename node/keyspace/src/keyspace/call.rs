@@ -7,7 +7,7 @@ use super::Keyspace;
 use crate::access::Access;
 use crate::entry::Entry;
 use crate::rdb::{IncrementalDump, IncrementalRestore, RestoreError};
-use crate::room::Room;
+use crate::room::{Room, Shortage};
 use crate::value::Value;
 
 #[doc(hidden)]
@@ -18,11 +18,18 @@ impl Keyspace {
         self.room = room;
     }
 
+    /// Limits the memory of the commands from a primary. The caller must run a command that has
+    /// [failed](Self::needed_room) again, with `usize::MAX`.
+    #[inline]
+    pub const fn set_replicated_room(&mut self, bytes: usize) {
+        (self.replicated_room, self.call.shortage) = (bytes, None);
+    }
+
     /// Returns the bytes that the current command needs, if it has failed for lack of room. It has
     /// then changed nothing.
     #[must_use]
-    pub fn needed_room(&self) -> Option<usize> {
-        self.call.shortage.map(|it| it.0)
+    pub fn needed_room(&self) -> Option<Shortage> {
+        self.call.shortage
     }
 
     /// Sets whether accesses leave the LRU or LFU data of keys unchanged (`CLIENT NO-TOUCH`).

@@ -136,8 +136,30 @@ impl Keyspace {
 
     /// Evicts one key according to `maxmemory-policy`. The caller must propagate the deletion.
     pub fn evict(&mut self, now: UnixMillis, effects: &mut Effects) -> Eviction {
+        self.evict_except(now, effects, |_| false)
+    }
+
+    /// Returns a function that hashes any bytes with the seed of the keys.
+    #[doc(hidden)]
+    #[inline]
+    pub fn hash_function(&self) -> impl Fn(&[u8]) -> u64 + use<> {
+        let hasher = self.hasher().clone();
+        move |bytes| hasher.hash(bytes)
+    }
+
+    /// Like [`Self::evict`], but passes over the keys for which `is_spared` returns `true`.
+    #[doc(hidden)]
+    pub fn evict_except(
+        &mut self,
+        now: UnixMillis,
+        effects: &mut Effects,
+        is_spared: impl Fn(&[u8]) -> bool,
+    ) -> Eviction {
         let (tables, options) = (&self.tables, &self.options);
-        match self.evictor.choose(tables, options, &mut self.rng, now) {
+        match self
+            .evictor
+            .choose(tables, options, &mut self.rng, now, &is_spared)
+        {
             Ok(location) => self.evict_at(location, effects),
             Err(outcome) => outcome,
         }

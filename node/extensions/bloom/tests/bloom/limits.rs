@@ -24,7 +24,7 @@ fn filter_without_room_is_neither_created_nor_grown_except_on_a_replica() {
             "BF.MADD f b c",
         ] {
             let (reply, replicated) = node.run(line);
-            let is_needy = node.keyspace.needed_room() > Some(10_000);
+            let is_needy = node.keyspace.needed_room().map(|it| it.total()) > Some(10_000);
             assert_eq!(
                 [reply.starts_with("-OOM"), replicated.is_empty(), is_needy],
                 [!is_replica; 3],

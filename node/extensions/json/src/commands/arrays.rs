@@ -109,7 +109,16 @@ pub(super) fn arrpop(call: &mut Call<'_>) -> Result<(), Error> {
     }
     let index = call.integer(path_index + 1).unwrap_or(-1);
 
-    let check = |target: &mut Target<'_>| target.budget.spend(target.value.len() / MOVES_PER_STEP);
+    let check = |target: &mut Target<'_>| {
+        let len = target.value.len();
+        let element = len
+            .checked_sub(1)
+            .and_then(|last| target.value.child(position(index, len).min(last)));
+        target
+            .budget
+            .spend_memory(2 * element.map_or(0, Value::text_len))?;
+        target.budget.spend(len / MOVES_PER_STEP)
+    };
     let popped = rearrange(call, &path, check, |document, location| {
         let array = document.value().at(location)?;
         let len = array.len();

@@ -14,7 +14,7 @@ const AMBIGUOUS: Error = Error::from_static("ERR cannot replay JSON.DEL with a r
 
 pub(super) fn del(call: &mut Call<'_>) -> Result<(), Error> {
     let (key, path) = (call.key()?, request::path(call, 2)?);
-    let mut budget = Budget::new(request::source(call));
+    let mut budget = Budget::new(request::source(call), call.room());
     let (is_replay, mut remainder) = (call.is_replay(), None);
     let outcome = request::edit(&mut call.db, key, |document| {
         if path.is_root() {
@@ -81,7 +81,7 @@ fn remove_siblings(document: &mut Node, siblings: &[Location]) {
 pub(super) fn clear(call: &mut Call<'_>) -> Result<(), Error> {
     request::check_at_most(call, 3)?;
     let (key, path) = (call.key()?, request::path(call, 2)?);
-    let mut budget = Budget::new(request::source(call));
+    let mut budget = Budget::new(request::source(call), call.room());
     let count = request::edit(&mut call.db, key, |document| {
         budget.allow_for(document.value().text_len());
         let matches = path.outermost(document.value(), &mut budget)?.into_iter();

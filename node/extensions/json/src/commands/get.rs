@@ -46,11 +46,11 @@ pub(super) fn get(call: &mut Call<'_>) -> Result<(), Error> {
     }
 
     let (key, source) = (call.key()?, request::source(call));
+    let mut budget = Budget::new(source, call.room());
     let Some(root) = request::read(&mut call.db, key)? else {
         call.reply.null();
         return Ok(());
     };
-    let mut budget = Budget::new(source);
     budget.allow_for(root.text_len());
     if format != Format::Text && call.reply.version() != Version::Resp2 {
         return expand(&mut call.reply, root, &paths, format, &mut budget);
@@ -82,7 +82,10 @@ fn object_by_path(root: Value<'_>, paths: &[&[u8]], budget: &mut Budget) -> Resu
         let path = Path::parse(name, budget.source)?;
         members.push((name, Selection::new(&path, is_legacy, root, budget)?));
     }
-    let mut out = Vec::new();
+    let lens = members
+        .iter()
+        .map(|(name, it)| 2 * name.len() + it.text_len + 4);
+    let mut out = Vec::with_capacity(lens.sum());
     text::write_container(*b"{}", members, &mut out, |(name, selection), out| {
         string::quote(name, out);
         out.push(b':');
@@ -110,7 +113,7 @@ fn expand(
 
 pub(super) fn mget(call: &mut Call<'_>) -> Result<(), Error> {
     let path = request::path(call, call.args.len() - 1)?;
-    let mut budget = Budget::new(request::source(call));
+    let mut budget = Budget::new(request::source(call), call.room());
     call.reply.array(call.args.len() - 2);
     let mut seen = BTreeSet::new();
     for key in call.keys() {
@@ -131,7 +134,7 @@ pub(super) fn mget(call: &mut Call<'_>) -> Result<(), Error> {
 }
 
 pub(super) fn resp(call: &mut Call<'_>) -> Result<(), Error> {
-    let (key, mut budget) = (call.key()?, Budget::new(request::source(call)));
+    let (key, mut budget) = (call.key()?, Budget::new(request::source(call), call.room()));
     let path = request::path(call, 2)?;
     let Some(root) = request::read(&mut call.db, key)? else {
         call.reply.null();
@@ -168,6 +171,8 @@ impl<'v> Selection<'v> {
         let text_len = lens.fold(2, usize::saturating_add);
         budget.spend_reply(text_len)?;
         budget.spend_output(text_len)?;
+        // The text is assembled, and then copied to the reply.
+        budget.spend_memory(text_len.saturating_mul(2))?;
         Ok(Self {
             values,
             is_single,

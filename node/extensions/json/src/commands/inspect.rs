@@ -34,7 +34,7 @@ impl Query {
     /// Replies with `describe` for each match of the path that follows the key, or for the first
     /// match of a legacy path.
     pub(super) fn run(self, call: &mut Call<'_>, describe: Describe<'_>) -> Result<(), Error> {
-        let (key, mut budget) = (call.key()?, Budget::new(request::source(call)));
+        let (key, mut budget) = (call.key()?, Budget::new(request::source(call), call.room()));
         let path = request::path(call, key.index() + 1)?;
         let reply = &mut call.reply;
         let Some(root) = request::read(&mut call.db, key)? else {

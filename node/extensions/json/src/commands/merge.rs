@@ -18,7 +18,7 @@ pub(super) fn merge(call: &mut Call<'_>) -> Result<(), Error> {
     }
     let patch = set::value(call, is_bson)?;
     let (key, mut path) = (call.key()?, request::path(call, 2)?);
-    let (mut budget, room) = (Budget::new(request::source(call)), call.room());
+    let (mut budget, room) = (Budget::new(request::source(call), call.room()), call.room());
 
     let is_stored = request::edit(&mut call.db, key, |document| {
         let (root, source) = (document.value(), budget.source);

@@ -51,7 +51,7 @@ pub(super) fn set(call: &mut Call<'_>) -> Result<(), Error> {
     }
 
     let (key, mut path) = (call.key()?, request::path(call, 2)?);
-    let mut budget = Budget::new(request::source(call));
+    let mut budget = Budget::new(request::source(call), call.room());
     revive_for_member(call, key, &path)?;
     let room = call.room();
     let is_stored = request::edit(&mut call.db, key, |document| {
@@ -87,7 +87,7 @@ pub(super) fn mset(call: &mut Call<'_>) -> Result<(), Error> {
     if !(call.args.len() - 1).is_multiple_of(3) {
         return Err(request::wrong_arity(call));
     }
-    let mut budget = Budget::new(request::source(call));
+    let mut budget = Budget::new(request::source(call), call.room());
     let mut new_lens = BTreeMap::<&[u8], usize>::new();
     let (mut triples, mut copied_len) = (Vec::new(), 0);
     for key in call.keys() {

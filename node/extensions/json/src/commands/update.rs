@@ -35,7 +35,7 @@ pub(super) fn each<P, R>(
     mut check: impl FnMut(&mut Target<'_>) -> Result<P, Error>,
     mut apply: impl FnMut(&mut Edit<'_, Node>, &[usize], P) -> R,
 ) -> Result<Results<R>, Error> {
-    let (key, mut budget) = (call.key()?, Budget::new(request::source(call)));
+    let (key, mut budget) = (call.key()?, Budget::new(request::source(call), call.room()));
     let (sent, room) = (call.args.iter().skip(3).map(<[u8]>::len).sum(), call.room());
     budget.allow_for(sent);
     let results = request::edit(&mut call.db, key, |document| {

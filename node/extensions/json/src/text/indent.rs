@@ -26,6 +26,8 @@ impl Whitespace<'_> {
             added = added.saturating_add(indentation.saturating_add(first.len()));
         });
         budget.spend_reply(added)?;
+        // The whitespace is in the result, and again in the reply.
+        budget.spend_memory(added.saturating_mul(2).saturating_add(text.len()))?;
 
         let mut out = Vec::with_capacity(text.len() + added);
         let mut copied = 0;

@@ -17,7 +17,9 @@ fn copies_for_many_matches_need_room() {
     let value = format!("\"{}\"", "v".repeat(2000));
     for name in ["JSON.SET", "JSON.MSET", "JSON.MERGE", "JSON.ARRAPPEND"] {
         let mut server = Server::new();
-        server.keyspace.set_room(Room::new(1000, 1000, usize::MAX));
+        server
+            .keyspace
+            .set_room(Room::new(1000, 10_000, usize::MAX));
         server.line(&format!("JSON.SET k $ {}", repeated("[]", 10)));
         assert!(
             server
@@ -37,6 +39,25 @@ fn copies_for_many_matches_need_room() {
             "{name}"
         );
     }
+}
+
+#[test]
+fn replies_and_matches_need_room() {
+    let mut server = Server::new();
+    server.line(&format!("JSON.SET k $ {}", repeated("1", 1000)));
+    server.line(&format!("JSON.SET long $ [{}]", string(8000)));
+    server.keyspace.set_room(Room::new(0, 10_000, usize::MAX));
+    for line in [
+        "JSON.GET k INDENT ________",
+        "JSON.GET long",
+        "JSON.TYPE k $[*]",
+        "JSON.DEL k $[*]",
+        "JSON.ARRPOP long",
+    ] {
+        assert!(server.line(line).starts_with("-OOM"), "{line}");
+    }
+    assert!(server.line("JSON.GET k INDENT _").contains("_1,"));
+    assert!(server.line("JSON.STRLEN long $[0]").contains("8000"));
 }
 
 fn string(len: usize) -> String {

@@ -58,7 +58,7 @@ pub(crate) fn keys(ctx: &mut Ctx<'_>) {
 /// Implements `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`.
 pub(crate) fn scan(ctx: &mut Ctx<'_>) -> Outcome {
     let cursor = Cursor::parse(ctx.arg(1))?.0;
-    let options = ScanOptions::parse(ctx.args.slice(2..), Scanned::Keys)?;
+    let options = ScanOptions::parse(ctx.args.slice(2..), Scanned::Keys, ctx.room())?;
     let tables = &mut ctx.keyspace.tables;
     let format = match tables.unsharded().slot_of(ctx.db) {
         Some(slot) => CursorFormat::Unsharded(slot.index()),
@@ -90,8 +90,7 @@ pub(crate) fn scan(ctx: &mut Ctx<'_>) -> Outcome {
         let Some(entries) = db.table(table) else {
             break;
         };
-        // The reply is a second copy of the keys.
-        if examined >= options.count || bytes > ctx.room().total() / 2 {
+        if !options.wants_more(examined, bytes) {
             next = format.encode(table, position);
             break;
         }

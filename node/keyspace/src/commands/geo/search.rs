@@ -16,6 +16,7 @@ use crate::ctx::Ctx;
 use crate::double;
 use crate::encodings::zset::{Range, ScoreRange, Zset, ZsetRef};
 use crate::error_reply::ErrorReply;
+use crate::reply_room::bulk_len;
 use crate::room::{ELEMENT_BYTES, Extent, Room, Shortage};
 
 /// Implements `GEORADIUS key longitude latitude radius unit [options]`.
@@ -49,6 +50,9 @@ pub(crate) fn geosearchstore(ctx: &mut Ctx<'_>) -> Outcome {
     search(ctx, Form::SearchStore)
 }
 
+/// The most bytes that the distance, hash and coordinates of a member add to a reply.
+const DETAILS_LEN: usize = 104;
+
 /// A member inside the search area.
 #[derive(Clone, Copy, Debug)]
 struct Found<'z> {
@@ -67,6 +71,15 @@ fn search(ctx: &mut Ctx<'_>, form: Form) -> Outcome {
     let zset = zset_at(ctx.keyspace, location);
     let found = zset.map_or(Ok(Vec::new()), |zset| find(zset, &options, ctx.room()))?;
     let Some(target) = options.target else {
+        // `GEORADIUS` counts as a write, so the host does not limit its reply.
+        if let Form::Around { may_store: true } | Form::AroundMember { may_store: true } = form {
+            let len = found
+                .iter()
+                .map(|it| bulk_len(it.member) + DETAILS_LEN)
+                .sum();
+            ctx.room()
+                .admit_reply(&mut ctx.reply, len, size_of_val(&found[..]))?;
+        }
         reply(&mut ctx.reply, &found, &options);
         return Ok(());
     };
@@ -108,7 +121,7 @@ fn find<'z>(
     let fitting = room.total() / size;
     let mut found = collect(zset, center, shape, limit.min(fitting + 1));
     if found.len() > fitting {
-        return Err(Shortage(zset.len().min(limit) * size));
+        return Err(Shortage::new(0, zset.len().min(limit) * size));
     }
     // Members at the same distance stay in the order in which they were found.
     let compare = |a: &Found<'_>, b: &Found<'_>| {

@@ -10,6 +10,7 @@ use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::hash::{Field, Hash, PreviousState, TtlUpdate};
 use crate::events::EventClass;
+use crate::reply_room::{EXPANSION_MAX, bulk_len};
 use crate::times::{SetOptions, Target, is_past};
 
 /// Implements `HGETEX key [EX seconds | PX milliseconds | EXAT time | PXAT time | PERSIST] FIELDS
@@ -23,6 +24,7 @@ pub(crate) fn hgetex(ctx: &mut Ctx<'_>) -> Outcome {
     let location = ctx.locate_for_write::<Hash>(key)?;
     let when = options.when_for_fields(ctx.now, "hgetex")?;
     let in_past = when.is_some_and(|when| is_past(when, ctx));
+    admit_values(ctx, location, fields)?;
     let mut found: Vec<&[u8]> = Vec::new();
     ctx.reply.array(fields.len());
     for name in fields.iter() {
@@ -65,6 +67,18 @@ pub(crate) fn hgetex(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
+/// Checks that a reply with the values of `fields` has room. A field can be named many times.
+fn admit_values(ctx: &mut Ctx<'_>, location: Location, fields: Args<'_>) -> Outcome {
+    if fields.len() > EXPANSION_MAX / 2 || ctx.may_lack_room_for(location) {
+        let lens = fields
+            .iter()
+            .filter_map(|name| Some(bulk_len(field_at(ctx, location, name)?.value)));
+        let (sum, longest) = lens.fold((0, 0), |(sum, max), len| (sum + len, len.max(max)));
+        ctx.admit_reply(sum, longest)?;
+    }
+    Ok(())
+}
+
 /// Returns a field, or `None` if it is missing or expired.
 fn field_at<'c>(ctx: &'c Ctx<'_>, location: Location, name: &[u8]) -> Option<Field<'c>> {
     let now = ctx.access().now_for_fields();
@@ -78,6 +92,7 @@ pub(crate) fn hgetdel(ctx: &mut Ctx<'_>) -> Outcome {
     let fields = parse_fields(ctx.args.slice(2..))?;
     let key = ctx.arg(1);
     let location = ctx.locate_for_write::<Hash>(key)?;
+    admit_values(ctx, location, fields)?;
     let mut removed: Vec<&[u8]> = Vec::new();
     ctx.reply.array(fields.len());
     for name in fields.iter() {

@@ -46,6 +46,11 @@ fn random_fields(ctx: &mut Ctx<'_>) -> Outcome {
         return Ok(());
     };
     let times = usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX);
+    if count > 0 {
+        // The list of the chosen pairs exists twice while it grows.
+        ctx.room()
+            .admit(0, times.min(hash.len()) * 2 * size_of::<Pair<'_>>())?;
+    }
     let (reply, now) = (&mut ctx.reply, access.now_for_fields());
     if count < 0 && hash.random(now, &mut rng).is_none() {
         reply.array(0);

@@ -11,13 +11,13 @@ use shoal_slots::UnixMillis;
 /// Implements `HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]`.
 pub(crate) fn hscan(ctx: &mut Ctx<'_>) -> Outcome {
     let scan = MemberScan::resume(ctx.keyspace, ctx.arg(2))?;
-    let (access, key) = (ctx.access(), ctx.arg(1));
+    let (access, key, room) = (ctx.access(), ctx.arg(1), ctx.room());
     let Some(entry) = ctx.keyspace.read(access, key, ctx.effects) else {
         reply_page(&mut ctx.reply, Cursor::END, &[]);
         return Ok(());
     };
     let hash = hash_of(entry)?;
-    let options = ScanOptions::parse(ctx.args.slice(3..), Scanned::Hash)?;
+    let options = ScanOptions::parse(ctx.args.slice(3..), Scanned::Hash, room)?;
     let mut skipped = Vec::new();
     let (next, found) = page(
         hash,
@@ -45,23 +45,26 @@ fn page<'h>(
 ) -> (Cursor, Vec<Element<'h>>) {
     let mut found = Vec::new();
     let mut keep = |field: Element<'h>, value: Element<'h>| {
-        if options.matches_pattern(field.text(&mut itoa::Buffer::new())) {
+        let matches = options.matches_pattern(field.text(&mut itoa::Buffer::new()));
+        if matches {
             found.push(field);
             if !options.names_only {
                 found.push(value);
             }
         }
+        matches
     };
     let next = match hash {
         HashRef::Table(table) => scan_table(table.table(), cursor, options, &mut |entry| {
             if let Some(field) = field_of(entry).filter(|field| field.is_alive(now)) {
-                keep(Element::Str(entry.key()), field.value);
+                keep(Element::Str(entry.key()), field.value)
             } else {
                 skipped.push(entry.key().to_vec());
+                true
             }
         }),
         HashRef::Pack(_) | HashRef::Timed(_) => {
-            hash.for_each(now, keep);
+            hash.for_each(now, |field, value| _ = keep(field, value));
             Cursor::END
         }
     };

@@ -1,6 +1,6 @@
 //! Blocking list commands. Each is propagated as its non-blocking equivalent.
 
-use super::pop::{PopRequest, pop_reply};
+use super::pop::{PopRequest, admit_pop, pop_reply};
 use super::transfer::{Ends, Moved};
 use crate::blocking::{Awaited, BlockOn, NullReply};
 use crate::commands::Outcome;
@@ -25,6 +25,7 @@ fn pop_first(ctx: &mut Ctx<'_>, end: End) -> Outcome {
     for key in keys.clone() {
         let location = ctx.locate_for_write::<List>(key)?;
         if location.exists() {
+            admit_pop(ctx, location, end, 1)?;
             ctx.reply.array(2);
             ctx.reply.bulk(key);
             pop_reply(ctx, key, location, end);

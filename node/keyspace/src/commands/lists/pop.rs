@@ -7,6 +7,7 @@ use crate::ctx::Ctx;
 use crate::encodings::list::{Direction, End, Limits, List};
 use crate::error_reply::ErrorReply;
 use crate::numbers::parse_int;
+use crate::reply_room::bulk_len;
 
 const COUNT_NOT_POSITIVE: ErrorReply = ErrorReply::Text("ERR count should be greater than 0");
 
@@ -32,6 +33,7 @@ fn pop_one(ctx: &mut Ctx<'_>, end: End) -> Outcome {
     let key = ctx.arg(1);
     let location = ctx.locate_for_write::<List>(key)?;
     if location.exists() {
+        admit_pop(ctx, location, end, 1)?;
         pop_reply(ctx, key, location, end);
     } else {
         ctx.reply.null();
@@ -49,6 +51,7 @@ fn pop_several(ctx: &mut Ctx<'_>, end: End) -> Outcome {
     } else if count == 0 {
         ctx.reply.array(0);
     } else {
+        admit_pop(ctx, location, end, count)?;
         pop_range_reply(ctx, key, location, end, count);
     }
     Ok(())
@@ -125,6 +128,7 @@ impl PopRequest {
             if !location.exists() {
                 continue;
             }
+            admit_pop(ctx, location, self.end, self.count)?;
             ctx.reply.array(2);
             ctx.reply.bulk(key);
             let popped = pop_range_reply(ctx, key, location, self.end, self.count);
@@ -135,6 +139,26 @@ impl PopRequest {
         }
         Ok(false)
     }
+}
+
+/// Checks that a reply with up to `count` elements of the list at `location` has room.
+#[inline]
+pub(super) fn admit_pop(ctx: &mut Ctx<'_>, location: Location, end: End, count: usize) -> Outcome {
+    if ctx.may_lack_room_for(location)
+        && let Some(list) = ctx.view_at::<List>(location)
+    {
+        let (first, direction) = match end {
+            End::Left => (0, Direction::Forward),
+            End::Right => (list.len().saturating_sub(1), Direction::Backward),
+        };
+        let mut len = 0;
+        match count {
+            1 => len = list.peek(end).map_or(0, bulk_len),
+            _ => list.for_each_in_range(first, count, direction, |it| len += bulk_len(it)),
+        }
+        ctx.admit_reply(len, 0)?;
+    }
+    Ok(())
 }
 
 /// Pops one element from the list at `location` and replies with it.

@@ -16,17 +16,14 @@ pub(crate) fn lpos(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key, text) = (ctx.access(), ctx.arg(1), ctx.arg(2));
     let entry = ctx.keyspace.read(access, key, ctx.effects);
     let list = entry.map(list_of).transpose()?;
-    let found = list.map_or_else(Vec::new, |list| options.search(list, text));
+    let (mark, reply) = (ctx.reply.mark(), &mut ctx.reply);
+    let found = list.map_or(0, |list| {
+        options.search(list, text, |index| reply.integer(index as i64))
+    });
     if options.count.is_some() {
-        ctx.reply.array(found.len());
-        for index in found {
-            ctx.reply.integer(index as i64);
-        }
-    } else {
-        match found.first() {
-            Some(&index) => ctx.reply.integer(index as i64),
-            None => ctx.reply.null(),
-        }
+        reply.array_since(mark, found);
+    } else if found == 0 {
+        reply.null();
     }
     Ok(())
 }
@@ -90,11 +87,11 @@ impl Options {
         Ok(())
     }
 
-    /// Returns the indices of the elements that equal `text`, in search order, subject to the RANK,
-    /// COUNT and MAXLEN options.
-    fn search(&self, list: ListRef<'_>, text: &[u8]) -> Vec<usize> {
+    /// Passes the indices of the elements that equal `text` to `each`, in search order, subject to the
+    /// RANK, COUNT and MAXLEN options. Returns their number.
+    fn search(&self, list: ListRef<'_>, text: &[u8], mut each: impl FnMut(usize)) -> usize {
         let (wanted, len) = (Needle::new(text), list.len());
-        let (mut seen, mut skip, mut found) = (0, self.skip, Vec::new());
+        let (mut seen, mut skip, mut found) = (0, self.skip, 0);
         let start = match self.direction {
             Direction::Forward => 0,
             Direction::Backward => len.saturating_sub(1),
@@ -111,11 +108,12 @@ impl Options {
                 skip -= 1;
                 return ControlFlow::Continue(());
             }
-            found.push(match self.direction {
+            found += 1;
+            each(match self.direction {
                 Direction::Forward => seen - 1,
                 Direction::Backward => len - seen,
             });
-            if found.len() as u64 == self.count.unwrap_or(1) {
+            if found as u64 == self.count.unwrap_or(1) {
                 return ControlFlow::Break(());
             }
             ControlFlow::Continue(())

@@ -3,9 +3,11 @@
 use super::{end_arg, record_popped};
 use crate::access::Location;
 use crate::ctx::Ctx;
+use crate::encodings::collection::Collection as _;
 use crate::encodings::list::{End, Limits, List};
 use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
+use crate::reply_room::bulk_len;
 
 /// Implements `LMOVE source destination LEFT|RIGHT LEFT|RIGHT`.
 pub(crate) fn lmove(ctx: &mut Ctx<'_>) {
@@ -65,11 +67,12 @@ impl Ends {
         // Looking up the destination deletes it if it has expired, which can move other entries in
         // the hash table. Look up the source's position again.
         let from = ctx.keyspace.locate(ctx.access(), source);
-        let text = ctx
-            .view_at::<List>(from)
-            .and_then(|list| list.peek(self.from))
-            .map(|element| element.to_vec())
-            .unwrap_or_default();
+        let list = ctx.keyspace.entry(from).and_then(List::view);
+        let element = list.and_then(|list| list.peek(self.from));
+        // The element is copied into `text`, the destination and the reply.
+        let len = element.map_or(0, bulk_len);
+        ctx.room().admit_reply(&mut ctx.reply, len, 2 * len)?;
+        let text = element.map(|element| element.to_vec()).unwrap_or_default();
         if source == destination {
             self.rotate(ctx, source, from, &text);
         } else {

@@ -2,12 +2,16 @@
 
 use core::ops::ControlFlow;
 
+use crate::access::Location;
 use crate::commands::{Outcome, bulk_item};
 use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::set::Set;
+use crate::entry::Entry;
 use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
+use crate::reply_room::bulk_len;
+use crate::room::{ELEMENT_BYTES, PROPAGATED_COPIES};
 use crate::value::Value;
 
 /// SPOP is replicated as SREM commands. This is the maximum number of members in each of them.
@@ -29,6 +33,7 @@ fn pop_one(ctx: &mut Ctx<'_>) -> Outcome {
         ctx.reply.null();
         return Ok(());
     }
+    admit_pop(ctx, location, 1)?;
     let mut rng = ctx.keyspace.rng.clone();
     let popped = ctx
         .keyspace
@@ -59,6 +64,7 @@ fn pop_many(ctx: &mut Ctx<'_>) -> Outcome {
         ctx.reply.set(0);
         return Ok(());
     }
+    admit_pop(ctx, location, count.min(len))?;
     ctx.notify(EventClass::SET, "spop", key);
     ctx.effects.changed(count.min(len) as u64);
     ctx.reply.set(count.min(len));
@@ -73,6 +79,27 @@ fn pop_many(ctx: &mut Ctx<'_>) -> Outcome {
         ctx.effects.propagate_deletion(lazily, key);
     } else {
         pop_some(ctx, count);
+    }
+    Ok(())
+}
+
+/// Checks that popping `count` members of average length has room.
+#[inline]
+fn admit_pop(ctx: &mut Ctx<'_>, location: Location, count: usize) -> Outcome {
+    if ctx.may_lack_room_for(location)
+        && let Some(set) = ctx.view_at::<Set>(location)
+    {
+        // Measuring all members is affordable only if a good part of them is popped.
+        let all = match count > set.len() / 8 {
+            true => set.iter().map(bulk_len).sum(),
+            false => ctx.keyspace.entry(location).map_or(0, Entry::memory),
+        };
+        let len = all.div_ceil(set.len().max(1)) * count;
+        let copies = match ctx.effects.enabled && (count < set.len() || ctx.args.len() == 2) {
+            true => len * PROPAGATED_COPIES + count * 2 * ELEMENT_BYTES,
+            false => 0,
+        };
+        ctx.admit_reply(len, copies)?;
     }
     Ok(())
 }
@@ -136,7 +163,7 @@ fn random_members(ctx: &mut Ctx<'_>) -> Outcome {
         ctx.reply.array(0);
         return Ok(());
     };
-    let reply = &mut ctx.reply;
+    let (room, reply) = (ctx.room(), &mut ctx.reply);
     let times = count.unsigned_abs();
     if count < 0 {
         reply.array(usize::try_from(times).unwrap_or(usize::MAX));
@@ -150,6 +177,10 @@ fn random_members(ctx: &mut Ctx<'_>) -> Outcome {
         });
     } else {
         let times = usize::try_from(times).unwrap_or(usize::MAX);
+        // Only a small sample needs a record of the members drawn.
+        if times <= set.len() / 3 {
+            room.admit(0, times * ELEMENT_BYTES)?;
+        }
         reply.array(times.min(set.len()));
         set.random_distinct(times, &mut rng, |member| bulk_item(reply, member));
     }

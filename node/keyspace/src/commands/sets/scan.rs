@@ -11,13 +11,13 @@ use shoal_rdb::listpack::Element;
 /// Implements `SSCAN key cursor [MATCH pattern] [COUNT count]`.
 pub(crate) fn sscan(ctx: &mut Ctx<'_>) -> Outcome {
     let scan = MemberScan::resume(ctx.keyspace, ctx.arg(2))?;
-    let (access, key) = (ctx.access(), ctx.arg(1));
+    let (access, key, room) = (ctx.access(), ctx.arg(1), ctx.room());
     let Some(entry) = ctx.keyspace.read(access, key, ctx.effects) else {
         reply_page(&mut ctx.reply, Cursor::END, &[]);
         return Ok(());
     };
     let set = Set::view(entry).ok_or(ErrorReply::WrongType)?;
-    let options = ScanOptions::parse(ctx.args.slice(3..), Scanned::Set)?;
+    let options = ScanOptions::parse(ctx.args.slice(3..), Scanned::Set, room)?;
     let (next, found) = page(set, scan.start, &options);
     reply_page(&mut ctx.reply, scan.cursor(next)?, &found);
     Ok(())
@@ -32,16 +32,18 @@ fn page<'s>(
 ) -> (Cursor, Vec<Element<'s>>) {
     let mut found = Vec::new();
     let mut keep = |member: Element<'s>| {
-        if options.matches_pattern(member.text(&mut itoa::Buffer::new())) {
+        let matches = options.matches_pattern(member.text(&mut itoa::Buffer::new()));
+        if matches {
             found.push(member);
         }
+        matches
     };
     let next = match set {
         SetRef::Table(table) => scan_table(table.table(), cursor, options, &mut |entry| {
-            keep(Element::Str(entry.key()));
+            keep(Element::Str(entry.key()))
         }),
         SetRef::Ints(_) | SetRef::Pack(_) => {
-            set.iter().for_each(keep);
+            set.iter().for_each(|member| _ = keep(member));
             Cursor::END
         }
     };

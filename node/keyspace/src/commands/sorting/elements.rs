@@ -91,7 +91,9 @@ pub(super) fn collect(
     } else {
         0
     };
-    ctx.room().admit(0, elements.extent.memory() + result)?;
+    let stored = request.store.map_or(0, |_| result);
+    ctx.room()
+        .admit(stored, elements.extent.memory() + result - stored)?;
     Ok(elements)
 }
 

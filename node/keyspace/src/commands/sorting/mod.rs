@@ -16,7 +16,9 @@ use crate::ctx::Ctx;
 use crate::effects::Effects;
 use crate::encodings::list::{Direction, End, Limits, List, ListRef};
 use crate::events::EventClass;
+use crate::reply_room::bulk_len;
 use crate::room::{ELEMENT_BYTES, PROPAGATED_COPIES};
+use shoal_rdb::listpack::Element;
 
 /// Maximum number of elements in one propagated `RPUSH`.
 const ELEMENTS_PER_COMMAND: usize = 1024;
@@ -45,24 +47,38 @@ fn run(ctx: &mut Ctx<'_>, mut request: Request<'_>) -> Outcome {
     let order = &order::of(ctx, &request, &elements.texts, chosen)?;
     match request.store {
         Some(key) => store(ctx, key, &request, &elements, order)?,
-        None => reply(ctx, &request, &elements.texts, order),
+        None => reply(ctx, &request, &elements, order)?,
     }
     Ok(())
 }
 
-fn reply(ctx: &mut Ctx<'_>, request: &Request<'_>, texts: &Texts, order: &[usize]) {
+fn reply(
+    ctx: &mut Ctx<'_>,
+    request: &Request<'_>,
+    elements: &Elements,
+    order: &[usize],
+) -> Outcome {
+    // `SORT` counts as a write, so the host does not limit its reply, which patterns can multiply.
+    let (start, room, mut temporary) = (ctx.reply.len(), ctx.room(), elements.extent.memory());
     ctx.reply.array(order.len() * request.gets.len().max(1));
-    for text in order.iter().map(|&index| texts.get(index)) {
+    for text in order.iter().map(|&index| elements.texts.get(index)) {
         if request.gets.is_empty() {
             ctx.reply.bulk(text);
         }
         for pattern in &request.gets {
-            match pattern.value(ctx, text) {
+            let value = pattern.value(ctx, text);
+            // The buffer exists twice while it grows.
+            temporary += 2 * bulk_len(Element::Str(value.as_deref().unwrap_or_default()));
+            match value {
+                _ if temporary > room.total() => {}
                 Some(value) => ctx.reply.bulk(&value),
                 None => ctx.reply.null(),
             }
         }
     }
+    Ok(room
+        .admit(0, temporary)
+        .inspect_err(|_| ctx.reply.truncate(start))?)
 }
 
 fn store(

@@ -80,7 +80,8 @@ fn weigh(ctx: &mut Ctx<'_>, request: &Request<'_>, texts: &Texts) -> Result<Weig
                 weights.push(weight);
                 bytes += text.len() + ELEMENT_BYTES;
                 if bytes > ctx.room().total() {
-                    return Err(Shortage(
+                    return Err(Shortage::new(
+                        0,
                         bytes.div_ceil(weights.len()).saturating_mul(texts.len()),
                     )
                     .into());

@@ -1,10 +1,12 @@
 //! The XAUTOCLAIM command.
 
 use super::args::start_of_range;
+use super::batch::Batch;
 use super::claim::{PelChange, propagate_pel, remove_deleted, write_claimed};
 use super::propagate::{GroupName, propagate_consumer, suppress_verbatim};
 use super::reply::write_id;
 use super::{check_group, touch_consumer};
+use crate::access::Location;
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, IdText};
@@ -18,8 +20,9 @@ pub(crate) fn xautoclaim(ctx: &mut Ctx<'_>) -> Outcome {
     // Look up the key before parsing the arguments, so that the keyspace hit or miss is counted
     // even if an argument is invalid.
     let location = ctx.keyspace.read_location(ctx.access(), key, ctx.effects);
-    let search = Search::parse(ctx)?;
+    let mut search = Search::parse(ctx)?;
     check_group(ctx, location, key, name)?;
+    search.fit(ctx, location)?;
     let Some(owner) = touch_consumer(ctx, key, location, name, consumer) else {
         return Ok(());
     };
@@ -116,6 +119,27 @@ impl Search {
             at += 1;
         }
         Ok(search)
+    }
+
+    /// Lowers COUNT to the number of entries that have room.
+    fn fit(&mut self, ctx: &mut Ctx<'_>, location: Location) -> Outcome {
+        let mut batch = Batch::new(ctx, [1, 2, 3].map(|at| ctx.arg(at)));
+        let count = usize::try_from(self.count).unwrap_or(usize::MAX);
+        if batch.may_lack_room(ctx, location, count)
+            && let Some(stream) = ctx.view_at::<Stream>(location)
+            && let Some(group) = stream.group(ctx.arg(2))
+        {
+            let examined = group
+                .pending_from(self.start)
+                .take(count.saturating_mul(10));
+            let changed = examined.filter_map(|(id, pending)| {
+                let entry = stream.entries().get(id);
+                let is_idle = self.min_idle <= 0 || pending.is_idle(self.min_idle, ctx.now.0);
+                (is_idle || entry.is_none()).then(|| entry.filter(|_| !self.just_id))
+            });
+            self.count = batch.fill(changed, count) as i64;
+        }
+        batch.admit(ctx)
     }
 
     /// Claims up to COUNT entries, examining at most ten times that many to bound the work.

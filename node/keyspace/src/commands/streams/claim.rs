@@ -1,6 +1,7 @@
 //! The XCLAIM command.
 
 use super::args::strict_id;
+use super::batch::Batch;
 use super::propagate::{
     GroupName, propagate_claim, propagate_consumer, propagate_position, suppress_verbatim,
 };
@@ -19,6 +20,14 @@ pub(crate) fn xclaim(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, name, consumer) = (ctx.arg(1), ctx.arg(2), ctx.arg(3));
     let location = group_location(ctx, key, name)?;
     let claim = Claim::parse(ctx)?;
+    let mut batch = Batch::new(ctx, [key, name, consumer]);
+    if batch.may_lack_room(ctx, location, claim.ids.len()) {
+        let stream = ctx.view_at::<Stream>(location).filter(|_| !claim.just_id);
+        for id in &claim.ids {
+            batch.add(stream.and_then(|it| it.entries().get(*id)));
+        }
+        batch.admit(ctx)?;
+    }
     let Some(owner) = touch_consumer(ctx, key, location, name, consumer) else {
         return Ok(());
     };

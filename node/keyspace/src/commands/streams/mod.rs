@@ -4,6 +4,7 @@ mod ack;
 mod add;
 mod args;
 mod autoclaim;
+mod batch;
 mod claim;
 mod delete;
 mod groups;

@@ -5,10 +5,12 @@ use core::time::Duration;
 use shoal_resp::Version;
 
 use super::args::strict_id;
+use super::batch::Batch;
 use super::propagate::suppress_verbatim;
 use super::read_group::ReadGroup;
 use super::reply::write_entries;
 use super::{no_group, stream_in, stream_location};
+use crate::access::Location;
 use crate::blocking::{Awaited, BlockOn};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
@@ -30,7 +32,7 @@ pub(crate) fn xreadgroup(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// The parsed options of XREAD or XREADGROUP, and the position of the keys among the arguments.
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Options<'a> {
     /// Maximum number of entries per stream.
     pub(super) count: usize,
@@ -58,15 +60,31 @@ pub(super) enum Start {
 fn read<'a>(ctx: &mut Ctx<'a>, options: &Options<'a>) -> Outcome {
     // Validate every stream and ID before reading any, so that a command that fails has not already
     // marked entries as delivered.
-    let starts = (0..options.streams)
-        .map(|nth| options.start_of(ctx, nth))
-        .collect::<Result<Vec<_>, _>>()?;
+    let mut batch = options
+        .group
+        .map(|(group, consumer)| Batch::new(ctx, [options.key(ctx, 0), group, consumer]));
+    let (mut starts, mut counts) = (Vec::with_capacity(options.streams), Vec::new());
+    for nth in 0..options.streams {
+        let key = options.key(ctx, nth);
+        let location = stream_location(ctx, key)?;
+        let start = options.start_of(ctx, nth, location)?;
+        starts.push(start);
+        if let Some(batch) = &mut batch
+            && batch.may_lack_room(ctx, location, options.count.saturating_mul(options.streams))
+            && let Some(read) = options.read_group(ctx, nth, options.claim)
+        {
+            counts.resize(nth, options.count);
+            counts.extend(read.fit(ctx, start, batch));
+        }
+    }
+    batch.map_or(Ok(()), |batch| batch.admit(ctx))?;
     let (mark, mut served) = (ctx.reply.mark(), 0);
     let mut claim = options.claim;
     for (nth, start) in starts.iter().enumerate() {
         // As in Redis, an explicit ID disables CLAIM for its stream and for all later ones.
         claim = claim.filter(|_| *start == Start::New);
-        served += usize::from(options.serve(ctx, nth, *start, claim));
+        let count = counts.get(nth).copied().unwrap_or(options.count);
+        served += usize::from(Options { count, ..*options }.serve(ctx, nth, *start, claim));
     }
     if served == 0 {
         return options.block_or_reply_null(ctx, &starts);
@@ -174,9 +192,8 @@ impl<'a> Options<'a> {
     }
 
     /// Resolves the ID argument of the `nth` stream.
-    fn start_of(&self, ctx: &mut Ctx<'a>, nth: usize) -> Result<Start, ErrorReply> {
+    fn start_of(&self, ctx: &Ctx<'a>, nth: usize, location: Location) -> Result<Start, ErrorReply> {
         let (key, id) = (self.key(ctx, nth), ctx.arg(self.id_at(nth)));
-        let location = stream_location(ctx, key)?;
         let stream = ctx.view_at::<Stream>(location);
         if let Some((group, _)) = self.group
             && stream.and_then(|stream| stream.group(group)).is_none()

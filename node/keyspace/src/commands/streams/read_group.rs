@@ -2,6 +2,7 @@
 
 use shoal_resp::Version;
 
+use super::batch::Batch;
 use super::propagate::{GroupName, propagate_claim, propagate_consumer, propagate_position};
 use super::reply::{write_entry, write_entry_with_history, write_id};
 use super::{ConsumerRef, note_pending, read::Start, stream_in, touch_consumer};
@@ -27,6 +28,27 @@ impl<'a> ReadGroup<'a> {
             key: self.key,
             group: self.group,
         }
+    }
+
+    /// Adds the entries that [`Self::serve`] would deliver to `batch`. Returns the COUNT that fits.
+    pub(super) fn fit(&self, ctx: &Ctx<'_>, start: Start, batch: &mut Batch) -> Option<usize> {
+        let location = ctx.keyspace.locate(ctx.access(), self.key);
+        let stream = ctx.view_at::<Stream>(location)?;
+        let (group, entries) = (stream.group(self.group)?, stream.entries());
+        if let Start::After(after) = start {
+            let consumer = group.consumer(group.find_consumer(self.consumer)?)?;
+            let ids = consumer.pending_from(id::next(after)?);
+            return Some(batch.fill(ids.map(|id| entries.get(id)), self.count));
+        }
+        // Finding the longest idle entries would change an index, so the first ones stand in for them.
+        let idle = self.claim.into_iter().flat_map(|min_idle| {
+            let first = group.pending_from(id::MIN).take(self.count);
+            first
+                .filter(move |(_, it)| it.is_idle(min_idle, ctx.now.0))
+                .map(|(id, _)| entries.get(id))
+        });
+        let new = id::next(group.last_id).map(|first| entries.range(first, id::MAX));
+        Some(batch.fill(idle.chain(new.into_iter().flatten().map(Some)), self.count))
     }
 
     /// Writes the reply for this stream. Returns whether anything was written.

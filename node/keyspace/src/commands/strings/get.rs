@@ -21,13 +21,18 @@ pub(super) fn reply_with(reply: &mut ReplyWriter<'_>, entry: &Entry) -> Outcome 
     Ok(())
 }
 
-/// Replies with the string at a key, as GET does.
+/// Replies with the string at a key that a write is about to change, if the reply has room.
 #[inline]
 pub(super) fn reply_value(ctx: &mut Ctx<'_>, key: &[u8]) -> Outcome {
-    let access = ctx.access();
+    let (access, room, copies) = (ctx.access(), ctx.room(), ctx.reply_copies());
     match ctx.keyspace.read(access, key, ctx.effects) {
-        Some(entry) => reply_with(&mut ctx.reply, entry),
+        Some(entry) => {
+            let len = entry.long_string().map_or(0, <[u8]>::len);
+            room.admit_reply(&mut ctx.reply, len, len * copies)?;
+            reply_with(&mut ctx.reply, entry)
+        }
         None => {
+            room.end_probe()?;
             ctx.reply.null();
             Ok(())
         }

@@ -57,6 +57,7 @@ pub(crate) fn setrange(ctx: &mut Ctx<'_>) -> Outcome {
     if end > old {
         ctx.room().grow(end, offset.saturating_sub(old))?;
     }
+    ctx.room().end_probe()?;
     if !location.exists() {
         let mut entry = zero_filled(key, end);
         entry.edit_string(end, offset, data);

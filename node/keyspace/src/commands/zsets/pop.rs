@@ -10,6 +10,7 @@ use crate::encodings::zset::Zset;
 use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::numbers::parse_int;
+use crate::reply_room::bulk_len;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum End {
@@ -18,6 +19,14 @@ pub(super) enum End {
 }
 
 impl End {
+    /// Returns the ranks of the `count` members at this end, among `len`.
+    fn ranks(self, count: usize, len: usize) -> core::ops::Range<usize> {
+        match self {
+            Self::Min => 0..count.min(len),
+            Self::Max => len.saturating_sub(count)..len,
+        }
+    }
+
     const fn event(self) -> &'static str {
         match self {
             Self::Min => "zpopmin",
@@ -67,15 +76,34 @@ fn pop_end(ctx: &mut Ctx<'_>, end: End) -> Outcome {
         ctx.reply.array(0);
         return Ok(());
     }
-    let popped = popped_count(ctx, location, count);
+    let popped = admit_pop(ctx, location, end, count)?;
     layout.begin(&mut ctx.reply, popped);
     pop(ctx, key, location, end, popped, layout);
     Ok(())
 }
 
-/// Returns `count`, capped at the size of the sorted set at `location`.
-pub(super) fn popped_count(ctx: &Ctx<'_>, location: Location, count: usize) -> usize {
-    zset_at(ctx.keyspace, location).map_or(0, |zset| zset.len().min(count))
+/// Returns `count`, capped at the size of the sorted set at `location`, if a reply with that many
+/// members has room.
+pub(super) fn admit_pop(
+    ctx: &mut Ctx<'_>,
+    location: Location,
+    end: End,
+    count: usize,
+) -> Result<usize, ErrorReply> {
+    /// The most bytes of a score in a reply, with the header of its pair.
+    const SCORE_LEN: usize = 36;
+    let Some(zset) = zset_at(ctx.keyspace, location) else {
+        return Ok(0);
+    };
+    let count = count.min(zset.len());
+    if ctx.may_lack_room_for(location) {
+        let members = zset.walk(end.ranks(count, zset.len()), false);
+        let len = members
+            .map(|(member, _)| bulk_len(member) + SCORE_LEN)
+            .sum();
+        ctx.admit_reply(len, 0)?;
+    }
+    Ok(count)
 }
 
 /// Pops `count` members and writes them to the reply. The caller must have written the array
@@ -93,11 +121,7 @@ pub(super) fn pop(
     let updated = ctx
         .keyspace
         .update(access, key, location, |zset: &mut Zset, context| {
-            let len = zset.as_ref().len();
-            let ranks = match end {
-                End::Min => 0..count.min(len),
-                End::Max => len.saturating_sub(count)..len,
-            };
+            let ranks = end.ranks(count, zset.as_ref().len());
             for (member, score) in zset.as_ref().walk(ranks.clone(), end == End::Max) {
                 layout.member(reply, member, score);
             }

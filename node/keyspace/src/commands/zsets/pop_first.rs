@@ -1,7 +1,7 @@
 //! ZMPOP, BZMPOP, BZPOPMIN and BZPOPMAX, which pop from the first of several keys that exists.
 
 use super::Layout;
-use super::pop::{End, pop, popped_count};
+use super::pop::{End, admit_pop, pop};
 use crate::access::Location;
 use crate::blocking::{Awaited, BlockOn};
 use crate::commands::{Outcome, is_word};
@@ -29,6 +29,7 @@ fn pop_or_wait(ctx: &mut Ctx<'_>, end: End) -> Outcome {
         ctx.block(BlockOn::new(Awaited::Zset, keys, timeout));
         return Ok(());
     };
+    admit_pop(ctx, location, end, 1)?;
     ctx.reply.array(3);
     ctx.reply.bulk(key);
     pop(ctx, key, location, end, 1, Layout::Flat);
@@ -40,7 +41,7 @@ fn pop_or_wait(ctx: &mut Ctx<'_>, end: End) -> Outcome {
 pub(crate) fn zmpop(ctx: &mut Ctx<'_>) -> Outcome {
     let request = Request::parse(ctx, 1)?;
     match first_of(ctx, request.keys)? {
-        Some((key, location)) => pop_some(ctx, key, location, &request),
+        Some((key, location)) => pop_some(ctx, key, location, &request)?,
         None => ctx.reply.null_array(),
     }
     Ok(())
@@ -51,7 +52,7 @@ pub(crate) fn bzmpop(ctx: &mut Ctx<'_>) -> Outcome {
     let request = Request::parse(ctx, 2)?;
     let timeout = ctx.timeout_arg(1)?;
     match first_of(ctx, request.keys)? {
-        Some((key, location)) => pop_some(ctx, key, location, &request),
+        Some((key, location)) => pop_some(ctx, key, location, &request)?,
         None => ctx.block(BlockOn::new(Awaited::Zset, request.keys, timeout)),
     }
     Ok(())
@@ -109,8 +110,8 @@ fn first_of<'a>(
     Ok(None)
 }
 
-fn pop_some(ctx: &mut Ctx<'_>, key: &[u8], location: Location, request: &Request<'_>) {
-    let count = popped_count(ctx, location, request.count);
+fn pop_some(ctx: &mut Ctx<'_>, key: &[u8], location: Location, request: &Request<'_>) -> Outcome {
+    let count = admit_pop(ctx, location, request.end, request.count)?;
     ctx.reply.array(2);
     ctx.reply.bulk(key);
     ctx.reply.array(count);
@@ -118,4 +119,5 @@ fn pop_some(ctx: &mut Ctx<'_>, key: &[u8], location: Location, request: &Request
     let mut digits = itoa::Buffer::new();
     let count = digits.format(count).as_bytes();
     ctx.effects.instead(&[request.end.command(), key, count]);
+    Ok(())
 }

@@ -8,6 +8,7 @@ use crate::ctx::Ctx;
 use crate::encodings::random::{below, distinct_below};
 use crate::encodings::zset::{Zset, ZsetRef};
 use crate::error_reply::ErrorReply;
+use crate::room::ELEMENT_BYTES;
 use shoal_resp::ReplyWriter;
 
 /// Implements `ZRANDMEMBER key [count [WITHSCORES]]`.
@@ -52,6 +53,9 @@ fn random_members(ctx: &mut Ctx<'_>) -> Outcome {
         layout.begin(&mut ctx.reply, times);
         repeating(zset, times, &mut rng, &mut ctx.reply, layout);
     } else {
+        if times < zset.len() {
+            ctx.room().admit(0, times * ELEMENT_BYTES)?;
+        }
         distinct(zset, times, &mut rng, &mut ctx.reply, layout);
     }
     ctx.keyspace.rng = rng;

@@ -7,6 +7,7 @@ use crate::commands::scanning::{Cursor, MemberScan, ScanOptions, Scanned};
 use crate::commands::{Outcome, bulk_item};
 use crate::ctx::Ctx;
 use crate::encodings::zset::{END, Zset, ZsetRef, ZsetTree};
+use crate::room::ELEMENT_BYTES;
 use shoal_resp::ReplyWriter;
 
 /// Implements `ZSCAN key cursor [MATCH pattern] [COUNT count] [NOSCORES]`.
@@ -19,7 +20,7 @@ pub(crate) fn zscan(ctx: &mut Ctx<'_>) -> Outcome {
         ctx.reply.array(0);
         return Ok(());
     };
-    let options = ScanOptions::parse(ctx.args.slice(3..), Scanned::SortedSet)?;
+    let options = ScanOptions::parse(ctx.args.slice(3..), Scanned::SortedSet, ctx.room())?;
     match zset {
         ZsetRef::Pack(pack) => {
             // A listpack-encoded set is returned whole in a single step. Its scores are sent as
@@ -54,12 +55,13 @@ fn scan_tree<'t>(
     cursor: u64,
     options: &ScanOptions<'_>,
 ) -> (u64, Vec<(&'t [u8], f64)>) {
-    let (mut next, mut examined, mut found) = (cursor, 0, Vec::new());
-    while examined < options.count && next < END {
+    let (mut next, mut examined, mut bytes, mut found) = (cursor, 0, 0, Vec::new());
+    while options.wants_more(examined, bytes) && next < END {
         examined += 1;
         next = tree.scan(next, |member, score| {
             examined += 1;
             if options.matches_pattern(member) {
+                bytes += member.len() + ELEMENT_BYTES;
                 found.push((member, score));
             }
         });

@@ -33,7 +33,8 @@ impl Destination {
         temporary: usize,
     ) -> Result<(), Shortage> {
         let (stored, copies) = match self {
-            Self::Reply => (0, result.text),
+            // The buffer of a reply exists twice while it grows.
+            Self::Reply => (0, result.text.saturating_mul(2)),
             Self::PropagatedKey if ctx.effects.enabled => (
                 result.memory(),
                 result.memory().saturating_mul(PROPAGATED_COPIES),

@@ -44,6 +44,7 @@ pub(crate) fn zrangestore(ctx: &mut Ctx<'_>) -> Outcome {
             Zset::from_members(members, context)?
         };
     }
+    ctx.room().end_probe()?;
     store_result(ctx, ctx.arg(1), result, "zrangestore");
     Ok(())
 }
