@@ -4,6 +4,7 @@
 
 mod allocator;
 mod aof;
+mod commands;
 mod pool;
 mod queues;
 mod replies;

@@ -134,6 +134,10 @@ impl Node {
             assert!(steps.next().is_some(), "the node does not answer");
             self.step();
         }
+        // The next script can have started right after the answer.
+        if steps.start > 0 {
+            self.await_scripts();
+        }
     }
 
     fn own_memory(&self) -> usize {

@@ -60,6 +60,12 @@ impl Capacity {
     fn shared(self, unused: u64) -> u64 {
         ((self.base + unused).saturating_sub(self.occupied)).max(self.min)
     }
+
+    /// Returns the part of a consumer's `share` of the pool that overhead leaves. It stays above
+    /// 4/9 of `base`, so that a small node's varying overhead does not move it.
+    fn backed(self, share: u64, unused: u64) -> u64 {
+        share.min(self.shared(unused).max(self.base / 9 * 4))
+    }
 }
 
 /// The memory that each [`Consumer`] holds and may hold, in bytes.
@@ -71,6 +77,8 @@ pub(crate) struct Pool {
     total: u64,
     /// The parts of the data limit that are set aside for claims, oldest first.
     loans: Vec<(Consumer, u64)>,
+    /// The part of each consumer's claim that needs no loan.
+    unborrowed: [u64; Consumer::ALL.len()],
 }
 
 impl Pool {
@@ -83,6 +91,11 @@ impl Pool {
         let capacity = self.capacity?;
         let granted = self.claimed().min(capacity.unused);
         Some(granted + capacity.shared(capacity.unused - granted))
+    }
+
+    /// Returns the bytes that eviction may take from the keys.
+    pub(crate) fn evictable(&self) -> u64 {
+        self.capacity.map_or(0, |it| it.evictable)
     }
 
     /// Returns what all consumers hold together.
@@ -113,6 +126,22 @@ impl Pool {
         let own = self.granted(consumer);
         let unused = (capacity.unused - own).saturating_sub(capacity.relieved);
         Some(own + share(capacity.base + unused, 0))
+    }
+
+    /// Returns the part of the ceiling that is really free, for a consumer that may use all of it.
+    pub(crate) fn backed_ceiling(&self, consumer: Consumer) -> Option<u64> {
+        let (capacity, own) = (self.capacity?, self.granted(consumer));
+        Some(own + capacity.backed(self.ceiling(consumer)? - own, capacity.unused - own))
+    }
+
+    /// Returns the ceiling on a full node, or zero without a budget.
+    pub(crate) fn ceiling_when_full(&self) -> u64 {
+        self.capacity.map_or(0, |it| share(it.base, 0))
+    }
+
+    /// Returns the part of the data limit that the keys do not use.
+    pub(crate) fn unused(&self) -> u64 {
+        self.capacity.map_or(0, |it| it.unused)
     }
 
     /// Returns the part of a consumer's ceiling that its claim has got from the keys.
@@ -166,6 +195,7 @@ impl Pool {
         let Some(loan) = self.loan_for(consumer, bytes) else {
             return false;
         };
+        self.unborrowed[consumer as usize] = bytes - loan;
         match self.loans.iter_mut().find(|(it, _)| *it == consumer) {
             Some((_, earlier)) => *earlier = loan,
             None if loan > 0 => self.loans.push((consumer, loan)),
@@ -175,12 +205,12 @@ impl Pool {
         true
     }
 
-    /// Claims `bytes` only if they exceed the [ceiling](Self::ceiling). Returns the most that the
+    /// Claims `bytes` only if they exceed [`Self::backed_ceiling`]. Returns the most that the
     /// consumer should ask for, which leaves half of the evictable keys for other claims.
     pub(crate) fn raise_ceiling(&mut self, consumer: Consumer, bytes: u64) -> Option<u64> {
-        let (capacity, ceiling) = (self.capacity?, self.ceiling(consumer)?);
+        let (capacity, ceiling) = (self.capacity?, self.backed_ceiling(consumer)?);
         let without_claim = match self.loans.iter().any(|(it, _)| *it == consumer) {
-            true => share(capacity.base, 0),
+            true => capacity.backed(share(capacity.base, 0), 0),
             false => ceiling,
         };
         self.claim(consumer, if bytes > without_claim { bytes } else { 0 });
@@ -201,13 +231,13 @@ impl Pool {
         Some(bytes.saturating_sub(share(capacity.shared(0), others))).filter(|it| *it <= available)
     }
 
-    /// Returns the room that claims have got from the keys, and do not use yet.
+    /// Returns the room that claims have got, and do not use yet.
     pub(crate) fn earmarked(&self) -> u64 {
         let mut unused = self.capacity.map_or(0, |it| it.unused);
         let parts = self.loans.iter().map(|(borrower, loan)| {
             let granted = unused.min(*loan);
             unused -= granted;
-            granted.saturating_sub(self.held(*borrower))
+            (granted + self.unborrowed[*borrower as usize]).saturating_sub(self.held(*borrower))
         });
         parts.sum()
     }
@@ -219,6 +249,6 @@ impl Pool {
 }
 
 /// Returns the part of `capacity` that a consumer may hold beside `others`.
-const fn share(capacity: u64, others: u64) -> u64 {
+pub(crate) const fn share(capacity: u64, others: u64) -> u64 {
     capacity.saturating_sub(others) / 4 * 3
 }

@@ -9,7 +9,7 @@
 //! | 88% | Defragment harder, and release free pages. |
 //! | 96% | Slow the writers. The node is now *under pressure*. |
 //! | 97%, or after a second of pressure | *Relief*: shrink the largest consumers, or else lower the data limit. |
-//! | 98% | Refuse the writes that need memory. |
+//! | 98% | Stop the writers, and after five seconds refuse the writes that need memory. |
 //!
 //! `services/budget.rs` applies the decisions of [`Budget`] to the other components.
 
@@ -18,6 +18,7 @@ use core::time::Duration;
 use shoal_config::{Config, options};
 use shoal_slots::{Instant, ReplOffset};
 
+use super::command_room::{DEFRAG_PATIENCE, GROWTH_MIN};
 use super::defrag::Urgency;
 use crate::data_plane::base::{Capacity, Consumer, MemoryGauge, MemoryStats, Pacer, Pool};
 
@@ -37,9 +38,12 @@ const RELEASE_PERCENT: u64 = 88;
 const DEFRAG_EFFORTS: [(u64, u64); 3] = [(94, 75), (91, 50), (88, 25)];
 /// The share that relief aims for.
 const RELIEVED_PERCENT: u64 = 92;
+/// The share up to which a lowered data limit rises again. A small full node rests just below it.
+const RECOVERED_PERCENT: u64 = 95;
 const PRESSURE_PERCENT: u64 = 96;
 const URGENT_PERCENT: u64 = 97;
 const EXHAUSTED_PERCENT: u64 = 98;
+const OVERRUN_PERCENT: u64 = 99;
 
 /// The interval at which a node under pressure releases free pages and measures its memory.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -48,6 +52,8 @@ const RELIEF_INTERVAL: Duration = Duration::from_secs(1);
 const SETTLING_TIME: Duration = Duration::from_millis(100);
 /// Pressure that lasts this long has outlasted two reliefs, and may not end soon.
 const LASTING_TIME: Duration = Duration::from_secs(3);
+/// The time for which the writes of an exhausted primary wait, before they fail.
+const EXHAUSTED_WAIT: Duration = Duration::from_secs(5);
 /// The longest time for which pressure delays the next write.
 const WAIT_MAX: Duration = Duration::from_millis(250);
 
@@ -63,6 +69,18 @@ pub(crate) struct Account {
     /// a new value may not fit into the space of the one that it replaces.
     pub(crate) input: u64,
     pub(crate) can_evict: bool,
+    /// The part of `keyspace` that has a TTL, if the policy evicts no other keys.
+    pub(crate) volatile: Option<u64>,
+}
+
+/// The large command or transaction that a replica applies next.
+#[derive(Clone, Copy, Debug)]
+struct Expectation {
+    offset: ReplOffset,
+    bytes: u64,
+    since: Instant,
+    /// The time until which it may wait for its bytes.
+    until: Instant,
 }
 
 /// The budget, and the node's position within it.
@@ -84,6 +102,8 @@ pub(crate) struct Budget {
     overhead: u64,
     /// The kernel's socket buffers that count as resident, and the time of their next measurement.
     sockets: (u64, Instant),
+    /// The start of the current exhaustion.
+    exhausted: Option<Instant>,
     /// The start of the last pressure.
     pressed: Instant,
     /// The time of the last relief, or else the start of the pressure. `None` without pressure.
@@ -94,9 +114,13 @@ pub(crate) struct Budget {
     keyspace_max: u64,
     /// A database, and the size above which a write to it must check the budget.
     watched: Option<(usize, u64)>,
-    /// The large command that a replica applies next: its offset, the bytes that it needs, and the
-    /// time until which it may wait for them.
-    expected: Option<(ReplOffset, u64, Instant)>,
+    expected: Option<Expectation>,
+    /// The data that no claim takes, because the policy is `volatile-*`.
+    pinned: u64,
+    /// The fragmentation at the last sample, and its maximum since free pages were released.
+    waste: (u64, u64),
+    /// The inactive memory that the allocator kept at the last release.
+    metadata: u64,
     pacer: Pacer,
 }
 
@@ -186,9 +210,25 @@ impl Budget {
         self.sockets.0
     }
 
-    /// Returns the size to which one buffer can grow. It needs twice its size while it is moved.
+    /// Returns the size to which one buffer can grow. It needs twice its size while it is moved,
+    /// and its earlier allocations can stay resident.
     pub(crate) fn buffer_max(&self) -> u64 {
-        (self.size - self.resident.min(self.share(PRESSURE_PERCENT))) / 2
+        (self.headroom() / 2)
+            .min(self.size.saturating_sub(self.resident) / 3)
+            .max(self.tolerance() / 4)
+            .max(GROWTH_MIN)
+    }
+
+    /// Returns the bytes by which resident memory can grow before the budget is exhausted.
+    pub(crate) const fn headroom(&self) -> u64 {
+        self.share(EXHAUSTED_PERCENT).saturating_sub(self.resident)
+    }
+
+    /// Releases the allocator's free pages. The next measurement shows the effect.
+    pub(crate) fn release_pages(&mut self) {
+        if let Some(gauge) = &mut self.gauge {
+            gauge.release();
+        }
     }
 
     /// Returns the part of the clients' `buffers` that must not make `maxmemory` evict keys: all that
@@ -202,7 +242,9 @@ impl Budget {
 
     /// Returns whether a request of `len` bytes and its `copies` fit into what the keys can give.
     pub(crate) fn can_hold(&self, len: u64, copies: u64) -> bool {
-        self.size == 0 || len.saturating_mul(1 + copies) <= self.usual_data_limit() - self.floor()
+        let limit = self.usual_data_limit();
+        let unpinned = limit.saturating_sub(self.pinned) + self.pool.ceiling_when_full();
+        self.size == 0 || len.saturating_mul(1 + copies) <= unpinned.min(limit - self.floor())
     }
 
     /// Measures the resident memory if it can have changed much, or if `is_forced`. Returns the
@@ -216,6 +258,10 @@ impl Budget {
         let ((input, total), room) = (self.measured_at, self.room());
         let change = account.input.abs_diff(input) + account.total.abs_diff(total);
         let is_stale = is_forced || change >= (room / 8).max(self.size / 16384);
+        // Some evictable keys must remain, or other writes would fail during a claim.
+        self.pinned = account.volatile.map_or(0, |volatile| {
+            (account.keyspace + account.backlog).saturating_sub(volatile) + self.size / 256
+        });
         let mut stats = None;
         self.pool.resize(Some(self.capacity(account)));
         if is_stale {
@@ -234,16 +280,18 @@ impl Budget {
 
     fn capacity(&self, account: Account) -> Capacity {
         let (limit, data) = (self.usual_data_limit(), self.data(account));
-        let evictable = data.min(limit).saturating_sub(self.floor());
+        let evictable = (data.min(limit)).saturating_sub(self.floor().max(self.pinned));
         let base = self.share(POOL_PERCENT);
         let needed = data.max(limit) + self.overhead + base;
+        let min = self.share(PRESSURE_PERCENT - RELIEVED_PERCENT);
+        let free = (self.share(EXHAUSTED_PERCENT)).saturating_sub(data + self.overhead);
         Capacity {
             base,
             unused: limit.saturating_sub(data),
             relieved: self.lowered.map_or(0, |it| limit.saturating_sub(it)),
             evictable: if account.can_evict { evictable } else { 0 },
             occupied: needed.saturating_sub(self.share(PRESSURE_PERCENT)),
-            min: self.share(PRESSURE_PERCENT - RELIEVED_PERCENT),
+            min: free.clamp(min / 2, min),
         }
     }
 
@@ -276,24 +324,31 @@ impl Budget {
         let most = rss.map_or(0, |rss| self.uncounted(account, rss + self.reserved()));
         self.overhead = self.overhead.min(most);
         // Only a release shows whether growth is overhead or free pages.
-        let has_grown = uncounted > self.overhead + self.tolerance()
-            && self.committed() >= self.share(RELEASE_PERCENT);
+        let has_grown = uncounted > self.overhead + self.tolerance();
+        // A large allocation cannot reuse free pages, so the pool's room must fit beside them.
+        let reach = (self.resident).saturating_add(self.pool.room(Consumer::Command));
+        let is_tight = self.room() == 0 || reach > self.share(URGENT_PERCENT);
+        let is_high = self.committed() >= self.share(RELEASE_PERCENT);
+        let has_compacted = self.waste.0 + self.tolerance() < self.waste.1;
         let is_due = self.released.is_none_or(|at| at + POLL_INTERVAL <= now);
         let mut stats = None;
-        if (has_grown && is_due) || (self.room() == 0 && (has_grown || is_due)) {
-            self.released = Some(now);
+        let is_wanted = self.room() == 0 || (has_grown && is_high);
+        if (is_wanted && is_due) || (has_grown && is_tight) || has_compacted {
+            (self.released, self.waste.1) = (Some(now), self.waste.0);
             stats = self.gauge.as_mut().map(|gauge| gauge.release());
         }
         if let Some(stats) = stats {
             self.resident = stats.rss + promised;
+            self.metadata = stats.resident.saturating_sub(stats.active);
             let most = self.uncounted(account, stats.rss + self.reserved());
             self.overhead = (self.overhead).clamp(self.uncounted(account, stats.rss), most);
         }
+        self.exhausted = self.is_exhausted().then(|| self.exhausted.unwrap_or(now));
         if self.relieved.is_none() {
             self.pressed = now;
         }
         self.relieved = (self.room() == 0).then(|| self.relieved.unwrap_or(now));
-        if let Some(spare) = self.share(RELIEVED_PERCENT).checked_sub(self.committed()) {
+        if let Some(spare) = self.share(RECOVERED_PERCENT).checked_sub(self.committed()) {
             let raised = account.keyspace + account.backlog + spare;
             let lowered = self.lowered.map(|it| it.max(raised));
             self.lowered = lowered.filter(|it| *it < self.share(DATA_PERCENT) + self.extra_backlog);
@@ -328,29 +383,68 @@ impl Budget {
         (rss + self.sockets()).saturating_sub(self.data(account) + self.pool.total())
     }
 
+    const fn free_pages(&self, stats: MemoryStats) -> u64 {
+        stats.resident.saturating_sub(stats.active + self.metadata)
+    }
+
     /// Notices overhead in a sample of the allocator, which needs no release of free pages.
     pub(crate) fn sample_overhead(&mut self, account: Account, stats: MemoryStats) {
         if self.size > 0 && self.gauge.is_some() {
-            let free_pages = stats.resident.saturating_sub(stats.active);
+            let free_pages = self.free_pages(stats);
             let overhead = self.uncounted(account, stats.rss.saturating_sub(free_pages));
             self.overhead = self.overhead.max(overhead);
+            let waste = stats.active.saturating_sub(stats.allocated);
+            self.waste = (waste, self.waste.1.max(waste));
         }
     }
 
     /// Counts `bytes` as resident until the command at `offset` is applied, or has waited too long.
     pub(crate) fn promise(&mut self, offset: ReplOffset, bytes: u64, now: Instant) {
-        if self.expected.is_none_or(|(known, ..)| known != offset) {
-            self.expected = Some((offset, bytes, now + LASTING_TIME));
+        if !self.expects(offset) {
+            self.expected = Some(Expectation {
+                offset,
+                bytes: bytes.min(self.size),
+                since: now,
+                until: now + LASTING_TIME,
+            });
+        }
+    }
+
+    #[inline]
+    pub(crate) fn expects(&self, offset: ReplOffset) -> bool {
+        self.expected.is_some_and(|it| it.offset == offset)
+    }
+
+    /// Prolongs a replica's wait if the command fits into the budget only without `waste` bytes.
+    pub(crate) fn prolong_expectation(&mut self, waste: u64, now: Instant) {
+        let is_decisive = self.is_exhausted() && self.resident < self.size + waste;
+        let is_worthwhile = is_decisive && waste > self.tolerance();
+        if let Some(it) = self.expected.as_mut().filter(|_| is_worthwhile) {
+            it.until = now.min(it.since + DEFRAG_PATIENCE) + LASTING_TIME;
+        }
+    }
+
+    /// Returns the bytes that a replicated command may allocate without a [promise](Self::promise).
+    #[inline]
+    pub(crate) fn replicated_room(&self) -> usize {
+        match self.size {
+            0 => usize::MAX,
+            size => usize::try_from(size.saturating_sub(self.resident) / 4 + (1 << 20))
+                .unwrap_or(usize::MAX),
         }
     }
 
     pub(crate) const fn end_expectation(&mut self) {
-        self.expected = None;
+        if self.expected.take().is_some() {
+            // The next check must measure again, because `resident` includes the promise.
+            (self.measured_at, self.watched) = ((0, 0), None);
+        }
     }
 
-    fn expected(&self, now: Instant) -> u64 {
-        let expected = self.expected.filter(|(.., until)| now < *until);
-        expected.map_or(0, |(_, bytes, _)| bytes)
+    /// Returns the bytes for which a replica waits.
+    pub(crate) fn expected(&self, now: Instant) -> u64 {
+        let expected = self.expected.filter(|it| now < it.until);
+        expected.map_or(0, |it| it.bytes)
     }
 
     /// Returns the bytes by which the data exceeds the usual data limit.
@@ -372,12 +466,9 @@ impl Budget {
             .max(1 << 20)
     }
 
-    /// Returns the bytes that really are free under pressure, when the pool can promise more.
+    /// Returns the most that a command's estimate may be, because the pool can promise more than is free.
     pub(crate) const fn spare(&self) -> u64 {
-        match self.is_under_pressure() {
-            true => self.share(EXHAUSTED_PERCENT).saturating_sub(self.resident),
-            false => u64::MAX,
-        }
+        self.headroom() / 4 * 3
     }
 
     /// Returns the bytes by which the keyspace is too large.
@@ -413,6 +504,14 @@ impl Budget {
             && self.committed() < self.share(PRESSURE_PERCENT) + waste
     }
 
+    /// Returns whether `waste` bytes would leave no pool, if the keys grew to the data limit.
+    pub(crate) fn is_cramped_by(&self, waste: u64) -> bool {
+        let full = self.resident + self.pool.unused();
+        waste > 2 * self.tolerance()
+            && (self.share(RELIEVED_PERCENT)..self.share(PRESSURE_PERCENT) + waste).contains(&full)
+            && self.size > 0
+    }
+
     /// Returns the duration of the current pressure.
     pub(crate) fn pressure_time(&self, now: Instant) -> Duration {
         now.since(self.pressed)
@@ -424,14 +523,35 @@ impl Budget {
     }
 
     /// Returns whether the writes that need memory must be refused under any policy.
+    pub(crate) fn refuses_writes(&self, now: Instant) -> bool {
+        (self.exhausted).is_some_and(|since| now.since(since) >= EXHAUSTED_WAIT)
+    }
+
+    /// Returns whether waiting no longer bounds the memory, of which clients hold `buffers`.
+    pub(crate) fn is_overrun(&self, buffers: u64, now: Instant) -> bool {
+        let max = if self.refuses_writes(now) {
+            EXHAUSTED_PERCENT
+        } else {
+            OVERRUN_PERCENT
+        };
+        let min = self.share(PRESSURE_PERCENT - RELIEVED_PERCENT);
+        self.resident > self.share(max) + self.expected(now)
+            || (buffers > min && self.pool.capacity().is_some_and(|it| buffers > it))
+    }
+
+    /// Returns whether no write that needs memory may run.
     pub(crate) const fn is_exhausted(&self) -> bool {
         self.resident > self.share(EXHAUSTED_PERCENT)
     }
 
-    /// Returns how much the budget needs defragmentation, given a sample of the allocator.
-    pub(crate) fn urgency(&self, stats: MemoryStats) -> Option<Urgency> {
-        let free_pages = stats.resident.saturating_sub(stats.active);
-        let occupied = self.committed().max(stats.rss).saturating_sub(free_pages);
+    /// Returns how much the budget needs defragmentation, given a sample of the allocator. A node
+    /// that `replays` writes cannot refuse them, so it keeps the whole data limit usable.
+    pub(crate) fn urgency(&self, stats: MemoryStats, replays: bool) -> Option<Urgency> {
+        let free_pages = self.free_pages(stats);
+        let mut occupied = self.committed().max(stats.rss).saturating_sub(free_pages);
+        if replays && self.waste.0 > 2 * self.tolerance() {
+            occupied += self.pool.unused();
+        }
         let applies = |(share, _): &(u64, u64)| self.size > 0 && occupied >= self.share(*share);
         let (_, effort) = DEFRAG_EFFORTS.into_iter().find(applies)?;
         let waste_min = self.size / 128;
@@ -441,7 +561,7 @@ impl Budget {
     /// Returns whether writes must wait now. `can_help` is whether waiting can free any memory.
     pub(crate) fn pace_writers(&mut self, can_help: bool, now: Instant) -> bool {
         if self.is_under_pressure() && can_help {
-            let has_no_room = self.is_exhausted() && self.expected(now) > 0;
+            let has_no_room = self.resident > self.share(URGENT_PERCENT) && self.expected(now) > 0;
             return self.pacer.pace(self.resident, self.size, WAIT_MAX, now) || has_no_room;
         }
         self.pacer.skip(self.resident);

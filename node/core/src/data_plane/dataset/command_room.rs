@@ -6,9 +6,11 @@
 
 use core::time::Duration;
 
+use shoal_keyspace::Shortage;
 use shoal_slots::Instant;
 
 use super::budget::Budget;
+use super::used_keys::UsedKeys;
 use crate::data_plane::base::{Consumer, Pool};
 
 /// The error for a command that has no room. The handlers of the keyspace use the same text.
@@ -42,8 +44,17 @@ pub(crate) struct CommandRoom {
     outcome: Option<WaitOutcome>,
     /// Whether the command that has just failed is to run again after the wait.
     pub(crate) is_retrying: bool,
-    /// Whether a transaction runs.
-    pub(crate) is_transaction: bool,
+    /// The room beyond the pool for the running command, and the part of it that data may take.
+    stretch: Option<(Grant, u64)>,
+    /// The memory for buffered writes and for Lua at the last update.
+    temporary: u64,
+    /// The need of the `EXEC` that has just been admitted, unless it is certain to be small.
+    pub(crate) forecast: Option<Shortage>,
+    /// The length of the buffer that was allocated for the second attempt of a read.
+    pub(crate) reserved_reply: Option<u64>,
+    pub(crate) used_keys: UsedKeys,
+    /// The nanoseconds that the running transaction or script has spent on freeing memory.
+    pub(crate) freeing_nanos: u64,
     /// Whether a command has failed for lack of room since the last `EXEC` began.
     pub(crate) has_refused: bool,
 }
@@ -64,11 +75,33 @@ struct Wait {
 
 #[derive(Clone, Copy, Debug)]
 struct WaitOutcome {
-    bytes: u64,
+    grant: Grant,
     is_granted: bool,
-    /// The size of the keyspace at the end of the wait.
-    keyspace: u64,
     until: Instant,
+}
+
+/// Room that commands may use whatever the pool has left.
+#[derive(Clone, Copy, Debug)]
+struct Grant {
+    bytes: u64,
+    /// The sizes of the keyspace and of the clients' output when it was granted.
+    keyspace: u64,
+    output: u64,
+}
+
+impl Grant {
+    const fn new(bytes: u64, keyspace: u64, pool: &Pool) -> Self {
+        Self {
+            bytes,
+            keyspace,
+            output: pool.held(Consumer::Output),
+        }
+    }
+
+    const fn left(self, keyspace: u64, temporary: u64, pool: &Pool) -> u64 {
+        let replies = pool.held(Consumer::Output).saturating_sub(self.output);
+        (self.bytes).saturating_sub(keyspace.saturating_sub(self.keyspace) + replies + temporary)
+    }
 }
 
 impl CommandRoom {
@@ -87,8 +120,33 @@ impl CommandRoom {
         self.keyspace.saturating_sub(self.before_unit)
     }
 
-    pub(crate) const fn is_waiting(&self) -> bool {
-        self.wait.is_some()
+    /// Keeps the eviction of `bytes` during a transaction or script from hiding its growth.
+    pub(crate) const fn note_eviction(&mut self, bytes: u64) {
+        self.before_unit = self.before_unit.saturating_sub(bytes);
+    }
+
+    pub(crate) const fn temporary(&self) -> u64 {
+        self.temporary
+    }
+
+    #[inline]
+    pub(crate) const fn fits(&self, need: Shortage) -> bool {
+        need.stored as u64 <= self.data && need.total() as u64 <= self.total
+    }
+
+    /// Grants `total` further bytes from the next update on, of which data may take `data`.
+    pub(crate) const fn stretch(&mut self, total: u64, data: u64, pool: &Pool) {
+        self.stretch = Some((
+            Grant::new(self.temporary + total, self.keyspace, pool),
+            data,
+        ));
+    }
+
+    /// Ends the effect of [`Self::stretch`] at the next update.
+    #[inline]
+    pub(crate) const fn end_stretch(&mut self) {
+        (self.stretch, self.freeing_nanos) = (None, 0);
+        self.used_keys.end();
     }
 
     pub(crate) const fn is_in_unit(&self) -> bool {
@@ -110,16 +168,20 @@ impl CommandRoom {
             .overshoot
             .min(pool.ceiling(Consumer::Command).unwrap_or(0));
         pool.set(Consumer::Command, overshoot + temporary);
-        let granted = self.outcome.filter(|it| it.is_granted).map_or(0, |it| {
-            it.bytes
-                .saturating_sub(self.keyspace.saturating_sub(it.keyspace) + temporary)
-        });
+        let granted = self.outcome.filter(|it| it.is_granted);
+        let granted = granted.map_or(0, |it| it.grant.left(self.keyspace, temporary, pool));
         let left_of = |bytes: u64| (bytes + self.before_unit).saturating_sub(self.keyspace);
         let unclaimed = self.wait.as_ref().map_or(u64::MAX, |it| it.room);
         let usable = spare.min(unclaimed).saturating_sub(temporary);
         let room = pool.room(Consumer::Command).min(usable).max(granted);
         self.data = room.max(left_of(GROWTH_MIN));
         self.total = room.max(left_of(temporary_min).saturating_sub(temporary));
+        self.temporary = temporary;
+        if let Some((grant, data)) = self.stretch {
+            let total = grant.left(self.keyspace, temporary, pool);
+            let data = (data + grant.keyspace).saturating_sub(self.keyspace);
+            (self.data, self.total) = (self.data.max(data.min(total)), self.total.max(total));
+        }
     }
 
     /// Starts or joins the wait, and returns `true`, if `bytes` can become available. Keys are evicted
@@ -135,7 +197,7 @@ impl CommandRoom {
         let bytes = bytes + bytes / 16;
         if self
             .outcome
-            .is_some_and(|it| !it.is_granted && bytes >= it.bytes)
+            .is_some_and(|it| !it.is_granted && bytes >= it.grant.bytes)
         {
             return false;
         }
@@ -189,9 +251,8 @@ impl CommandRoom {
             return false;
         }
         self.outcome = Some(WaitOutcome {
-            bytes: wait.bytes,
+            grant: Grant::new(wait.bytes, self.keyspace, pool),
             is_granted,
-            keyspace: self.keyspace,
             until: now + RETRY_TIME,
         });
         // With the claim still in force, the new data would evict as many keys again.

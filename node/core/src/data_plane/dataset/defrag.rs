@@ -203,6 +203,20 @@ impl Defragmenter {
         }
     }
 
+    /// Runs a whole pass without pauses, for as long as `has_time` returns `true`.
+    pub(crate) fn compact_now(
+        &mut self,
+        keyspace: &mut Keyspace,
+        mut has_time: impl FnMut() -> bool,
+    ) {
+        if let Some(hint) = self.hint.as_deref_mut() {
+            let mut cursor = DefragCursor::default();
+            hint.begin_step();
+            while has_time() && keyspace.defragment(&mut cursor, BUDGET, hint) {}
+            hint.end_step();
+        }
+    }
+
     fn end_pass(&mut self, now: Instant) {
         self.finished += self.current_time(now);
         self.pass = None;

@@ -12,6 +12,7 @@ pub(crate) mod import_lease;
 pub(crate) mod large_payloads;
 pub(crate) mod memory;
 pub(crate) mod replica_ttl_keys;
+pub(crate) mod used_keys;
 
 use shoal_keyspace::Effects;
 

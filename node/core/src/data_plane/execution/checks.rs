@@ -35,7 +35,8 @@ use crate::data_plane::dataset::evict::OUT_OF_MEMORY;
 use crate::data_plane::gate::Busy;
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::replication::sync::accesses_data;
-use crate::data_plane::services::command_room::{unmet_need_of_exec, wait_for_room};
+use crate::data_plane::services::command_room::Retry;
+use crate::data_plane::services::exec_room;
 use crate::data_plane::services::flow_control::throttle_writers;
 use crate::data_plane::services::{
     Router, StateChecks, delete_expired_before_ask, is_out_of_memory, standby_room,
@@ -331,11 +332,10 @@ pub(super) fn check_and_run(
     {
         return Admission::of(plane).postpone(client, spec);
     }
-    if let Some(bytes) = unmet_need_of_exec(plane, client, spec) {
-        return match wait_for_room(plane, client, bytes, true) {
-            true => Admission::of(plane).postpone(client, spec),
-            false => Admission::of(plane).reject(client, spec, NO_ROOM),
-        };
+    match exec_room::admit(plane, client, spec) {
+        Retry::Now => {}
+        Retry::AfterWait => return Admission::of(plane).postpone(client, spec),
+        Retry::Never => return Admission::of(plane).reject(client, spec, NO_ROOM),
     }
     if awaits_options(&plane.env.pending_options, &plane.clients, client, spec)
         || Holds::of(plane).awaits_payload(client, spec, args)
@@ -369,15 +369,15 @@ pub(super) fn check_and_run(
             } else {
                 let keys = KnownKeys { slot, hash: None };
                 let failed = run_on_keyspace(plane, client, spec, run, request, keys).is_some();
-                if core::mem::take(&mut plane.dataset.command_room.is_retrying) {
-                    plane.telemetry.slot_stats.cancel();
-                    return Admission::of(plane).postpone(client, spec);
-                }
                 match failed && plane.clients.flags_of(client).contains(Flags::CLOSING) {
                     true => Flow::Stop,
                     false => Flow::Next,
                 }
             };
+            if core::mem::take(&mut plane.dataset.command_room.is_retrying) {
+                plane.telemetry.slot_stats.cancel();
+                return Admission::of(plane).postpone(client, spec);
+            }
             Notifier::of(plane).track_reads(client, None, spec, args);
             flow
         }

@@ -28,8 +28,8 @@ use crate::data_plane::clients::{Blocked, Flags, Notifier};
 use crate::data_plane::gate::RunningTransaction;
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::services::back_pressure::input::end_claim;
-use crate::data_plane::services::command_room::{enter_transaction, release_room};
-use crate::data_plane::services::{Propagator, Router, note_offset, reconcile_clients};
+use crate::data_plane::services::command_room::release_room;
+use crate::data_plane::services::{Propagator, Router, exec_room, note_offset, reconcile_clients};
 
 const TOO_LARGE: &str = "EXECABORT Transaction discarded because of: OOM The transaction does not \
      fit into 'maxmemory-rss'";
@@ -60,6 +60,7 @@ pub(crate) fn exec(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     };
     end_claim(plane, client);
     sharding::note_transaction(plane, client, &transaction);
+    exec_room::note_keys(plane, &transaction);
     let expired = transaction.watches_expired_key(&plane.keyspace, call.now.unix());
     let watched_keys = &mut plane.registry.watched_keys;
     watched_keys.forget(client, &mut transaction, &mut plane.keyspace);
@@ -81,6 +82,8 @@ pub(crate) fn exec(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         (transaction.queue.iter()).any(|it| it.request.spec.flags.contains(CommandFlags::WRITE));
     plane.clients.set_flag(client, Flags::EXEC_WRITES, writes);
     plane.dataset.command_room.has_refused = false;
+    plane.replication.stream.begin_unit();
+    exec_room::enter(plane, client, transaction.len());
     let running = begin(plane, transaction, false);
     execute_queued(plane, client, running)
 }
@@ -92,7 +95,6 @@ fn execute_queued(
     mut running: RunningTransaction,
 ) -> Flow {
     plane.replication.stream.begin_unit();
-    enter_transaction(plane);
     let asking = running.transaction.asking;
     while let Some(queued) = running.transaction.queue.pop_front() {
         let spec = queued.request.spec;
@@ -163,7 +165,6 @@ fn end_writes(plane: &mut DataPlane, client: ClientId, running: &RunningTransact
             "a link that the transaction has created is not up"
         );
     }
-    plane.dataset.command_room.is_transaction = false;
     end_unit_of(plane, client, running.offset);
 }
 
@@ -248,6 +249,7 @@ pub(super) fn resume_split_transaction(plane: &mut DataPlane, client: ClientId) 
     let session = plane.clients.get_mut(client);
     if let Some(transaction) = session.and_then(|it| it.transaction.take()) {
         plane.dataset.command_room.has_refused = transaction.lacked_room;
+        plane.dataset.command_room.used_keys.end();
         let running = begin(plane, transaction, true);
         resume_transaction(plane, client, running);
         serve_ready(plane);

@@ -26,14 +26,23 @@ use crate::data_plane::services::{
 };
 use crate::messages::ToControl;
 
+/// The result of [`apply_resolved`].
+pub(crate) enum Applied {
+    Done(Result<(), ApplyError>),
+    /// The command needs this many bytes, and has changed nothing.
+    Needs(usize),
+}
+
 /// Like [`apply_replicated`], with a fast path for a command on keys that is already `resolved`.
+/// A data command may allocate only `room` bytes.
 #[inline]
 pub(crate) fn apply_resolved(
     plane: &mut DataPlane,
     db: usize,
     args: Args<'_>,
     resolved: Option<Resolved>,
-) -> Result<(), ApplyError> {
+    room: usize,
+) -> Applied {
     match resolved {
         Some(Resolved { spec, run, key })
             if !spec.key_specs.is_empty()
@@ -43,11 +52,35 @@ pub(crate) fn apply_resolved(
         {
             reconcile_clients(plane);
             plane.replication.last_applied = Some(spec);
-            let damaged = apply_into_sink(plane, db, args, run, key);
-            check_reply(plane, spec, damaged)
+            match within(plane, room, |it| apply_into_sink(it, db, args, run, key)) {
+                Ok(damaged) => Applied::Done(check_reply(plane, spec, damaged)),
+                Err(bytes) => Applied::Needs(bytes),
+            }
         }
-        _ => apply_replicated(plane, db, args),
+        _ => {
+            // A script cannot run again.
+            let room = match plane.env.names.resolve(args).map(|it| it.handler) {
+                Ok(Handler::Keyspace(_)) => room,
+                _ => usize::MAX,
+            };
+            within(plane, room, |it| apply_replicated(it, db, args))
+                .map_or_else(Applied::Needs, Applied::Done)
+        }
     }
+}
+
+/// Runs `apply` with `room` bytes. The error is the number of bytes that it needs instead.
+#[inline]
+fn within<T>(
+    plane: &mut DataPlane,
+    room: usize,
+    apply: impl FnOnce(&mut DataPlane) -> T,
+) -> Result<T, usize> {
+    plane.keyspace.set_replicated_room(room);
+    let result = apply(plane);
+    let needed = plane.keyspace.needed_room().filter(|_| room < usize::MAX);
+    plane.keyspace.set_replicated_room(usize::MAX);
+    needed.map_or(Ok(result), |it| Err(it.total()))
 }
 
 /// Executes a command from the primary or the AOF, without client checks or a reply.

@@ -2,7 +2,7 @@
 
 use shoal_acl::{Databases, User};
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, KeyspaceHandler, attributes};
-use shoal_keyspace::{Blocking, Ctx, Propagation};
+use shoal_keyspace::{Blocking, Ctx, Propagation, Shortage};
 use shoal_resp::{Args, ReplyWriter, Version};
 use shoal_slots::Slot;
 
@@ -12,9 +12,14 @@ use crate::data_plane::base::{Call, ClientId, Flow, OwnedRequest, Request};
 use crate::data_plane::clients::blocking::{Attempt, Waiter};
 use crate::data_plane::clients::eviction::LONG_REPLY;
 use crate::data_plane::clients::node_logins::is_management_traffic;
+use crate::data_plane::clients::room::{NEVER_WAITS, SMALL};
 use crate::data_plane::clients::{Flags, Notifier};
 use crate::data_plane::replication::sync::reads_hash_fields;
-use crate::data_plane::services::command_room::retry_with_room;
+use crate::data_plane::services::command_room::{
+    Retry, begin_retry, end_retry, reserve_reply, reserved_len, retry_read, retry_with_room,
+    wait_for_calm,
+};
+use crate::data_plane::services::headroom::stretch;
 use crate::data_plane::services::{
     apply_import_mode, delete_expired_fields_read, propagate_effects, update_slow_path,
 };
@@ -58,18 +63,26 @@ pub(super) fn run_on_keyspace(
     let failed = ctx.reply.since(mark).first() == Some(&b'-');
     let full = ctx.reply.is_full();
     let is_long = full || ctx.reply.len() > start + LONG_REPLY;
-    let must_close = is_long && check_long_reply(plane, client, spec, start, full);
-    let is_retried = failed && retry_with_room(plane, client, spec, start);
+    let next = match is_long || failed {
+        true => check_reply(plane, client, spec, start, (is_long, full)),
+        false => Next::Finish,
+    };
     after_handler(plane, client, spec, request, db, keys.slot);
-    if is_retried {
-        return Some(start);
+    match next {
+        Next::Repeat => {
+            return repeat(plane, &|it| {
+                run_on_keyspace(it, client, spec, run, request, keys)
+            });
+        }
+        Next::Wait => return Some(start),
+        Next::Finish | Next::Close => {}
     }
     Recorder::of(plane).end_timing(client, spec, request.args, began, failed);
     if audit::may_select(plane, spec) {
         let error = failed.then_some(start);
         audit::record_keyspace_command(plane, client, spec, request.args, error);
     }
-    if must_close {
+    if next == Next::Close {
         (plane.clients).discard_reply(client, start, &mut plane.outbox);
     }
     (failed || full).then_some(start)
@@ -95,8 +108,20 @@ pub(super) fn run_blocking(
     let failed = ctx.reply.since(mark).first() == Some(&b'-');
     let (blocking, full) = (ctx.blocking, ctx.reply.is_full());
     let is_long = full || ctx.reply.len() > start + LONG_REPLY;
-    let must_close = is_long && check_long_reply(plane, client, spec, start, full);
+    let next = match is_long || failed {
+        true => check_reply(plane, client, spec, start, (is_long, full)),
+        false => Next::Finish,
+    };
     after_handler(plane, client, spec, request, db, None);
+    match next {
+        Next::Repeat => {
+            return repeat(plane, &|it| {
+                run_blocking(it, client, spec, run, request, attempt)
+            });
+        }
+        Next::Wait => return Flow::Hold,
+        Next::Finish | Next::Close => {}
+    }
     if let Blocking::Wanted(on) = blocking {
         let request = match &on.rewritten {
             None => OwnedRequest::new(spec, request.args),
@@ -116,38 +141,96 @@ pub(super) fn run_blocking(
         let error = failed.then_some(start);
         audit::record_keyspace_command(plane, client, spec, request.args, error);
     }
-    if must_close {
+    if next == Next::Close {
         (plane.clients).discard_reply(client, start, &mut plane.outbox);
     }
     Flow::Next
 }
 
-/// Handles a reply from offset `start` that is long, or `is_full` and so incomplete. Returns `true`
-/// if the client must be closed.
-///
-/// A read waits or gets an error instead, before any invalidation follows it. An error must not hide
-/// that a write has run.
+/// The step after a handler has returned.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+enum Next {
+    Finish,
+    /// Close the client, because its reply is incomplete.
+    Close,
+    /// Run the handler again at once, because it has more room now.
+    Repeat,
+    /// Postpone the command until it has more room.
+    Wait,
+}
+
 #[cold]
-fn check_long_reply(
+#[inline(never)]
+fn repeat<T>(plane: &mut DataPlane, run: &dyn Fn(&mut DataPlane) -> T) -> T {
+    begin_retry(plane);
+    let result = run(plane);
+    end_retry(plane);
+    result
+}
+
+/// Handles a reply from offset `start` that is an error, is long, or `is_full` and so incomplete.
+///
+/// An incomplete read waits or gets an error, before any invalidation follows it. An error must not
+/// hide that a write has run.
+#[cold]
+fn check_reply(
     plane: &mut DataPlane,
     client: ClientId,
     spec: &CommandSpec,
     start: usize,
-    is_full: bool,
-) -> bool {
-    if !may_remove_data(spec, plane.clients.flags_of(client)) {
-        return is_full
-            && !plane.clients.postpone_read(client, start)
-            && !plane.clients.refuse_reply(client, start);
+    (is_long, is_full): (bool, bool),
+) -> Next {
+    let is_write = spec.flags.contains(CommandFlags::WRITE);
+    let next = match retry_with_room(plane, client, spec, start) {
+        Retry::Now => Next::Repeat,
+        Retry::AfterWait => Next::Wait,
+        Retry::Never if is_full && is_write => Next::Close,
+        Retry::Never if is_full => withdraw_read(plane, client, start),
+        Retry::Never => Next::Finish,
+    };
+    // The reply may be the only copy of some data.
+    if is_long
+        && !is_full
+        && (is_write || plane.clients.flags_of(client).is_in_writing_transaction())
+    {
+        (plane.clients).spare_for_reading(client, start, plane.outbox.now.instant);
     }
-    (plane.clients).spare_for_reading(client, start, plane.outbox.now.instant);
-    is_full
+    plane.dataset.command_room.is_retrying = next == Next::Wait;
+    next
 }
 
-/// Returns whether a command's reply may be the only copy of some data.
-#[inline(always)]
-const fn may_remove_data(spec: &CommandSpec, client: Flags) -> bool {
-    spec.flags.contains(CommandFlags::WRITE) || client.is_in_writing_transaction()
+/// Handles the incomplete reply of a read, which begins at offset `start`.
+fn withdraw_read(plane: &mut DataPlane, client: ClientId, start: usize) -> Next {
+    let (flags, len) = (
+        plane.clients.flags_of(client),
+        plane.clients.output_len(client),
+    );
+    let limits = plane.clients.reply_limits;
+    let is_allowed = (plane.clients.get(client)).is_some_and(|it| len <= limits.without_budget(it));
+    if plane.clients.postpone_read(client, start) {
+        return Next::Finish;
+    }
+    if !plane.clients.refuse_reply(client, start) {
+        return Next::Close;
+    }
+    let next = if flags.is_in_writing_transaction() {
+        if !stretch(plane, Shortage::new(0, 2 * len), true) {
+            plane.dataset.command_room.has_refused = true;
+            return Next::Finish;
+        }
+        reserve_reply(plane, client, 2 * len - start);
+        Next::Repeat
+    } else if is_allowed && retry_read(plane, client, len) {
+        Next::Repeat
+    } else if is_allowed && !flags.intersects(NEVER_WAITS) && wait_for_calm(plane) {
+        Next::Wait
+    } else {
+        return Next::Finish;
+    };
+    if let Some(session) = plane.clients.get_mut(client) {
+        session.output.truncate(start);
+    }
+    next
 }
 
 /// Builds the context for a keyspace handler. Returns `None` if the client has disconnected.
@@ -174,8 +257,13 @@ fn keyspace_context<'a>(
     let untouched = session.flags.contains(Flags::NO_TOUCH)
         && !attributes(spec).contains(Attributes::ALWAYS_TOUCHES);
     plane.keyspace.set_no_touch(untouched);
-    let limit = match may_remove_data(spec, session.flags) {
+    let limit = match spec.flags.contains(CommandFlags::WRITE) {
         true => session.sent.saturating_add(limits.of_write(session.flags)),
+        false if session.flags.is_in_writing_transaction() => {
+            let reserved =
+                reserved_len(session.output.capacity()).max(session.output.len() + SMALL);
+            (limits.of_buffer(session).max(reserved)).min(limits.without_budget(session))
+        }
         false => limits.of_read(session),
     };
     if may_share {

@@ -1,16 +1,24 @@
 //! Admits commands by the memory that they need. See
 //! [`CommandRoom`](crate::data_plane::dataset::command_room::CommandRoom).
 
-use shoal_keyspace::EvictionPolicy;
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 use shoal_keyspace::extension::Room;
+use shoal_keyspace::{EvictionPolicy, Shortage};
 
 use super::budget::{can_evict, check_budget};
+use super::headroom::{has_headroom, measure_for, stretch};
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{ClientId, Followup, MAY_WRITE};
-use crate::data_plane::clients::Flags;
+use crate::data_plane::base::{ClientId, Consumer, Followup};
 use crate::data_plane::dataset::budget::Account;
 use crate::data_plane::dataset::command_room::GROWTH_MIN;
+
+/// The time at which a command that lacks room can run.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Retry {
+    Now,
+    AfterWait,
+    Never,
+}
 
 /// Updates the room during a budget check, and ends the wait of commands if that is due.
 pub(super) fn check_room(plane: &mut DataPlane, account: Account) {
@@ -54,32 +62,16 @@ pub(crate) fn update_room(plane: &mut DataPlane) {
         EvictionPolicy::NoEviction => u64::MAX,
         _ => budget.value_max(),
     };
-    let (mut data, mut total) = (room.data(), room.total().max(GROWTH_MIN));
-    if room.is_transaction && unit.is_some() {
-        // A transaction can neither wait nor be undone, so it gets whatever the node can keep.
-        let max = budget.value_max().saturating_sub(room.growth());
-        total = total.max(max);
-        if can_evict(plane) {
-            data = data.max(max);
-        }
-    }
+    let (data, total) = (room.data(), room.total().max(GROWTH_MIN));
     let [data, total, value] =
         [data, total, value].map(|it| usize::try_from(it).unwrap_or(usize::MAX));
     plane.keyspace.set_room(Room::new(data, total, value));
 }
 
-/// Gives a transaction its room, once its unit is open.
-#[inline]
-pub(crate) fn enter_transaction(plane: &mut DataPlane) {
-    if plane.dataset.budget.size() > 0 {
-        plane.dataset.command_room.is_transaction = true;
-        update_room(plane);
-    }
-}
-
 /// Frees the room of a transaction or script that has propagated `len` bytes.
 #[inline]
 pub(crate) fn release_room(plane: &mut DataPlane, len: usize) {
+    plane.dataset.command_room.end_stretch();
     if len as u64 > GROWTH_MIN {
         check_budget(plane, false);
     } else if plane.dataset.command_room.is_in_unit() {
@@ -98,72 +90,131 @@ pub(crate) fn unit_copies(plane: &DataPlane) -> u64 {
 /// Returns `true` if a command that needs `bytes` must be postponed until they are available, or
 /// `false` if they cannot be found. Keys are evicted only for a command that `writes`.
 #[cold]
-pub(crate) fn wait_for_room(
-    plane: &mut DataPlane,
-    client: ClientId,
-    bytes: u64,
-    writes: bool,
-) -> bool {
+pub(crate) fn wait_for_room(plane: &mut DataPlane, bytes: u64, writes: bool) -> bool {
     let may_claim = writes && (can_evict(plane) || plane.dataset.command_room.overshoot == 0);
     let (dataset, now) = (&mut plane.dataset, plane.outbox.now.instant);
     bytes < dataset.budget.size()
-        && !plane.clients.flags_of(client).contains(Flags::INPUT_ENDED)
         && !plane.replication.stream.is_open()
         && (dataset.command_room).wait_for(&mut dataset.budget.pool, bytes, may_claim, now)
 }
 
-/// Returns `true` if a handler has failed for lack of room, and is to run again later. Its reply,
-/// which begins at offset `start`, is then withdrawn.
+/// Returns `true` if a command must be postponed until the pressure has ended.
+#[cold]
+pub(crate) fn wait_for_calm(plane: &mut DataPlane) -> bool {
+    plane.dataset.budget.is_under_pressure() && wait_for_room(plane, GROWTH_MIN, false)
+}
+
+/// Decides about a command or transaction that has not started, and whose `need` exceeds its room.
+///
+/// A reply may take the [headroom](super::headroom), because the pool of a full node can be smaller
+/// than an element that the node has accepted, and that would block its queue forever.
+#[cold]
+pub(super) fn seek_room(plane: &mut DataPlane, need: Shortage, writes: bool) -> Retry {
+    let (pool, total) = (&plane.dataset.budget.pool, need.total() as u64);
+    let ceiling = pool.ceiling(Consumer::Command).unwrap_or(0);
+    let has_unread_replies = pool.held(Consumer::Output) > ceiling / 2;
+    let is_reply = need.reply > need.stored;
+    // No key is evicted for a reply that fits without that.
+    if is_reply && has_unread_replies && wait_for_room(plane, total, false) {
+        Retry::AfterWait
+    } else if is_reply && has_headroom(plane, need) {
+        Retry::Now
+    } else if (is_reply && has_unread_replies && wait_for_room(plane, ceiling / 4 * 3, false))
+        || wait_for_room(plane, total, writes)
+        || (is_reply && wait_for_calm(plane))
+    {
+        Retry::AfterWait
+    } else {
+        Retry::Never
+    }
+}
+
+/// Decides whether a handler that has failed is to run again with more room. Its reply, which begins
+/// at offset `start`, is then withdrawn. Call [`end_retry`] after an immediate run.
 #[cold]
 pub(crate) fn retry_with_room(
     plane: &mut DataPlane,
     client: ClientId,
     spec: &CommandSpec,
     start: usize,
-) -> bool {
+) -> Retry {
+    let Some(need) = plane.keyspace.needed_room() else {
+        return Retry::Never;
+    };
     // Without evictions for `DUMP`, no tool could copy the large keys of a full cache.
     let writes = spec.flags.contains(CommandFlags::WRITE)
         || attributes(spec).contains(Attributes::RETURNS_PAYLOAD);
-    let needed = plane.keyspace.needed_room();
-    let waits = needed.is_some_and(|it| wait_for_room(plane, client, it as u64, writes));
-    if waits && let Some(session) = plane.clients.get_mut(client) {
+    let (is_in_unit, can_help) = (
+        plane.replication.stream.is_open(),
+        !plane.dataset.command_room.fits(need),
+    );
+    let mut retry = match is_in_unit {
+        true => Retry::Now,
+        false => seek_room(plane, need, writes),
+    };
+    if retry == Retry::Now && !(can_help && stretch(plane, need, is_in_unit)) {
+        end_retry(plane);
+        retry = Retry::Never;
+    }
+    if retry != Retry::Never
+        && let Some(session) = plane.clients.get_mut(client)
+    {
         session.output.truncate(start);
     }
-    plane.dataset.command_room.is_retrying = waits;
-    plane.dataset.command_room.has_refused |= needed.is_some();
-    // The rest of the pipeline might delete the input of a command that only had no time to wait.
-    if needed.is_some()
-        && plane.clients.flags_of(client).contains(Flags::INPUT_ENDED)
-        && !plane.replication.stream.is_open()
-    {
-        plane.clients.close_after_reply(client);
-    }
-    waits
+    plane.dataset.command_room.has_refused |= retry == Retry::Never;
+    retry
 }
 
-/// Returns the bytes that `EXEC` needs for the copies of its writes, if it has no room for them.
-#[inline]
-pub(crate) fn unmet_need_of_exec(
-    plane: &DataPlane,
-    client: ClientId,
-    spec: &CommandSpec,
-) -> Option<u64> {
-    let transaction = plane.clients.transaction_to_execute(client, spec)?;
-    // The new values take the place of the queue, but not always its pages.
-    let (room, copies) = (plane.dataset.command_room.total(), 1 + unit_copies(plane));
-    if plane.dataset.budget.size() == 0
-        || transaction.memory() as u64 * copies <= room
-        || transaction.failed
-        || transaction.is_touched()
-        || plane.clients.flags_of(client).contains(Flags::FOLLOWER)
-    {
-        return None;
+/// Returns `true` if a read whose reply has exceeded `len` bytes is to run again. A buffer that never
+/// moves can be much longer than one that grows.
+#[cold]
+pub(crate) fn retry_read(plane: &mut DataPlane, client: ClientId, len: usize) -> bool {
+    let ceiling = plane
+        .dataset
+        .budget
+        .pool
+        .ceiling(Consumer::Output)
+        .unwrap_or(0);
+    if ceiling <= len as u64 || plane.dataset.command_room.reserved_reply.is_some() {
+        return false;
     }
-    let writes = transaction
-        .commands()
-        .filter(|it| it.spec.flags.intersects(MAY_WRITE));
-    let len: usize = writes.map(|it| it.request().len()).sum();
-    Some(len as u64 * copies).filter(|it| *it > room)
+    let max = ceiling.min(measure_for(plane, ceiling));
+    if max <= len as u64 {
+        return false;
+    }
+    plane.keyspace.take_shared_elements();
+    plane.dataset.command_room.reserved_reply = Some(max);
+    reserve_reply(plane, client, max as usize);
+    true
+}
+
+/// Prepares the run that [`retry_with_room`] or [`retry_read`] has allowed.
+pub(crate) fn begin_retry(plane: &mut DataPlane) {
+    if let Some(max) = plane.dataset.command_room.reserved_reply {
+        (plane.clients.reply_limits).set_budget(max, None, plane.dataset.budget.size());
+    }
+}
+
+/// Takes back the room that a single command has got for that run.
+pub(crate) fn end_retry(plane: &mut DataPlane) {
+    plane.dataset.command_room.reserved_reply = None;
+    if !plane.replication.stream.is_open() {
+        plane.dataset.command_room.end_stretch();
+    }
+    check_budget(plane, true);
+}
+
+/// Enlarges a client's output buffer in one step, so that [`reserved_len`] allows `len` more bytes.
+pub(crate) fn reserve_reply(plane: &mut DataPlane, client: ClientId, len: usize) {
+    if let Some(session) = plane.clients.get_mut(client) {
+        session.output.reserve_exact(len + 2 * GROWTH_MIN as usize);
+    }
+}
+
+/// Returns the limit for replies in a buffer of this `capacity`. One element may cross a limit.
+#[inline]
+pub(crate) const fn reserved_len(capacity: usize) -> usize {
+    capacity.saturating_sub(GROWTH_MIN as usize)
 }
 
 /// Returns whether the keys exceed the data limit by more than the remaining room, because eviction

@@ -46,7 +46,7 @@ impl MemoryGauge for Process {
     }
 }
 
-struct MoveAll;
+pub(super) struct MoveAll;
 
 impl DefragHint for MoveAll {
     fn should_move(&mut self, _: Allocation<'_>) -> bool {
@@ -196,8 +196,9 @@ fn replica_keeps_keys_beyond_its_budget() {
 }
 
 #[test]
-fn replica_delays_a_large_write_for_up_to_three_seconds_while_it_defragments() {
-    for (resident, millis) in [(70, 300), (90, 2200)] {
+fn replica_delays_a_large_write_for_a_limited_time_while_it_defragments() {
+    // The long wait is only for a write that defragmentation can bring within the budget.
+    for (resident, millis) in [(70, 300), (130, 3300), (90, 29_500)] {
         let mut net = Net::replicated("");
         (0..500).for_each(|key| net.expect(0, &set(key), OK));
         net.expect(1, "CONFIG SET maxmemory-rss 20mb", OK);
@@ -329,9 +330,19 @@ fn other_memory_lowers_the_data_limit_until_it_is_freed() {
 }
 
 #[test]
-fn exhausted_node_refuses_writes_under_any_policy() {
+fn exhausted_node_holds_writes_and_then_refuses_them_under_any_policy() {
     let (mut rig, client, process) = measured(CACHE);
     process.set(&mut rig, 99, 30);
+    rig.expect(client, "SET a 1", "");
+    rig.advance_ms(4500);
+    rig.expect_output(client, "");
+    process.set(&mut rig, 80, 0);
+    rig.expect_output(client, OK);
+
+    process.set(&mut rig, 99, 30);
+    rig.expect(client, "SET a 1", "");
+    rig.advance_ms(5100);
+    assert!(rig.read(client).starts_with("-OOM"));
     rig.expect_prefix(client, "SET a 1", "-OOM");
     rig.advance_ms(300);
     rig.expect(client, "DEL key:1", ":1\r\n");
@@ -435,8 +446,10 @@ fn write_or_script_that_removes_data_sends_its_whole_reply() {
         &[b"BLMPOP", b"0", b"1", b"list", b"LEFT", b"COUNT", b"8"],
         &[b"EVAL", pop.as_bytes(), b"0"],
     ];
-    for pop in pops {
-        let (mut rig, [client]) = Rig::standalone("maxmemory-rss 20mb\n").with_clients();
+    // A script needs further copies.
+    for (pop, size) in pops.into_iter().zip([20, 20, 36]) {
+        let (mut rig, [client]) =
+            Rig::standalone(&format!("maxmemory-rss {size}mb\n")).with_clients();
         for _ in 0..8 {
             rig.call(client, &[b"RPUSH", b"list", &vec![b'v'; 1 << 20]]);
         }
@@ -493,9 +506,10 @@ fn script_has_memory_for_what_it_pops_but_not_for_what_it_repeats() {
     let keep = "(function() for i = 1, 30 do t[i] = redis.call('getex', 'a') .. i end end)()";
     assert_contains(
         &run(&format!("redis.call('set', 'a', s) and {keep}")),
-        "not enough memory",
+        "OOM The command needs more memory",
     );
-    let pops = "#{redis.call('lpop', 'list', 23), redis.call('lpop', 'list'), s:rep(20)}";
+    assert_contains(&run("redis.call('lpop', 'list', 23)"), "OOM");
+    let pops = "#{redis.call('lpop', 'list', 7), redis.call('lpop', 'list', 7), s:rep(20)}";
     assert_eq!(run(pops), ":3\r\n");
     assert_contains(&run("#s:rep(40)"), "not enough memory");
 }

@@ -2,6 +2,7 @@
 
 use shoal_core::ClientId;
 
+use super::budget::measured;
 use crate::support::net::Net;
 use crate::support::{Rig, assert_contains, encode, encode_args};
 
@@ -231,16 +232,19 @@ fn transaction_without_room_for_its_copies_waits_or_has_no_effect() {
 }
 
 #[test]
-fn transaction_never_deletes_the_source_of_a_result_that_had_no_room() {
-    for (text, kept) in [(CACHE, "ZCARD to"), (STORE, "ZCARD z")] {
-        let mut node = Node::full(&text.replace("allkeys", "volatile"), VALUES);
+fn transaction_with_a_large_result_waits_or_has_no_effect() {
+    for (text, reply, kept) in [
+        (CACHE, "*3\r\n:1\r\n:40000\r\n:1", "to"),
+        (STORE, "-EXECABORT", "z"),
+    ] {
+        let mut node = Node::full(text, VALUES);
+        node.rig.advance_ms(5000);
         node.rig
-            .multi(node.client, &["ZUNIONSTORE to 1 z", "DEL z"]);
-        node.ask("EXEC");
-        assert_eq!(node.ask(kept), ":40000\r\n", "{text}");
-        assert_eq!(node.ask("DEL text a b"), ":3\r\n");
-        node.rig.multi(node.client, &["DEL l"]);
-        assert_eq!(node.ask("EXEC"), "*1\r\n:1\r\n");
+            .multi(node.client, &["INCR runs", "ZUNIONSTORE to 1 z", "DEL z"]);
+        assert_contains(&node.ask("EXEC"), reply);
+        assert!(node.data() < DATA_LIMIT + MB);
+        assert_eq!(node.ask(&format!("ZCARD {kept}")), ":40000\r\n");
+        assert_eq!(node.ask("EXISTS runs"), node.ask("EXISTS to"));
     }
 }
 
@@ -285,7 +289,7 @@ fn small_commands_of_one_transaction_share_its_room() {
 }
 
 #[test]
-fn runaway_script_stops_within_the_pool() {
+fn runaway_script_stops_within_the_budget() {
     for (body, error) in [
         ("t[i] = {i}", "not enough memory"),
         ("redis.call('set', i, s)", NO_ROOM),
@@ -299,7 +303,7 @@ fn runaway_script_stops_within_the_pool() {
     ] {
         let keys = "redis.call('rpush', 'list', 1) for i = 1, 1e4 do redis.call('set', ('k'):rep(200) .. i, 1) end";
         let mut node = Node::full(&format!("{STORE}appendonly yes\n"), keys);
-        let script = format!("local t, s = {{}}, ('v'):rep(1000) for i = 1, 5e4 do {body} end");
+        let script = format!("local t, s = {{}}, ('v'):rep(1000) for i = 1, 2e5 do {body} end");
         assert_contains(&node.eval(&script), error);
         assert!(node.data() < DATA_LIMIT + 2 * MB, "{body}");
         assert_eq!(node.eval("return redis.call('del', 'list')"), ":1\r\n");
@@ -405,4 +409,209 @@ fn variables_of_a_library_cannot_grow_forever() {
     );
     (0..200).for_each(|_| drop(node.ask("FCALL f 0")));
     assert!(node.stat("used_memory_vm_functions") < 2 * MB);
+}
+
+#[test]
+fn write_whose_reply_cannot_fit_removes_nothing() {
+    for (create, commands) in [
+        (
+            "'rpush', 'k', s",
+            &[
+                "LPOP k",
+                "RPOP k 9",
+                "LMPOP 1 k LEFT",
+                "BLPOP k 0",
+                "BLMPOP 0 1 k RIGHT",
+                "RPOPLPUSH k to",
+            ][..],
+        ),
+        ("'sadd', 'k', s", &["SPOP k", "SPOP k 9"]),
+        (
+            "'zadd', 'k', 1, s",
+            &["ZPOPMIN k 9", "ZMPOP 1 k MAX", "BZPOPMAX k 0"],
+        ),
+        (
+            "'set', 'k', s",
+            &["GETDEL k", "GETEX k PXAT 1", "GETSET k v"],
+        ),
+        (
+            "'hset', 'k', 'f', s",
+            &["HGETDEL k FIELDS 1 f", "HGETEX k PXAT 1 FIELDS 1 f"],
+        ),
+        (
+            "'xadd', 'k', 1, 'f', s) redis.call('xgroup', 'create', 'k', 'g', 0",
+            &[
+                "XREADGROUP GROUP g c NOACK STREAMS k >",
+                "XCLAIM k g c 0 1 FORCE",
+            ],
+        ),
+    ] {
+        let mut node = Node::full(
+            STORE,
+            &format!("local s = ('v'):rep(9e6) redis.call({create})"),
+        );
+        let changes = node.stat("rdb_changes_since_last_save");
+        for command in commands {
+            assert!(node.ask(command).contains(NO_ROOM), "{command}");
+            let call = format!("redis.call('{}')", command.replace(' ', "', '"));
+            assert_contains(&node.eval(&call), NO_ROOM);
+            node.rig.multi(node.client, &["INCR runs", command]);
+            assert!(node.ask("EXEC").starts_with("-EXECABORT"), "{command}");
+        }
+        assert_eq!(node.stat("rdb_changes_since_last_save"), changes);
+    }
+}
+
+#[test]
+fn long_replies_wait_for_the_end_of_the_pressure() {
+    for command in [
+        "LRANGE list 0 0",
+        "LPOP list 4",
+        "BLMPOP 0 1 list LEFT COUNT 4",
+    ] {
+        let (mut rig, client, process) = measured(STORE);
+        for _ in 0..4 {
+            rig.call(client, &[b"RPUSH", b"list", &vec![b'v'; 300_000]]);
+        }
+        process.set(&mut rig, 97, 0);
+        assert!(rig.ask(client, command).is_empty(), "{command}");
+        process.set(&mut rig, 70, 0);
+        rig.advance_ms(300);
+        assert!(rig.read(client).ends_with("v\r\n"), "{command}");
+    }
+}
+
+#[test]
+fn consumer_drains_a_large_stream_in_batches_that_fit() {
+    let entries = "for i = 1, 9e3 do redis.call('xadd', 'k', i, 'f', ('v'):rep(1e3)) end redis.call('xgroup', 'create', 'k', 'g', 0)";
+    let mut node = Node::full(STORE, entries);
+    let mut count = |command| node.ask(command).matches("\nf\r").count();
+    let batches = [(); 40].map(|()| count("XREADGROUP GROUP g c STREAMS k >"));
+    assert!(batches[0] < 2000 && batches.iter().sum::<usize>() == 9000);
+    for command in [
+        "XREADGROUP GROUP g c STREAMS k 0",
+        "XREADGROUP GROUP g c CLAIM 0 STREAMS k >",
+        "XAUTOCLAIM k g d 0 0 COUNT 9000",
+    ] {
+        assert!((100..2000).contains(&count(command)), "{command}");
+    }
+}
+
+#[test]
+fn forecast_changes_nothing_whatever_the_keys_hold() {
+    let commands = "SETBIT _ 0 1,SETRANGE _ 0 x,BITFIELD _ SET u8 0 1,COPY _ to REPLACE,SORT _ STORE to,\
+        BITOP NOT to _,GETDEL _,GETEX _ EX 9,GETSET _ x,HGETDEL _ FIELDS 1 1,HGETEX _ EX 9 FIELDS 1 1,\
+        LPOP _,RPOP _ 2,LMPOP 1 _ LEFT,BLPOP _ 0,BRPOP _ 0,BLMPOP 0 1 _ LEFT,LMOVE _ new LEFT LEFT,\
+        BLMOVE _ new LEFT LEFT 0,RPOPLPUSH _ _,BRPOPLPUSH _ new 0,SPOP _,SPOP _ 2,SUNIONSTORE to _,\
+        SINTERSTORE to _,SDIFFSTORE to _,ZPOPMIN _,ZPOPMAX _ 2,ZMPOP 1 _ MIN,BZPOPMIN _ 0,BZPOPMAX _ 0,\
+        BZMPOP 0 1 _ MIN,ZUNIONSTORE to 1 _,ZINTERSTORE to 1 _,ZDIFFSTORE to 1 _,ZRANGESTORE to _ 0 -1,\
+        GEOSEARCHSTORE to _ FROMLONLAT 0 0 BYRADIUS 1 m,GEORADIUS _ 0 0 1 m STORE to,\
+        GEORADIUSBYMEMBER _ 1 1 m STORE to,XREADGROUP GROUP g c STREAMS _ >,\
+        XREADGROUP GROUP g c STREAMS _ 0,XCLAIM _ g c 0 1 FORCE,XAUTOCLAIM _ g c 0 0,GET _";
+    let mut node = Node::new(STORE);
+    node.rig.ask_all(
+        node.client,
+        &[
+            "MSET to 1 t 1",
+            "RPUSH l 1",
+            "SADD s 1",
+            "ZADD z 1 1",
+            "HSET h 1 1",
+            "XADD x 1 1 1",
+            "XGROUP CREATE x g 0",
+        ],
+    );
+    let state = |node: &mut Node| {
+        (
+            node.rig.plane.keyspace().digest(),
+            node.data(),
+            node.stat("keyspace_hits"),
+        )
+    };
+    let before = state(&mut node);
+    for command in commands.split(',') {
+        for key in ["t", "l", "s", "z", "h", "x", "missing"] {
+            node.rig.multi(
+                node.client,
+                &[&command.replace('_', key), "SETBIT huge 800000000 1"],
+            );
+            assert_contains(&node.ask("EXEC"), NO_ROOM);
+            assert_eq!(state(&mut node), before, "{command} {key}");
+        }
+    }
+}
+
+#[test]
+fn forecast_follows_a_renamed_key_and_admits_small_parts_of_it() {
+    let mut node = Node::full(
+        STORE,
+        "for i = 1, 9e3 do redis.call('rpush', 'k', ('v'):rep(1e3)) end",
+    );
+    for (read, start) in [
+        ("LRANGE tmp 0 -1", "-EXECABORT"),
+        ("LRANGE tmp 0 2999", "*3\r\n+OK\r\n*3000\r"),
+    ] {
+        node.rig
+            .multi(node.client, &["RENAME k tmp", read, "DEL tmp"]);
+        assert!(node.ask("EXEC").starts_with(start), "{read}");
+    }
+}
+
+#[test]
+fn script_on_a_full_cache_evicts_only_keys_that_it_has_not_used() {
+    for policy in ["allkeys-lfu", "allkeys-random"] {
+        let mut net = Net::replicated("");
+        net.expect(
+            0,
+            &format!("CONFIG SET maxmemory-rss 20mb maxmemory-policy {policy}"),
+            OK,
+        );
+        for key in 0..1050 {
+            net.ask(0, &format!("SETRANGE {key} 10000 v"));
+        }
+        let script = "local\tfunction\tcount(p)local\tn=0;for\ti=1,100\tdo\tn=n+redis.call('exists',p..i)end;return(n)end;\
+            local\tn,s=count(''),('v'):rep(1e4);for\ti=1,400\tdo\tredis.call('set','new'..i,s)end;\
+            return{n-count(''),count('new')}".replace('\t', "--[[]]");
+        net.expect(0, &format!("EVAL {script} 0"), "*2\r\n:0\r\n:100\r\n");
+        assert_ne!(net.info(0, "evicted_keys"), "0");
+        net.advance_ms(1000);
+        assert_eq!(net.ask(0, "DBSIZE"), net.ask(1, "DBSIZE"));
+    }
+}
+
+#[test]
+fn script_that_has_written_may_exceed_the_pool() {
+    let mut node = Node::full(&format!("{STORE}appendonly yes\n"), "");
+    let script =
+        "local s = ('v'):rep(1e4) for i = 1, 200 do redis.call('set', i % 100, s) end return 1";
+    assert_eq!(node.eval(script), ":1\r\n");
+}
+
+#[test]
+fn repetition_of_a_script_that_has_run_out_of_room_is_refused_whole() {
+    let mut node = Node::full(STORE, "");
+    let script =
+        "redis.call('incr', 'runs') for i = 1, 500 do redis.call('rpush', 'k', ('v'):rep(1e4)) end";
+    for _ in 0..2 {
+        assert_contains(&node.eval(script), NO_ROOM);
+        node.ask("DEL k");
+        assert_eq!(node.ask("GET runs"), "$1\r\n1\r\n");
+    }
+    node.ask("FLUSHALL");
+    assert_eq!(node.eval(script), "$-1\r\n");
+}
+
+#[test]
+fn script_that_keeps_adding_data_is_refused_when_overhead_fills_the_budget() {
+    for resident in [97, 99] {
+        let (mut rig, client, process) = measured(STORE);
+        process.set(&mut rig, resident, 0);
+        rig.advance_ms(10_000);
+        let mut node = Node { rig, client };
+        let script = "redis.call('del', 'none') return redis.call('rpush', 'k', ('v'):rep(2000))";
+        let done = (0..200)
+            .filter(|_| node.eval(script).starts_with(':'))
+            .count();
+        assert!(done < 100, "{done}");
+    }
 }

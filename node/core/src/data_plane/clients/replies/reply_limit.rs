@@ -76,8 +76,9 @@ impl ReplyLimits {
     }
 
     /// Returns the bytes up to which clients that are reading the replies of writes are spared.
-    pub(crate) const fn readers_max(&self) -> u64 {
-        self.budget as u64
+    pub(crate) fn readers_max(&self) -> u64 {
+        // Under pressure, new replies get hardly any room, but these may be the only copy of data.
+        self.budget.max(self.budget_size / 50) as u64
     }
 
     /// Like [`Self::of_buffer`], for a read that [`Clients::postpone_read`] can repeat.

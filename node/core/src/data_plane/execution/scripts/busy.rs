@@ -164,6 +164,7 @@ pub(super) fn begin_script(
     }
     match finished {
         Some(finished) => {
+            meter::note_result(plane, &finished.reply);
             let (limit, wrote) = (script.reply_limit, script.state.wrote);
             end_script(
                 plane,
@@ -259,6 +260,7 @@ pub(crate) fn resume_script(plane: &mut DataPlane, answer: Option<&[u8]>) {
         }
         return;
     };
+    meter::note_result(plane, &finished.reply);
     let (limit, wrote) = (script.reply_limit, script.state.wrote);
     end_script(plane, execution, script, finished.outcome.error_counted);
     plane.telemetry.stats.commands += 1;

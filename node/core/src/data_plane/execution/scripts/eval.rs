@@ -201,8 +201,12 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
         restrictions.slot =
             (keys.first()).map(|key| unsharded.unwrap_or_else(|| last_slot.of_key(key)));
     }
+    let (vm, name) = match code {
+        Code::Script(sha) => (Vm::Eval, &sha[..]),
+        Code::Function(name, _) => (Vm::Functions, name),
+    };
     let is_replay = call.client.is_replay();
-    if !is_replay && meter::must_wait(plane, call.client, &args, !restrictions.may_only_read()) {
+    if !is_replay && meter::must_wait(plane, name, &args, !restrictions.may_only_read()) {
         return Admission::of(plane).postpone(call.client, call.spec);
     }
     let mut state = State::new(call.client, restrictions, saved_db);
@@ -212,10 +216,7 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
         argv,
         version,
     };
-    let (vm, name) = match code {
-        Code::Script(sha) => (Vm::Eval, &sha[..]),
-        Code::Function(name, _) => (Vm::Functions, name),
-    };
+    meter::note_keys(plane, keys);
     meter::begin(plane, vm, name, is_replay, out_of_memory);
     let started = match code {
         Code::Script(sha) => plane.executor.scripts.scripts.start(sha, &run),
@@ -243,6 +244,7 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
             reply_limit: usize::MAX,
         },
     );
+    meter::note_call(plane, name, &args);
     if let Some(running) = &mut plane.executor.scripts.running {
         let libraries = &plane.dataset.functions.libraries;
         let name = match code {

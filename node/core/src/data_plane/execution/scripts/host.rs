@@ -11,7 +11,7 @@ use shoal_acl::Context;
 use shoal_keyspace::command::{
     Attributes, CommandError, CommandFlags, CommandSpec, Handler, KeyspaceHandler, attributes,
 };
-use shoal_keyspace::{Blocking, Ctx, Propagation};
+use shoal_keyspace::{Blocking, Ctx, Propagation, Shortage};
 use shoal_resp::{Args, ReplyWriter, Version};
 use shoal_script::{HostCall, LogLevel, Refused, ScriptFlags, ScriptHost, Tick};
 use shoal_slots::{RouteRequest, Slot};
@@ -192,6 +192,7 @@ impl<'a> Host<'a> {
         {
             return Err("-OOM command not allowed when used memory > 'maxmemory'.".into());
         }
+        (self.plane.dataset.command_room.used_keys).add_command(&self.plane.keyspace, spec, args);
         if !meter::admits(self.plane, spec, call.encoded.len(), self.state.wrote) {
             self.plane.dataset.command_room.has_refused = true;
             return Err(format!("-{NO_ROOM}").into());
@@ -321,6 +322,7 @@ impl<'a> Host<'a> {
         run: KeyspaceHandler,
         call: &HostCall<'_>,
         slot: Option<Slot>,
+        had_written: bool,
         reply: &mut Vec<u8>,
     ) {
         let plane = &mut *self.plane;
@@ -382,8 +384,16 @@ impl<'a> Host<'a> {
             blocking: Blocking::Scripted,
             effects: &mut plane.dataset.effects,
         });
-        plane.dataset.command_room.has_refused |=
-            plane.keyspace.needed_room().is_some() || (limit == room && reply.len() > limit);
+        // The length of an incomplete reply is unknown, so each attempt doubles the limit.
+        let longer = (limit == room && reply.len() > limit).then(|| Shortage::new(0, 4 * limit));
+        if let Some(need) = plane.keyspace.needed_room().or(longer) {
+            if meter::find_room(plane, spec, need, had_written) {
+                plane.keyspace.end_command();
+                *reply = Vec::new();
+                return self.run_on_keyspace(spec, run, call, slot, had_written, reply);
+            }
+            plane.dataset.command_room.has_refused = true;
+        }
         let mut removed = 0;
         if reply.len() > limit {
             *reply = Vec::new();
@@ -541,6 +551,7 @@ impl ScriptHost for Host<'_> {
                 return Err(self.refuse(None, text));
             }
         };
+        let had_written = self.state.wrote;
         let slot = match self.check(spec, call) {
             Ok(slot) => slot,
             Err(text) => return Err(self.refuse(Some(spec), &text)),
@@ -556,7 +567,9 @@ impl ScriptHost for Host<'_> {
         feed_monitors(self.plane, source, true, spec, call.args);
         let start = reply.len();
         match spec.handler {
-            Handler::Keyspace(run) => self.run_on_keyspace(spec, run, call, slot, reply),
+            Handler::Keyspace(run) => {
+                self.run_on_keyspace(spec, run, call, slot, had_written, reply)
+            }
             _ => self.run_server_command(spec, call, reply),
         }
         self.plane.telemetry.stats.commands += 1;

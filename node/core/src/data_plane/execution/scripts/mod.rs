@@ -15,6 +15,7 @@ mod meter;
 mod overdraft;
 mod reach;
 pub(crate) mod replay;
+mod setbacks;
 
 use shoal_config::{Config, REDIS_VERSION, options};
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
