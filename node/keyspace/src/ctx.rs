@@ -106,7 +106,10 @@ impl<'a> Ctx<'a> {
     #[inline]
     pub(crate) const fn room(&self) -> Room {
         match self.from_primary {
-            true => Room::UNLIMITED,
+            true => {
+                let bytes = self.keyspace.replicated_room;
+                Room::new(bytes, bytes, usize::MAX)
+            }
             false => self.keyspace.room,
         }
     }

@@ -4,6 +4,7 @@
 use crate::compaction::Compaction;
 use crate::defrag::Mover;
 use crate::entry::Entry;
+use crate::expiring_bytes::ExpiringBytes;
 use crate::hashing::KeyHasher;
 use crate::key_counts::{GROUP, KeyCounts, KeyFilter, find_nth};
 use crate::table::{Cells, Position, Table, TableCursor};
@@ -19,6 +20,7 @@ pub(crate) struct Database {
     key_counts: KeyCounts,
     /// Memory usage of the entries, in bytes.
     entry_bytes: usize,
+    expiring_bytes: ExpiringBytes,
     /// Memory usage of the hash tables themselves, excluding their entries, in bytes.
     table_bytes: usize,
     /// Average TTL in milliseconds, as estimated by active expiry.
@@ -42,6 +44,7 @@ impl Database {
             table_count: tables,
             key_counts: KeyCounts::new(tables),
             entry_bytes: 0,
+            expiring_bytes: ExpiringBytes::default(),
             table_bytes: 0,
             average_ttl: 0,
             compaction: Compaction::default(),
@@ -67,6 +70,11 @@ impl Database {
     /// Returns the total memory usage in bytes, in constant time.
     pub(crate) const fn memory(&self) -> usize {
         self.entry_bytes + self.overhead()
+    }
+
+    /// Returns the memory usage of the entries with a TTL, in bytes.
+    pub(crate) const fn expiring_memory(&self) -> usize {
+        self.expiring_bytes.total()
     }
 
     /// Returns the memory usage in bytes, excluding keys and values.
@@ -144,7 +152,11 @@ impl Database {
             return;
         };
         self.key_counts.change(table, 1, entry.has_expiry().into());
-        self.entry_bytes += entry.memory();
+        let memory = entry.memory();
+        self.entry_bytes += memory;
+        if entry.has_expiry() {
+            (self.expiring_bytes).change(table, self.table_count, 0, memory);
+        }
         let (before, timed) = (target.bytes(), target.timed());
         target.insert(hash, entry, hasher);
         self.table_bytes = self.table_bytes + target.bytes() - before;
@@ -175,7 +187,11 @@ impl Database {
         if entry.has_field_ttls() {
             self.key_counts.change_field_ttl_count(table, -1);
         }
-        self.entry_bytes = self.entry_bytes.saturating_sub(entry.memory());
+        let memory = entry.memory();
+        self.entry_bytes = self.entry_bytes.saturating_sub(memory);
+        if entry.has_expiry() {
+            (self.expiring_bytes).change(table, self.table_count, memory, 0);
+        }
         Some(entry)
     }
 
@@ -192,6 +208,18 @@ impl Database {
         let timed = target.timed();
         let result = target.edit(position, change)?;
         self.entry_bytes = (self.entry_bytes + target.entry_bytes()).saturating_sub(memory);
+        if (target.expiring() != expiring || (expiring > 0 && target.entry_bytes() != memory))
+            && let Some(entry) = target.at(position)
+        {
+            let had_expiry = entry.has_expiry() == (target.expiring() == expiring);
+            if had_expiry || entry.has_expiry() {
+                let new = entry.memory();
+                let old = (new + memory).saturating_sub(target.entry_bytes());
+                let old = if had_expiry { old } else { 0 };
+                let new = if entry.has_expiry() { new } else { 0 };
+                (self.expiring_bytes).change(table, self.table_count, old, new);
+            }
+        }
         if target.expiring() != expiring {
             let more = if target.expiring() > expiring { 1 } else { -1 };
             self.key_counts.change(table, 0, more);
@@ -210,6 +238,7 @@ impl Database {
             return Table::default();
         };
         let table = core::mem::take(target);
+        self.expiring_bytes.remove_table(index);
         let fewer = |count: usize| -i32::try_from(count).unwrap_or(i32::MAX);
         self.key_counts
             .change(index, fewer(table.len()), fewer(table.expiring()));

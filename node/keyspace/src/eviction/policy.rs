@@ -48,6 +48,11 @@ impl EvictionPolicy {
         self.is_lfu() || matches!(self, Self::VolatileLru | Self::AllKeysLru)
     }
 
+    /// Returns `true` if only keys with a TTL may be evicted.
+    pub(crate) const fn is_volatile(self) -> bool {
+        matches!(self.rule(), Some((KeyFilter::Expiring, _)))
+    }
+
     /// Returns `true` if `entry` may be evicted.
     pub(crate) fn covers(self, entry: &Entry) -> bool {
         self.rule()

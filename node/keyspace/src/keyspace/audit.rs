@@ -10,6 +10,7 @@ struct Totals {
     keys: usize,
     expiring: usize,
     memory: usize,
+    expiring_memory: usize,
 }
 
 impl Keyspace {
@@ -25,6 +26,7 @@ impl Keyspace {
                 keys: database.len(),
                 expiring: database.expiring(),
                 memory: database.memory(),
+                expiring_memory: database.expiring_memory(),
             };
             let counted = self.count(number, database)?;
             if recorded != counted {
@@ -45,6 +47,7 @@ impl Keyspace {
                 totals.keys += 1;
                 totals.expiring += usize::from(entry.has_expiry());
                 totals.memory += entry.memory();
+                totals.expiring_memory += usize::from(entry.has_expiry()) * entry.memory();
                 if entry.mark() != 0 && !self.tables.databases().may_have_marks() {
                     let key = entry.key().escape_ascii();
                     return Err(format!(

@@ -139,6 +139,8 @@ pub struct Keyspace {
     pub(crate) call: CallState,
     pub(crate) payloads: Payloads,
     pub(crate) room: Room,
+    /// The bytes that a command from a primary may allocate.
+    pub(crate) replicated_room: usize,
     expirer: Expirer,
     strict_expiry: StrictExpiry,
     evictor: Evictor,
@@ -161,6 +163,7 @@ impl Keyspace {
             call: CallState::default(),
             payloads: Payloads::default(),
             room: Room::UNLIMITED,
+            replicated_room: usize::MAX,
             expirer: Expirer::default(),
             strict_expiry: StrictExpiry::default(),
             evictor: Evictor::default(),
@@ -285,6 +288,16 @@ impl Keyspace {
     #[must_use]
     pub fn memory_used(&self) -> usize {
         self.tables.databases().iter().map(Database::memory).sum()
+    }
+
+    /// Returns the part of [`Self::memory_used`] that a `volatile-*` policy can evict, or `None`
+    /// under another policy.
+    #[must_use]
+    #[inline]
+    #[doc(hidden)]
+    pub fn volatile_memory(&self) -> Option<usize> {
+        let databases = self.tables.databases().iter();
+        (self.options.policy.is_volatile()).then(|| databases.map(Database::expiring_memory).sum())
     }
 
     /// Returns one database's part of [`Self::memory_used`].
