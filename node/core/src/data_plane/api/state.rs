@@ -160,7 +160,7 @@ impl DataPlane {
                 unavailable = self.dataset.budget.pool.granted(Consumer::Proxy);
             }
         }
-        let ceiling = self.dataset.budget.pool.ceiling(Consumer::Proxy)?;
+        let ceiling = self.dataset.budget.pool.backed_ceiling(Consumer::Proxy)?;
         let [share, max] =
             [self.buffer_allowance()?, ceiling].map(|it| it.saturating_sub(unavailable));
         Some([share, max, on_demand].map(|it| it.max(MIN)))

@@ -73,7 +73,7 @@ pub(crate) use lookahead::resolve_ahead;
 pub(crate) use operation::continue_operation;
 pub use prepared::PreparedInputs;
 pub(crate) use recorder::Recorder;
-pub(crate) use replicated::{apply_replicated, apply_resolved};
+pub(crate) use replicated::{Applied, apply_replicated, apply_resolved};
 pub(crate) use run::run_without_reply;
 pub(crate) use slots_cache::Variant;
 pub(crate) use sync_checks::SyncChecks;

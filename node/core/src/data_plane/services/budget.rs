@@ -88,6 +88,7 @@ fn account(plane: &DataPlane, usage: &MemoryUsage) -> Account {
         input: stats.net_input + stats.repl_input,
         // A claim must outlast a short pause, such as one for the disk.
         can_evict: has_evictable_keys(plane),
+        volatile: plane.keyspace.volatile_memory().map(|it| it as u64),
     }
 }
 
@@ -96,12 +97,11 @@ pub(super) fn copies(plane: &DataPlane) -> u64 {
         + u64::from(plane.persistence.aof.is_appending())
 }
 
-/// Accounts for the copies that a replica is about to make of the command at `offset`, which has
-/// `len` bytes. The primary has evicted keys for it, but their memory may not be free yet.
+/// Accounts for the `bytes` that a replica is about to allocate for the command or transaction at
+/// `offset`. The primary has evicted keys for them, but their memory may not be free yet.
 #[cold]
-pub(crate) fn expect_replicated(plane: &mut DataPlane, offset: ReplOffset, len: usize) {
-    let copies = 1 + u64::from(plane.persistence.aof.is_appending());
-    (plane.dataset.budget).promise(offset, len as u64 * copies, plane.outbox.now.instant);
+pub(crate) fn expect_replicated(plane: &mut DataPlane, offset: ReplOffset, bytes: usize) {
+    (plane.dataset.budget).promise(offset, bytes as u64, plane.outbox.now.instant);
     check_budget(plane, true);
 }
 
@@ -109,9 +109,11 @@ pub(crate) fn expect_replicated(plane: &mut DataPlane, offset: ReplOffset, len: 
 pub(crate) fn sample_fragmentation(plane: &mut DataPlane, stats: MemoryStats) {
     let account = account(plane, &memory_usage(plane));
     plane.dataset.budget.sample_overhead(account, stats);
+    let replays = plane.is_replica() || plane.is_loading();
     let (dataset, now) = (&mut plane.dataset, plane.outbox.now.instant);
-    let urgency = dataset.budget.urgency(stats);
+    let urgency = dataset.budget.urgency(stats, replays);
     dataset.defrag.handle_sample(stats, urgency, now);
+    (dataset.budget).prolong_expectation(dataset.defrag.avoidable(), now);
 }
 
 /// Passes their limits to the cluster bus and the tracking table, and trims the table.

@@ -6,7 +6,7 @@
 use super::budget::can_evict;
 use super::{lag, scheduler, update_slow_path};
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{ClientId, SlowPath};
+use crate::data_plane::base::{ClientId, Consumer, SlowPath};
 use crate::data_plane::clients::pause::Slowdown;
 use crate::data_plane::clients::{Blocked, Flags};
 
@@ -43,11 +43,23 @@ pub(crate) fn throttle_writers(plane: &mut DataPlane) {
 /// Returns the reason for which writes must wait now.
 pub(crate) fn wanted_slowdown(plane: &mut DataPlane) -> Option<Slowdown> {
     let (lag, now) = (lag::slowdown(plane), plane.outbox.now);
-    // A replica has no other means than defragmentation, and must otherwise keep up.
-    let (defrag, tolerance) = (&plane.dataset.defrag, plane.dataset.budget.tolerance());
-    let can_help = !plane.is_replica() || defrag.effort() > 0 || defrag.avoidable() > tolerance;
-    let waits_for_memory = plane.dataset.budget.pace_writers(can_help, now.instant);
+    let can_help = plane.dataset.budget.is_under_pressure() && can_free_memory(plane);
+    let (is_replica, budget) = (plane.is_replica(), &mut plane.dataset.budget);
+    let waits_for_memory = budget.pace_writers(can_help, now.instant)
+        || (budget.is_exhausted() && !is_replica && !budget.refuses_writes(now.instant));
     waits_for_memory.then_some(Slowdown::Memory).or(lag)
+}
+
+/// Returns whether memory can fall while writes wait. A replica must otherwise keep up.
+fn can_free_memory(plane: &DataPlane) -> bool {
+    let (defrag, budget) = (&plane.dataset.defrag, &plane.dataset.budget);
+    let buffers = budget.pool.total() - budget.pool.held(Consumer::Scripts);
+    let awaits_buffers =
+        budget.expected(plane.outbox.now.instant) > 0 && budget.is_pressed_by(buffers);
+    !plane.is_replica()
+        || defrag.effort() > 0
+        || defrag.avoidable() > budget.tolerance()
+        || awaits_buffers
 }
 
 /// Returns whether the driver should stop reading from a client. Without that, a client that does

@@ -119,7 +119,7 @@ pub(super) fn budget_excess(plane: &DataPlane) -> u64 {
 }
 
 fn is_exhausted(plane: &DataPlane) -> bool {
-    plane.dataset.budget.is_exhausted() && !plane.is_replica()
+    (plane.dataset.budget).refuses_writes(plane.outbox.now.instant) && !plane.is_replica()
 }
 
 /// Evicts keys before a command runs, if memory usage is over `maxmemory`. Returns `true` if

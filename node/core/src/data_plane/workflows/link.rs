@@ -9,9 +9,10 @@ use super::follow_up;
 use super::role::{complete_failover, mark_diverged};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{DataEvent, LogLevel, MemberLogin, PrimaryLinkInput};
+use crate::data_plane::clients::pause::Slowdown;
 use crate::data_plane::clients::pending::LARGE_ARGUMENT;
 use crate::data_plane::dataset::dialect::{Dialect, is_ambiguous};
-use crate::data_plane::execution::{apply_resolved, resolve_ahead, serve_ready};
+use crate::data_plane::execution::{Applied, apply_resolved, resolve_ahead, serve_ready};
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::replication::StatusReporter;
 use crate::data_plane::replication::unapplied::ErrorAction;
@@ -20,6 +21,8 @@ use crate::data_plane::services::{Propagator, budget, flow_control, resync};
 
 /// The reason that is logged when a disconnection aborts a full resync.
 pub(super) const CONNECTION_ENDED: &str = "the connection to the primary was closed";
+/// The link buffers this many bytes only to complete a large command or transaction.
+const LARGE_INPUT: usize = 2 * LARGE_ARGUMENT;
 
 impl ReplicaEventHandler for DataPlane {
     fn connect(&mut self) {
@@ -163,10 +166,14 @@ pub(super) fn serve_link(plane: &mut DataPlane) {
         return;
     };
     while poll_link_events(plane) | apply_stream(plane, false) {}
+    let waits = input_waits_for_memory(plane);
     let Some(upstream) = &mut plane.replication.upstream else {
         return;
     };
-    upstream.pace(&mut plane.outbox);
+    match waits {
+        true => upstream.pause(&mut plane.outbox),
+        false => upstream.pace(&mut plane.outbox),
+    }
     if upstream.needs_client_id() {
         upstream.set_client_id(plane.clients.new_client_number(), plane.outbox.now);
     }
@@ -174,6 +181,18 @@ pub(super) fn serve_link(plane: &mut DataPlane) {
         StatusReporter::of(plane).report();
     }
     follow_up(plane);
+}
+
+/// Returns whether the rest of a large command or transaction must not be read yet.
+fn input_waits_for_memory(plane: &mut DataPlane) -> bool {
+    let upstream = plane.replication.upstream.as_ref();
+    let unapplied = upstream.map_or(0, |it| it.received_offset().0 - it.offset().0);
+    if unapplied < LARGE_INPUT as u64 || plane.gate.is_closed() {
+        return false;
+    }
+    budget::check_budget(plane, false);
+    flow_control::throttle_writers(plane);
+    plane.pause.slowdown() == Some(Slowdown::Memory)
 }
 
 /// Handles the pending events of the link to the primary and sends its output. Returns whether
@@ -292,13 +311,19 @@ fn apply_received(plane: &mut DataPlane, received: &mut Received, is_ending: boo
         //
         // The replication offset does not advance within a transaction. An unchanged offset
         // therefore means that this command continues a transaction.
-        let (upstream_offset, is_large) = (upstream.offset(), command.raw.len() >= LARGE_ARGUMENT);
+        let upstream_offset = upstream.offset();
         let offset = Some(upstream_offset);
         if core::mem::replace(&mut last_offset, offset) == offset && command.in_transaction {
             CowLimiter::of(plane).enforce_hard_limit();
         } else {
-            if is_large {
-                budget::expect_replicated(plane, upstream_offset, command.raw.len());
+            // The AOF copies a transaction twice, because it takes only complete units.
+            let (len, aof_copies) = match command.in_transaction && input.len() >= LARGE_INPUT {
+                true => (input.len(), 2),
+                false => (command.raw.len(), 1),
+            };
+            if len >= LARGE_ARGUMENT {
+                let copies = 1 + aof_copies * usize::from(plane.persistence.aof.is_appending());
+                budget::expect_replicated(plane, upstream_offset, len * copies);
             }
             budget::check_budget_after_write(plane, command.db as usize);
             flow_control::throttle_writers(plane);
@@ -306,9 +331,14 @@ fn apply_received(plane: &mut DataPlane, received: &mut Received, is_ending: boo
                 break;
             }
         }
-        if is_large {
-            plane.dataset.budget.end_expectation();
-        }
+        // Only its handler knows that a short command has a large effect, so it is first tried with
+        // little room. A transaction cannot wait halfway.
+        let has_waited = plane.dataset.budget.expects(upstream_offset);
+        plane.dataset.budget.end_expectation();
+        let room = match has_waited || command.in_transaction {
+            true => usize::MAX,
+            false => plane.dataset.budget.replicated_room(),
+        };
         any = true;
         let (db, alone) = (command.db as usize, !command.in_transaction);
         if in_unit && alone {
@@ -326,7 +356,15 @@ fn apply_received(plane: &mut DataPlane, received: &mut Received, is_ending: boo
         let counts = plane.telemetry.slot_stats.is_on();
         let began = counts.then(|| plane.telemetry.timing.read()).flatten();
         let resolved = resolve_ahead(plane, db, input);
-        if let Err(error) = apply_resolved(plane, db, command.args, resolved) {
+        let result = match apply_resolved(plane, db, command.args, resolved, room) {
+            Applied::Done(result) => result,
+            Applied::Needs(bytes) => {
+                plane.executor.lookahead.clear();
+                budget::expect_replicated(plane, upstream_offset, bytes);
+                continue;
+            }
+        };
+        if let Err(error) = result {
             let name = command.args.first().unwrap_or_default().escape_ascii();
             let shown = plane.outbox.redaction.error(&error);
             let text = format!(

@@ -60,13 +60,15 @@ pub(crate) fn reload_snapshot(plane: &mut DataPlane, ticket: Ticket, options: Re
 
 /// Returns the time of the next step of a load.
 ///
-/// An AOF repeats the fragmentation of its writes, much faster than they were made. While that fills
-/// the budget, the load makes only one step per cron tick, so that defragmentation can catch up.
+/// An AOF repeats the fragmentation of its writes, much faster than they were made, and its next
+/// command may need all the memory of the deleted keys. The load therefore waits for a pass of
+/// defragmentation, and makes one step per cron tick between the passes.
 #[inline]
 pub(super) fn load_due(plane: &DataPlane) -> Option<Instant> {
     let due = plane.persistence.loading.due(&plane.env.settings.saving)?;
-    let waste = plane.dataset.defrag.avoidable();
-    match plane.dataset.budget.is_pressed_by(waste) && !plane.gate.is_closed() {
+    let (budget, waste) = (&plane.dataset.budget, plane.dataset.defrag.avoidable());
+    match (budget.is_pressed_by(waste) || budget.is_cramped_by(waste)) && !plane.gate.is_closed() {
+        true if plane.dataset.defrag.due().is_some() => None,
         true => Some(due.max(plane.schedule.next_cron)),
         false => Some(due),
     }

@@ -63,8 +63,10 @@ fn overhead_shrinks_the_pool_to_its_minimum() {
     let free = rig.stat(client, "mem_pool_size") - rig.stat(client, "mem_pool_used");
     assert!(free.abs_diff(6 * PERCENT) < 30_000, "{free}");
     rig.advance_ms(20);
-    process.set(&mut rig, 95, 20);
+    process.set(&mut rig, 93, 20);
     assert_eq!(rig.stat(client, "mem_pool_size"), 4 * PERCENT);
+    let [_, ceiling, _] = rig.plane.share_memory_with_proxy(0, 0).unwrap();
+    assert_eq!(ceiling, MB, "the proxy's own minimum");
     process.set(&mut rig, 70, 0);
     assert_eq!(rig.stat(client, "mem_pool_size"), usual);
 }

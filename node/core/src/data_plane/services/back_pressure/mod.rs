@@ -46,7 +46,7 @@ pub(super) fn refresh(plane: &mut DataPlane) {
         plane.clients.copied_output(),
     ];
     let own = (memory.buffers() + held[2]).saturating_sub(held[1]);
-    let is_overrun = budget.is_exhausted() || budget.pool.capacity().is_some_and(|it| own > it);
+    let is_overrun = budget.is_overrun(own, plane.outbox.now.instant);
     let is_pressed = budget.is_under_pressure();
     plane.clients.room.is_input_short = held[0] > 0 && input::is_short(plane);
     output::refresh(plane);
