@@ -143,3 +143,21 @@ fn replica_with_stalled_disk_pauses_replication_stream() {
     assert_eq!(info(&mut net.rigs[0], "sync_full"), "1");
     assert_eq!(digest(&mut restarted(&net)), digest(&mut net.rigs[0]));
 }
+
+#[test]
+fn rewritten_large_command_is_copied_only_for_the_replicas_and_the_aof() {
+    let mut net = servers();
+    net.ask(0, "CONFIG SET appendonly yes");
+    net.advance_ms(1500);
+    let request = crate::support::encode(&format!("SET k {} EX 999", "v".repeat(4 * MIB)));
+    let rig = &mut net.rigs[0];
+    let client = rig.client();
+    assert_growth_below(13 * MIB, "SET", || rig.write(client, &request));
+    net.advance_ms(2000);
+    net.expect(1, "STRLEN k", ":4194304\r\n");
+    let expected = digest(&mut net.rigs[0]);
+    assert_eq!(digest(&mut net.rigs[1]), expected);
+    let mut disk = net.rigs[0].disk.clone();
+    disk.close_all();
+    assert_eq!(digest(&mut start_replica(disk)), expected);
+}

@@ -7,7 +7,7 @@
 use shoal_keyspace::command::{Attributes, CommandSpec, attributes};
 use shoal_keyspace::{Effects, Keyspace, Propagation};
 use shoal_replication::Primary;
-use shoal_resp::{write_args, write_command};
+use shoal_resp::{Args, write_args, write_command};
 use shoal_slots::UnixMillis;
 
 use crate::data_plane::base::Request;
@@ -18,6 +18,9 @@ const MULTI: &[u8] = b"*1\r\n$5\r\nMULTI\r\n";
 const EXEC: &[u8] = b"*1\r\n$4\r\nEXEC\r\n";
 /// The capacity that the buffer keeps after a unit, when the pool no longer counts it.
 const UNIT_KEPT_MAX: usize = 1 << 20;
+/// The length from which an argument is not copied on its way to the replicas and the AOF. The
+/// memory budget reserves only their own copies.
+const UNCOPIED_MIN: usize = 256 * 1024;
 
 /// The destinations of a propagated command. Scripts select them with `redis.set_repl`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -66,6 +69,20 @@ impl Listeners<'_> {
         }
         if destinations.log {
             self.aof.command(self.now, db, command);
+        }
+    }
+
+    /// Like [`Self::send`], without encoding the whole command first.
+    #[cold]
+    fn send_in_parts(&mut self, db: u32, args: Args<'_>) {
+        const FRAMING_MAX: usize = 16;
+        (self.aof).reserve(args.iter().map(|it| it.len() + FRAMING_MAX).sum());
+        let mut send = |part: &[u8]| self.send(db, part, Destinations::default());
+        send(format!("*{}\r\n", args.len()).as_bytes());
+        for arg in args {
+            send(format!("${}\r\n", arg.len()).as_bytes());
+            send(arg);
+            send(b"\r\n");
         }
     }
 
@@ -166,6 +183,9 @@ impl Stream {
                 to.feed_frame(MULTI);
             }
         }
+        if self.bytes.len() >= UNCOPIED_MIN {
+            to.aof.reserve(self.bytes.len());
+        }
         let mut start = 0;
         for &(db, end, destinations) in &self.commands {
             to.send(
@@ -201,7 +221,7 @@ impl Stream {
     /// If that makes several commands, they are wrapped in `MULTI` and `EXEC`.
     pub(crate) fn propagate(
         &mut self,
-        effects: &Effects,
+        effects: &mut Effects,
         db: usize,
         spec: &CommandSpec,
         request: Request<'_>,
@@ -215,7 +235,7 @@ impl Stream {
             self.propagate_expired(effects, to);
         }
         if effects.dirty > 0 {
-            match &effects.propagation {
+            match &mut effects.propagation {
                 Propagation::Nothing => {}
                 Propagation::Verbatim => {
                     if to.exports.is_some() {
@@ -225,8 +245,8 @@ impl Stream {
                 }
                 Propagation::Instead(commands) => {
                     for command in commands {
-                        let args: Vec<&[u8]> = command.iter().map(Vec::as_slice).collect();
-                        self.feed_args(db, &args, to);
+                        let args = command.iter_mut().map(|it| original_of(it, request.args));
+                        self.feed_args(db, &Vec::from_iter(args), to);
                     }
                 }
             }
@@ -253,6 +273,10 @@ impl Stream {
     pub(crate) fn feed_request(&mut self, db: usize, request: Request<'_>, to: &mut Listeners<'_>) {
         match request.raw {
             Some(raw) => self.feed(db_number(db), raw, to),
+            None if self.sends_in_parts(request.args) => {
+                self.has_grown = true;
+                to.send_in_parts(db_number(db), request.args);
+            }
             None => {
                 let start = self.bytes.len();
                 write_args(&mut self.bytes, request.args);
@@ -278,10 +302,19 @@ impl Stream {
     /// Encodes a command from its arguments and propagates it. Within a transaction or script,
     /// buffers it until `end_unit`.
     pub(crate) fn feed_args(&mut self, db: usize, args: &[&[u8]], to: &mut Listeners<'_>) {
+        if to.exports.is_none() && self.sends_in_parts(Args::from_slices(args)) {
+            self.has_grown = true;
+            return to.send_in_parts(db_number(db), Args::from_slices(args));
+        }
         let start = self.bytes.len();
         write_command(&mut self.bytes, args);
         to.export(db, self.bytes.get(start..).unwrap_or_default());
         self.written(db_number(db), start, to);
+    }
+
+    #[inline]
+    fn sends_in_parts(&self, args: Args<'_>) -> bool {
+        !self.is_open && args.iter().any(|it| it.len() >= UNCOPIED_MIN)
     }
 
     /// Propagates the command that the caller has just encoded at `self.bytes[start..]`. Within a
@@ -365,6 +398,17 @@ impl Stream {
             (self.bytes, self.commands) = (Vec::new(), Vec::new());
         }
     }
+}
+
+/// Returns the argument `copy` of a rewritten command. Frees a large one that `request` also has.
+fn original_of<'a>(copy: &'a mut Vec<u8>, request: Args<'a>) -> &'a [u8] {
+    if copy.len() >= UNCOPIED_MIN
+        && let Some(original) = request.iter().find(|it| *it == copy.as_slice())
+    {
+        *copy = Vec::new();
+        return original;
+    }
+    copy
 }
 
 /// Returns whether a command's effects must be wrapped in `MULTI` and `EXEC`.

@@ -22,7 +22,7 @@ pub(crate) struct Propagator<'a> {
     pub(crate) aof: &'a mut Aof,
     pub(crate) slot_stats: &'a mut SlotStats,
     pub(crate) slot_migrations: &'a mut SlotMigrations,
-    pub(crate) effects: &'a Effects,
+    pub(crate) effects: &'a mut Effects,
     pub(crate) keyspace: &'a Keyspace,
     pub(crate) settings: &'a Settings,
     pub(crate) outbox: &'a Outbox,
@@ -85,13 +85,13 @@ impl<'a> Propagator<'a> {
             sync.note_write(Some(spec), request.args);
         }
         self.note_expiries();
-        let (effects, (stream, mut to)) = (self.effects, self.split());
+        let (effects, stream, mut to) = self.split_with_effects();
         stream.propagate(effects, db, spec, request, &mut to);
     }
 
     fn expired(mut self) {
         self.note_expiries();
-        let (effects, (stream, mut to)) = (self.effects, self.split());
+        let (effects, stream, mut to) = self.split_with_effects();
         stream.propagate_expired(effects, &mut to);
     }
 
@@ -114,6 +114,12 @@ impl<'a> Propagator<'a> {
 
     #[inline]
     fn split(self) -> (&'a mut Stream, Listeners<'a>) {
+        let (_, stream, to) = self.split_with_effects();
+        (stream, to)
+    }
+
+    #[inline]
+    fn split_with_effects(self) -> (&'a mut Effects, &'a mut Stream, Listeners<'a>) {
         let has_exports = self.slot_migrations.has_exports();
         let to = Listeners {
             primary: &mut self.replication.primary,
@@ -123,7 +129,7 @@ impl<'a> Propagator<'a> {
             keyspace: self.keyspace,
             now: self.outbox.now.unix(),
         };
-        (&mut self.replication.stream, to)
+        (self.effects, &mut self.replication.stream, to)
     }
 }
 

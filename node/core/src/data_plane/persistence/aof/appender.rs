@@ -158,7 +158,16 @@ impl Appender {
     #[inline]
     pub(super) fn command(&mut self, now: UnixMillis, db: u32, command: &[u8]) {
         if self.is_appending() {
+            if command.len() >= BUFFERED_MIN {
+                self.output.reserve(command.len());
+            }
             self.writer.command(self.output.buffer(), now, db, command);
+        }
+    }
+
+    pub(super) fn reserve_buffer(&mut self, len: usize) {
+        if self.is_appending() {
+            self.output.reserve(len);
         }
     }
 

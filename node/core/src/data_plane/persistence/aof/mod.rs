@@ -127,6 +127,11 @@ impl Aof {
         self.appender.command(now, db, command);
     }
 
+    /// Prepares for a large write of `len` bytes that is appended in parts.
+    pub(crate) fn reserve(&mut self, len: usize) {
+        self.appender.reserve_buffer(len);
+    }
+
     /// Appends the `MULTI` or `EXEC` that frames a transaction.
     pub(crate) fn frame(&mut self, now: UnixMillis, command: &[u8]) {
         self.appender.frame(now, command);

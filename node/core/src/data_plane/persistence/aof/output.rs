@@ -75,6 +75,15 @@ impl Output {
         &mut self.buffer
     }
 
+    /// Makes room for a large write of `len` bytes and some more. The next few bytes would otherwise
+    /// double the buffer, and copy it.
+    #[cold]
+    pub(super) fn reserve(&mut self, len: usize) {
+        if self.buffer.capacity() - self.buffer.len() < len {
+            self.buffer.reserve(len + (len / 16).min(SPARE_MAX));
+        }
+    }
+
     /// Returns the number of bytes that are not written yet.
     pub(super) fn buffered(&self) -> usize {
         let bytes = |bytes: &Bytes| bytes.len();
