@@ -110,7 +110,8 @@ unsafe impl<A: GlobalAlloc> GlobalAlloc for SlabAllocator<A> {
                 let moved = self.alloc(new_layout);
                 if !moved.is_null() {
                     ptr::copy_nonoverlapping(block, moved, size.min(layout.size()));
-                    if leaves_trail {
+                    // Nor can a mapping reuse the pages of the block that it replaces.
+                    if leaves_trail || (is_huge && old >= TRAIL_SIZE_MIN) {
                         os::release_within(block, old);
                     }
                     self.dealloc(block, layout);
