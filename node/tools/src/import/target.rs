@@ -74,7 +74,7 @@ impl Target {
         &self.writer
     }
 
-    /// Makes the writer send the remaining TTLs instead of the expiry times.
+    /// Makes the writer preserve the remaining TTLs if the target has another clock.
     pub(super) const fn use_relative_ttls(&mut self) {
         self.writer.config_mut().relative_ttls = true;
     }
@@ -84,7 +84,13 @@ impl Target {
         &mut self,
         call: impl AsyncFnOnce(&mut Writer) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        let call = call(&mut self.writer);
+        let call = async {
+            let result = call(&mut self.writer).await;
+            if let Err(error) = &result {
+                self.writer.give_up(error).await;
+            }
+            result
+        };
         self.driver.complete(call, self.notify).await
     }
 

@@ -64,8 +64,10 @@ impl Writer {
         entries: &[Entry],
         replace: bool,
     ) -> Result<Vec<Outcome>> {
-        let (is_relative, now) = (self.config.relative_ttls, self.io.unix().0);
-        let is_sent = |it: &Entry| !is_relative || it.expires.is_none_or(|at| at > now);
+        self.observe_if_due().await?;
+        let (is_relative, now) = (self.sends_relative_ttls(), self.io.unix().0);
+        let is_sent =
+            |it: &Entry| !self.config.relative_ttls || it.expires.is_none_or(|at| at > now);
         let mut sent = Vec::from_iter(entries.iter().enumerate().filter(|it| is_sent(it.1)));
         // Each change of the database costs a round trip.
         sent.sort_by_key(|it| it.1.database);
@@ -82,6 +84,11 @@ impl Writer {
         Ok(outcomes)
     }
 
+    /// A remaining TTL grows by the delay of its command, so it is sent only if the clocks differ.
+    pub(super) const fn sends_relative_ttls(&self) -> bool {
+        self.config.relative_ttls && self.watch.has_other_clock
+    }
+
     /// Writes all keys of `source` and the function `libraries`, and confirms them. Starts over
     /// whenever the target may have lost writes. If the target rejects keys, writes the others, and
     /// then fails.
@@ -96,6 +103,9 @@ impl Writer {
         loop {
             let mut pass = Copied::default();
             let result = self.copy_once(source, libraries, replace, &mut pass).await;
+            if let Err(error) = &result {
+                self.give_up(error).await;
+            }
             // A later pass takes the keys of an earlier one for existing keys.
             written += pass.written;
             let Err(error @ Error::Lost(_)) = result else {

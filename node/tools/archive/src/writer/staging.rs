@@ -1,11 +1,11 @@
 //! Builds large values under temporary names, so that no reader sees a part of one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use shoal_resp::{Args, Frame, write_args, write_command};
 
-use super::{Command, Entry, Outcome, Writer};
+use super::{Command, Entry, Outcome, WATCH_INTERVAL, Writer};
 use crate::error::{Error, Result};
 use crate::piece::{Kind, Piece, STAGING_PREFIX, aside_name, split, staging_name};
 
@@ -17,6 +17,8 @@ pub(super) struct Staging {
     /// The random ID of the writer, once it has begun a value.
     owner: Option<u64>,
     builds: BTreeMap<(u32, Vec<u8>), Build>,
+    /// The writer's own part of [`UNFINISHED`], which the target can evict or lose.
+    names: BTreeSet<(u32, Bytes)>,
 }
 
 struct Build {
@@ -44,8 +46,22 @@ impl Writer {
         }
     }
 
+    /// Frees the memory of unfinished values if `error` ends the copy for lack of memory.
+    pub async fn give_up(&mut self, error: &Error) {
+        if matches!(error, Error::Full(..) | Error::Evicted(_)) {
+            // An observation would report the evictions again.
+            self.watch_at = self.io.now() + WATCH_INTERVAL;
+            // If this fails too, the next run frees the memory.
+            _ = self.sweep_own().await;
+        }
+    }
+
     async fn sweep_matching(&mut self, prefix: &str) -> Result<()> {
         self.staging.builds.clear();
+        while let Some((db, name)) = self.staging.names.first().cloned() {
+            self.unlink(db, &name).await?;
+            self.staging.names.pop_first();
+        }
         let members = self.on_unfinished("SMEMBERS", None).await?;
         let members = members.as_items().unwrap_or_default().iter();
         for member in members.filter_map(|it| str::from_utf8(it.as_bytes()?).ok()) {
@@ -70,12 +86,7 @@ impl Writer {
     pub(super) async fn stage(&mut self, entries: &[Entry], replace: bool) -> Result<Vec<Outcome>> {
         let mut outcomes = Vec::new();
         for entry in entries {
-            let result = self.stage_entry(entry, replace).await;
-            if matches!(result, Err(Error::Full(..) | Error::Evicted(_))) {
-                // The target's clients need the memory. If this fails too, the next run frees it.
-                _ = self.sweep_own().await;
-            }
-            outcomes.push(result?);
+            outcomes.push(self.stage_entry(entry, replace).await?);
         }
         Ok(outcomes)
     }
@@ -119,6 +130,9 @@ impl Writer {
                 if *outcome != Outcome::Written {
                     self.unlink(entry.database, &build.name).await?;
                 }
+                self.staging
+                    .names
+                    .remove(&(entry.database, build.name.clone()));
                 self.register("SREM", entry, &build.name).await?;
             }
         }
@@ -145,6 +159,7 @@ impl Writer {
         } else if !replace && self.query(&exists).await? == [Frame::Integer(1)] {
             Some(Outcome::Kept)
         } else {
+            self.staging.names.insert((entry.database, name.clone()));
             self.register("SADD", entry, &name).await?;
             None
         };
@@ -193,7 +208,7 @@ impl Writer {
         replace: bool,
     ) -> Result<Outcome> {
         let complete = complete_name(name);
-        let (expire, origin) = match self.config.relative_ttls {
+        let (expire, origin) = match self.sends_relative_ttls() {
             true => ("PEXPIRE", self.io.unix().0),
             false => ("PEXPIREAT", 0),
         };
