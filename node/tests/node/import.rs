@@ -9,6 +9,7 @@ mod interruptions;
 mod modules;
 mod moves;
 mod partial_info;
+mod pieces;
 mod safety;
 mod sentinels;
 mod streams;

@@ -14,15 +14,20 @@ use crate::support::*;
 /// again, and is then flushed. The archive also has a library, a hash and a stream in database 2.
 const SAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/version-1");
 
-/// Returns a rig with the sample, and the last time before its flush.
-fn sample() -> (Rig, UnixMillis) {
+fn load(directory: &str) -> Rig {
     let mut rig = Rig::idle(start(1, 1, ""), start(1, 1, ""));
-    for entry in fs::read_dir(SAMPLE).unwrap().map(Result::unwrap) {
+    for entry in fs::read_dir(directory).unwrap().map(Result::unwrap) {
         let name = entry.file_name().to_str().unwrap().replace('_', "/");
         rig.store
             .objects
             .insert(name, fs::read(entry.path()).unwrap().into());
     }
+    rig
+}
+
+/// Returns a rig with the sample, and the last time before its flush.
+fn sample() -> (Rig, UnixMillis) {
+    let mut rig = load(SAMPLE);
     let time = UnixMillis(rig.list().flushes[0].time.0 - 1);
     (rig, time)
 }
@@ -38,6 +43,38 @@ fn sample_of_version_1_is_restored() {
         );
     }
     assert_eq!(rig.restore_with(|_| ()).unwrap().keys, 1);
+}
+
+/// Each sample has 1.2 MB of each type, and a later `LMOVE`. Never rewrite them either. Those of
+/// version 1 have whole values, and the names of the commits that wrote them.
+#[test]
+fn samples_with_large_values_are_restored_in_pieces() {
+    let restored = ["1-40ea5f79", "1-7407bf66", "2"].map(|name| {
+        let mut rig = load(&format!(
+            "{}/tests/data/large-{name}",
+            env!("CARGO_MANIFEST_DIR")
+        ));
+        // The string is shorter than this limit, but the collections are longer.
+        on(&mut rig.target, FIRST, "CONFIG SET proto-max-bulk-len 1mb");
+        assert_eq!(rig.restore_with(|_| ()).unwrap().keys, 7);
+        for (command, expected) in [
+            ("LLEN list", 29),
+            ("XLEN stream", 29),
+            ("XACK stream group 1 5", 2),
+            ("PEXPIRETIME list", 1 << 42),
+        ] {
+            assert_eq!(
+                call(&mut rig.target, command),
+                Frame::Integer(expected),
+                "{name}: {command}"
+            );
+        }
+        (
+            contents(&mut rig.target),
+            call(&mut rig.target, "HPEXPIRETIME hash FIELDS 2 7 8"),
+        )
+    });
+    assert!(restored.iter().all(|it| *it == restored[0]));
 }
 
 #[test]
@@ -75,9 +112,9 @@ fn later_version_is_neither_restored_nor_continued() {
     let (mut rig, time) = sample();
     let head = rig.store.objects.values_mut().next().unwrap();
     let mut body = head[..head.len() - 8].to_vec();
-    body[8] = 2;
+    body[8] = 3;
     *head = [&body[..], &Crc64::of(&body).to_le_bytes()].concat().into();
-    assert_eq!(rig.restore(time).unwrap_err(), Error::Version(2));
+    assert_eq!(rig.restore(time).unwrap_err(), Error::Version(3));
     rig.start_archiver();
-    rig.run_until(|it| it.archivers[0].result == Some(Err(Error::Version(2))));
+    rig.run_until(|it| it.archivers[0].result == Some(Err(Error::Version(3))));
 }

@@ -17,7 +17,7 @@ use crate::restore::usage::hash;
 
 /// The commands that access only the members among their arguments.
 const BY_MEMBER: &str = "hset hdel sadd srem zadd zrem zincrby hincrby hpexpireat hsetex hmset hsetnx \
-    hpersist hincrbyfloat hgetdel hgetex hexpire hexpireat hpexpire";
+    hpersist hincrbyfloat hgetdel hgetex hexpire hexpireat hpexpire geoadd";
 
 /// Each member is either in one page or in memory. At least one is in memory.
 #[derive(Clone)]
