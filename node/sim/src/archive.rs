@@ -33,6 +33,8 @@ pub struct ArchiveProcess {
     pub store_delay: Duration,
     /// The offset of the process's wall clock, in milliseconds.
     pub clock_offset: i64,
+    /// The number of transfers with writes after which the process sends nothing more.
+    pub writes_left: Option<u32>,
     draw: Draw,
     sockets: BTreeMap<ConnectionId, Socket>,
     requests: Vec<(Instant, RequestId, Request)>,
@@ -63,6 +65,7 @@ impl ArchiveProcess {
             is_store_down: false,
             store_delay: Duration::ZERO,
             clock_offset: 0,
+            writes_left: None,
             draw: Draw::new(seed),
             sockets: BTreeMap::new(),
             requests: Vec::new(),
@@ -176,7 +179,11 @@ impl ArchiveProcess {
         for (id, socket) in &mut self.sockets {
             let mut len = socket.unsent.len();
             let is_ack = socket.unsent.starts_with(b"*3\r\n$8\r\nREPLCONF");
-            if len > 0 {
+            if len > 0 && self.writes_left != Some(0) {
+                if let Some(left) = &mut self.writes_left {
+                    let name = socket.unsent.split(|it| *it == b'\n').nth(2);
+                    *left -= u32::from(matches!(name, Some(b"RESTORE\r" | b"MULTI\r")));
+                }
                 if self.has_faults && self.draw.one_in(4) {
                     len = self.draw.below(len as u32) as usize;
                 }

@@ -81,7 +81,7 @@ impl World {
         Some(self.next_event()?.max(self.now) - self.now)
     }
 
-    fn set_unix_time(&mut self, unix_time: Duration) {
+    pub(crate) fn set_unix_time(&mut self, unix_time: Duration) {
         let micros = u64::try_from(unix_time.as_micros()).unwrap_or(u64::MAX);
         self.origin_unix_micros = micros.saturating_sub(self.now.as_micros());
     }

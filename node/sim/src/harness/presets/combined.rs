@@ -45,7 +45,9 @@ const GRACE: Duration = Duration::from_secs(1);
 /// - No plan of the autopilot or of a lifecycle command fills a primary, or makes it evict keys.
 /// - Every key is in the slot that the last layout of the databases gives it.
 /// - Each slot that is restored from a continuous archive has a state of the second before the
-///   requested time. Each slot of a standby has a state from the time applied on.
+///   requested time. Each slot of a standby has a state from the time applied on, and a standby
+///   never gives up a key that its source has kept.
+/// - An import or a restore that succeeds has all data, whatever has happened to its target.
 /// - The cluster recovers, with the operator's help where the manual asks for that. The autopilot
 ///   then reaches its target.
 /// - The nodes keep [the documented bounds](crate#bounds).
@@ -306,7 +308,7 @@ fn start_workloads(
     let mut all: Workloads = vec![Box::new(Witnesses::start(cluster, draw, memory, is_idle)?)];
     // The check of the plans' sizes needs data and buffers that hardly change.
     let has_room = memory.is_none_or(|it| it.is_shared);
-    let archived = has_room.then(|| Archived::start(cluster)).transpose()?;
+    let archived = Archived::start(cluster)?;
     let is_busy = has_room && !is_idle;
     let has_proxies = has_proxies && is_busy;
     let [has_lists, has_commands, has_collections] =
@@ -345,12 +347,9 @@ fn start_workloads(
     if is_managed && !is_idle && draw.one_in(2) {
         all.push(Box::new(Edits::default()));
     }
-    if let Some(archived) = archived {
-        all.push(Box::new(archived));
-    }
+    all.push(Box::new(archived));
     let setup = &cluster.setup;
     let features = [
-        ("archive", has_room),
         ("full memory", is_full),
         (
             "full memory, archive, proxies and commands",

@@ -1,15 +1,20 @@
 //! Archives the cluster to a failing store, and checks restores and a standby against the states
-//! that each slot has had.
+//! that each slot has had. Also imports a node, and restores a backup.
 
+mod conservation;
+mod copy;
+mod dataset;
 mod standby;
 mod states;
 mod target;
 
 use core::time::Duration;
 
-use shoal_archive::{ArchiveConfig, Error, Event, Listing, MemoryStore, RestoreConfig, Task};
+use shoal_archive::{
+    ArchiveConfig, Error, Event, Listing, MemoryStore, PIECE_LEN, RestoreConfig, Task,
+};
 use shoal_simnet::HostId;
-use shoal_slots::{DatabaseSet, Instant, UnixMillis};
+use shoal_slots::{Instant, UnixMillis};
 
 use super::Workload;
 use crate::archive::ArchiveProcess;
@@ -17,9 +22,10 @@ use crate::contents::libraries;
 use crate::draw::Draw;
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::world::{SimError, World};
+use dataset::Dataset;
 use standby::Standby;
 use states::States;
-use target::{create, finish, spawn};
+use target::{Target, spawn};
 
 const TICK: Duration = Duration::from_millis(20);
 
@@ -31,6 +37,10 @@ pub(crate) struct Archived {
     archivers: Vec<ArchiveProcess>,
     standby: Option<Standby>,
     states: States,
+    /// The node that was last read for an import.
+    import: Option<Dataset>,
+    /// The bytes that one node needs for the most data that the source has had, if memory is finite.
+    room: Option<u64>,
     archived_until: Option<UnixMillis>,
     started: UnixMillis,
     next_fault: Instant,
@@ -50,6 +60,7 @@ impl Archived {
         config.snapshot_interval = Duration::from_secs(draw.pick(&[3, 3600]));
         config.keep_for = draw.one_in(4).then_some(Duration::from_secs(4));
         config.segment_len = draw.pick(&[500, 1 << 20]);
+        config.piece_len = draw_piece_len(cluster, &mut draw);
         let has_standby = !draw.one_in(3);
         let mut workload = Self {
             standby: has_standby
@@ -60,6 +71,8 @@ impl Archived {
             store: MemoryStore::default(),
             archivers: Vec::new(),
             states: States::default(),
+            import: None,
+            room: cluster.memory.limits.map(|it| it[0]),
             archived_until: None,
             started: ArchiveProcess::time(&cluster.world),
             next_fault: Instant::ORIGIN,
@@ -114,8 +127,51 @@ impl Archived {
                 cluster.record(HostId(0), "archive: store is down");
             }
             2 if self.archivers.len() == 1 => self.start_archiver(cluster),
-            _ => {}
+            _ => self.read_for_import(cluster),
         }
+    }
+
+    fn read_for_import(&mut self, cluster: &mut Cluster) {
+        let world = &cluster.world;
+        let serves = |host| world.owns_slots(host) && world.has_loaded(host);
+        if let Some(host) = cluster.pick(&mut self.draw, serves) {
+            self.import = Some(Dataset::import(&mut cluster.world, host, &mut self.draw));
+        }
+    }
+
+    /// Gives the standby the memory of a node of the source, or more if the shards together need it.
+    fn measure(&mut self, cluster: &Cluster) {
+        let (world, Some(room)) = (&cluster.world, &mut self.room) else {
+            return;
+        };
+        let primaries = world.running_hosts().filter(|it| world.owns_slots(*it));
+        let used: u64 = primaries
+            .filter_map(|it| Some(world.data(it)?.keyspace().memory_used() as u64))
+            .sum();
+        if used > *room {
+            *room = used.next_multiple_of(1 << 14);
+        }
+        if let Some(standby) = &mut self.standby {
+            standby.target.limit_memory(cluster, *room);
+        }
+    }
+
+    /// Copies `dataset` into the emptied target, and counts its keys under `name`.
+    fn check_copy(
+        &mut self,
+        cluster: &mut Cluster,
+        target: &mut Target,
+        dataset: &Dataset,
+        name: &str,
+    ) -> Result<(), SimError> {
+        target.flush()?;
+        cluster.note(HostId(0), format_args!("> {name}"));
+        let result = copy::run(cluster, target, &mut self.store, &mut self.draw, &|seed| {
+            dataset.task(seed)
+        })?;
+        ensure!(result.is_ok(), "{name}: {result:?}");
+        cluster.totals.add(name, dataset.check(target)?);
+        Ok(())
     }
 
     fn kill_archivers(&mut self, cluster: &mut Cluster) {
@@ -124,33 +180,35 @@ impl Archived {
         }
     }
 
-    /// Restores `time` into an empty cluster. Only a time that is not listed may be refused.
+    /// Restores `time` into the emptied target. Only a time that is not listed may be refused.
     fn check_restore(
         &mut self,
         cluster: &mut Cluster,
-        target: &mut World,
+        target: &mut Target,
         listing: &Listing,
         time: UnixMillis,
     ) -> Result<(), SimError> {
         let mut config = RestoreConfig::new(ArchiveProcess::address(HostId(0)));
         (config.until, config.extensions) = (Some(time), self.config.extensions.clone());
         config.partition_len = self.draw.pick(&[1 << 13, 1 << 25]);
+        config.piece_len = self.config.piece_len;
         let mut is_wanted: fn(&[u8]) -> bool = |_| true;
         if self.draw.one_in(5) {
             config.patterns = vec!["*1*".into()];
             is_wanted = |key| key.contains(&b'1');
         }
-        let mut restore = spawn(&mut self.draw, |seed| Task::restore(config, seed));
-        // No key has expired on this clock, so all can be compared.
-        restore.clock_offset = i64::MIN;
+        let restore = |seed| Task::restore(config.clone(), seed);
+        target.flush()?;
         let is_listed = time.0 % 1000 == 0 && listing.periods.iter().any(|it| it.contains(&time));
-        match finish(&mut restore, None, target, &mut self.store)? {
+        match copy::run(cluster, target, &mut self.store, &mut self.draw, &restore)? {
             Ok(()) => {
-                let keys =
-                    self.states
-                        .check(target, UnixMillis(time.0 - 1000)..=time, is_wanted)?;
+                let keys = self.states.check(
+                    &target.world,
+                    UnixMillis(time.0 - 1000)..=time,
+                    is_wanted,
+                )?;
                 if time > self.ended && is_wanted(b"") {
-                    check_libraries(cluster, target)?;
+                    check_libraries(cluster, &mut target.world)?;
                 }
                 cluster.count("archive: restore checked");
                 cluster.totals.add("archive: restored keys", keys);
@@ -165,12 +223,19 @@ impl Archived {
                 )));
             }
         }
-        for host in target.hosts() {
-            target.command(host, &["FLUSHALL"]);
-            target.command(host, &["FUNCTION", "FLUSH"]);
-        }
         Ok(())
     }
+}
+
+/// Draws a size that cuts up no values, the large ones, or also small collections.
+fn draw_piece_len(cluster: &Cluster, draw: &mut Draw) -> usize {
+    // Runs with finite memory have much more data.
+    let least = if cluster.memory.limits.is_some() {
+        4000
+    } else {
+        200
+    };
+    draw.pick(&[least, 16_000, PIECE_LEN])
 }
 
 /// Checks that each node of `target` has the libraries that all primaries of the source have.
@@ -235,6 +300,7 @@ impl Workload for Archived {
             }
         }
         self.archivers.retain(|it| it.result.is_none());
+        self.measure(cluster);
         match &mut self.standby {
             Some(standby) => {
                 standby.step(cluster, &mut self.store, &mut self.states, &mut self.draw)
@@ -251,19 +317,15 @@ impl Workload for Archived {
         self.has_ended = true;
         self.ended = UnixMillis(end.0 + 1000);
 
-        let shards = self.draw.pick(&[1, 2, 3]);
-        let unsharded = self
-            .draw
-            .pick(&[DatabaseSet::default(), cluster.setup.unsharded]);
-        let mut target = create(
-            cluster,
-            &mut self.draw,
-            (shards.into(), shards),
-            unsharded,
-            "import-mode yes\n",
-        )?;
+        let mut target = Target::for_copies(cluster, &mut self.draw)?;
+        if let Some(room) = self.room {
+            // Each database may be sharded in the target, and then has its own slot tables.
+            let tables = cluster.memory.tables * u64::from(cluster.setup.database_count().min(5));
+            target.limit_memory(cluster, room + tables);
+            cluster.count("copy: finite memory on both sides");
+        }
         let mut list = ArchiveProcess::new(Task::list(), 0);
-        let result = finish(&mut list, None, &mut target, &mut self.store)?;
+        let result = target.finish(&mut list, &mut self.store, |_, _, _| Ok(()))?;
         let Some(Event::Listing(listing)) = list.events.pop() else {
             return Err(SimError::Wrong(format!(
                 "the archive cannot be listed: {result:?}"
@@ -296,6 +358,14 @@ impl Workload for Archived {
                     cluster.count(&format!("archive: restore {side} a conversion"));
                 }
             }
+        }
+        if self.import.is_none() {
+            self.read_for_import(cluster);
+        }
+        if let Some(import) = self.import.take() {
+            self.check_copy(cluster, &mut target, &import, "copy: imported keys")?;
+            let backup = Dataset::back_up(&mut target, self.config.piece_len)?;
+            self.check_copy(cluster, &mut target, &backup, "copy: keys of a backup")?;
         }
         if let Some(standby) = self.standby.take() {
             standby.promote(&mut self.store, &mut self.states, end, &mut self.draw)?;

@@ -6,49 +6,54 @@ use shoal_archive::{Error, Event, MemoryStore, StandbyConfig, Task};
 use shoal_simnet::HostId;
 use shoal_slots::{DatabaseSet, Instant, UnixMillis};
 
+use super::conservation::Conservation;
 use super::states::States;
-use super::target::{create, finish, spawn};
+use super::target::{Target, spawn};
 use crate::archive::ArchiveProcess;
 use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
-use crate::node::config::MANAGED;
-use crate::world::{SimError, World};
+use crate::world::SimError;
 
 /// The time for which a replica misses writes before its takeover, and for which the nodes may
 /// disagree after a change.
 const PAUSE: Duration = Duration::from_millis(700);
 
 pub(super) struct Standby {
-    world: World,
+    pub(super) target: Target,
+    conservation: Conservation,
     config: StandbyConfig,
     follower: Option<ArchiveProcess>,
     /// The replica that takes over at `next_incident`.
     lagging: Option<HostId>,
+    /// The odds against a crash in each transfer. Only high ones let a long rebuild end.
+    crash_odds: u32,
     next_incident: Instant,
     settled_at: Instant,
+    failed_over_until: Instant,
 }
 
 impl Standby {
     pub(super) fn new(cluster: &Cluster, draw: &mut Draw) -> Result<Self, SimError> {
         let mut config = StandbyConfig::new(ArchiveProcess::address(HostId(0)));
         config.extensions = cluster.setup.extensions.clone();
+        config.partition_len = draw.pick(&[1 << 14, 1 << 25]);
         let setup = &cluster.setup;
-        let world = if setup.converts_empty || !setup.convertible.is_empty() {
+        let target = if setup.converts_empty || !setup.convertible.is_empty() {
             // The follower converts only a managed standby with one shard.
-            let conf = format!("{MANAGED}cluster-autopilot no\nstandby yes\n");
-            let mut world = create(cluster, draw, (3, 1), DatabaseSet::default(), &conf)?;
-            world.add_voters(&world.hosts())?;
-            world
+            Target::managed(cluster, draw, DatabaseSet::default(), "standby yes\n")?
         } else {
-            create(cluster, draw, (3, 2), setup.unsharded, "standby yes\n")?
+            Target::new(cluster, draw, (3, 2), setup.unsharded, "standby yes\n")?
         };
         Ok(Self {
-            world,
+            target,
+            conservation: Conservation::default(),
             config,
             follower: None,
             lagging: None,
+            crash_odds: 8,
             next_incident: cluster.world.now() + PAUSE,
             settled_at: Instant::ORIGIN,
+            failed_over_until: Instant::ORIGIN,
         })
     }
 
@@ -59,12 +64,22 @@ impl Standby {
         states: &mut States,
         draw: &mut Draw,
     ) -> Result<(), SimError> {
-        self.world
-            .run_for(cluster.world.now().since(self.world.now()))?;
+        self.target
+            .run_for(cluster.world.now().since(self.target.world.now()))?;
+        self.conservation.follow_source(&cluster.ledger);
         let follower = self
             .follower
             .get_or_insert_with(|| spawn(draw, |seed| Task::follow(self.config.clone(), seed)));
-        follower.step(&mut self.world, store);
+        follower.step_with(&mut self.target.world, store, &mut |world, _, _| {
+            self.conservation.observe(world);
+            true
+        });
+        self.conservation.observe(&self.target.world);
+        let now = self.target.world.now();
+        if now <= self.failed_over_until {
+            self.conservation.excuse();
+        }
+        self.conservation.check()?;
         let mut applied = None;
         for event in follower.events.drain(..) {
             match event {
@@ -74,11 +89,14 @@ impl Standby {
         }
         match &follower.result {
             Some(Err(Error::NoArchive)) => self.follower = None,
+            Some(Err(Error::SourceLostData(..))) if !self.config.accepts_loss => {
+                (self.follower, self.config.accepts_loss) = (None, true);
+                cluster.record(HostId(0), "archive: operator accepts the source's loss");
+            }
             result => ensure!(result.is_none(), "the follower has ended: {result:?}"),
         }
-        let now = self.world.now();
         if let Some(time) = applied.filter(|_| self.settled_at <= now && draw.one_in(2)) {
-            states.check(&self.world, time..=UnixMillis(i64::MAX), |_| true)?;
+            states.check(&self.target.world, time..=UnixMillis(i64::MAX), |_| true)?;
             cluster.count("archive: standby checked");
             if cluster.conversions.first().is_some_and(|it| *it < time) {
                 cluster.count("archive: standby checked after a conversion");
@@ -90,12 +108,13 @@ impl Standby {
             .as_ref()
             .is_some_and(ArchiveProcess::is_sending)
         {
-            8
+            self.crash_odds
         } else {
             500
         };
         if let Some(follower) = self.follower.take_if(|_| draw.one_in(odds)) {
-            follower.kill(&mut self.world, store);
+            follower.kill(&mut self.target.world, store);
+            self.crash_odds = draw.pick(&[8, 8, 40, 200]);
             cluster.record(HostId(0), "archive: follower crashes");
         }
         if self.next_incident <= now {
@@ -106,9 +125,10 @@ impl Standby {
     }
 
     fn disturb(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Option<()> {
-        let world = &mut self.world;
+        let world = &mut self.target.world;
         if let Some(replica) = self.lagging.take() {
             world.command(replica, &["CLUSTER", "FAILOVER", "TAKEOVER"]);
+            self.failed_over_until = world.now() + PAUSE;
             world.resume_replication(replica).ok()?;
             cluster.record(HostId(0), "archive: standby fails over");
         } else if !world.hosts().into_iter().all(|it| world.is_in_sync(it)) {
@@ -118,22 +138,10 @@ impl Standby {
             world.suspend_replication(self.lagging?);
             return None;
         } else {
-            let slot = draw
-                .pick(&cluster.busy.concat())
-                .slot(&world.newest_layout().unsharded);
-            let source = world.owner_of_slot(slot)?;
-            let target = world
-                .hosts()
-                .into_iter()
-                .find(|it| *it != source && world.owns_slots(*it));
-            let id = world.id_of(target?)?;
-            world.send_as_operator(
-                source,
-                &format!("CLUSTER MIGRATESLOTS SLOTSRANGE {slot} {slot} NODE {id}"),
-            );
+            self.target.move_slot(cluster, draw)?;
             cluster.record(HostId(0), "archive: standby moves a slot");
         }
-        self.settled_at = world.now() + PAUSE;
+        self.settled_at = self.target.world.now() + PAUSE;
         None
     }
 
@@ -145,18 +153,33 @@ impl Standby {
         archived: UnixMillis,
         draw: &mut Draw,
     ) -> Result<(), SimError> {
-        let world = &mut self.world;
+        let world = &mut self.target.world;
         for host in world.hosts() {
             world.resume_replication(host)?;
             // Keeps the expired keys for the comparison.
             world.command(host, &["CONFIG", "SET", "import-mode", "yes"]);
         }
         world.run_for(self.settled_at.since(world.now()))?;
+        self.conservation.observe(world);
+        self.conservation.excuse();
+        self.config.accepts_loss = true;
         let mut promotion = spawn(draw, |seed| Task::promote(self.config.clone(), seed));
-        let result = finish(&mut promotion, self.follower.as_mut(), world, store)?;
+        let result = self
+            .target
+            .finish(&mut promotion, store, |target, _, store| {
+                if let Some(follower) = &mut self.follower {
+                    follower.step(&mut target.world, store);
+                }
+                self.conservation.observe(&target.world);
+                self.conservation.check()
+            })?;
         let (Ok(()), Some(Event::Promoted(Some(time)))) = (&result, promotion.events.pop()) else {
             return Err(SimError::Wrong(format!(
-                "the promotion has failed: {result:?}"
+                "the promotion has failed: {result:?}, after {:?}, with {:?}",
+                promotion.events.last(),
+                self.target
+                    .world
+                    .inspect(HostId(0), &["INFO", "memory", "keyspace"])
             )));
         };
         ensure!(
@@ -164,7 +187,7 @@ impl Standby {
             "the promotion stops at {time:?}, before {archived:?}"
         );
         states
-            .check(world, time..=UnixMillis(i64::MAX), |_| true)
+            .check(&self.target.world, time..=UnixMillis(i64::MAX), |_| true)
             .map(drop)
     }
 }

@@ -1,44 +1,224 @@
-//! The clusters that receive archived data, and the processes that write to them.
+//! The clusters that receive copied data, and the processes that write to them.
 
 use core::time::Duration;
 
 use shoal_archive::{Error, MemoryStore, Task};
-use shoal_slots::DatabaseSet;
+use shoal_simnet::HostId;
+use shoal_slots::{DatabaseSet, Instant, SyncMode};
 
 use crate::archive::ArchiveProcess;
+use crate::contents::{Keys, keys_by_slot};
 use crate::draw::Draw;
 use crate::harness::cluster::{Cluster, TIMEOUT};
+use crate::node::config::MANAGED;
 use crate::world::{Options, SimError, World};
 
-/// Starts an empty cluster in a world of its own.
-pub(super) fn create(
-    source: &Cluster,
-    draw: &mut Draw,
-    (nodes, shards): (u32, u16),
-    unsharded: DatabaseSet,
-    conf: &str,
-) -> Result<World, SimError> {
-    let databases = source
-        .setup
-        .unsharded
-        .iter()
-        .fold(source.setup.database_count() as usize, |count, db| {
-            count.max(db + 1)
-        });
-    let conf = format!("{conf}save \"\"\ncluster-databases {databases}\n");
-    let options = Options {
-        nodes,
-        conf,
-        ..Options::default()
-    };
-    let mut world = World::stopped(draw.below(u32::MAX).into(), options);
-    for host in world.hosts() {
-        world.set_extensions(host, source.setup.extensions.clone());
+const DAY: Duration = Duration::from_secs(86_400);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
+
+/// A cluster in a world of its own. Its first shard has a replica.
+pub(super) struct Target {
+    pub(super) world: World,
+    /// The bytes that the keys of each node may use, if memory is finite.
+    limit: Option<u64>,
+    next_sample: Instant,
+}
+
+impl Target {
+    /// Starts an empty cluster with the source's databases and eviction policy.
+    pub(super) fn new(
+        source: &Cluster,
+        draw: &mut Draw,
+        (nodes, shards): (u32, u16),
+        unsharded: DatabaseSet,
+        conf: &str,
+    ) -> Result<Self, SimError> {
+        let setup = &source.setup;
+        let databases = (setup.unsharded.iter())
+            .fold(setup.database_count() as usize, |count, db| {
+                count.max(db + 1)
+            });
+        let is_standby = conf.contains("standby yes");
+        let mut conf = format!("{conf}save \"\"\ncluster-databases {databases}\n");
+        let is_about_memory =
+            |it: &&str| it.starts_with("maxmemory-") || it.starts_with("repl-backlog-size");
+        conf.extend(
+            setup
+                .options
+                .conf
+                .split_inclusive('\n')
+                .filter(is_about_memory),
+        );
+        let options = Options {
+            nodes,
+            conf,
+            ..Options::default()
+        };
+        let mut world = World::stopped(draw.below(u32::MAX).into(), options);
+        for host in world.hosts() {
+            world.set_extensions(host, setup.extensions.clone());
+        }
+        // No key expires on this clock, so all can be compared. A standby keeps expired keys anyway.
+        if !is_standby {
+            world.set_unix_time(Duration::from_millis(world.unix_millis()) - DAY);
+        }
+        world.allow_epoch_conflicts();
+        world.start_with_spare_shards(shards, 0, unsharded)?;
+        world.run_until(TIMEOUT, World::is_fully_healthy)?;
+        Ok(Self {
+            world,
+            limit: None,
+            next_sample: Instant::ORIGIN,
+        })
     }
-    world.allow_epoch_conflicts();
-    world.start_with_spare_shards(shards, 0, unsharded)?;
-    world.run_until(TIMEOUT, World::is_fully_healthy)?;
-    Ok(world)
+
+    /// Like [`Self::new`], for one managed shard of three voters.
+    pub(super) fn managed(
+        source: &Cluster,
+        draw: &mut Draw,
+        unsharded: DatabaseSet,
+        conf: &str,
+    ) -> Result<Self, SimError> {
+        let conf = format!("{MANAGED}cluster-autopilot no\n{conf}");
+        let mut target = Self::new(source, draw, (3, 1), unsharded, &conf)?;
+        target.world.add_voters(&target.world.hosts())?;
+        Ok(target)
+    }
+
+    /// Starts a target for restores and imports.
+    pub(super) fn for_copies(source: &Cluster, draw: &mut Draw) -> Result<Self, SimError> {
+        let setup = &source.setup;
+        let aof = if setup.has_aof() { "yes" } else { "no" };
+        let conf = &format!("appendonly {aof}\n");
+        if setup.management.is_some() && draw.one_in(2) {
+            let mut target = Self::managed(source, draw, setup.unsharded, conf)?;
+            if setup.is_synchronous() {
+                target.world.set_sync_replication(SyncMode::Yes)?;
+            }
+            return Ok(target);
+        }
+        let size = draw.pick(&[(2, 1), (3, 2), (4, 3)]);
+        let unsharded = draw.pick(&[DatabaseSet::default(), setup.unsharded]);
+        Self::new(source, draw, size, unsharded, conf)
+    }
+
+    /// Lets the keys of each node use `bytes`, with the same kind of limit as in the source.
+    pub(super) fn limit_memory(&mut self, source: &Cluster, bytes: u64) {
+        if self.limit.replace(bytes) != Some(bytes) {
+            for host in self.world.hosts() {
+                source.memory.limit(&mut self.world, host, bytes);
+            }
+        }
+    }
+
+    pub(super) fn run_for(&mut self, time: Duration) -> Result<(), SimError> {
+        if self.limit.is_some() && self.next_sample <= self.world.now() {
+            self.next_sample = self.world.now() + SAMPLE_INTERVAL;
+            for host in self.world.hosts() {
+                self.world.sample_memory(host);
+            }
+        }
+        self.world.run_for(time)
+    }
+
+    /// Runs `process` to its end, and `after_step` after each of its steps.
+    pub(super) fn finish(
+        &mut self,
+        process: &mut ArchiveProcess,
+        store: &mut MemoryStore,
+        mut after_step: impl FnMut(
+            &mut Self,
+            &mut ArchiveProcess,
+            &mut MemoryStore,
+        ) -> Result<(), SimError>,
+    ) -> Result<Result<(), Error>, SimError> {
+        let deadline = self.world.now() + TIMEOUT;
+        loop {
+            process.step(&mut self.world, store);
+            after_step(self, process, store)?;
+            if let Some(result) = process.result.clone() {
+                return Ok(result);
+            }
+            ensure!(
+                self.world.now() < deadline,
+                "a task on the archive does not end: {:?}",
+                process.events.last()
+            );
+            self.run_for(Duration::from_millis(if process.is_sending() {
+                1
+            } else {
+                10
+            }))?;
+        }
+    }
+
+    /// Starts to migrate a slot that the source's clients use, if there is a second shard.
+    pub(super) fn move_slot(&mut self, source: &Cluster, draw: &mut Draw) -> Option<()> {
+        let slot = draw
+            .pick(&source.busy.concat())
+            .slot(&self.world.newest_layout().unsharded);
+        let owner = self.world.owner_of_slot(slot)?;
+        let id = self
+            .world
+            .id_of(self.primaries().into_iter().find(|it| *it != owner)?)?;
+        let command = format!("CLUSTER MIGRATESLOTS SLOTSRANGE {slot} {slot} NODE {id}");
+        self.world.send_as_operator(owner, &command);
+        Some(())
+    }
+
+    pub(super) fn primaries(&self) -> Vec<HostId> {
+        self.world
+            .running_hosts()
+            .filter(|it| self.world.owns_slots(*it))
+            .collect()
+    }
+
+    /// Describes the keys that clients can read.
+    pub(super) fn keys(&self) -> Keys {
+        let mut keys = Keys::new();
+        for host in self.primaries() {
+            let slots = self
+                .world
+                .data(host)
+                .map(|it| keys_by_slot(it.keyspace(), []));
+            let owned = slots
+                .into_iter()
+                .flatten()
+                .filter(|it| self.world.owner_of_slot(it.0) == Some(host));
+            keys.extend(owned.flat_map(|it| it.1));
+        }
+        keys
+    }
+
+    /// Returns an RDB file of a node, which the node does not keep.
+    pub(super) fn snapshot(&mut self, host: HostId) -> Result<Vec<u8>, SimError> {
+        let read = |world: &World| world.durable_file(host, "dump.rdb").map(Vec::from);
+        self.world.remove_file(host, "dump.rdb");
+        self.world.command(host, &["BGSAVE", "SCHEDULE"]);
+        self.world.run_until(TIMEOUT, |it| read(it).is_some())?;
+        let file = read(&self.world).unwrap_or_default();
+        self.world.remove_file(host, "dump.rdb");
+        Ok(file)
+    }
+
+    /// Deletes all keys and libraries.
+    pub(super) fn flush(&mut self) -> Result<(), SimError> {
+        for host in self.primaries() {
+            self.world.command(host, &["FLUSHALL"]);
+            self.world.command(host, &["FUNCTION", "FLUSH"]);
+        }
+        self.settle()
+    }
+
+    /// Waits until the nodes agree on the slots and on the data.
+    pub(super) fn settle(&mut self) -> Result<(), SimError> {
+        let deadline = self.world.now() + TIMEOUT;
+        while !self.world.is_fully_healthy() || !self.world.replicas_caught_up() {
+            ensure!(self.world.now() < deadline, "the target does not recover");
+            self.run_for(Duration::from_millis(20))?;
+        }
+        Ok(())
+    }
 }
 
 pub(super) fn spawn(draw: &mut Draw, task: impl FnOnce(u64) -> Task) -> ArchiveProcess {
@@ -46,29 +226,4 @@ pub(super) fn spawn(draw: &mut Draw, task: impl FnOnce(u64) -> Task) -> ArchiveP
     let mut process = ArchiveProcess::new(task(seed), seed);
     process.has_faults = true;
     process
-}
-
-/// Runs `process` to its end, and `other` beside it.
-pub(super) fn finish(
-    process: &mut ArchiveProcess,
-    mut other: Option<&mut ArchiveProcess>,
-    world: &mut World,
-    store: &mut MemoryStore,
-) -> Result<Result<(), Error>, SimError> {
-    let deadline = world.now() + TIMEOUT;
-    loop {
-        process.step(world, store);
-        if let Some(other) = &mut other {
-            other.step(world, store);
-        }
-        if let Some(result) = process.result.clone() {
-            return Ok(result);
-        }
-        ensure!(
-            world.now() < deadline,
-            "a task on the archive does not end: {:?}",
-            process.events.last()
-        );
-        world.run_for(Duration::from_millis(10))?;
-    }
 }

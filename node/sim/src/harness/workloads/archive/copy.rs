@@ -1,0 +1,151 @@
+//! Runs a restore or an import, with a fault in the middle of its writes.
+
+use core::time::Duration;
+
+use shoal_archive::piece::STAGING_PREFIX;
+use shoal_archive::{Error, MemoryStore, Task};
+use shoal_simnet::HostId;
+
+use super::target::{Target, spawn};
+use crate::contents::{Keys, difference};
+use crate::draw::Draw;
+use crate::harness::cluster::Cluster;
+use crate::world::{SimError, World};
+
+/// The time after the last write at which a fault hits a copy that only waits.
+const IDLE_TIME: Duration = Duration::from_millis(300);
+
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+enum Fault {
+    /// The tool is killed, and started again.
+    Interruption,
+    /// A replica that has none of the writes takes over.
+    Failover,
+    /// A primary loses power, and restarts.
+    Restart,
+    ClosedConnections,
+    Migration,
+    Eviction,
+    /// A primary refuses writes until the tool has ended.
+    FullMemory,
+}
+
+/// Runs a `task` to its end. If the fault has taken the target's memory, the task may fail once.
+///
+/// Checks that each key that a client could read at the time of the fault was complete.
+pub(super) fn run(
+    cluster: &mut Cluster,
+    target: &mut Target,
+    store: &mut MemoryStore,
+    draw: &mut Draw,
+    task: &dyn Fn(u64) -> Task,
+) -> Result<Result<(), Error>, SimError> {
+    use Fault::*;
+    let start = |draw: &mut Draw| {
+        let mut process = spawn(draw, task);
+        // No key has expired on this clock, so all can be compared.
+        process.clock_offset = i64::MIN;
+        process
+    };
+    let fault = draw.pick(&[
+        Interruption,
+        Failover,
+        Restart,
+        ClosedConnections,
+        Migration,
+        Eviction,
+        FullMemory,
+    ]);
+    let no_replica = || SimError::Wrong("the target has no replica".into());
+    let (replica, primary) = target.world.replicas().next().ok_or_else(no_replica)?;
+    let limit = target
+        .world
+        .data(primary)
+        .map_or(0, |it| it.config().maxmemory());
+    let (mut process, most) = (start(draw), draw.pick(&[2, 8, 64]));
+    process.writes_left = draw.one_in(2).then(|| 1 + draw.below(most));
+    if fault == Failover && process.writes_left.is_some() {
+        target.world.suspend_replication(replica);
+    }
+
+    let (mut visible, mut last_write) = (None, (process.writes_left, target.world.now()));
+    let mut result = target.finish(&mut process, store, |target, process, store| {
+        let (left, now) = (process.writes_left, target.world.now());
+        if left != last_write.0 {
+            last_write = (left, now);
+        }
+        if process.result.is_some()
+            || left.is_none_or(|it| it > 0 && now < last_write.1 + IDLE_TIME)
+        {
+            return Ok(());
+        }
+        (process.writes_left, visible) = (None, Some(target.keys()));
+        cluster.record(HostId(0), &format!("copy: {fault:?}"));
+        let world = &mut target.world;
+        match fault {
+            Interruption => core::mem::replace(process, start(draw)).kill(world, store),
+            Failover => {
+                world.command(replica, &["CLUSTER", "FAILOVER", "TAKEOVER"]);
+                world.run_for(Duration::from_millis(draw.pick(&[0, 100])))?;
+                world.resume_replication(replica)?;
+            }
+            Restart => {
+                world.lose_power(primary);
+                world.restart(primary)?;
+            }
+            ClosedConnections => _ = world.command(primary, &["CLIENT", "KILL", "TYPE", "normal"]),
+            Migration => _ = target.move_slot(cluster, draw),
+            Eviction => {
+                configure(
+                    world,
+                    primary,
+                    "maxmemory-policy allkeys-random maxmemory 1",
+                );
+                configure(world, primary, &format!("maxmemory {limit}"));
+            }
+            FullMemory => configure(world, primary, "maxmemory-policy noeviction maxmemory 1"),
+        }
+        Ok(())
+    })?;
+    for event in &process.events {
+        cluster.note(HostId(0), format_args!("> copy: {event:?}"));
+    }
+    process.kill(&mut target.world, store);
+    target.world.resume_replication(replica)?;
+    let Some(mut visible) = visible else {
+        return Ok(result);
+    };
+
+    configure(&mut target.world, primary, &format!("maxmemory {limit}"));
+    if let (Eviction, Err(Error::Evicted(_)))
+    | (FullMemory, Err(Error::Full(..) | Error::Unsuitable(_))) = (fault, &result)
+    {
+        cluster.record(HostId(0), &format!("copy: {fault:?} is reported"));
+        result = target.finish(&mut start(draw), store, |_, _, _| Ok(()))?;
+    }
+    target.run_for(IDLE_TIME)?;
+    target.settle()?;
+    let staged = visible.extract_if(.., |(_, key), _| key.starts_with(STAGING_PREFIX.as_bytes()));
+    if staged.count() > 0 {
+        cluster.count("copy: fault between the pieces of a value");
+    }
+    let last = Keys::from_iter(
+        target
+            .keys()
+            .into_iter()
+            .filter(|it| visible.contains_key(&it.0)),
+    );
+    let change = difference(&visible, &last).filter(|_| result.is_ok());
+    ensure!(
+        change.is_none(),
+        "a key was incomplete during a copy, or is lost: {change:?}"
+    );
+    Ok(result)
+}
+
+fn configure(world: &mut World, host: HostId, options: &str) {
+    world.command(
+        host,
+        &Vec::from_iter(["CONFIG", "SET"].into_iter().chain(options.split(' '))),
+    );
+}
