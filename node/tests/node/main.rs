@@ -88,5 +88,6 @@ mod subcommands;
 mod sync_replication;
 mod testkit;
 mod tls;
+mod troubled_targets;
 mod use_cases;
 mod voters;

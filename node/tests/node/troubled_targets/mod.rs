@@ -1,0 +1,103 @@
+//! Every command that copies data, against every kind of troubled target.
+//!
+//! The commands and their source are real processes. The target is a simulated cluster behind real
+//! sockets, so that a trouble begins at an exact point of the copy.
+
+mod source;
+mod target;
+mod tool;
+mod trouble;
+
+use std::thread;
+
+use source::Source;
+use target::Target;
+use tool::{Mode, Tool};
+use trouble::{Incident, Trouble};
+
+/// Each trouble, and a part of the error if no copy can succeed despite it.
+const TABLE: [(Trouble, Option<&str>); 10] = [
+    (Trouble::TooSmall, Some("has memory for only")),
+    (Trouble::Evicts, Some("evicted")),
+    (Trouble::Full, Some("out of memory")),
+    (Trouble::BrieflyFull, None),
+    (Trouble::RejectsKey, Some("NOPERM")),
+    (Trouble::ReplicaLags, None),
+    (Trouble::FailsOver, None),
+    (Trouble::FailsOverAtTheEnd, None),
+    (Trouble::MovesSlots, None),
+    (Trouble::MovesKeys, None),
+];
+
+/// Runs the rows at the same time, because they mostly wait.
+fn run_table(mode: Mode) {
+    let source = &Source::start(mode);
+    thread::scope(|scope| {
+        // A standby refuses to open a slot.
+        let is_possible = |it: &(Trouble, _)| (mode, it.0) != (Mode::Standby, Trouble::MovesKeys);
+        for (trouble, error) in TABLE.into_iter().filter(is_possible) {
+            let thread = thread::Builder::new().name(format!("{mode:?}, {trouble:?}"));
+            let row = move || run_row(mode, source, trouble, error);
+            thread.spawn_scoped(scope, row).unwrap();
+        }
+    });
+}
+
+fn run_row(mode: Mode, source: &Source, trouble: Trouble, error: Option<&str>) {
+    let mut target = Target::start(mode == Mode::Standby);
+    let mut incident = Incident::prepare(trouble, &mut target);
+    let mut tool = Tool::start(mode, &source.location, &target.address());
+    let has_succeeded = loop {
+        target.serve();
+        incident.advance(&mut target);
+        if let Some(status) = tool.poll(target.is_halfway()) {
+            break status.success();
+        }
+    };
+    if has_succeeded {
+        source.assert_copied_to(&mut target);
+    }
+    // A promotion can rebuild the slots in which its follower has noticed evictions.
+    let is_repaired = has_succeeded && (mode, trouble) == (Mode::Standby, Trouble::Evicts);
+    if !is_repaired {
+        assert_eq!(has_succeeded, error.is_none());
+        assert!(tool.output().contains(error.unwrap_or_default()));
+    }
+    assert!(incident.has_occurred(&mut target));
+}
+
+#[test]
+#[ignore = "slow"]
+fn import_of_a_server_succeeds_only_with_the_data() {
+    run_table(Mode::ImportServer);
+}
+
+#[test]
+#[ignore = "slow"]
+fn import_of_a_file_succeeds_only_with_the_data() {
+    run_table(Mode::ImportFile);
+}
+
+#[test]
+#[ignore = "slow"]
+fn import_with_follow_succeeds_only_with_the_data() {
+    run_table(Mode::ImportFollow);
+}
+
+#[test]
+#[ignore = "slow"]
+fn restore_of_a_backup_succeeds_only_with_the_data() {
+    run_table(Mode::RestoreBackup);
+}
+
+#[test]
+#[ignore = "slow"]
+fn restore_of_an_archive_succeeds_only_with_the_data() {
+    run_table(Mode::RestoreUntil);
+}
+
+#[test]
+#[ignore = "slow"]
+fn promotion_of_a_standby_succeeds_only_with_the_data() {
+    run_table(Mode::Standby);
+}
