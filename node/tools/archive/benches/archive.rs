@@ -1,5 +1,5 @@
-//! The cost per write of archiving, restoring and following. The last two include the work of a
-//! simulated target.
+//! The cost per write of archiving, restoring and following, and that of the writer per key and per
+//! element of a large set. All but the first include the work of a simulated target.
 
 #![allow(missing_docs, clippy::unwrap_used, reason = "a benchmark")]
 
@@ -7,7 +7,9 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
-use shoal_archive::{ArchiveConfig, MemoryStore, RestoreConfig, StandbyConfig, Task};
+use shoal_archive::shoal_capture::shoal_rdb::{VERSION_MAX, Value, dump};
+use shoal_archive::writer::{Entry, WriteConfig};
+use shoal_archive::{ArchiveConfig, Bytes, MemoryStore, RestoreConfig, StandbyConfig, Task};
 use shoal_sim::{ArchiveProcess, HostId, Options, World};
 
 const HOST: HostId = HostId(0);
@@ -88,5 +90,46 @@ fn archive(criterion: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(benches, archive);
+fn writer(criterion: &mut Criterion) {
+    let entry = |key: String, value: Value| Entry {
+        database: 0,
+        key: key.into(),
+        payload: dump::write(VERSION_MAX, false, |it| it.value(&value)).into(),
+        expires: None,
+    };
+    let text = |number| Bytes::from(format!("{number:x<64}"));
+    let keys = (0..WRITES).map(|it| entry(format!("key:{it}"), Value::String(text(it))));
+    let set = entry("set".into(), Value::Set((0..WRITES).map(text).collect()));
+
+    let mut group = criterion.benchmark_group("writer");
+    group
+        .throughput(Throughput::Elements(WRITES))
+        .sample_size(10);
+    for (name, entries) in [("keys", keys.collect()), ("pieces", vec![set])] {
+        let copy = |target: &mut World| {
+            let (config, entries) = (
+                WriteConfig::new(ArchiveProcess::address(HOST)),
+                entries.clone(),
+            );
+            let task = Task::write(config, 1, async move |mut writer| {
+                for batch in entries.chunks(1000) {
+                    writer.put(batch, false).await?;
+                }
+                writer.confirm().await
+            });
+            let mut process = ArchiveProcess::new(task, 1);
+            while process.result.is_none() {
+                process.step(target, &mut MemoryStore::default());
+                target.run_for(TICK).unwrap();
+            }
+            assert_eq!(process.result, Some(Ok(())));
+        };
+        group.bench_function(name, |bencher| {
+            bencher.iter_batched_ref(|| cluster(""), copy, BatchSize::PerIteration);
+        });
+    }
+    group.finish();
+}
+
+criterion_group!(benches, archive, writer);
 criterion_main!(benches);
