@@ -13,8 +13,9 @@ use std::collections::VecDeque;
 use shoal_slots::Instant;
 
 use crate::client::Client;
-use crate::context::{Context, Errand, NOTICES_MAX, Pressure};
+use crate::context::{Context, Errand, NOTICES_MAX, OUTPUT_MAX, Pressure};
 use crate::id::{ClientId, Kind, Table};
+use crate::link::Owner;
 use crate::session::Session;
 use crate::{Config, ConnectionId, Output, Stats, wire};
 
@@ -131,7 +132,19 @@ impl Proxy {
                 let grant = self.clients.table.get(id).map_or(0, |it| it.intake.grant());
                 grant.max(self.cx.allowance())
             }
-            Kind::Link if self.cx.pressure == Pressure::Short => self.cx.reply_allowance(),
+            Kind::Link if self.cx.pressure == Pressure::Short => {
+                // A reply that is being dropped needs no memory, and others wait behind it.
+                let link = self
+                    .cx
+                    .links
+                    .get(id)
+                    .filter(|it| it.owner == Owner::Retired);
+                let client = link.and_then(|it| self.clients.table.get(it.clients().next()?));
+                match client.is_some_and(|it| !it.session.exchange.awaits(id)) {
+                    true => OUTPUT_MAX,
+                    false => self.cx.reply_allowance(),
+                }
+            }
             _ => usize::MAX,
         }
     }
