@@ -105,6 +105,7 @@ fn socket_buffers_count_unless_the_container_has_room_for_them() {
         let (mut rig, [client]) = Rig::standalone(CACHE).with_clients();
         rig.plane.set_memory_gauge(Box::new(Stalled));
         rig.plane.set_container_memory(container);
+        rig.advance_ms(5100);
         rig.expect_prefix(client, "SET a 1", reply);
     }
 }
