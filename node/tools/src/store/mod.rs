@@ -71,8 +71,15 @@ impl Store {
 
     /// Returns the content of an object, cut off after `len_max` bytes.
     pub(crate) fn get(&self, name: &str, len_max: u64) -> io::Result<Vec<u8>> {
-        let mut bytes = Vec::new();
-        self.read(name)?.take(len_max).read_to_end(&mut bytes)?;
+        const SMALL_LEN: usize = 64 << 10;
+        const SEGMENT_LEN: usize = 2300 << 10;
+        let (mut object, mut bytes) = (self.read(name)?.take(len_max), Vec::new());
+        let mut start = object.by_ref().take(SMALL_LEN as u64);
+        if start.read_to_end(&mut bytes)? == SMALL_LEN {
+            // A buffer that doubles leaves resident pages behind, in each of the reading threads.
+            bytes.reserve_exact(SEGMENT_LEN);
+            object.read_to_end(&mut bytes)?;
+        }
         Ok(bytes)
     }
 

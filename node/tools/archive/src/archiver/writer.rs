@@ -95,7 +95,9 @@ impl SnapshotWriter {
     }
 
     fn end_full_segment(&mut self, uploads: &mut Uploads) {
-        if self.records.len() >= uploads.segment_len || self.end.is_some() {
+        // A further piece would exceed the limit by far, and readers hold many segments.
+        let len_max = uploads.segment_len / if self.has_pieces { 2 } else { 1 };
+        if self.records.len() >= len_max || self.end.is_some() {
             self.snapshot.len += self.records.len() as u64;
             let seal = if self.has_pieces { seal_pieces } else { seal };
             uploads.push_sealed(&mut self.snapshot.keys, &mut self.records, seal);
