@@ -104,6 +104,10 @@ impl Node {
             self.rig.write(self.admin, &encode("INFO memory"));
             self.drain();
             let info = self.rig.read(self.admin);
+            if info.is_empty() {
+                // A script has started right after the last answer. The next round checks its memory.
+                continue;
+            }
             // Any command can evict keys first, so this must follow `INFO`.
             let heap = used() - self.baseline - self.own_memory();
             let size = |name| {
@@ -133,10 +137,6 @@ impl Node {
         while self.rig.read(self.admin).is_empty() {
             assert!(steps.next().is_some(), "the node does not answer");
             self.step();
-        }
-        // The next script can have started right after the answer.
-        if steps.start > 0 {
-            self.await_scripts();
         }
     }
 
