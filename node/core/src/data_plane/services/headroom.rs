@@ -33,7 +33,8 @@ pub(crate) fn begin_using_keys(plane: &mut DataPlane) {
 fn measure(plane: &mut DataPlane) -> u64 {
     check_budget(plane, true);
     let (budget, room) = (&plane.dataset.budget, &plane.dataset.command_room);
-    let pending = plane.replication.stream.buffered_len() as u64 * copies(plane);
+    // A third of Lua's part is not allocated, but would count as freed after a garbage collection.
+    let pending = plane.replication.stream.buffered_len() as u64 * copies(plane) + room.lua / 3;
     // Untouched pages are not resident, and a driver need not measure at all.
     let unaccounted = budget
         .size()
