@@ -135,6 +135,11 @@ impl Batch {
         {
             let (key, expiry) = (record.arg(1), number(args, 2).filter(|it| *it != 0));
             piece.commands(&staging_name(0, key), key, expiry, &mut add);
+        } else if offset == 0 {
+            let [name, key, expiry, payload] = [0, 1, 2, 3].map(|it| record.arg(it));
+            add(Args::from_slices(&[
+                name, key, expiry, payload, b"ABSTTL", b"REPLACE",
+            ]));
         } else {
             add(args);
         }

@@ -66,6 +66,10 @@ pub(super) async fn become_writer(target: &mut Target) -> Result<()> {
             return Err(Error::NotStandby(connection.address.clone()));
         }
         permitted?;
+        // Like a replica's link, the connection must outlast memory pressure.
+        connection
+            .final_call(&[b"CLIENT", b"NO-EVICT", b"ON"])
+            .await?;
     }
     Ok(())
 }

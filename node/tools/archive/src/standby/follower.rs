@@ -16,11 +16,11 @@ use crate::error::{Error, Result};
 use crate::format::{Index, Part, Point, Record, Series};
 use crate::lineage::Lineage;
 use crate::mark::{FIRST_SLOT, slot_of};
-use crate::piece::{PIECE_LEN, split};
+use crate::piece::{PIECE_LEN, Piece, split};
 use crate::replay::{Place, Replay};
 use crate::store::Store;
 use crate::target::Target;
-use crate::writer::Conflict;
+use crate::writer::{Conflict, Watch};
 
 /// The number of batches after a connection that end with their first deletions. A node that has
 /// refused a write may need those, and refuses them too if they share its transaction.
@@ -35,6 +35,7 @@ const INDEX_MARGIN: u64 = 16;
 pub(super) struct Follower<'a> {
     standby: &'a Standby,
     catalog: Catalog,
+    watch: Watch,
     short_batches: u32,
     /// The last values of the markers at the start, including invalid ones and strays.
     origins: BTreeMap<Slot, Marker>,
@@ -96,8 +97,15 @@ impl<'a> Follower<'a> {
             batch.stored.insert(found.slot, found.marker);
             progress[found.slot.index()] = found.marker;
         }
+        let (evicted, mut watch) = (memory::evicting_slots(&mut target).await?, Watch::default());
+        let damaged = SlotSet::from_iter(found.iter().map(|it| it.slot)).intersection(&evicted);
+        marker::invalidate(&mut target, &damaged).await?;
+        damaged.iter().for_each(|it| progress[it.index()] = None);
+        memory::forget_evictions(&mut target, &evicted).await?;
+        watch.observe(&mut target).await?;
         Ok(Self {
             standby,
+            watch,
             catalog: standby.config.extensions.catalog(),
             short_batches: SHORT_BATCHES,
             origins: found
@@ -171,9 +179,7 @@ impl<'a> Follower<'a> {
     /// needs a node that has been without `standby yes`.
     async fn check_target(&mut self) -> Result<()> {
         self.target.check_unchanged().await?;
-        let mut watch = self.standby.watch.take();
-        let result = watch.observe(&mut self.target).await;
-        self.standby.watch.set(watch);
+        let result = self.watch.observe(&mut self.target).await;
         if let Err(Error::Evicted(_)) = result {
             marker::invalidate(
                 &mut self.target,
@@ -377,7 +383,7 @@ impl<'a> Follower<'a> {
         let mut replay = Replay::new(&self.standby.archive, point, from).await?;
         let (mut last, mut may_have_freed) = (from, false);
         while let Some(segment) = self.target.keep_alive(replay.next()).await? {
-            let mut records = segment.records();
+            let (mut records, mut is_repeatable) = (segment.records(), true);
             while let Some(record) = records.next()? {
                 let place = segment.place_after(record.offset);
                 if place.offset > point.mark.offset || !from.lacks(place) {
@@ -404,7 +410,13 @@ impl<'a> Follower<'a> {
                     replay.report(&self.standby.io, "Applying the archive");
                     (self.short_batches, may_have_freed) =
                         (self.short_batches - u32::from(is_short), false);
+                } else if place.is_in_snapshot() && is_repeatable && self.batch.is_full(record.args)
+                {
+                    // Whole keys can be written twice, so the marker may stay before their segment.
+                    let marker = self.marker(point, Place::in_snapshot(point, place.part - 1));
+                    self.batch.commit(&mut self.target, marker).await?;
                 }
+                is_repeatable &= Piece::parse(record.arg(3)).is_none();
                 last = place;
                 may_have_freed |= self.queue(record, &effect, place, slots) && !grows(&effect);
             }

@@ -74,30 +74,43 @@ impl Names {
                 }
             }
         }
-        Ok(Leftovers { spool, deleted: 0 })
+        Ok(Leftovers {
+            spool,
+            read: 0,
+            names: Vec::new(),
+        })
     }
 }
 
 pub(super) struct Leftovers {
     spool: Spool,
-    /// The number of chunks that are done.
-    deleted: usize,
+    /// The number of chunks that have been read.
+    read: usize,
+    /// The rest of the last chunk.
+    names: Vec<(u32, Bytes)>,
 }
 
 impl Leftovers {
-    /// Deletes up to this many chunks of keys. Returns `false` if none was left.
-    pub(super) async fn delete(&mut self, target: &mut Target, chunks: usize) -> Result<bool> {
-        let before = self.deleted;
-        for chunk in (before..self.spool.chunks()).take(chunks) {
-            let chunk = Bytes::from(self.spool.read(chunk).await?);
-            let (mut records, mut names) = (Records::new(Spool::NAME, &chunk), Vec::new());
-            while let Some(record) = records.next()? {
-                names.push((record.db, chunk.slice_ref(record.arg(0))));
+    pub(super) const fn is_done(&self) -> bool {
+        self.names.is_empty() && self.read == self.spool.chunks()
+    }
+
+    /// Deletes up to `count` keys.
+    pub(super) async fn delete(&mut self, target: &mut Target, mut count: usize) -> Result<()> {
+        while count > 0 && !self.is_done() {
+            if self.names.is_empty() {
+                let chunk = Bytes::from(self.spool.read(self.read).await?);
+                let mut records = Records::new(Spool::NAME, &chunk);
+                while let Some(record) = records.next()? {
+                    self.names.push((record.db, chunk.slice_ref(record.arg(0))));
+                }
+                self.read += 1;
             }
+            let names = self.names.split_off(self.names.len().saturating_sub(count));
             unlink(target, &names).await?;
-            self.deleted += 1;
+            count -= names.len();
         }
-        Ok(self.deleted > before)
+        Ok(())
     }
 }
 

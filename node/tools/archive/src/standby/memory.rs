@@ -1,6 +1,7 @@
 //! The memory limits of a standby's primaries.
 
 use shoal_observer::Info;
+use shoal_slots::SlotSet;
 
 use crate::archive::Archive;
 use crate::error::{Error, Result};
@@ -10,14 +11,61 @@ use crate::replay::{Place, Replay};
 use crate::target::{Primary, Target};
 use crate::writer::Demand;
 
+/// The memory of one primary, in bytes.
+pub(super) struct Usage {
+    pub(super) used: u64,
+    /// `u64::MAX` if there is none.
+    pub(super) limit: u64,
+}
+
+pub(super) async fn usage(target: &mut Target) -> Result<Vec<Usage>> {
+    let mut all = Vec::new();
+    for primary in &target.primaries {
+        primary.connection.send_lines(&["INFO memory"]);
+    }
+    for Primary { connection, .. } in &mut target.primaries {
+        let info = Info::from(&connection.success().await?);
+        let number = |name| info.number::<u64>(name).unwrap_or(0);
+        all.push(Usage {
+            used: number("used_memory").saturating_sub(number("mem_not_counted_for_evict")),
+            limit: info.memory_limit().filter(|it| *it > 0).unwrap_or(u64::MAX),
+        });
+    }
+    Ok(all)
+}
+
 /// Returns the lowest limit in bytes, or `u64::MAX` if there is none.
 pub(super) async fn limit(target: &mut Target) -> Result<u64> {
-    let mut lowest = u64::MAX;
-    for Primary { connection, .. } in &mut target.primaries {
-        let info = Info::from(&connection.query("INFO memory").await?);
-        lowest = info.memory_limit().into_iter().fold(lowest, u64::min);
+    Ok(usage(target)
+        .await?
+        .iter()
+        .fold(u64::MAX, |min, it| min.min(it.limit)))
+}
+
+/// Returns the slots of the primaries that have evicted keys, while they lacked `standby yes`.
+pub(super) async fn evicting_slots(target: &mut Target) -> Result<SlotSet> {
+    let mut all = SlotSet::new();
+    for Primary {
+        connection, slots, ..
+    } in &mut target.primaries
+    {
+        if Info::from(&connection.query("INFO stats").await?).number("evicted_keys") > Some(0u64) {
+            all = all.union(slots);
+        }
     }
-    Ok(lowest)
+    Ok(all)
+}
+
+/// Resets the counters of the primaries of `slots`, once the markers record their evictions.
+pub(super) async fn forget_evictions(target: &mut Target, slots: &SlotSet) -> Result<()> {
+    for primary in target
+        .primaries
+        .iter_mut()
+        .filter(|it| it.slots.intersects(slots))
+    {
+        primary.connection.query("CONFIG RESETSTAT").await?;
+    }
+    Ok(())
 }
 
 /// Fails if the snapshots of `cut` cannot fit.

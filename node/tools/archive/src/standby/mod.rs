@@ -12,7 +12,6 @@ mod note;
 mod overwrite;
 mod rebuild;
 
-use core::cell::Cell;
 use core::convert::Infallible;
 use core::time::Duration;
 use std::rc::Rc;
@@ -32,7 +31,7 @@ use crate::probe;
 use crate::restore::{Evaluator, RestoreConfig, Spooled};
 use crate::store::{RETRY_TIMEOUT, Store};
 use crate::target::{Locator, Target};
-use crate::writer::{Watch, Writer};
+use crate::writer::Writer;
 use fence::{Fence, become_writer};
 use follower::Follower;
 use note::{Decision, Note};
@@ -94,7 +93,6 @@ pub(crate) async fn follow(io: Io, config: StandbyConfig) -> Result<()> {
     let standby = Standby {
         archive: Archive::new(Store::retrying_forever(&io)),
         fence: Fence::new(&io, false),
-        watch: Cell::default(),
         io,
         config,
     };
@@ -127,7 +125,6 @@ pub(crate) async fn promote(io: Io, config: StandbyConfig) -> Result<()> {
     let standby = Standby {
         archive: Archive::new(Store::new(&io)),
         fence: Fence::new(&io, true),
-        watch: Cell::default(),
         io,
         config,
     };
@@ -150,8 +147,6 @@ struct Standby {
     config: StandbyConfig,
     archive: Archive,
     fence: Fence,
-    /// Outlasts the connections.
-    watch: Cell<Watch>,
 }
 
 impl Standby {
@@ -347,7 +342,8 @@ async fn take_as_is(target: &mut Target) -> Result<Decision> {
         marker::read_all(target).await?,
         marker::usable_slots(target).await?,
     );
-    let incomplete = marker::incomplete(&all, target, &usable);
+    let evicted = memory::evicting_slots(target).await?.intersection(&usable);
+    let incomplete = marker::incomplete(&all, target, &usable).union(&evicted);
     let applied = marker::applied(&all.markers, target, &usable).filter(|_| incomplete.is_empty());
     Ok(Decision {
         applied,

@@ -1,14 +1,14 @@
 //! Replaces the keys of a standby, even if the old and the new ones do not fit together.
 //!
-//! A refused key first gets the room of leftovers. It is then deferred to another pass, because
-//! later values may shrink. Only then does a large value get the room of its own old version.
+//! New keys first get the room of leftovers. A key that is still refused is deferred to another
+//! pass, because later values may shrink. A large value can also get the room of its old version.
 
 use core::time::Duration;
 
 use bytes::Bytes;
 
 use super::leftovers::{Leftovers, unlink};
-use super::refusal;
+use super::{memory, refusal};
 use crate::error::{Error, Result};
 use crate::format::Record;
 use crate::io::Io;
@@ -21,6 +21,12 @@ use crate::writer::{Command, Entry};
 /// The pause between passes, in which a node frees memory, and the number of them without progress.
 const PAUSE: Duration = Duration::from_secs(1);
 const FUTILE_PASSES_MAX: u32 = 3;
+/// The number of keys between two measurements of the memory.
+const STEP_LEN: usize = 1000;
+/// The number of leftovers that are deleted for room at first. It doubles until there is room.
+const DELETIONS_MIN: usize = 16;
+/// The divisor of a node's limit for the size of a value that its margin can hold a second time.
+const SPARE_DIVISOR: u64 = 64;
 
 /// Writes all `keys`, and then deletes the remaining `leftovers`.
 pub(super) async fn run(
@@ -30,10 +36,17 @@ pub(super) async fn run(
     mut leftovers: Leftovers,
 ) -> Result<()> {
     let (owner, mut futile, mut is_first) = (io.random(), 0, true);
+    let usage = memory::usage(target).await?;
+    let ceilings = Vec::from_iter(
+        usage
+            .iter()
+            .map(|it| it.used.clamp(it.limit / 4 * 3, it.limit)),
+    );
     loop {
         let mut pass = Pass {
             target,
             leftovers: &mut leftovers,
+            ceilings: &ceilings,
             owner,
             may_displace: !core::mem::take(&mut is_first),
             deferred: Spool::new(io, PIECE_LEN),
@@ -68,9 +81,11 @@ pub(super) async fn run(
 struct Pass<'a> {
     target: &'a mut Target,
     leftovers: &'a mut Leftovers,
+    /// The usage of each primary above which leftovers are deleted.
+    ceilings: &'a [u64],
     /// Distinguishes the temporary names from those among the leftovers.
     owner: u64,
-    /// Whether a large value may be deleted before its replacement is complete.
+    /// Whether the refusal of a piece deletes the old value.
     may_displace: bool,
     deferred: Spool,
     /// Whether an earlier piece of the current value is deferred.
@@ -85,7 +100,40 @@ impl Pass<'_> {
         let is_whole = |it: &Entry| Piece::parse(&it.payload).is_none();
         let entries = Spooled::parse(chunk)?;
         for run in entries.chunk_by(|a, b| a.database == b.database && is_whole(a) && is_whole(b)) {
-            self.write(run.to_vec()).await?;
+            for step in run.chunks(STEP_LEN) {
+                self.make_room(&step[0]).await?;
+                self.write(step.to_vec()).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Frees memory ahead of any refusal, because a node first slows writes for a long time.
+    async fn make_room(&mut self, next: &Entry) -> Result<()> {
+        let mut count = DELETIONS_MIN;
+        while !self.leftovers.is_done() {
+            let usage = memory::usage(self.target).await?;
+            if usage
+                .iter()
+                .zip(self.ceilings)
+                .all(|(it, max)| it.used <= it.limit.min(*max))
+            {
+                return Ok(());
+            }
+            self.leftovers.delete(self.target, count).await?;
+            count *= 2;
+        }
+        if let Some(piece) =
+            Piece::parse(&next.payload).filter(|it| !it.is_last && !self.is_deferring_value)
+        {
+            let owner = self
+                .target
+                .owner(slot_of(self.target.unsharded, next.database, &next.key));
+            let memory::Usage { used, limit } =
+                memory::usage(self.target).await?.swap_remove(owner);
+            if used > limit && piece.number > limit / SPARE_DIVISOR / PIECE_LEN as u64 {
+                unlink(self.target, &[(next.database, next.key.clone())]).await?;
+            }
         }
         Ok(())
     }
@@ -94,13 +142,14 @@ impl Pass<'_> {
     async fn write(&mut self, mut entries: Vec<Entry>) -> Result<()> {
         let name = [(entries[0].database, entries[0].key.clone())];
         let is_unfinished = !Piece::ends_key(&entries[0].payload);
-        let (mut chunks, mut may_displace) = (1, self.may_displace && is_unfinished);
+        let (mut count, mut may_displace) = (DELETIONS_MIN, self.may_displace && is_unfinished);
         while !self.is_deferring_value {
             entries = self.send(entries).await?;
             if entries.is_empty() {
                 break;
-            } else if self.leftovers.delete(self.target, chunks).await? {
-                chunks *= 2;
+            } else if !self.leftovers.is_done() {
+                self.leftovers.delete(self.target, count).await?;
+                count *= 2;
             } else if core::mem::take(&mut may_displace) {
                 unlink(self.target, &name).await?;
             } else {

@@ -90,6 +90,21 @@ fn standby_of_a_full_cache_follows_rebuilds_and_is_promoted() {
 }
 
 #[test]
+fn first_load_that_is_killed_inside_a_segment_continues() {
+    let mut source = start(1, 0, "");
+    let script = "for i = 1, 30000 do redis.call('SET', i, i) end";
+    on(&mut source, FIRST, &format!("EVAL {script:?} 0"));
+    let mut rig = Rig::new(source, start(1, 0, "standby yes\nmaxmemory 300kb\n"));
+    rig.start_follower();
+    rig.run_until(|it| has_notice(&it.writers[0], "OOM"));
+    rig.kill_writer();
+    assert!((1..30_000).contains(&contents(&mut rig.target).len()));
+    on(&mut rig.target, FIRST, "CONFIG SET maxmemory 0");
+    rig.start_follower();
+    rig.assert_standby_catches_up();
+}
+
+#[test]
 fn deletion_reaches_a_standby_that_one_write_has_taken_beyond_its_margin() {
     let mut rig = twins(0, "maxmemory 4mb");
     call(&mut rig.source, "SETRANGE large 9000000 x");
@@ -291,6 +306,10 @@ fn keys_that_a_node_evicts_while_it_is_no_standby_are_rebuilt() {
     assert_eq!(rig.join().unwrap_err(), Error::Evicted(1));
     rig.start_follower();
     rig.assert_standby_catches_up();
+    rig.kill_writer();
+    on(&mut rig.target, FIRST, lapse);
+    promote(&mut rig, false).unwrap();
+    assert_eq!(contents(&mut rig.target), contents(&mut rig.source));
 }
 
 #[test]
