@@ -37,9 +37,10 @@ const NOT_SUMMED: [&str; 7] = [
 
 /// The fields that the section `Proxy` repeats for each primary. With them, `shoal restore` detects a
 /// failover or a restart behind the proxy, and waits for the replicas.
-const PER_PRIMARY: [&str; 7] = [
+const PER_PRIMARY: [&str; 8] = [
     "role",
     "run_id",
+    "server_time_usec",
     "master_replid",
     "master_repl_offset",
     "evicted_keys",

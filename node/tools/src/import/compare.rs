@@ -145,9 +145,10 @@ impl Import {
             let count = budget.fitting(sizes.iter().copied());
             sizes.drain(..count);
             let pipeline = entries.split_off(..count).unwrap_or_default();
+            let asked = now_ms();
             let replies = self.query(pipeline, ttl_then_dump).await?;
             let pairs = pipeline.iter().zip(replies.chunks(2));
-            let found = pairs.filter(|(entry, reply)| !target_has_entry(entry, reply));
+            let found = pairs.filter(|(entry, reply)| !target_has_entry(entry, reply, asked));
             differing.extend(found.map(|(entry, _)| entry.clone()));
         }
         Ok(differing)
@@ -155,14 +156,16 @@ impl Import {
 }
 
 /// Returns whether the target has an equal copy of `entry`. `reply` holds the target's replies to
-/// `PTTL` and `DUMP` for the key.
-fn target_has_entry(entry: &Entry, reply: &[Frame]) -> bool {
+/// `PTTL` and `DUMP` for the key, which were sent at the Unix time `asked`.
+fn target_has_entry(entry: &Entry, reply: &[Frame], asked: i64) -> bool {
     let Some(left) = time_to_live(entry) else {
         return true;
     };
     match reply {
         _ if reply.iter().any(|frame| frame.as_error().is_some()) => false,
         [Frame::Integer(there), Frame::Bulk(payload)] => {
+            // The target has read the TTL at any time since `asked`.
+            let left = (entry.expires).map_or(0, |at| (at - asked).min(*there).max(left));
             is_same_ttl(*there, left) && is_same(&entry.payload, payload)
         }
         // The target does not have the key. Still count the two sides as equal if the source's key

@@ -56,8 +56,8 @@ pub struct WriteConfig {
     pub node: Address,
     /// The longest time without progress. Default: 60 seconds, which outlasts a failover.
     pub timeout: Duration,
-    /// Whether [`Writer::put`] sends the remaining TTLs and skips expired keys, so that the target's
-    /// clock has no effect. Default: `false`, which sends the exact expiry times.
+    /// Whether [`Writer::put`] skips expired keys, and preserves the remaining TTLs on a target with
+    /// another clock. Default: `false`, which always sends the exact expiry times.
     pub relative_ttls: bool,
     /// The size in bytes above which a whole value is written in pieces. Default: 1 MB.
     pub piece_len: usize,

@@ -5,12 +5,19 @@ use shoal_observer::Info;
 use crate::error::Result;
 use crate::target::Target;
 
+/// The difference between two clocks, in milliseconds, that has no notable effect on a TTL.
+const SKEW_MAX: i64 = 100;
+
 /// The state of one primary.
 pub(super) struct Report {
     /// The run ID and the replication ID. A restart or a failover changes at least one.
     pub(super) identity: String,
     pub(super) offset: u64,
     pub(super) evicted: u64,
+    /// The primary's Unix time in milliseconds, or 0.
+    time: i64,
+    /// Whether that time is outside the period of the query.
+    pub(super) has_other_clock: bool,
     /// The lowest configured limit on the memory, in bytes.
     pub(super) memory_limit: Option<u64>,
     pub(super) replicas: Vec<Replica>,
@@ -35,6 +42,8 @@ impl Report {
             identity: identity.join(" "),
             offset: number("master_repl_offset"),
             evicted: number("evicted_keys"),
+            time: (number("server_time_usec") / 1000) as i64,
+            has_other_clock: false,
             memory_limit: limits.into_iter().filter(|it| *it > 0).min(),
             replicas: replicas.filter_map(Replica::parse).collect(),
         })
@@ -70,6 +79,7 @@ impl Replica {
 impl Target {
     /// Returns a report for each primary, ordered by identity.
     pub(super) async fn reports(&mut self) -> Result<Vec<Report>> {
+        let asked = self.io().unix().0;
         for primary in &self.primaries {
             primary.connection.send_lines(&["INFO"]);
         }
@@ -78,6 +88,10 @@ impl Target {
             let found = Report::all_in(&Info::from(&connection.success().await?));
             let missing = || connection.unavailable("a primary is down or has been replaced");
             reports.extend(found.ok_or_else(missing)?);
+        }
+        let period = asked - SKEW_MAX..=self.io().unix().0 + SKEW_MAX;
+        for report in &mut reports {
+            report.has_other_clock = !period.contains(&report.time);
         }
         reports.sort_by(|one, other| one.identity.cmp(&other.identity));
         reports.dedup_by(|one, other| one.identity == other.identity);

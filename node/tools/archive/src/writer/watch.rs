@@ -11,6 +11,8 @@ use crate::target::Target;
 pub(crate) struct Watch {
     reports: Vec<Report>,
     evicted: u64,
+    /// Whether a primary's clock has ever differed from the writer's.
+    pub(super) has_other_clock: bool,
     /// The cause of a possible loss that the caller has not learned of.
     loss: Option<String>,
     /// The number of possible losses so far.
@@ -28,6 +30,7 @@ impl Watch {
     pub(super) fn update(&mut self, reports: Vec<Report>, now: Instant) {
         let mut unchanged = 0;
         for new in &reports {
+            self.has_other_clock |= new.has_other_clock;
             let Some(old) = self.reports.iter().find(|it| it.identity == new.identity) else {
                 continue;
             };

@@ -193,9 +193,9 @@ fn refused_write_is_not_repeated_after_a_later_one_of_its_key() {
 
 #[test]
 fn room_is_refused_only_beyond_the_limits_of_the_shards_that_get_the_keys() {
-    let conf = "maxmemory 10mb\ncluster-unsharded-databases 1\n";
-    let mut rig = write(start(2, 2, conf), async |mut writer| {
-        for (db, mib, fits) in [(0, 20, true), (0, 21, false), (1, 10, true), (1, 11, false)] {
+    let conf = "maxmemory 10mb\ncluster-autopilot-replicas 0\ncluster-autopilot-shards 3\n";
+    let mut rig = write(managed("1", conf), async |mut writer| {
+        for (db, mib, fits) in [(0, 30, true), (0, 31, false), (1, 10, true), (1, 11, false)] {
             let mut demand = Demand::default();
             (0..mib << 10).for_each(|_| demand.add(db, b"", 1 << 10));
             assert_eq!(writer.check_room(&demand).await.is_ok(), fits, "{db} {mib}");
@@ -225,4 +225,21 @@ fn libraries_are_kept_replaced_or_mirrored_despite_an_invalid_one() {
         Ok(())
     });
     rig.join().unwrap();
+}
+
+#[test]
+fn remaining_ttl_is_preserved_despite_a_delay_or_another_clock() {
+    for (pause, skew) in [(5000, 0), (0, 60_000)] {
+        let mut target = start(1, 1, "");
+        on(&mut target, FIRST, &format!("CLIENT PAUSE {pause} WRITE"));
+        let mut rig = write(target, async |mut writer| {
+            writer.config_mut().relative_ttls = true;
+            let mut source = Strings { next: 0, count: 1 };
+            writer.copy(&mut source, &[], false).await.map(drop)
+        });
+        rig.writers[0].clock_offset = skew;
+        rig.join().unwrap();
+        let expiry = on(&mut rig.target, FIRST, "PEXPIRETIME {b}0");
+        assert!(expiry.as_integer().unwrap().abs_diff(YEAR_2100 - skew) < 100);
+    }
 }
