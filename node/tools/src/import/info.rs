@@ -17,7 +17,12 @@ pub(super) fn free_memory(info: &Info) -> Option<u64> {
     match info.memory_limit() {
         None => Some(ASSUMED_FREE_MEMORY),
         Some(0) => None,
-        Some(limit) => Some(limit.saturating_sub(info.number("used_memory").unwrap_or(limit))),
+        Some(limit) => {
+            let free = limit.saturating_sub(info.number("used_memory").unwrap_or(limit));
+            // With only `maxmemory-rss`, replies have memory of their own beside the keys.
+            let has_pool = info.get("maxmemory") == Some("0");
+            Some(free.max(if has_pool { ASSUMED_FREE_MEMORY } else { 0 }))
+        }
     }
 }
 
@@ -53,6 +58,8 @@ mod tests {
         assert_eq!(free("maxmemory:1000"), Some(300));
         assert_eq!(free("maxmemory:600"), Some(0));
         assert_eq!(free("maxmemory:0"), None);
+        let full_budget = free("maxmemory:0\r\nmaxmemory_effective:600");
+        assert_eq!(full_budget, Some(ASSUMED_FREE_MEMORY));
         assert_eq!(free(""), Some(ASSUMED_FREE_MEMORY));
     }
 
