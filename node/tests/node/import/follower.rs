@@ -44,7 +44,7 @@ impl Follower {
         Self::spawn(&Vec::from_iter(example.split(' ').skip(1)))
     }
 
-    pub(super) fn spawn(args: &[&str]) -> Self {
+    pub(crate) fn spawn(args: &[&str]) -> Self {
         let output = NamedTempFile::new().unwrap();
         let file = || output.as_file().try_clone().unwrap();
         let mut command = shoal_command(args);
@@ -84,7 +84,7 @@ impl Follower {
 
     /// Waits for the exit with `code`, and returns the output.
     #[track_caller]
-    pub(super) fn expect_exit(&mut self, code: i32) -> String {
+    pub(crate) fn expect_exit(&mut self, code: i32) -> String {
         let status = wait_long("the import to exit", || self.child.try_wait().unwrap());
         assert_eq!(status.code(), Some(code));
         self.output()

@@ -4,6 +4,7 @@ use super::driver::lone_node;
 use super::{ProxyProcess, connect};
 use crate::harness::cluster::wait_long;
 use crate::harness::{expect_failure, expect_success, path_of, run_shoal, words};
+use crate::import::follower::Follower;
 use crate::managed::founded;
 
 fn run(line: &str) -> (bool, String) {
@@ -46,4 +47,27 @@ fn doctor_reports_a_lost_majority_through_a_proxy_that_has_no_primary() {
             .1
             .contains("No majority")
     });
+}
+
+#[test]
+#[ignore = "slow"]
+fn restore_through_a_proxy_waits_for_replicas_and_repeats_lost_writes() {
+    let mut nodes = founded(3, &["cluster-autopilot yes"]);
+    nodes.sort_by_key(|it| it.is_replica());
+    let proxy = ProxyProcess::start(&nodes[1].address(), &[]);
+    let (port, dir) = (proxy.port.to_string(), tempfile::tempdir().unwrap());
+    let dir = path_of(&dir);
+    connect(proxy.port).ok(&["SET", "key", "value"]);
+    expect_success(run(&format!("backup {port} {dir} --yes")));
+    nodes[2].signal("STOP");
+    nodes[0].ok(&["FLUSHALL"]);
+    let mut restore = Follower::spawn(&["restore", dir, &port, "--yes"]);
+    restore.wait_for("Waiting for the replica");
+    // The flush stands for the writes that a failover loses.
+    nodes[0].ok(&["FLUSHALL"]);
+    nodes[1].ok(&["CLUSTER", "FAILOVER"]);
+    restore.wait_for("may have lost writes");
+    nodes[2].signal("CONT");
+    restore.expect_exit(0);
+    assert_eq!(connect(proxy.port).text(&["GET", "key"]), "value");
 }
