@@ -55,7 +55,7 @@ fn follower_that_is_killed_inside_a_large_snapshot_continues_there() {
     let keys = |rig: &Rig| rig.target.data(FIRST).unwrap().keyspace().total_keys();
     // The limit shortens the batches.
     on(&mut rig.target, FIRST, "CONFIG SET maxmemory 40mb");
-    rig.start_follower().has_faults = true;
+    rig.start_follower().writes_left = Some(4);
     rig.run_until(|it| keys(it) > 0);
     assert!((1..20).contains(&keys(&rig)), "{}", keys(&rig));
     rig.kill_writer();
