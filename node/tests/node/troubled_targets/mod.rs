@@ -29,7 +29,7 @@ const TABLE: [(Trouble, Option<&str>); 10] = [
     (Trouble::MovesKeys, None),
 ];
 
-/// Runs the rows at the same time, because they mostly wait.
+/// Runs each row on a thread whose name identifies it in a failure.
 fn run_table(mode: Mode) {
     let source = &Source::start(mode);
     thread::scope(|scope| {
@@ -38,7 +38,7 @@ fn run_table(mode: Mode) {
         for (trouble, error) in TABLE.into_iter().filter(is_possible) {
             let thread = thread::Builder::new().name(format!("{mode:?}, {trouble:?}"));
             let row = move || run_row(mode, source, trouble, error);
-            thread.spawn_scoped(scope, row).unwrap();
+            thread.spawn_scoped(scope, row).unwrap().join().unwrap();
         }
     });
 }

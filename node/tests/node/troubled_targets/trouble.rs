@@ -76,7 +76,8 @@ impl Incident {
         use Trouble::*;
         match self.trouble {
             TooSmall => target.key_count() == 0,
-            Evicts => target.counter(PRIMARY, "stats", "evicted_keys:") > 0,
+            // `evict` has seen the counter rise, which a follower then resets.
+            Evicts => self.has_begun,
             Full => has_replied(target, PRIMARY, "OOM"),
             RejectsKey => [PRIMARY, OTHER]
                 .into_iter()
