@@ -9,6 +9,8 @@ use shoal_slots::Address;
 
 /// The most copies of a request that exist at the same time.
 pub(crate) const COPIES_MAX: usize = 3;
+/// The most bytes of requests that a client may send without a grant.
+pub(crate) const ALLOWANCE_MAX: usize = 64 << 10;
 
 /// The options of a [`Proxy`](crate::Proxy).
 #[derive(Clone, Eq, PartialEq)]
@@ -45,7 +47,7 @@ pub struct Config {
     pub max_memory_on_demand: usize,
     /// The size limit of a request or a transaction that is passed to its node as it arrives, and so
     /// needs no memory, but cannot be retried. If this exceeds a third of `max_memory`, it applies from
-    /// a quarter on, provided that the first arguments determine the node. Default: 0.
+    /// about that size on, provided that the first arguments determine the node. Default: 0.
     pub max_streamed_request: usize,
     /// The maximum number of clients. Default: 10,000.
     pub max_clients: usize,
@@ -126,11 +128,11 @@ impl Config {
         self.max_memory.max(self.max_memory_on_demand) / COPIES_MAX
     }
 
-    /// Returns whether a request of `size` bytes should not be buffered. That begins below
+    /// Returns whether a request of `size` bytes should not be buffered. That begins one grant below
     /// [`Self::request_max`], so that a growing request never asks the driver for memory.
     #[inline]
-    pub(crate) const fn streams(&self, size: usize) -> bool {
-        size > self.max_memory / (COPIES_MAX + 1)
+    pub(crate) fn streams(&self, size: usize) -> bool {
+        size > self.request_max() - ALLOWANCE_MAX.min(self.max_memory / 32)
             && size <= self.max_streamed_request
             && self.request_max() < self.max_streamed_request
     }

@@ -10,6 +10,7 @@ use shoal_slots::{Instant, SlotSet};
 use crate::admission::Admission;
 use crate::class::Class;
 use crate::cluster::{Discovery, NodeIndex, Topology};
+use crate::config::ALLOWANCE_MAX;
 use crate::id::{ClientId, LinkId};
 use crate::link::{Lane, Links, Owner, Turns};
 use crate::output::Outbox;
@@ -25,7 +26,6 @@ const SHARED_LINKS_RESERVE: usize = 128;
 /// The unsent output from which a client gets no further replies until it has read some.
 pub(crate) const OUTPUT_MAX: usize = 64 << 10;
 pub(crate) const ALLOWANCE_MIN: usize = 512;
-pub(crate) const ALLOWANCE_MAX: usize = 64 << 10;
 const REPLY_ALLOWANCE_MIN: usize = 4 << 10;
 /// The interval at which a proxy under pressure measures the progress of its clients.
 const TICK: Duration = Duration::from_millis(100);

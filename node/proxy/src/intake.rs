@@ -1,7 +1,8 @@
 //! One client's side of the [admission](crate::admission), and the measure of its progress.
 
 use crate::admission::{Claim, Ticket, Waiter};
-use crate::context::{ALLOWANCE_MAX, ALLOWANCE_MIN, Context, PATIENCE_TICKS, Pressure};
+use crate::config::ALLOWANCE_MAX;
+use crate::context::{ALLOWANCE_MIN, Context, PATIENCE_TICKS, Pressure};
 use crate::id::ClientId;
 
 /// The copies of a request in flight: one in its link, and one for a retry.

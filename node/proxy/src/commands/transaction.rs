@@ -299,7 +299,6 @@ impl Transactions {
         self.of_database.is_some()
             && self.of_database == exchange.router.database_slot(cx)
             && self.watch.is_none()
-            && !self.has_failed()
             && exchange.trail.is_none()
             && !exchange.router.is_tracking()
     }
@@ -334,7 +333,9 @@ impl Transactions {
             || self.add(cx, stub, self.of_database).is_err()
         {
             return false;
-        } else {
+        } else if let Some(transaction) = &mut self.open {
+            // A link cannot load a script after its `MULTI`.
+            transaction.whole.scripts.clear();
             exchange.write(QUEUED);
             exchange.is_flush_due = true;
         }

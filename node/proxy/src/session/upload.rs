@@ -12,6 +12,7 @@ use crate::buffer::Buffer;
 use crate::class::Class;
 use crate::commands::Access;
 use crate::context::{ALLOWANCE_MIN, Context, Errand};
+use crate::exchange::Replies;
 use crate::id::LinkId;
 use crate::link::{Expect, Link};
 use crate::request::Request;
@@ -74,9 +75,13 @@ impl Upload {
             link: LinkId::NONE,
             size: session.queued_len(),
             rest,
-            is_in_transaction: session.transactions.is_open(),
+            // A command of a failed transaction is answered like its stub, and discarded.
+            is_in_transaction: session.transactions.is_open() && !session.transactions.has_failed(),
         });
         if upload.is_in_transaction {
+            if session.exchange.replies == Replies::Skipping {
+                session.exchange.replies = Replies::On;
+            }
             upload.rest = Rest::default();
             let next = session.transactions.begin_upload(cx, &mut session.exchange);
             session.follow(next);
@@ -216,10 +221,12 @@ fn can_begin(cx: &Context, session: &Session, stub: Request<'_>) -> bool {
     let mut keys = stub.command.keys(stub.args).peekable();
     let has_keys = stub.command.key_specs.is_empty()
         || (keys.peek().is_some() && keys.all(|it| !it.key.is_empty()));
-    let is_unsharded = session.exchange.router.database_slot(cx).is_some();
+    // The audit log names the keys.
+    let needs_keys =
+        session.exchange.router.database_slot(cx).is_none() || session.exchange.trail.is_some();
     match stub.class {
-        Class::Keyed | Class::Script => is_unsharded || has_keys,
-        Class::Split => is_unsharded,
+        Class::Keyed | Class::Script => !needs_keys || has_keys,
+        Class::Split => !needs_keys,
         _ => false,
     }
 }

@@ -146,3 +146,47 @@ fn upload_that_is_malformed_oversized_or_cut_short_closes_its_client() {
         assert_eq!(net.cluster.executed, [""; 0]);
     }
 }
+
+#[test]
+fn request_that_fits_into_memory_is_retried() {
+    let set = set(LIMIT * 3 / 10);
+    for (commands, replies) in [
+        (format!("MULTI; {set}; EXEC"), "OK; QUEUED; [OK]"),
+        (set, "OK"),
+    ] {
+        let (mut net, client) = start(true, true);
+        net.cluster.nodes[0].once("SET", Fault::reject("CLUSTERDOWN now"));
+        assert_eq!(feed(&mut net, client, &encode(&commands)), replies);
+        assert_eq!(net.cluster.executed.len(), 1);
+    }
+}
+
+#[test]
+fn large_command_of_an_interrupted_transaction_is_discarded_as_it_arrives() {
+    let (mut net, client) = start(true, true);
+    let request = encode(&format!("MULTI; {0}; {0}; EXEC; GET a", set(LIMIT)));
+    feed(&mut net, client, &request[..LIMIT / 2]);
+    net.restart(0);
+    assert_eq!(
+        feed(&mut net, client, &request[LIMIT / 2..]),
+        "QUEUED; -EXECABORT; a"
+    );
+    assert_eq!(net.cluster.executed, ["0: GET a"]);
+}
+
+#[test]
+fn skipped_reply_of_multi_does_not_silence_the_upload() {
+    let (mut net, client) = start(true, true);
+    let request = encode(&format!("CLIENT REPLY SKIP; MULTI; {}; EXEC", set(LIMIT)));
+    assert_eq!(feed(&mut net, client, &request), "QUEUED; [OK]");
+}
+
+#[test]
+fn uploaded_transaction_needs_no_memory_for_each_script_call() {
+    let (mut net, client) = start(true, true);
+    net.peer(client).discards = true;
+    feed(&mut net, client, &encode(&format!("MULTI; {}", set(LIMIT))));
+    let call = encode(&format!("EVALSHA {} 1 a", "0".repeat(40)));
+    feed(&mut net, client, &call.repeat(20_000));
+    assert!(net.is_open(client) && net.proxy.stats().memory < 400_000);
+}
