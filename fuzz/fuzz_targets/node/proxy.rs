@@ -16,6 +16,7 @@
 //! | Step | Effect |
 //! | --- | --- |
 //! | `Ack` to `Zck` | The client sends an entry of [`COMMANDS`]. |
+//! | `wck`, `yck` | The client sends a write, or a transaction, that is too large to buffer. |
 //! | `fnpf` | The node's next command with prefix `p` of [`PREFIXES`] gets fault `f`. |
 //! | `mkn` | The key's slot moves to the node. |
 //! | `zns` | The node is up, frozen, stalled or down. |
@@ -109,11 +110,16 @@ struct Run {
 
 impl Run {
     fn new(options: u8) -> Self {
-        let [knows_ordered, is_strict, allows_garbage] = [1, 2, 4].map(|bit| options & bit != 0);
+        let [knows_ordered, is_strict, allows_garbage, is_unsharded] =
+            [1, 2, 4, 8].map(|bit| options & bit != 0);
         let mut cluster = Cluster::new(3, knows_ordered);
         cluster.passwords.insert("alice", "1");
+        if is_unsharded && knows_ordered {
+            cluster.unsharded = "0";
+        }
         let net = Driver::new(cluster, |config| {
             config.max_memory = MEMORY_MAX;
+            config.max_streamed_request = 2 * MEMORY_MAX;
             if is_strict {
                 config.order = Order::Strict;
             }
@@ -147,6 +153,14 @@ impl Run {
                     &COMMANDS[usize::from(letter - b'A')].replace('@', key),
                 );
             }
+            b'w' | b'y' => {
+                let (client, key) = (self.current[script.index(3)], KEYS[script.index(3)]);
+                let pipeline = match letter {
+                    b'w' => "LPUSH @ ~ #; HGET @ #",
+                    _ => "MULTI; LPUSH @ #; LPUSH @ ~ #; LPUSH @ ~ #; EXEC",
+                };
+                self.send(client, &pipeline.replace('@', key));
+            }
             b'f' => self.prepare_fault(script),
             b'm' => (self.net.cluster).assign(KEYS[script.index(3)], script.index(nodes)),
             b'z' => {
@@ -161,6 +175,7 @@ impl Run {
             b'x' | b'e' => {
                 let number = script.index(3);
                 let id = self.clients[self.current[number]].id;
+                self.net.peer(id).unsent.clear();
                 match letter {
                     b'x' => self.net.disconnect(id),
                     _ => self.net.proxy.handle_end_of_input(self.net.now, id),
@@ -185,18 +200,26 @@ impl Run {
         true
     }
 
+    /// Sends a pipeline, in which `~` stands for a large argument.
     fn send(&mut self, client: usize, pipeline: &str) {
         let mut bytes = Vec::new();
         for template in pipeline.split("; ") {
             let token = self.commands.len();
             let (text, reply) = (template.replace('#', &format!("#{token}#")), None);
-            bytes.extend(encode(&text));
+            bytes.extend(match text.contains('~') {
+                true => encode(&text.replace('~', &"v".repeat(MEMORY_MAX / 3))),
+                false => encode(&text),
+            });
             self.clients[client].unanswered.push_back(token);
             self.commands.push(Command {
                 client,
                 text,
                 reply,
             });
+        }
+        let unsent = &mut self.net.peer(self.clients[client].id).unsent;
+        if pipeline.contains('~') || !unsent.is_empty() {
+            return unsent.extend_from_slice(&bytes);
         }
         for chunk in bytes.chunks(self.size) {
             self.net.send_bytes(self.clients[client].id, chunk);
@@ -322,6 +345,16 @@ impl Run {
             if is_push && reply.starts_with('-') {
                 assert!(executions.is_empty(), "{text} executed despite {reply}");
             }
+            if text == "EXEC" && reply.starts_with('-') {
+                let is_queued = |it: &usize| self.commands[*it].text != "MULTI";
+                let has_run = |it: usize| {
+                    self.commands[it].text.starts_with("LPUSH") && positions.contains_key(&it)
+                };
+                assert!(
+                    !(0..token).rev().take_while(is_queued).any(has_run),
+                    "EXEC ran despite {reply}"
+                );
+            }
             let key = text.split(' ').find(|word| KEYS.contains(word));
             if reply.starts_with('#') && key.is_some() {
                 let position = executions.last().expect("a reply has no execution");
@@ -334,6 +367,7 @@ impl Run {
     fn check_cleanup(&mut self) {
         for client in &self.clients {
             self.net.peer(client.id).discards = true;
+            self.net.peer(client.id).unsent.clear();
             self.net.disconnect(client.id);
         }
         for node in &mut self.net.cluster.nodes {
