@@ -9,6 +9,7 @@ use core::time::Duration;
 use shoal_slots::Instant;
 
 use super::Session;
+use super::room::LISTENING;
 
 /// An output buffer of at most this many bytes does not count toward its client's memory usage.
 const UNCHARGED_OUTPUT_MAX: usize = 16 * 1024;
@@ -266,10 +267,17 @@ impl Session {
         }
         let requests = self.pending.as_ref().map_or(0, |it| it.memory()) + self.queued();
         let (tls_input, tls_output) = self.tls_buffers();
+        // The buffers of listeners grow together, into each other's freed pages, which are resident.
+        let own = match self.output.len() {
+            len if len > UNCHARGED_OUTPUT_MAX && self.flags.intersects(LISTENING) => {
+                self.output.capacity()
+            }
+            len => len,
+        };
         ClientUsage {
             requests: (requests.max(self.place.granted) + tls_input) as u64,
-            output: (self.output.len() + self.shared.len() + self.in_driver + tls_output) as u64,
-            copied: (self.output.len() + self.shared.copied() + tls_output) as u64,
+            output: (own + self.shared.len() + self.in_driver + tls_output) as u64,
+            copied: (own + self.shared.copied() + tls_output) as u64,
             names: self.names_memory() as u64,
             held: (self.memory() - Self::FIXED_MEMORY) as u64,
             announced: self.announced() as u64,

@@ -464,14 +464,21 @@ impl Clients {
             .filter(|it| !it.is_closing())?;
         let waits = self.pushes.must_wait(session);
         let bytes = message.encoded(waits.unwrap_or(session.version));
-        if waits.is_some() || self.barrier.is_active() {
-            return self.push(client, outbox, |push| push.raw(bytes));
-        }
         // A copy for each stalled subscriber could exhaust the memory within one command. So could
         // their buffers, which would all double for the same message.
         let (len, capacity) = (session.output.len(), session.output.capacity());
         let is_full = len + bytes.len() > capacity && len >= LARGE_CHUNK;
+        if waits.is_some() || self.barrier.is_active() {
+            if is_full && waits.is_none() {
+                session.output.reserve_exact(bytes.len().max(len / 4));
+            }
+            return self.push(client, outbox, |push| push.raw(bytes));
+        }
         if (bytes.len() >= LARGE_CHUNK || is_full) && session.sent < session.output.len() {
+            // A chunk counts only with its length.
+            if capacity - len > len / 8 {
+                session.output = session.output.clone();
+            }
             session.freeze_output();
         }
         if !session.output.is_empty() {

@@ -374,3 +374,39 @@ fn tls_buffers_of_waiting_clients_count_in_the_pool() {
     });
     assert_eq!(tls, [plain[0] + (32 << 10), plain[1] + (16 << 10)]);
 }
+
+#[test]
+fn postponed_upload_keeps_its_claim_until_it_runs() {
+    for name in ["SET", "RPUSH"] {
+        let mut node = Node::new(CACHE);
+        let request = encode(&format!("{name} a {}", "v".repeat(3_000_000)));
+        let (start, end) = request.split_at(request.len() - 10);
+        node.add(1, start, LEN);
+        node.run(1500);
+        node.rig.expect(node.probe, "CLIENT PAUSE 500 WRITE", OK);
+        node.peers[0].input.extend(end);
+        node.run(100);
+        assert!(node.rig.stat(node.probe, "mem_pool_claimed") > 1_000_000);
+        node.run(1000);
+        node.rig.expect(node.probe, "EXISTS a", ":1\r\n");
+        assert_eq!(node.rig.stat(node.probe, "mem_pool_claimed"), 0);
+    }
+}
+
+#[test]
+fn buffer_of_a_stalled_subscriber_counts_in_full_and_does_not_double() {
+    for text in [CACHE, DURABLE] {
+        let Node { mut rig, probe, .. } = Node::new(text);
+        let subscriber = rig.client();
+        rig.ask(subscriber, "SUBSCRIBE news");
+        for _ in 0..270 {
+            rig.ask(probe, &format!("PUBLISH news {}", "m".repeat(1000)));
+        }
+        let [held, counted] =
+            ["mem_clients_normal", "mem_pool_output"].map(|it| rig.stat(probe, it));
+        assert!(
+            held < counted + 30_000 && counted < 360_000,
+            "{held} {counted}"
+        );
+    }
+}

@@ -52,6 +52,7 @@ fn review_request(plane: &mut DataPlane, client: ClientId) {
     refuse_if_oversized(plane, client);
     if plane.clients.room.is_leader(client) {
         follow_leader(plane);
+        renew_claim(plane);
     }
     let (held, max) = shared_room(plane);
     let Some(session) = plane.clients.get(client) else {
@@ -175,12 +176,7 @@ fn claim_for_leader(plane: &mut DataPlane) -> bool {
         return true;
     };
     let need = total_need(plane, leader);
-    let before = plane.dataset.budget.pool.claimed();
-    plane.dataset.budget.pool.claim(Consumer::Input, need);
-    if plane.dataset.budget.pool.claimed() != before {
-        check_budget(plane, false);
-        plane.clients.room.timeout_changed = true;
-    }
+    claim(plane, need);
     // The memory of evicted keys is free only after defragmentation, or after a snapshot.
     let budget = &plane.dataset.budget;
     let has_evicted = budget.pool.granted(Consumer::Input) > 0 && can_evict(plane);
@@ -201,6 +197,31 @@ fn claim_for_leader(plane: &mut DataPlane) -> bool {
         false => plane.dataset.budget.pool.ceiling(Consumer::Input),
     };
     limit.is_none_or(|limit| need <= limit + LARGE_ARGUMENT as u64)
+}
+
+/// Claims the room of the leader's upload again if its command was postponed after [`end_claim`].
+fn renew_claim(plane: &mut DataPlane) {
+    let waits =
+        |it: &Session| !it.is_receiving() && it.pending.as_ref().is_some_and(|it| it.upload() > 0);
+    let leader = plane.clients.room.leader;
+    let Some(leader) = leader.filter(|it| plane.clients.get(it.client).is_some_and(waits)) else {
+        return;
+    };
+    // A command that waits for its own room has claimed the copies.
+    let need = match plane.dataset.budget.pool.granted(Consumer::Command) {
+        0 => total_need(plane, leader),
+        _ => shared_room(plane).0 + (leader.queued + leader.unread) as u64,
+    };
+    claim(plane, need);
+}
+
+fn claim(plane: &mut DataPlane, need: u64) {
+    let before = plane.dataset.budget.pool.claimed();
+    plane.dataset.budget.pool.claim(Consumer::Input, need);
+    if plane.dataset.budget.pool.claimed() != before {
+        check_budget(plane, false);
+        plane.clients.room.timeout_changed = true;
+    }
 }
 
 /// Returns the room of a client's request to the keys, because its values are about to be keys.
