@@ -4,7 +4,7 @@
 //! nothing. Its limits therefore have a *margin*. Beyond that, it refuses only growth.
 
 use shoal_keyspace::EvictionPolicy;
-use shoal_keyspace::command::{CommandFlags, CommandSpec};
+use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 use shoal_resp::Args;
 
 use super::maxmemory::{budget_excess, maxmemory_excess};
@@ -51,7 +51,7 @@ pub(crate) fn is_exempt(
         maxmemory_excess(plane) <= lead && budget_excess(plane) <= budget.size() / MARGIN_DIVISOR
     } else {
         // A rebuild can free memory by overwriting.
-        spec.name == "restore"
+        attributes(spec).contains(Attributes::TAKES_PAYLOAD)
             && plane.keyspace.key_memory(session.db, key) >= args.get(3).map(<[u8]>::len)
     }
 }
