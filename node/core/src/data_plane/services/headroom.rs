@@ -168,6 +168,7 @@ fn evict_unused(plane: &mut DataPlane, bytes: u64, deadline: u64) {
         let unit = core::mem::take(&mut plane.replication.stream);
         Propagator::of(plane).delete(db, &key, lazy);
         plane.replication.stream = unit;
+        plane.replication.stream.note_growth();
         propagate_background_effects(plane);
         plane.persistence.dirty += 1;
         plane.telemetry.limits.note(Limit::Budget, now.instant);
