@@ -204,3 +204,48 @@ fn snapshot_that_scripts_keep_aborting_pauses_writes_and_completes() {
     assert!(rig.logged("DB saved on disk"));
     assert_eq!(rig.read(client), "$-1\r\n");
 }
+
+#[test]
+fn repeated_aborts_pause_writes_for_a_replica_unless_it_is_passive() {
+    let script = format!("EVAL for\ti=1,{LEN}\tdo\tredis.call('EXPIRE','k'..i,1000)end 0");
+    for (capability, reply) in [("psync2", ""), ("passive", "+OK\r\n")] {
+        let (mut rig, client) = server("SET k#");
+        for attempt in 0..4 {
+            let replica = rig.client();
+            rig.ask(replica, &format!("REPLCONF capa eof capa {capability}"));
+            rig.ask(replica, "PSYNC ? -1");
+            rig.advance_ms(200);
+            if attempt < 3 {
+                rig.ask(client, &script);
+                rig.advance_ms(200);
+            }
+        }
+        assert_eq!(aborts(&rig), 3);
+        assert_eq!(info(&mut rig, "rdb_bgsave_in_progress"), "1");
+        assert_eq!(rig.ask(client, "SET other 1"), reply);
+    }
+}
+
+#[test]
+fn pace_of_pops_allows_for_the_compression_of_the_previous_snapshot() {
+    let [first, second] = ["PING", "BGSAVE"].map(|command| {
+        let options = format!("{OPTIONS}maxmemory-rss 80mb\nrdbcompression yes\n");
+        let (mut rig, [client, replica]) = Rig::standalone(&options).with_clients();
+        let noise = (1..500_u64).map(|it| format!("{:x}", (2 * it + 1).wrapping_pow(41)));
+        let push = format!("RPUSH q {:v<16000}", String::from_iter(noise));
+        (0..LEN).for_each(|_| drop(rig.ask(client, &push)));
+        rig.ask(client, command);
+        rig.advance_ms(200);
+        rig.ask(replica, "REPLCONF capa eof");
+        rig.ask(replica, "PSYNC ? -1");
+        rig.advance_ms(1);
+        let mut left = 8 * MIB;
+        while let Some(bytes) = rig.plane.take_output(replica, left) {
+            left -= bytes.len();
+            rig.run_pending();
+        }
+        let pops = (0..LEN).position(|_| rig.ask(client, "RPOPLPUSH q q").is_empty());
+        pops.expect("a pause")
+    });
+    assert!(second > first + 20, "{first} {second}");
+}

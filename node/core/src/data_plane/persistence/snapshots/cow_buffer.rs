@@ -14,17 +14,18 @@
 //!    The same holds for a replica for which flow control has stopped delaying writes.
 //! 5. Rule 3 must not prevent snapshots forever. Without a budget, each abort doubles the hard
 //!    limit. With one, scripts wait for the keys that have caused aborts, and as the last resort
-//!    writes pause for a whole snapshot.
+//!    writes pause for a whole snapshot, unless only passive replicas receive it.
 //! 6. Removed data, such as the tail of a list, may stay until the snapshot ends, so a pause at the
 //!    limit could last as long. The second half of its room therefore opens in step with the
-//!    consumer, which turns that pause into many short ones.
+//!    consumer, which turns that pause into many short ones. The previous snapshot shows how well the
+//!    data compresses, and so how many bytes the consumer has to accept.
 
 use core::time::Duration;
 use std::collections::VecDeque;
 
 use shoal_keyspace::Keyspace;
 use shoal_keyspace::command::{Attributes, CommandSpec, attributes};
-use shoal_replication::{Primary, ReplicaKey};
+use shoal_replication::{Primary, ReplicaInfo, ReplicaKey, ReplicaStage};
 use shoal_resp::Args;
 use shoal_slots::{Instant, Now};
 
@@ -153,6 +154,8 @@ pub(super) struct Throttle {
     /// The latest keys, with their databases, whose change aborted a snapshot. Every script waits
     /// for them as if it had declared them.
     obstacles: VecDeque<(usize, Box<[u8]>)>,
+    /// The memory of the keys in the last complete snapshot, and the length of their encoding.
+    last_sizes: (usize, u64),
 }
 
 impl Throttle {
@@ -162,6 +165,18 @@ impl Throttle {
 
     pub(super) const fn forget_overflows(&mut self) {
         self.overflows = 0;
+    }
+
+    /// Records the sizes of a snapshot that has serialized all keys.
+    pub(super) const fn note_sizes(&mut self, job: &Job) {
+        self.last_sizes = (job.cow_buffer.dataset, job.total_queued);
+    }
+
+    /// Estimates the length of a snapshot of `dataset` bytes. Growth counts as incompressible.
+    fn expected_len(&self, dataset: usize) -> u128 {
+        let (memory, len) = (self.last_sizes.0 as u128, u128::from(self.last_sizes.1));
+        let known = memory.min(dataset as u128);
+        dataset as u128 - known * memory.saturating_sub(len) / memory.max(1)
     }
 
     fn note_obstacle(&mut self, db: usize, key: &[u8]) {
@@ -305,16 +320,19 @@ impl<'a> CowGauge<'a> {
         let output = 2 * PROGRESS_MIN + job.file.as_ref().map_or(0, |_| buffer.window);
         let room = (level.limit / 2).saturating_sub(output) as u128;
         let used = level.replaced.saturating_sub(level.limit / 2) as u128;
+        let len = self.snapshots.throttle.expected_len(buffer.dataset);
         room > 0
-            && used * buffer.dataset as u128 > room * u128::from(job.consumed(self.primary))
+            && used * len > room * u128::from(job.consumed(self.primary))
             && self.passive_consumer().is_none()
     }
 
     /// Returns whether rule 5 pauses writes for the whole snapshot.
     fn is_last_resort(&self) -> bool {
+        let receives = |it: ReplicaInfo<'_>| it.stage == ReplicaStage::Receiving;
+        let is_awaited = |job: &Job| job.file.is_some() || self.primary.replicas().any(receives);
         self.snapshots.throttle.overflows >= OVERFLOWS_MAX
             && self.budget.pool.capacity().is_some()
-            && self.writing_job().is_some()
+            && self.writing_job().is_some_and(is_awaited)
     }
 
     fn start_wait(&self, now: Instant) -> Option<Wait> {

@@ -530,6 +530,9 @@ impl Snapshots {
             self.poll_held(keyspace, outbox);
             return None;
         }
+        if job.without_keys.is_empty() {
+            self.throttle.note_sizes(job);
+        }
         let rest = keyspace.finish_snapshot();
         let rest = rest.unwrap_or_else(|| core::mem::take(&mut job.without_keys));
         job.queue_output(rest, primary, outbox);
