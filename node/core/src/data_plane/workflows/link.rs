@@ -1,8 +1,9 @@
 //! The replica's side of replication: drives [`shoal_replication::Replica`] and applies its stream.
 
 use bytes::Bytes;
+use shoal_keyspace::command::Group;
 use shoal_replication::{DisconnectReason, History, Received, ReplicaEventHandler};
-use shoal_resp::Args;
+use shoal_resp::{Args, Limits, Progress, RequestParser};
 use shoal_slots::{ReplId, ReplOffset};
 
 use super::follow_up;
@@ -295,6 +296,23 @@ fn distrust_data(plane: &mut DataPlane, args: Args<'_>) {
     }
 }
 
+/// Returns the length of the commands at the start of `input` that precede the first `EXEC`.
+#[cold]
+fn transaction_len(input: &[u8]) -> usize {
+    let (mut parser, mut rest) = (RequestParser::new(Limits::primary_link()), input);
+    let is_exec = |args: Args<'_>| {
+        args.first()
+            .is_some_and(|it| it.eq_ignore_ascii_case(b"exec"))
+    };
+    loop {
+        rest = match parser.parse(rest) {
+            Ok(Progress::Request { consumed }) if !is_exec(parser.args(rest)) => &rest[consumed..],
+            Ok(Progress::Skipped { consumed }) => &rest[consumed..],
+            _ => return input.len() - rest.len(),
+        };
+    }
+}
+
 fn apply_received(plane: &mut DataPlane, received: &mut Received, is_ending: bool) -> bool {
     let (mut any, mut in_unit, mut last_offset) = (false, false, None);
     let follows_valkey = plane.replication.follows_valkey();
@@ -318,7 +336,7 @@ fn apply_received(plane: &mut DataPlane, received: &mut Received, is_ending: boo
         } else {
             // The AOF copies a transaction twice, because it takes only complete units.
             let (len, aof_copies) = match command.in_transaction && input.len() >= LARGE_INPUT {
-                true => (input.len(), 2),
+                true => (transaction_len(input), 2),
                 false => (command.raw.len(), 1),
             };
             if len >= LARGE_ARGUMENT {
@@ -357,6 +375,17 @@ fn apply_received(plane: &mut DataPlane, received: &mut Received, is_ending: boo
         let began = counts.then(|| plane.telemetry.timing.read()).flatten();
         let resolved = resolve_ahead(plane, db, input);
         let result = match apply_resolved(plane, db, command.args, resolved, room) {
+            // An extension may report its lack of room with an error of its own.
+            Applied::Done(Err(_))
+                if room < usize::MAX
+                    && plane.persistence.dirty == dirty
+                    && (plane.env.names.resolve(command.args))
+                        .is_ok_and(|it| it.group == Group::Module) =>
+            {
+                plane.executor.lookahead.clear();
+                budget::expect_replicated(plane, upstream_offset, 0);
+                continue;
+            }
             Applied::Done(result) => result,
             Applied::Needs(bytes) => {
                 plane.executor.lookahead.clear();

@@ -20,6 +20,7 @@ const AMBIGUOUS: &str = "DOC.SET k ambiguous";
 fn set(call: &mut Call<'_>) -> Result<(), Error> {
     match call.arg(2) {
         b"invalid" => Err(Error::new("expected value")),
+        b"huge" => (call.room().check_growth(0, 1 << 30)).map_err(|_| Error::new("too large")),
         _ => Ok(()),
     }
 }
@@ -31,7 +32,7 @@ fn check(args: Args<'_>, has_ttl: &dyn Fn(&[u8]) -> bool) -> Option<bool> {
 
 shoal_keyspace::extension! {
     static DOCUMENTS { name: "doc", version: 1, category: "doc", types: [], __valkey: check }
-    /// Fails for the value `invalid`, and otherwise does nothing.
+    /// Fails for the value `invalid` or without room for `huge`, and otherwise does nothing.
     fn set "DOC.SET key value" { flags: "write", keys: "RW update" }
 }
 
@@ -315,4 +316,13 @@ fn aof_of_valkey_with_ambiguous_writes_loads_with_a_warning() {
         rig.expect(client, "PING", "+PONG\r\n");
         assert_eq!(rig.count_logged(WARNING), warnings, "{version} {command}");
     }
+}
+
+#[test]
+fn replica_repeats_a_command_of_an_extension_that_rewords_its_lack_of_room() {
+    let (mut rig, _) = replica_with("maxmemory-rss 20mb\n", &snapshot("redis-ver"));
+    replay(&mut rig, "DOC.SET k huge");
+    assert!(!rig.logged("CRITICAL"));
+    replay(&mut rig, "DOC.SET k invalid");
+    assert!(rig.logged("CRITICAL"));
 }
