@@ -264,7 +264,8 @@ impl Budget {
         });
         let mut stats = None;
         self.pool.resize(Some(self.capacity(account)));
-        if is_stale {
+        // A claim can begin the pressure, although no memory has changed.
+        if is_stale || (self.room() == 0 && !self.is_under_pressure()) {
             stats = self.measure(account, now);
             self.pool.resize(Some(self.capacity(account)));
         }

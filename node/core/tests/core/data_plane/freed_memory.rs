@@ -7,7 +7,7 @@ use shoal_core::{DataEvent, MemoryGauge, MemoryStats};
 
 use super::budget::{MoveAll, Process, data, fill, set};
 use crate::support::net::Net;
-use crate::support::{Rig, encode_args};
+use crate::support::{Rig, encode, encode_args};
 
 const OK: &str = "+OK\r\n";
 const MB: u64 = 1 << 20;
@@ -48,6 +48,23 @@ fn volatile_policy_evicts_only_for_what_the_keys_with_a_ttl_can_give() {
 }
 
 #[test]
+fn write_waits_for_the_pages_of_keys_that_are_already_gone() {
+    let (mut rig, client, process) =
+        super::budget::measured("maxmemory-rss 20mb\nmaxmemory-policy allkeys-lru\n");
+    (0..500).for_each(|key| rig.expect(client, &format!("DEL key:{key}"), ":1\r\n"));
+    process.set(&mut rig, 80, 45);
+    let other = rig.client();
+    rig.expect(client, "SETRANGE large 5000000 x", "");
+    rig.ask(other, "SELECT 1");
+    rig.ask(other, "SET small 1");
+    rig.advance_ms(500);
+    rig.expect_output(client, "");
+    process.set(&mut rig, 35, 0);
+    rig.advance_ms(500);
+    rig.expect_output(client, ":5000001\r\n");
+}
+
+#[test]
 fn replica_delays_a_large_effect_or_transaction_until_it_has_defragmented() {
     let append = format!("APPEND large {}", "v".repeat(10_000));
     let transaction = [
@@ -71,6 +88,15 @@ fn replica_delays_a_large_effect_or_transaction_until_it_has_defragmented() {
         assert!(!net.rigs[1].logged("CRITICAL"));
         assert_eq!(net.info(0, "sync_full"), "1");
     }
+}
+
+#[test]
+fn small_transactions_do_not_wait_for_the_memory_of_the_input_behind_them() {
+    let (mut net, _) = fragmented_replica(90);
+    let transaction = ["MULTI", &set(0), "INCR count", "EXEC"].map(encode);
+    let input = transaction.concat().repeat(300);
+    net.rigs[1].primary_link(shoal_core::PrimaryLinkInput::Bytes(&input));
+    assert_eq!(net.ask_locally(1, "GET count"), "$3\r\n300\r\n");
 }
 
 #[test]
