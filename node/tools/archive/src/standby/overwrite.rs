@@ -27,6 +27,8 @@ const STEP_LEN: usize = 1000;
 const DELETIONS_MIN: usize = 16;
 /// The divisor of a node's limit for the size of a value that its margin can hold a second time.
 const SPARE_DIVISOR: u64 = 64;
+/// The least such size, because a part of the margin does not depend on the limit.
+const SPARE_MIN: u64 = 2 << 20;
 
 /// Writes all `keys`, and then deletes the remaining `leftovers`.
 pub(super) async fn run(
@@ -131,7 +133,9 @@ impl Pass<'_> {
                 .owner(slot_of(self.target.unsharded, next.database, &next.key));
             let memory::Usage { used, limit } =
                 memory::usage(self.target).await?.swap_remove(owner);
-            if used > limit && piece.number > limit / SPARE_DIVISOR / PIECE_LEN as u64 {
+            // The archiver chooses the size of the pieces.
+            let staged = piece.number.saturating_mul(piece.body.len() as u64);
+            if used > limit && staged > (limit / SPARE_DIVISOR).max(SPARE_MIN) {
                 unlink(self.target, &[(next.database, next.key.clone())]).await?;
             }
         }
