@@ -7,7 +7,7 @@ pub(crate) struct ExpiringBytes {
     /// The only table with such entries, while `by_table` is empty.
     only: usize,
     /// The part of each table, so that a whole table can be removed in constant time.
-    by_table: Vec<usize>,
+    by_table: Box<[usize]>,
 }
 
 impl ExpiringBytes {
