@@ -104,8 +104,8 @@ impl<'a> Call<'a> {
         self.is_replay
     }
 
-    /// Returns the memory that the command may allocate. Check it before the first change, and
-    /// return the error. A replica then runs the command again with unlimited room.
+    /// Returns the memory that the command may allocate. It is unlimited for a replayed command.
+    /// The one exception is `BF.RESERVE`, which a replica repeats once it has the room.
     #[must_use]
     pub const fn room(&self) -> Room {
         self.room

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use shoal_keyspace::command::{
-    Attributes, CommandFlags, CommandSpec, Handler, KeyspaceHandler, attributes,
+    Attributes, CommandFlags, CommandSpec, Group, Handler, KeyspaceHandler, attributes,
 };
 use shoal_keyspace::{Blocking, Ctx, Effects, HashedKey};
 use shoal_migration::Message;
@@ -52,20 +52,28 @@ pub(crate) fn apply_resolved(
         {
             reconcile_clients(plane);
             plane.replication.last_applied = Some(spec);
+            let room = room_for(spec, room);
             match within(plane, room, |it| apply_into_sink(it, db, args, run, key)) {
                 Ok(damaged) => Applied::Done(check_reply(plane, spec, damaged)),
                 Err(bytes) => Applied::Needs(bytes),
             }
         }
         _ => {
-            // A script cannot run again.
-            let room = match plane.env.names.resolve(args).map(|it| it.handler) {
-                Ok(Handler::Keyspace(_)) => room,
-                _ => usize::MAX,
-            };
+            let room = (plane.env.names.resolve(args)).map_or(usize::MAX, |it| room_for(it, room));
             within(plane, room, |it| apply_replicated(it, db, args))
                 .map_or_else(Applied::Needs, Applied::Done)
         }
+    }
+}
+
+/// Returns `room` for a command that is known to check it before any change, so that it can run again.
+/// Scripts cannot, and other extensions rely on unlimited room in a replay.
+#[inline]
+fn room_for(spec: &CommandSpec, room: usize) -> usize {
+    let is_known = spec.group != Group::Module || spec.name.eq_ignore_ascii_case("bf.reserve");
+    match spec.handler {
+        Handler::Keyspace(_) if is_known => room,
+        _ => usize::MAX,
     }
 }
 

@@ -1,7 +1,6 @@
 //! The replica's side of replication: drives [`shoal_replication::Replica`] and applies its stream.
 
 use bytes::Bytes;
-use shoal_keyspace::command::Group;
 use shoal_replication::{DisconnectReason, History, Received, ReplicaEventHandler};
 use shoal_resp::{Args, Limits, Progress, RequestParser};
 use shoal_slots::{ReplId, ReplOffset};
@@ -375,17 +374,6 @@ fn apply_received(plane: &mut DataPlane, received: &mut Received, is_ending: boo
         let began = counts.then(|| plane.telemetry.timing.read()).flatten();
         let resolved = resolve_ahead(plane, db, input);
         let result = match apply_resolved(plane, db, command.args, resolved, room) {
-            // An extension may report its lack of room with an error of its own.
-            Applied::Done(Err(_))
-                if room < usize::MAX
-                    && plane.persistence.dirty == dirty
-                    && (plane.env.names.resolve(command.args))
-                        .is_ok_and(|it| it.group == Group::Module) =>
-            {
-                plane.executor.lookahead.clear();
-                budget::expect_replicated(plane, upstream_offset, 0);
-                continue;
-            }
             Applied::Done(result) => result,
             Applied::Needs(bytes) => {
                 plane.executor.lookahead.clear();

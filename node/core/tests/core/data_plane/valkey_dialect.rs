@@ -319,7 +319,7 @@ fn aof_of_valkey_with_ambiguous_writes_loads_with_a_warning() {
 }
 
 #[test]
-fn replica_repeats_a_command_of_an_extension_that_rewords_its_lack_of_room() {
+fn replicated_command_of_an_extension_has_unlimited_room() {
     let (mut rig, _) = replica_with("maxmemory-rss 20mb\n", &snapshot("redis-ver"));
     replay(&mut rig, "DOC.SET k huge");
     assert!(!rig.logged("CRITICAL"));
