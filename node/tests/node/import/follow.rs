@@ -504,9 +504,6 @@ fn follow_reports_keys_of_an_unsupported_type_and_copies_the_others() {
     let mut follower = setup.follow_until_ready(&[]);
     setup.run(&["VADD after VALUES 1 1 x", "DEL deleted"]);
     follower.press_enter();
-    follower.wait_for("key 'after'");
-    assert!(!follower.output().contains("Clients may switch"));
-    follower.press_enter();
     let output = follower.expect_exit(3);
     let (_, result) = output.split_once("Clients may switch").unwrap();
     assert_contains!(result, "2 items cannot be copied");

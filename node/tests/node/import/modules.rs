@@ -260,9 +260,9 @@ fn follow_recopies_the_keys_of_an_unknown_command_and_fails_if_it_has_none() {
 fn follow_into_a_cluster_without_the_type_fails_and_names_key_and_type() {
     let (source, cluster) = (CounterNode::start(false), Cluster::start());
     assert_eq!(source.run("COUNTER.ADD c 5"), "5");
-    let mut follower = Follower::start(source.port, cluster.0[0].port, &["--auto-cut-over"]);
-    let output = follower.expect_exit(1);
-    assert!(!output.contains("Clients may switch"));
+    let mut follower = Follower::start(source.port, cluster.0[0].port, &[]);
+    follower.press_enter();
+    let output = follower.expect_exit(3);
     assert_contains!(output, "key 'c' in database 0");
     assert_contains!(output, "counter--");
 }

@@ -109,7 +109,7 @@ fn import_into_valkey_reports_an_extended_stream_instead_of_changing_it() {
         assert_reported(&output_text(&output));
     }
     let mut follower = Follower::start(source.port, cluster.0[0].port, &["--auto-cut-over"]);
-    assert_reported(&follower.expect_exit(1));
+    assert_reported(&follower.expect_exit(3));
 
     source.ok(&["ACL", "SETUSER", "app"]);
     source.ok(&["SET", "plain", "1"]);

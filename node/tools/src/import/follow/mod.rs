@@ -298,24 +298,16 @@ impl Trigger {
         let flag = Arc::new(AtomicBool::new(false));
         let (mut lines, shared) = (terminal::lines(), flag.clone());
         tokio::spawn(async move {
-            loop {
-                tokio::select! {
-                    Some(_) = lines.recv() => {}
-                    Some(()) = signal.recv() => {}
-                    else => return,
-                }
-                shared.store(true, Ordering::Relaxed);
+            tokio::select! {
+                Some(_) = lines.recv() => {}
+                _ = signal.recv() => {}
             }
+            shared.store(true, Ordering::Relaxed);
         });
         Self {
             has_auto_option,
             is_requested: flag,
         }
-    }
-
-    /// Discards a request by hand.
-    fn reset(&self) {
-        self.is_requested.store(false, Ordering::Relaxed);
     }
 
     fn is_set(&self) -> bool {

@@ -47,8 +47,6 @@ pub(super) struct Session<'a, 'b> {
     /// Whether the function libraries must be copied again.
     are_functions_stale: bool,
     function_errors: Vec<String>,
-    /// The [errors](Self::errors) that were shown before the cut-over was requested.
-    shown_errors: Option<String>,
     /// The reason why the source could not be queried for its functions, or why a cut-over was not
     /// possible. The attempt is repeated after the next poll.
     obstacle: Option<String>,
@@ -73,7 +71,6 @@ impl<'a, 'b> Session<'a, 'b> {
             writes: WriteWatch::new(clock.instant(), quiet_period),
             are_functions_stale: false,
             function_errors: Vec::new(),
-            shown_errors: None,
             obstacle: None,
         };
         let result = tokio::select! {
@@ -117,7 +114,8 @@ impl<'a, 'b> Session<'a, 'b> {
             let is_ready = is_settled && self.shards.active().all(Shard::is_verified);
             if is_ready && !was_ready {
                 self.follower.restarts = 0;
-                self.print_ready();
+                let status = Status::of(&self.shards);
+                status.print_ready(self.follower, self.errors());
             }
             was_ready = is_ready;
             let is_requested = is_ready && self.follower.trigger.is_set();
@@ -125,9 +123,7 @@ impl<'a, 'b> Session<'a, 'b> {
                 self.probe().await?;
             }
             if is_requested && self.may_cut_over() {
-                if let Some(keys) = self.reach_zero_lag().await?
-                    && self.may_omit()?
-                {
+                if let Some(keys) = self.reach_zero_lag().await? {
                     return self.finish(keys).await;
                 }
             } else if !is_busy {
@@ -447,36 +443,6 @@ impl<'a, 'b> Session<'a, 'b> {
             }
             keys => Ok(Some(keys?)),
         }
-    }
-
-    fn print_ready(&mut self) {
-        if !self.follower.trigger.is_set() {
-            self.shown_errors = self.errors();
-        }
-        Status::of(&self.shards).print_ready(self.follower, self.errors());
-    }
-
-    /// Returns whether the operator has requested the cut-over in view of all data that the target
-    /// lacks. Otherwise, asks for a new request, or fails if the cut-over is automatic.
-    fn may_omit(&mut self) -> Result<bool, Stop> {
-        let Some(errors) = self
-            .errors()
-            .filter(|it| Some(it) != self.shown_errors.as_ref())
-        else {
-            return Ok(true);
-        };
-        self.follower.trigger.reset();
-        if self.follower.trigger.is_set() {
-            return Err(Stop::Fail(format!(
-                "{errors}\nDo not switch the clients. To cut over without that data, run the \
-                 command again with --flush, and without --auto-cut-over"
-            )));
-        }
-        self.follower
-            .console
-            .warn("The cluster lacks data. To cut over without it, repeat the request");
-        self.print_ready();
-        Ok(false)
     }
 
     /// Releases the target to the clients, and checks that no more writes reach the source.
