@@ -51,6 +51,19 @@ fn backups_are_listed_and_verify_names_any_missing_or_damaged_file() {
         }
         fs::write(path, intact).unwrap();
     }
+    // `--keep` of an earlier release leaves the checksum behind.
+    let paths = home.paths();
+    let receipt = paths
+        .iter()
+        .find(|it| it.ends_with("manifest.sha256"))
+        .unwrap();
+    for path in paths
+        .iter()
+        .filter(|it| it.parent() == receipt.parent() && *it != receipt)
+    {
+        fs::remove_file(path).unwrap();
+    }
+    assert_contains!(expect_success(inspect("--verify")), "1 backup is intact");
 }
 
 #[test]

@@ -159,6 +159,8 @@ impl Manifest {
             )),
             // `--keep` has begun to delete the backup.
             None if read(RECEIPT_NAME)?.is_none() => Ok(()),
+            // `--keep` of an earlier release deletes all other files.
+            None if store.list("", "", 2).is_ok_and(|it| it == [RECEIPT_NAME]) => Ok(()),
             None => Err(format!("{path} is missing. Put it back")),
         }
     }
