@@ -75,6 +75,19 @@ fn large_values_of_a_file_or_a_server_without_dump_are_copied_and_compared() {
 }
 
 #[test]
+fn large_values_need_only_restore_dump_and_pttl_in_the_target() {
+    let (source, cluster) = (Server::start(&WITHOUT_DUMP), Cluster::start());
+    assert_eq!(source.client().number(&["EVAL", FILL, "0"]), 1);
+    let acl = "ACL SETUSER default -@write -@read -@transaction +restore +dump +pttl +dbsize";
+    for node in &cluster.0 {
+        node.ok(&Vec::from_iter(acl.split(' ')));
+    }
+    let text = succeeded(&cluster.import(&source.address(), &[]));
+    assert!(text.contains("6 keys verified"), "{text}");
+    assert_eq!(cluster.size(), 6);
+}
+
+#[test]
 #[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
 fn redis_and_valkey_send_and_receive_pieces() {
     for peer in peers() {

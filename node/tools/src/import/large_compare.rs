@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use shoal_archive::piece::{Digest, PIECE_LEN, Piece, RangeError, RangeReader};
+use shoal_archive::piece::{Digest, PIECE_LEN, Piece, RangeError, RangeReader, pieces_of};
 use shoal_archive::writer::Command;
 use shoal_resp::Frame;
 
@@ -95,11 +95,15 @@ async fn read(
     digest: &mut Digest,
 ) -> Result<bool, String> {
     let mut reader = RangeReader::new(entry.key.clone(), budget.range_len(), PIECE_LEN);
+    let empty = digest.clone();
     while let Some(request) = reader.request() {
         match reader.handle(&call(import, entry, &request).await?, now_ms()) {
             Ok(()) => {}
-            Err(RangeError::Reply(error)) if error.starts_with("NOPERM") => {
-                return Err(format!("Cannot compare a large value: {error}"));
+            Err(RangeError::Reply(error))
+                if error.starts_with("NOPERM") || error.contains("unknown command") =>
+            {
+                *digest = empty;
+                return read_whole(import, entry, digest).await;
             }
             Err(_) => return Ok(false),
         }
@@ -108,6 +112,25 @@ async fn read(
         }
     }
     Ok(true)
+}
+
+/// Like [`read`], for a user who may only run `DUMP`.
+async fn read_whole(
+    import: &mut Import,
+    entry: &Entry,
+    digest: &mut Digest,
+) -> Result<bool, String> {
+    let reply = call(import, entry, &["DUMP".into(), entry.key.clone()]).await?;
+    if reply == Frame::Null {
+        return Ok(true);
+    }
+    let Some(mut pieces) = reply.as_bytes().and_then(|it| pieces_of(it, PIECE_LEN)) else {
+        return Ok(false);
+    };
+    Ok(pieces.all(|payload| {
+        let piece = payload.as_deref().ok().and_then(Piece::parse);
+        piece.map(|it| digest.add(it)).is_some()
+    }))
 }
 
 async fn call(import: &mut Import, entry: &Entry, args: &[Bytes]) -> Result<Frame, String> {

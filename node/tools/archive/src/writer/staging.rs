@@ -8,6 +8,7 @@ use shoal_resp::{Args, Frame, write_args, write_command};
 use super::{Command, Entry, Outcome, WATCH_INTERVAL, Writer};
 use crate::error::{Error, Result};
 use crate::piece::{Kind, Piece, STAGING_PREFIX, aside_name, split, staging_name};
+use crate::restore::Joiner;
 
 /// A set in database 0 with the member `writer database name` for each unfinished value.
 const UNFINISHED: &str = "shoal:piece:unfinished";
@@ -29,6 +30,8 @@ struct Build {
     losses: u64,
     /// The result, if no further piece is to be sent.
     outcome: Option<Outcome>,
+    /// The value so far, if the user may not build it in the target.
+    whole: Option<Box<Joiner>>,
 }
 
 impl Writer {
@@ -136,6 +139,21 @@ impl Writer {
                 self.register("SREM", entry, &build.name).await?;
             }
         }
+        if let Some(Outcome::Rejected(why)) = &mut build.outcome {
+            if piece.number == 0 && (why.contains("NOPERM") || why.contains("unknown command")) {
+                build.whole = Some(Box::new(Joiner::new(&self.io)?));
+            }
+            match build.whole.as_mut().map_or(Ok(None), |it| it.add(piece)) {
+                Ok(None) => {}
+                Ok(Some(payload)) => {
+                    drop(build);
+                    let mut whole = entry.clone();
+                    whole.payload = payload.into();
+                    return Ok(self.restore(&[whole], replace).await?.remove(0));
+                }
+                Err(error) => (*why, build.whole) = (format!("{why} ({error})"), None),
+            }
+        }
         if piece.is_last {
             return Ok(build.outcome.unwrap_or(Outcome::Pending));
         }
@@ -168,6 +186,7 @@ impl Writer {
             next: 0,
             losses: self.watch.losses,
             outcome,
+            whole: None,
         })
     }
 
@@ -183,7 +202,13 @@ impl Writer {
         let complete = complete_name(&build.name);
         let commands = |emit: &mut dyn FnMut(Args<'_>)| match piece.is_last {
             true => emit(Args::from_slices(&[b"RENAME", &build.name, &complete])),
-            false => piece.commands(&build.name, &entry.key, None, emit),
+            false => {
+                piece.commands(&build.name, &entry.key, None, emit);
+                // Only a denial of the first piece leaves the choice of one `RESTORE`.
+                if piece.number == 0 {
+                    emit(Args::from_slices(&[b"RENAME", &build.name, &build.name]));
+                }
+            }
         };
         let replies = self.transact(entry, commands).await?;
         if self.watch.losses != build.losses {

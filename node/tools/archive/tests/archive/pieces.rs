@@ -109,6 +109,26 @@ fn every_type_is_restored_with_and_without_later_writes() {
 }
 
 #[test]
+fn user_who_may_not_build_values_restores_them_whole() {
+    for rights in [
+        "resetkeys ~b ~{b}*",
+        "-@write +restore",
+        "-multi",
+        "-rename",
+    ] {
+        let mut rig = rig(start(1, 1, ""), PIECE_LEN);
+        on(
+            &mut rig.target,
+            FIRST,
+            &format!("ACL SETUSER default {rights}"),
+        );
+        rig.restore_with(|it| it.piece_len = PIECE_LEN).unwrap();
+        on(&mut rig.target, FIRST, "ACL SETUSER default +@all allkeys");
+        assert_equal(&mut rig);
+    }
+}
+
+#[test]
 fn standby_receives_every_type_in_pieces() {
     let mut rig = rig(start(2, 2, STANDBY), PIECE_LEN);
     rig.start_follower();

@@ -4,6 +4,7 @@
 //! value, so only the memory usage depends on that coverage.
 
 mod entries;
+mod joiner;
 mod large;
 mod list;
 mod members;
@@ -27,6 +28,7 @@ use crate::error::Result;
 use crate::format::{Record, Records};
 use crate::io::Io;
 use crate::piece::{Cutter, Piece, pieces_of, staging_name};
+pub(crate) use joiner::Joiner;
 use large::Large;
 use resident::Resident;
 use shelf::Shelf;
