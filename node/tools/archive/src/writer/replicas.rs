@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use super::Writer;
 use super::report::{Replica, Report};
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::target::Target;
 
 /// The time in which a replica that has disconnected returns, or becomes known as the new primary.
@@ -50,12 +50,10 @@ impl Writer {
             } else if before.as_ref() != Some(&offsets) && !offsets.is_empty() {
                 deadline = self.io.now() + timeout;
             } else if self.io.now() > deadline {
-                let text = format!("the replica {replica} does not have the data");
-                if !offsets.is_empty() {
-                    return Err(Error::Unavailable(self.config.node.clone(), text));
-                }
-                // A full resync can take any time, so its replica counts as disconnected.
-                self.io.notice(format!("Warning: {text} yet"));
+                // A dead replica stays listed until `repl-timeout`, and a full resync can take any
+                // time. Both count as disconnected.
+                let text = format!("Warning: the replica {replica} does not have the data yet");
+                self.io.notice(text);
                 break;
             }
             before = Some(offsets);

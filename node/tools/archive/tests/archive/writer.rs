@@ -105,15 +105,20 @@ fn copy_starts_over_after_a_restart_of_the_target() {
 }
 
 #[test]
-fn copy_succeeds_only_once_the_replica_has_the_keys() {
+fn copy_waits_until_the_replica_has_the_keys() {
     let mut rig = copy(with_stalled_replica(), 30);
     rig.run(20_000);
     assert_eq!(rig.writers[0].result, None);
     rig.target.resume_process(REPLICA).unwrap();
     rig.join().unwrap();
     assert_eq!(keys_on(&rig, REPLICA), 30);
-    let result = copy(with_stalled_replica(), 30).join();
-    assert!(matches!(result, Err(Error::Unavailable(_, text)) if text.contains("replica")));
+}
+
+#[test]
+fn copy_outlasts_a_dead_replica_that_stays_listed() {
+    let mut rig = copy(with_stalled_replica(), 30);
+    rig.join().unwrap();
+    assert_eq!(keys_on(&rig, FIRST), 30);
 }
 
 #[test]
