@@ -156,3 +156,16 @@ fn follow_refuses_to_start_without_key_counts_or_the_function_list_of_the_target
     assert_contains!(output, "has no Keyspace section");
     assert_contains!(output, "Permit FUNCTION LIST");
 }
+
+#[test]
+fn target_without_replication_section_and_wait_receives_a_file() {
+    let source = start_source();
+    let target = Server::start(&["--save", "", "--rename-command", "WAIT", ""]);
+    source.ok(&["SAVE"]);
+    let proxy = start_proxy(target.port, &["role", "master_", "run_id", "server_time"]);
+    let [file, state] = ["dump.rdb", "state"].map(|it| source.home.path().join(it));
+    let mut import = Command::new(shoal());
+    import.arg("import").arg(file).arg(proxy);
+    import.args(["--databases", "same", "--state"]).arg(state);
+    assert_contains!(succeeded(&import.output().unwrap()), "2 keys verified");
+}

@@ -181,12 +181,24 @@ impl Locator {
         let (mut connection, is_cluster) = probe::connect(&self.io, address).await?;
         let probe = Probe::take(&mut connection, is_cluster && slots.is_none()).await?;
         let mark = probe.mark.as_ref().filter(|_| probe.is_serving());
-        let mark = mark.ok_or_else(|| connection.unavailable(NOT_SERVING))?;
+        let (replid, own) = match mark {
+            Some(mark) => (mark.replid, mark.slots.clone()),
+            // A hosted server can omit these fields. If it is a replica, it refuses the writes.
+            None if !self.is_exact
+                && probe
+                    .replication
+                    .get("role")
+                    .is_none_or(|it| it == "master") =>
+            {
+                (ReplId::NONE, Rc::new(SlotSet::full()))
+            }
+            None => return Err(connection.unavailable(NOT_SERVING)),
+        };
         connection.timeout = WRITE_TIMEOUT;
         Ok(Primary {
             connection,
-            replid: mark.replid,
-            slots: slots.unwrap_or_else(|| mark.slots.clone()),
+            replid,
+            slots: slots.unwrap_or(own),
             probe,
             db: 0,
         })

@@ -36,6 +36,12 @@ pub(crate) async fn run(io: Io, config: RestoreConfig) -> Result<()> {
             "The target is a standby. Promote it first, or choose another target".into(),
         ));
     }
+    // No comparison follows, so no failover may go unnoticed.
+    let has_ids = async |it: &mut Target| Ok(it.primaries.iter().all(|it| it.probe.mark.is_some()));
+    if !writer.retry(has_ids).await? {
+        let text = "The target's INFO has no replication ID";
+        return Err(Error::Unsuitable(text.into()));
+    }
 
     let mut evaluator = Evaluator::new(&io, &archive, &config, time);
     for part in &cut.parts {

@@ -50,7 +50,7 @@ impl Report {
     }
 
     /// Returns the reports in one reply to `INFO`, or `None` if that of a primary is missing.
-    fn all_in(info: &Info) -> Option<Vec<Self>> {
+    fn all_in(info: &Info, address: &str) -> Option<Vec<Self>> {
         let lines = (0..).map_while(|number| {
             let line = info.get(&format!("proxy_primary{number}"))?;
             let replicas =
@@ -59,7 +59,13 @@ impl Report {
         });
         let proxied = lines.collect::<Option<Vec<_>>>()?;
         if proxied.is_empty() {
-            return Some(vec![Self::parse(|name| info.get(name), info.replicas())?]);
+            // A hosted server can omit these fields.
+            let field = |name: &str| match (name, info.get(name)) {
+                ("role", None) => Some("master"),
+                ("run_id", None) => Some(address),
+                (_, value) => value,
+            };
+            return Some(vec![Self::parse(field, info.replicas())?]);
         }
         (info.number("proxy_shards") <= Some(proxied.len())).then_some(proxied)
     }
@@ -85,7 +91,8 @@ impl Target {
         }
         let mut reports = Vec::new();
         for connection in self.primaries.iter_mut().map(|it| &mut it.connection) {
-            let found = Report::all_in(&Info::from(&connection.success().await?));
+            let info = Info::from(&connection.success().await?);
+            let found = Report::all_in(&info, &connection.address.to_string());
             let missing = || connection.unavailable("a primary is down or has been replaced");
             reports.extend(found.ok_or_else(missing)?);
         }

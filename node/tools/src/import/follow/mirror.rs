@@ -87,6 +87,16 @@ impl Mirror {
     ) -> Result<Self, Stop> {
         let target = Target::open(access.with_setup(IMPORT_SOURCE), seed).await;
         let mut target = target.map_err(Stop::Restart)?;
+        // Each key is verified only once, so no failover may go unnoticed.
+        for (node, info) in target.info("replication").await.map_err(lost)? {
+            if info
+                .get("master_replid")
+                .and(info.get("master_repl_offset"))
+                .is_none()
+            {
+                return Err(lost(format!("{node} reports no replication ID or offset")));
+            }
+        }
         let layout = Layout::read(&mut target).await?;
         Self::claim(&mut target, name).await?;
         let mut mirror = Self {
