@@ -3,6 +3,7 @@
 
 use super::{EMBSTR_MAX, Entry, INLINE_RAW_MAX, PACK_MAX, Payload, Repr, Shape, View};
 use crate::defrag::Mover;
+use crate::encodings::string::Text;
 use crate::options::Options;
 use crate::value::{Kind, Value};
 
@@ -143,6 +144,10 @@ impl Entry {
 
     /// Returns an entry with the same value, expiry time and LRU or LFU clock under a new key.
     pub(crate) fn rekeyed(mut self, key: &[u8]) -> Self {
+        // A copy that is built with `APPEND` and then renamed must fit wherever the original does.
+        if let Some(Value::String(Text::Own(text))) = self.boxed_mut() {
+            text.shrink_to_fit();
+        }
         let expiry = self.expiry();
         let payload = match self.take_boxed() {
             Some(value) => Payload::Boxed(value),
