@@ -221,8 +221,7 @@ impl<'a> Follower<'a> {
     }
 
     fn goal<'p>(&self, part: &'p Part, slots: SlotSet) -> Goal<'p> {
-        let end = Place::in_stream(part.point.mark.offset, part.point.index);
-        let marker = self.marker(&part.point, end);
+        let marker = self.last_marker(part);
         Goal {
             part,
             slots,
@@ -331,7 +330,7 @@ impl<'a> Follower<'a> {
             .filter_map(|it| Some((it, self.progress[it.index()]?)))
         {
             from = from.including(marker.place);
-            if marker.is_rebuilding() {
+            if marker.is_rebuilding() || part.importer.is_some() {
                 self.batch.loading.insert(slot);
             }
         }
@@ -370,7 +369,7 @@ impl<'a> Follower<'a> {
         for slot in Vec::from_iter(outdated.map(|it| *it.0)) {
             self.batch.touch(slot);
         }
-        let (marker, applied) = (self.marker(point, end), Some(point.mark.asked));
+        let (marker, applied) = (self.last_marker(part), Some(point.mark.asked));
         self.batch.commit(&mut self.target, marker).await?;
         self.set_progress(slots, Marker { applied, ..marker });
         Ok(true)
@@ -486,6 +485,16 @@ impl<'a> Follower<'a> {
             snapshot: point.snapshot.keys.id,
             applied: self.applied,
         }
+    }
+
+    /// Returns the marker at the end of `part`, whose slots lack any keys that its importer has.
+    fn last_marker(&self, part: &Part) -> Marker {
+        let end = Place::in_stream(part.point.mark.offset, part.point.index);
+        let mut marker = self.marker(&part.point, end);
+        if part.importer.is_some() {
+            marker.set_rebuilding();
+        }
+        marker
     }
 
     fn set_progress(&mut self, slots: &SlotSet, marker: Marker) {

@@ -23,7 +23,7 @@ use crate::writer::Command;
 
 pub(super) const UNEXPECTED: &str = "a slot has an unexpected marker";
 const ARCHIVE_PREFIX: &str = "archive-";
-/// The value of [`Marker::snapshot`] while a slot is first loaded from the stream.
+/// The value of [`Marker::snapshot`] while a slot whose place is in the stream may lack keys.
 const REBUILDING: u64 = u64::MAX;
 
 #[derive(Clone, Copy)]

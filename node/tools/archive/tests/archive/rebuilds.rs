@@ -313,6 +313,35 @@ fn keys_that_a_node_evicts_while_it_is_no_standby_are_rebuilt() {
 }
 
 #[test]
+fn forced_promotion_names_a_split_slot_that_an_interrupted_one_has_left_incomplete() {
+    let mut was_missing = false;
+    for writes in 1..5 {
+        let mut rig = following(start(2, 2, ""), start(1, 1, STANDBY));
+        rig.kill_writer();
+        split_slot(&mut rig.source);
+        rig.checkpoint();
+        rig.spawn(|seed| Task::promote(StandbyConfig::new(node()), seed))
+            .writes_left = Some(writes);
+        rig.run_until(|it| it.writers[0].writes_left == Some(0));
+        rig.run(100);
+        rig.kill_writer();
+        if !has(&rig.target, "b") {
+            was_missing = true;
+            assert_eq!(force(&mut rig).0, [Slot::of_key(b"b")], "{writes}");
+        }
+    }
+    assert!(was_missing);
+}
+
+#[test]
+fn string_that_arrives_in_pieces_needs_no_more_memory_than_in_the_source() {
+    let mut source = start(1, 0, "rdbcompression no\n");
+    call(&mut source, "SETRANGE large 1010000 x");
+    let rig = following(source, start(1, 0, STANDBY));
+    assert!(memory(&rig.target) < memory(&rig.source) + 10_000);
+}
+
+#[test]
 fn follower_outlasts_a_promotion_that_fails() {
     let mut rig = twins(1, "");
     rig.spawn(|seed| Task::promote(StandbyConfig::new(node()), seed))
