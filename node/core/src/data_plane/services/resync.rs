@@ -150,7 +150,11 @@ pub(crate) fn discard_dataset(plane: &mut DataPlane) {
         upstream.link.discard_history();
         upstream.ranking_offset = None;
     }
+    // A running snapshot would keep the old keys in memory, beside the new ones.
     scheduler::stop_background_save(plane);
+    if plane.persistence.snapshots.is_rewriting() {
+        plane.persistence.aof.stop_rewrite(&mut plane.outbox);
+    }
     let text = "MASTER <-> REPLICA sync: Flushing old data";
     plane.outbox.log(LogLevel::Notice, text);
     empty_data(plane);

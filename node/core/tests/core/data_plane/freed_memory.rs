@@ -220,3 +220,20 @@ fn minimum_of_the_pool_shrinks_when_overhead_has_taken_its_memory() {
         assert_eq!(rig.stat(client, "mem_pool_size"), 20 * MB / 100 * percent);
     }
 }
+
+#[test]
+fn full_resync_ends_a_rewrite_that_would_keep_the_old_keys() {
+    let mut net = Net::start(2, "appendonly yes\n");
+    net.expect(0, "SET new 1", OK);
+    (0..100).for_each(|key| net.expect(1, &set(key), OK));
+    net.expect(1, "CONFIG SET rdb-key-save-delay 1000000", OK);
+    net.expect_prefix(1, "BGREWRITEAOF", "+Background");
+    net.replicate(1, 0);
+    let line = |text| net.rigs[1].log.iter().position(|it| it.contains(text));
+    assert!(line("Killing running AOF rewrite").unwrap() < line("Flushing old data").unwrap());
+
+    net.advance_ms(5000);
+    assert_eq!(net.info(1, "aof_rewrite_in_progress"), "0");
+    assert_eq!(net.info(1, "aof_rewrite_scheduled"), "0");
+    assert_eq!(net.info(1, "aof_last_bgrewrite_status"), "ok");
+}

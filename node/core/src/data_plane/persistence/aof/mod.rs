@@ -548,14 +548,22 @@ impl Aof {
 
     /// Handles `CONFIG SET appendonly no`.
     fn switch_off(&mut self, outbox: &mut Outbox) {
+        self.stop_rewrite(outbox);
+        self.rewrite.set_scheduled(false);
+        self.appender.close(outbox);
+    }
+
+    /// Cancels a running rewrite, and schedules another if the AOF still needs a base file.
+    pub(crate) fn stop_rewrite(&mut self, outbox: &mut Outbox) {
         if self.is_rewriting() {
             let pid = self.files.pid();
             let text = format!("Killing running AOF rewrite child: {pid}");
             outbox.log(LogLevel::Notice, text);
             self.cancel_rewrite(outbox);
+            if self.appender.state() == State::Waiting {
+                self.rewrite.set_scheduled(true);
+            }
         }
-        self.rewrite.set_scheduled(false);
-        self.appender.close(outbox);
     }
 
     /// Rebuilds the AOF, if it is enabled, after a full resync has replaced the dataset.
