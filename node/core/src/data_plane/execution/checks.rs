@@ -367,7 +367,14 @@ pub(super) fn check_and_run(
             let flow = if spec.flags.contains(CommandFlags::BLOCKING) {
                 run_blocking(plane, client, spec, run, request, attempt)
             } else {
-                let keys = KnownKeys { slot, hash: None };
+                // `finish_command` needs the offset of the reply for these clients.
+                let may_share = !caller.suppresses_reply()
+                    && !caller.intersects(Flags::REPLICA | Flags::MONITOR);
+                let keys = KnownKeys {
+                    slot,
+                    hash: None,
+                    may_share,
+                };
                 let failed = run_on_keyspace(plane, client, spec, run, request, keys).is_some();
                 match failed && plane.clients.flags_of(client).contains(Flags::CLOSING) {
                     true => Flow::Stop,

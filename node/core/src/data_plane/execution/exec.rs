@@ -223,6 +223,7 @@ fn execute_one(plane: &mut DataPlane, client: ClientId, queued: &Queued, asking:
             let keys = KnownKeys {
                 slot: queued.slot.filter(|_| db == queued.db),
                 hash: None,
+                may_share: false,
             };
             run_on_keyspace(plane, client, spec, run, request.request(), keys);
             Notifier::of(plane).track_reads(client, None, spec, args);

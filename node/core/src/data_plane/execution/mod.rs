@@ -245,6 +245,9 @@ pub(crate) struct KnownKeys {
     slot: Option<Slot>,
     /// The hash of the key, if there is exactly one.
     hash: Option<u64>,
+    /// Whether the reply may refer to the key's value, which invalidates all offsets into the
+    /// client's output buffer.
+    may_share: bool,
 }
 
 /// Returns the argument index of a command's key, if it has exactly one at a fixed position.
@@ -344,6 +347,7 @@ fn execute_fast(
     let mut keys = KnownKeys {
         slot: None,
         hash: key.map(|key| key.hash()),
+        may_share: key.is_some(),
     };
     if plane.env.settings.cluster_enabled {
         let replica_reads = reads && caller.reads_from_replicas();

@@ -243,9 +243,7 @@ fn keyspace_context<'a>(
     keys: KnownKeys,
 ) -> Option<Ctx<'a>> {
     apply_import_mode(plane, client, spec);
-    // Only the fast path knows the key's hash. The slow path cannot share a reply, because it
-    // refers to replies by their offsets in the output buffer.
-    let may_share = keys.hash.is_some() && plane.clients.may_share_replies();
+    let may_share = keys.may_share && plane.clients.may_share_replies();
     let limits = plane.clients.reply_limits;
     let session = plane.clients.get_with_buffer(client)?;
     let as_7_0 = plane.keyspace.options().encodings_of_7_0;

@@ -426,6 +426,19 @@ fn read_whose_reply_does_not_fit_fails_but_a_shared_value_is_sent() {
 }
 
 #[test]
+fn large_value_is_sent_while_writes_are_paused_or_commands_are_monitored() {
+    let value = "v".repeat(8 << 20);
+    let expected = format!("+PONG\r\n${}\r\n{value}\r\n", value.len());
+    for command in ["CLIENT PAUSE 100000 WRITE", "MONITOR"] {
+        let (mut rig, [client, other]) = Rig::standalone("maxmemory-rss 20mb\n").with_clients();
+        assert_eq!(rig.call(client, &[b"SET", b"large", value.as_bytes()]), OK);
+        rig.expect(other, command, OK);
+        let reply = rig.send(client, &[encode("PING"), encode("GET large")].concat());
+        assert!(reply == expected, "{command}: {reply:.80}");
+    }
+}
+
+#[test]
 fn reads_behind_a_large_pop_do_not_lose_its_reply() {
     let (mut rig, [client]) = Rig::standalone("maxmemory-rss 20mb\n").with_clients();
     for list in [&b"list"[..]; 8].into_iter().chain([&b"other"[..]]) {
