@@ -71,6 +71,7 @@ pub(crate) struct Leader {
     pub(crate) unread: usize,
     /// The number of polls at which the keys could not give the room.
     pub(crate) denied_polls: u16,
+    pub(crate) began_on_primary: bool,
     pub(crate) since: Instant,
 }
 

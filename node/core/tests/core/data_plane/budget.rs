@@ -392,6 +392,27 @@ fn full_cache_makes_room_for_a_large_value_while_it_arrives() {
 }
 
 #[test]
+fn upload_that_loses_its_room_to_a_demotion_gets_tryagain() {
+    let (mut rig, [client, other]) = Rig::standalone(CACHE).with_clients();
+    fill(&mut rig, client, 2000);
+    let request = encode_args(["SET", "large", &"v".repeat(8 << 20)]);
+    let mut parts = request.chunks(1 << 18);
+    let mut reply = rig.send(client, parts.next().unwrap());
+    rig.expect(other, "REPLICAOF 127.0.0.1 7000", OK);
+    for _ in 0..1000 {
+        rig.advance_ms(20);
+        reply.push_str(&rig.read(client));
+        if !reply.is_empty() {
+            break;
+        }
+        if !is_input_paused(&rig, client) {
+            reply = rig.send(client, parts.next().unwrap());
+        }
+    }
+    assert_contains(&reply, "-TRYAGAIN The node became a replica");
+}
+
+#[test]
 fn pipeline_behind_a_blocked_command_evicts_no_keys() {
     let (mut rig, [client, blocked]) = Rig::standalone(CACHE).with_clients();
     fill(&mut rig, client, 1000);

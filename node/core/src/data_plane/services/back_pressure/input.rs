@@ -14,6 +14,7 @@ use crate::data_plane::dataset::command_room::DEFRAG_PATIENCE;
 use crate::data_plane::services::budget::{can_evict, check_budget, copies};
 
 const TOO_LARGE: &str = "OOM The request does not fit into 'maxmemory-rss'";
+const DEMOTED: &str = "TRYAGAIN The node became a replica while the request arrived";
 
 /// Returns the bytes that all clients but the leader hold, and their limit.
 fn shared_room(plane: &DataPlane) -> (u64, u64) {
@@ -83,6 +84,7 @@ fn review_request(plane: &mut DataPlane, client: ClientId) {
             queued: session.queued(),
             unread: session.unread(),
             denied_polls: 0,
+            began_on_primary: !plane.is_replica(),
             since: plane.outbox.now.instant,
         });
         start_polls(plane);
@@ -250,7 +252,12 @@ fn refuse_request(plane: &mut DataPlane, client: ClientId) {
     let text = "Closing a client whose request does not fit into maxmemory-rss";
     plane.outbox.log(LogLevel::Warning, text);
     let start = plane.clients.output_len(client);
-    plane.clients.error(client, TOO_LARGE);
+    // A replica cannot evict keys for the request, but the new primary can.
+    let leader = plane.clients.room.leader;
+    let is_demoted =
+        plane.is_replica() && leader.is_some_and(|it| it.client == client && it.began_on_primary);
+    let error = if is_demoted { DEMOTED } else { TOO_LARGE };
+    plane.clients.error(client, error);
     plane.clients.count_error_at(client, start);
     plane.clients.close_after_reply(client);
 }
