@@ -12,6 +12,7 @@ use crate::data_plane::base::{ClientId, Outbox};
 
 /// The clients that repeat their work on a new connection, which a late write could overwrite.
 const RECONNECTING: Flags = Flags::REPLICA
+    .union(Flags::HANDSHAKE)
     .union(Flags::SLOT_IMPORT)
     .union(Flags::NODE)
     .union(Flags::INTERNAL)

@@ -123,6 +123,8 @@ bitflags! {
         const INPUT_ENDED = 1 << 40;
         /// The same client has also lost its connection.
         const DETACHED = 1 << 45;
+        /// The client has sent `REPLCONF`, as a replica does before a `PSYNC` that may wait.
+        const HANDSHAKE = 1 << 46;
         /// The client's script has failed to overtake the slowed writes, and does not try again.
         const SCRIPT_WAITS = 1 << 48;
     }

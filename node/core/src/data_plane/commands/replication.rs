@@ -149,6 +149,7 @@ pub(crate) fn role(cx: ReplicationContext<'_>, call: &Call<'_>) -> Flow {
 
 /// `REPLCONF option value ...`.
 pub(crate) fn replconf(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    plane.clients.set_flag(call.client, Flags::HANDSHAKE, true);
     if call.arg_is(1, "set-cluster-node-id") {
         // The client is a cluster replica, which sends `CLUSTER MYID` next.
         plane
