@@ -54,8 +54,10 @@ pub(crate) fn wanted_slowdown(plane: &mut DataPlane) -> Option<Slowdown> {
 fn can_free_memory(plane: &DataPlane) -> bool {
     let (defrag, budget) = (&plane.dataset.defrag, &plane.dataset.budget);
     let buffers = budget.pool.total() - budget.pool.held(Consumer::Scripts);
-    let awaits_buffers =
-        budget.expected(plane.outbox.now.instant) > 0 && budget.is_pressed_by(buffers);
+    let now = plane.outbox.now.instant;
+    // At the end of the budget, many small writes are as dangerous as a large one.
+    let needs_room = budget.expected(now) > 0 || (budget.is_exhausted() && !budget.is_lasting(now));
+    let awaits_buffers = needs_room && budget.is_pressed_by(buffers);
     !plane.is_replica()
         || defrag.effort() > 0
         || defrag.avoidable() > budget.tolerance()

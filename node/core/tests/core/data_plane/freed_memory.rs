@@ -108,6 +108,36 @@ fn replica_that_can_free_nothing_applies_a_large_effect_at_once() {
 }
 
 #[test]
+fn replica_delays_small_writes_for_a_limited_time_while_buffers_exhaust_its_budget() {
+    let mut net = Net::replicated("");
+    net.expect(1, "CONFIG SET maxmemory-rss 20mb", OK);
+    let process = measure(&mut net.rigs[1], 70, 0);
+    net.rigs[1].plane.share_memory_with_proxy(2 * MB, 0);
+    process.set(&mut net.rigs[1], 98, 0);
+    net.expect(0, "SET first 1", OK);
+    net.expect(1, "EXISTS first", ":0\r\n");
+    net.advance_ms(3100);
+    process.set(&mut net.rigs[1], 99, 0);
+    net.expect(0, "SET second 1", OK);
+    net.expect(1, "EXISTS first second", ":2\r\n");
+}
+
+#[test]
+fn read_under_pressure_waits_for_unread_replies_that_exceed_the_headroom() {
+    let (mut rig, first, process) = super::budget::measured("maxmemory-rss 20mb\n");
+    let (second, push) = (rig.client(), format!("RPUSH list {}", "v".repeat(1000)));
+    (0..100).for_each(|_| _ = rig.ask(first, &push));
+    process.set(&mut rig, 98, 0);
+    rig.write(first, &encode("LRANGE list 0 99"));
+    rig.plane.set_memory_stats(process.clone().release());
+    rig.write(second, &encode("LRANGE list 0 79"));
+    assert!(rig.plane.take_output(second, 4096).is_none());
+    assert!(rig.read(first).starts_with("*100\r\n"));
+    rig.advance_ms(100);
+    assert!(rig.read(second).starts_with("*80\r\n"));
+}
+
+#[test]
 fn replica_stops_reading_a_large_command_while_it_defragments() {
     let (mut net, process) = fragmented_replica(90);
     let replica = &mut net.rigs[1];

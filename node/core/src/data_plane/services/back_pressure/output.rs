@@ -52,7 +52,12 @@ pub(super) fn refresh(plane: &mut DataPlane) {
     let all = plane.clients.memory.output().max(copied);
     let is_short = all > 0 && all > mark(plane);
     let room = (is_short && copied > mark(plane)).then(|| limit(plane).saturating_sub(copied));
-    let read_max = room.map(|room| share(room, 0).max(SMALL as u64));
+    // A proxy reports its part of the pool late, so replies leave as much headroom as they hold.
+    let free = match budget.is_under_pressure() {
+        true => budget.headroom().saturating_sub(copied),
+        false => u64::MAX,
+    };
+    let read_max = room.map(|room| share(room.min(free), 0).max(SMALL as u64));
     let reply_max = ceiling(plane).min(budget.buffer_max());
     (plane.clients.reply_limits).set_budget(reply_max, read_max, budget.size());
     plane.clients.room.is_output_short = is_short;
