@@ -160,9 +160,10 @@ impl DataPlane {
                 unavailable = self.dataset.budget.pool.granted(Consumer::Proxy);
             }
         }
-        let ceiling = self.dataset.budget.pool.backed_ceiling(Consumer::Proxy)?;
-        let [share, max] =
-            [self.buffer_allowance()?, ceiling].map(|it| it.saturating_sub(unavailable));
+        let pool = &self.dataset.budget.pool;
+        let ceiling = pool.backed_ceiling(Consumer::Proxy)?;
+        let share = pool.unwatched_limit(Consumer::Proxy)?;
+        let [share, max] = [share, ceiling].map(|it| it.saturating_sub(unavailable));
         Some([share, max, on_demand].map(|it| it.max(MIN)))
     }
 

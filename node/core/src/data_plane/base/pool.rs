@@ -134,6 +134,14 @@ impl Pool {
         Some(own + capacity.backed(self.ceiling(consumer)? - own, capacity.unused - own))
     }
 
+    /// Returns the limit of a consumer that grows on another thread, and reports that later. Until
+    /// then, another consumer can take its share of the free bytes, so this one gets only the rest.
+    pub(crate) fn unwatched_limit(&self, consumer: Consumer) -> Option<u64> {
+        let free = self.capacity()?.saturating_sub(self.total);
+        let own = self.held(consumer).max(self.granted(consumer));
+        Some(self.limit(consumer)?.min(own + free - share(free, 0)))
+    }
+
     /// Returns the ceiling on a full node, or zero without a budget.
     pub(crate) fn ceiling_when_full(&self) -> u64 {
         self.capacity.map_or(0, |it| share(it.base, 0))

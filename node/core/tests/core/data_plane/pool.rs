@@ -56,6 +56,20 @@ fn proxy_gets_room_from_the_keys_only_for_a_request_above_its_ceiling() {
 }
 
 #[test]
+fn proxy_grows_between_reports_only_by_what_another_consumer_leaves() {
+    let (mut rig, client, process) = measured(CACHE);
+    process.set(&mut rig, 40, 0);
+    let size = rig.stat(client, "mem_pool_size");
+    let mut held = 0;
+    for _ in 0..10 {
+        let [share, ..] = rig.plane.share_memory_with_proxy(held, 0).unwrap();
+        assert!(share < held + (size - held) / 3, "{share} of {size}");
+        held = share;
+    }
+    assert!(held > size / 3 * 2, "{held} of {size}");
+}
+
+#[test]
 fn overhead_shrinks_the_pool_to_its_minimum() {
     let (mut rig, client, process) = measured(CACHE);
     let usual = rig.stat(client, "mem_pool_size");
