@@ -253,9 +253,11 @@ fn minimum_of_the_pool_shrinks_when_overhead_has_taken_its_memory() {
 
 #[test]
 fn full_resync_ends_a_rewrite_that_would_keep_the_old_keys() {
-    let mut net = Net::start(2, "appendonly yes\n");
+    let mut net = Net::start(2, "rdbcompression no\n");
+    net.expect(1, "CONFIG SET appendonly yes", OK);
     net.advance_ms(1000);
-    net.expect(0, "SET new 1", OK);
+    // A small snapshot would be loaded beside the old keys.
+    net.expect(0, "SETRANGE new 2000000 x", ":2000001\r\n");
     (0..100).for_each(|key| net.expect(1, &set(key), OK));
     net.expect(1, "CONFIG SET rdb-key-save-delay 1000000", OK);
     net.expect_prefix(1, "BGREWRITEAOF", "+Background");
