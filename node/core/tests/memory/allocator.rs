@@ -11,9 +11,17 @@ static ALLOCATOR: Counting = Counting;
 thread_local! {
     static USED: Cell<usize> = const { Cell::new(0) };
     static PEAK: Cell<usize> = const { Cell::new(0) };
+    /// The block of the last call if it may be a probe, and the peak before it.
+    static PROBE: Cell<Option<(*mut u8, usize)>> = const { Cell::new(None) };
 }
 
+/// The script engine *probes* for address space with a block of at least this size, which it frees at
+/// once. Such a block is never written, so it is not resident and does not count toward the peak.
+const PROBE_MIN: usize = 4 << 20;
+const UNWRITTEN: [u8; 9] = *b"unwritten";
+
 fn count(freed: usize, allocated: usize) {
+    PROBE.set(None);
     USED.set(USED.get().saturating_sub(freed) + allocated);
     PEAK.set(PEAK.get().max(USED.get()));
 }
@@ -21,12 +29,25 @@ fn count(freed: usize, allocated: usize) {
 // SAFETY: every call is forwarded unchanged to the system allocator.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        let peak = PEAK.get();
         count(0, layout.size());
         // SAFETY: the caller upholds the contract of `alloc`.
-        unsafe { System.alloc(layout) }
+        let block = unsafe { System.alloc(layout) };
+        if layout.size() >= PROBE_MIN && !block.is_null() {
+            // SAFETY: the new block is longer than the mark.
+            unsafe { block.cast::<[u8; 9]>().write(UNWRITTEN) };
+            PROBE.set(Some((block, peak)));
+        }
+        block
     }
 
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        if let Some((_, peak)) = PROBE.get().filter(|(it, _)| *it == block) {
+            // SAFETY: the block is still allocated, and `alloc` has initialized these bytes.
+            if unsafe { block.cast::<[u8; 9]>().read() } == UNWRITTEN {
+                PEAK.set(peak);
+            }
+        }
         count(layout.size(), 0);
         // SAFETY: the caller upholds the contract of `dealloc`.
         unsafe { System.dealloc(block, layout) }
