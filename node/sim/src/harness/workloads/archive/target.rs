@@ -190,15 +190,14 @@ impl Target {
         keys
     }
 
-    /// Returns an RDB file of a node, which the node does not keep.
+    /// Returns a new RDB file of a node.
     pub(super) fn snapshot(&mut self, host: HostId) -> Result<Vec<u8>, SimError> {
         let read = |world: &World| world.durable_file(host, "dump.rdb").map(Vec::from);
-        self.world.remove_file(host, "dump.rdb");
+        // A former replica still has the file of its full resync.
+        let old = read(&self.world);
         self.world.command(host, &["BGSAVE", "SCHEDULE"]);
-        self.world.run_until(TIMEOUT, |it| read(it).is_some())?;
-        let file = read(&self.world).unwrap_or_default();
-        self.world.remove_file(host, "dump.rdb");
-        Ok(file)
+        self.world.run_until(TIMEOUT, |it| read(it) != old)?;
+        Ok(read(&self.world).unwrap_or_default())
     }
 
     /// Deletes all keys and libraries.
