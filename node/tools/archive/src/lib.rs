@@ -23,6 +23,7 @@ mod probe;
 mod reader;
 mod receipt;
 mod replay;
+mod replica;
 mod restore;
 mod standby;
 mod store;

@@ -11,7 +11,6 @@ use shoal_slots::{SlotSet, UnixMillis};
 
 use super::config::RestoreConfig;
 use super::pager::Pager;
-use super::replica::Replica;
 use super::spool::Spool;
 use super::usage::{Usage, hash};
 use crate::archive::Archive;
@@ -23,6 +22,7 @@ use crate::io::{Io, suspend};
 use crate::mark::{Mark, slot_of};
 use crate::piece::Piece;
 use crate::replay::{Place, Replay};
+use crate::replica::Replica;
 use crate::writer::Demand;
 
 const PARTITIONS_MAX: u64 = 4096;

@@ -5,7 +5,6 @@ mod evaluate;
 mod load;
 mod moment;
 mod pager;
-mod replica;
 mod spool;
 mod usage;
 
@@ -20,7 +19,6 @@ use crate::writer::{Copied, WriteConfig, Writer};
 pub use config::RestoreConfig;
 pub(crate) use evaluate::Evaluator;
 pub(crate) use load::Spooled;
-pub(crate) use pager::Joiner;
 pub(crate) use spool::Spool;
 
 pub(crate) async fn run(io: Io, config: RestoreConfig) -> Result<()> {

@@ -14,6 +14,7 @@
 mod command;
 mod entry;
 mod functions;
+mod joiner;
 mod keys;
 mod pipeline;
 mod refusal;

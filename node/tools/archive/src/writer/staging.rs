@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use shoal_resp::{Args, Frame, write_args, write_command};
 
+use super::joiner::Joiner;
 use super::{Command, Entry, Outcome, WATCH_INTERVAL, Writer};
 use crate::error::{Error, Result};
 use crate::piece::{Kind, Piece, STAGING_PREFIX, aside_name, split, staging_name};
-use crate::restore::Joiner;
 
 /// A set in database 0 with the member `writer database name` for each unfinished value.
 const UNFINISHED: &str = "shoal:piece:unfinished";

@@ -4,7 +4,6 @@
 //! value, so only the memory usage depends on that coverage.
 
 mod entries;
-mod joiner;
 mod large;
 mod list;
 mod members;
@@ -21,14 +20,13 @@ use shoal_commands::Catalog;
 use shoal_resp::{Args, Frame};
 
 use super::config::RestoreConfig;
-use super::replica::Replica;
 use super::spool::Spool;
 use crate::command::{is, number};
 use crate::error::Result;
 use crate::format::{Record, Records};
 use crate::io::Io;
 use crate::piece::{Cutter, Piece, pieces_of, staging_name};
-pub(crate) use joiner::Joiner;
+use crate::replica::Replica;
 use large::Large;
 use resident::Resident;
 use shelf::Shelf;

@@ -8,7 +8,7 @@ use super::shelf::Shelf;
 use crate::command::number;
 use crate::error::Result;
 use crate::piece::{Cutter, Kind};
-use crate::restore::replica::Replica;
+use crate::replica::Replica;
 
 /// One key of a [`Replica`], and the storage for the rest of its value.
 pub(super) struct Resident<'a> {
@@ -55,43 +55,7 @@ impl Resident<'_> {
 
     /// Adds the elements of a piece or a page.
     pub(super) fn append(&mut self, kind: Kind, body: &[u8]) -> Result<()> {
-        let mut result = Ok(());
-        kind.append(self.key, body, &mut |args| {
-            if result.is_ok() {
-                result = match args {
-                    [b"EVAL", .., aside, count] => self.take_back(aside, count),
-                    _ => self.execute(Args::from_slices(args)),
-                };
-            }
-        });
-        result
-    }
-
-    /// Does the work of the only script in pieces, which moves the first entries of a stream.
-    fn take_back(&mut self, aside: &[u8], count: &[u8]) -> Result<()> {
-        let db = self.db;
-        let entries = self
-            .replica
-            .call(db, &[b"XRANGE", aside, b"-", b"+", b"COUNT", count])?;
-        let entries = entries.as_items().unwrap_or_default();
-        for entry in entries {
-            if let Some([id, fields]) = entry.as_items() {
-                let args = [id]
-                    .into_iter()
-                    .chain(fields.as_items().unwrap_or_default());
-                self.call("XADD", &Vec::from_iter(args.filter_map(Frame::as_bytes)))?;
-            }
-        }
-        let len = self.replica.call(db, &[b"XLEN", aside])?.as_integer();
-        match len.unwrap_or(0) - entries.len() as i64 {
-            0 => self.replica.call(db, &[b"UNLINK", aside])?,
-            left => self.replica.call(
-                db,
-                &[b"XTRIM", aside, b"MAXLEN", left.to_string().as_bytes()],
-            )?,
-        };
-        self.replica.reclaim();
-        Ok(())
+        self.replica.append(self.db, self.key, kind, body)
     }
 
     /// Passes the elements in memory to `cutter`.

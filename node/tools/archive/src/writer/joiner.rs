@@ -2,35 +2,31 @@
 
 use shoal_keyspace::Extensions;
 
-use super::resident::Resident;
-use super::shelf::Shelf;
 use crate::error::{Error, Result};
 use crate::io::Io;
-use crate::piece::{PIECE_LEN, Piece};
-use crate::restore::replica::Replica;
+use crate::piece::Piece;
+use crate::replica::Replica;
 
 /// The default `proto-max-bulk-len`.
 const LEN_MAX: usize = 512 << 20;
 const KEY: &[u8] = b"value";
 
 /// Holds one value in memory.
-pub(crate) struct Joiner {
+pub(super) struct Joiner {
     replica: Replica,
-    shelf: Shelf,
     len: usize,
 }
 
 impl Joiner {
-    pub(crate) fn new(io: &Io) -> Result<Self> {
+    pub(super) fn new(io: &Io) -> Result<Self> {
         Ok(Self {
             replica: Replica::new(0, &Extensions::default(), io.random(), io.unix())?,
-            shelf: Shelf::new(io, PIECE_LEN),
             len: 0,
         })
     }
 
     /// Adds the next piece. Returns the payload after the last one.
-    pub(crate) fn add(&mut self, piece: Piece<'_>) -> Result<Option<Vec<u8>>> {
+    pub(super) fn add(&mut self, piece: Piece<'_>) -> Result<Option<Vec<u8>>> {
         let unfit = || Error::Unsuitable("the value does not fit into one RESTORE".into());
         self.len += piece.body.len();
         if self.len > LEN_MAX {
@@ -38,12 +34,8 @@ impl Joiner {
         } else if piece.is_last {
             return self.replica.payload(0, KEY).map(Some).ok_or_else(unfit);
         }
-        let mut value = Resident {
-            replica: &mut self.replica,
-            shelf: &self.shelf,
-            db: 0,
-            key: KEY,
-        };
-        value.append(piece.kind, piece.body).map(|()| None)
+        self.replica
+            .append(0, KEY, piece.kind, piece.body)
+            .map(|()| None)
     }
 }
