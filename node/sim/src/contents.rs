@@ -32,7 +32,7 @@ pub(crate) struct Contents {
 impl Contents {
     /// Describes a node. One that is down has no keys.
     pub(crate) fn read(world: &mut World, host: HostId) -> Self {
-        let slots = world.data(host).map(|it| keys_by_slot(it.keyspace(), []));
+        let slots = world.data(host).map(|it| keys_by_slot(it.keyspace()));
         Self {
             keys: slots.into_iter().flatten().flat_map(|it| it.1).collect(),
             libraries: libraries(world, host),
@@ -67,18 +67,26 @@ pub(crate) struct Stored {
 
 impl Stored {
     pub(crate) fn read(keyspace: &Keyspace, db: usize, key: &[u8]) -> Self {
+        let is_string = keyspace.string_info(db, key).flatten().is_some();
+        let needs_dump = !is_string || keyspace.has_expiry(db, key);
+        let dump = needs_dump
+            .then(|| keyspace.dump_key(db, key, EPOCH))
+            .flatten();
+        let expires = dump.as_ref().and_then(|it| it.expire_at);
+        let payload = dump.filter(|_| !is_string).map(|it| it.payload);
+        Self {
+            expires,
+            ..Self::new(keyspace.digest_value(db, key), payload.as_deref())
+        }
+    }
+
+    fn new(digest: [u8; 20], payload: Option<&[u8]>) -> Self {
         let mut stored = Self {
-            digest: keyspace.digest_value(db, key),
+            digest,
             ..Self::default()
         };
-        let is_string = keyspace.string_info(db, key).flatten().is_some();
-        if (!is_string || keyspace.has_expiry(db, key))
-            && let Some(dump) = keyspace.dump_key(db, key, EPOCH)
-        {
-            stored.expires = dump.expire_at;
-            if !is_string && stored.add_payload(&dump.payload).is_none() {
-                stored.metadata += "an invalid payload";
-            }
+        if payload.is_some_and(|it| stored.add_payload(it).is_none()) {
+            stored.metadata += "an invalid payload";
         }
         stored
     }
@@ -143,29 +151,63 @@ impl fmt::Debug for Stored {
     }
 }
 
-/// Describes the keys of each slot that has any. It is faster if those are among `likely`.
-pub(crate) fn keys_by_slot(
-    keyspace: &Keyspace,
-    likely: impl IntoIterator<Item = Slot> + Clone,
-) -> BTreeMap<Slot, Keys> {
-    let mut all = BTreeMap::<Slot, Keys>::new();
-    for db in 0..keyspace.database_count() {
-        let (mut missing, mut seen) = (keyspace.db_size(db), BTreeSet::new());
-        for slot in likely.clone().into_iter().chain(Slot::all()) {
-            if missing == 0 {
-                break;
-            } else if keyspace.count_keys_of(db, slot) > 0 && seen.insert(slot) {
-                for key in keyspace.keys_of(db, slot, missing) {
-                    let stored = Stored::read(keyspace, db, &key);
-                    // After a conversion, a key is listed in its former slot until it is placed.
-                    let slot = keyspace.unsharded_databases().slot_of_key(db, &key);
-                    all.entry(slot).or_default().insert((db, key), stored);
-                    missing -= 1;
+/// Describes the keys of each slot that has any.
+pub(crate) fn keys_by_slot(keyspace: &Keyspace) -> BTreeMap<Slot, Keys> {
+    KeyReader::default().keys_by_slot(keyspace, [])
+}
+
+/// Describes keys, and hashes equal long strings only once.
+///
+/// Each side of a comparison needs its own reader. A shared one would hide a bug in the RDB encoder,
+/// because the original and its damaged copy could have the same payload.
+#[derive(Default)]
+pub(crate) struct KeyReader {
+    /// Descriptions by `DUMP` payload and by whether the key has a TTL, which affects the digest.
+    long_strings: BTreeMap<(Vec<u8>, bool), Stored>,
+}
+
+impl KeyReader {
+    /// Describes the keys of each slot that has any. It is faster if those are among `likely`.
+    pub(crate) fn keys_by_slot(
+        &mut self,
+        keyspace: &Keyspace,
+        likely: impl IntoIterator<Item = Slot> + Clone,
+    ) -> BTreeMap<Slot, Keys> {
+        let mut all = BTreeMap::<Slot, Keys>::new();
+        for db in 0..keyspace.database_count() {
+            let (mut missing, mut seen) = (keyspace.db_size(db), BTreeSet::new());
+            for slot in likely.clone().into_iter().chain(Slot::all()) {
+                if missing == 0 {
+                    break;
+                } else if keyspace.count_keys_of(db, slot) > 0 && seen.insert(slot) {
+                    for key in keyspace.keys_of(db, slot, missing) {
+                        let stored = self.read(keyspace, db, &key);
+                        // After a conversion, a key is listed in its former slot until it is placed.
+                        let slot = keyspace.unsharded_databases().slot_of_key(db, &key);
+                        all.entry(slot).or_default().insert((db, key), stored);
+                        missing -= 1;
+                    }
                 }
             }
         }
+        all
     }
-    all
+
+    fn read(&mut self, keyspace: &Keyspace, db: usize, key: &[u8]) -> Stored {
+        let len = keyspace.long_string_len(db, key, EPOCH);
+        let Some(dump) = len.and_then(|_| keyspace.dump_key(db, key, EPOCH)) else {
+            return Stored::read(keyspace, db, key);
+        };
+        let expires = dump.expire_at;
+        let entry = self.long_strings.entry((dump.payload, expires.is_some()));
+        let stored = entry.or_insert_with_key(|(payload, _)| {
+            Stored::new(keyspace.digest_value(db, key), Some(payload))
+        });
+        Stored {
+            expires,
+            ..stored.clone()
+        }
+    }
 }
 
 /// Describes the first key that differs.
@@ -201,4 +243,35 @@ pub(crate) fn libraries(world: &mut World, host: HostId) -> Option<BTreeSet<Stri
     codes
         .map(|it| Some(String::from_utf8_lossy(it?).into_owned()))
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Options;
+
+    #[test]
+    fn reader_distinguishes_long_strings_by_their_bytes_and_expiry() {
+        let options = Options {
+            nodes: 1,
+            conf: "cluster-enabled no\n".into(),
+            ..Options::default()
+        };
+        let (mut world, host) = (World::new(0, options), HostId(0));
+        let mut reader = KeyReader::default();
+        for command in [
+            &["SETRANGE", "key", "40000", "x"][..],
+            &["EXPIRE", "key", "100"],
+            &["EXPIRE", "key", "200"],
+            &["SETRANGE", "key", "20000", "x"],
+        ] {
+            world.ask(host, command).unwrap();
+            let keyspace = world.data(host).unwrap().keyspace();
+            assert_eq!(
+                reader.read(keyspace, 0, b"key"),
+                Stored::read(keyspace, 0, b"key")
+            );
+        }
+        assert_eq!(reader.long_strings.len(), 3);
+    }
 }

@@ -5,17 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use shoal_core::shoal_keyspace::Keyspace;
 use shoal_simnet::HostId;
 use shoal_slots::{ClusterState, ClusterView, DatabaseSet, Slot, UnixMillis};
 
 use crate::archive::ArchiveProcess;
-use crate::contents::{self, Keys, keys_by_slot};
+use crate::contents::{self, KeyReader, Keys, keys_by_slot};
 use crate::world::{SimError, World};
 
 #[derive(Default)]
 pub(super) struct States {
     samples: Vec<Sample>,
+    readers: BTreeMap<HostId, KeyReader>,
     /// The slots in which any node has had a key.
     slots: BTreeSet<Slot>,
     /// The databases and names of those keys.
@@ -57,7 +57,12 @@ impl States {
                 .filter(|it| it.version == version && version.0 > 0 && Arc::ptr_eq(&it.view, &view))
             {
                 Some(last) => last.keys.clone(),
-                None => Rc::new(self.read(data.keyspace())),
+                None => {
+                    let reader = self.readers.entry(host).or_default();
+                    let keys = reader.keys_by_slot(data.keyspace(), self.slots.iter().copied());
+                    self.add_names(&keys);
+                    Rc::new(keys)
+                }
             };
             self.samples.push(Sample {
                 time,
@@ -80,15 +85,13 @@ impl States {
         })
     }
 
-    fn read(&mut self, keyspace: &Keyspace) -> BTreeMap<Slot, Keys> {
-        let all = keys_by_slot(keyspace, self.slots.iter().copied());
+    fn add_names(&mut self, all: &BTreeMap<Slot, Keys>) {
         self.slots.extend(all.keys());
         for name in all.values().flat_map(Keys::keys) {
             if !self.names.contains(name) {
                 self.names.insert(name.clone());
             }
         }
-        all
     }
 
     /// Checks that each slot of the source has, in `target`, a state that it had during `period`.
@@ -107,8 +110,9 @@ impl States {
         {
             let slots = target
                 .data(host)
-                .map(|it| self.read(it.keyspace()))
+                .map(|it| keys_by_slot(it.keyspace()))
                 .unwrap_or_default();
+            self.add_names(&slots);
             let owned = slots
                 .into_iter()
                 .filter(|it| target.owner_of_slot(it.0) == Some(host));

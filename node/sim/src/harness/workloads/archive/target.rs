@@ -177,10 +177,7 @@ impl Target {
     pub(super) fn keys(&self) -> Keys {
         let mut keys = Keys::new();
         for host in self.primaries() {
-            let slots = self
-                .world
-                .data(host)
-                .map(|it| keys_by_slot(it.keyspace(), []));
+            let slots = self.world.data(host).map(|it| keys_by_slot(it.keyspace()));
             let owned = slots
                 .into_iter()
                 .flatten()
