@@ -224,5 +224,6 @@ fn is_for_bus(arrival: &Arrival<Bytes>, wires: &Wires) -> bool {
 }
 
 fn contains(bytes: &[u8], needle: &[u8]) -> bool {
-    bytes.windows(needle.len()).any(|part| part == needle)
+    // The search for one byte is much faster, and rules out most of a replication stream.
+    bytes.contains(&needle[0]) && bytes.windows(needle.len()).any(|part| part == needle)
 }

@@ -1,9 +1,9 @@
 //! The memory limits of machines, and the resident memory of their nodes.
 
+use shoal_observer::Info;
 use shoal_simnet::HostId;
 
 use super::World;
-use super::sync::field;
 
 /// The `INFO` fields of the memory that grows with the load. The rest counts as part of the program.
 const BUFFERS: [&str; 7] = [
@@ -45,8 +45,8 @@ impl World {
     /// Gives a node in a container a sample of its allocator, and returns its memory.
     pub(crate) fn sample_memory(&mut self, host: HostId) -> Option<MemorySample> {
         let allocator = self.node(host)?.process.as_ref()?.allocator.clone()?;
-        let reply = self.inspect(host, &["INFO", "memory"])?;
-        let size = |name| field(reply.as_bytes()?, name)?.parse::<u64>().ok();
+        let info = Info::from(&self.inspect(host, &["INFO", "memory"])?);
+        let size = |name| info.number::<u64>(name);
         let stats = allocator.sample(BUFFERS.into_iter().map(size).sum::<Option<u64>>()?);
         self.with_planes(host, |_, data, _| data.set_memory_stats(stats));
         Some(MemorySample {

@@ -42,8 +42,8 @@ impl Session {
         let select = ["SELECT", &db.to_string()];
         let select = (db != 0).then_some(&select[..]);
         let pipeline = greeting.iter().chain(&select).chain(commands);
-        let pipeline = pipeline.flat_map(|words| encode(words));
-        world.send(connection, &pipeline.collect::<Vec<u8>>());
+        let pipeline = Vec::from_iter(pipeline.map(|words| encode(words)));
+        world.send(connection, &pipeline.concat());
         Some(Self {
             host,
             connection,
@@ -72,7 +72,8 @@ impl Session {
 
     pub(crate) fn poll_reply(&mut self, world: &mut World) -> Option<Frame> {
         if self.is_alive(world) {
-            self.input.extend(world.receive(self.connection));
+            self.input
+                .extend_from_slice(&world.receive(self.connection));
         }
         while self.greetings > 0 {
             let reply = self.decoder.decode(&mut self.input).ok()??;

@@ -110,7 +110,7 @@ impl World {
     }
 }
 
-pub(super) fn field(info: &[u8], name: &str) -> Option<String> {
+fn field(info: &[u8], name: &str) -> Option<String> {
     let mut lines = core::str::from_utf8(info).ok()?.lines();
     lines.find_map(|line| Some(line.strip_prefix(name)?.strip_prefix(':')?.to_owned()))
 }
