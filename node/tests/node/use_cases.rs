@@ -8,7 +8,7 @@ use std::io::{Read, Write};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use crate::harness::cluster::Cluster;
+use crate::harness::cluster::{Cluster, Node};
 use crate::harness::{Server, application_user, python};
 
 const CONF: [&str; 1] = ["cluster-node-timeout 1000"];
@@ -48,9 +48,7 @@ fn run_example(python: PathBuf, program: &str, ports: &[u16], kill: impl FnOnce(
 fn run_with_failover(modules: &str, program: &str) -> String {
     let python = python(modules);
     let mut cluster = Cluster::start(&CONF);
-    for node in &cluster.nodes {
-        application_user::restrict_default(node.client());
-    }
+    application_user::restrict_default(cluster.nodes.iter().map(Node::client));
     let port = cluster.nodes[5].port;
     run_example(python, program, &[port], |port| {
         let node = cluster.nodes.iter_mut().find(|node| node.port == port);
@@ -100,9 +98,7 @@ fn lock_example_survives_failover() {
 fn redlock_example_survives_loss_of_one_of_three_servers() {
     let python = python("redis, pottery");
     let mut servers = [(); 3].map(|()| Server::start(&[]));
-    for server in &servers {
-        application_user::restrict_default(server.client());
-    }
+    application_user::restrict_default(servers.iter().map(|it| it.client()));
     let ports = servers.each_ref().map(|server| server.port);
     run_example(python, "redlock.py", &ports, |port| {
         let server = servers.iter_mut().find(|server| server.port == port);

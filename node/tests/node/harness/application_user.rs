@@ -28,12 +28,22 @@ pub(crate) fn create(admin: &mut Client, name: &str, more: &str) {
     admin.ok(&Vec::from_iter(command.split_whitespace()));
 }
 
-/// Applies the rules to the user `default` of one unmanaged node, for the examples that take no
-/// login. Replication gets a user of its own.
-pub(crate) fn restrict_default(mut admin: Client) {
-    admin.ok(&words(
+/// Applies the rules to the user `default` of unmanaged nodes, for the examples that take no login.
+/// The replicas first reconnect as a user of their own, because the rules would break their links.
+pub(crate) fn restrict_default(admins: impl IntoIterator<Item = Client>) {
+    let mut admins = Vec::from_iter(admins);
+    for command in [
         "ACL SETUSER replica on >secret +psync +replconf +ping",
-    ));
-    admin.ok(&words("CONFIG SET masteruser replica masterauth secret"));
-    create(&mut admin, "default", &format!("nopass {ALL_NAMES}"));
+        "CONFIG SET masteruser replica masterauth secret",
+    ] {
+        admins.iter_mut().for_each(|it| it.ok(&words(command)));
+    }
+    for admin in &mut admins {
+        let count = admin.text(&words("CLIENT KILL TYPE replica"));
+        let count: usize = count.parse().unwrap();
+        admin.wait_until(&["INFO", "replication"], |info| {
+            info.matches("state=online").count() >= count
+        });
+        create(admin, "default", &format!("nopass {ALL_NAMES}"));
+    }
 }

@@ -51,9 +51,7 @@ fn sidekiq_example() -> Command {
 }
 
 fn run_recipe(mut command: Command, nodes: &[Node], port: u16) {
-    for node in nodes {
-        application_user::restrict_default(node.client());
-    }
+    application_user::restrict_default(nodes.iter().map(Node::client));
     command.arg(port.to_string());
     let output = expect_success(run_to_end(command));
     assert_contains!(output, "The squares add up to 2470.");
