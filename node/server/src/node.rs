@@ -286,6 +286,7 @@ impl Node {
         data.use_io_threads(&options)
             .map_err(|text| StartErrorKind::Resources.error(text))?;
         self.addresses.metrics = data.io.metrics.serve(&options, &mut ports)?;
+        process::release_startup_pages();
         data.start(from_control, from_disk, info);
         Ok((data, listeners))
     }

@@ -7,6 +7,7 @@ mod fatal_signals;
 mod group;
 mod oom;
 mod restart;
+mod startup_pages;
 mod supervisor;
 mod title;
 pub(crate) mod usage;
@@ -20,6 +21,7 @@ pub(crate) use affinity::{pin, save_affinity};
 pub(crate) use crash::{exit, install_panic_hook};
 pub(crate) use group::group_id;
 pub(crate) use restart::Launch;
+pub(crate) use startup_pages::release_startup_pages;
 pub(crate) use supervisor::Supervisor;
 pub(crate) use title::show_title;
 
