@@ -95,12 +95,10 @@ impl Notifier<'_> {
         }
     }
 
-    /// Invalidates tracked keys in excess of `tracking-table-max-keys`, and some of those for which
-    /// the memory budget has no room.
-    pub(crate) fn trim_tracking_table(self) {
-        /// The bytes to give up at a time, which bounds the delay and the invalidation messages.
-        const STEP: usize = 8 << 20;
-        let bytes = self.tracking.memory_goal(self.keyspace, STEP);
+    /// Invalidates tracked keys in excess of `tracking-table-max-keys`, and up to `step` bytes of
+    /// those for which the memory budget has no room.
+    pub(crate) fn trim_tracking_table(self, step: u64) {
+        let bytes = self.tracking.memory_goal(self.keyspace, step);
         let keys = self.settings.tracking_keys_max;
         limit_tracked_keys(keys, bytes, self.clients, self.keyspace, self.outbox);
         if bytes.is_some() {

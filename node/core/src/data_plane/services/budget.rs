@@ -125,7 +125,10 @@ pub(crate) fn limit_bus_and_tracking(plane: &mut DataPlane) {
         true => Some(0),
         false => budget.pool.limit(Consumer::Tracking),
     };
-    Notifier::of(plane).trim_tracking_table();
+    // The invalidations are as large as the names, whose memory is not free at once. The upper
+    // bound limits the delay.
+    let step = (budget.tolerance() / 8).clamp(512 << 10, 8 << 20);
+    Notifier::of(plane).trim_tracking_table(step);
 }
 
 /// Returns whether the node can free memory by evicting keys.

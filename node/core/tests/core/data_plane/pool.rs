@@ -152,6 +152,20 @@ fn relief_empties_the_tracking_table_before_it_evicts_keys() {
 }
 
 #[test]
+fn relief_sends_the_invalidations_in_small_steps() {
+    let (mut rig, client, process) = measured(CACHE);
+    track(&mut rig);
+    let tracked = rig.stat(client, "tracking_total_keys");
+    process.set(&mut rig, 96, 0);
+    let counts = Vec::from_iter((0..100).map(|_| {
+        rig.advance_ms(1);
+        rig.stat(client, "tracking_total_keys")
+    }));
+    let is_partial = |count| (tracked / 10..tracked / 10 * 9).contains(count);
+    assert!(counts.iter().any(is_partial), "{tracked}, then {counts:?}");
+}
+
+#[test]
 fn client_with_too_many_names_is_refused_and_others_are_not() {
     for (command, word) in [
         ("SUBSCRIBE", ""),

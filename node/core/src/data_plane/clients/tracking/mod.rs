@@ -126,9 +126,9 @@ struct Change {
 
 impl Tracking {
     /// Returns the size that the table may keep, if it gives up at most `step` bytes now.
-    pub(super) fn memory_goal(&self, keyspace: &Keyspace, step: usize) -> Option<u64> {
+    pub(super) fn memory_goal(&self, keyspace: &Keyspace, step: u64) -> Option<u64> {
         let max = self.memory_max?.max(TABLE_BYTES_MIN);
-        Some(max.max(keyspace.tracking_memory_bound().saturating_sub(step) as u64))
+        Some(max.max((keyspace.tracking_memory_bound() as u64).saturating_sub(step)))
     }
 
     /// Returns the number of clients with tracking enabled.
