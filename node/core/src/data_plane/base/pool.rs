@@ -137,8 +137,9 @@ impl Pool {
     /// Returns the limit of a consumer that grows on another thread, and reports that later. Until
     /// then, another consumer can take its share of the free bytes, so this one gets only the rest.
     pub(crate) fn unwatched_limit(&self, consumer: Consumer) -> Option<u64> {
-        let free = self.capacity()?.saturating_sub(self.total);
         let own = self.held(consumer).max(self.granted(consumer));
+        let others = self.total - self.held(consumer);
+        let free = self.capacity()?.saturating_sub(own + others);
         Some(self.limit(consumer)?.min(own + free - share(free, 0)))
     }
 
