@@ -132,7 +132,11 @@ fn migrate(task: &mut Task<'_>) -> io::Result<()> {
         Ok(jobs.split(" state ").skip(1).all(has_ended))
     })?;
     let has_moved = task.cluster.owner(MOVING)?.server.port == target.server.port;
-    ensure(has_moved, "the migration has failed")
+    // A target that is not a full cache at the start refuses an import that does not fit.
+    let jobs = target.ask("CLUSTER GETSLOTMIGRATIONS")?;
+    let newest = jobs.split(" state ").nth(1).unwrap_or_default();
+    let is_refused = newest.contains("the target evicts no keys for an import");
+    ensure(has_moved || is_refused, "the migration has failed")
 }
 
 fn replica<'a>(task: &Task<'a>, db: &str) -> io::Result<&'a Node> {
