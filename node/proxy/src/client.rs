@@ -137,9 +137,7 @@ impl Client {
                 _ => 0,
             };
             if size > 0
-                && cx
-                    .config
-                    .streams(size.saturating_add(self.session.queued_len()))
+                && (cx.streamed_sizes).contains(&size.saturating_add(self.session.queued_len()))
             {
                 match Upload::begin(cx, &mut self.session, rest) {
                     Start::Begun(upload) => {

@@ -1,6 +1,7 @@
 //! The options of a proxy.
 
 use core::fmt;
+use core::ops::Range;
 use core::time::Duration;
 
 use shoal_acl::audit::Selection;
@@ -49,6 +50,9 @@ pub struct Config {
     /// needs no memory, but cannot be retried. If this exceeds a third of `max_memory`, it applies from
     /// about that size on, provided that the first arguments determine the node. Default: 0.
     pub max_streamed_request: usize,
+    /// Lowers the size above which requests are streamed, for simulations.
+    #[doc(hidden)]
+    pub streams_above: usize,
     /// The maximum number of clients. Default: 10,000.
     pub max_clients: usize,
     /// The maximum number of bytes that a client may send ahead. Default: 1 GiB.
@@ -100,6 +104,7 @@ impl Config {
             memory_share: usize::MAX,
             max_memory_on_demand: 0,
             max_streamed_request: 0,
+            streams_above: usize::MAX,
             max_clients: 10_000,
             query_buffer_max: 1 << 30,
             protected_mode: true,
@@ -128,13 +133,14 @@ impl Config {
         self.max_memory.max(self.max_memory_on_demand) / COPIES_MAX
     }
 
-    /// Returns whether a request of `size` bytes should not be buffered. That begins one grant below
+    /// Returns the sizes of the requests that should not be buffered. They begin one grant below
     /// [`Self::request_max`], so that a growing request never asks the driver for memory.
-    #[inline]
-    pub(crate) fn streams(&self, size: usize) -> bool {
-        size > self.request_max() - ALLOWANCE_MAX.min(self.max_memory / 32)
-            && size <= self.max_streamed_request
-            && self.request_max() < self.max_streamed_request
+    pub(crate) fn streamed_sizes(&self) -> Range<usize> {
+        if self.max_streamed_request <= self.request_max() {
+            return 0..0;
+        }
+        let buffered = self.request_max() - ALLOWANCE_MAX.min(self.max_memory / 32);
+        buffered.min(self.streams_above) + 1..self.max_streamed_request.saturating_add(1)
     }
 
     /// Returns the size limit of the script cache.

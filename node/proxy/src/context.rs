@@ -1,5 +1,6 @@
 //! The state that all sessions share.
 
+use core::ops::Range;
 use core::time::Duration;
 use std::collections::BTreeSet;
 
@@ -35,6 +36,8 @@ pub(crate) const PATIENCE: Duration = TICK.saturating_mul(PATIENCE_TICKS);
 
 pub(crate) struct Context {
     pub(crate) config: Config,
+    /// The result of [`Config::streamed_sizes`], which every request needs.
+    pub(crate) streamed_sizes: Range<usize>,
     pub(crate) now: Instant,
     pub(crate) random: Pcg32,
     /// The number after which client IDs start. It is random, so that the proxies behind a load
@@ -100,6 +103,7 @@ impl Context {
     pub(crate) fn new(config: Config, now: Instant, seed: u64) -> Self {
         let mut random = Pcg32::seed_from_u64(seed);
         Self {
+            streamed_sizes: config.streamed_sizes(),
             config,
             now,
             id_base: random.next_u64() % (1 << 52),
@@ -166,6 +170,11 @@ impl Context {
     #[inline]
     pub(crate) fn is_short_with(&self, bytes: usize) -> bool {
         self.memory() + self.admission.total().reserved + bytes > self.config.memory_limit() / 2
+    }
+
+    /// Returns whether memory remains for the unread replies behind which other clients wait.
+    pub(crate) fn can_clear_links(&self) -> bool {
+        self.memory() + self.admission.total().reserved < self.config.memory_limit() / 4 * 3
     }
 
     /// Returns the *allowance*: the bytes of requests that each client may send without waiting.

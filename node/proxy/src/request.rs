@@ -71,6 +71,12 @@ impl<'a> Request<'a> {
         if self.attributes.contains(Attributes::RUNS_SCRIPT) {
             cx.cache_script(script);
         }
-        parse_sha(script).filter(|_| self.attributes.contains(Attributes::RUNS_CACHED_SCRIPT))
+        self.digest()
+    }
+
+    /// Returns the cached script that the request runs.
+    pub(crate) fn digest(&self) -> Option<Sha> {
+        parse_sha(self.args.get(1)?)
+            .filter(|_| self.attributes.contains(Attributes::RUNS_CACHED_SCRIPT))
     }
 }

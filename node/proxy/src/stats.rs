@@ -24,6 +24,9 @@ pub struct Stats {
     pub refused_connections: u64,
     /// The total of commands received.
     pub commands: u64,
+    /// The total of requests and transactions that were streamed, for simulations.
+    #[doc(hidden)]
+    pub streamed: u64,
     /// The total of requests that had to be sent again.
     pub retries: u64,
     /// The total of requests that failed because the hold timeout had passed, or their shard was down.

@@ -312,10 +312,9 @@ impl Transactions {
             core::mem::take(&mut whole.request),
             Target::Slot(exchange.router.home(cx)),
         );
-        let extra = exchange
-            .job
-            .push(&request, target, Traits::TRANSACTION)
-            .extra();
+        let mut traits = Traits::TRANSACTION;
+        traits.set(Traits::DIVISIBLE, cx.config.splits_transactions);
+        let extra = exchange.job.push(&request, target, traits).extra();
         (extra.queued, extra.scripts) = (whole.queued, core::mem::take(&mut whole.scripts));
         Next::finish(Finish::Upload)
     }
@@ -334,7 +333,7 @@ impl Transactions {
         {
             return false;
         } else if let Some(transaction) = &mut self.open {
-            // A link cannot load a script after its `MULTI`.
+            // The upload has loaded the script.
             transaction.whole.scripts.clear();
             exchange.write(QUEUED);
             exchange.is_flush_due = true;

@@ -252,8 +252,11 @@ fn send_part(link: &mut Link, part: &Part, request: &[u8], at: PartRef) {
     }
     match part.is(Traits::UPLOAD) {
         true if part.is(Traits::TRANSACTION) => link.begin_upload(request, at),
-        // The request is only a stub.
-        true => link.begin_upload(&[], at),
+        true => match part.scout() {
+            Some(scout) => link.send(scout, Expect::Scout(at)),
+            // The request is only a stub.
+            None => link.begin_upload(&[], at),
+        },
         false => link.send_part(request, at),
     }
 }

@@ -1,8 +1,8 @@
 //! Keeps a slow client, or a long reply, from holding up the other clients of a shared link.
 
 use super::Exchange;
-use super::job::{Part, State, Traits};
-use crate::context::{Context, Pressure};
+use super::job::{Ordering, Part, State, Target, Traits};
+use crate::context::Context;
 use crate::id::LinkId;
 use crate::link::{Link, Owner};
 
@@ -32,7 +32,7 @@ impl Exchange {
         for id in core::mem::take(&mut self.paused_links) {
             let is_alone = self.vacate(cx, id);
             // Once the shortage has ended, no further tick would close a client that blocks others.
-            match is_alone || (cx.pressure == Pressure::Short && self.awaits(id)) {
+            match is_alone || (!cx.can_clear_links() && self.awaits(id)) {
                 true => self.paused_links.push(id),
                 false => _ = cx.links.set_paused(id, false, &mut cx.outbox),
             }
@@ -90,6 +90,27 @@ impl Exchange {
                 _ => break,
             }
         }
+    }
+
+    /// Returns whether all parts in flight on `link` are unanswered, and can be repeated on another.
+    pub(crate) fn only_reads(&self, link: LinkId) -> bool {
+        let mut parts = self.job.parts.iter().filter(|it| it.link == link);
+        parts.all(|it| match it.state {
+            State::Sent => it.is(Traits::REPEATABLE) && !matches!(it.target, Target::Link(_)),
+            state => matches!(state, State::Unsent | State::Done),
+        })
+    }
+
+    /// Sends the parts in flight on `link` again, which has [disowned](Link::disown) them.
+    pub(crate) fn recall(&mut self, link: LinkId) {
+        let (job, mut has_bracket) = (&mut self.job, false);
+        for part in &mut job.parts {
+            if part.link == link && part.state == State::Sent {
+                has_bracket |= part.ordering == Ordering::Bracketed;
+                (part.state, job.in_flight) = (State::Unsent, job.in_flight - 1);
+            }
+        }
+        job.in_flight -= usize::from(has_bracket);
     }
 
     /// Begins to forward a reply from `link` that has waited for its end.

@@ -144,6 +144,8 @@ pub(crate) struct Extra {
     pub(crate) last_rejection: Vec<u8>,
     /// The node that may close a link because of this read, for example for the size of its reply.
     pub(crate) endangers: Option<NodeIndex>,
+    /// The *scout* of an upload: a read of its keys, which is sent in its place until a node accepts it.
+    pub(crate) scout: Option<Vec<u8>>,
     /// The pushes that follow the reply.
     pub(crate) pushes: Vec<u8>,
 }
@@ -151,6 +153,10 @@ pub(crate) struct Extra {
 impl Part {
     pub(crate) fn extra(&mut self) -> &mut Extra {
         self.extra.get_or_insert_default()
+    }
+
+    pub(super) fn scout(&self) -> Option<&[u8]> {
+        self.extra.as_ref()?.scout.as_deref()
     }
 
     pub(crate) fn is_torn(&self) -> bool {
@@ -286,18 +292,19 @@ impl Job {
     }
 
     /// Makes the only part an upload, unless its command has been answered without a node.
-    pub(crate) fn turn_into_upload(&mut self) {
+    pub(crate) fn turn_into_upload(&mut self, scout: Option<Vec<u8>>) {
         debug_assert!(self.parts.len() <= 1);
         if let Some(part) = self.parts.first_mut() {
-            part.traits -= Traits::REPEATABLE | Traits::STALE | Traits::DIVISIBLE;
+            part.traits -= Traits::REPEATABLE | Traits::STALE;
             part.traits |= Traits::UPLOAD | Traits::PRIVATE | Traits::BARE;
+            part.extra().scout = scout;
         }
     }
 
     /// Returns the link on which the upload has begun.
     pub(crate) fn upload_link(&self) -> Option<LinkId> {
         let part = self.parts.first().filter(|it| it.is(Traits::UPLOAD))?;
-        (part.link != LinkId::NONE).then_some(part.link)
+        (part.link != LinkId::NONE && part.scout().is_none()).then_some(part.link)
     }
 
     /// Returns the replies of all parts. That of an optional part may be empty.

@@ -93,10 +93,22 @@ impl Exchange {
                 }
                 self.handle_early_error(index, reply);
             }
+            Expect::Scout(part) => self.handle_scout(cx, part.index, reply),
             Expect::Inquiry(_) => self.end_inquiry(reply),
             Expect::End(_) => self.handle_end(cx, link, wire::integer(reply) == Some(1)),
             _ => {}
         }
+    }
+
+    /// Lets an upload begin, unless its scout was rejected. `reply` is empty if the link was lost.
+    fn handle_scout(&mut self, cx: &mut Context, index: usize, reply: &[u8]) {
+        self.job.in_flight -= 1;
+        if reply.is_empty() || Rejection::parse(reply).is_some() {
+            return self.retry(cx, index, reply);
+        }
+        let part = &mut self.job.parts[index];
+        (part.state, part.link, part.extra().scout) = (State::Unsent, LinkId::NONE, None);
+        (self.job.hold.since, self.job.hold.pauses) = (None, 0);
     }
 
     fn handle_early_error(&mut self, index: usize, error: &[u8]) {
@@ -184,7 +196,11 @@ impl Exchange {
         } else if part.is(Traits::DIVISIBLE) && is_cross_slot(error) {
             // The database has become sharded.
             cx.discovery.request();
-            self.job.parts[index].traits |= Traits::MUST_SPLIT;
+            // Only the client can send an upload again.
+            let is_kept = !part.is(Traits::UPLOAD);
+            self.job.parts[index]
+                .traits
+                .set(Traits::MUST_SPLIT, is_kept);
             self.requeue(index);
         } else {
             self.accept(cx, index);
@@ -205,6 +221,7 @@ impl Exchange {
                 self.job.in_flight -= 1;
                 self.handle_lost_part(cx, (part.index, node), was_written);
             }
+            Expect::Scout(part) => self.handle_scout(cx, part.index, &[]),
             Expect::End(_) => self.handle_lost_end(cx, link),
             _ => {}
         }

@@ -89,6 +89,8 @@ pub(crate) enum Expect {
         part: PartRef,
         count: usize,
     },
+    /// The reply to the read that finds the node for an upload.
+    Scout(PartRef),
     /// The reply to `CLIENT ORDERED ON`.
     Begin,
     /// The reply to a session's `CLIENT ORDERED OFF`.
@@ -108,6 +110,7 @@ impl Expect {
             Self::Reply { part, .. }
             | Self::Preamble { part, .. }
             | Self::Multi { part, .. }
+            | Self::Scout(part)
             | Self::Confirmations { part, .. } => Some(part.client),
             Self::End(client) | Self::Inquiry(client) => Some(client),
             Self::Begin | Self::Load | Self::Handshake(_) | Self::Ignored => None,
@@ -399,7 +402,24 @@ impl Link {
 
     /// Returns the sessions that are waiting for replies, with repetitions.
     pub(crate) fn clients(&self) -> impl Iterator<Item = ClientId> {
-        self.expected.iter().filter_map(|it| it.client())
+        let clients = self.expected.iter().filter_map(|it| it.client());
+        clients.filter(|it| *it != ClientId::NONE)
+    }
+
+    /// Drops the replies to the parts of `clients` when they arrive.
+    pub(crate) fn disown(&mut self, clients: &BTreeSet<ClientId>) {
+        for expect in &mut self.expected {
+            let client = match expect {
+                Expect::Reply { part, .. }
+                | Expect::Preamble { part, .. }
+                | Expect::Multi { part, .. } => &mut part.client,
+                Expect::End(client) => client,
+                _ => continue,
+            };
+            if clients.contains(client) {
+                *client = ClientId::NONE;
+            }
+        }
     }
 
     /// Returns the outstanding replies of a lost link. Each comes with whether the node may have

@@ -1,5 +1,7 @@
 //! Passes what happens on the links to the sessions.
 
+use std::collections::BTreeSet;
+
 use super::Proxy;
 use crate::client::Client;
 use crate::context::{Errand, OUTPUT_MAX, Pressure};
@@ -74,6 +76,10 @@ impl Proxy {
         let Some(link) = self.cx.links.get_mut(id) else {
             return;
         };
+        if let Owner::Session(client) = link.owner {
+            // An upload may be waiting for a script.
+            self.clients.touch(client);
+        }
         match expect {
             Expect::Load if Rejection::parse(reply).is_some() => link.forget_scripts(),
             Expect::Handshake(step) => {
@@ -161,7 +167,7 @@ impl Proxy {
     }
 
     /// Stops reading from a link until its next client has read some replies. A shared link stops only
-    /// for a reply that cannot be requested again.
+    /// for a reply that can neither be requested again nor be buffered.
     #[cold]
     fn pace_link(&mut self, id: LinkId) {
         let cx = &mut self.cx;
@@ -180,21 +186,44 @@ impl Proxy {
         };
         let has_long_push = is_private && link.input_memory() >= cx.reply_allowance();
         let limit = cx.reply_allowance();
+        let mut is_alone = is_private;
         if exchange.is_collecting(id, limit)
             || (exchange.is_congested(id, limit) && exchange.awaits(id))
         {
-            exchange.vacate(cx, id);
+            is_alone = exchange.vacate(cx, id);
             exchange.stop_collecting(id);
         }
         if exchange.is_congested(id, limit)
             && (is_private || exchange.awaits(id))
+            && (is_alone || !cx.can_clear_links())
             && cx.links.set_paused(id, true, &mut cx.outbox)
             && !exchange.paused_links.contains(&id)
         {
             exchange.paused_links.push(id);
+            if !is_alone {
+                return self.divert_readers(id);
+            }
         }
         if has_long_push {
             cx.turns.wait(id, &mut cx.links, &mut cx.outbox);
+        }
+    }
+
+    /// Moves the clients that only read from behind the first client of a paused, retired link.
+    fn divert_readers(&mut self, id: LinkId) {
+        let Some(link) = self.cx.links.get_mut(id) else {
+            return;
+        };
+        let first = link.clients().next();
+        let mut readers = BTreeSet::from_iter(link.clients().filter(|it| Some(*it) != first));
+        readers.retain(|it| {
+            (self.clients.table.get(*it)).is_some_and(|it| it.session.exchange.only_reads(id))
+        });
+        link.disown(&readers);
+        for client in readers {
+            if let Some(session) = self.clients.session(client) {
+                session.exchange.recall(id);
+            }
         }
     }
 

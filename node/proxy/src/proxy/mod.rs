@@ -93,6 +93,7 @@ impl Proxy {
     /// The [catalog](Config::catalog) stays the same, because commands in flight depend on it.
     pub fn set_config(&mut self, mut config: Config) {
         config.catalog = self.cx.config.catalog.clone();
+        self.cx.streamed_sizes = config.streamed_sizes();
         self.cx.config = config;
         self.cx.scripts.shrink_to(self.cx.config.scripts_max());
         self.cx.update_pressure();

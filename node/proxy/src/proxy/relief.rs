@@ -40,7 +40,7 @@ impl Proxy {
         let lacks_memory = is_starving
             || cx.turns.has_waiters()
             || cx.memory() > cx.config.memory_limit()
-            || stalled.iter().any(|it| it.2);
+            || self.clients.table.iter().any(|it| blocks(it.1));
         for (Reverse(memory), id, blocks) in stalled {
             let cx = &mut self.cx;
             let is_large = memory > 2 * cx.reply_allowance();

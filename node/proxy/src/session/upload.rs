@@ -4,7 +4,9 @@
 //! ones in place of those that have not arrived. The proxy keeps no copy, so it cannot retry. A node
 //! executes nothing of an upload whose link closes before its end.
 
-use shoal_commands::Attributes;
+use core::task::Poll;
+
+use shoal_commands::{Attributes, KeyFlags};
 use shoal_resp::{Args, canonical_integer};
 
 use super::Session;
@@ -12,7 +14,7 @@ use crate::buffer::Buffer;
 use crate::class::Class;
 use crate::commands::Access;
 use crate::context::{ALLOWANCE_MIN, Context, Errand};
-use crate::exchange::Replies;
+use crate::exchange::{Loader, Replies};
 use crate::id::LinkId;
 use crate::link::{Expect, Link};
 use crate::request::Request;
@@ -36,6 +38,8 @@ pub(crate) struct Upload {
     rest: Rest,
     /// Whether further commands follow until `EXEC`.
     is_in_transaction: bool,
+    /// Loads the script of the transaction's next command.
+    loader: Loader,
 }
 
 /// The handling of a request that is too large to buffer.
@@ -66,15 +70,18 @@ impl Upload {
             return Start::Impossible;
         };
         let args = Args::from_slices(&stub);
-        if !Request::new(cx, args, &[]).is_ok_and(|it| can_begin(cx, session, it)) {
+        let request = Request::new(cx, args, &[]).ok();
+        let Some(request) = request.filter(|it| can_begin(cx, session, *it)) else {
             return Start::Impossible;
-        } else if !session.is_idle() {
+        };
+        if !session.is_idle() {
             return Start::Later;
         }
         let mut upload = Box::new(Self {
             link: LinkId::NONE,
             size: session.queued_len(),
             rest,
+            loader: Loader::default(),
             // A command of a failed transaction is answered like its stub, and discarded.
             is_in_transaction: session.transactions.is_open() && !session.transactions.has_failed(),
         });
@@ -91,7 +98,11 @@ impl Upload {
                 return Start::Later;
             }
         }
-        session.exchange.job.turn_into_upload();
+        // An unsharded database does not move key by key.
+        let is_sharded = session.exchange.router.database_slot(cx).is_none();
+        let scout = scout_of(request).filter(|_| is_sharded);
+        session.exchange.job.turn_into_upload(scout);
+        cx.counters().streamed += 1;
         Start::Begun(upload)
     }
 
@@ -177,6 +188,15 @@ impl Upload {
         }
         if let Some((stub, rest)) = stub
             && let Ok(request) = Request::new(cx, Args::from_slices(&stub), &[])
+            && match (self.loader).poll(
+                cx,
+                &mut session.exchange.router,
+                self.link,
+                request.digest(),
+            ) {
+                Poll::Ready(is_loaded) => is_loaded,
+                Poll::Pending => return Some(Stop::NeedsLink),
+            }
             && session
                 .transactions
                 .continue_upload(cx, &mut session.exchange, request)
@@ -229,6 +249,16 @@ fn can_begin(cx: &Context, session: &Session, stub: Request<'_>) -> bool {
         Class::Split => !needs_keys,
         _ => false,
     }
+}
+
+/// Returns a read that nodes redirect like the request of `stub`.
+fn scout_of(stub: Request<'_>) -> Option<Vec<u8>> {
+    let mut rules = stub.command.key_specs.iter();
+    let has_channel = rules.any(|it| it.flags.contains(KeyFlags::NOT_KEY));
+    let keys = stub.command.keys(stub.args).map(|it| it.key);
+    let mut args = vec![&b"EXISTS"[..]];
+    args.extend(keys.filter(|it| it.len() <= KEPT_LEN));
+    (args.len() > 1 && !has_channel).then(|| wire::command(&args))
 }
 
 fn stub_of(input: &[u8]) -> Option<(Vec<&[u8]>, Rest)> {

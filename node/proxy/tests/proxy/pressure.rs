@@ -290,3 +290,57 @@ fn tls_buffers_count_while_a_client_and_its_link_wait() {
     net.settle();
     assert_eq!(net.proxy.stats().tls_memory, 0);
 }
+
+/// Connects a client that sends a write with a reply of `len` bytes, and does not read.
+fn stall(net: &mut Driver, len: usize) -> ConnectionId {
+    let client = net.client();
+    net.cluster.nodes[1].once("LPOP", Fault::Large(len));
+    net.peer(client).read_size = 0;
+    net.send(client, "LPOP b");
+    client
+}
+
+#[test]
+fn unread_reply_to_a_write_that_fits_delays_nobody() {
+    let mut net = start();
+    let other = net.client();
+    let stalled = stall(&mut net, LIMIT / 8 * 5);
+    assert_eq!(net.call(other, "SET b 1"), "OK");
+    net.peer(stalled).read_size = usize::MAX;
+    net.settle();
+    expect_served(&mut net, &[stalled], 1);
+}
+
+#[test]
+fn reads_pass_an_unread_reply_that_does_not_fit_and_writes_run_once() {
+    for (reads, replies) in [
+        ("GET b", "b"),
+        ("HGET b 1; MULTI; HGET b 2; EXEC", "1; OK; QUEUED; [2]"),
+        ("MGET a b", "[a b]"),
+    ] {
+        let mut net = start();
+        let [reader, writer] = [(); 2].map(|()| net.client());
+        assert_eq!(net.call(reader, reads), replies);
+        let stalled = stall(&mut net, 2 * LIMIT);
+        net.send(writer, "GET b; SET b 1");
+        assert_eq!(net.call(reader, reads), replies);
+        net.peer(stalled).read_size = usize::MAX;
+        assert_eq!(net.wait(writer, 0), "b; OK");
+        assert_eq!(net.call(reader, "HGET b 3"), "3");
+        assert_eq!(net.cluster.count_received("SET b"), 1);
+        expect_served(&mut net, &[stalled], 1);
+    }
+}
+
+#[test]
+fn client_that_stalled_long_ago_gives_its_memory_to_a_blocked_link() {
+    let mut net = start();
+    let other = net.client();
+    let old = stall(&mut net, LIMIT / 2);
+    net.send(other, "SET b 1");
+    assert_eq!(net.wait(other, 5000), "OK");
+    let new = stall(&mut net, LIMIT / 2);
+    net.send(other, "SET b 2");
+    assert_eq!(net.wait(other, 250), "OK");
+    assert!(net.is_open(new) && !net.is_open(old));
+}

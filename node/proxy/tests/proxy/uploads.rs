@@ -5,6 +5,8 @@ use shoal_proxy::ConnectionId;
 use crate::harness::{Cluster, Driver, Fault, State, encode};
 
 const LIMIT: usize = 1 << 20;
+/// A call of the script `x`.
+const EVALSHA: &str = "EVALSHA 11f6ad8ec52a2984abaafd7c3b516503785c2072 1 a";
 
 /// Starts a proxy for an unsharded database on node 0, or for a sharded one.
 fn start(is_unsharded: bool, knows_ordered: bool) -> (Driver, ConnectionId) {
@@ -189,4 +191,89 @@ fn uploaded_transaction_needs_no_memory_for_each_script_call() {
     let call = encode(&format!("EVALSHA {} 1 a", "0".repeat(40)));
     feed(&mut net, client, &call.repeat(20_000));
     assert!(net.is_open(client) && net.proxy.stats().memory < 400_000);
+}
+
+#[test]
+fn upload_for_a_migrated_key_goes_only_to_the_importing_node() {
+    let script = format!("EVAL x 1 a {} OK", "x".repeat(LIMIT));
+    for knows_ordered in [true, false] {
+        for command in [&set(LIMIT), &script] {
+            let (mut net, client) = start(false, knows_ordered);
+            for name in ["EXISTS", "SET", "EVAL"] {
+                net.cluster.nodes[0].always(name, Fault::redirect("ASK", "a", 1));
+            }
+            assert_eq!(feed(&mut net, client, &encode(command)), "OK");
+            assert!(net.cluster.executed == [format!("1: {command}")]);
+        }
+    }
+}
+
+#[test]
+fn upload_runs_once_after_its_scout_has_failed() {
+    for fault in [
+        Fault::reject("NOPERM"),
+        Fault::reject("CLUSTERDOWN now"),
+        Fault::Crash(""),
+    ] {
+        let (mut net, client) = start(false, true);
+        net.cluster.nodes[0].once("EXISTS", fault);
+        assert_eq!(feed(&mut net, client, &encode(&set(LIMIT))), "OK");
+        assert_eq!(net.cluster.count_received("SET"), 1);
+    }
+}
+
+#[test]
+fn uploaded_transaction_runs_only_after_its_script_was_offered_to_the_node() {
+    for (fault, reply, executed) in [
+        (
+            None,
+            "[OK a a]",
+            &["SCRIPT", "SET", "EVALSHA", "EVALSHA"][..],
+        ),
+        (Some("NOPERM"), "[OK a a]", &["SET", "EVALSHA", "EVALSHA"]),
+        (Some("LOADING now"), "-EXECABORT", &[]),
+    ] {
+        let (mut net, client) = start(true, true);
+        net.call(client, "EVAL x 1 a");
+        net.cluster.executed.clear();
+        if let Some(error) = fault {
+            net.cluster.nodes[0].always("SCRIPT LOAD", Fault::reject(error));
+        }
+        let request = encode(&format!(
+            "MULTI; {}; {EVALSHA}; {EVALSHA}; EXEC",
+            set(LIMIT)
+        ));
+        assert_eq!(
+            feed(&mut net, client, &request),
+            format!("OK; QUEUED; QUEUED; QUEUED; {reply}")
+        );
+        let names = net
+            .cluster
+            .executed
+            .iter()
+            .filter_map(|it| it.split(' ').nth(1));
+        assert_eq!(Vec::from_iter(names), executed);
+    }
+}
+
+#[test]
+fn divisible_upload_that_meets_a_newly_sharded_database_gets_tryagain() {
+    let mset = format!("M{} b 1", set(LIMIT));
+    for (name, commands, replies) in [
+        (
+            "EXEC",
+            format!("MULTI; {mset}; EXEC"),
+            "OK; QUEUED; -TRYAGAIN",
+        ),
+        ("MSET", mset, "-TRYAGAIN"),
+    ] {
+        let (mut net, client) = start(true, true);
+        let mut config = net.proxy.config().clone();
+        config.splits_transactions = true;
+        net.proxy.set_config(config);
+        assert_eq!(net.call(client, "WATCH a; MULTI; EXEC"), "OK; OK; []");
+        net.cluster.nodes[0].once(name, Fault::reject("CROSSSLOT Keys"));
+        assert_eq!(feed(&mut net, client, &encode(&commands)), replies);
+        assert_eq!(net.cluster.executed, [""; 0]);
+    }
 }

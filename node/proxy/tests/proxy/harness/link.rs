@@ -153,6 +153,7 @@ impl Link {
                 let text = format!("cluster_unsharded_databases:{}\r\n", cluster.unsharded);
                 return self.reply().bulk(text.as_bytes());
             }
+            ["EXISTS", _] => return self.reply().integer(0),
             ["SCRIPT", "SHOW", _] => return self.reply().error("NOSCRIPT"),
             ["CLIENT", "ORDERED", _] if !cluster.knows_ordered => {
                 return self.reply().error("ERR unknown subcommand 'ORDERED'");
