@@ -73,6 +73,7 @@ const COVERED: &[&str] = &[
     "operator: lifecycle command succeeds",
     "proxy: message in a transaction",
     "proxy: split transaction",
+    "proxy: streamed requests",
     "setup: AOF",
     "setup: a small node",
     "setup: managed with proxies",

@@ -37,11 +37,13 @@ fn run_all(create: fn(u64) -> ProxyRun) {
     let sum = |count: fn(&ProxyOutcome) -> u64| passed.iter().map(count).sum::<u64>();
     let (runs, lossless) = (sum(|_| 1), sum(|it| it.is_lossless.into()));
     let (appends, retries) = (sum(|it| it.outcome.acknowledged), sum(|it| it.retries));
+    let streamed = sum(|it| it.streamed);
     let (errors, closed) = (sum(|it| it.errors), sum(|it| it.closed));
     let (promoted, moved) = (sum(|it| it.outcome.promoted), sum(|it| it.outcome.moved));
     println!(
         "{runs} runs passed, {lossless} lossless: {appends} appends, {retries} retries, {errors} \
-         errors, {closed} clients closed, {promoted} promotions, {moved} slots moved"
+         errors, {closed} clients closed, {promoted} promotions, {moved} slots moved, \
+         {streamed} streamed"
     );
     assert!(
         failed.is_empty(),
@@ -52,6 +54,7 @@ fn run_all(create: fn(u64) -> ProxyRun) {
         assert!(lossless > runs / 4);
         assert!(appends > 50 * runs);
         assert!(retries > 2 * runs);
+        assert!(streamed > runs);
         assert!(errors > runs / 10);
         assert!(closed > runs / 2);
         assert!(promoted > runs / 2);

@@ -23,8 +23,9 @@ use crate::harness::workloads::{PROXY_USER, Proxied};
 /// - With synchronous replication or without outages, no acknowledged write, popped element or
 ///   update under `WATCH` is lost, and `SCAN` and `KEYS` return every key that existed throughout,
 ///   unless they overlap a key-by-key migration.
-/// - Without outages, no client gets an error. A client is closed only by `CLIENT KILL` or
-///   `timeout`, or if it is a subscriber and a slot has changed its owner.
+/// - Without outages, no client gets an error, except `TRYAGAIN` for a streamed request. A client is
+///   closed only by `CLIENT KILL` or `timeout`, or if it is a subscriber and a slot has changed its
+///   owner.
 /// - `WAIT`, messages, `PING` and the commands of departed clients behave as on a standalone server,
 ///   with the [exceptions](crate#proxies) that a failover needs.
 /// - After the last repair, commands succeed again, and the cache of a tracking client is current.
@@ -53,6 +54,8 @@ pub struct ProxyOutcome {
     pub is_lossless: bool,
     /// The number of requests that the proxies sent again.
     pub retries: u64,
+    /// The number of requests that the proxies passed on without keeping a copy.
+    pub streamed: u64,
     /// The number of errors that clients received, except those that scripts made up.
     pub errors: u64,
     /// The number of clients that a proxy closed.
@@ -97,6 +100,7 @@ impl ProxyRun {
         ProxyOutcome {
             is_lossless: totals.get("run: lossless") > 0,
             retries: totals.get("proxy: retries"),
+            streamed: totals.get("proxy: streamed requests"),
             errors: totals.get("proxy: errors"),
             closed: totals.get("proxy: closed clients"),
             outcome: totals.outcome,

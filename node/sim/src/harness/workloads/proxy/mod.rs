@@ -150,6 +150,10 @@ impl Proxied {
             // A full node leaves its proxy so little memory that clients must wait.
             config.memory_share = 128 * 1024;
         }
+        if self.history.rules.has_ordered && world.seed() % 5 == 2 {
+            // Scripts and most transactions exceed this size.
+            (config.streams_above, config.max_streamed_request) = (90, usize::MAX);
+        }
         config.order = draw.pick(&[Order::Slot, Order::Slot, Order::Strict]);
         config.splits_transactions = self.history.rules.splits;
         config.idle_timeout = draw.one_in(3).then_some(Duration::from_secs(1));
@@ -369,6 +373,8 @@ impl Workload for Proxied {
         }
         let retries = cluster.proxies.iter().map(|it| it.stats().retries);
         totals.add("proxy: retries", retries.sum());
+        let streamed = cluster.proxies.iter().map(|it| it.stats().streamed);
+        totals.add("proxy: streamed requests", streamed.sum());
         self.check_idle(cluster, draw)
     }
 }

@@ -13,7 +13,7 @@ use shoal_slots::UnixMillis;
 
 use super::history::{History, Message, stamps, static_keys};
 use super::request::{LISTS, Request, Stamp, list_key, mark_key, tag_of};
-use super::{SimError, TAGS};
+use super::{Phase, SimError, TAGS};
 use crate::harness::cluster::Cluster;
 use crate::harness::layout::Place;
 use crate::harness::workloads::{Args, decode, describe, encode, number};
@@ -23,6 +23,9 @@ use crate::world::World;
 /// With `cluster-allow-reads-when-down`, a script starts and fails at its first write. The proxy
 /// cannot hold it, because the error is the script's.
 const SCRIPT_REFUSED: &str = "ERR Script attempted to execute a write command while the cluster";
+
+/// A failover or a migration has interrupted a streamed request.
+const NOT_KEPT: &str = "TRYAGAIN The request was not executed, and is too large";
 
 /// The codes of the errors that a proxy may return once its hold timeout has passed.
 const TIMEOUT_CODES: [&str; 8] = [
@@ -369,7 +372,7 @@ impl Session {
                 let error = String::from_utf8_lossy(error);
                 let proxy = self.proxy;
                 world.note(proxy, format_args!("client {number}: {request:?}: {error}"));
-                self.handle_error(&request, &error, history)
+                self.handle_error(&request, &error, sent, history)
             }
             error if error != own_error => false,
             _ => self.handle_result(&request, reply, [sent, world.elapsed()], history)?,
@@ -379,7 +382,13 @@ impl Session {
     }
 
     /// Returns whether the error is allowed.
-    fn handle_error(&mut self, request: &Request, error: &str, history: &mut History) -> bool {
+    fn handle_error(
+        &mut self,
+        request: &Request,
+        error: &str,
+        sent: Duration,
+        history: &mut History,
+    ) -> bool {
         match request {
             Request::Append { entries, .. } if error.starts_with("PARTIAL") => {
                 history.count("proxy: partial transaction");
@@ -402,6 +411,11 @@ impl Session {
             _ => {}
         }
         let cause = error.trim_start_matches("EXECABORT Transaction discarded because of: ");
+        if cause.starts_with(NOT_KEPT) {
+            history.count("proxy: streamed request interrupted");
+            return history.rules.phase != Phase::Faultless
+                || !history.is_stable_since(sent.saturating_sub(MAP_DELAY));
+        }
         let code = cause.split(' ').next().unwrap_or_default();
         let is_full = history.rules.may_be_full && code == "OOM";
         let is_expected =
