@@ -242,7 +242,8 @@ impl RangeReader {
             (idempotency.duration_secs, idempotency.max_size) = settings;
         }
         self.is_lossy = counter(info, "iids-tracked") > Some(0);
-        Some(Step::Entries(StreamId::default()))
+        // The groups come first, so that a denied command precedes the first piece.
+        Some(Step::Groups)
     }
 
     fn entries(&mut self, entries: &[Frame]) -> Option<Step> {
@@ -256,7 +257,10 @@ impl RangeReader {
             self.cutter.add(Kind::Entries, &id.to_bytes(), &fields);
             next = successor(id);
         }
-        Some(next.map_or(Step::Groups, Step::Entries))
+        if next.is_none() {
+            self.cutter.add_stream(&self.stream);
+        }
+        Some(next.map_or(Step::Done, Step::Entries))
     }
 
     fn groups(&mut self, groups: &[Frame]) -> Option<Step> {
@@ -272,12 +276,11 @@ impl RangeReader {
         Some(self.begin_group(0))
     }
 
-    fn begin_group(&mut self, group: usize) -> Step {
+    fn begin_group(&self, group: usize) -> Step {
         if group < self.stream.stream.groups.len() {
             return Step::Consumers(group);
         }
-        self.cutter.add_stream(&self.stream);
-        Step::Done
+        Step::Entries(StreamId::default())
     }
 
     fn pending(&mut self, index: usize, entries: &[Frame], now: i64) -> Option<Step> {
