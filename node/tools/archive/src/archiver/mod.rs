@@ -335,8 +335,7 @@ impl Archiver {
     fn handle_event(&mut self, event: ReadEvent) -> Result<()> {
         if let ReadEvent::Connected { track, .. } = event {
             let dialect = self.reader.dialect_of(track, &self.config.extensions);
-            self.dialects
-                .insert(track, dialect.expect("a node has just accepted the track"));
+            self.dialects.extend(dialect.map(|it| (track, it)));
         }
         match event {
             ReadEvent::Connected { track, address } if self.tracks.contains_key(&track) => {
@@ -386,12 +385,9 @@ impl Archiver {
         } else if let Some(writer) = self.tracks.get_mut(&track)
             && let Change::Transaction { commands, position } = change
         {
-            writer.write(
-                &commands,
-                position,
-                &self.dialects[&track],
-                &mut self.uploads,
-            );
+            let unknown = || Error::Unsuitable("Writes have arrived from an unknown node".into());
+            let dialect = self.dialects.get(&track).ok_or_else(unknown)?;
+            writer.write(&commands, position, dialect, &mut self.uploads);
             for command in &commands {
                 let args = Args::from_bytes(&command.args);
                 let db = is(args, 0, "FLUSHDB").then_some(command.db);
