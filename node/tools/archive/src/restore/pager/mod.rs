@@ -201,7 +201,9 @@ impl Pager {
                 return self.remove_if_empty(name).map(|()| true);
             }
             ("set", _) if has(&["IFEQ", "IFNE", "IFDEQ", "IFDNE"]) => {}
-            ("unlink" | "del" | "set" | "restore", [name]) => drop(self.large.remove(name)),
+            ("unlink" | "del" | "set" | "setex" | "psetex" | "mset" | "restore", _) => {
+                names.iter().for_each(|it| drop(self.large.remove(it)));
+            }
             ("flushdb", _) => self.large.retain(|name, _| name.0 != db),
             ("swapdb", _) => {
                 let [one, other] = [1, 2].map(|at| number(args, at).unwrap_or(0));
@@ -228,6 +230,12 @@ impl Pager {
                 }
             }
             _ => {}
+        }
+        // The old value of a destination matters only if it is also a source.
+        if let Some(key) = destination(command.name, args)
+            && names.iter().filter(|it| it.1 == key).count() == 1
+        {
+            self.large.remove(&(db, key.into()));
         }
         for name in names {
             self.load(name).await?;
@@ -324,6 +332,21 @@ impl Pager {
         resident(replica, shelf, &name).set_expiry(expiry)?;
         self.pinned.insert(name);
         Ok(())
+    }
+}
+
+/// Returns the key that a command replaces with a result that it computes from its other keys.
+fn destination<'a>(command: &str, args: Args<'a>) -> Option<&'a [u8]> {
+    let has = |word| (2..args.len()).any(|at| is(args, at, word));
+    let option = args.len().checked_sub(2)?;
+    let is_stored = is(args, option, "STORE") || is(args, option, "STOREDIST");
+    match command {
+        "bitop" => args.get(2),
+        "sort" if has("BY") || has("GET") => None,
+        "sort" | "georadius" | "georadiusbymember" if is_stored => args.get(option + 1),
+        "sdiffstore" | "sinterstore" | "sunionstore" | "zdiffstore" | "zinterstore"
+        | "zunionstore" | "zrangestore" | "geosearchstore" => args.get(1),
+        _ => None,
     }
 }
 

@@ -164,3 +164,33 @@ fn common_writes_leave_most_of_a_large_value_in_storage() {
         });
     }
 }
+
+#[test]
+fn deleted_or_overwritten_value_is_not_loaded() {
+    for command in [
+        "DEL key1 key0",
+        "SUNIONSTORE key0 key1",
+        "ZINTERSTORE key0 2 key1 missing",
+        "BITOP NOT key0 missing",
+        "SORT key1 ALPHA STORE key0",
+    ] {
+        run(0, async move |io| {
+            let mut pager = Pager::new(&io, replica(), &config(4096));
+            let mut model = replica();
+            for line in ["RPUSH key0 E E E E"; 20]
+                .into_iter()
+                .chain(["SADD key1 a", command])
+            {
+                assert!(line != command || pager.large.len() == 1);
+                let mut window = Vec::new();
+                record(&mut model, &draw(&io, line, 1, 200), &mut window);
+                pager.execute(&window).await.unwrap();
+            }
+            assert!(
+                pager.pinned.is_empty() && pager.large.is_empty(),
+                "{command}"
+            );
+            assert_equal(pager, model, command).await;
+        });
+    }
+}
