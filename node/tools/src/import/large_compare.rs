@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use shoal_archive::piece::{Digest, PIECE_LEN, Piece, RangeError, RangeReader, pieces_of};
-use shoal_archive::writer::Command;
+use shoal_archive::writer::{Command, is_forbidden};
 use shoal_resp::Frame;
 
 use super::compare::{TTL_SLACK_MS, is_same_ttl};
@@ -99,9 +99,7 @@ async fn read(
     while let Some(request) = reader.request() {
         match reader.handle(&call(import, entry, &request).await?, now_ms()) {
             Ok(()) => {}
-            Err(RangeError::Reply(error))
-                if error.starts_with("NOPERM") || error.contains("unknown command") =>
-            {
+            Err(RangeError::Reply(error)) if is_forbidden(&error) => {
                 *digest = empty;
                 return read_whole(import, entry, digest).await;
             }

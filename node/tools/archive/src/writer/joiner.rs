@@ -12,13 +12,13 @@ const LEN_MAX: usize = 512 << 20;
 const KEY: &[u8] = b"value";
 
 /// Holds one value in memory.
-pub(super) struct Joiner {
+pub(crate) struct Joiner {
     replica: Replica,
     len: usize,
 }
 
 impl Joiner {
-    pub(super) fn new(io: &Io) -> Result<Self> {
+    pub(crate) fn new(io: &Io) -> Result<Self> {
         Ok(Self {
             replica: Replica::new(0, &Extensions::default(), io.random(), io.unix())?,
             len: 0,
@@ -26,7 +26,7 @@ impl Joiner {
     }
 
     /// Adds the next piece. Returns the payload after the last one.
-    pub(super) fn add(&mut self, piece: Piece<'_>) -> Result<Option<Vec<u8>>> {
+    pub(crate) fn add(&mut self, piece: Piece<'_>) -> Result<Option<Vec<u8>>> {
         let unfit = || Error::Unsuitable("the value does not fit into one RESTORE".into());
         self.len += piece.body.len();
         if self.len > LEN_MAX {

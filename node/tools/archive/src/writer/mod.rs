@@ -7,12 +7,14 @@
 //! | `room` | Refuses data that cannot fit, before the first write |
 //! | `refusal` | Decides which failed commands are sent again |
 //! | `watch` | Detects evictions, and changes of the primaries that may have lost writes |
+//! | `flushes` | Detects that a client has flushed keys that no comparison checks |
 //! | `replicas` | Waits until the replicas have the writes |
 //!
 //! This module serves Shoal's own tools and simulator, and is not a stable interface.
 
 mod command;
 mod entry;
+mod flushes;
 mod functions;
 mod joiner;
 mod keys;
@@ -20,6 +22,7 @@ mod pipeline;
 mod refusal;
 mod replicas;
 mod report;
+mod rights;
 mod room;
 mod staging;
 mod watch;
@@ -39,9 +42,12 @@ use crate::target::{Locator, Target};
 pub use command::Command;
 pub use entry::Entry;
 pub use functions::{Conflict, Loaded, parse_libraries};
+pub(crate) use joiner::Joiner;
 pub use keys::{Copied, Outcome, Source};
 pub use refusal::Refusal;
 pub use replicas::Checkpoint;
+pub(crate) use report::evicted_keys;
+pub use rights::is_forbidden;
 pub use room::Demand;
 use staging::Staging;
 pub(crate) use watch::Watch;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use super::Writer;
 use super::report::{Replica, Report};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::target::Target;
 
 /// The time in which a replica that has disconnected returns, or becomes known as the new primary.
@@ -38,9 +38,12 @@ impl Checkpoint {
 
 impl Writer {
     /// Waits until the connected replicas have all writes, and then acts like [`Self::check`].
+    /// Fails if a replica stays online without progress.
     pub async fn confirm(&mut self) -> Result<()> {
         self.sweep_own().await?;
-        let (goal, timeout) = (self.check().await?, self.config.timeout);
+        // The addition lets the default `repl-timeout` disconnect a dead replica first.
+        let timeout = self.config.timeout.saturating_add(NOTICE_DELAY);
+        let goal = self.check().await?;
         let (mut before, mut deadline) = (None, self.io.now() + timeout);
         while let Some(replica) = self.await_checkpoint(&goal, NOTICE_DELAY).await? {
             let lagging = goal.lagging(self.watch.reports());
@@ -49,9 +52,14 @@ impl Writer {
                 self.io.notice(format!("Waiting for the replica {replica}"));
             } else if before.as_ref() != Some(&offsets) && !offsets.is_empty() {
                 deadline = self.io.now() + timeout;
+            } else if self.io.now() > deadline && !offsets.is_empty() {
+                let text = format!(
+                    "the primaries have the data, but the replica {replica} makes no progress, so \
+                     a failover could lose it. Repair or disconnect that replica"
+                );
+                return Err(Error::Unavailable(self.config.node.clone(), text));
             } else if self.io.now() > deadline {
-                // A dead replica stays listed until `repl-timeout`, and a full resync can take any
-                // time. Both count as disconnected.
+                // A full resync can take any time, so its replica counts as disconnected.
                 let text = format!("Warning: the replica {replica} does not have the data yet");
                 self.io.notice(text);
                 break;

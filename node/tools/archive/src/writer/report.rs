@@ -41,7 +41,7 @@ impl Report {
         (field("role") == Some("master")).then(|| Self {
             identity: identity.join(" "),
             offset: number("master_repl_offset"),
-            evicted: number("evicted_keys"),
+            evicted: evicted_keys(&field),
             time: (number("server_time_usec") / 1000) as i64,
             has_other_clock: false,
             memory_limit: limits.into_iter().filter(|it| *it > 0).min(),
@@ -80,6 +80,12 @@ impl Replica {
             offset: (field("offset").parse().ok()).filter(|_| field("state") == "online"),
         })
     }
+}
+
+/// Returns the number of keys that a node has evicted, given the fields of its `INFO`.
+pub(crate) fn evicted_keys<'a>(field: impl Fn(&str) -> Option<&'a str>) -> u64 {
+    let count = field("evicted_keys").and_then(|it| it.parse().ok());
+    count.unwrap_or(0)
 }
 
 impl Target {

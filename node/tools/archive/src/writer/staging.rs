@@ -6,12 +6,14 @@ use bytes::Bytes;
 use shoal_resp::{Args, Frame, write_args, write_command};
 
 use super::joiner::Joiner;
-use super::{Command, Entry, Outcome, WATCH_INTERVAL, Writer};
+use super::{Command, Entry, Outcome, WATCH_INTERVAL, Writer, is_forbidden};
 use crate::error::{Error, Result};
 use crate::piece::{Kind, Piece, STAGING_PREFIX, aside_name, split, staging_name};
 
 /// A set in database 0 with the member `writer database name` for each unfinished value.
 const UNFINISHED: &str = "shoal:piece:unfinished";
+/// The number of interruptions without progress after which a value counts as rejected.
+const INTERRUPTIONS_MAX: u8 = 5;
 
 #[derive(Default)]
 pub(super) struct Staging {
@@ -20,6 +22,10 @@ pub(super) struct Staging {
     builds: BTreeMap<(u32, Vec<u8>), Build>,
     /// The writer's own part of [`UNFINISHED`], which the target can evict or lose.
     names: BTreeSet<(u32, Bytes)>,
+    /// Whether the target permits all commands for a [`Kind`].
+    permitted: BTreeMap<u8, bool>,
+    /// The furthest piece at which each value was interrupted, and the interruptions since then.
+    interruptions: BTreeMap<(u32, Vec<u8>), (u64, u8)>,
 }
 
 struct Build {
@@ -30,7 +36,7 @@ struct Build {
     losses: u64,
     /// The result, if no further piece is to be sent.
     outcome: Option<Outcome>,
-    /// The value so far, if the user may not build it in the target.
+    /// The value so far, if the target may refuse one of its pieces.
     whole: Option<Box<Joiner>>,
 }
 
@@ -119,18 +125,30 @@ impl Writer {
     ) -> Result<Outcome> {
         let id = (entry.database, entry.key.to_vec());
         let mut build = match self.staging.builds.remove(&id) {
-            _ if piece.number == 0 => self.begin(entry, replace).await?,
+            _ if piece.number == 0 => self.begin(entry, piece.kind, replace).await?,
             Some(build) if piece.number == build.next => build,
             _ => return Err(self.watch.lose("a large value was interrupted".into())),
         };
         if build.outcome.is_none() {
             build.outcome = match self.send_piece(entry, piece, &build, replace).await {
                 // The next check reports the loss.
-                Err(Error::Lost(_)) => Some(Outcome::Pending),
+                Err(Error::Lost(_)) => {
+                    let (furthest, count) =
+                        self.staging.interruptions.entry(id.clone()).or_default();
+                    *count = if piece.number > *furthest {
+                        1
+                    } else {
+                        *count + 1
+                    };
+                    *furthest = piece.number.max(*furthest);
+                    Some(Outcome::Pending)
+                }
                 other => other?,
             };
             if let Some(outcome) = &build.outcome {
-                if *outcome != Outcome::Written {
+                if *outcome == Outcome::Written {
+                    self.staging.interruptions.remove(&id);
+                } else {
                     self.unlink(entry.database, &build.name).await?;
                 }
                 self.staging
@@ -140,7 +158,7 @@ impl Writer {
             }
         }
         if let Some(Outcome::Rejected(why)) = &mut build.outcome {
-            if piece.number == 0 && (why.contains("NOPERM") || why.contains("unknown command")) {
+            if piece.number == 0 && is_forbidden(why) {
                 build.whole = Some(Box::new(Joiner::new(&self.io)?));
             }
             match build.whole.as_mut().map_or(Ok(None), |it| it.add(piece)) {
@@ -153,6 +171,9 @@ impl Writer {
                 }
                 Err(error) => (*why, build.whole) = (format!("{why} ({error})"), None),
             }
+        } else if build.outcome.is_none() {
+            // A value that outgrows one `RESTORE` can still succeed in pieces.
+            build.whole.take_if(|it| it.add(piece).is_err());
         }
         if piece.is_last {
             return Ok(build.outcome.unwrap_or(Outcome::Pending));
@@ -162,7 +183,7 @@ impl Writer {
         Ok(Outcome::Pending)
     }
 
-    async fn begin(&mut self, entry: &Entry, replace: bool) -> Result<Build> {
+    async fn begin(&mut self, entry: &Entry, kind: Kind, replace: bool) -> Result<Build> {
         let owner = *self.staging.owner.get_or_insert_with(|| self.io.random());
         let name = Bytes::from(staging_name(owner, &entry.key));
         let exists = [Command::new(
@@ -170,23 +191,39 @@ impl Writer {
             &entry.key,
             &[b"EXISTS", &entry.key[..]],
         )];
+        let id = (entry.database, entry.key.to_vec());
+        let interruptions = self.staging.interruptions.get(&id).map_or(0, |it| it.1);
         let outcome = if self.config.relative_ttls
             && entry.expires.is_some_and(|it| it <= self.io.unix().0)
         {
             Some(Outcome::Expired)
         } else if !replace && self.query(&exists).await? == [Frame::Integer(1)] {
             Some(Outcome::Kept)
+        } else if interruptions >= INTERRUPTIONS_MAX {
+            Some(Outcome::Rejected(format!(
+                "The transfer was interrupted {interruptions} times without progress. Check the \
+                 target's log, its client-query-buffer-limit and its proto-max-bulk-len"
+            )))
         } else {
             self.staging.names.insert((entry.database, name.clone()));
             self.register("SADD", entry, &name).await?;
             None
         };
+        let is_permitted = match self.staging.permitted.get(&(kind as u8)) {
+            _ if outcome.is_some() => true,
+            Some(is_permitted) => *is_permitted,
+            None => {
+                let found = self.may_build(kind, entry.database, &name).await?;
+                *self.staging.permitted.entry(kind as u8).or_insert(found)
+            }
+        };
+        let whole = (!is_permitted).then(|| Joiner::new(&self.io).map(Box::new));
         Ok(Build {
             name,
             next: 0,
             losses: self.watch.losses,
             outcome,
-            whole: None,
+            whole: whole.transpose()?,
         })
     }
 
@@ -202,13 +239,7 @@ impl Writer {
         let complete = complete_name(&build.name);
         let commands = |emit: &mut dyn FnMut(Args<'_>)| match piece.is_last {
             true => emit(Args::from_slices(&[b"RENAME", &build.name, &complete])),
-            false => {
-                piece.commands(&build.name, &entry.key, None, emit);
-                // Only a denial of the first piece leaves the choice of one `RESTORE`.
-                if piece.number == 0 {
-                    emit(Args::from_slices(&[b"RENAME", &build.name, &build.name]));
-                }
-            }
+            false => piece.commands(&build.name, &entry.key, None, emit),
         };
         let replies = self.transact(entry, commands).await?;
         if self.watch.losses != build.losses {

@@ -1,5 +1,6 @@
 //! Values that travel in pieces.
 
+use shoal_archive::piece::RangeReader;
 use shoal_archive::{Error, RestoreConfig, Task};
 use shoal_resp::Frame;
 use shoal_sim::{HostId, World};
@@ -115,6 +116,15 @@ fn user_who_may_not_build_values_restores_them_whole() {
         "-@write +restore",
         "-multi",
         "-rename",
+        "-renamenx",
+        "-pexpireat",
+        "-hdel",
+        "-hpexpireat",
+        "-@scripting",
+        "-xrange",
+        "-xclaim",
+        "-xgroup",
+        "-xnack",
     ] {
         let mut rig = rig(start(1, 1, ""), PIECE_LEN);
         on(
@@ -126,6 +136,36 @@ fn user_who_may_not_build_values_restores_them_whole() {
         on(&mut rig.target, FIRST, "ACL SETUSER default +@all allkeys");
         assert_equal(&mut rig);
     }
+}
+
+#[test]
+fn range_reader_sends_every_command_of_a_stream_before_its_first_piece() {
+    let mut source = start(1, 1, "");
+    fill(&mut source);
+    let (mut reader, mut has_begun) = (RangeReader::new("{b}stream".into(), 100, 100), false);
+    while let Some(args) = reader.request() {
+        assert!(!has_begun || args[0] == "XRANGE", "{args:?}");
+        let line = String::from_utf8(args.join(&b' ')).unwrap();
+        reader.handle(&on(&mut source, FIRST, &line), 0).unwrap();
+        has_begun |= reader.pop().is_some();
+    }
+    assert!(has_begun);
+}
+
+#[test]
+fn archiver_of_a_cluster_needs_only_its_original_permissions() {
+    let mut rig = Rig::idle(start(1, 1, ""), start(1, 1, ""));
+    fill(&mut rig.source);
+    let rights = "+cluster|info +cluster|nodes +info +ping +psync +replconf +time";
+    on(
+        &mut rig.source,
+        FIRST,
+        &format!("ACL SETUSER default -@all {rights}"),
+    );
+    rig.config.piece_len = PIECE_LEN;
+    rig.start_archiver();
+    let time = rig.checkpoint();
+    assert_eq!(rig.restore(time).unwrap().keys, 6);
 }
 
 #[test]

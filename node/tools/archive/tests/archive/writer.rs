@@ -4,7 +4,9 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use shoal_archive::writer::{Command, Conflict, Demand, Entry, Source, WriteConfig, Writer};
+use shoal_archive::writer::{
+    Command, Conflict, Demand, Entry, Outcome, Source, WriteConfig, Writer,
+};
 use shoal_archive::{Bytes, Error, Task};
 use shoal_rdb::{Value, dump};
 use shoal_resp::Frame;
@@ -105,6 +107,16 @@ fn copy_starts_over_after_a_restart_of_the_target() {
 }
 
 #[test]
+fn copy_fails_only_for_a_flush_of_its_own_keys() {
+    for db in [0, 1] {
+        let mut rig = copy(start(1, 0, "appendonly yes\nappendfsync always\n"), 300);
+        rig.run_until(|it| keys_on(it, FIRST) > 20);
+        on(&mut rig.target, FIRST, &format!("SELECT {db}; FLUSHDB"));
+        assert_eq!(rig.join().is_ok(), db == 1);
+    }
+}
+
+#[test]
 fn copy_waits_until_the_replica_has_the_keys() {
     let mut rig = copy(with_stalled_replica(), 30);
     rig.run(20_000);
@@ -115,8 +127,41 @@ fn copy_waits_until_the_replica_has_the_keys() {
 }
 
 #[test]
-fn copy_outlasts_a_dead_replica_that_stays_listed() {
+fn copy_fails_if_a_connected_replica_makes_no_progress() {
     let mut rig = copy(with_stalled_replica(), 30);
+    assert!(matches!(rig.join(), Err(Error::Unavailable(_, it)) if it.contains("no progress")));
+    assert_eq!(keys_on(&rig, FIRST), 30);
+}
+
+#[test]
+fn piece_that_always_closes_the_connection_is_rejected() {
+    let target = start(1, 1, "client-query-buffer-limit 1mb\n");
+    let mut rig = write(target, async |mut writer| {
+        let value = Value::Set(vec![vec![b'x'; 3 << 20].into()]);
+        let entries = [Entry {
+            database: 0,
+            key: B,
+            payload: dump::write(10, false, |writer| writer.value(&value)).into(),
+            expires: None,
+        }];
+        for _ in 0..5 {
+            assert_eq!(writer.put(&entries, true).await?, [Outcome::Pending]);
+            assert!(matches!(writer.check().await, Err(Error::Lost(_))));
+        }
+        assert!(matches!(
+            writer.put(&entries, true).await?[..],
+            [Outcome::Rejected(_)]
+        ));
+        writer.confirm().await
+    });
+    rig.join().unwrap();
+    assert_eq!(keys_on(&rig, FIRST), 0);
+}
+
+#[test]
+fn copy_outlasts_a_dead_replica_that_times_out() {
+    let mut rig = copy(with_stalled_replica(), 30);
+    on(&mut rig.target, FIRST, "CONFIG SET repl-timeout 60");
     rig.join().unwrap();
     assert_eq!(keys_on(&rig, FIRST), 30);
 }
