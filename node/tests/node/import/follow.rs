@@ -526,14 +526,49 @@ fn follow_copies_values_above_the_longest_argument_in_pieces() {
     }
     setup.run(&["CONFIG SET rdbcompression no", "EXPIRE queue 100000"]);
     let mut follower = setup.follow_until_ready(&[]);
-    // The larger value is verified by its length.
+    // The larger value is verified in ranges.
     assert_contains!(
         client.text(&["INFO", "commandstats"]),
         "cmdstat_dump:calls=1,"
     );
     setup.run(&["LPOP queue", "RENAME hash renamed", "HSET renamed last 1"]);
+    setup.run(&["RENAME queue moved", "RPUSH moved last"]);
     follower.cut_over();
     setup.assert_identical(2);
+}
+
+#[test]
+#[ignore = "slow"]
+fn follow_verifies_large_values_in_ranges_or_else_with_dump() {
+    let fill = "for n = 1, 90 do local text = n .. string.rep('x', 100000) \
+        redis.call('RPUSH', 'list', text) redis.call('SADD', 'set', text) \
+        redis.call('ZADD', 'zset', n / 7, text) redis.call('HSET', 'hash', n, text) \
+        redis.call('XADD', 'stream', n, 'field', text) redis.call('APPEND', 'text', text) end";
+    for (source, target, dumps) in [
+        ("+@all", "+@all", 0),
+        ("-llen -xpending", "+@all", 2),
+        ("+@all", "-lrange -hlen -eval", 6),
+    ] {
+        let setup = Setup::new(&shoal());
+        setup.source.client().text(&["EVAL", fill, "0"]);
+        setup.run(&[
+            "XGROUP CREATE stream group 0",
+            "XCLAIM stream group one 0 1 5 FORCE JUSTID",
+            "XDEL stream 1",
+            "HEXPIRE hash 100000 FIELDS 1 7",
+            &format!("ACL SETUSER default {source}"),
+        ]);
+        for node in &setup.cluster.0 {
+            node.ok(&words(&format!("ACL SETUSER default {target}")));
+        }
+        setup.follow_until_ready(&[]).cut_over();
+        let stats = setup.source.client().text(&["INFO", "commandstats"]);
+        match dumps {
+            0 => assert!(!stats.contains("cmdstat_dump") && stats.contains("cmdstat_zscan")),
+            _ => assert_contains!(stats, &format!("cmdstat_dump:calls={dumps},")),
+        }
+        assert_eq!(setup.cluster.size(), 6);
+    }
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use bytes::BytesMut;
+use bytes::{Buf, BytesMut};
 use shoal_acl::{HandshakeStep, NodeHandshake, NodeLogin};
 use shoal_observer::Info;
 use shoal_observer::reply::{Topology, text_of};
@@ -259,13 +259,58 @@ impl Client {
             if let Some(frame) = frame.map_err(io::Error::other)? {
                 self.has_replied = true;
                 frames.push(frame);
-            } else if timeout(CHUNK_TIMEOUT, self.stream.read_buf(&mut self.input)).await?? == 0 {
-                return Err(Failure::Unreachable(
-                    "connection closed by the server".into(),
-                ));
+            } else {
+                self.fill().await?;
             }
         }
         Ok(frames)
+    }
+
+    /// Consumes the header of the next reply, and returns its length, if the reply has the RESP
+    /// type `marker` and is not null.
+    pub(crate) async fn read_header(&mut self, marker: u8) -> Result<Option<usize>, Failure> {
+        while !self.input.contains(&b'\n') && self.input.len() < CHUNK_LEN {
+            self.fill().await?;
+        }
+        let line = self
+            .input
+            .split_inclusive(|it| *it == b'\n')
+            .next()
+            .unwrap_or_default();
+        let digits = line.strip_prefix(&[marker]).unwrap_or_default();
+        let len = String::from_utf8_lossy(digits).trim_end().parse().ok();
+        let consumed = len.map_or(0, |_| line.len());
+        self.input.advance(consumed);
+        Ok(len)
+    }
+
+    /// Passes a bulk string of `len` bytes, whose header has been read, to `write` in parts.
+    pub(crate) async fn read_bulk(
+        &mut self,
+        mut len: usize,
+        mut write: impl FnMut(&[u8]),
+    ) -> Result<(), Failure> {
+        loop {
+            let part = len.min(self.input.len());
+            write(&self.input[..part]);
+            self.input.advance(part);
+            len -= part;
+            if len == 0 && self.input.len() >= 2 {
+                self.input.advance(2);
+                return Ok(());
+            }
+            self.input.reserve(CHUNK_LEN);
+            self.fill().await?;
+        }
+    }
+
+    async fn fill(&mut self) -> Result<(), Failure> {
+        match timeout(CHUNK_TIMEOUT, self.stream.read_buf(&mut self.input)).await?? {
+            0 => Err(Failure::Unreachable(
+                "connection closed by the server".into(),
+            )),
+            _ => Ok(()),
+        }
     }
 
     /// Completes when the node closes the connection or sends unsolicited data.

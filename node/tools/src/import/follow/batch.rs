@@ -4,10 +4,12 @@ use std::collections::HashSet;
 
 use bytes::Bytes;
 use shoal_archive::piece::{PIECE_LEN, Piece};
-use shoal_archive::writer::{Command, Entry, Refusal};
+use shoal_archive::writer::{Command, Entry, Refusal, is_forbidden};
 use shoal_resp::Frame;
 
 use super::key::Key;
+use super::ranges::Range;
+use super::spooled::Spooled;
 use crate::import::compare::{TTL_SLACK_MS, is_same};
 use crate::import::entry::explain_rejection;
 
@@ -28,6 +30,10 @@ pub(super) enum Purpose {
     MultiKeyWrite(Vec<Key>),
     /// Replaces the key with this payload or piece, and this expiry time.
     Restore(Bytes, Option<i64>),
+    /// Replaces the key with this value.
+    RestoreSpooled(Spooled),
+    /// Checks a part of a large value.
+    CompareRange(Range),
     /// Checks that `DUMP` returns this value.
     CompareValue(Bytes),
     /// Checks that a command such as `LLEN` returns this number.
@@ -45,6 +51,8 @@ pub(super) enum Defect {
     Differs,
     /// The target rejected the key's value with this error.
     Rejected(String),
+    /// The user may not run the commands that compare a large value.
+    Unreadable,
 }
 
 #[derive(Debug, Default)]
@@ -57,9 +65,12 @@ pub(super) struct Batch {
 impl Batch {
     pub(super) fn push(&mut self, operation: Operation) {
         self.bytes += operation.args.iter().map(Bytes::len).sum::<usize>();
-        if let Purpose::Restore(payload, _) = &operation.purpose {
-            self.bytes += payload.len();
-        }
+        self.bytes += match &operation.purpose {
+            Purpose::Restore(payload, _) => payload.len(),
+            Purpose::RestoreSpooled(value) => value.len,
+            Purpose::CompareRange(range) => range.size(),
+            _ => 0,
+        };
         self.operations.push(operation);
     }
 
@@ -96,6 +107,11 @@ impl Defects {
     pub(super) fn check(&mut self, operation: &Operation, reply: &Frame) -> Result<(), String> {
         let error = reply.as_error().map(String::from_utf8_lossy);
         let defect = match (&operation.purpose, error) {
+            (Purpose::CompareLength(_) | Purpose::CompareRange(_), Some(error))
+                if is_forbidden(&error) =>
+            {
+                Defect::Unreadable
+            }
             (_, Some(error)) if Refusal::of(error.as_bytes()) != Refusal::Invalid => {
                 return Err(error.into_owned());
             }
@@ -112,6 +128,7 @@ impl Defects {
             (Purpose::Restore(payload, _), Some(error)) => {
                 Defect::Rejected(explain_rejection(payload, &error))
             }
+            (Purpose::RestoreSpooled(_), Some(error)) => Defect::Rejected(error.into_owned()),
             (_, Some(_)) => Defect::NotReplayed,
             (_, None) if operation.matches(reply) => return Ok(()),
             (_, None) => Defect::Differs,
@@ -129,7 +146,10 @@ impl Defects {
 impl Operation {
     /// Returns whether the operation writes a value that the writer must build in pieces.
     pub(super) fn is_large(&self) -> bool {
-        matches!(&self.purpose, Purpose::Restore(it, _) if it.len() > PIECE_LEN || Piece::parse(it).is_some())
+        match &self.purpose {
+            Purpose::Restore(it, _) => it.len() > PIECE_LEN || Piece::parse(it).is_some(),
+            other => matches!(other, Purpose::RestoreSpooled(_)),
+        }
     }
 
     /// Returns the key that the operation replaces, in the target's `database`.
@@ -160,6 +180,7 @@ impl Operation {
         match &self.purpose {
             Purpose::Write(index) => &self.args[*index],
             Purpose::MultiKeyWrite(written) => &written[0].name,
+            Purpose::CompareRange(range) => range.key(),
             _ => &self.args[1],
         }
     }
@@ -168,6 +189,7 @@ impl Operation {
     fn matches(&self, reply: &Frame) -> bool {
         match (&self.purpose, reply) {
             (Purpose::CompareValue(payload), Frame::Bulk(found)) => is_same(payload, found),
+            (Purpose::CompareRange(range), found) => range.matches(found),
             (Purpose::CompareLength(len), found) => found.as_integer() == Some(*len),
             (Purpose::CompareExpiry(None), Frame::Integer(found)) => *found == -1,
             (Purpose::CompareExpiry(Some(at)), Frame::Integer(found)) => {
@@ -250,6 +272,13 @@ pub(super) mod tests {
         let found = defects(&run, &Frame::error("ERR Bad data")).unwrap();
         assert_eq!(found[0].1, Defect::Rejected("ERR Bad data".into()));
         assert_eq!(defects(&run, &Frame::error("OOM x")), Err("OOM x".into()));
+    }
+
+    #[test]
+    fn denied_comparison_of_a_large_value_does_not_end_the_import() {
+        let run = [operation(0, "LLEN a", Purpose::CompareLength(2))];
+        let found = defects(&run, &Frame::error("NOPERM x"));
+        assert_eq!(found, Ok(vec![(key(0, "a"), Defect::Unreadable)]));
     }
 
     #[test]

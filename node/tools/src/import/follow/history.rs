@@ -16,6 +16,14 @@ pub(super) struct History {
 }
 
 impl History {
+    /// Returns the history of a primary whose reply to `INFO` is `info`.
+    pub(super) fn of(info: &Info, scope: Scope) -> Option<Self> {
+        Some(Self {
+            replid: ReplId::parse(info.get("master_replid")?.as_bytes()).ok()?,
+            keys: count_keys(info.databases(), scope),
+        })
+    }
+
     /// Fails if the shard's primary `source`, whose reply to `INFO` is `info`, has another
     /// replication ID and has lost the keys.
     pub(super) fn check(self, source: &Address, info: &Info, scope: Scope) -> Result<(), String> {

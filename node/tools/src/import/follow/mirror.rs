@@ -6,13 +6,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use shoal_archive::DatabaseMap;
 use shoal_archive::piece::STAGING_PREFIX;
-use shoal_archive::writer::{Command, Conflict, Outcome};
+use shoal_archive::writer::{Command, Conflict, Entry, Outcome};
 use shoal_resp::Frame;
 use shoal_slots::topology::parse_slots;
 use shoal_slots::{Address as NodeAddress, DatabaseSet, NodeId, SlotSet};
 
 use super::Stop;
-use super::batch::{Batch, Defect, Defects};
+use super::batch::{Batch, Defect, Defects, Operation, Purpose};
 use super::import_mode::{EnabledNodes, IMPORT_SOURCE, ImportMode};
 use super::key::Key;
 use super::slots::Slots;
@@ -164,15 +164,14 @@ impl Mirror {
             let db = self.target_of(run[0].db)?;
             let replies = if run[0].is_large() {
                 self.has_staged = true;
-                let entries = Vec::from_iter(run.iter().filter_map(|it| it.entry(db)));
-                let outcomes = self
-                    .target
-                    .run(async |it| it.put(&entries, true).await)
-                    .await?;
-                Vec::from_iter(outcomes.iter().map(|outcome| match outcome {
-                    Outcome::Rejected(error) => Frame::error(error),
-                    _ => Frame::Null,
-                }))
+                let mut replies = Vec::new();
+                for operation in run {
+                    replies.push(match self.put_large(db, operation).await? {
+                        Outcome::Rejected(error) => Frame::error(&error),
+                        _ => Frame::Null,
+                    });
+                }
+                replies
             } else {
                 let commands = Vec::from_iter(run.iter().map(|it| it.command(db)));
                 self.target
@@ -185,6 +184,39 @@ impl Mirror {
         }
         batch.clear();
         Ok(defects.list)
+    }
+
+    async fn put_large(&mut self, database: u32, operation: &Operation) -> Result<Outcome, Stop> {
+        let Purpose::RestoreSpooled(value) = &operation.purpose else {
+            return self.put(operation.entry(database).as_slice()).await;
+        };
+        let unreadable = |error| format!("Cannot read a temporary file: {error}");
+        let mut outcome = Outcome::Pending;
+        for piece in value.pieces().map_err(unreadable)? {
+            let payload = match piece {
+                Ok(payload) => payload,
+                Err(why) => return Ok(Outcome::Rejected(why)),
+            };
+            let (key, expires) = (operation.args[1].clone(), value.expires);
+            let entry = Entry {
+                database,
+                key,
+                payload,
+                expires,
+            };
+            outcome = self.put(&[entry]).await?;
+            self.import_mode.keep_alive(&mut self.target).await?;
+        }
+        Ok(outcome)
+    }
+
+    /// Returns the outcome of the last entry.
+    async fn put(&mut self, entries: &[Entry]) -> Result<Outcome, Stop> {
+        let outcomes = self
+            .target
+            .run(async |it| it.put(entries, true).await)
+            .await;
+        Ok(outcomes?.pop().unwrap_or(Outcome::Pending))
     }
 
     /// Deletes the keys of the source's `shard` from the database `db`. `None` stands for all.

@@ -14,12 +14,14 @@ mod inbox;
 mod interruption;
 mod key;
 mod mirror;
+mod ranges;
 mod replay;
 mod sampler;
 mod session;
 mod shard;
 mod shards;
 mod slots;
+mod spooled;
 mod status;
 
 use std::cell::Cell;

@@ -25,7 +25,9 @@ use shoal_slots::{DatabaseSet, SlotSet};
 
 use super::batch::{Batch, Defect, Operation, Purpose};
 use super::key::Key;
+use super::ranges::Range;
 use super::slots::Slots;
+use super::spooled::Spooled;
 use crate::extensions::extensions;
 use crate::import::source::KeyError;
 
@@ -58,15 +60,21 @@ pub(super) enum Content {
     Value(Bytes, Option<i64>),
     /// A value that is too large for `DUMP`: a command such as `LLEN`, its reply, and the expiry time.
     Length(&'static str, i64, Option<i64>),
+    /// A part of such a value.
+    Range(Range),
+    /// A large value that replaces a stale key.
+    Spooled(Spooled),
     /// A value that cannot be copied, for this reason.
     Unsupported(String),
 }
 
 impl Content {
     /// Returns the length of the value in bytes.
-    pub(super) const fn size(&self) -> usize {
+    pub(super) fn size(&self) -> usize {
         match self {
             Self::Value(payload, _) => payload.len(),
+            Self::Range(range) => range.size(),
+            Self::Spooled(value) => value.len,
             _ => 0,
         }
     }
@@ -146,6 +154,8 @@ pub(super) struct Replay {
     refused: BTreeMap<Key, String>,
     pub(super) counters: Counters,
     pub(super) dialect: Dialect,
+    /// Whether the target has denied a comparison by ranges.
+    pub(super) needs_dumps: bool,
 }
 
 impl Replay {
@@ -163,6 +173,7 @@ impl Replay {
             refused: BTreeMap::new(),
             counters: Counters::default(),
             dialect: Dialect::new(extensions(), &Info::default()),
+            needs_dumps: false,
         }
     }
 
@@ -436,6 +447,10 @@ impl Replay {
                 self.replace(key, Content::Unsupported(why), batch);
                 return Ok(());
             }
+            Defect::Unreadable => {
+                self.needs_dumps = true;
+                return Ok(());
+            }
             Defect::Differs if !self.stale.contains(&key) => self.counters.differed += 1,
             _ => {}
         }
@@ -503,7 +518,7 @@ impl Replay {
     }
 
     fn use_sample(&mut self, Sample { key, content, .. }: Sample, batch: &mut Batch) {
-        if matches!(content, Content::Length(..)) && self.stale.contains(&key) {
+        if matches!(content, Content::Length(..) | Content::Range(_)) && self.stale.contains(&key) {
             self.wanted.insert(key);
             return;
         }
@@ -515,6 +530,13 @@ impl Replay {
             _ if self.is_wrong(&key) => return,
             Content::Value(payload, expires) => ("DUMP", Purpose::CompareValue(payload), expires),
             Content::Length(name, len, expires) => (name, Purpose::CompareLength(len), expires),
+            Content::Range(range) => {
+                let (db, args) = (key.db, range.args.clone());
+                let purpose = Purpose::CompareRange(range);
+                return batch.push(Operation { db, args, purpose });
+            }
+            // An earlier sample has replaced the key.
+            Content::Spooled(_) => return,
             // A missing key is not compared. Reading it may have expired it, and the stream has
             // that deletion only after the sample's offset.
             Content::Missing | Content::Unsupported(_) => return,
@@ -535,6 +557,9 @@ impl Replay {
                 &key,
                 Purpose::Restore(payload, expires),
             ));
+        }
+        if let Content::Spooled(value) = content {
+            return batch.push(operation("RESTORE", &key, Purpose::RestoreSpooled(value)));
         }
         batch.push(operation("UNLINK", &key, Purpose::Write(1)));
         if let Content::Unsupported(why) = content {

@@ -1,8 +1,10 @@
 //! The client connection to a source primary, which reads keys together with replication offsets.
 
 use std::collections::VecDeque;
+use std::io::Write;
 
 use bytes::Bytes;
+use shoal_archive::writer::{Refusal, is_forbidden};
 use shoal_observer::Info;
 use shoal_rdb::{Family, VERSION_MAX, Value};
 use shoal_resp::{Frame, write_command};
@@ -10,7 +12,9 @@ use shoal_slots::SlotSet;
 
 use super::cut_over::Checkpoint;
 use super::key::Key;
+use super::ranges::Ranges;
 use super::replay::{Content, Replay, Sample, Scope};
+use super::spooled::Spooled;
 use crate::import::entry::{expires_in, write_payload};
 use crate::import::info::{free_memory, predates_functions};
 use crate::import::keyspace::{self, Keyspace};
@@ -21,8 +25,8 @@ use crate::remote::{Access, Address, Client, Failure, encode};
 
 /// The number of replies to the transaction that reads one sample.
 const REPLIES: usize = 5;
-/// The memory usage above which the verification compares only the length of a value.
-const COMPARED_SIZE_MAX: u64 = 8 << 20;
+/// The memory usage above which a value is compared in ranges, and copied through a file.
+const WHOLE_SIZE_MAX: u64 = 8 << 20;
 
 pub(super) struct Sampler {
     access: Access,
@@ -34,6 +38,10 @@ pub(super) struct Sampler {
     has_expire_time: Option<bool>,
     /// The keys that are still to be verified.
     unverified: SourceScan,
+    /// The large value that is being verified.
+    ranges: Option<Ranges>,
+    /// Whether a user lacks the commands for ranges.
+    uses_dumps: bool,
 }
 
 /// A position in a scan of all databases of a primary.
@@ -65,6 +73,8 @@ impl Sampler {
             budget: Budget::SMALLEST,
             has_expire_time: None,
             unverified: SourceScan::new(),
+            ranges: None,
+            uses_dumps: false,
         }
     }
 
@@ -73,15 +83,26 @@ impl Sampler {
     }
 
     pub(super) fn restart_verification(&mut self) {
-        self.unverified = SourceScan::new();
+        (self.unverified, self.ranges) = (SourceScan::new(), None);
+    }
+
+    /// Restarts the verification with `DUMP` for large values. Returns `false` if it already uses that.
+    pub(super) fn verify_with_dumps(&mut self) -> bool {
+        let is_new = !std::mem::replace(&mut self.uses_dumps, true);
+        if is_new {
+            self.restart_verification();
+        }
+        is_new
     }
 
     /// Returns whether [`Self::next_unverified`] has returned every key.
     pub(super) fn has_scanned_all(&self) -> bool {
-        self.unverified
-            .databases
-            .as_ref()
-            .is_some_and(VecDeque::is_empty)
+        self.ranges.is_none()
+            && self
+                .unverified
+                .databases
+                .as_ref()
+                .is_some_and(VecDeque::is_empty)
     }
 
     pub(super) async fn info(&mut self) -> Result<Info, Failure> {
@@ -166,9 +187,20 @@ impl Sampler {
         while !scan.is_done() && bytes < bytes_max {
             let names = scan.next_keys(&mut client).await?;
             let is_large = scan.last_size > Some(PAYLOAD_MAX as u64);
-            let read = self
-                .read_group(&mut client, db, names, is_large, replay)
-                .await?;
+            let spooled = match &names[..] {
+                [name] if !is_large && scan.last_size > Some(WHOLE_SIZE_MAX) => {
+                    self.read_spooled(&mut client, Key::new(db, name), replay)
+                        .await?
+                }
+                _ => None,
+            };
+            let read = match spooled {
+                Some(sample) => vec![sample],
+                None => {
+                    self.read_group(&mut client, db, names, is_large, replay)
+                        .await?
+                }
+            };
             bytes += read.iter().map(Sample::size).sum::<usize>();
             samples.extend(read);
         }
@@ -182,16 +214,34 @@ impl Sampler {
         scope: Scope,
         replay: &Replay,
     ) -> Result<Vec<Sample>, Failure> {
+        if let Some(mut ranges) = self.ranges.take()
+            && let Some(args) = ranges.request()
+            && replay.slots().follows(ranges.key.db, &ranges.key.name)
+        {
+            let samples = self.read_range(&mut ranges, &args, replay).await;
+            self.ranges = Some(ranges);
+            return samples;
+        }
         // Advance a copy of the scan, so that a failed attempt skips no key.
         let (mut scan, mut samples) = (self.unverified.clone(), Vec::new());
         let follows = |db, name: &[u8]| replay.slots().follows(db, name);
         if let Some((db, names)) = self.scan(&mut scan, scope, follows).await? {
             let mut client = self.select(db).await?;
-            let is_large = scan.last_size > Some(COMPARED_SIZE_MAX);
+            let whole_max = match self.uses_dumps {
+                true => PAYLOAD_MAX as u64,
+                false => WHOLE_SIZE_MAX,
+            };
+            let is_large = scan.last_size > Some(whole_max);
             samples = self
                 .read_group(&mut client, db, names, is_large, replay)
                 .await?;
             self.connection = Some((client, db));
+        }
+        if let [Sample { key, content, .. }] = &samples[..]
+            && let Content::Length(_, len, _) = content
+            && !self.uses_dumps
+        {
+            self.ranges = Some(Ranges::new(key.clone(), *len, self.budget.range_len()));
         }
         self.unverified = scan;
         Ok(samples)
@@ -255,6 +305,102 @@ impl Sampler {
         Ok(client)
     }
 
+    /// Reads the range that `args` requests. After an error, `ranges` is unchanged.
+    async fn read_range(
+        &mut self,
+        ranges: &mut Ranges,
+        args: &[Bytes],
+        replay: &Replay,
+    ) -> Result<Vec<Sample>, Failure> {
+        let key = ranges.key.clone();
+        let mut client = self.select(key.db).await?;
+        let frames = client
+            .exchange(&self.transaction(&key.name, args), REPLIES)
+            .await?;
+        offset_in(&client.info(&["INFO", "replication"]).await?, replay)?;
+        let results = frames.last().and_then(Frame::as_items).unwrap_or_default();
+        let error = frames
+            .iter()
+            .chain(results)
+            .find(|it| it.as_error().is_some());
+        let reply = error.or(results.last()).ok_or_else(replaced)?;
+        let mut samples = Vec::new();
+        if let Err(Failure::Refused(text)) = Failure::check(reply) {
+            // A source can lack the memory for one large element for good.
+            let refusal = Refusal::of(text.as_bytes());
+            if refusal.may_pass() && refusal != Refusal::Full {
+                return Err(Failure::Refused(text));
+            } else if is_forbidden(&text)
+                && (args[0] != "HPEXPIRETIME" || refusal == Refusal::Denied)
+            {
+                let names = vec![key.name];
+                samples = self
+                    .read_group(&mut client, key.db, names, false, replay)
+                    .await?;
+            }
+            ranges.handle(reply);
+        } else {
+            let (offset, _) = self.moment(results).ok_or_else(replaced)?;
+            // The stream deletes an expired key only after this offset.
+            let range = ranges
+                .handle(reply)
+                .filter(|_| results[0] != Frame::Integer(-2));
+            samples.extend(range.map(|it| Sample {
+                key,
+                offset,
+                content: Content::Range(it),
+            }));
+        }
+        self.connection = Some((client, ranges.key.db));
+        Ok(samples)
+    }
+
+    /// Reads a value into a temporary file. Returns `None` if the source has not sent one, or the
+    /// file cannot be written.
+    async fn read_spooled(
+        &self,
+        client: &mut Client,
+        key: Key,
+        replay: &Replay,
+    ) -> Result<Option<Sample>, Failure> {
+        let Ok(mut file) = tempfile::tempfile() else {
+            return Ok(None);
+        };
+        let request = self.transaction(&key.name, &[b"DUMP", &key.name[..]]);
+        let queued = client.exchange(&request, REPLIES - 1).await?;
+        let (mut results, mut len) = (Vec::new(), None);
+        if queued.iter().all(|it| it.as_error().is_none())
+            && client.read_header(b'*').await?.is_some()
+        {
+            results = client.exchange(&[], 2).await?;
+            len = client.read_header(b'$').await?;
+        }
+        let Some(len) = len else {
+            return client.exchange(&[], 1).await.map(|_| None);
+        };
+        let mut is_written = true;
+        let write = |part: &[u8]| is_written = is_written && file.write_all(part).is_ok();
+        client.read_bulk(len, write).await?;
+        offset_in(&client.info(&["INFO", "replication"]).await?, replay)?;
+        let (offset, expires) = self.moment(&results).ok_or_else(replaced)?;
+        let content = Content::Spooled(Spooled { file, len, expires });
+        Ok(is_written.then_some(Sample {
+            key,
+            offset,
+            content,
+        }))
+    }
+
+    /// Returns a transaction that reads the expiry time of a key and the offset, and runs `args`.
+    fn transaction(&self, name: &[u8], args: &[impl AsRef<[u8]>]) -> Vec<u8> {
+        let mut request = encode(&["MULTI"]);
+        write_command(&mut request, &[self.expiry_command(), name]);
+        write_command(&mut request, &[b"ROLE"]);
+        request.extend(encode(args));
+        write_command(&mut request, &[b"EXEC"]);
+        request
+    }
+
     /// Reads the values of a group of keys. Of a single key that `is_large`, or that the source has
     /// no memory to send, reads only the length if that is possible.
     async fn read_group(
@@ -287,7 +433,7 @@ impl Sampler {
             .read_pipeline(client, db, &names, command, replay)
             .await
         {
-            Err(failure) if failure.is("NOPERM") || failure.is("WRONGTYPE") => {
+            Err(failure) if is_forbidden(&failure.to_string()) || failure.is("WRONGTYPE") => {
                 self.read_pipeline(client, db, &names, "DUMP", replay).await
             }
             result => result,
@@ -305,11 +451,7 @@ impl Sampler {
     ) -> Result<Vec<Sample>, Failure> {
         let mut request = Vec::new();
         for name in names {
-            write_command(&mut request, &[b"MULTI"]);
-            write_command(&mut request, &[self.expiry_command(), name]);
-            write_command(&mut request, &[command.as_bytes(), name]);
-            write_command(&mut request, &[b"ROLE"]);
-            write_command(&mut request, &[b"EXEC"]);
+            request.extend(self.transaction(name, &[command.as_bytes(), name]));
         }
         let frames = client.exchange(&request, REPLIES * names.len()).await?;
         frames.iter().try_for_each(Failure::check)?;
@@ -324,8 +466,9 @@ impl Sampler {
         samples.collect()
     }
 
-    fn sample(&self, key: Key, command: &'static str, results: &[Frame]) -> Option<Sample> {
-        let [Frame::Integer(expiry), value, role] = results else {
+    /// Returns the offset and the expiry time in the results of a [`Self::transaction`].
+    fn moment(&self, results: &[Frame]) -> Option<(u64, Option<i64>)> {
+        let [Frame::Integer(expiry), role, ..] = results else {
             return None;
         };
         let offset = role.as_items()?.get(1)?.as_integer()?.try_into().ok()?;
@@ -333,6 +476,14 @@ impl Sampler {
             true => Some(*expiry).filter(|at| *at >= 0),
             false => expires_in(*expiry),
         };
+        Some((offset, expires))
+    }
+
+    fn sample(&self, key: Key, command: &'static str, results: &[Frame]) -> Option<Sample> {
+        let [Frame::Integer(expiry), _, value] = results else {
+            return None;
+        };
+        let (offset, expires) = self.moment(results)?;
         let content = match value {
             Frame::Bulk(payload) => match convert_payload(payload, [VERSION_MAX, TIMED_HASH]) {
                 Ok(payload) => Content::Value(payload, expires),
@@ -366,12 +517,17 @@ const TIMED_HASH: u16 = Family::Valkey.version_with_field_ttls();
 
 /// Converts a value of a snapshot.
 pub(super) fn content_of(value: &Value, expires: Option<i64>) -> Content {
+    payload_of(value).map_or_else(Content::Unsupported, |it| Content::Value(it, expires))
+}
+
+/// Returns the payload for the target, or the reason why there is none.
+pub(super) fn payload_of(value: &Value) -> Result<Bytes, String> {
     let version = match value {
         Value::TimedHash(_) => TIMED_HASH,
         _ => VERSION_MAX,
     };
     match write_payload(value, version) {
-        payload if payload.len() > PAYLOAD_MAX => Content::Unsupported(TOO_LONG.into()),
-        payload => Content::Value(payload.into(), expires),
+        payload if payload.len() > PAYLOAD_MAX => Err(TOO_LONG.into()),
+        payload => Ok(payload.into()),
     }
 }

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use super::batch::Batch;
 use super::cut_over::{WriteWatch, compare_counts};
 use super::feed::Feed;
-use super::history::count_keys;
+use super::history::{History, count_keys};
 use super::inbox::Event;
 use super::mirror::Mirror;
 use super::replay::Action;
@@ -223,18 +223,20 @@ impl<'a, 'b> Session<'a, 'b> {
 
     /// Fails if the snapshot of shard `new` would replace the copy of `old` after a loss of data.
     async fn check_history(&mut self, old: usize, new: usize) -> Result<(), Stop> {
-        let (old, scope) = (&self.shards[old], self.follower.scope);
+        let (shard, scope) = (&mut self.shards[new], self.follower.scope);
+        let info = shard.sampler.info().await;
+        let address = &shard.address().clone();
+        let info =
+            info.map_err(|why| Stop::Restart(format!("Cannot query the source {address}: {why}")))?;
+        // Even a part of the snapshot can become the only copy.
+        shard.history = History::of(&info, scope);
+        let old = &self.shards[old];
         let Some(mut history) = old.history else {
             return Ok(());
         };
         if old.replay.slots().followed().is_full() {
             history.keys = count_keys(self.mirror.counts().await?, scope);
         }
-        let shard = &mut self.shards[new];
-        let info = shard.sampler.info().await;
-        let address = shard.address();
-        let info =
-            info.map_err(|why| Stop::Restart(format!("Cannot query the source {address}: {why}")))?;
         let checked = history.check(address, &info, scope);
         Ok(checked.or_else(|loss| self.follower.handle_loss(&loss))?)
     }

@@ -55,7 +55,7 @@ pub(super) struct Shard {
     pub(super) replay: Replay,
     pub(super) sampler: Sampler,
     pub(super) interruptions: InterruptionDetector,
-    /// `None` while the target has no complete copy of the shard.
+    /// `None` until the target begins to copy the shard.
     pub(super) history: Option<History>,
     /// The primary's replication offset at the last poll.
     source_offset: u64,
@@ -247,6 +247,9 @@ impl Shard {
         }
         if self.is_verified || held_bytes > VERIFIED_BYTES_MAX {
             return Ok(has_read);
+        }
+        if self.replay.needs_dumps && self.sampler.verify_with_dumps() {
+            self.replay.counters.compared = 0;
         }
         if self.sampler.has_scanned_all() {
             if held_bytes == 0 {
