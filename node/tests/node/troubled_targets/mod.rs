@@ -63,6 +63,10 @@ fn run_row(mode: Mode, source: &Source, trouble: Trouble, error: Option<&str>) {
         assert_eq!(has_succeeded, error.is_none());
         assert!(tool.output().contains(error.unwrap_or_default()));
     }
+    // A failover also ends the import mode of `--follow`, but the writer must notice it first.
+    if trouble == Trouble::FailsOverAtTheEnd && mode == Mode::ImportFollow {
+        assert!(tool.output().contains("a primary was replaced"));
+    }
     assert!(incident.has_occurred(&mut target));
 }
 
