@@ -1,32 +1,32 @@
-//! Every command that copies data, against every kind of troubled target.
+//! Every command that copies data, against every kind of faulty target.
 //!
 //! The commands and their source are real processes. The target is a simulated cluster behind real
-//! sockets, so that a trouble begins at an exact point of the copy.
+//! sockets, so that a fault begins at an exact point of the copy.
 
+mod fault;
 mod source;
 mod target;
 mod tool;
-mod trouble;
 
 use std::thread;
 
+use fault::{Fault, Incident};
 use source::Source;
 use target::Target;
 use tool::{Mode, Tool};
-use trouble::{Incident, Trouble};
 
-/// Each trouble, and a part of the error if no copy can succeed despite it.
-const TABLE: [(Trouble, Option<&str>); 10] = [
-    (Trouble::TooSmall, Some("has memory for only")),
-    (Trouble::Evicts, Some("evicted")),
-    (Trouble::Full, Some("out of memory")),
-    (Trouble::BrieflyFull, None),
-    (Trouble::RejectsKey, Some("NOPERM")),
-    (Trouble::ReplicaLags, None),
-    (Trouble::FailsOver, None),
-    (Trouble::FailsOverAtTheEnd, None),
-    (Trouble::MovesSlots, None),
-    (Trouble::MovesKeys, None),
+/// Each fault, and a part of the error if no copy can succeed despite it.
+const TABLE: [(Fault, Option<&str>); 10] = [
+    (Fault::TooSmall, Some("has memory for only")),
+    (Fault::Evicts, Some("evicted")),
+    (Fault::Full, Some("out of memory")),
+    (Fault::BrieflyFull, None),
+    (Fault::RejectsKey, Some("NOPERM")),
+    (Fault::ReplicaLags, None),
+    (Fault::FailsOver, None),
+    (Fault::FailsOverAtTheEnd, None),
+    (Fault::MovesSlots, None),
+    (Fault::MovesKeys, None),
 ];
 
 /// Runs each row on a thread whose name identifies it in a failure.
@@ -34,18 +34,18 @@ fn run_table(mode: Mode) {
     let source = &Source::start(mode);
     thread::scope(|scope| {
         // A standby refuses to open a slot.
-        let is_possible = |it: &(Trouble, _)| (mode, it.0) != (Mode::Standby, Trouble::MovesKeys);
-        for (trouble, error) in TABLE.into_iter().filter(is_possible) {
-            let thread = thread::Builder::new().name(format!("{mode:?}, {trouble:?}"));
-            let row = move || run_row(mode, source, trouble, error);
+        let is_possible = |it: &(Fault, _)| (mode, it.0) != (Mode::Standby, Fault::MovesKeys);
+        for (fault, error) in TABLE.into_iter().filter(is_possible) {
+            let thread = thread::Builder::new().name(format!("{mode:?}, {fault:?}"));
+            let row = move || run_row(mode, source, fault, error);
             thread.spawn_scoped(scope, row).unwrap().join().unwrap();
         }
     });
 }
 
-fn run_row(mode: Mode, source: &Source, trouble: Trouble, error: Option<&str>) {
+fn run_row(mode: Mode, source: &Source, fault: Fault, error: Option<&str>) {
     let mut target = Target::start(mode == Mode::Standby);
-    let mut incident = Incident::prepare(trouble, &mut target);
+    let mut incident = Incident::prepare(fault, &mut target);
     let mut tool = Tool::start(mode, &source.location, &target.address());
     let has_succeeded = loop {
         target.serve();
@@ -58,13 +58,13 @@ fn run_row(mode: Mode, source: &Source, trouble: Trouble, error: Option<&str>) {
         source.assert_copied_to(&mut target);
     }
     // A promotion can rebuild the slots in which its follower has noticed evictions.
-    let is_repaired = has_succeeded && (mode, trouble) == (Mode::Standby, Trouble::Evicts);
+    let is_repaired = has_succeeded && (mode, fault) == (Mode::Standby, Fault::Evicts);
     if !is_repaired {
         assert_eq!(has_succeeded, error.is_none());
         assert!(tool.output().contains(error.unwrap_or_default()));
     }
     // A failover also ends the import mode of `--follow`, but the writer must notice it first.
-    if trouble == Trouble::FailsOverAtTheEnd && mode == Mode::ImportFollow {
+    if fault == Fault::FailsOverAtTheEnd && mode == Mode::ImportFollow {
         assert!(tool.output().contains("a primary was replaced"));
     }
     assert!(incident.has_occurred(&mut target));

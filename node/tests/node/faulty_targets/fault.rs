@@ -1,12 +1,12 @@
-//! The troubles of a target, and the evidence that each has affected a copy.
+//! The faults of a target, and the evidence that each has affected a copy.
 
 use shoal_sim::{HostId, Slot};
 
 use super::target::{KEYS, OTHER, PRIMARY, REPLICA, Target};
 
-/// Unless stated otherwise, a trouble begins in the first shard, halfway through the copy.
+/// Unless stated otherwise, a fault begins in the first shard, halfway through the copy.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(super) enum Trouble {
+pub(super) enum Fault {
     /// The target is a cache that cannot hold the data, from the start.
     TooSmall,
     /// The primary evicts keys once, and refuses no command.
@@ -28,23 +28,23 @@ pub(super) enum Trouble {
     MovesKeys,
 }
 
-/// The course of one trouble.
+/// The course of one fault.
 pub(super) struct Incident {
-    trouble: Trouble,
+    fault: Fault,
     has_begun: bool,
     has_ended: bool,
     open_slot: Option<Slot>,
 }
 
 impl Incident {
-    pub(super) fn prepare(trouble: Trouble, target: &mut Target) -> Self {
-        use Trouble::*;
+    pub(super) fn prepare(fault: Fault, target: &mut Target) -> Self {
+        use Fault::*;
         let mut configure = |line| {
             for host in target.world.hosts() {
                 target.call(host, line);
             }
         };
-        match trouble {
+        match fault {
             TooSmall => configure("CONFIG SET maxmemory 100kb maxmemory-policy allkeys-lru"),
             RejectsKey => configure("ACL SETUSER default resetkeys ~[^u]*"),
             ReplicaLags | FailsOver | FailsOverAtTheEnd => {
@@ -53,14 +53,14 @@ impl Incident {
             _ => {}
         }
         Self {
-            trouble,
+            fault,
             has_begun: false,
             has_ended: false,
             open_slot: None,
         }
     }
 
-    /// Begins or ends the trouble, if the copy has reached the point for that.
+    /// Begins or ends the fault, if the copy has reached the point for that.
     pub(super) fn advance(&mut self, target: &mut Target) {
         if !self.has_begun && target.is_halfway() {
             assert!(target.keyspace(PRIMARY).total_keys() < KEYS / 3);
@@ -71,10 +71,10 @@ impl Incident {
         }
     }
 
-    /// Returns whether the target shows the effect of the trouble.
+    /// Returns whether the target shows the effect of the fault.
     pub(super) fn has_occurred(&self, target: &mut Target) -> bool {
-        use Trouble::*;
-        match self.trouble {
+        use Fault::*;
+        match self.fault {
             TooSmall => target.key_count() == 0,
             // `evict` has seen the counter rise, which a follower then resets.
             Evicts => self.has_begun,
@@ -90,20 +90,18 @@ impl Incident {
 
     fn begin(&mut self, target: &mut Target) {
         let [from, to] = [PRIMARY, OTHER].map(|it| target.world.id_of(it).unwrap());
-        match self.trouble {
-            Trouble::Evicts => evict(target),
-            Trouble::Full | Trouble::BrieflyFull => {
-                _ = target.call(PRIMARY, "CONFIG SET maxmemory 1")
-            }
-            Trouble::FailsOver => fail_over(target),
-            Trouble::MovesSlots => {
+        match self.fault {
+            Fault::Evicts => evict(target),
+            Fault::Full | Fault::BrieflyFull => _ = target.call(PRIMARY, "CONFIG SET maxmemory 1"),
+            Fault::FailsOver => fail_over(target),
+            Fault::MovesSlots => {
                 target.call(
                     PRIMARY,
                     &format!("CLUSTER MIGRATESLOTS SLOTSRANGE 1 8191 NODE {to}"),
                 );
                 target.skip_until(|it| !it.is_halfway() && it.world.is_healthy());
             }
-            Trouble::MovesKeys => {
+            Fault::MovesKeys => {
                 let slots = (0..8).map(|tag| Slot::of_key(tag.to_string().as_bytes()));
                 let own = slots.filter(|it| it.index() < 8192);
                 let slot = own
@@ -118,14 +116,14 @@ impl Incident {
     }
 
     fn try_end(&self, target: &mut Target) -> bool {
-        match (self.trouble, self.open_slot) {
-            (Trouble::BrieflyFull, _) if has_replied(target, PRIMARY, "OOM") => {
+        match (self.fault, self.open_slot) {
+            (Fault::BrieflyFull, _) if has_replied(target, PRIMARY, "OOM") => {
                 target.call(PRIMARY, "CONFIG SET maxmemory 0");
             }
-            (Trouble::ReplicaLags, _) if awaits_replica(target) => {
+            (Fault::ReplicaLags, _) if awaits_replica(target) => {
                 target.world.resume_replication(REPLICA).unwrap();
             }
-            (Trouble::FailsOverAtTheEnd, _) if awaits_replica(target) => fail_over(target),
+            (Fault::FailsOverAtTheEnd, _) if awaits_replica(target) => fail_over(target),
             (_, Some(slot)) if has_replied(target, PRIMARY, "ASK") => finish_move(target, slot),
             _ => return false,
         }
