@@ -614,6 +614,9 @@ impl Clients {
         self.memory.outputs.note(now, session.unsent());
         let own = session.shared.advance(n);
         session.sent = (session.sent + own).min(session.output.len());
+        if session.sent == session.shared.next_insert() {
+            session.shared.reach_insert();
+        }
         if session.unsent() == 0 {
             session.sent = 0;
             if let Some(held) = &mut session.held {
@@ -637,6 +640,7 @@ impl Clients {
         {
             let sent = core::mem::take(&mut session.sent);
             session.output = session.output.split_off(sent);
+            session.shared.shift(sent);
             if let Some(held) = &mut session.held {
                 held.shift(sent);
             }
@@ -899,7 +903,7 @@ impl Clients {
         if !session.flags.suppresses_reply() && !session.is_closing() {
             self.limit_output(client, outbox);
         } else if session.output.len() > start + TRANSACTION_OUTPUT_CHECK_LEN {
-            session.output.truncate(start);
+            session.truncate_output(start);
             session.output.shrink_to_fit();
         }
     }

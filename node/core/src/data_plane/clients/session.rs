@@ -313,7 +313,7 @@ impl Session {
     pub(super) fn freeze_output(&mut self) {
         let output = Bytes::from(core::mem::take(&mut self.output));
         let sent = core::mem::take(&mut self.sent);
-        self.shared.push_copied(output.slice(sent..));
+        self.shared.push_buffer(output, sent, []);
     }
 
     /// Returns the output in bytes that counts toward `client-output-buffer-limit`:

@@ -52,6 +52,9 @@ pub(crate) struct CommandRoom {
     pub(crate) forecast: Option<Shortage>,
     /// The length of the buffer that was allocated for the second attempt of a read.
     pub(crate) reserved_reply: Option<u64>,
+    /// The bytes that the second attempt of a read may send without a copy: as its whole reply, and
+    /// as elements.
+    pub(crate) shared_reply: Option<(usize, usize)>,
     pub(crate) used_keys: UsedKeys,
     /// The nanoseconds that the running transaction or script has spent on freeing memory.
     pub(crate) freeing_nanos: u64,

@@ -469,7 +469,7 @@ pub(super) fn finish_command(plane: &mut DataPlane, client: ClientId, start: usi
         return true;
     };
     if session.flags.suppresses_reply() {
-        session.output.truncate(start);
+        session.truncate_output(start);
     }
     if session.is_replica() && session.output.len() > start {
         refuse_replica(&mut plane.clients, client, start, &mut plane.outbox);

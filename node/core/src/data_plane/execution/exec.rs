@@ -275,7 +275,7 @@ pub(super) fn resume_transaction(
         .get_mut(client)
         .filter(|it| it.blocked.is_some())
     {
-        Some(session) if session.flags.suppresses_reply() => session.output.truncate(start),
+        Some(session) if session.flags.suppresses_reply() => session.truncate_output(start),
         Some(_) => {}
         None => _ = finish_command(plane, client, start),
     }

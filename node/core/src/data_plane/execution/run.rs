@@ -17,7 +17,7 @@ use crate::data_plane::clients::{Flags, Notifier};
 use crate::data_plane::replication::sync::reads_hash_fields;
 use crate::data_plane::services::command_room::{
     Retry, begin_retry, end_retry, reserve_reply, reserved_len, retry_read, retry_with_room,
-    wait_for_calm,
+    retry_without_copies, wait_for_calm,
 };
 use crate::data_plane::services::headroom::stretch;
 use crate::data_plane::services::{
@@ -64,14 +64,19 @@ pub(super) fn run_on_keyspace(
     let full = ctx.reply.is_full();
     let is_long = full || ctx.reply.len() > start + LONG_REPLY;
     let next = match is_long || failed {
-        true => check_reply(plane, client, spec, start, (is_long, full)),
+        true => check_reply(plane, client, spec, request.args, start, (is_long, full)),
         false => Next::Finish,
     };
     after_handler(plane, client, spec, request, db, keys.slot);
     match next {
         Next::Repeat => {
             return repeat(plane, &|it| {
-                run_on_keyspace(it, client, spec, run, request, keys)
+                let failed = run_on_keyspace(it, client, spec, run, request, keys);
+                let strings = it.keyspace.take_shared_elements();
+                if !strings.is_empty() && failed.is_none() {
+                    it.clients.insert_shared(client, strings);
+                }
+                failed
             });
         }
         Next::Wait => return Some(start),
@@ -109,7 +114,7 @@ pub(super) fn run_blocking(
     let (blocking, full) = (ctx.blocking, ctx.reply.is_full());
     let is_long = full || ctx.reply.len() > start + LONG_REPLY;
     let next = match is_long || failed {
-        true => check_reply(plane, client, spec, start, (is_long, full)),
+        true => check_reply(plane, client, spec, request.args, start, (is_long, full)),
         false => Next::Finish,
     };
     after_handler(plane, client, spec, request, db, None);
@@ -177,6 +182,7 @@ fn check_reply(
     plane: &mut DataPlane,
     client: ClientId,
     spec: &CommandSpec,
+    args: Args<'_>,
     start: usize,
     (is_long, is_full): (bool, bool),
 ) -> Next {
@@ -185,7 +191,7 @@ fn check_reply(
         Retry::Now => Next::Repeat,
         Retry::AfterWait => Next::Wait,
         Retry::Never if is_full && is_write => Next::Close,
-        Retry::Never if is_full => withdraw_read(plane, client, start),
+        Retry::Never if is_full => withdraw_read(plane, client, spec, args, start),
         Retry::Never => Next::Finish,
     };
     // The reply may be the only copy of some data.
@@ -200,7 +206,13 @@ fn check_reply(
 }
 
 /// Handles the incomplete reply of a read, which begins at offset `start`.
-fn withdraw_read(plane: &mut DataPlane, client: ClientId, start: usize) -> Next {
+fn withdraw_read(
+    plane: &mut DataPlane,
+    client: ClientId,
+    spec: &CommandSpec,
+    args: Args<'_>,
+    start: usize,
+) -> Next {
     let (flags, len) = (
         plane.clients.flags_of(client),
         plane.clients.output_len(client),
@@ -220,7 +232,9 @@ fn withdraw_read(plane: &mut DataPlane, client: ClientId, start: usize) -> Next 
         }
         reserve_reply(plane, client, 2 * len - start);
         Next::Repeat
-    } else if is_allowed && retry_read(plane, client, len) {
+    } else if is_allowed
+        && (retry_without_copies(plane, client, spec, args) || retry_read(plane, client, len))
+    {
         Next::Repeat
     } else if is_allowed && !flags.intersects(NEVER_WAITS) && wait_for_calm(plane) {
         Next::Wait

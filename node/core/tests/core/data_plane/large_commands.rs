@@ -4,7 +4,7 @@ use shoal_core::ClientId;
 
 use super::budget::measured;
 use crate::support::net::Net;
-use crate::support::{Rig, assert_contains, encode, encode_args};
+use crate::support::{Rig, assert_contains, bulk, encode, encode_args};
 
 const MB: usize = 1 << 20;
 const STORE: &str = "maxmemory-rss 20mb\n";
@@ -614,4 +614,47 @@ fn script_that_keeps_adding_data_is_refused_when_overhead_fills_the_budget() {
             .count();
         assert!(done < 100, "{done}");
     }
+}
+
+const ALWAYS: &str = "appendonly yes\nappendfsync always\n";
+const STRINGS: &str = "local s = ('v'):rep(3e6) redis.call('mset', 'set', s, 'edited', s, 'n', 1) \
+    redis.call('append', 'edited', '') redis.call('hset', 'hash', 'f', s)";
+
+#[test]
+fn full_node_returns_strings_that_exceed_its_pool() {
+    let value = bulk("v".repeat(3_000_000));
+    for text in ["", ALWAYS] {
+        let mut node = Node::full(text, STRINGS);
+        for (commands, replies) in [
+            ("GET set,GET edited,HGET hash f", "___"),
+            ("MGET set n edited,PING", "*3\r\n_$1\r\n1\r\n_+PONG\r\n"),
+            (
+                "MULTI,GET set,MGET edited,EXEC,GET set",
+                "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n_*1\r\n__",
+            ),
+        ] {
+            let request = Vec::from_iter(commands.split(',').flat_map(encode));
+            let mut output = node.send(&request);
+            for _ in 0..5 {
+                node.rig.advance_ms(50);
+                output += &node.rig.read(node.client);
+            }
+            assert_eq!(output.replace(&value, "_"), replies, "{text}");
+        }
+    }
+}
+
+#[test]
+fn string_that_is_sent_without_a_copy_waits_for_the_fsync() {
+    let Node { mut rig, client } = Node::full(ALWAYS, STRINGS);
+    let writer = rig.client();
+    rig.disk_stalls = true;
+    rig.expect(writer, "RENAME set new", "");
+    assert!(rig.ask(client, "GET new").is_empty());
+    rig.resume_disk();
+    let mut output = Vec::new();
+    while let Some(bytes) = rig.plane.take_output(client, 1 + output.len()) {
+        output.extend_from_slice(&bytes);
+    }
+    assert!(output == bulk("v".repeat(3_000_000)).as_bytes());
 }

@@ -7,7 +7,7 @@ use bytes::{Buf, Bytes};
 use shoal_resp::ReplyWriter;
 
 use crate::data_plane::base::ClientId;
-use crate::data_plane::clients::{Clients, Flags};
+use crate::data_plane::clients::{Clients, Flags, Session};
 
 /// The minimum size in bytes of a chunk that gets its own write. Shorter chunks are coalesced.
 pub(crate) const LARGE_CHUNK: usize = 16 * 1024;
@@ -16,18 +16,77 @@ pub(crate) const LARGE_CHUNK: usize = 16 * 1024;
 ///
 /// The chunks are sent before the client's own output buffer. A chunk may therefore be added only
 /// while that buffer is empty, or it would overtake earlier replies.
+///
+/// An *insert* is a string that belongs within that buffer. It becomes a chunk once the bytes before
+/// it are sent. Offsets into the buffer thus stay valid, and the string cannot pass the reply barrier.
 #[derive(Debug, Default)]
 pub(crate) struct SharedOutput {
     chunks: VecDeque<Bytes>,
     len: usize,
     /// The bytes that [`Self::push_copied`] has added since the queue was last empty.
     copied: usize,
+    inserts: Option<Box<Inserts>>,
+}
+
+#[derive(Debug, Default)]
+struct Inserts {
+    /// The strings, by ascending offset. Each lies between its header and its line end.
+    strings: VecDeque<(usize, Bytes)>,
+    len: usize,
 }
 
 impl SharedOutput {
-    /// Returns the total size of the chunks in bytes.
+    /// Returns the total size of the chunks and the inserts in bytes.
     pub(crate) const fn len(&self) -> usize {
-        self.len
+        match &self.inserts {
+            Some(inserts) => self.len + inserts.len,
+            None => self.len,
+        }
+    }
+
+    /// Returns the offset of the first insert, or `usize::MAX` if there is none.
+    #[inline]
+    pub(crate) fn next_insert(&self) -> usize {
+        let first = self.inserts.as_ref().and_then(|it| it.strings.front());
+        first.map_or(usize::MAX, |(offset, _)| *offset)
+    }
+
+    /// Turns the first insert into a chunk.
+    #[cold]
+    pub(crate) fn reach_insert(&mut self) {
+        if let Some(inserts) = &mut self.inserts
+            && let Some((_, string)) = inserts.strings.pop_front()
+        {
+            inserts.len -= string.len();
+            self.push(string);
+        }
+        self.inserts.take_if(|it| it.strings.is_empty());
+    }
+
+    /// Adjusts the offsets after `len` sent bytes were removed from the front of the buffer.
+    pub(crate) fn shift(&mut self, len: usize) {
+        for (offset, _) in self.inserts.iter_mut().flat_map(|it| &mut it.strings) {
+            *offset -= len;
+        }
+    }
+
+    /// Adds the client's buffer `own` from offset `start` on, with the inserts and further `strings`.
+    pub(crate) fn push_buffer(
+        &mut self,
+        mut own: Bytes,
+        mut start: usize,
+        strings: impl IntoIterator<Item = (usize, Bytes)>,
+    ) {
+        own.advance(start);
+        let inserts = self.inserts.take().into_iter().flat_map(|it| it.strings);
+        for (offset, string) in inserts.chain(strings) {
+            self.push_copied(own.split_to(offset - start));
+            self.push(string);
+            start = offset;
+        }
+        if !own.is_empty() {
+            self.push_copied(own);
+        }
     }
 
     /// Returns an upper bound for the bytes that only this queue holds.
@@ -37,12 +96,13 @@ impl SharedOutput {
     }
 
     /// Adds a chunk that no other client or key refers to.
-    pub(crate) fn push_copied(&mut self, chunk: Bytes) {
+    fn push_copied(&mut self, chunk: Bytes) {
         let copied = self.copied() + chunk.len();
         self.push(chunk);
         self.copied = copied;
     }
 
+    /// Returns whether there is no chunk.
     pub(crate) const fn is_empty(&self) -> bool {
         self.len == 0
     }
@@ -83,16 +143,27 @@ impl SharedOutput {
     }
 }
 
+impl Session {
+    /// Removes the replies from offset `start` on, with their inserts.
+    pub(crate) fn truncate_output(&mut self, start: usize) {
+        self.output.truncate(start);
+        if let Some(inserts) = &mut self.shared.inserts {
+            while let Some((_, string)) = inserts.strings.pop_back_if(|it| it.0 > start) {
+                inserts.len -= string.len();
+            }
+        }
+    }
+}
+
 impl Clients {
-    /// Returns whether [`Self::reply_shared`] may be called, which is not the case while replies
-    /// wait for the AOF to be synced.
+    /// Returns whether [`Self::reply_shared`] is faster than a copy. Behind the reply barrier, each
+    /// string needs a write of its own.
     #[inline]
     pub(crate) const fn may_share_replies(&self) -> bool {
         !self.barrier.is_active()
     }
 
-    /// Replies with `string` as a bulk string, without copying it. Invalidates all offsets into the
-    /// client's output buffer.
+    /// Replies with `string` as a bulk string, without copying it. See [`Self::insert_shared`].
     #[cold]
     pub(crate) fn reply_shared(&mut self, client: ClientId, string: Bytes) {
         let Some(session) = self.get_with_buffer(client) else {
@@ -120,32 +191,32 @@ impl Clients {
     }
 
     /// Inserts `strings` at ascending offsets into the client's output buffer, without copying
-    /// them. Invalidates all offsets into that buffer.
+    /// them. Outside a transaction and the reply barrier, this invalidates all offsets into that buffer.
     pub(crate) fn insert_shared(
         &mut self,
         client: ClientId,
         strings: impl IntoIterator<Item = (usize, Bytes)>,
     ) {
-        let session = self.get_mut(client);
+        let session = self.sessions.get_mut(client);
         let Some(session) = session.filter(|it| !it.flags.contains(Flags::DISCARD_OUTPUT)) else {
             return;
         };
+        if self.barrier.is_active() || session.flags.contains(Flags::MULTI) {
+            let inserts = session.shared.inserts.get_or_insert_default();
+            for (offset, string) in strings {
+                inserts.len += string.len();
+                inserts.strings.push_back((offset, string));
+            }
+            return;
+        }
         // Copy short output, so that its buffer can be reused.
-        let mut own = match session.output.len() {
+        let own = match session.output.len() {
             ..=LARGE_CHUNK => Bytes::copy_from_slice(&session.output),
             _ => Bytes::from(core::mem::take(&mut session.output)),
         };
         session.output.clear();
-        let mut start = core::mem::take(&mut session.sent);
-        own.advance(start);
-        for (offset, string) in strings {
-            session.shared.push_copied(own.split_to(offset - start));
-            session.shared.push(string);
-            start = offset;
-        }
-        if !own.is_empty() {
-            session.shared.push_copied(own);
-        }
+        let start = core::mem::take(&mut session.sent);
+        session.shared.push_buffer(own, start, strings);
     }
 
     /// Returns the pieces of output that follow the one that [`Self::output`] returns.

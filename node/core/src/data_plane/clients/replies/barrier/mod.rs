@@ -93,11 +93,12 @@ impl Barrier {
     /// Returns the length of the part of `session.output` that may be sent.
     #[inline]
     pub(crate) fn released(&self, session: &Session) -> usize {
+        let len = session.output.len().min(session.shared.next_insert());
         if !self.active {
-            return session.output.len();
+            return len;
         }
         let released = session.held.as_ref().map_or(0, |held| held.released);
-        released.min(session.output.len())
+        released.min(len)
     }
 
     /// Panics if the barrier has lost track of a session, whose output would then wait forever.
