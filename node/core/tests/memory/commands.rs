@@ -177,3 +177,26 @@ fn large_results_of_scripts_and_transactions_displace_keys_of_a_cache() {
         assert_eq!(replies[3], "*2\r\n:3000001\r\n:1\r\n");
     }
 }
+
+#[test]
+fn snapshot_gives_way_before_a_script_stops_halfway() {
+    let mut node = Node::full("maxmemory-policy allkeys-lru\nrdbcompression no\n", "", 86);
+    node.rig.advance_ms(5000);
+    node.rig.disk_stalls = true;
+    node.ask("CONFIG SET rdb-key-save-delay 1000000");
+    node.ask("BGSAVE");
+    let script = "for i = 1, 800 do redis.call('set', i, ('v'):rep(1e4)) end return 1";
+    assert_eq!(node.send(&encode_args(["EVAL", script, "0"])), ":1\r\n");
+    assert!(node.rig.logged("Aborting the snapshot"));
+}
+
+#[test]
+fn script_that_has_written_continues_beyond_the_level_at_which_writes_stop() {
+    let mut node = Node::full("", "", 95);
+    let script =
+        "redis.call('setrange', 'a', 1e4, 'v') return redis.call('setrange', 'b', 11e5, 'v')";
+    assert_eq!(
+        node.send(&encode_args(["EVAL", script, "0"])),
+        ":1100001\r\n"
+    );
+}

@@ -249,3 +249,34 @@ fn pace_of_pops_allows_for_the_compression_of_the_previous_snapshot() {
     });
     assert!(second > first + 20, "{first} {second}");
 }
+
+#[test]
+fn scripts_that_keep_aborting_a_passive_snapshot_wait_until_it_ends() {
+    // A script whose source changes with each call cannot be told from harmless ones.
+    for (sources, attempts, is_reading) in [(1, 3, true), (1, 3, false), (9, 6, true)] {
+        let (mut rig, client) = server("SET k#");
+        let (mut replica, other) = (client, rig.client());
+        for attempt in 0..=attempts {
+            replica = rig.client();
+            rig.ask(replica, "REPLCONF capa eof capa passive");
+            rig.ask(replica, "PSYNC ? -1");
+            rig.advance_ms(200);
+            let ttl = 1000 + attempt % sources;
+            let script = format!("EVAL for\ti=1,{LEN}\tdo\tredis.call('EXPIRE','k'..i,{ttl})end 0");
+            assert_eq!(rig.ask(client, &script).is_empty(), attempt == attempts);
+            rig.advance_ms(200);
+        }
+        assert_eq!(rig.ask(other, "SET other 1"), "+OK\r\n");
+        assert_eq!(
+            rig.ask(other, &in_script("DEL other")).is_empty(),
+            sources > 1
+        );
+        for _ in 0..200 {
+            while is_reading && rig.plane.take_output(replica, MIB).is_some() {}
+            rig.advance_ms(50);
+        }
+        assert_eq!(rig.read(client), "$-1\r\n");
+        assert_eq!(aborts(&rig), attempts);
+        assert_eq!(rig.closed.contains(&replica), !is_reading);
+    }
+}

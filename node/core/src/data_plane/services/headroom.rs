@@ -1,7 +1,10 @@
 //! Finds room beyond the pool for work that cannot wait, or whose refusal would strand data.
 //!
 //! Only one command runs at a time, so it can have the *headroom*: all memory that the budget still
-//! has. In a cache, a running script or transaction also evicts keys that it has not used.
+//! has. In a cache, a running script or transaction also evicts keys that it has not used. Before
+//! one stops halfway, any node gives up its snapshot, defragments, and opens a last reserve.
+
+use core::ops::Range;
 
 use shoal_keyspace::{Eviction, Shortage};
 
@@ -11,6 +14,7 @@ use super::import_mode::is_in_import_mode;
 use super::{Propagator, propagate_background_effects};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::Consumer;
+use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::stats::limits::Limit;
 
 /// The time that one script or transaction may spend on freeing memory. The data thread sends no
@@ -32,6 +36,11 @@ pub(crate) fn begin_using_keys(plane: &mut DataPlane) {
 /// Measures the headroom, without the copies that the buffered writes are going to need.
 fn measure(plane: &mut DataPlane) -> u64 {
     check_budget(plane, true);
+    usable(plane, plane.dataset.budget.headroom())
+}
+
+/// Returns the part of `free` resident memory that the running command has no use for yet.
+fn usable(plane: &DataPlane, free: u64) -> u64 {
     let (budget, room) = (&plane.dataset.budget, &plane.dataset.command_room);
     // A third of Lua's part is not allocated, but would count as freed after a garbage collection.
     let pending = plane.replication.stream.buffered_len() as u64 * copies(plane) + room.lua / 3;
@@ -39,7 +48,7 @@ fn measure(plane: &mut DataPlane) -> u64 {
     let unaccounted = budget
         .size()
         .saturating_sub(room.keyspace + room.temporary());
-    budget.headroom().saturating_sub(pending).min(unaccounted)
+    free.saturating_sub(pending).min(unaccounted)
 }
 
 /// Like [`measure`], but first releases free pages if the result is below `wanted`.
@@ -81,11 +90,16 @@ pub(crate) fn stretch(plane: &mut DataPlane, need: Shortage, may_evict: bool) ->
     if total >= budget.size() {
         return false;
     }
-    // Evicting a little early keeps the node out of pressure.
+    // Evicting a little early keeps the node out of pressure, but is not worth a snapshot.
     let wanted = total + 2 * budget.tolerance();
+    let least = if plane.persistence.snapshots.is_writing() {
+        total
+    } else {
+        wanted
+    };
     let mut headroom = measure_for(plane, wanted);
     while may_evict
-        && headroom < wanted
+        && headroom < least
         && total <= headroom + evictable(plane)
         && free(plane, wanted - headroom)
     {
@@ -93,6 +107,11 @@ pub(crate) fn stretch(plane: &mut DataPlane, need: Shortage, may_evict: bool) ->
         if headroom <= before {
             plane.dataset.command_room.used_keys.end();
         }
+    }
+    let has_written =
+        plane.replication.stream.has_buffered_writes() || plane.dataset.command_room.growth() > 0;
+    if may_evict && has_written && headroom < total {
+        headroom = reclaim(plane, total);
     }
     // Estimates are rough, so the rest is granted only after another measurement.
     let (granted, data) = (
@@ -102,6 +121,27 @@ pub(crate) fn stretch(plane: &mut DataPlane, need: Shortage, may_evict: bool) ->
     (plane.dataset.command_room).stretch(granted, data, &plane.dataset.budget.pool);
     update_room(plane);
     plane.dataset.command_room.fits(need)
+}
+
+/// Frees memory other than keys, if that can yield `wanted` bytes. Returns the headroom with the
+/// last reserve.
+fn reclaim(plane: &mut DataPlane, wanted: u64) -> u64 {
+    let room = |plane: &DataPlane| usable(plane, plane.dataset.budget.last_headroom());
+    let waste = plane.dataset.defrag.avoidable() + plane.keyspace.lazy_free_queue().pending_bytes();
+    let (missing, snapshot) = (
+        wanted.saturating_sub(room(plane)),
+        plane.keyspace.snapshot_memory() as u64,
+    );
+    let time_left = FREEING_NANOS_MAX.saturating_sub(plane.dataset.command_room.freeing_nanos);
+    if time_left > 0 && (1..=waste + snapshot).contains(&missing) {
+        if missing > waste && plane.persistence.snapshots.is_writing() {
+            CowLimiter::of(plane).give_way();
+        }
+        let began = plane.telemetry.timing.read().unwrap_or(0);
+        release(plane, wanted, began..began + time_left);
+        check_budget(plane, true);
+    }
+    room(plane)
 }
 
 /// Evicts keys for at least `bytes`, and releases their pages. Returns `false` if that is not allowed.
@@ -126,10 +166,17 @@ fn free(plane: &mut DataPlane, bytes: u64) -> bool {
     evict_unused(plane, bytes, began + time_left);
     let evicted = size.saturating_sub(plane.keyspace.memory_used());
     plane.dataset.command_room.note_eviction(evicted as u64);
+    release(plane, before + bytes / 4 * 3, began..began + time_left);
+    true
+}
+
+/// Releases freed memory, and defragments unless the headroom is then `wanted` bytes. `time` is the
+/// span of the stopwatch for this round of freeing.
+fn release(plane: &mut DataPlane, wanted: u64, time: Range<u64>) {
     while plane.keyspace.free_some(1024) {}
-    if measure_for(plane, u64::MAX) < before + bytes / 4 * 3 {
+    if measure_for(plane, u64::MAX) < wanted {
         let timing = &mut plane.telemetry.timing;
-        let has_time = || timing.read() < Some(began + time_left);
+        let has_time = || timing.read() < Some(time.end);
         plane
             .dataset
             .defrag
@@ -137,8 +184,7 @@ fn free(plane: &mut DataPlane, bytes: u64) -> bool {
         plane.dataset.budget.release_pages();
     }
     let ended = plane.telemetry.timing.read().unwrap_or(0);
-    plane.dataset.command_room.freeing_nanos += ended.saturating_sub(began);
-    true
+    plane.dataset.command_room.freeing_nanos += ended.saturating_sub(time.start);
 }
 
 /// Evicts `bytes` of keys, unless the stopwatch reaches `deadline` first.
@@ -151,13 +197,16 @@ fn evict_unused(plane: &mut DataPlane, bytes: u64, deadline: u64) {
         && misses < MISSES_MAX
         && plane.telemetry.timing.read() < Some(deadline)
     {
+        // The keys that a snapshot has yet to save only move into its buffer.
+        if plane.persistence.snapshots.is_writing()
+            && plane.keyspace.snapshot_memory() > snapshot_max
+        {
+            CowLimiter::of(plane).give_way();
+        }
         let (used, effects) = (
-            &mut plane.dataset.command_room.used_keys,
+            &plane.dataset.command_room.used_keys,
             &mut plane.dataset.effects,
         );
-        if plane.keyspace.snapshot_memory() > snapshot_max {
-            return used.end();
-        }
         let eviction =
             (plane.keyspace).evict_except(now.unix(), effects, |key| used.contains(hash(key)));
         let Eviction::Evicted { db, key } = eviction else {

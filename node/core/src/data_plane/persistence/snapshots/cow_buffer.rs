@@ -14,7 +14,8 @@
 //!    The same holds for a replica for which flow control has stopped delaying writes.
 //! 5. Rule 3 must not prevent snapshots forever. Without a budget, each abort doubles the hard
 //!    limit. With one, scripts wait for the keys that have caused aborts, and as the last resort
-//!    writes pause for a whole snapshot, unless only passive replicas receive it.
+//!    writes pause for a whole snapshot. If only passive replicas receive it, only the scripts and
+//!    transactions that have caused aborts wait, and all of them if the aborts continue.
 //! 6. Removed data, such as the tail of a list, may stay until the snapshot ends, so a pause at the
 //!    limit could last as long. The second half of its room therefore opens in step with the
 //!    consumer, which turns that pause into many short ones. The previous snapshot shows how well the
@@ -24,11 +25,12 @@ use core::time::Duration;
 use std::collections::VecDeque;
 
 use shoal_keyspace::Keyspace;
-use shoal_keyspace::command::{Attributes, CommandSpec, attributes};
+use shoal_keyspace::command::CommandSpec;
 use shoal_replication::{Primary, ReplicaInfo, ReplicaKey, ReplicaStage};
 use shoal_resp::Args;
 use shoal_slots::{Instant, Now};
 
+use super::culprits::{Culprits, fingerprint, runs_writing_script};
 use super::{Job, OUTPUT_LEN_MIN, Snapshots};
 use crate::data_plane::base::{
     ClientId, Consumer, LogLevel, MAY_WRITE, Outbox, Settings, SlowPath,
@@ -154,6 +156,7 @@ pub(super) struct Throttle {
     /// The latest keys, with their databases, whose change aborted a snapshot. Every script waits
     /// for them as if it had declared them.
     obstacles: VecDeque<(usize, Box<[u8]>)>,
+    culprits: Culprits,
     /// The memory of the keys in the last complete snapshot, and the length of their encoding.
     last_sizes: (usize, u64),
 }
@@ -179,8 +182,13 @@ impl Throttle {
         dataset as u128 - known * memory.saturating_sub(len) / memory.max(1)
     }
 
-    fn note_obstacle(&mut self, db: usize, key: &[u8]) {
+    fn note_overflow(&mut self) {
         self.overflows += 1;
+        self.culprits.note_abort();
+    }
+
+    fn note_obstacle(&mut self, db: usize, key: &[u8]) {
+        self.note_overflow();
         self.obstacles.retain(|it| (it.0, &*it.1) != (db, key));
         self.obstacles.push_front((db, key.into()));
         self.obstacles.truncate(OBSTACLES_MAX);
@@ -193,9 +201,7 @@ impl Throttle {
         now: Now,
         spec: &CommandSpec,
     ) -> Option<(usize, &[u8])> {
-        let scripts =
-            Attributes::RUNS_SCRIPT | Attributes::RUNS_CACHED_SCRIPT | Attributes::RUNS_FUNCTION;
-        if !spec.flags.intersects(MAY_WRITE) || !attributes(spec).intersects(scripts) {
+        if !runs_writing_script(spec) {
             return None;
         }
         let mut keys = self.obstacles.iter().map(|(db, key)| (*db, &**key));
@@ -466,9 +472,14 @@ impl CowLimiter<'_> {
         {
             return level.len > level.limit;
         }
-        throttle.overflows += 1;
-        self.abort_snapshot("a transaction or script changed too much data to buffer");
+        self.give_way();
         false
+    }
+
+    /// Aborts the snapshot, because the running transaction or script needs its memory.
+    pub(crate) fn give_way(&mut self) {
+        self.snapshots.throttle.note_overflow();
+        self.abort_snapshot("a transaction or script changed too much data to buffer");
     }
 
     /// Adapts the running snapshot to the room in the pool.
@@ -573,18 +584,41 @@ impl CowLimiter<'_> {
             let key = declared.or_else(|| throttle.unsaved_obstacle(keyspace, now, spec));
             key.map(|(db, key)| (db, key.to_vec()))
         };
-        let key = match self.clients.transaction_to_execute(client, spec) {
-            Some(transaction) => transaction
-                .commands_with_db()
-                .find_map(|(db, kept)| unsaved(db, kept.spec, kept.args())),
+        let (key, unit) = match self.clients.transaction_to_execute(client, spec) {
+            Some(transaction) => (
+                (transaction.commands_with_db())
+                    .find_map(|(db, it)| unsaved(db, it.spec, it.args())),
+                (transaction.commands())
+                    .find(|it| it.spec.flags.intersects(MAY_WRITE))
+                    .map(|it| fingerprint(keyspace, it.spec, it.args())),
+            ),
             // Inside `MULTI` the command is only queued, so it modifies nothing yet.
-            None if self.clients.flags_of(client).contains(Flags::MULTI) => None,
-            None => unsaved(self.clients.db_of(client), spec, args),
+            None if self.clients.flags_of(client).contains(Flags::MULTI) => return false,
+            None => (
+                unsaved(self.clients.db_of(client), spec, args),
+                runs_writing_script(spec).then(|| fingerprint(keyspace, spec, args)),
+            ),
         };
         if let Some((db, key)) = &key {
             self.snapshots.hold(*db, key, self.keyspace, now);
         }
-        key.is_some()
+        self.snapshots.throttle.culprits.running = unit;
+        key.is_some() || (unit.is_some() && self.holds_unit(unit))
+    }
+
+    /// Returns whether rule 5 delays the script or transaction with this fingerprint until the running
+    /// snapshot ends. A transaction from the primary has none.
+    pub(crate) fn holds_unit(&mut self, fingerprint: Option<u64>) -> bool {
+        let throttle = &self.snapshots.throttle;
+        let aborts_max = match fingerprint.is_some_and(|it| throttle.culprits.contains(it)) {
+            true => OVERFLOWS_MAX,
+            false => 2 * OVERFLOWS_MAX,
+        };
+        let holds = throttle.overflows >= aborts_max && self.budget.size() > 0;
+        if holds {
+            self.snapshots.delay(self.keyspace, self.outbox.now);
+        }
+        holds
     }
 
     /// Like [`Self::waits_for_snapshot`], for a command on `db` that comes from a script or from

@@ -6,6 +6,7 @@
 //! is queued, or refused where Redis refuses it.
 
 mod cow_buffer;
+mod culprits;
 mod file;
 mod header;
 mod pace;
@@ -651,6 +652,15 @@ impl Snapshots {
     /// Records that a command waits for `key`, and makes the snapshot serialize that key next.
     pub(crate) fn hold(&mut self, db: usize, key: &[u8], keyspace: &mut Keyspace, now: Now) {
         keyspace.prioritize_in_snapshot(db, key, now.unix());
+        self.delay(keyspace, now);
+    }
+
+    pub(crate) const fn delays_writes(&self) -> bool {
+        self.delayed.since.is_some()
+    }
+
+    /// Records that a command waits, at most until all keys are serialized.
+    fn delay(&mut self, keyspace: &Keyspace, now: Now) {
         // Keep the count from the first waiting command. A later count could already include the
         // value for which that command waits.
         if self.delayed.since.is_none() {
