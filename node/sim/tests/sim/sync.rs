@@ -1,6 +1,7 @@
 //! Synchronous replication.
 
 mod broken_links;
+mod busy;
 mod commands;
 mod consumers;
 mod copies;

@@ -161,6 +161,9 @@ pub(crate) fn replconf(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         ReplconfReply::Ok => plane.clients.reply(call.client).ok(),
         ReplconfReply::Silent => {}
         ReplconfReply::Acked => {
+            if let Some(sync) = &mut plane.replication.sync {
+                sync.note_busy(call);
+            }
             unblock::poll_waits(plane);
             SlotReplicator::of(plane).poll();
             plane.replication.handover.advance(

@@ -51,6 +51,9 @@ impl SyncChecks<'_> {
         let waits = self.clients.waits_for_commit(client);
         // A primary without a promotion may have lost data, so it serves no client at all.
         if let Some(text) = sync.refusal().filter(|text| waits || *text == NOT_PROMOTED) {
+            if sync.awaits_busy_members() {
+                return Verdict::Hold;
+            }
             sync.count_refusal();
             return Verdict::Refuse(text);
         }

@@ -183,6 +183,19 @@ pub(super) fn serve_link(plane: &mut DataPlane) {
     follow_up(plane);
 }
 
+/// Returns whether this replica is receiving a large write, or delays the stream until it has room.
+pub(super) fn is_busy(plane: &DataPlane) -> bool {
+    let Some(upstream) = plane.replication.upstream.as_ref().filter(|it| it.is_up()) else {
+        return false;
+    };
+    let (unapplied, pause) = (
+        upstream.received_offset().0 - upstream.offset().0,
+        &plane.pause,
+    );
+    let waits = pause.for_full_buffer() || plane.persistence.snapshots.delays_writes();
+    (waits || unapplied >= LARGE_ARGUMENT as u64) && !pause.for_disk() && !pause.for_client()
+}
+
 /// Returns whether the rest of a large command or transaction must not be read yet.
 fn input_waits_for_memory(plane: &mut DataPlane) -> bool {
     let upstream = plane.replication.upstream.as_ref();
@@ -262,12 +275,15 @@ fn stream_waits_for_snapshot(
     else {
         return false;
     };
-    let has_command = received
+    let in_transaction = received
         .next_command(&mut upstream.link, plane.outbox.now)
-        .is_some();
+        .map(|it| it.in_transaction);
     // An unchanged offset means that a transaction has begun, and must not be interrupted.
-    if !has_command || last_offset == Some(upstream.offset()) {
+    if in_transaction.is_none() || last_offset == Some(upstream.offset()) {
         return false;
+    }
+    if in_transaction == Some(true) && CowLimiter::of(plane).holds_unit(None) {
+        return true;
     }
     let waits = |db: u32, args: Args<'_>| {
         let spec = plane.env.names.resolve(args).ok()?;

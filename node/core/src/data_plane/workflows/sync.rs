@@ -5,7 +5,7 @@ use shoal_coordinator::SyncView;
 use shoal_replication::ShardState;
 use shoal_slots::{NodeId, SyncMode, SyncOptions};
 
-use super::link::serve_link;
+use super::link::{is_busy, serve_link};
 use super::load::note_empty_start;
 use super::migrations::advance_slot_migrations;
 use super::replicas::serve_replicas;
@@ -24,6 +24,9 @@ pub(super) fn advance_sync(plane: &mut DataPlane) {
     let Some(mut sync) = plane.replication.sync.take() else {
         return;
     };
+    if is_busy(plane) {
+        sync.announce_busy(&mut plane.outbox);
+    }
     let has_committed = Committer::of(plane).advance(&mut sync);
     plane.replication.sync = Some(sync);
     let (is_loading, config) = (plane.is_loading(), &plane.env.config);

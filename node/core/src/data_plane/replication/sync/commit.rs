@@ -54,6 +54,7 @@ impl Committer<'_> {
         if self.settings.maxmemory > 0 {
             self.clients.measure_delayed_output();
         }
+        sync.review_busy_members(self.outbox);
         self.report_sync(sync);
         let limit = sync.consumer_limit(self.upstream.as_ref().map(|upstream| &upstream.link));
         if self.primary.set_consumer_limit(limit) {

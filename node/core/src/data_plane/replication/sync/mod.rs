@@ -9,6 +9,7 @@
 //! | `role.rs` | follows the cluster record and the node's role |
 //! | `commit.rs` | appends markers, acknowledges, and releases output at the end of each call |
 //! | `checks.rs` | identifies the commands that need a commit |
+//! | `busy.rs` | makes clients wait for members that wait for room |
 //! | `lease.rs` | exempts the replies that a read lease covers |
 //! | `uncommitted.rs` | tracks the slots with uncommitted writes |
 //! | `incarnation_file.rs` | keeps the incarnation across a restart |
@@ -17,6 +18,7 @@
 //! | `publishes.rs` | withholds Pub/Sub messages for other nodes |
 //! | `status.rs` | the fields of `INFO` |
 
+mod busy;
 mod checks;
 mod commit;
 mod incarnation_file;
@@ -38,6 +40,7 @@ use shoal_slots::{ClusterView, Epoch, Incarnation, Instant, NodeId, Now, ReplOff
 use crate::data_plane::base::{ClientId, LogLevel, Outbox};
 use crate::data_plane::clients::Clients;
 use crate::data_plane::clients::pause::Pause;
+use busy::Busy;
 use incarnation_file::IncarnationFile;
 use publishes::HeldPublishes;
 use role::SyncRole;
@@ -69,6 +72,7 @@ pub(crate) struct SyncReplication {
     /// Whether the cluster view gives this node's shard any slot.
     has_slots: bool,
     links: Vec<Link>,
+    busy: Busy,
     /// Present while this node leads with read leases.
     uncommitted: Option<UncommittedWrites>,
     /// `sync-read-lease` in milliseconds.
@@ -90,7 +94,7 @@ pub(crate) struct SyncReplication {
     is_eligible: bool,
     /// `sync-replica-timeout`
     timeout: Duration,
-    /// The longest time for which output is withheld: `cluster-node-timeout`.
+    /// `cluster-node-timeout`
     hold_timeout: Duration,
     /// The time of the last call in which this node led.
     last_advance: Option<Instant>,
@@ -107,6 +111,8 @@ struct Link {
     /// Whether the cluster view has the replica. A forgotten node cannot be promoted, so its
     /// acknowledgments do not count (rule S4).
     is_known: bool,
+    /// The time at which the replica's last [notice](busy) expires.
+    busy_until: Instant,
 }
 
 impl SyncReplication {
@@ -125,6 +131,7 @@ impl SyncReplication {
             member_since: None,
             has_slots: false,
             links: Vec::new(),
+            busy: Busy::default(),
             uncommitted: None,
             read_lease_ms: 0,
             crashed_at: None,
@@ -217,6 +224,7 @@ impl SyncReplication {
                 client,
                 identity,
                 acked: ReplOffset(0),
+                busy_until: Instant::ORIGIN,
                 is_known: view.find(&identity.node).is_some(),
             });
         }
@@ -237,9 +245,10 @@ impl SyncReplication {
         self.closed_clients += clients.close_uncommitted(outbox);
     }
 
-    /// Gives up the output that has waited for `cluster-node-timeout`.
+    /// Gives up the output that has waited too long for its commit.
     pub(crate) fn discard_overdue(&mut self, clients: &mut Clients, outbox: &mut Outbox) {
-        let (now, timeout) = (outbox.now.instant, self.hold_timeout);
+        let now = outbox.now.instant;
+        let timeout = self.output_timeout(now);
         let is_overdue = |since: Instant| now.since(since) >= timeout;
         self.publishes.discard(is_overdue);
         let closed = clients.close_overdue(is_overdue, outbox);
