@@ -18,6 +18,7 @@ use shoal_slots::{DatabaseSet, SlotMap};
 
 use super::Import;
 use super::entry::Entry;
+use super::origin::Origin;
 use super::plan::Existing;
 use super::source::Source;
 use super::target::connect;
@@ -29,6 +30,7 @@ const KEYS: usize = 1000;
 
 /// The file that lists the copied keys. The first line names the source and the target. Each
 /// later line has a source database, a key in Base64, and a period that marks the line as complete.
+/// Each run also adds a line with its [`Origin`].
 pub(super) struct CopiedKeys {
     path: PathBuf,
     header: String,
@@ -72,6 +74,24 @@ impl CopiedKeys {
             write!(self.file, "\n{database} {}.", STANDARD.encode(key))?;
         }
         self.file.flush()
+    }
+
+    pub(super) fn add_origin(&mut self, source: &Source) -> Result<(), String> {
+        let Source::Servers(servers, ..) = source else {
+            return Ok(());
+        };
+        let origin = Origin::of(servers.nodes().iter().map(|it| &it.1));
+        let written = write!(self.file, "\n{}", origin.line()).and_then(|()| self.file.flush());
+        written.map_err(|error| format!("{}: {error}", self.path.display()))
+    }
+
+    fn has_lost_origin(&self, now: &Origin) -> io::Result<bool> {
+        for line in BufReader::new(File::open(&self.path)?).lines().skip(1) {
+            if Origin::parse(&line?).is_some_and(|it| it.is_lost(now)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Returns the listed keys as entries without values.
@@ -135,8 +155,17 @@ impl Import {
                 path.display()
             ));
         }
+        let now = Origin::of(servers.nodes().iter().map(|it| &it.1));
+        if listed.peek().is_some() && list.has_lost_origin(&now).map_err(file_error)? {
+            return Err(format!(
+                "The source has lost most of its keys, probably in a restart, so the import would \
+                 delete their copies. If that is intended, flush the cluster; otherwise remove {}",
+                path.display()
+            ));
+        }
         let kept = CopiedKeys::create(&with_suffix(&path, ".new"), list.header.clone());
         let mut kept = kept.map_err(file_error)?;
+        kept.add_origin(source)?;
         let mut lookup = Lookup {
             access,
             seed: servers.first_node(),

@@ -20,6 +20,7 @@ mod large_compare;
 mod large_read;
 mod modules;
 mod names;
+mod origin;
 mod plan;
 mod progress;
 mod rdb_items;
@@ -241,7 +242,9 @@ async fn import(
         return Ok("The import is complete".into());
     }
     let is_first = import.journal.position.is_none() || import.target.count().await? == 0;
-    import.copies = Some(CopiedKeys::open(&state, &name, address, is_first)?);
+    let mut copies = CopiedKeys::open(&state, &name, address, is_first)?;
+    copies.add_origin(&source)?;
+    import.copies = Some(copies);
     terminal::interruptible(STOPPED, import.run(source)).await?;
     Ok(format!(
         "{SCRIPTS_NOT_COPIED}. To copy later writes to the source, run the same command with \
