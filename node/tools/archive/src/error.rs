@@ -65,7 +65,7 @@ pub enum Error {
     #[error("The target may have lost writes ({0})")]
     Lost(String),
     /// The source has lost its data, by this evidence, and the standby has stopped following it.
-    #[error("The source has lost its data, probably in a restart: {0}. The standby keeps its copy")]
+    #[error("The source has lost its data: {0}. The standby keeps its copy")]
     SourceLostData(String),
 }
 

@@ -1,20 +1,20 @@
 //! Brings each slot of a standby to its newest archived state.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use shoal_commands::{Catalog, CommandFlags};
 use shoal_slots::{SLOT_COUNT, Slot, SlotSet, UnixMillis};
 
 use super::batch::Batch;
-use super::leftovers::Side;
+use super::loss::{Search, Verdict};
 use super::marker::{self, Inventory, Marker};
 use super::note::Note;
 use super::rebuild::{Goal, Rebuild};
-use super::{Standby, layout, loss, memory};
+use super::{Standby, is_break, is_denial, layout, memory};
 use crate::command::{Effect, replay_error, spans_slots};
 use crate::error::{Error, Result};
 use crate::format::{Index, Part, Point, Record, Series};
-use crate::lineage::Lineage;
 use crate::mark::{FIRST_SLOT, slot_of};
 use crate::piece::{PIECE_LEN, Piece, split};
 use crate::replay::{Place, Replay};
@@ -39,6 +39,8 @@ pub(super) struct Follower<'a> {
     short_batches: u32,
     /// The last values of the markers at the start, including invalid ones and strays.
     origins: BTreeMap<Slot, Marker>,
+    /// The last index up to which the source has lost no data.
+    intact: Option<Rc<Index>>,
     pub(super) target: Target,
     /// The slots that can have a marker.
     pub(super) usable: SlotSet,
@@ -118,6 +120,7 @@ impl<'a> Follower<'a> {
             progress,
             applied,
             libraries: None,
+            intact: None,
         })
     }
 
@@ -131,6 +134,9 @@ impl<'a> Follower<'a> {
         if self.batch.stored.is_empty() && self.applied.is_none() {
             memory::check_room(&self.standby.archive, &mut self.target, &head.latest).await?;
         }
+        if !self.standby.config.accepts_loss && !self.check_loss(head, is_final).await? {
+            return Ok(());
+        }
         let is_due = |part: &&Part| is_final || part.importer.is_none();
         let goals = head.latest.parts.iter().filter(is_due).filter_map(|part| {
             let slots = self.detached_slots(head, part);
@@ -141,7 +147,12 @@ impl<'a> Follower<'a> {
         let mut applied = head.latest.time();
         for part in &head.latest.parts {
             if is_due(&part) {
-                if !self.advance_part(head, part).await? {
+                let is_current = match self.advance_part(head, part).await {
+                    // A rebuild can write large values whole, which needs fewer rights.
+                    Err(error) if is_denial(&error) && self.is_in_snapshot(part) => false,
+                    result => result?,
+                };
+                if !is_current {
                     self.rebuild(head, &[self.goal(part, self.slots_of(part))])
                         .await?;
                 }
@@ -220,6 +231,11 @@ impl<'a> Follower<'a> {
         self.slots_of(part).iter().filter(is_detached).collect()
     }
 
+    fn is_in_snapshot(&self, part: &Part) -> bool {
+        let mut markers = part.slots.iter().filter_map(|it| self.progress[it.index()]);
+        markers.any(|it| it.place.is_in_snapshot())
+    }
+
     fn goal<'p>(&self, part: &'p Part, slots: SlotSet) -> Goal<'p> {
         let marker = self.last_marker(part);
         Goal {
@@ -234,9 +250,6 @@ impl<'a> Follower<'a> {
             return Ok(());
         }
         let rebuild = Rebuild::prepare(self.standby, &mut self.target, goals).await?;
-        for goal in goals.iter().filter(|_| !self.standby.config.accepts_loss) {
-            self.check_loss(head, goal, &rebuild).await?;
-        }
         let occupied = rebuild.occupied.clone();
         rebuild.apply(&mut self.target, head.archive, goals).await?;
         for Goal { slots, marker, .. } in goals {
@@ -252,33 +265,37 @@ impl<'a> Follower<'a> {
             .await
     }
 
-    /// Halts the standby, at the last state before the loss, if the source has lost the slots' data.
-    async fn check_loss(&mut self, head: &Index, goal: &Goal<'_>, rebuild: &Rebuild) -> Result<()> {
-        let (archive, track) = (&self.standby.archive, goal.part.point.track);
-        // A conversion moves keys away from their marker.
+    /// Halts the standby, at the last state before the loss, if the source has lost data. Returns
+    /// `false` if only a later head can decide that.
+    async fn check_loss(&mut self, head: &Index, is_final: bool) -> Result<bool> {
+        // An empty slot has no marker, and a conversion moves keys away from theirs.
         let newest = self.origins.values().max_by_key(|it| it.place.index);
-        let origin =
-            |it: Slot| self.progress[it.index()].or(self.origins.get(&it).or(newest).copied());
-        let search = loss::unrelated_slots(archive, head, goal, origin);
-        let slots = self.target.keep_alive(search).await?;
-        let (copied, keys) = (
-            rebuild.count(Side::Standby, &slots),
-            rebuild.count(Side::Source, &goal.slots),
-        );
-        if keys >= Lineage::Unrelated.keys_min(copied) {
-            return Ok(());
+        let unsharded = self.target.unsharded;
+        let origin = |slot| {
+            let slot = unsharded.map_or(FIRST_SLOT, |_| slot);
+            self.progress[slot.index()].or(self.origins.get(&slot).or(newest).copied())
+        };
+        let first = match &self.intact {
+            Some(index) => index.number + 1,
+            None => self
+                .origins
+                .values()
+                .fold(head.number, |min, it| min.min(it.place.index)),
+        };
+        let search = Search {
+            standby: self.standby,
+            target: &mut self.target,
+            head,
+            origin: &origin,
+        };
+        let evidence = match search.run(first, &mut self.intact).await? {
+            Verdict::Intact => return Ok(true),
+            Verdict::Suspect(_) if !is_final => return Ok(false),
+            Verdict::Suspect(evidence) | Verdict::Lost(evidence) => evidence,
+        };
+        if let Some(last) = self.intact.clone() {
+            self.catch_up(&last).await?;
         }
-        if let Some(old) = slots.iter().find_map(|it| self.progress[it.index()]) {
-            let is_early = |index: &Index| {
-                let has = |track| index.latest.points().any(|it| it.track == track);
-                has(old.track) && !has(track)
-            };
-            let search = archive.search(old.place.index.max(head.first)..head.number, &is_early);
-            if let Some(last) = self.target.keep_alive(search).await? {
-                self.catch_up(&last).await?;
-            }
-        }
-        let evidence = format!("a new replication history has {keys} instead of {copied} keys");
         Note::HALTED.write(&mut self.target, &evidence).await?;
         Err(Error::SourceLostData(evidence))
     }
@@ -506,11 +523,6 @@ impl<'a> Follower<'a> {
 
 fn grows(effect: &Effect<'_>) -> bool {
     matches!(effect, Effect::Keys(_, command) if command.flags.contains(CommandFlags::DENYOOM))
-}
-
-/// Returns whether a replay from the same place would fail again.
-const fn is_break(error: &Error) -> bool {
-    error.is_loss() || matches!(error, Error::Replay(_))
 }
 
 fn check_not_ahead<'m>(mut markers: impl Iterator<Item = &'m Marker>, head: &Index) -> Result<()> {

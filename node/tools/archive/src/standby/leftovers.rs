@@ -15,6 +15,7 @@ use crate::event::Plan;
 use crate::format::{Record, Records};
 use crate::io::Io;
 use crate::mark::slot_of;
+use crate::piece::Piece;
 use crate::restore::Spool;
 use crate::target::Target;
 use crate::writer::Command;
@@ -57,7 +58,7 @@ impl Names {
     }
 
     pub(super) async fn into_leftovers(self, io: &Io) -> Result<Leftovers> {
-        let mut spool = Spool::new(io, CHUNK_LEN);
+        let (mut spool, mut total) = (Spool::new(io, CHUNK_LEN), 0);
         for mut partition in self.0 {
             let mut wanted = BTreeSet::new();
             for chunk in 0..partition.chunks() {
@@ -68,6 +69,7 @@ impl Names {
                     if record.offset == Side::Source as u64 {
                         wanted.insert(name);
                     } else if !wanted.contains(&name) {
+                        total += 1;
                         record.write(&mut spool.tail);
                         spool.spill().await?;
                     }
@@ -76,6 +78,7 @@ impl Names {
         }
         Ok(Leftovers {
             spool,
+            total,
             read: 0,
             names: Vec::new(),
         })
@@ -84,6 +87,8 @@ impl Names {
 
 pub(super) struct Leftovers {
     spool: Spool,
+    /// The number of keys, including the deleted ones.
+    pub(super) total: u64,
     /// The number of chunks that have been read.
     read: usize,
     /// The rest of the last chunk.
@@ -133,6 +138,23 @@ pub(super) async fn unlink(target: &mut Target, names: &[(u32, Bytes)]) -> Resul
         }
     }
     target.select(0).await
+}
+
+/// Passes the last record of each of `keys` to `visit`.
+pub(super) async fn list_spool(
+    keys: &mut Spool,
+    mut visit: impl AsyncFnMut(Record<'_>) -> Result<()>,
+) -> Result<()> {
+    for chunk in 0..keys.chunks() {
+        let chunk = keys.read(chunk).await?;
+        let mut records = Records::new(Spool::NAME, &chunk);
+        while let Some(record) = records.next()? {
+            if Piece::ends_key(record.arg(3)) {
+                visit(record).await?;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Passes each key of `slots` to `visit` at least once, with its slot and database.

@@ -1,49 +1,296 @@
-//! Finds the slots in which the standby may have the only copy of the source's former keys.
+//! Detects that the source has lost data, of which the standby may have the only copy.
+//!
+//! A loss needs a *handover*, in which slots pass from one track to another. Each is judged by the
+//! archived states directly around it, so later writes and the follower's lag do not matter.
 
-use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use shoal_slots::{Slot, SlotSet};
 
+use super::Standby;
+use super::census::Census;
 use super::marker::Marker;
-use super::rebuild::Goal;
 use crate::archive::Archive;
 use crate::error::Result;
-use crate::format::Index;
+use crate::format::{Index, PRECISION_MS, Part, Point};
+use crate::lineage::Lineage;
+use crate::mark::Mark;
+use crate::replay::Place;
+use crate::target::Target;
 
-/// Returns the slots of `goal` for which nothing shows that their new state descends from their
-/// `origin`, which is their last marker.
-pub(super) async fn unrelated_slots(
-    archive: &Archive,
-    head: &Index,
-    goal: &Goal<'_>,
-    origin: impl Fn(Slot) -> Option<Marker>,
-) -> Result<SlotSet> {
-    let (point, mut unrelated) = (&goal.part.point, goal.slots.clone());
-    let mut tracks = BTreeMap::<_, (u64, SlotSet)>::new();
-    for (slot, marker) in goal.slots.iter().filter_map(|it| Some((it, origin(it)?))) {
-        let (index, slots) = tracks.entry(marker.track).or_default();
-        *index = marker.place.index.max(*index);
-        slots.insert(slot);
-    }
-    for (track, (index, slots)) in tracks {
-        // A track that still has other slots has handed these over.
-        if head.latest.points().any(|it| it.track == track) {
-            unrelated.subtract(&slots);
-            continue;
-        }
-        let then = match archive.index(index).await {
-            Err(error) if error.is_loss() => continue,
-            then => then?,
-        };
-        if then
-            .track(track)
-            .is_some_and(|it| it.end.replid == point.mark.replid)
+/// The number of indexes after a migration within which the former owner reports it.
+const REPORT_DELAY_MAX: u64 = 2;
+
+pub(super) enum Verdict {
+    Intact,
+    /// Keys are missing, but one of the next indexes may show that the source has deleted them.
+    Suspect(String),
+    Lost(String),
+}
+
+/// The search for a loss between the standby's state and `head`.
+pub(super) struct Search<'a> {
+    pub(super) standby: &'a Standby,
+    pub(super) target: &'a mut Target,
+    pub(super) head: &'a Index,
+    /// Returns the last marker of a slot of the source.
+    pub(super) origin: &'a dyn Fn(Slot) -> Option<Marker>,
+}
+
+struct Handover {
+    /// The last state before the handover, if the archive still has it.
+    old: Option<Part>,
+    /// The first state after it, for the same slots.
+    new: Part,
+    /// Whether the new history does not continue the old one, so that other keys cannot make up for
+    /// the old keys.
+    is_foreign: bool,
+    /// The place in the new track from which its writes may be an import.
+    import: Option<Place>,
+}
+
+impl Search<'_> {
+    /// Judges the indexes from the number `first` on. Leaves the last one without a loss in `intact`.
+    pub(super) async fn run(
+        mut self,
+        first: u64,
+        intact: &mut Option<Rc<Index>>,
+    ) -> Result<Verdict> {
+        let numbers = first.max(self.head.first)..self.head.number + 1;
+        let mut indexes = self.standby.archive.indexes(numbers);
+        while let Some((_, index)) = self
+            .target
+            .keep_alive(async { Ok(indexes.next().await) })
+            .await?
         {
-            unrelated.subtract(&slots);
-        } else if let Some(receiver) = then.track(point.track).and(head.track(point.track)) {
-            // The last slots of a shard have moved to another, and keys have arrived there.
-            unrelated.subtract(&slots.intersection(&receiver.used));
+            let index = match index {
+                Err(error) if error.is_loss() => continue,
+                index => index?,
+            };
+            let handovers = match intact.as_deref() {
+                Some(previous) => self.handovers(previous, &index),
+                None => self.pruned_handovers(&index),
+            };
+            for mut handover in handovers {
+                if let Some(previous) = intact.as_deref() {
+                    let work = handover.trace_migration(
+                        &self.standby.archive,
+                        previous,
+                        index.number,
+                        self.head,
+                    );
+                    unless_broken(self.target.keep_alive(work).await)?;
+                }
+                if let Some(evidence) = self.judge(&handover).await? {
+                    let is_recent = self.head.number < index.number + REPORT_DELAY_MAX;
+                    return Ok(match is_recent && !handover.is_restart() {
+                        true => Verdict::Suspect(evidence),
+                        false => Verdict::Lost(evidence),
+                    });
+                }
+            }
+            *intact = Some(index);
+        }
+        Ok(Verdict::Intact)
+    }
+
+    /// Returns those of `slots` whose marker precedes `index`, and passes `test`.
+    fn behind(&self, index: &Index, slots: &SlotSet, test: impl Fn(Marker) -> bool) -> SlotSet {
+        let is_behind = |it: Marker| it.place.index < index.number && test(it);
+        slots
+            .iter()
+            .filter(|it| (self.origin)(*it).is_some_and(is_behind))
+            .collect()
+    }
+
+    /// Returns the handovers between two indexes that have changed the replication ID.
+    fn handovers(&self, previous: &Index, index: &Index) -> Vec<Handover> {
+        let (mut all, parts) = (Vec::new(), &index.latest.parts);
+        let pairs = previous
+            .latest
+            .parts
+            .iter()
+            .flat_map(|old| parts.iter().map(move |new| (old, new)));
+        for (old, new) in pairs.filter(|(old, new)| {
+            old.point.track != new.point.track && old.slots.intersects(&new.slots)
+        }) {
+            let track = new.point.track;
+            let is_older = |it: Marker| it.track != track || !it.is_rebuilding();
+            let mut rest = self.behind(index, &old.slots.intersection(&new.slots), is_older);
+            let is_other_shard = previous.latest.points().any(|it| it.track == track);
+            for first in points_of(index, new).chain([&new.point]) {
+                let slots = rest.intersection(&first.mark.slots);
+                rest.subtract(&slots);
+                let last =
+                    points_of(index, old).rfind(|it| slots.difference(&it.mark.slots).is_empty());
+                let last = last.unwrap_or(&old.point);
+                if slots.is_empty() || last.mark.replid == first.mark.replid {
+                    continue;
+                }
+                let (first, offset_min) = match first.mark.node == last.mark.node {
+                    // Clients refill a restarted node before its first mark counts.
+                    true => (
+                        moved(first, first.snapshot.offset, first.index),
+                        last.mark.offset,
+                    ),
+                    // A replica may lag when it takes over.
+                    false => (first.clone(), last.mark.offset / 2),
+                };
+                all.push(Handover {
+                    import: None,
+                    is_foreign: is_other_shard || first.mark.offset <= offset_min,
+                    old: Some(Part {
+                        slots: slots.clone(),
+                        point: last.clone(),
+                        importer: old.importer.clone(),
+                    }),
+                    new: Part {
+                        slots,
+                        point: first,
+                        importer: new.importer.clone(),
+                    },
+                });
+            }
+        }
+        all
+    }
+
+    /// Returns the handovers that precede the oldest readable index.
+    fn pruned_handovers(&self, index: &Index) -> Vec<Handover> {
+        Vec::from_iter(index.latest.parts.iter().map(|part| {
+            // A track that still gives marks either has the slots, or has handed them over.
+            let has_ended = |marker: Marker| {
+                let points = index.points.iter().chain([&part.point]);
+                points.map(|it| it.track).all(|it| it != marker.track)
+            };
+            let slots = self.behind(index, &part.slots, has_ended);
+            // The marker of an idle slot has an old offset.
+            let mut origins = slots.iter().filter_map(self.origin);
+            let is_foreign = origins.any(|it| part.point.mark.offset <= it.place.offset);
+            Handover {
+                old: None,
+                import: None,
+                new: Part {
+                    slots: slots.clone(),
+                    ..part.clone()
+                },
+                is_foreign,
+            }
+        }))
+    }
+
+    /// Returns the evidence if a handover has lost most keys.
+    async fn judge(&mut self, handover: &Handover) -> Result<Option<String>> {
+        if handover.new.slots.is_empty() {
+            return Ok(None);
+        }
+        let (mut new, mut import) = (vec![handover.new.clone()], handover.import);
+        let census =
+            match unless_broken(Census::take(self.standby, self.target, None, &new, import).await)?
+            {
+                Some(census) => census,
+                None => {
+                    new = Vec::from_iter(self.head.latest.parts.iter().map(|it| Part {
+                        slots: it.slots.intersection(&handover.new.slots),
+                        ..it.clone()
+                    }));
+                    new.retain(|it| !it.slots.is_empty());
+                    import = None;
+                    Census::take(self.standby, self.target, None, &new, import).await?
+                }
+            };
+        match (handover.evidence(&census), &handover.old) {
+            // The standby is cheaper to read, but may have keys that the source had deleted.
+            (Some(evidence), Some(old)) => {
+                let exact = Census::take(self.standby, self.target, Some(old), &new, import).await;
+                Ok(unless_broken(exact)?.map_or(Some(evidence), |it| handover.evidence(&it)))
+            }
+            (evidence, _) => Ok(evidence),
         }
     }
-    Ok(unrelated)
+}
+
+impl Handover {
+    fn is_restart(&self) -> bool {
+        self.old
+            .as_ref()
+            .is_some_and(|it| it.point.mark.node == self.new.point.mark.node)
+    }
+
+    fn evidence(&self, census: &Census) -> Option<String> {
+        let others = if self.is_foreign { 0 } else { census.new };
+        let kept = others.max(census.old - census.missing);
+        (kept < Lineage::Unrelated.keys_min(census.old)).then(|| {
+            format!(
+                "a new replication history lacks {} of {} keys",
+                census.missing, census.old
+            )
+        })
+    }
+
+    /// Adds the evidence of a migration between `previous` and the index `number`.
+    async fn trace_migration(
+        &mut self,
+        archive: &Archive,
+        previous: &Index,
+        number: u64,
+        head: &Index,
+    ) -> Result<()> {
+        let (Some(old), new) = (&mut self.old, &mut self.new) else {
+            return Ok(());
+        };
+        let last = old.point.clone();
+        // A node that becomes a replica with its last slots gives no further mark. If it has served
+        // until the handover, the writes between the two marks account for every key.
+        let is_seamless = new.point.mark.time.0 - last.mark.time.0 < PRECISION_MS;
+        let receiver = previous.track(new.point.track).filter(|_| is_seamless);
+        self.import = receiver.map(|it| Place::in_stream(it.start, previous.number));
+        for number in number..=head.number.min(number + REPORT_DELAY_MAX) {
+            let index = archive.index(number).await?;
+            if let Some(state) = receiver.and(index.track(last.track)) {
+                old.point = moved(&last, state.end.offset.0, number);
+            }
+            for Point { track, mark, .. } in index.points.iter().map(Rc::as_ref) {
+                // The former owner has continued its history without the slots.
+                if mark.time > last.mark.time
+                    && (*track == last.track || mark.replid == last.mark.replid)
+                {
+                    new.slots = new.slots.intersection(&mark.slots);
+                    old.slots.clone_from(&new.slots);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the points of `index` that can stand for the point of `part`, in the order of time.
+fn points_of<'a>(
+    index: &'a Index,
+    part: &'a Part,
+) -> impl DoubleEndedIterator<Item = &'a Rc<Point>> {
+    index
+        .points
+        .iter()
+        .filter(|it| it.track == part.point.track && part.importer.is_none())
+}
+
+/// Returns `point` at another offset of its track, which the index `index` has committed.
+fn moved(point: &Point, offset: u64, index: u64) -> Rc<Point> {
+    let mark = Mark {
+        offset,
+        ..point.mark.clone()
+    };
+    Rc::new(Point {
+        mark,
+        index,
+        ..*point
+    })
+}
+
+fn unless_broken<T>(result: Result<T>) -> Result<Option<T>> {
+    match result {
+        Err(error) if super::is_break(&error) => Ok(None),
+        result => result.map(Some),
+    }
 }

@@ -9,7 +9,7 @@ use crate::format::Cut;
 use crate::mark::slot_of;
 use crate::replay::{Place, Replay};
 use crate::target::{Primary, Target};
-use crate::writer::Demand;
+use crate::writer::{Demand, evicted_keys};
 
 /// The memory of one primary, in bytes.
 pub(super) struct Usage {
@@ -49,7 +49,8 @@ pub(super) async fn evicting_slots(target: &mut Target) -> Result<SlotSet> {
         connection, slots, ..
     } in &mut target.primaries
     {
-        if Info::from(&connection.query("INFO stats").await?).number("evicted_keys") > Some(0u64) {
+        let info = Info::from(&connection.query("INFO stats").await?);
+        if evicted_keys(|name| info.get(name)) > 0 {
             all = all.union(slots);
         }
     }

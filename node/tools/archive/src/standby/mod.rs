@@ -1,8 +1,10 @@
 //! Keeps a standby current, and promotes it.
 
 mod batch;
+mod census;
 mod fence;
 mod follower;
+mod large;
 mod layout;
 mod leftovers;
 mod loss;
@@ -11,6 +13,7 @@ mod memory;
 mod note;
 mod overwrite;
 mod rebuild;
+mod room;
 
 use core::convert::Infallible;
 use core::time::Duration;
@@ -364,7 +367,18 @@ async fn delete_own_keys(target: &mut Target, incomplete: &SlotSet) -> Result<()
         .await?;
     }
     leftovers::unlink(target, &names).await?;
+    Note::DISPLACED.delete(target).await?;
     Note::HALTED.delete(target).await
+}
+
+/// Returns whether a replay from the same place would fail again.
+const fn is_break(error: &Error) -> bool {
+    error.is_loss() || matches!(error, Error::Replay(_))
+}
+
+/// Returns whether the follower may not use a command or a key.
+fn is_denial(error: &Error) -> bool {
+    matches!(error, Error::Refused(_, it) if it.contains("NOPERM") || it.contains("unknown command"))
 }
 
 /// Classifies the error reply to a write in `slot`.

@@ -15,15 +15,26 @@ pub(super) struct Note(&'static str);
 impl Note {
     /// A [`Decision`].
     pub(super) const PROMOTED: Self = Self(":promoted");
-    /// The evidence that the source has lost its data. It would vanish once clients refill the source.
+    /// The evidence that the source has lost its data. Pruning removes it from the archive.
     pub(super) const HALTED: Self = Self(":halted");
+    /// The large value whose old version a rebuild has deleted.
+    pub(super) const DISPLACED: Self = Self(":displaced");
+
+    pub(super) fn key(self) -> Vec<u8> {
+        [&marker::key(FIRST_SLOT), self.0.as_bytes()].concat()
+    }
 
     pub(super) async fn read(self, target: &mut Target) -> Result<Option<String>> {
         self.call(target, "GET", None).await
     }
 
+    pub(super) async fn set(self, target: &mut Target, value: &str) -> Result<()> {
+        self.call(target, "SET", Some(value)).await.map(drop)
+    }
+
+    /// Like [`Self::set`], but waits for the replicas.
     pub(super) async fn write(self, target: &mut Target, value: &str) -> Result<()> {
-        self.call(target, "SET", Some(value)).await?;
+        self.set(target, value).await?;
         target.await_replicas().await
     }
 
@@ -37,7 +48,7 @@ impl Note {
         name: &str,
         value: Option<&str>,
     ) -> Result<Option<String>> {
-        let key = [&marker::key(FIRST_SLOT), self.0.as_bytes()].concat();
+        let key = self.key();
         let mut args = vec![name.as_bytes(), &key];
         args.extend(value.map(str::as_bytes));
         let reply = target

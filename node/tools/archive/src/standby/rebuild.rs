@@ -3,16 +3,16 @@
 //! Replaying a snapshot on the standby would take it back by hours. The final values are therefore
 //! computed in temporary storage, and the first write follows the last read of the archive.
 
-use shoal_slots::{SLOT_COUNT, SlotSet};
+use shoal_slots::SlotSet;
 
 use super::leftovers::{self, Names, Side};
 use super::marker::{self, Marker};
+use super::note::Note;
 use super::{Standby, overwrite};
 use crate::command::OWN_KEY_PREFIX;
 use crate::error::Result;
-use crate::format::{Part, Records};
+use crate::format::{Part, Record};
 use crate::mark::slot_of;
-use crate::piece::{Piece, STAGING_PREFIX};
 use crate::restore::{Evaluator, Spool};
 use crate::target::Target;
 
@@ -27,8 +27,6 @@ pub(super) struct Goal<'a> {
 pub(super) struct Rebuild {
     keys: Spool,
     names: Names,
-    /// The number of keys in each slot of the source, and of the standby.
-    counts: [Vec<u64>; 2],
     /// The slots that have a key or a marker on either side.
     pub(super) occupied: SlotSet,
 }
@@ -58,26 +56,18 @@ impl Rebuild {
             source.keys,
             Names::new(io, source.plan, config.partition_len),
         );
-        let (mut counts, mut occupied) =
-            ([(); 2].map(|()| vec![0; SLOT_COUNT.into()]), SlotSet::new());
-        for chunk in 0..keys.chunks() {
-            let chunk = target.keep_alive(keys.read(chunk)).await?;
-            let mut records = Records::new(Spool::NAME, &chunk);
-            while let Some(record) = records.next()? {
-                if Piece::ends_key(record.arg(3)) {
-                    let slot = slot_of(unsharded, record.db, record.arg(1));
-                    occupied.insert(slot);
-                    counts[Side::Source as usize][slot.index()] += 1;
-                    names.add(Side::Source, record.db, record.arg(1)).await?;
-                }
-            }
-        }
+        let mut occupied = SlotSet::new();
+        let add = async |it: Record<'_>| {
+            occupied.insert(slot_of(unsharded, it.db, it.arg(1)));
+            names.add(Side::Source, it.db, it.arg(1)).await
+        };
+        target
+            .keep_alive(leftovers::list_spool(&mut keys, add))
+            .await?;
+        names.add(Side::Source, 0, &Note::DISPLACED.key()).await?;
         leftovers::list(target, &all, async |slot, db, key| {
-            let is_own = [OWN_KEY_PREFIX, STAGING_PREFIX]
-                .iter()
-                .any(|it| key.starts_with(it.as_bytes()));
+            let is_own = key.starts_with(OWN_KEY_PREFIX.as_bytes());
             occupied.insert(slot);
-            counts[Side::Standby as usize][slot.index()] += u64::from(!is_own);
             match is_own && db == marker::database(unsharded, slot) && key == marker::key(slot) {
                 true => Ok(()),
                 false => names.add(Side::Standby, db, key).await,
@@ -87,16 +77,8 @@ impl Rebuild {
         Ok(Self {
             keys,
             names,
-            counts,
             occupied,
         })
-    }
-
-    pub(super) fn count(&self, side: Side, slots: &SlotSet) -> u64 {
-        slots
-            .iter()
-            .map(|it| self.counts[side as usize][it.index()])
-            .sum()
     }
 
     /// Changes the standby. The markers of the occupied slots are invalid until the end.

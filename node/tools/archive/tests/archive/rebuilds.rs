@@ -12,7 +12,7 @@ use crate::support::*;
 const CACHE: &str = "maxmemory-policy allkeys-lru\n";
 
 /// Returns a current standby with the settings of its source.
-fn twins(shards: u16, conf: &str) -> Rig {
+pub(crate) fn twins(shards: u16, conf: &str) -> Rig {
     let conf = format!("repl-backlog-size 16kb\nrdbcompression no\n{conf}\n");
     following(
         start(1, shards, &conf),
@@ -21,7 +21,7 @@ fn twins(shards: u16, conf: &str) -> Rig {
 }
 
 /// Writes `count` strings of `len` bytes.
-fn fill(rig: &mut Rig, prefix: &str, count: usize, len: usize) {
+pub(crate) fn fill(rig: &mut Rig, prefix: &str, count: usize, len: usize) {
     let commands = (0..count).map(|it| format!("DEL {prefix}{it}; SETRANGE {prefix}{it} {len} x"));
     on(&mut rig.source, FIRST, &Vec::from_iter(commands).join("; "));
 }
@@ -220,6 +220,94 @@ fn large_value_is_replaced_whole_even_if_it_cannot_exist_twice() {
         } else {
             assert!(force(&mut rig).0.contains(&Slot::of_key(b"l")));
             assert_eq!(on(&mut rig.target, FIRST, "KEYS shoal:*"), Frame::array([]));
+        }
+    }
+}
+
+/// Replaces the lists `l0`, `l1` and so on with ones of these sizes in MB.
+fn set_lists(rig: &mut Rig, sizes: [usize; 3]) {
+    on(&mut rig.source, FIRST, "DEL l0; DEL l1; DEL l2");
+    for (key, size) in sizes.iter().enumerate() {
+        let script =
+            format!("for i = 1, {size}0 do redis.call('RPUSH', KEYS[1], ('x'):rep(100000)) end");
+        on(&mut rig.source, FIRST, &format!("EVAL {script:?} 1 l{key}"));
+    }
+}
+
+#[test]
+fn rebuild_displaces_one_large_value_at_a_time() {
+    // In the last case, the standby runs out of memory under two followers in a row.
+    for (sizes, fits) in [([16, 4, 4], true), ([4, 4, 16], true), ([8, 8, 8], false)] {
+        let mut rig = twins(0, "");
+        set_lists(&mut rig, [8, 8, 8]);
+        change_unseen(&mut rig, |rig| set_lists(rig, sizes));
+        on(&mut rig.target, FIRST, "CONFIG SET maxmemory 25mb");
+        let missing = |it: &Rig| {
+            (0..3)
+                .filter(|key| !has(&it.target, &format!("l{key}")))
+                .count()
+        };
+        for _ in 0..2 {
+            rig.start_follower().has_faults = true;
+            if !fits {
+                let before = memory(&rig.target);
+                rig.run_until(|it| memory(&it.target).abs_diff(before) > 500_000);
+                on(&mut rig.target, FIRST, "CONFIG SET maxmemory 1mb");
+            }
+            rig.run_until(|it| {
+                assert!(missing(it) <= 1, "{sizes:?}");
+                let follower = &it.writers[0];
+                has_notice(follower, "OOM")
+                    || matches!(follower.events.last(), Some(Event::Applied(_)))
+            });
+            assert_eq!(missing(&rig), usize::from(!fits));
+            rig.kill_writer();
+            on(&mut rig.target, FIRST, "CONFIG SET maxmemory 25mb");
+        }
+        promote(&mut rig, false).unwrap();
+        assert_eq!(contents(&mut rig.target), contents(&mut rig.source));
+        assert_eq!(on(&mut rig.target, FIRST, "KEYS shoal:*"), Frame::array([]));
+    }
+}
+
+#[test]
+fn large_values_need_no_more_rights_than_small_ones() {
+    for rights in [
+        "resetchannels",
+        "resetkeys ~[a-r]* ~shoal:standby:*",
+        "-@write -memory +restore +rpush +lrem +set +del +unlink +flushall +cluster +function",
+        "-xclaim -pexpireat",
+    ] {
+        let mut rig = Rig::idle(
+            start(1, 1, "repl-backlog-size 16kb\n"),
+            start(1, 1, STANDBY),
+        );
+        let value = "x".repeat(200);
+        for id in 1..4 {
+            let commands = format!("XADD q {id} f {value}; HSET h {id} {value}; APPEND c {value}");
+            call(&mut rig.source, &commands);
+        }
+        call(
+            &mut rig.source,
+            "EXPIRE h 1000; XGROUP CREATE q g 0; XREADGROUP GROUP g c STREAMS q >",
+        );
+        on(
+            &mut rig.target,
+            FIRST,
+            &format!("ACL SETUSER default {rights}"),
+        );
+        rig.config.piece_len = 100;
+        rig.start_archiver();
+        rig.checkpoint();
+        rig.start_follower();
+        change_unseen(&mut rig, |rig| _ = call(&mut rig.source, "HDEL h 1"));
+        promote(&mut rig, false).unwrap();
+        assert_eq!(contents(&mut rig.target), contents(&mut rig.source));
+        for query in ["XPENDING q g", "PEXPIRETIME h", "DBSIZE"] {
+            assert_eq!(
+                on(&mut rig.target, FIRST, query),
+                on(&mut rig.source, FIRST, query)
+            );
         }
     }
 }

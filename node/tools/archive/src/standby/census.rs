@@ -1,0 +1,96 @@
+//! Compares the names of the keys in two states of some slots.
+
+use shoal_slots::SlotSet;
+
+use super::Standby;
+use super::leftovers::{self, Names, Side};
+use crate::command::{OWN_KEY_PREFIX, number};
+use crate::error::Result;
+use crate::format::{Part, Record};
+use crate::piece::STAGING_PREFIX;
+use crate::replay::{Place, Replay};
+use crate::restore::Evaluator;
+use crate::store::Store;
+use crate::target::Target;
+
+/// The numbers of keys in both states, and of those that only the old state has.
+pub(super) struct Census {
+    pub(super) old: u64,
+    pub(super) new: u64,
+    pub(super) missing: u64,
+}
+
+impl Census {
+    /// Compares `old`, or else the standby, with `new`. A key that was written between `import` and
+    /// `new` is not missing. Clears the temporary storage.
+    pub(super) async fn take(
+        standby: &Standby,
+        target: &mut Target,
+        old: Option<&Part>,
+        new: &[Part],
+        import: Option<Place>,
+    ) -> Result<Self> {
+        let (io, config) = (&standby.io, standby.config.for_restore());
+        let evaluate = async |parts: &[Part]| {
+            let mut state = Evaluator::new(io, &standby.archive, &config, io.unix());
+            state.keeps_expired = true;
+            for part in parts {
+                state.add_part(part).await?;
+            }
+            Ok((state.keys, state.plan))
+        };
+        let (mut keys, plan) = target.keep_alive(evaluate(new)).await?;
+        let (mut names, mut count) = (Names::new(io, plan, config.partition_len), 0);
+        let add = async |it: Record<'_>| names.add(Side::Source, it.db, it.arg(1)).await;
+        target
+            .keep_alive(leftovers::list_spool(&mut keys, add))
+            .await?;
+        target.keep_alive(keys.delete()).await?;
+        if let (Some(from), [Part { point, .. }]) = (import, new) {
+            let mut replay = Replay::new(&standby.archive, point, from).await?;
+            while let Some(segment) = target.keep_alive(replay.next()).await? {
+                let mut records = segment.records();
+                while let Some(it) = records.next()?.filter(|it| it.offset <= point.mark.offset) {
+                    names.add(Side::Source, it.db, it.arg(1)).await?;
+                }
+            }
+        }
+
+        let mut add_old = async |db, key: &[u8]| {
+            if [OWN_KEY_PREFIX, STAGING_PREFIX]
+                .iter()
+                .any(|it| key.starts_with(it.as_bytes()))
+            {
+                return Ok(());
+            }
+            count += 1;
+            names.add(Side::Standby, db, key).await
+        };
+        if let Some(old) = old {
+            let (mut keys, _) = target
+                .keep_alive(evaluate(core::slice::from_ref(old)))
+                .await?;
+            let time = new.iter().map(|it| it.point.mark.time.0).max();
+            let add = async |it: Record<'_>| match number(it.args, 2) {
+                expiry @ Some(1..) if expiry <= time => Ok(()),
+                _ => add_old(it.db, it.arg(1)).await,
+            };
+            target
+                .keep_alive(leftovers::list_spool(&mut keys, add))
+                .await?;
+        } else {
+            let slots = new
+                .iter()
+                .fold(SlotSet::new(), |all, it| all.union(&it.slots));
+            let slots = target.unsharded.map_or(SlotSet::full(), |_| slots);
+            leftovers::list(target, &slots, async |_, db, key| add_old(db, key).await).await?;
+        }
+        let missing = target.keep_alive(names.into_leftovers(io)).await?.total;
+        target.keep_alive(Store::clear_scratch(io)).await?;
+        Ok(Self {
+            old: count,
+            new: plan.keys,
+            missing,
+        })
+    }
+}
