@@ -86,6 +86,12 @@ pub(crate) async fn promote(session: &Session<'_>, force: bool) -> Result<String
         return Ok(ending);
     }
     let mut driver = session.start(Task::promote, config(session, force));
+    let explain = |error| match error {
+        Error::Missing(_) | Error::Damaged(_) => {
+            format!("{error}. To promote the standby's data as it is, add --force")
+        }
+        error => explain(error),
+    };
     let work = async {
         while let Some(event) = driver.next().await.map_err(explain)? {
             match event {
