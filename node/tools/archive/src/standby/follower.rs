@@ -11,7 +11,7 @@ use super::loss::{Search, Verdict};
 use super::marker::{self, Inventory, Marker};
 use super::note::Note;
 use super::rebuild::{Goal, Rebuild};
-use super::{Standby, is_break, is_denial, layout, memory};
+use super::{Standby, is_break, is_denial, layout, memory, round_trip};
 use crate::command::{Effect, replay_error, spans_slots};
 use crate::error::{Error, Result};
 use crate::format::{Index, Part, Point, Record, Series};
@@ -138,6 +138,9 @@ impl<'a> Follower<'a> {
             return Ok(());
         }
         let is_due = |part: &&Part| is_final || part.importer.is_none();
+        for part in head.latest.parts.iter().filter(is_due) {
+            self.detach_round_trips(head, part).await?;
+        }
         let goals = head.latest.parts.iter().filter(is_due).filter_map(|part| {
             let slots = self.detached_slots(head, part);
             let has_keys = slots.iter().any(|it| self.batch.stored.contains_key(&it));
@@ -231,6 +234,14 @@ impl<'a> Follower<'a> {
         self.slots_of(part).iter().filter(is_detached).collect()
     }
 
+    async fn detach_round_trips(&mut self, head: &Index, part: &Part) -> Result<()> {
+        let search = round_trip::find(&self.standby.archive, head, part, &self.progress);
+        for slot in self.target.keep_alive(search).await? {
+            self.progress[slot.index()] = None;
+        }
+        Ok(())
+    }
+
     fn is_in_snapshot(&self, part: &Part) -> bool {
         let mut markers = part.slots.iter().filter_map(|it| self.progress[it.index()]);
         markers.any(|it| it.place.is_in_snapshot())
@@ -304,6 +315,7 @@ impl<'a> Follower<'a> {
     async fn catch_up(&mut self, index: &Index) -> Result<()> {
         let mut applied = index.latest.time();
         for part in &index.latest.parts {
+            self.detach_round_trips(index, part).await?;
             let detached = self.detached_slots(index, part);
             if part.importer.is_some()
                 || detached

@@ -14,6 +14,7 @@ mod note;
 mod overwrite;
 mod rebuild;
 mod room;
+mod round_trip;
 
 use core::convert::Infallible;
 use core::time::Duration;

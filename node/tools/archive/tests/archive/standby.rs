@@ -106,6 +106,26 @@ fn slot_that_moves_in_the_source_is_rebuilt_without_the_snapshots() {
 }
 
 #[test]
+fn slot_that_moves_away_and_back_keeps_its_keys_on_the_standby() {
+    let mut rig = following(start(2, 2, ""), start(1, 1, STANDBY));
+    rig.kill_writer();
+    for host in [HostId(1), FIRST] {
+        migrate(&mut rig.source, "b", host);
+        rig.run(1000);
+    }
+    rig.checkpoint();
+    for writes in 1..8 {
+        rig.start_follower().writes_left = Some(writes);
+        rig.run(200);
+        let keyspace = rig.target.data(FIRST).unwrap().keyspace();
+        assert!(keyspace.contains(0, b"b", UnixMillis(0)));
+        rig.kill_writer();
+    }
+    rig.start_follower();
+    rig.assert_standby_catches_up();
+}
+
+#[test]
 fn slot_whose_marker_has_disappeared_is_rebuilt() {
     let mut rig = following(start(1, 1, ""), start(1, 1, STANDBY));
     on(
