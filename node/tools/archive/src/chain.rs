@@ -5,7 +5,7 @@ use shoal_slots::UnixMillis;
 
 use crate::archive::Archive;
 use crate::error::{Error, Result};
-use crate::format::{Index, SEGMENT_PREFIX, Series, TrackState};
+use crate::format::{INDEX_PREFIX, Index, SEGMENT_PREFIX, Series, TrackState, index_name};
 use crate::mark::TrackId;
 use crate::store::Store;
 
@@ -46,15 +46,16 @@ pub(crate) async fn find_breaks(
     tracks: Vec<TrackState>,
     depth: Depth,
 ) -> Result<Vec<Break>> {
-    let mut segments = Segments {
+    let mut segments = Objects {
         store: &archive.store,
+        prefix: SEGMENT_PREFIX,
         page: Vec::new(),
     };
     let (mut intact, mut breaks) = (Vec::new(), Vec::new());
     for state in tracks.into_iter().filter(|it| !it.snapshot.is_broken()) {
         let start = async {
             archive.index(state.snapshot.keys.index).await?;
-            segments.find(state.snapshot.keys).await?;
+            segments.find(state.snapshot.keys.names()).await?;
             archive.libraries(state.libraries).await
         };
         match start.await {
@@ -75,7 +76,7 @@ pub(crate) async fn find_breaks(
     {
         for state in intact.iter().filter(|it| it.snapshot.keys.index <= number) {
             let result = match index.as_ref().map(|it| it.track(state.id)) {
-                Ok(Some(then)) => segments.find(then.writes).await,
+                Ok(Some(then)) => segments.find(then.writes.names()).await,
                 Ok(None) => Ok(()),
                 Err(error) => Err(error.clone()),
             };
@@ -92,24 +93,38 @@ pub(crate) async fn find_breaks(
     Ok(breaks)
 }
 
-/// The last page of a listing, which usually has the next segments too.
-struct Segments<'a> {
+/// Returns whether a chain of `head` lacks an index. Only lists them, because a day has thousands.
+pub(crate) async fn lacks_index(archive: &Archive, head: &Index) -> Result<bool> {
+    let mut indexes = Objects {
+        store: &archive.store,
+        prefix: INDEX_PREFIX,
+        page: Vec::new(),
+    };
+    let tracks = head.tracks.iter().filter(|it| !it.snapshot.is_broken());
+    let first = tracks.fold(head.number, |min, it| min.min(it.snapshot.keys.index));
+    let names = (first..head.number).rev().map(index_name);
+    match indexes.find(names).await {
+        Err(Error::Missing(_)) => Ok(true),
+        result => result.map(|()| false),
+    }
+}
+
+/// The last page of a listing, which usually has the next objects too.
+struct Objects<'a> {
     store: &'a Store,
+    prefix: &'static str,
     page: Vec<String>,
 }
 
-impl Segments<'_> {
-    /// Fails with [`Error::Missing`] unless all segments of `series` exist.
-    async fn find(&mut self, series: Series) -> Result<()> {
-        for name in series.names() {
+impl Objects<'_> {
+    /// Fails with [`Error::Missing`] unless all `names` exist.
+    async fn find(&mut self, names: impl Iterator<Item = String>) -> Result<()> {
+        for name in names {
             if self.page.binary_search(&name).is_ok() {
                 continue;
             }
             let before = name[..name.len() - 1].to_owned();
-            self.page = self
-                .store
-                .list(SEGMENT_PREFIX, Some(before), PAGE_LEN)
-                .await?;
+            self.page = self.store.list(self.prefix, Some(before), PAGE_LEN).await?;
             // A listing can be outdated, so only a read proves a loss.
             if !self.page.contains(&name) {
                 self.store.clone().get(name).await?;

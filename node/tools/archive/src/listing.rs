@@ -3,7 +3,7 @@
 use shoal_slots::UnixMillis;
 
 use crate::archive::Archive;
-use crate::chain::{Depth, find_breaks};
+use crate::chain::{Depth, find_breaks, lacks_index};
 use crate::error::{Error, Result};
 use crate::event::{Event, Listing};
 use crate::format::{Index, PRECISION_MS, index_name};
@@ -29,7 +29,11 @@ pub(crate) async fn run(io: Io) -> Result<()> {
             .await?;
         start = last.map_or(start, |it| UnixMillis((it.time.secs() + 2) * 1000));
     }
-    for found in find_breaks(&archive, &head, head.tracks.clone(), Depth::Start).await? {
+    let depth = match lacks_index(&archive, &head).await? {
+        true => Depth::Whole,
+        false => Depth::Start,
+    };
+    for found in find_breaks(&archive, &head, head.tracks.clone(), depth).await? {
         end = end.min(UnixMillis(found.since.0 - 1000));
         losses.push(found.cause);
     }

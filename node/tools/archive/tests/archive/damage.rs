@@ -172,6 +172,25 @@ fn lost_newest_indexes_are_not_taken_for_an_earlier_end() {
 }
 
 #[test]
+fn list_ends_before_a_missing_index() {
+    let mut rig = archived();
+    for _ in 0..3 {
+        call(&mut rig.source, "INCR b");
+        rig.checkpoint();
+    }
+    rig.kill_archiver();
+    let end = *rig.list().periods[0].end();
+    let mut indexes = rig.store.objects.clone();
+    indexes.retain(|name, _| name.starts_with("index/"));
+    for (name, data) in indexes.into_iter().skip(1).take(3) {
+        rig.store.objects.remove(&name);
+        assert_eq!(restore_listed(&mut rig), 1, "{name}");
+        assert!(*rig.list().periods[0].end() < end, "{name}");
+        rig.store.objects.insert(name, data);
+    }
+}
+
+#[test]
 fn requested_snapshots_replace_altered_segments_without_a_gap() {
     let mut rig = archived();
     let name = rig.segments().pop().unwrap();
