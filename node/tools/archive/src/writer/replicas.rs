@@ -52,10 +52,14 @@ impl Writer {
                 self.io.notice(format!("Waiting for the replica {replica}"));
             } else if before.as_ref() != Some(&offsets) && !offsets.is_empty() {
                 deadline = self.io.now() + timeout;
-            } else if self.io.now() > deadline && !offsets.is_empty() {
+            } else if self.io.now() > deadline
+                && let Some(Replica { address, .. }) = goal
+                    .lagging(self.watch.reports())
+                    .find(|it| it.offset.is_some())
+            {
                 let text = format!(
-                    "the primaries have the data, but the replica {replica} makes no progress, so \
-                     a failover could lose it. Repair or disconnect that replica"
+                    "the replica {address} makes no progress, so a failover could lose the copy. \
+                     Repair or disconnect that replica, and run the command again"
                 );
                 return Err(Error::Unavailable(self.config.node.clone(), text));
             } else if self.io.now() > deadline {
