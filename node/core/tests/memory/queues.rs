@@ -280,3 +280,26 @@ fn scripts_that_keep_aborting_a_passive_snapshot_wait_until_it_ends() {
         assert_eq!(rig.closed.contains(&replica), !is_reading);
     }
 }
+
+#[test]
+fn transaction_that_waits_for_a_passive_snapshot_survives_the_loss_of_the_primary() {
+    let mut net = Net::replicated(OPTIONS);
+    fill("SET k#", |command| net.ask(0, command));
+    let script = format!("EVAL for\ti=1,{LEN}\tdo\tredis.call('EXPIRE','k'..i,1000)end 0");
+    for attempt in 0..=6 {
+        let rig = &mut net.rigs[1];
+        assert_eq!(aborts(rig), attempt);
+        let passive = rig.client();
+        rig.ask(passive, "REPLCONF capa eof capa passive");
+        rig.ask(passive, "PSYNC ? -1");
+        net.advance_ms(200);
+        if attempt < 6 {
+            net.ask(0, &script);
+            net.advance_ms(200);
+        }
+    }
+    net.ask(0, &in_script("SET last 1"));
+    assert_eq!(net.ask_locally(1, "EXISTS last"), ":0\r\n");
+    net.cut(1);
+    assert_eq!(net.ask_locally(1, "EXISTS last"), ":1\r\n");
+}

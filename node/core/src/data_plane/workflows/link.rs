@@ -266,6 +266,7 @@ fn stream_waits_for_snapshot(
     plane: &mut DataPlane,
     received: &mut Received,
     last_offset: Option<ReplOffset>,
+    is_ending: bool,
 ) -> bool {
     let Some(upstream) = plane
         .replication
@@ -282,7 +283,13 @@ fn stream_waits_for_snapshot(
     if in_transaction.is_none() || last_offset == Some(upstream.offset()) {
         return false;
     }
-    if in_transaction == Some(true) && CowLimiter::of(plane).holds_unit(None) {
+    // A consumer gets no snapshot before its commit, whose marker may follow this transaction.
+    let (replication, snapshots) = (&plane.replication, &plane.persistence.snapshots);
+    if in_transaction == Some(true)
+        && !is_ending
+        && (replication.sync.is_none() || snapshots.has_delivered(&replication.primary))
+        && CowLimiter::of(plane).holds_unit(None)
+    {
         return true;
     }
     let waits = |db: u32, args: Args<'_>| {
@@ -333,7 +340,7 @@ fn apply_received(plane: &mut DataPlane, received: &mut Received, is_ending: boo
     let follows_valkey = plane.replication.follows_valkey();
     plane.executor.lookahead.clear();
     while !plane.pause.for_client()
-        && !stream_waits_for_snapshot(plane, received, last_offset)
+        && !stream_waits_for_snapshot(plane, received, last_offset, is_ending)
         && let Some(upstream) = &mut plane.replication.upstream
         && let Some((command, input)) =
             received.next_with_input(&mut upstream.link, plane.outbox.now)

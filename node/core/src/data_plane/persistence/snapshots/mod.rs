@@ -655,6 +655,11 @@ impl Snapshots {
         self.delay(keyspace, now);
     }
 
+    /// Returns whether the disk or all receivers have accepted a part of the running snapshot.
+    pub(crate) fn has_delivered(&self, primary: &Primary) -> bool {
+        self.job.as_ref().is_some_and(|it| it.consumed(primary) > 0)
+    }
+
     pub(crate) const fn delays_writes(&self) -> bool {
         self.delayed.since.is_some()
     }
