@@ -27,7 +27,7 @@ pub(crate) fn release_startup_pages() {
 }
 
 /// Returns the read-only mappings of `program` in which neither the loader nor a debugger has
-/// changed a page.
+/// changed a page. An emulator such as QEMU reports no page as changed, but also none as resident.
 fn unmodified_ranges(smaps: &str, program: &str) -> Vec<Range<usize>> {
     let (mut ranges, mut candidate) = (Vec::new(), None);
     for line in smaps.lines() {
@@ -38,7 +38,10 @@ fn unmodified_ranges(smaps: &str, program: &str) -> Vec<Range<usize>> {
         if let Some(range) = parse_range(name) {
             let is_program = line.find('/').is_some_and(|at| &line[at..] == program);
             candidate = (is_program && !value.contains('w')).then_some(range);
-        } else if matches!(name, "Anonymous:" | "Swap:") && value != "0" {
+        } else if matches!(
+            (name, value == "0"),
+            ("Anonymous:" | "Swap:", false) | ("Rss:", true)
+        ) {
             candidate = None;
         } else if name == "VmFlags:" {
             ranges.extend(candidate.take());
@@ -72,5 +75,15 @@ mod tests {
         });
         let ranges = unmodified_ranges(&smaps.concat(), "/my bin/shoal");
         assert_eq!(ranges, [0x10..0x20, 0x20..0x30]);
+    }
+
+    #[test]
+    fn mapping_without_page_counts_is_kept() {
+        for (resident, chosen) in [(0, 0), (4, 1)] {
+            let smaps = format!(
+                "10-20 r--p 0 fe:00 7  /shoal\nRss: {resident} kB\nAnonymous: 0 kB\nVmFlags: rd\n"
+            );
+            assert_eq!(unmodified_ranges(&smaps, "/shoal").len(), chosen);
+        }
     }
 }
