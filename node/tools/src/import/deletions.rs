@@ -88,7 +88,7 @@ impl CopiedKeys {
     fn has_lost_origin(&self, now: &Origin) -> io::Result<bool> {
         for line in BufReader::new(File::open(&self.path)?).lines().skip(1) {
             if Origin::parse(&line?).is_some_and(|it| it.is_lost(now)) {
-                return Ok(true);
+                return Ok(self.read()?.next().is_some());
             }
         }
         Ok(false)
@@ -137,6 +137,23 @@ impl Import {
         appended.map_err(|error| format!("{}: {error}", list.path.display()))
     }
 
+    /// Fails if `source` had lost the originals of listed keys when it was opened or rewound.
+    pub(super) fn check_origin(&self, source: &Source) -> Result<(), String> {
+        let (Source::Servers(servers, ..), Some(list)) = (source, &self.copies) else {
+            return Ok(());
+        };
+        let path = list.path.display();
+        match list.has_lost_origin(&Origin::of(servers.nodes().iter().map(|it| &it.1))) {
+            Ok(false) => Ok(()),
+            Ok(true) => Err(format!(
+                "A server of the source has lost most of its keys, probably in a restart. The \
+                 cluster keeps those that were copied. To import the source as it is, flush the \
+                 cluster; to add it to that copy, remove {path}"
+            )),
+            Err(error) => Err(format!("{path}: {error}")),
+        }
+    }
+
     /// Deletes the listed keys that the source no longer has, if existing keys may be overwritten.
     /// Returns `false` if the target may have lost the deletions. The keys then stay listed.
     pub(super) async fn remove_deleted(&mut self, source: &Source) -> Result<bool, String> {
@@ -155,14 +172,7 @@ impl Import {
                 path.display()
             ));
         }
-        let now = Origin::of(servers.nodes().iter().map(|it| &it.1));
-        if listed.peek().is_some() && list.has_lost_origin(&now).map_err(file_error)? {
-            return Err(format!(
-                "The source has lost most of its keys, probably in a restart, so the import would \
-                 delete their copies. If that is intended, flush the cluster; otherwise remove {}",
-                path.display()
-            ));
-        }
+        self.check_origin(source)?;
         let kept = CopiedKeys::create(&with_suffix(&path, ".new"), list.header.clone());
         let mut kept = kept.map_err(file_error)?;
         kept.add_origin(source)?;

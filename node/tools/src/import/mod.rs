@@ -297,10 +297,17 @@ impl Import {
         if self.databases == Databases::Skip {
             source.keep_only_db0();
         }
+        if self.journal.position != Some(Position::Done) {
+            self.check_origin(&source)?;
+        }
         self.write(async |it| it.sweep().await).await?;
         let evicted_before = source.evicted_keys();
         if !matches!(self.journal.position, Some(Position::End | Position::Done)) {
             self.copy(&mut source).await?;
+            if self.existing == Existing::Replace && self.copies.is_some() {
+                // A server that has restarted since its scan must not cause deletions.
+                source.rewind(self.databases == Databases::Skip).await?;
+            }
         }
         // Repeat these steps until the target has kept its primaries throughout.
         let (libraries, last) = loop {

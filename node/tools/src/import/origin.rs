@@ -1,44 +1,49 @@
 //! Detects that a source has lost its data between two runs of an import. Performs no I/O.
 
+use std::collections::BTreeMap;
+
 use shoal_archive::Lineage;
 use shoal_observer::Info;
 
-/// The processes from which keys were copied, and their number of keys at that time.
-pub(super) struct Origin {
-    keys: u64,
-    run_ids: Vec<String>,
-}
+/// The `run_id` of each process from which keys were copied, and its number of keys at that time.
+pub(super) struct Origin(BTreeMap<String, u64>);
 
 impl Origin {
     /// Describes the primaries with these replies to `INFO`.
     pub(super) fn of<'a>(infos: impl IntoIterator<Item = &'a Info>) -> Self {
-        let (mut keys, mut run_ids) = (0u64, Vec::new());
-        for info in infos {
-            for (_, count) in info.databases() {
-                keys = keys.saturating_add(count);
-            }
-            run_ids.extend(info.get("run_id").map(String::from));
-        }
-        Self { keys, run_ids }
+        let process = |info: &Info| {
+            let keys = sum(info.databases(), |(_, keys)| keys);
+            Some((info.get("run_id")?.to_owned(), keys))
+        };
+        Self(infos.into_iter().filter_map(process).collect())
     }
 
     pub(super) fn parse(line: &str) -> Option<Self> {
-        let mut words = line.strip_prefix("origin ")?.split_whitespace();
-        Some(Self {
-            keys: words.next()?.parse().ok()?,
-            run_ids: words.map(String::from).collect(),
-        })
+        let process = |word: &str| {
+            let (id, keys) = word.rsplit_once('=')?;
+            Some((id.to_owned(), keys.parse().ok()?))
+        };
+        let words = line.strip_prefix("origin ")?.split_whitespace();
+        words.map(process).collect::<Option<_>>().map(Self)
     }
 
     pub(super) fn line(&self) -> String {
-        format!("origin {} {}", self.keys, self.run_ids.join(" "))
+        let words = Vec::from_iter(self.0.iter().map(|(id, keys)| format!("{id}={keys}")));
+        format!("origin {}", words.join(" "))
     }
 
-    /// Returns whether a process is gone `now`, and so are most of the keys.
+    /// Returns whether processes are gone `now`, and no others have gained half of their keys.
     pub(super) fn is_lost(&self, now: &Self) -> bool {
-        self.run_ids.iter().any(|it| !now.run_ids.contains(it))
-            && now.keys < Lineage::Unrelated.keys_min(self.keys)
+        let gone = self.0.iter().filter(|(id, _)| !now.0.contains_key(*id));
+        let gained = sum(&now.0, |(id, keys)| {
+            keys.saturating_sub(self.0.get(id).copied().unwrap_or(0))
+        });
+        gained < Lineage::Unrelated.keys_min(sum(gone, |(_, keys)| *keys))
     }
+}
+
+fn sum<T>(items: impl IntoIterator<Item = T>, count: impl Fn(T) -> u64) -> u64 {
+    items.into_iter().map(count).fold(0, u64::saturating_add)
 }
 
 #[cfg(test)]
@@ -51,5 +56,14 @@ mod tests {
         let before = Origin::parse(&of("a", 100).line()).unwrap();
         assert!(before.is_lost(&of("b", 1)));
         assert!(!before.is_lost(&of("a", 1)) && !before.is_lost(&of("b", 50)));
+    }
+
+    #[test]
+    fn loss_of_one_shard_differs_from_its_failover_or_removal() {
+        let of = |text| Origin::parse(&format!("origin {text}")).unwrap();
+        let before = of("a=100 b=100 c=100");
+        assert!(before.is_lost(&of("a=105 b=105 d=5")));
+        assert!(!before.is_lost(&of("a=0 b=100 d=90")));
+        assert!(!before.is_lost(&of("a=150 b=150")));
     }
 }
