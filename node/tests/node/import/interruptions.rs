@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::Cluster;
 use super::follower::{Follower, Writer};
-use crate::harness::cluster::{self, Node};
+use crate::harness::cluster::{self, Node, wait_long};
 use crate::harness::{Server, peers, request, shoal};
 
 const OPTIONS: [&str; 4] = ["--save", "", "--repl-diskless-sync-delay", "0"];
@@ -100,6 +100,49 @@ fn follow_of_a_source_that_restarts_empty_warns_or_fails_and_keeps_the_copy() {
         }
         assert_eq!(target.size(), if keeps { 3 } else { 0 });
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn loss_during_a_snapshot_fails_and_keeps_the_incomplete_copy() {
+    let options = [&OPTIONS[..], &["--rdbcompression", "no"]].concat();
+    let (mut source, target) = (Server::start(&options), Cluster::start());
+    let mut client = source.client();
+    for key in 0..1000 {
+        client.ok(&["SET", &key.to_string(), &"x".repeat(20_000)]);
+    }
+    client.ok(&["CONFIG", "SET", "rdb-key-save-delay", "100000"]);
+    let mut follower = Follower::start(source.port, target.0[0].port, &["--keep-copy"]);
+    wait_long("a part of the snapshot", || target.size() > 0);
+    follower.signal("STOP");
+    let copied = target.size();
+    source.kill();
+    source.restart();
+    // These keys outnumber the copied ones, but are less than half of the lost ones.
+    let mut client = source.client();
+    for key in 0..499 {
+        client.ok(&["SET", &format!("new{key}"), "x"]);
+    }
+    follower.signal("CONT");
+    follower.wait_for("the copy is incomplete");
+    follower.expect_exit(1);
+    assert!(target.size() >= copied);
+}
+
+#[test]
+#[ignore = "slow"]
+fn loss_before_the_snapshot_of_a_second_copy_fails() {
+    let (mut source, target) = (Server::start(&OPTIONS), Cluster::start());
+    source.ok(&["MSET", "a", "1", "b", "2", "c", "3"]);
+    let mut follower = Follower::start_until_ready(source.port, target.0[0].port, &["--keep-copy"]);
+    source.ok(&["CONFIG", "SET", "repl-diskless-sync-delay", "600"]);
+    target.0[0].ok(&["CLIENT", "IMPORT-LEASE", "ACQUIRE", "other", "0"]);
+    wait_long("the import to start over", || target.size() == 0);
+    source.kill();
+    let _ = std::fs::remove_file(source.file("dump.rdb"));
+    source.restart();
+    follower.wait_for("the copy is incomplete");
+    follower.expect_exit(1);
 }
 
 #[test]

@@ -13,6 +13,8 @@ use crate::terminal::plural;
 pub(super) struct History {
     pub(super) replid: ReplId,
     pub(super) keys: u64,
+    /// Whether the target has loaded the whole snapshot.
+    pub(super) is_copied: bool,
 }
 
 impl History {
@@ -21,6 +23,7 @@ impl History {
         Some(Self {
             replid: ReplId::parse(info.get("master_replid")?.as_bytes()).ok()?,
             keys: count_keys(info.databases(), scope),
+            is_copied: false,
         })
     }
 
@@ -40,9 +43,13 @@ impl History {
             keys if keys >= lineage.keys_min(self.keys) => Ok(()),
             keys => Err(format!(
                 "The source {source} has lost its data, probably in a restart: it has a new \
-                 replication ID and {} instead of {}",
+                 replication ID and {} instead of {}{}",
                 plural(keys, "key", "keys"),
-                self.keys
+                self.keys,
+                match self.is_copied {
+                    true => "",
+                    false => ". Its snapshot was interrupted, so the copy is incomplete",
+                }
             )),
         }
     }
@@ -68,6 +75,7 @@ mod tests {
         let history = History {
             replid: ReplId::parse(&[b'a'; 40]).unwrap(),
             keys: copied,
+            is_copied: true,
         };
         (history.check(&Address::local(1), &info, Scope::OnlyDb0)).is_ok()
     }

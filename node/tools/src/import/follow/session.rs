@@ -234,7 +234,8 @@ impl<'a, 'b> Session<'a, 'b> {
         let Some(mut history) = old.history else {
             return Ok(());
         };
-        if old.replay.slots().followed().is_full() {
+        // During a snapshot, the target's count says nothing about the source's.
+        if history.is_copied && old.replay.slots().followed().is_full() {
             history.keys = count_keys(self.mirror.counts().await?, scope);
         }
         let checked = history.check(address, &info, scope);

@@ -161,7 +161,11 @@ impl Shard {
     pub(super) fn handle_stream_start(&mut self, position: Position) {
         let keys = (self.history).map_or(self.replay.counters.loaded, |it| it.keys);
         let replid = position.replid;
-        self.history = Some(History { replid, keys });
+        self.history = Some(History {
+            replid,
+            keys,
+            is_copied: true,
+        });
         if self.replay.handle_stream_start(position) {
             self.restart_scans();
         }

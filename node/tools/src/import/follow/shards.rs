@@ -10,6 +10,7 @@ use tokio::time::{Instant, timeout};
 
 use super::cut_over::Checkpoint;
 use super::feed::{Feed, refusal};
+use super::history::History;
 use super::inbox::Event;
 use super::replay::{Replay, Scope};
 use super::shard::Shard;
@@ -59,10 +60,14 @@ impl Shards {
             moved: None,
             interruptions: Vec::new(),
         };
-        for (node, _) in source.nodes() {
+        for (index, (node, info)) in source.nodes().iter().enumerate() {
             let slots = shards.served_by(source, node);
             shards.slot_count += slots.len();
             shards.add(None, node.clone(), slots);
+            // An earlier copy has just been deleted, and the source can fail before its snapshot.
+            if !follower.histories.is_empty() {
+                shards[index].history = History::of(info, follower.scope);
+            }
         }
         shards
     }
