@@ -468,11 +468,11 @@ impl Clients {
         // their buffers, which would all double for the same message.
         let (len, capacity) = (session.output.len(), session.output.capacity());
         let is_full = len + bytes.len() > capacity && len >= LARGE_CHUNK;
-        if waits.is_some() || self.barrier.is_active() {
-            if is_full && waits.is_none() {
-                session.output.reserve_exact(bytes.len().max(len / 4));
-            }
+        if waits.is_some() {
             return self.push(client, outbox, |push| push.raw(bytes));
+        }
+        if self.barrier.is_active() {
+            return self.push_behind_barrier(client, outbox, bytes, is_full);
         }
         if (bytes.len() >= LARGE_CHUNK || is_full) && session.sent < session.output.len() {
             // A chunk counts only with its length.
@@ -638,12 +638,7 @@ impl Clients {
         if !self.freeze_output(client)
             && let Some(session) = self.sessions.get_mut(client)
         {
-            let sent = core::mem::take(&mut session.sent);
-            session.output = session.output.split_off(sent);
-            session.shared.shift(sent);
-            if let Some(held) = &mut session.held {
-                held.shift(sent);
-            }
+            session.remove_sent_output();
         }
         self.count_memory_of(client);
     }

@@ -394,6 +394,32 @@ fn postponed_upload_keeps_its_claim_until_it_runs() {
 }
 
 #[test]
+fn messages_behind_the_barrier_keep_their_order_and_need_no_large_buffer() {
+    let rig = Rig::boot(DURABLE, MemoryDisk::default());
+    let (mut rig, [publisher, subscriber]) = rig.with_clients();
+    rig.ask(subscriber, "SUBSCRIBE news");
+    let publish = |rig: &mut Rig| -> String {
+        let messages = (0..200).map(|it| {
+            let text = format!("{it:0$}", if it % 30 < 2 { 50_000 } else { 1000 });
+            rig.ask(publisher, &format!("PUBLISH news {text}"));
+            format!("*3\r\n{}{}{}", bulk("message"), bulk("news"), bulk(text))
+        });
+        messages.collect()
+    };
+    let released = publish(&mut rig);
+    let line = rig.ask(publisher, "CLIENT LIST TYPE pubsub");
+    let size = line.split(' ').find_map(|it| it.strip_prefix("rbs="));
+    assert!(size.unwrap().parse::<u64>().unwrap() < 40_000, "{line}");
+
+    rig.disk_stalls = true;
+    rig.expect(publisher, "SET a 1", "");
+    let withheld = publish(&mut rig);
+    assert!(rig.read(subscriber) == released);
+    rig.resume_disk();
+    assert!(rig.read(subscriber) == withheld);
+}
+
+#[test]
 fn buffer_of_a_stalled_subscriber_counts_in_full_and_does_not_double() {
     for text in [CACHE, DURABLE] {
         let Node { mut rig, probe, .. } = Node::new(text);

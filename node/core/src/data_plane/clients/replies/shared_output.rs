@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use bytes::{Buf, Bytes};
 use shoal_resp::ReplyWriter;
 
-use crate::data_plane::base::ClientId;
+use crate::data_plane::base::{ClientId, Outbox};
 use crate::data_plane::clients::{Clients, Flags, Session};
 
 /// The minimum size in bytes of a chunk that gets its own write. Shorter chunks are coalesced.
@@ -17,7 +17,7 @@ pub(crate) const LARGE_CHUNK: usize = 16 * 1024;
 /// The chunks are sent before the client's own output buffer. A chunk may therefore be added only
 /// while that buffer is empty, or it would overtake earlier replies.
 ///
-/// An *insert* is a string that belongs within that buffer. It becomes a chunk once the bytes before
+/// An *insert* is a string or message that belongs within that buffer. It becomes a chunk once the bytes before
 /// it are sent. Offsets into the buffer thus stay valid, and the string cannot pass the reply barrier.
 #[derive(Debug, Default)]
 pub(crate) struct SharedOutput {
@@ -30,7 +30,7 @@ pub(crate) struct SharedOutput {
 
 #[derive(Debug, Default)]
 struct Inserts {
-    /// The strings, by ascending offset. Each lies between its header and its line end.
+    /// The strings, by ascending offset. Each has bytes of its own frame before and after it.
     strings: VecDeque<(usize, Bytes)>,
     len: usize,
 }
@@ -51,6 +51,12 @@ impl SharedOutput {
         first.map_or(usize::MAX, |(offset, _)| *offset)
     }
 
+    fn insert(&mut self, offset: usize, string: Bytes) {
+        let inserts = self.inserts.get_or_insert_default();
+        inserts.len += string.len();
+        inserts.strings.push_back((offset, string));
+    }
+
     /// Turns the first insert into a chunk.
     #[cold]
     pub(crate) fn reach_insert(&mut self) {
@@ -64,7 +70,7 @@ impl SharedOutput {
     }
 
     /// Adjusts the offsets after `len` sent bytes were removed from the front of the buffer.
-    pub(crate) fn shift(&mut self, len: usize) {
+    fn shift(&mut self, len: usize) {
         for (offset, _) in self.inserts.iter_mut().flat_map(|it| &mut it.strings) {
             *offset -= len;
         }
@@ -144,6 +150,16 @@ impl SharedOutput {
 }
 
 impl Session {
+    /// Removes the sent bytes from the front of the output buffer.
+    pub(crate) fn remove_sent_output(&mut self) {
+        let sent = core::mem::take(&mut self.sent);
+        self.output = self.output.split_off(sent);
+        self.shared.shift(sent);
+        if let Some(held) = &mut self.held {
+            held.shift(sent);
+        }
+    }
+
     /// Removes the replies from offset `start` on, with their inserts.
     pub(crate) fn truncate_output(&mut self, start: usize) {
         self.output.truncate(start);
@@ -156,6 +172,39 @@ impl Session {
 }
 
 impl Clients {
+    /// Implements [`Self::push_message`] while the reply barrier is active. A long message becomes an
+    /// insert. If the client's buffer `is_full`, its released part becomes a chunk.
+    pub(in crate::data_plane::clients) fn push_behind_barrier(
+        &mut self,
+        client: ClientId,
+        outbox: &mut Outbox,
+        message: &Bytes,
+        is_full: bool,
+    ) -> Option<usize> {
+        let (session, len) = (self.sessions.get_mut(client)?, message.len());
+        if len >= LARGE_CHUNK {
+            (session.shared).insert(session.output.len() + 1, message.slice(1..len - 1));
+            self.push(client, outbox, |it| it.raw(&[message[0], message[len - 1]]));
+            return Some(len);
+        }
+        if is_full {
+            while let end = self.barrier.released(session)
+                && end > session.sent
+            {
+                let start = core::mem::replace(&mut session.sent, end);
+                (session.shared).push_copied(Bytes::copy_from_slice(&session.output[start..end]));
+                if end == session.shared.next_insert() {
+                    session.shared.reach_insert();
+                }
+            }
+            if session.sent > 0 {
+                session.remove_sent_output();
+            }
+            (session.output).reserve_exact(LARGE_CHUNK.max(session.output.len() / 4));
+        }
+        self.push(client, outbox, |it| it.raw(message))
+    }
+
     /// Returns whether [`Self::reply_shared`] is faster than a copy. Behind the reply barrier, each
     /// string needs a write of its own.
     #[inline]
@@ -202,10 +251,8 @@ impl Clients {
             return;
         };
         if self.barrier.is_active() || session.flags.contains(Flags::MULTI) {
-            let inserts = session.shared.inserts.get_or_insert_default();
             for (offset, string) in strings {
-                inserts.len += string.len();
-                inserts.strings.push_back((offset, string));
+                session.shared.insert(offset, string);
             }
             return;
         }

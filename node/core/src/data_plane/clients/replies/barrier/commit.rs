@@ -176,7 +176,7 @@ impl Clients {
             let Some(session) = self.sessions.get_mut(*client) else {
                 return false;
             };
-            commits.delayed_memory += session.output.capacity() as u64;
+            commits.delayed_memory += (session.output.capacity() + session.shared.len()) as u64;
             session.held.as_mut().is_some_and(|held| {
                 held.is_listed_as_delayed = !session.output.is_empty();
                 held.is_listed_as_delayed

@@ -78,8 +78,8 @@ pub(crate) struct Barrier {
 impl Barrier {
     /// Returns `true` if client output is withheld.
     ///
-    /// While this is `true`, output must not move from a session's own buffer to `SharedOutput`,
-    /// because the withheld ranges are offsets into the session's buffer.
+    /// While this is `true`, only released output may move from a session's own buffer to
+    /// `SharedOutput`, because the withheld ranges are offsets into the session's buffer.
     #[inline]
     pub(crate) const fn is_active(&self) -> bool {
         self.active
