@@ -189,14 +189,3 @@ fn snapshot_gives_way_before_a_script_stops_halfway() {
     assert_eq!(node.send(&encode_args(["EVAL", script, "0"])), ":1\r\n");
     assert!(node.rig.logged("Aborting the snapshot"));
 }
-
-#[test]
-fn script_that_has_written_continues_beyond_the_level_at_which_writes_stop() {
-    let mut node = Node::full("", "", 95);
-    let script =
-        "redis.call('setrange', 'a', 1e4, 'v') return redis.call('setrange', 'b', 11e5, 'v')";
-    assert_eq!(
-        node.send(&encode_args(["EVAL", script, "0"])),
-        ":1100001\r\n"
-    );
-}

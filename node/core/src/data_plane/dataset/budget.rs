@@ -224,11 +224,6 @@ impl Budget {
         self.share(EXHAUSTED_PERCENT).saturating_sub(self.resident)
     }
 
-    /// Like [`Self::headroom`], for a script or transaction that would otherwise stop halfway.
-    pub(crate) const fn last_headroom(&self) -> u64 {
-        self.share(OVERRUN_PERCENT).saturating_sub(self.resident)
-    }
-
     /// Releases the allocator's free pages. The next measurement shows the effect.
     pub(crate) fn release_pages(&mut self) {
         if let Some(gauge) = &mut self.gauge {

@@ -2,7 +2,7 @@
 //!
 //! Only one command runs at a time, so it can have the *headroom*: all memory that the budget still
 //! has. In a cache, a running script or transaction also evicts keys that it has not used. Before
-//! one stops halfway, any node gives up its snapshot, defragments, and opens a last reserve.
+//! one stops halfway, any node gives up its snapshot and defragments.
 
 use core::ops::Range;
 
@@ -36,19 +36,22 @@ pub(crate) fn begin_using_keys(plane: &mut DataPlane) {
 /// Measures the headroom, without the copies that the buffered writes are going to need.
 fn measure(plane: &mut DataPlane) -> u64 {
     check_budget(plane, true);
-    usable(plane, plane.dataset.budget.headroom())
+    usable(plane)
 }
 
-/// Returns the part of `free` resident memory that the running command has no use for yet.
-fn usable(plane: &DataPlane, free: u64) -> u64 {
+/// Returns the part of the headroom that the running command has no use for yet.
+fn usable(plane: &DataPlane) -> u64 {
     let (budget, room) = (&plane.dataset.budget, &plane.dataset.command_room);
+    // The margin is for the replicas, which need as many copies, but may have more overhead.
+    let copied = plane.replication.stream.buffered_len() as u64 * copies(plane);
+    let copied = copied + copied / 4;
     // A third of Lua's part is not allocated, but would count as freed after a garbage collection.
-    let pending = plane.replication.stream.buffered_len() as u64 * copies(plane) + room.lua / 3;
+    let pending = copied + room.lua / 3;
     // Untouched pages are not resident, and a driver need not measure at all.
     let unaccounted = budget
         .size()
         .saturating_sub(room.keyspace + room.temporary());
-    free.saturating_sub(pending).min(unaccounted)
+    budget.headroom().saturating_sub(pending).min(unaccounted)
 }
 
 /// Like [`measure`], but first releases free pages if the result is below `wanted`.
@@ -123,13 +126,11 @@ pub(crate) fn stretch(plane: &mut DataPlane, need: Shortage, may_evict: bool) ->
     plane.dataset.command_room.fits(need)
 }
 
-/// Frees memory other than keys, if that can yield `wanted` bytes. Returns the headroom with the
-/// last reserve.
+/// Frees memory other than keys, if that can yield `wanted` bytes. Returns the headroom.
 fn reclaim(plane: &mut DataPlane, wanted: u64) -> u64 {
-    let room = |plane: &DataPlane| usable(plane, plane.dataset.budget.last_headroom());
     let waste = plane.dataset.defrag.avoidable() + plane.keyspace.lazy_free_queue().pending_bytes();
     let (missing, snapshot) = (
-        wanted.saturating_sub(room(plane)),
+        wanted.saturating_sub(usable(plane)),
         plane.keyspace.snapshot_memory() as u64,
     );
     let time_left = FREEING_NANOS_MAX.saturating_sub(plane.dataset.command_room.freeing_nanos);
@@ -141,7 +142,7 @@ fn reclaim(plane: &mut DataPlane, wanted: u64) -> u64 {
         release(plane, wanted, began..began + time_left);
         check_budget(plane, true);
     }
-    room(plane)
+    usable(plane)
 }
 
 /// Evicts keys for at least `bytes`, and releases their pages. Returns `false` if that is not allowed.
