@@ -286,7 +286,6 @@ impl Node {
         data.use_io_threads(&options)
             .map_err(|text| StartErrorKind::Resources.error(text))?;
         self.addresses.metrics = data.io.metrics.serve(&options, &mut ports)?;
-        process::release_startup_pages();
         data.start(from_control, from_disk, info);
         Ok((data, listeners))
     }
@@ -380,6 +379,7 @@ fn data_plane(config: &Config, extensions: Extensions, clock: Clock) -> Result<D
     if let Some(hint) = crate::allocator::defrag_hint() {
         plane.set_defrag_hint(hint);
     }
+    process::release_startup_pages();
     if let Some(gauge) = crate::allocator::gauge() {
         plane.set_memory_gauge(gauge);
     }

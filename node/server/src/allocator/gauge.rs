@@ -6,9 +6,28 @@ use super::jemalloc;
 use super::socket_buffers::SocketBuffers;
 use crate::process::usage::ResidentMemory;
 
+/// The most that counts for dropped pages, because an embedding program may map large files.
+const DROPPED_MAX: u64 = 16 << 20;
+
+/// The resident pages of the program. The kernel may drop idle ones, but the keys must not take their
+/// room: they return as soon as a burst runs rare code.
+#[derive(Default)]
+struct ProgramPages {
+    peak: u64,
+}
+
+impl ProgramPages {
+    /// Returns the bytes that have been dropped, given those that are `resident`.
+    fn dropped(&mut self, resident: u64) -> u64 {
+        self.peak = self.peak.max(resident);
+        (self.peak - resident).min(DROPPED_MAX)
+    }
+}
+
 /// Measures the whole process, and releases the free pages of its allocators.
 pub(super) struct Gauge {
     resident: ResidentMemory,
+    program: ProgramPages,
     probe: jemalloc::Probe,
     sockets: SocketBuffers,
 }
@@ -18,6 +37,7 @@ impl Gauge {
     pub(super) fn new() -> Option<Self> {
         Some(Self {
             resident: ResidentMemory::open()?,
+            program: ProgramPages::default(),
             probe: jemalloc::Probe::new(),
             sockets: SocketBuffers::find(),
         })
@@ -26,7 +46,8 @@ impl Gauge {
 
 impl MemoryGauge for Gauge {
     fn resident(&mut self) -> u64 {
-        self.resident.read().unwrap_or(0)
+        let (all, files) = self.resident.read_with_files().unwrap_or_default();
+        all + self.program.dropped(files)
     }
 
     fn socket_buffers(&mut self) -> u64 {
@@ -39,5 +60,17 @@ impl MemoryGauge for Gauge {
         let mut stats = self.probe.read().unwrap_or_default();
         stats.rss = self.resident();
         stats
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dropped_pages_count_until_they_return() {
+        let mut pages = ProgramPages::default();
+        let dropped = [10, 4, 12, 1 << 30, 12].map(|it| pages.dropped(it));
+        assert_eq!(dropped, [0, 6, 0, 0, DROPPED_MAX]);
     }
 }

@@ -66,11 +66,18 @@ impl ResidentMemory {
 
     /// Returns the resident set size, in bytes.
     pub(crate) fn read(&self) -> Option<u64> {
+        self.read_with_files().map(|(all, _)| all)
+    }
+
+    /// Returns the resident set size, and the part of it that belongs to mapped files.
+    pub(crate) fn read_with_files(&self) -> Option<(u64, u64)> {
         let mut buffer = [0; 128];
         let len = std::os::unix::fs::FileExt::read_at(&self.0, &mut buffer, 0).ok()?;
         let statm = std::str::from_utf8(&buffer[..len]).ok()?;
-        let pages: u64 = statm.split_whitespace().nth(1)?.parse().ok()?;
-        Some(pages * rustix::param::page_size() as u64)
+        let page = rustix::param::page_size() as u64;
+        let mut fields = statm.split_whitespace().skip(1);
+        let mut next = || Some(fields.next()?.parse::<u64>().ok()? * page);
+        Some((next()?, next()?))
     }
 }
 
@@ -78,6 +85,12 @@ impl ResidentMemory {
 impl ResidentMemory {
     pub(crate) fn open() -> Option<Self> {
         Some(Self())
+    }
+
+    /// Returns the resident set size, and zero for the mapped files, which are not reported.
+    #[cfg(feature = "jemalloc")]
+    pub(crate) fn read_with_files(&self) -> Option<(u64, u64)> {
+        Some((self.read()?, 0))
     }
 
     /// Returns the resident set size, in bytes.
