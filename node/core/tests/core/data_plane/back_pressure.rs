@@ -400,7 +400,8 @@ fn messages_behind_the_barrier_keep_their_order_and_need_no_large_buffer() {
     rig.ask(subscriber, "SUBSCRIBE news");
     let publish = |rig: &mut Rig| -> String {
         let messages = (0..200).map(|it| {
-            let text = format!("{it:0$}", if it % 30 < 2 { 50_000 } else { 1000 });
+            let len = if it % 30 < 2 { 50_000 } else { 1000 };
+            let text = format!("{it:0len$}");
             rig.ask(publisher, &format!("PUBLISH news {text}"));
             format!("*3\r\n{}{}{}", bulk("message"), bulk("news"), bulk(text))
         });
