@@ -36,6 +36,8 @@ pub struct ArchiveProcess {
     /// The number of transfers with writes after which the process sends nothing more.
     pub writes_left: Option<u32>,
     draw: Draw,
+    /// The number of attempts to connect so far.
+    connects: u64,
     sockets: BTreeMap<ConnectionId, Socket>,
     requests: Vec<(Instant, RequestId, Request)>,
     scratch: MemoryStore,
@@ -67,6 +69,7 @@ impl ArchiveProcess {
             clock_offset: 0,
             writes_left: None,
             draw: Draw::new(seed),
+            connects: 0,
             sockets: BTreeMap::new(),
             requests: Vec::new(),
             scratch: MemoryStore::default(),
@@ -92,13 +95,38 @@ impl ArchiveProcess {
     }
 
     pub(crate) fn step_with(&mut self, world: &mut World, store: &mut MemoryStore, tap: Tap<'_>) {
+        while self.step_until_applied(world, store, tap).is_some() {}
+    }
+
+    /// Like [`Self::step`], but returns the time of an [`Event::Applied`] before any further write.
+    /// Only then is a standby at a mark, and not between two.
+    pub fn step_until_applied(
+        &mut self,
+        world: &mut World,
+        store: &mut MemoryStore,
+        tap: Tap<'_>,
+    ) -> Option<UnixMillis> {
         while self.result.is_none()
             && self.transfer(world, tap)
                 | self.answer(world.now(), store)
                 | self.wake_at.is_some_and(|it| it <= world.now())
         {
+            let known = self.events.len();
             self.poll(world);
+            for event in &self.events[known..] {
+                if let Event::Applied(time) = event {
+                    return Some(*time);
+                }
+            }
         }
+        None
+    }
+
+    /// Returns whether the task is still asking its configured node for the other nodes. It takes
+    /// a failure at that point for a wrong address, and does not retry.
+    #[must_use]
+    pub const fn is_at_first_contact(&self) -> bool {
+        self.connects == 1
     }
 
     pub(crate) fn is_sending(&self) -> bool {
@@ -126,6 +154,7 @@ impl ArchiveProcess {
                 unix_micros,
             }) {
                 Action::Connect(id, address) => {
+                    self.connects += 1;
                     let host = HostId::from_ip(&address.host);
                     match host.and_then(|it| Some((it, world.connect(it)?))) {
                         Some((host, connection)) => {

@@ -265,3 +265,30 @@ fn objects_of_an_hour_are_restored_within_a_minute_from_a_distant_store() {
     assert!(rig.now() < deadline);
     assert_eq!(contents(&mut rig.target), contents(&mut rig.source));
 }
+
+#[test]
+fn restore_retries_a_closed_connection_except_at_its_first_contact() {
+    let mut source = start(1, 1, "");
+    call(&mut source, "SET b 1");
+    let mut rig = Rig::new(source, start(1, 1, ""));
+    let mut config = RestoreConfig::new(node());
+    config.until = Some(rig.checkpoint());
+    let mut failures = 0;
+    for lost in 1..12 {
+        on(&mut rig.target, FIRST, "FLUSHALL");
+        rig.spawn(|seed| Task::restore(config.clone(), seed));
+        let (restore, mut replies) = (&mut rig.writers[0], 0);
+        while replies < lost && restore.result.is_none() {
+            restore.step_until_applied(&mut rig.target, &mut rig.store, &mut |_, _, reply| {
+                replies += u32::from(!reply.is_empty());
+                replies != lost
+            });
+            rig.target.run_for(Duration::from_millis(1)).unwrap();
+        }
+        let is_first = restore.is_at_first_contact();
+        assert_eq!(rig.join().is_err(), is_first);
+        assert_eq!(contents(&mut rig.target).is_empty(), is_first);
+        failures += u32::from(is_first);
+    }
+    assert!((1..=3).contains(&failures));
+}

@@ -75,6 +75,7 @@ pub(super) fn run(
             last_write = (left, now);
         }
         if process.result.is_some()
+            || process.is_at_first_contact()
             || left.is_none_or(|it| it > 0 && now < last_write.1 + IDLE_TIME)
         {
             return Ok(());

@@ -70,21 +70,27 @@ impl Standby {
         let follower = self
             .follower
             .get_or_insert_with(|| spawn(draw, |seed| Task::follow(self.config.clone(), seed)));
-        follower.step_with(&mut self.target.world, store, &mut |world, _, _| {
+        let (now, world) = (self.target.world.now(), &mut self.target.world);
+        while let Some(time) = follower.step_until_applied(world, store, &mut |world, _, _| {
             self.conservation.observe(world);
             true
-        });
-        self.conservation.observe(&self.target.world);
-        let now = self.target.world.now();
+        }) {
+            if self.settled_at <= now && draw.one_in(2) {
+                states.check(world, time..=UnixMillis(i64::MAX), |_| true)?;
+                cluster.count("archive: standby checked");
+                if cluster.conversions.first().is_some_and(|it| *it < time) {
+                    cluster.count("archive: standby checked after a conversion");
+                }
+            }
+        }
+        self.conservation.observe(world);
         if now <= self.failed_over_until {
             self.conservation.excuse();
         }
         self.conservation.check()?;
-        let mut applied = None;
         for event in follower.events.drain(..) {
-            match event {
-                Event::Applied(time) => applied = Some(time),
-                other => cluster.note(HostId(0), format_args!("> follower: {other:?}")),
+            if !matches!(event, Event::Applied(_)) {
+                cluster.note(HostId(0), format_args!("> follower: {event:?}"));
             }
         }
         match &follower.result {
@@ -94,13 +100,6 @@ impl Standby {
                 cluster.record(HostId(0), "archive: operator accepts the source's loss");
             }
             result => ensure!(result.is_none(), "the follower has ended: {result:?}"),
-        }
-        if let Some(time) = applied.filter(|_| self.settled_at <= now && draw.one_in(2)) {
-            states.check(&self.target.world, time..=UnixMillis(i64::MAX), |_| true)?;
-            cluster.count("archive: standby checked");
-            if cluster.conversions.first().is_some_and(|it| *it < time) {
-                cluster.count("archive: standby checked after a conversion");
-            }
         }
         // Most crashes interrupt a transfer.
         let odds = if self
