@@ -138,15 +138,12 @@ impl<'a> Follower<'a> {
             return Ok(());
         }
         let is_due = |part: &&Part| is_final || part.importer.is_none();
+        let mut goals = Vec::new();
         for part in head.latest.parts.iter().filter(is_due) {
-            self.detach_round_trips(head, part).await?;
+            let slots = self.slots_to_rebuild(head, part).await?;
+            goals.extend((!slots.is_empty()).then(|| self.goal(part, slots)));
         }
-        let goals = head.latest.parts.iter().filter(is_due).filter_map(|part| {
-            let slots = self.detached_slots(head, part);
-            let has_keys = slots.iter().any(|it| self.batch.stored.contains_key(&it));
-            has_keys.then(|| self.goal(part, slots))
-        });
-        self.rebuild(head, &Vec::from_iter(goals)).await?;
+        self.rebuild(head, &goals).await?;
         let mut applied = head.latest.time();
         for part in &head.latest.parts {
             if is_due(&part) {
@@ -234,12 +231,18 @@ impl<'a> Follower<'a> {
         self.slots_of(part).iter().filter(is_detached).collect()
     }
 
-    async fn detach_round_trips(&mut self, head: &Index, part: &Part) -> Result<()> {
-        let search = round_trip::find(&self.standby.archive, head, part, &self.progress);
-        for slot in self.target.keep_alive(search).await? {
-            self.progress[slot.index()] = None;
-        }
-        Ok(())
+    /// Returns the slots of `part` that a replay cannot advance without giving up keys.
+    async fn slots_to_rebuild(&mut self, head: &Index, part: &Part) -> Result<SlotSet> {
+        let detached = self.detached_slots(head, part);
+        let has_keys = detached
+            .iter()
+            .any(|it| self.batch.stored.contains_key(&it));
+        let (occupied, empty) = match has_keys {
+            true => (detached, SlotSet::new()),
+            false => (SlotSet::new(), detached),
+        };
+        let search = round_trip::find(&self.standby.archive, head, part, &self.progress, &empty);
+        Ok(self.target.keep_alive(search).await?.union(&occupied))
     }
 
     fn is_in_snapshot(&self, part: &Part) -> bool {
@@ -315,13 +318,7 @@ impl<'a> Follower<'a> {
     async fn catch_up(&mut self, index: &Index) -> Result<()> {
         let mut applied = index.latest.time();
         for part in &index.latest.parts {
-            self.detach_round_trips(index, part).await?;
-            let detached = self.detached_slots(index, part);
-            if part.importer.is_some()
-                || detached
-                    .iter()
-                    .any(|it| self.batch.stored.contains_key(&it))
-            {
+            if part.importer.is_some() || !self.slots_to_rebuild(index, part).await?.is_empty() {
                 applied = None;
                 continue;
             }

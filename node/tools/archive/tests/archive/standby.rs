@@ -105,23 +105,93 @@ fn slot_that_moves_in_the_source_is_rebuilt_without_the_snapshots() {
     rig.assert_standby_catches_up();
 }
 
-#[test]
-fn slot_that_moves_away_and_back_keeps_its_keys_on_the_standby() {
-    let mut rig = following(start(2, 2, ""), start(1, 1, STANDBY));
-    rig.kill_writer();
+fn move_away_and_back(rig: &mut Rig) {
     for host in [HostId(1), FIRST] {
         migrate(&mut rig.source, "b", host);
         rig.run(1000);
     }
     rig.checkpoint();
-    for writes in 1..8 {
-        rig.start_follower().writes_left = Some(writes);
-        rig.run(200);
-        let keyspace = rig.target.data(FIRST).unwrap().keyspace();
-        assert!(keyspace.contains(0, b"b", UnixMillis(0)));
+}
+
+fn has_b(standby: &World) -> bool {
+    let keyspace = standby.data(FIRST).unwrap().keyspace();
+    keyspace.contains(0, b"b", UnixMillis(0))
+}
+
+/// Lets the last follower catch up, and checks after each transfer that `b` has not disappeared.
+fn assert_keeps_b(rig: &mut Rig) {
+    let mut had_b = has_b(&rig.target);
+    let mut tap = |standby: &World, _, _: &[u8]| {
+        assert!(has_b(standby) || !had_b);
+        had_b = has_b(standby);
+        true
+    };
+    step_until_applied(rig, &mut tap);
+    rig.assert_standby_catches_up();
+}
+
+fn step_until_applied(rig: &mut Rig, tap: &mut dyn FnMut(&World, HostId, &[u8]) -> bool) {
+    let follower = rig.writers.last_mut().unwrap();
+    assert!((0..1000).any(|_| {
+        rig.target.run_for(Duration::from_millis(1)).unwrap();
+        let applied = follower.step_until_applied(&mut rig.target, &mut rig.store, tap);
+        applied.is_some()
+    }));
+}
+
+#[test]
+fn slot_that_moves_away_and_back_keeps_its_keys_on_the_standby() {
+    for has_new_snapshots in [false, true] {
+        let mut rig = following(start(2, 2, ""), start(1, 1, STANDBY));
         rig.kill_writer();
+        move_away_and_back(&mut rig);
+        if has_new_snapshots {
+            rig.kill_archiver();
+            rig.config.snapshot_interval = Duration::from_secs(3);
+            rig.start_archiver();
+            rig.run(10_000);
+        }
+        rig.start_follower();
+        assert_keeps_b(&mut rig);
     }
-    rig.start_follower();
+}
+
+#[test]
+fn slot_that_moves_away_and_back_keeps_its_keys_during_the_first_load() {
+    for is_interrupted in [false, true] {
+        let mut source = start(2, 2, "");
+        for key in ["b", "{b}1", "{b}2"] {
+            call(&mut source, &format!("SET {key} 1"));
+        }
+        let mut rig = Rig::new(source, start(1, 1, STANDBY));
+        // Each deletion ends a batch.
+        call(&mut rig.source, "DEL {b}1; INCR b; DEL {b}2; INCR b");
+        rig.checkpoint();
+        if is_interrupted {
+            rig.start_follower().writes_left = Some(1);
+            rig.run_until(|it| has_b(&it.target));
+            rig.kill_writer();
+        }
+        move_away_and_back(&mut rig);
+        rig.start_follower();
+        assert_keeps_b(&mut rig);
+    }
+}
+
+#[test]
+fn standby_is_at_the_reported_mark_although_a_later_index_is_ready() {
+    let mut rig = following(start(1, 1, ""), start(1, 1, STANDBY));
+    rig.kill_writer();
+    call(&mut rig.source, "INCR b");
+    rig.checkpoint();
+    let expected = contents(&mut rig.source);
+    rig.start_follower().writes_left = Some(1);
+    rig.run(200);
+    call(&mut rig.source, "DEL b; SET b 3");
+    rig.checkpoint();
+    rig.writers[0].writes_left = None;
+    step_until_applied(&mut rig, &mut |_, _, _| true);
+    assert_eq!(contents(&mut rig.target), expected);
     rig.assert_standby_catches_up();
 }
 
