@@ -94,7 +94,7 @@ context! { &mut SlotStatsContext { clients keyspace; telemetry: slot_stats; env:
 context! { &mut TimingContext { clients; telemetry: timing; env: settings names } }
 context! { &CowGauge { keyspace; dataset: budget; persistence: snapshots; replication: primary; env: settings } }
 context! { &mut CowLimiter { keyspace clients outbox slow_path; dataset: budget; persistence: snapshots; replication: primary; env: settings } }
-context! { &mut Committer { persistence clients outbox pause; replication: primary upstream stream; env: settings } }
+context! { &mut Committer { persistence clients outbox keyspace pause; replication: primary upstream stream; env: settings } }
 context! { &mut StatusReporter { outbox keyspace; replication: reported primary upstream; env: view settings } }
 context! { &mut SlotMigrator { resharding keyspace clients replication persistence outbox env pause } }
 context! { &mut SlotReplicator { outbox pause keyspace; resharding: slot_changes; replication: primary stream upstream; env: view } }

@@ -285,6 +285,8 @@ impl DataPlane {
 
     fn aof_context(&self) -> AofContext {
         let memory_max = self.dataset.budget.pool.limit(Consumer::Aof);
-        AofContext::new(&self.persistence.snapshots, self.is_replica(), memory_max)
+        let is_leading = (self.replication.sync.as_ref()).is_some_and(|sync| sync.is_leading());
+        let snapshots = &self.persistence.snapshots;
+        AofContext::new(snapshots, self.is_replica(), is_leading, memory_max)
     }
 }

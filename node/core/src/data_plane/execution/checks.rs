@@ -100,8 +100,8 @@ pub(super) fn execute_slow(plane: &mut DataPlane, client: ClientId, request: Req
     let flow = execute_for(plane, client, |plane| {
         check_and_run(plane, client, attempt, request)
     });
-    if unconfirmed.is_some() && unconfirmed == plane.replication.unconfirmed_commands() {
-        plane.clients.exempt_output(client, start);
+    if let Some(before) = unconfirmed {
+        (plane.replication).exempt_reply(before, &mut plane.clients, client, start);
     }
     let Some(session) = plane.clients.get_mut(client) else {
         return Flow::Stop;

@@ -387,8 +387,8 @@ fn execute_fast(
         }
         plane.clients.count_error_at(client, start);
     }
-    if unconfirmed.is_some() && unconfirmed == plane.replication.unconfirmed_commands() {
-        plane.clients.exempt_output(client, reply_start);
+    if let Some(before) = unconfirmed {
+        (plane.replication).exempt_reply(before, &mut plane.clients, client, reply_start);
     }
     if caller.contains(Flags::TRACKING) {
         Notifier::of(plane).track_reads(client, None, spec, args);

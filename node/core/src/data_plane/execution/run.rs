@@ -4,7 +4,6 @@ use shoal_acl::{Databases, User};
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, KeyspaceHandler, attributes};
 use shoal_keyspace::{Blocking, Ctx, Propagation, Shortage};
 use shoal_resp::{Args, ReplyWriter, Version};
-use shoal_slots::Slot;
 
 use super::{KnownKeys, Recorder, audit};
 use crate::data_plane::DataPlane;
@@ -67,7 +66,7 @@ pub(super) fn run_on_keyspace(
         true => check_reply(plane, client, spec, request.args, start, (is_long, full)),
         false => Next::Finish,
     };
-    after_handler(plane, client, spec, request, db, keys.slot);
+    after_handler(plane, client, spec, request, db);
     match next {
         Next::Repeat => {
             return repeat(plane, &|it| {
@@ -117,7 +116,7 @@ pub(super) fn run_blocking(
         true => check_reply(plane, client, spec, request.args, start, (is_long, full)),
         false => Next::Finish,
     };
-    after_handler(plane, client, spec, request, db, None);
+    after_handler(plane, client, spec, request, db);
     match next {
         Next::Repeat => {
             return repeat(plane, &|it| {
@@ -325,11 +324,10 @@ pub(crate) fn run_without_reply(
         blocking: Blocking::Forbidden,
         effects: &mut plane.dataset.effects,
     });
-    after_handler(plane, client, spec, request, db, None);
+    after_handler(plane, client, spec, request, db);
 }
 
 /// Completes a keyspace handler's reply, publishes its notifications, and propagates its effects.
-/// `slot` is that of all the command's keys, if it is known.
 #[inline(always)]
 pub(super) fn after_handler(
     plane: &mut DataPlane,
@@ -337,7 +335,6 @@ pub(super) fn after_handler(
     spec: &'static CommandSpec,
     request: Request<'_>,
     db: usize,
-    slot: Option<Slot>,
 ) {
     if let Some(string) = plane.keyspace.end_command() {
         plane.clients.reply_shared(client, string);
@@ -357,8 +354,7 @@ pub(super) fn after_handler(
         delete_expired_fields_read(plane, db, spec, request.args);
     }
     if let Some(sync) = &mut plane.replication.sync {
-        let slot = slot.filter(|_| !plane.keyspace.unsharded_databases().contains(db));
-        sync.note_keyspace_command(spec, request.args, slot);
+        sync.note_keyspace_command(spec, request.args);
     }
 }
 

@@ -56,6 +56,7 @@ mod propagation;
 mod pubsub;
 mod pubsub_self_delivery;
 mod rdb_version_check;
+mod read_leases;
 mod redirects;
 mod redis_cves;
 mod renames;

@@ -218,7 +218,6 @@ pub(super) fn depose_primary(run: &mut Run, shard: &Shard) -> Performed {
         return Ok(false);
     };
     isolate(cluster, primary);
-    // A pending write keeps a lease from serving reads of its slot.
     let writes =
         Vec::from_iter((!run.draw.one_in(3)).then(|| format!("SET {} 1", shard.key("undone"))));
     let writer = open_session(&mut cluster.world, primary, &writes);

@@ -71,7 +71,7 @@ fn read_waits_only_if_it_can_see_an_uncommitted_write() {
     }
     let affected: [(&[&str], &str); 7] = [
         (&["GET a"], ""),
-        (&["EXISTS {a}x"], ""),
+        (&["EXISTS {a}x a"], ""),
         (&["DBSIZE"], ""),
         (&[&dirty], ""),
         (&["MULTI", "DBSIZE", "EXEC"], "+OK\r\n+QUEUED\r\n"),
@@ -190,6 +190,26 @@ fn lease_of_half_the_node_timeout_does_not_delay_a_failover() {
             field(&mut world, successor, "sync_lease_state"),
             "awaiting-predecessor"
         );
+    }
+}
+
+#[test]
+fn recommended_lease_does_not_delay_the_first_write_after_a_fault() {
+    let faults: [fn(&mut World); 3] = [
+        |world| world.kill(A),
+        |world| world.isolate(A),
+        |world| world.reboot(A),
+    ];
+    for (index, fault) in faults.into_iter().enumerate() {
+        let [without, with] = [0, 1000].map(|lease| {
+            let conf = format!("{ALWAYS}repl-diskless-sync-delay 0\nsync-read-lease {lease}\n");
+            let mut world = leased(&conf);
+            ok(&mut world, A, "SET a 1");
+            fault(&mut world);
+            time_to_write(&mut world, &[B, C])
+        });
+        let tick = Duration::from_millis(100);
+        assert!(with <= without + tick, "{index}: {with:?}, {without:?}");
     }
 }
 

@@ -421,7 +421,7 @@ impl<'a> Host<'a> {
             args: call.args,
             raw: Some(call.encoded),
         };
-        after_handler(plane, self.state.client, spec, request, self.state.db, slot);
+        after_handler(plane, self.state.client, spec, request, self.state.db);
         if flags.contains(Flags::TRACKING) {
             Notifier::of(plane).track_reads(
                 self.state.client,

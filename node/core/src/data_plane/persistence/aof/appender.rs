@@ -7,8 +7,9 @@
 //!
 //! With `always`, nothing is written during an fsync, and clients that made or may have observed a
 //! write wait for the next fsync. An fsync that is faster than a round trip to another thread runs
-//! inline. With `everysec`, an fsync is requested once per second. While it is overdue, client
-//! writes are paused, so that at most [`UNSYNCED_MAX`] of changes can be lost.
+//! inline, except on a synchronous primary. With `everysec`, an fsync is requested once per second.
+//! While it is overdue, client writes are paused, so that at most [`UNSYNCED_MAX`] of changes can
+//! be lost.
 //!
 //! With `always`, a write error exits the process, because executed commands can be neither rolled
 //! back nor acknowledged, unless the [`Reserve`] makes room. With other policies, client writes
@@ -340,7 +341,8 @@ impl Appender {
         let is_requested = self.awaits_sync(self.sync_requested) && self.sync_error.is_none();
         let is_due = !suspended && self.is_sync_due(outbox.now);
         if self.output.wants_sync() && (is_due || is_requested) {
-            self.sync(outbox);
+            // An inline fsync would delay leased reads, and the stream that the replicas must sync too.
+            self.sync(!context.synchronous_primary, outbox);
         }
         if self.output.ready() > 0 && !self.is_postponed(suspended, outbox.now.instant) {
             self.write(outbox);
@@ -374,8 +376,8 @@ impl Appender {
         }
     }
 
-    /// Requests an fsync of all written bytes.
-    fn sync(&mut self, outbox: &mut Outbox) {
+    /// Requests an fsync of all written bytes. A brief one runs inline if `may_block`.
+    fn sync(&mut self, may_block: bool, outbox: &mut Outbox) {
         let Some(file) = self.output.file().map(|file| file.key) else {
             return;
         };
@@ -383,7 +385,8 @@ impl Appender {
         let target = self.output.begin_sync();
         self.synced_at = outbox.now.instant;
         self.group.sync_began();
-        let lane = if self.fsync == AppendFsync::Always && small && self.group.is_fast() {
+        let is_brief = small && self.group.is_fast();
+        let lane = if may_block && is_brief && self.fsync == AppendFsync::Always {
             Lane::Now
         } else {
             Lane::Log
@@ -684,7 +687,7 @@ impl Appender {
             return true;
         }
         if self.output.syncing().is_none() {
-            self.sync(outbox);
+            self.sync(true, outbox);
         }
         false
     }
@@ -828,7 +831,7 @@ impl Appender {
             return true;
         }
         if !self.output.is_writing() && self.output.wants_sync() {
-            self.sync(outbox);
+            self.sync(true, outbox);
         }
         false
     }

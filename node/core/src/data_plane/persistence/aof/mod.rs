@@ -58,16 +58,24 @@ pub(crate) struct AofContext {
     pub(crate) saving: bool,
     /// This node is a replica.
     pub(crate) replica: bool,
+    /// This node leads a shard with synchronous replication.
+    synchronous_primary: bool,
     /// The bytes that the memory budget leaves to the buffers.
     memory_max: Option<u64>,
 }
 
 impl AofContext {
-    pub(crate) fn new(snapshots: &Snapshots, replica: bool, memory_max: Option<u64>) -> Self {
+    pub(crate) fn new(
+        snapshots: &Snapshots,
+        replica: bool,
+        synchronous_primary: bool,
+        memory_max: Option<u64>,
+    ) -> Self {
         Self {
             snapshot: snapshots.is_busy(),
             saving: snapshots.is_saving_in_background(),
             replica,
+            synchronous_primary,
             memory_max,
         }
     }

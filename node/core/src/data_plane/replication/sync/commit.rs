@@ -1,5 +1,6 @@
 //! The work of synchronous replication at the end of each call into the data plane.
 
+use shoal_keyspace::Keyspace;
 use shoal_replication::{Primary, SyncSet};
 use shoal_slots::{Instant, ReplOffset};
 
@@ -28,6 +29,7 @@ pub(crate) struct Committer<'a> {
     pub(crate) persistence: &'a mut Persistence,
     pub(crate) clients: &'a mut Clients,
     pub(crate) outbox: &'a mut Outbox,
+    pub(crate) keyspace: &'a Keyspace,
     pub(crate) pause: &'a Pause,
     pub(crate) settings: &'a Settings,
 }
@@ -74,7 +76,8 @@ impl Committer<'_> {
         if sync.node.shard().read_lease.is_zero() {
             sync.uncommitted = None;
         } else {
-            let writes = sync.uncommitted.get_or_insert_with(UncommittedWrites::new);
+            let new = || UncommittedWrites::new(self.keyspace.key_hashing());
+            let writes = sync.uncommitted.get_or_insert_with(new);
             if !self.stream.has_buffered_writes() {
                 writes.assign(start);
             }
@@ -114,6 +117,8 @@ impl Committer<'_> {
         };
         set.advance(now, end, stored.unwrap_or(end), sync.timeout);
         let committed = set.committed();
+        // Commits do not wait for the disk under every configuration, nor did they under earlier ones.
+        sync.has_durable_lease = stored >= Some(committed) && set.has_lease(sync.latest);
         self.clients
             .release_output(progress, committed, self.outbox);
         sync.publishes.release(committed, self.outbox);

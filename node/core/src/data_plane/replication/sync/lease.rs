@@ -1,26 +1,38 @@
 //! Decides which replies a read lease exempts from the reply barrier (rule S10).
 //!
 //! Each command that depends on the data is either *confirmed* by the lease, or counted in
-//! [`SyncReplication::unconfirmed_commands`]. A reply is exempt only if that count has not changed
-//! during its request, which may be a whole transaction or script.
+//! [`Unconfirmed`]. A reply is exempt only if that count has not changed during its request, which
+//! may be a whole transaction or script.
 
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, Group, attributes};
 use shoal_replication::{Primary, Replica, ShardState, SyncSet};
 use shoal_resp::Args;
-use shoal_slots::{Instant, Now, Slot};
+use shoal_slots::{Instant, Now};
 
 use super::uncommitted::Extent;
 use super::{RUNS_SCRIPT, SyncReplication, accesses_data};
+use crate::data_plane::base::ClientId;
+use crate::data_plane::clients::Clients;
 use crate::data_plane::clients::transactions::Transaction;
 use crate::data_plane::replication::Replication;
 
+/// The numbers of executed commands whose replies a read lease does not confirm.
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+pub(crate) struct Unconfirmed {
+    /// Commands that depend on the data, and wait for a commit.
+    on_data: u64,
+    /// Commands about the node. They need no commit, but wait for the AOF, because some of them
+    /// reveal or delete keys.
+    on_node: u64,
+}
+
 /// Calls `visit` with each part of the data that a command on keys can access.
 #[inline]
-fn visit_extents(spec: &CommandSpec, args: Args<'_>, mut visit: impl FnMut(Extent)) {
+fn visit_extents(spec: &CommandSpec, args: Args<'_>, mut visit: impl FnMut(Extent<'_>)) {
     let mut has_keys = false;
     for position in spec.keys(args) {
         has_keys = true;
-        visit(Extent::Slot(Slot::of_key(position.key)));
+        visit(Extent::Key(position.key));
     }
     if !has_keys {
         visit(Extent::Everything);
@@ -50,29 +62,22 @@ impl SyncReplication {
     /// Records that `key` was deleted because it has expired.
     pub(crate) fn note_expiry(&mut self, key: &[u8]) {
         if let Some(writes) = &mut self.uncommitted {
-            writes.add(Extent::Slot(Slot::of_key(key)));
+            writes.add(Extent::Key(key));
         }
     }
 
-    /// Accounts for a command on keys, after its writes were noted. `slot` is that of all its keys, if
-    /// the caller knows it.
+    /// Accounts for a command on keys, after its writes were noted.
     #[inline]
-    pub(crate) fn note_keyspace_command(
-        &mut self,
-        spec: &CommandSpec,
-        args: Args<'_>,
-        slot: Option<Slot>,
-    ) {
+    pub(crate) fn note_keyspace_command(&mut self, spec: &CommandSpec, args: Args<'_>) {
         if !accesses_data(spec, spec.flags) {
             return;
         }
-        match slot {
-            _ if self.uncommitted.is_none() => self.unconfirmed_commands += 1,
-            _ if attributes(spec).contains(Attributes::READS_UNNAMED_KEYS) => {
-                self.note_read(Extent::Everything);
-            }
-            Some(slot) => self.note_read(Extent::Slot(slot)),
-            None => visit_extents(spec, args, |it| self.note_read(it)),
+        if self.uncommitted.is_none() {
+            self.unconfirmed_commands.on_data += 1;
+        } else if attributes(spec).contains(Attributes::READS_UNNAMED_KEYS) {
+            self.note_read(Extent::Everything);
+        } else {
+            visit_extents(spec, args, |it| self.note_read(it));
         }
     }
 
@@ -89,15 +94,17 @@ impl SyncReplication {
             self.note_read(if transaction.is_touched() {
                 Extent::Everything
             } else {
-                Extent::NoSlot
+                Extent::NoKey
             });
             for (_, key) in transaction.watched_keys() {
-                self.note_read(Extent::Slot(Slot::of_key(key)));
+                self.note_read(Extent::Key(key));
             }
         } else if attributes(spec).intersects(RUNS_SCRIPT) {
-            self.note_read(Extent::NoSlot);
-        } else {
-            self.unconfirmed_commands += u64::from(accesses_data(spec, flags));
+            self.note_read(Extent::NoKey);
+        } else if accesses_data(spec, flags) {
+            self.unconfirmed_commands.on_data += 1;
+        } else if !matches!(spec.group, Group::Connection | Group::Transactions) {
+            self.unconfirmed_commands.on_node += 1;
         }
     }
 
@@ -111,7 +118,7 @@ impl SyncReplication {
     }
 
     #[inline]
-    fn note_read(&mut self, extent: Extent) {
+    fn note_read(&mut self, extent: Extent<'_>) {
         let is_confirmed =
             self.node
                 .set()
@@ -119,7 +126,7 @@ impl SyncReplication {
                 .is_some_and(|(set, writes)| {
                     writes.end_of(extent) <= set.committed() && set.has_lease(self.latest)
                 });
-        self.unconfirmed_commands += u64::from(!is_confirmed);
+        self.unconfirmed_commands.on_data += u64::from(!is_confirmed);
     }
 
     /// Renews this replica's promise if its link has received anything.
@@ -155,8 +162,27 @@ impl SyncReplication {
 impl Replication {
     /// Returns [`SyncReplication::unconfirmed_commands`] while synchronous replication is on.
     #[inline]
-    pub(crate) fn unconfirmed_commands(&self) -> Option<u64> {
+    pub(crate) fn unconfirmed_commands(&self) -> Option<Unconfirmed> {
         self.sync.as_ref().map(|sync| sync.unconfirmed_commands)
+    }
+
+    /// Exempts a client's reply at offset `start` from the waits that it does not need. `before` is
+    /// the result of [`Self::unconfirmed_commands`] before the request.
+    pub(crate) fn exempt_reply(
+        &self,
+        before: Unconfirmed,
+        clients: &mut Clients,
+        client: ClientId,
+        start: usize,
+    ) {
+        let Some(sync) = &self.sync else {
+            return;
+        };
+        if sync.unconfirmed_commands == before && sync.has_durable_lease {
+            clients.exempt_durable_output(client, start);
+        } else if sync.unconfirmed_commands.on_data == before.on_data {
+            clients.exempt_output(client, start);
+        }
     }
 
     /// Keeps track of the leases that the next state of the shard no longer accounts for, because the

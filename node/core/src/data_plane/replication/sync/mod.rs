@@ -11,7 +11,7 @@
 //! | `checks.rs` | identifies the commands that need a commit |
 //! | `busy.rs` | makes clients wait for members that wait for room |
 //! | `lease.rs` | exempts the replies that a read lease covers |
-//! | `uncommitted.rs` | tracks the slots with uncommitted writes |
+//! | `uncommitted.rs` | tracks the keys with uncommitted writes |
 //! | `incarnation_file.rs` | keeps the incarnation across a restart |
 //! | `succession.rs` | prefers another member to a primary that has crashed |
 //! | `local_copy.rs` | describes the data for the promotion of the newest copy |
@@ -42,6 +42,7 @@ use crate::data_plane::clients::Clients;
 use crate::data_plane::clients::pause::Pause;
 use busy::Busy;
 use incarnation_file::IncarnationFile;
+use lease::Unconfirmed;
 use publishes::HeldPublishes;
 use role::SyncRole;
 use succession::Succession;
@@ -59,8 +60,6 @@ pub(crate) struct SyncReplication {
     pub(crate) file: IncarnationFile,
     pub(crate) publishes: HeldPublishes,
     pub(crate) record_version: u64,
-    /// The number of executed commands whose reply depends on data that no read lease confirms.
-    pub(crate) unconfirmed_commands: u64,
     /// Whether a manual failover has paused this primary, and waits for the last commit.
     pub(crate) is_draining: bool,
     me: NodeId,
@@ -75,6 +74,9 @@ pub(crate) struct SyncReplication {
     busy: Busy,
     /// Present while this node leads with read leases.
     uncommitted: Option<UncommittedWrites>,
+    unconfirmed_commands: Unconfirmed,
+    /// Whether the last call ended with a read lease, and with all committed writes synced to the AOF.
+    has_durable_lease: bool,
     /// `sync-read-lease` in milliseconds.
     read_lease_ms: u16,
     /// The time at which this node restored its incarnation after a crash.
@@ -122,7 +124,6 @@ impl SyncReplication {
             file,
             publishes: HeldPublishes::default(),
             record_version: 0,
-            unconfirmed_commands: 0,
             is_draining: false,
             me,
             mode: SyncMode::No,
@@ -133,6 +134,8 @@ impl SyncReplication {
             links: Vec::new(),
             busy: Busy::default(),
             uncommitted: None,
+            unconfirmed_commands: Unconfirmed::default(),
+            has_durable_lease: false,
             read_lease_ms: 0,
             crashed_at: None,
             orphaned_lease_end: Instant::ORIGIN,

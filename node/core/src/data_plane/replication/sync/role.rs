@@ -151,7 +151,7 @@ impl SyncReplication {
             clients.close_now(link.client, outbox);
         }
         (self.unconfirmed, self.is_stalled) = (None, false);
-        self.uncommitted = None;
+        (self.uncommitted, self.has_durable_lease) = (None, false);
         true
     }
 

@@ -114,6 +114,19 @@ impl Clients {
         }
     }
 
+    /// Like [`Self::exempt_output`], for output that needs no fsync either.
+    pub(crate) fn exempt_durable_output(&mut self, client: ClientId, start: usize) {
+        self.exempt_output(client, start);
+        let session = self.sessions.get_mut(client);
+        // Any reply also acknowledges the client's earlier writes whose replies were suppressed.
+        let session = session.filter(|it| it.write_position <= self.barrier.reached.position.0);
+        if let Some(held) = session.and_then(|it| it.held.as_mut())
+            && start <= held.marked().max(held.durable)
+        {
+            held.durable = held.exempt;
+        }
+    }
+
     /// Keeps the exemption of a reply from covering the submitted push messages that its command
     /// has caused, such as the notification of an eviction.
     pub(in crate::data_plane::clients) fn note_deferred_push(&mut self, client: ClientId) {

@@ -137,6 +137,8 @@ pub(crate) struct HeldOutput {
     /// The offset up to which the output after the last mark is independent of the data, and so
     /// needs no commit.
     exempt: usize,
+    /// The offset up to which the exempt output reveals only synced writes, and so needs no fsync.
+    durable: usize,
     /// Whether the unmarked output has a deferred push message, which no exemption may cover.
     has_deferred_push: bool,
     /// Whether the unmarked output needs a commit even though the client has since opted out.
@@ -175,6 +177,16 @@ impl HeldOutput {
         }
     }
 
+    /// Lets the durable part of the `len` bytes of output wait only for the output before it.
+    fn pass_durable(&mut self, len: usize) {
+        let end = core::mem::take(&mut self.durable).min(len);
+        let marked = self
+            .marks
+            .back_mut()
+            .map_or(&mut self.released, |it| &mut it.end);
+        *marked = end.max(*marked);
+    }
+
     /// Allows sending the output that waited for `reached` or less. Returns `true` if there was any.
     fn release(&mut self, reached: Point) -> bool {
         let before = self.marks.len();
@@ -186,13 +198,13 @@ impl HeldOutput {
 
     /// Resets the offsets to zero. Called when the whole output buffer has been sent.
     pub(crate) const fn restart(&mut self) {
-        (self.released, self.exempt) = (0, 0);
+        (self.released, self.exempt, self.durable) = (0, 0, 0);
     }
 
     /// Adjusts the offsets after `len` sent bytes were removed from the front of the buffer.
     pub(crate) fn shift(&mut self, len: usize) {
         let ends = self.marks.iter_mut().map(|mark| &mut mark.end);
-        for offset in ends.chain([&mut self.released, &mut self.exempt]) {
+        for offset in ends.chain([&mut self.released, &mut self.exempt, &mut self.durable]) {
             *offset = offset.saturating_sub(len);
         }
     }
@@ -330,6 +342,7 @@ impl Clients {
                 },
                 since: outbox.now.instant,
             };
+            held.pass_durable(session.output.len());
             if waits && held.exempt > held.marked() {
                 held.mark(
                     mark(held.exempt, ReplOffset(0)),
