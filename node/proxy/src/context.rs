@@ -13,7 +13,7 @@ use crate::class::Class;
 use crate::cluster::{Discovery, NodeIndex, Topology};
 use crate::config::ALLOWANCE_MAX;
 use crate::id::{ClientId, LinkId};
-use crate::link::{Lane, Links, Owner, Turns};
+use crate::link::{Lane, Links, Owner, Turns, UnansweredWrites};
 use crate::output::Outbox;
 use crate::scripts::Scripts;
 use crate::{Config, Output, Stats};
@@ -48,6 +48,7 @@ pub(crate) struct Context {
     pub(crate) discovery: Discovery,
     pub(crate) links: Links,
     pub(crate) turns: Turns,
+    pub(crate) unanswered: UnansweredWrites,
     pub(crate) scripts: Scripts,
     pub(crate) outbox: Outbox,
     stats: Stats,
@@ -113,6 +114,7 @@ impl Context {
             discovery: Discovery::new(now),
             links: Links::new(),
             turns: Turns::default(),
+            unanswered: UnansweredWrites::new(),
             scripts: Scripts::default(),
             outbox: Outbox::new(),
             stats: Stats::default(),

@@ -52,6 +52,7 @@ impl Attempt {
         }
         exchange.router.lane = match cx.topology.delays_replies {
             _ if job.has_script && exchange.router.database_slot(cx).is_some() => Lane::Scripts,
+            true if job.access.awaits_commit => Lane::Writes,
             true => job.lane(),
             false => Lane::General,
         };
@@ -212,6 +213,11 @@ impl Attempt {
             if part.traits.contains(Traits::UPLOAD | Traits::TRANSACTION) {
                 (part.request, job.requests) = (0..0, Vec::new());
             }
+        }
+        if job.access.has_writes()
+            && let Some(link) = job.shared_writes().next()
+        {
+            cx.unanswered.add(&job.access, link, &cx.links);
         }
         for id in self.bracketed {
             if let Some(link) = cx.links.get_mut(id) {

@@ -11,7 +11,7 @@ use crate::buffer::KEPT_MAX;
 use crate::cluster::NodeIndex;
 use crate::context::{Context, Pressure};
 use crate::id::LinkId;
-use crate::link::Lane;
+use crate::link::{KeyAccess, Lane};
 use crate::scripts::Sha;
 
 /// The maximum number of a session's parts in flight.
@@ -218,6 +218,7 @@ pub(crate) struct Job {
     /// Whether the slot map has been refreshed since the command arrived.
     pub(crate) has_fresh_map: bool,
     pub(crate) has_script: bool,
+    pub(crate) access: KeyAccess,
 }
 
 impl Job {

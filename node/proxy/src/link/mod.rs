@@ -4,6 +4,7 @@ mod handshake;
 mod pools;
 mod table;
 mod turns;
+mod unanswered;
 
 use std::borrow::Cow;
 use std::collections::{BTreeSet, VecDeque};
@@ -13,6 +14,7 @@ use shoal_slots::Instant;
 pub(crate) use handshake::{Handshake, Permission, Step, Verdict};
 pub(crate) use table::Links;
 pub(crate) use turns::Turns;
+pub(crate) use unanswered::{KeyAccess, UnansweredWrites};
 
 use crate::buffer::{Buffer, append};
 use crate::cluster::NodeIndex;

@@ -110,6 +110,9 @@ impl Session {
             );
             return refuse(&mut self.exchange, &text);
         }
+        if cx.topology.delays_replies && cx.topology.is_shoal {
+            (cx.unanswered).classify(request, &cx.links, &mut self.exchange.job.access);
+        }
         if self.transactions.is_open() && !request.attributes.contains(Attributes::NOT_QUEUED) {
             return self.transactions.queue(cx, &mut self.exchange, request);
         }

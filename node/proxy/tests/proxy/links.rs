@@ -65,6 +65,22 @@ fn waiting_write_delays_no_read_on_other_servers() {
 }
 
 #[test]
+fn read_shares_the_link_of_synchronous_writes_only_if_it_must_wait_for_one() {
+    let mut cluster = Cluster::new(1, true);
+    cluster.is_synchronous = true;
+    let mut net = Driver::new(cluster, |_| {});
+    let [writer, waiter, counter, reader] = [(); 4].map(|()| net.client());
+    assert_eq!(net.call(writer, "SET {b}old 1"), "OK");
+    net.link(|it| it.last == "SET {b}old 1").is_blocked = true;
+    assert_eq!(net.call(writer, "MSET {b}x 2 {b}new 2"), "");
+    assert_eq!(net.call(waiter, "GET {b}new"), "");
+    assert_eq!(net.call(counter, "DBSIZE"), "");
+    assert_eq!(net.call(reader, "GET {b}old; GET b"), "{b}old; b");
+    net.link(|it| it.is_blocked).is_blocked = false;
+    assert_eq!(net.wait(waiter, 1), "{b}new");
+}
+
+#[test]
 fn read_that_breaks_its_link_is_repeated_only_once() {
     on_both(|mut net| {
         let client = net.client();

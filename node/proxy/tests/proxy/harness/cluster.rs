@@ -83,6 +83,7 @@ impl Node {
 pub(crate) struct Cluster {
     pub(crate) nodes: Vec<Node>,
     pub(crate) knows_ordered: bool,
+    pub(crate) is_synchronous: bool,
     /// The unsharded databases in `CLUSTER INFO`. The nodes still check the slots of the keys' names.
     pub(crate) unsharded: &'static str,
     /// The password of each user. Without an entry, `default` needs none.
@@ -106,6 +107,7 @@ impl Cluster {
         let mut cluster = Self {
             nodes: (0..shards).map(|_| Node::default()).collect(),
             knows_ordered,
+            is_synchronous: false,
             unsharded: "",
             passwords: BTreeMap::new(),
             certificate_user: None,

@@ -150,7 +150,11 @@ impl Link {
         match words[..] {
             ["CLUSTER", "SHARDS"] => return cluster.write_shards(&mut self.output),
             ["CLUSTER", "INFO"] => {
-                let text = format!("cluster_unsharded_databases:{}\r\n", cluster.unsharded);
+                let text = format!(
+                    "cluster_unsharded_databases:{}\r\ncluster_sync_replication:{}\r\n",
+                    cluster.unsharded,
+                    u8::from(cluster.is_synchronous)
+                );
                 return self.reply().bulk(text.as_bytes());
             }
             ["EXISTS", _] => return self.reply().integer(0),
