@@ -1,10 +1,11 @@
 //! The recommended configuration file, completed as its comments say.
 
 const FILE: &str = include_str!("../../packaging/recommended.conf");
-const SYNCHRONOUS: [&str; 3] = [
+const SYNCHRONOUS: [&str; 4] = [
     "sync-replication",
     "appendfsync",
     "cluster-autopilot-replicas",
+    "sync-read-lease",
 ];
 
 /// Returns the file for a cluster whose founders listen on the loopback `ports`.

@@ -29,6 +29,9 @@ syncReplication:
   # replicas, and every write waits for the disks.
   enabled: false
   minReplicas: 1
+  # Milliseconds for which a primary answers reads alone. 1000 is recommended. A lease assumes that no
+  # node's clock runs 10% slower than another's, or stops. With 0, reads wait for the replicas.
+  readLease: 0
 
 sentinel:
   # Keeps the cluster at one shard, and answers Sentinel clients on port 26379.

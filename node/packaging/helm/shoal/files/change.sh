@@ -9,7 +9,7 @@ shopt -s inherit_errexit
 : "${NAME:?}" "${DOMAIN:?}" "${PATIENCE:?}"
 
 # The shared options that the chart sets, other than the number of shards.
-options=(cluster-autopilot-{replicas,grace,balance} min-sync-replicas sync-replication)
+options=(cluster-autopilot-{replicas,grace,balance} min-sync-replicas sync-read-lease sync-replication)
 
 fail() {
     echo "$*" >&2
@@ -21,7 +21,7 @@ value() {
     local files=("/$1"/*.conf)
     # That line of release.conf is only for earlier charts.
     [ "$2" != cluster-autopilot-shards ] || files=("/$1/shoal.conf")
-    printf '%s\n' 'sync-replication no' 'min-sync-replicas 1' |
+    printf '%s\n' 'sync-replication no' 'min-sync-replicas 1' 'sync-read-lease 0' |
         cat - "${files[@]}" | awk -v name="$2" '$1 == name { value = $2 } END { print value }' | tr -d '"'
 }
 

@@ -45,6 +45,9 @@ data:
     # Otherwise no copy is provably complete after all pods of a shard have crashed.
     appendfsync always
     min-sync-replicas {{ int .Values.syncReplication.minReplicas }}
+    {{- with int .Values.syncReplication.readLease }}
+    sync-read-lease {{ . }}
+    {{- end }}
     {{- end }}
     {{- /* A promotion overrides this line with a shared setting, on all present and future pods. */}}
     {{- if (.Values.standby).enabled }}

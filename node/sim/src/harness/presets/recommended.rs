@@ -14,7 +14,7 @@ use crate::node::config::{SECRET, parse};
 const CONF: &str = include_str!("recommended.conf");
 /// The factor by which all [`TIMERS`] are shorter than in production.
 const SPEEDUP: u64 = 10;
-const TIMERS: [&str; 13] = [
+const TIMERS: [&str; 14] = [
     "cluster-autopilot-grace",
     "cluster-blacklist-ttl",
     "cluster-lost-data-patience",
@@ -27,6 +27,7 @@ const TIMERS: [&str; 13] = [
     "repl-ping-replica-period",
     "repl-timeout",
     "shutdown-timeout",
+    "sync-read-lease",
     "sync-replica-timeout",
 ];
 

@@ -13,8 +13,7 @@ use crate::set_aside::{files, keys};
 use crate::support::WorldExt;
 
 const RECOMMENDED: &str = include_str!("../../../src/harness/presets/recommended.conf");
-pub(super) const SYNCHRONOUS: &str =
-    "sync-replication yes\nappendfsync always\ncluster-autopilot-replicas 2\n";
+pub(super) const SYNCHRONOUS: &str = "sync-replication yes\nappendfsync always\ncluster-autopilot-replicas 2\nsync-read-lease 1000\n";
 const OUTAGE_MAX: Duration = Duration::from_secs(15);
 
 /// Returns a cluster with three stopped spare machines, and its nodes, the primary first.

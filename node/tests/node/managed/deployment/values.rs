@@ -174,6 +174,14 @@ fn chart_has_the_recommended_options() {
     let options = String::from_iter(options);
     assert_contains!(rendered, &options);
     assert_contains!(rendered, "cluster-autopilot-replicas 2\n");
+    assert!(!rendered.contains("sync-read-lease"));
+
+    let release = Release::render("syncReplication.enabled=true,syncReplication.readLease=1000");
+    let rendered = text(&release.object("ConfigMap")["data"]["shoal.conf"]);
+    let choice = file.split_once("# The one choice").unwrap().1;
+    for line in choice.lines().skip(1).map_while(|it| it.strip_prefix("# ")) {
+        assert_contains!(rendered, &format!("{line}\n"));
+    }
 }
 
 #[test]
