@@ -52,8 +52,8 @@ Examples:
 
 #[cfg(feature = "jemalloc")]
 #[global_allocator]
-static ALLOCATOR: shoal_slab::SlabAllocator<tikv_jemallocator::Jemalloc> =
-    shoal_slab::SlabAllocator::new(tikv_jemallocator::Jemalloc);
+static ALLOCATOR: shoal_slab::SlabAllocator<shoal_server::Allocator> =
+    shoal_slab::SlabAllocator::new(shoal_server::Allocator::INSTANCE);
 
 /// Runs the `shoal` program with the arguments of the process, and returns its exit code.
 ///

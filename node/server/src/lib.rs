@@ -11,7 +11,7 @@
 //   servers, `CONFIG SET`
 // - `listeners.rs`, `clients/`, `io_threads/`: client connections
 // - `control.rs`, `bus.rs`, `resolver.rs`: the control thread, the cluster bus, DNS lookups
-// - `proxy.rs`: `proxy-port`
+// - `proxy/`: `proxy-port`
 // - `disk/`: RDB files, the AOF and nodes.conf
 // - `features.rs`, `no_*.rs`: builds without the default Cargo features
 
@@ -65,6 +65,9 @@ mod timer;
 mod tls;
 mod working_dir;
 
+#[cfg(feature = "jemalloc")]
+#[doc(hidden)]
+pub use allocator::global::Allocator;
 pub use builder::Builder;
 pub use cli::{main, main_with_commit, main_with_extensions};
 pub use error::{Exit, ShutdownError, StartError, StartErrorKind};

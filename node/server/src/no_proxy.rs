@@ -1,9 +1,10 @@
-//! The replacement for `proxy.rs` in a build without the `proxy` feature.
+//! The replacement for `proxy/` in a build without the `proxy` feature.
 //!
 //! [`features::check`](crate::features::check) ensures that `proxy-port` is 0.
 
 use std::io;
 use std::net::SocketAddr;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use shoal_config::Config;
 use shoal_slots::ClusterView;
 
 use crate::StartError;
+use crate::data::Data;
 use crate::listeners::Ports;
 use crate::local::Connector;
 use crate::tls::Tls;
@@ -27,6 +29,8 @@ impl ProxyPort {
     pub(crate) fn start(&self, _: &Config, _: &mut Ports) -> Result<Vec<SocketAddr>, StartError> {
         Ok(Vec::new())
     }
+
+    pub(crate) fn accept_links(&self, _: &Rc<Data>) {}
 
     pub(crate) fn configure(&self, _: &Config) {}
 

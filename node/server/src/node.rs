@@ -177,6 +177,7 @@ impl Node {
         let accept_clients = async {
             data.io.serve.notified().await;
             let accepting = Accepting::start(&data, listeners);
+            data.io.proxy.accept_links(&data);
             // Refresh the memory statistics now, so that the first `INFO` includes everything
             // allocated during startup.
             data.refresh_memory(&Probe::default());

@@ -151,6 +151,15 @@ pub fn exempt_thread() {
     huge::IS_COUNTED.set(false);
 }
 
+/// Excludes the direct mappings that `work` makes from [`stats`].
+#[doc(hidden)]
+pub fn exempt<R>(work: impl FnOnce() -> R) -> R {
+    let outer = huge::IS_COUNTED.replace(false);
+    let result = work();
+    huge::IS_COUNTED.set(outer);
+    result
+}
+
 /// Returns whether replacing the allocation at `block` with a new one of the same layout reduces
 /// fragmentation, or `None` if `block` is not in a slab.
 ///

@@ -1,40 +1,56 @@
 //! The reads and writes of one connection.
 
 use std::io;
+use std::os::fd::AsFd;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 
+#[cfg(feature = "tls")]
+use shoal_platform::tls;
 use shoal_proxy::{ConnectionId, Instant, Proxy};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::ReadBuf;
 use tokio::net::TcpStream;
 use tokio::task::AbortHandle;
 
+use crate::Transport;
 use crate::task::wake_after_others;
 
 /// The maximum number of bytes written to a connection before the others are served.
 pub(crate) const WRITE_MAX: usize = 256 << 10;
 
-pub(crate) trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
-
 pub(crate) enum Stream {
     Connecting(AbortHandle),
     Tcp(TcpStream),
-    /// A TLS stream or an in-memory pipe.
-    Layered(Box<dyn Transport>),
+    #[cfg(feature = "tls")]
+    Tls(tls::Stream),
+    /// An in-memory connection to the node in which the server runs.
+    Pipe(Box<dyn Transport>),
 }
 
 impl Stream {
-    pub(crate) fn layered(stream: impl Transport + 'static) -> Self {
-        Self::Layered(Box::new(stream))
+    /// Registers the socket with the current runtime. After an error, the stream is unchanged.
+    pub(crate) fn register(&mut self) -> io::Result<()> {
+        let socket = match self {
+            Self::Connecting(_) | Self::Pipe(_) => return Ok(()),
+            Self::Tcp(socket) => socket,
+            #[cfg(feature = "tls")]
+            Self::Tls(stream) => match stream {
+                tls::Stream::Plain(socket) => socket,
+                tls::Stream::Client(stream) => stream.get_mut().0,
+                tls::Stream::Server(stream) => stream.get_mut().0,
+            },
+        };
+        *socket = TcpStream::from_std(socket.as_fd().try_clone_to_owned()?.into())?;
+        Ok(())
     }
 
-    fn transport(&mut self) -> Option<Pin<&mut dyn Transport>> {
+    pub(crate) fn transport(&mut self) -> Option<Pin<&mut dyn Transport>> {
         match self {
             Self::Connecting(_) => None,
             Self::Tcp(stream) => Some(Pin::new(stream)),
-            Self::Layered(stream) => Some(Pin::new(stream.as_mut())),
+            #[cfg(feature = "tls")]
+            Self::Tls(stream) => Some(Pin::new(stream)),
+            Self::Pipe(stream) => Some(Pin::new(stream.as_mut())),
         }
     }
 }
@@ -44,6 +60,8 @@ pub(crate) struct Connection {
     pub(crate) stream: Stream,
     /// Adds the connection to the list of ready connections.
     pub(crate) waker: Waker,
+    /// Whether the socket is registered with the host's runtime.
+    pub(crate) is_at_host: bool,
     pub(crate) is_paused: bool,
     /// Whether the input has ended.
     has_ended: bool,
@@ -62,6 +80,7 @@ impl Connection {
             id,
             stream,
             waker,
+            is_at_host: false,
             is_paused: false,
             has_ended: false,
             is_broken: false,
@@ -131,7 +150,7 @@ impl Connection {
     /// Writes the proxy's output, but at most [`WRITE_MAX`] bytes.
     pub(crate) fn write(&mut self, proxy: &mut Proxy, now: Instant) {
         let mut budget = WRITE_MAX;
-        let is_layered = matches!(self.stream, Stream::Layered(_));
+        let is_encrypted = !matches!(self.stream, Stream::Tcp(_) | Stream::Pipe(_));
         self.is_blocked = !self.is_broken;
         let Some(mut stream) = self.stream.transport().filter(|_| !self.is_broken) else {
             return;
@@ -157,7 +176,7 @@ impl Connection {
                 Poll::Ready(_) => {
                     // TLS can fail after it has sent some of the bytes. The proxy must not send
                     // those elsewhere.
-                    if is_layered {
+                    if is_encrypted {
                         proxy.consume_output(now, self.id, offered);
                     }
                     break true;

@@ -4,19 +4,19 @@ use std::collections::VecDeque;
 use std::io;
 use std::mem::replace;
 use std::os::fd::AsFd;
-use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use shoal_platform::gate::pool_size;
 use shoal_platform::net::{RING_SOCKETS_MAX, RING_SOCKETS_MIN, ReadyList, Ring, wait_for_input};
 use shoal_proxy::{ConnectionId, Instant, Proxy};
-use tokio::io::{AsyncWrite, AsyncWriteExt};
+use tokio::io::AsyncWriteExt;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::connection::{Connection, Stream, WRITE_MAX};
-use crate::task::poll_finished;
+use crate::placement::Reads;
+use crate::task::{poll_finished, wake_after_others};
 
 /// The maximum number of bytes read from a connection before the others are served.
 const READ_MAX: usize = 64 << 10;
@@ -33,6 +33,12 @@ pub(crate) struct Connections {
     ready: ReadyList<ConnectionId>,
     to_read: VecDeque<ConnectionId>,
     to_write: Vec<ConnectionId>,
+    /// Whether the host's thread serves the connections.
+    is_at_host: bool,
+    /// Whether the current turn has read from a pipe.
+    has_read_pipe: bool,
+    /// The connections whose sockets are to be registered with the serving thread's runtime.
+    to_move: Vec<ConnectionId>,
     /// The tasks that send the last bytes to closed clients.
     closing: JoinSet<()>,
     buffer: Vec<u8>,
@@ -49,6 +55,9 @@ impl Connections {
             ready: ReadyList::default(),
             to_read: VecDeque::new(),
             to_write: Vec::new(),
+            is_at_host: false,
+            has_read_pipe: false,
+            to_move: Vec::new(),
             closing: JoinSet::new(),
             buffer: vec![0; LINK_READ_MAX + RING_SOCKETS_MAX * SHORT_READ],
             ring: None,
@@ -67,6 +76,40 @@ impl Connections {
         Ok(())
     }
 
+    /// Prepares for the calling thread to serve the connections, and turns io_uring off, because a
+    /// ring belongs to one thread.
+    ///
+    /// A socket moves to the host when it is next ready, so idle ones cost nothing. All sockets
+    /// return at once, because a stalled host reports no readiness.
+    pub(crate) fn change_thread(&mut self, is_at_host: bool) {
+        (self.is_at_host, self.ring) = (is_at_host, None);
+        self.to_move.clear();
+        if !is_at_host {
+            for connection in self.table.0.iter().flatten() {
+                // The host's runtime may hold a deferred wake-up.
+                connection.waker.wake_by_ref();
+                self.to_move
+                    .extend(connection.is_at_host.then_some(connection.id));
+            }
+        }
+    }
+
+    /// Registers the sockets that are due with the current runtime. One that fails keeps working
+    /// through the other thread's runtime, and is tried again.
+    pub(crate) fn move_sockets(&mut self) {
+        while let Some(id) = self.to_move.pop() {
+            let Some(connection) = self.table.get_mut(id) else {
+                continue;
+            };
+            if connection.stream.register().is_ok() {
+                connection.is_at_host = self.is_at_host;
+                connection.waker.wake_by_ref();
+            } else if !self.is_at_host {
+                return self.to_move.push(id);
+            }
+        }
+    }
+
     pub(crate) fn add(&mut self, id: ConnectionId, stream: Stream) {
         let waker = self.ready.waker(id);
         waker.wake_by_ref();
@@ -76,7 +119,7 @@ impl Connections {
     /// Sets the stream of a connection that was connecting, unless it has been closed meanwhile.
     pub(crate) fn set_stream(&mut self, id: ConnectionId, stream: Stream) {
         if let Some(connection) = self.table.get_mut(id) {
-            connection.stream = stream;
+            (connection.stream, connection.is_at_host) = (stream, false);
             connection.waker.wake_by_ref();
         }
     }
@@ -93,15 +136,22 @@ impl Connections {
     pub(crate) fn close(&mut self, id: ConnectionId) {
         match self.table.remove(id).map(|it| it.stream) {
             Some(Stream::Connecting(attempt)) => attempt.abort(),
-            Some(Stream::Layered(mut stream)) => {
+            Some(Stream::Tcp(_) | Stream::Pipe(_)) | None => {}
+            #[cfg_attr(not(feature = "tls"), expect(unreachable_patterns))]
+            Some(mut stream) => {
                 let cx = &mut Context::from_waker(Waker::noop());
-                let is_pending = Pin::new(&mut stream).poll_shutdown(cx).is_pending();
+                let is_pending = stream
+                    .transport()
+                    .is_some_and(|it| it.poll_shutdown(cx).is_pending());
                 if is_pending && id.is_client() && self.closing.len() < pool_size() {
-                    let finish = async move { _ = timeout(CLOSE_TIMEOUT, stream.shutdown()).await };
+                    let finish = async move {
+                        if let Some(mut stream) = stream.transport() {
+                            _ = timeout(CLOSE_TIMEOUT, stream.shutdown()).await;
+                        }
+                    };
                     self.closing.spawn(finish);
                 }
             }
-            Some(Stream::Tcp(_)) | None => {}
         }
     }
 
@@ -123,6 +173,7 @@ impl Connections {
 
     /// Queues the connections that have become ready.
     pub(crate) fn queue_ready(&mut self) {
+        self.has_read_pipe = false;
         self.ready.drain_into(&mut self.to_read, |id| {
             self.table.get_mut(*id).is_some_and(|connection| {
                 if connection.is_blocked && !replace(&mut connection.in_write_queue, true) {
@@ -146,16 +197,18 @@ impl Connections {
         !self.to_write.is_empty()
     }
 
-    /// Passes the input of the next queued connections to the proxy. Returns how many of them are
-    /// clients.
-    pub(crate) fn read(&mut self, proxy: &mut Proxy, now: Instant) -> io::Result<usize> {
+    /// Passes the input of the next queued connections to the proxy.
+    pub(crate) fn read(&mut self, proxy: &mut Proxy, now: Instant) -> io::Result<Reads> {
         let count = self.to_read.len().min(RING_SOCKETS_MAX);
         let (buffer, short_buffers) = self.buffer.split_at_mut(LINK_READ_MAX);
         self.batch.clear();
         let uses_ring = count >= RING_SOCKETS_MIN && !proxy.limits_reads();
         if let Some(ring) = self.ring.as_mut().filter(|_| uses_ring) {
             let sockets = self.to_read.iter().take(count).filter_map(|&id| {
-                let socket = self.table.get(id).filter(|it| it.wants_input())?.socket()?;
+                // `wait_for_input` would race with another thread that reports readiness.
+                let is_here = |it: &&Connection| it.is_at_host == self.is_at_host;
+                let connection = self.table.get(id).filter(is_here);
+                let socket = connection.filter(|it| it.wants_input())?.socket()?;
                 self.batch.push(id);
                 Some(socket.as_fd())
             });
@@ -165,14 +218,21 @@ impl Connections {
         let inputs =
             (short_buffers.chunks_exact(SHORT_READ).zip(&self.lens)).map(|(it, len)| &it[..*len]);
         let mut inputs = self.batch.iter().zip(inputs).peekable();
-        let mut clients = 0;
+        let mut reads = Reads::default();
         for id in self.to_read.drain(..count) {
             let Some(connection) = self.table.get_mut(id) else {
                 continue;
             };
             connection.in_read_queue = false;
             let input = inputs.next_if(|it| *it.0 == id).map_or(&[][..], |it| it.1);
-            clients += usize::from(id.is_client());
+            match connection.stream {
+                _ if id.is_client() => reads.clients += 1,
+                Stream::Pipe(_) => reads.local += 1,
+                _ => reads.remote += 1,
+            }
+            if self.is_at_host && !connection.is_at_host {
+                self.to_move.push(id);
+            }
             match (input.len(), connection.socket()) {
                 (1..SHORT_READ, Some(socket)) => {
                     proxy.handle_input(now, id, input);
@@ -184,7 +244,8 @@ impl Connections {
                 }
             }
         }
-        Ok(clients)
+        self.has_read_pipe |= reads.local > 0;
+        Ok(reads)
     }
 
     /// Writes the output of all queued connections.
@@ -213,7 +274,17 @@ impl Connections {
             for &id in ids {
                 if let Some(connection) = self.table.get_mut(id) {
                     connection.in_write_queue = false;
-                    connection.write(proxy, now);
+                    // On one thread, a pipe's replies and requests could follow each other without
+                    // a poll for I/O, which would starve all sockets.
+                    if self.is_at_host
+                        && self.has_read_pipe
+                        && matches!(connection.stream, Stream::Pipe(_))
+                        && !replace(&mut connection.is_blocked, true)
+                    {
+                        wake_after_others(&mut Context::from_waker(&connection.waker));
+                    } else {
+                        connection.write(proxy, now);
+                    }
                 }
             }
         }

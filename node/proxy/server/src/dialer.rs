@@ -71,7 +71,8 @@ impl Dialer {
                 None => Err(io::ErrorKind::Unsupported.into()),
             };
             let describe = |error| format!("Proxy: cannot connect to its own node: {error}");
-            (id, stream.map(Stream::layered).map_err(describe))
+            let stream = stream.map(|it| Stream::Pipe(Box::new(it)));
+            (id, stream.map_err(describe))
         })
     }
 
@@ -89,7 +90,7 @@ async fn connect(node: &Address, options: &Options, lookups: Arc<Semaphore>) -> 
     #[cfg(feature = "tls")]
     if let Some(connector) = &options.connector {
         let stream = shoal_platform::tls::connect(connector, &node.host, stream).await;
-        return stream.map(Stream::layered);
+        return stream.map(Stream::Tls);
     }
     Ok(Stream::Tcp(stream))
 }

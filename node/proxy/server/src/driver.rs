@@ -13,7 +13,6 @@ use shoal_platform::error_text;
 use shoal_proxy::{ConnectionId, Instant, Output, Proxy};
 use tokio::time::{Sleep, sleep};
 
-use crate::Options;
 use crate::batcher::Batcher;
 use crate::connection::Stream;
 use crate::connections::Connections;
@@ -21,8 +20,10 @@ use crate::dialer::Dialer;
 use crate::handle::{Inbox, Request};
 use crate::listeners::{Accepted, Listeners};
 use crate::log::Log;
+use crate::placement::Placement;
 use crate::task::wake_after_others;
 use crate::yielder::Yielder;
+use crate::{Host, Options};
 
 /// The maximum number of clients that are accepted before the connected ones are served.
 const ACCEPTS_MAX: usize = 16;
@@ -33,6 +34,8 @@ pub(crate) struct Driver {
     options: Arc<Options>,
     listeners: Listeners,
     dialer: Dialer,
+    host: Option<Arc<dyn Host>>,
+    placement: Placement,
     connections: Connections,
     batcher: Batcher<ConnectionId>,
     log: Log,
@@ -52,6 +55,7 @@ impl Driver {
         options: Options,
         listeners: Vec<TcpListener>,
         dialer: Dialer,
+        host: Option<Arc<dyn Host>>,
         inbox: Inbox,
         log: Log,
     ) -> io::Result<Self> {
@@ -65,6 +69,8 @@ impl Driver {
             options: Arc::new(options),
             listeners: Listeners::default(),
             dialer,
+            host,
+            placement: Placement::new(clock.instant()),
             connections: Connections::new(),
             batcher: Batcher::new(),
             log,
@@ -89,9 +95,12 @@ impl Driver {
         self.accept(cx, now);
         self.finish_dialing(cx, now);
         self.connections.queue_ready();
+        let mut has_remote_input = false;
         loop {
-            let clients = self.connections.read(&mut self.proxy, now)?;
-            self.batcher.note_input(clients);
+            let reads = self.connections.read(&mut self.proxy, now)?;
+            self.batcher.note_input(reads.clients);
+            self.placement.record(now, reads);
+            has_remote_input |= reads.remote > 0;
             self.carry_out(now)?;
             if !self.connections.has_reads() {
                 break;
@@ -119,13 +128,49 @@ impl Driver {
         if self.batcher.end_turn() {
             wake_after_others(cx);
         }
-        self.yielder.end_turn(self.clock.instant(), || {
+        now = self.clock.instant();
+        self.yielder.end_turn(now, has_remote_input, || {
             std::thread::yield_now();
             self.clock.instant()
         });
-        self.wait_for_deadline(cx);
+        self.wait_for_deadline(cx, now);
         self.connections.wait(cx.waker());
         Poll::Pending
+    }
+
+    /// Returns whether to move from the server's own thread to the host's.
+    pub(crate) fn should_visit(&mut self) -> bool {
+        self.may_visit() && self.placement.should_visit(self.clock.instant())
+    }
+
+    /// Returns whether to leave the host's thread, although that thread works.
+    pub(crate) fn should_return(&mut self) -> bool {
+        !self.may_visit() || self.placement.should_return(self.clock.instant())
+    }
+
+    fn may_visit(&self) -> bool {
+        self.host.as_ref().is_some_and(|it| it.offers_thread())
+    }
+
+    /// Prepares for turns on the calling thread. The next turn replaces the other thread's wakers.
+    pub(crate) fn change_thread(&mut self, is_at_host: bool) {
+        let now = self.clock.instant();
+        let (placement, text) = match is_at_host {
+            true => (Placement::new(now), "Proxy: moved to the data thread"),
+            false => (
+                Placement::after_return(now),
+                "Proxy: moved to its own thread",
+            ),
+        };
+        (self.placement, self.armed) = (placement, NEVER);
+        self.connections.change_thread(is_at_host);
+        self.configure_ring();
+        self.log.write(LogLevel::Verbose, text);
+    }
+
+    /// Lets the sockets follow a change of the thread. Call this between turns.
+    pub(crate) fn move_sockets(&mut self) {
+        self.connections.move_sockets();
     }
 
     fn handle_request(&mut self, now: Instant, request: Request) {
@@ -212,8 +257,12 @@ impl Driver {
         match output {
             // Adding a connection causes another turn, which starts to poll the attempt.
             Output::Connect { id, address } => {
-                let attempt = self.dialer.dial(id, address, self.options.clone());
-                self.connections.add(id, Stream::Connecting(attempt));
+                let host = self.host.as_ref();
+                let stream = match host.and_then(|it| it.connect(self.proxy.node_at(&address)?)) {
+                    Some(pipe) => Stream::Pipe(pipe),
+                    None => Stream::Connecting(self.dialer.dial(id, address, self.options.clone())),
+                };
+                self.connections.add(id, stream);
             }
             Output::ConnectLocal(id) => {
                 let attempt = self.dialer.dial_local(id);
@@ -241,9 +290,9 @@ impl Driver {
 
     /// Wakes the task no later than at the next deadline. An early wake-up is cheaper than moving
     /// the timer after every turn.
-    fn wait_for_deadline(&mut self, cx: &mut Context<'_>) {
+    fn wait_for_deadline(&mut self, cx: &mut Context<'_>, now: Instant) {
         let deadline = self.proxy.deadline().min(self.stops_at.unwrap_or(NEVER));
-        if deadline <= self.clock.instant() {
+        if deadline <= now {
             return wake_after_others(cx);
         }
         if deadline < self.armed || self.timer.is_elapsed() {

@@ -6,10 +6,13 @@ mod connection;
 mod connections;
 mod dialer;
 mod driver;
+mod guest;
 mod handle;
+mod host;
 mod listeners;
 mod log;
 mod options;
+mod placement;
 mod server;
 mod task;
 mod yielder;
@@ -17,6 +20,10 @@ mod yielder;
 pub use handle::Handle;
 pub use options::Options;
 pub use server::Server;
+
+// Only for `shoal-server`.
+#[doc(hidden)]
+pub use {guest::Guest, host::Host, host::Transport};
 
 // The crates that appear in the public API, and their most used types.
 pub use shoal_config::{self, LogLevel};

@@ -25,7 +25,7 @@ pub(crate) enum Accepted {
 pub(crate) struct Listeners {
     sockets: Vec<TcpListener>,
     /// Delays the next `accept`, after a failure or until there is room for a handshake.
-    delay: Option<Pin<Box<dyn Future<Output = ()>>>>,
+    delay: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
     handshakes: JoinSet<Accepted>,
     #[cfg(feature = "tls")]
     gate: Option<std::sync::Arc<shoal_platform::gate::Gate>>,
@@ -114,7 +114,7 @@ impl Listeners {
                 Ok(mut stream) => {
                     // `Stats::tls_memory` counts one record of output.
                     stream.get_mut().1.set_buffer_limit(Some(16 << 10));
-                    Accepted::Client(Stream::layered(stream), peer)
+                    Accepted::Client(Stream::Tls(tls::Stream::Server(Box::new(stream))), peer)
                 }
                 Err(error) => Accepted::FailedHandshake(error, peer),
             }

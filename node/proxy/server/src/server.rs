@@ -1,19 +1,21 @@
 //! The server before it runs.
 
-use std::future::poll_fn;
 use std::net::TcpListener;
+use std::sync::Arc;
 use std::{fmt, io};
 
 use shoal_config::LogLevel;
 use tokio::io::DuplexStream;
 use tokio::runtime::Builder;
+use tokio::sync::mpsc;
 use tokio::task::coop::unconstrained;
 
 use crate::dialer::{Dialer, LocalNode};
 use crate::driver::Driver;
+use crate::guest::{Visits, drive};
 use crate::handle::Inbox;
 use crate::log::Log;
-use crate::{Handle, Options};
+use crate::{Guest, Handle, Host, Options};
 
 /// A proxy server.
 #[must_use = "a server does nothing until it runs"]
@@ -21,6 +23,7 @@ pub struct Server {
     options: Options,
     log: Log,
     local_node: Option<LocalNode>,
+    host: Option<(Arc<dyn Host>, Visits)>,
     handle: Handle,
     inbox: Inbox,
 }
@@ -33,6 +36,7 @@ impl Server {
             options,
             log: Log::new(|_, _| {}),
             local_node: None,
+            host: None,
             handle,
             inbox,
         }
@@ -52,6 +56,14 @@ impl Server {
     {
         self.local_node = Some(Box::new(move || Box::pin(connect())));
         self
+    }
+
+    /// Lets the server reach `host` without sockets, and run on the thread of the returned guest.
+    #[doc(hidden)]
+    pub fn with_host(mut self, host: Arc<dyn Host>) -> (Self, Guest) {
+        let (visits, receiver) = mpsc::unbounded_channel();
+        self.host = Some((host, visits));
+        (self, Guest(receiver))
     }
 
     /// Returns a handle for controlling the server.
@@ -74,8 +86,9 @@ impl Server {
         // Tokio's cooperative budget is sized for one connection per task.
         let result = runtime.block_on(unconstrained(async {
             let dialer = Dialer::new(self.local_node);
-            let mut driver = Driver::new(self.options, listeners, dialer, self.inbox, self.log)?;
-            poll_fn(|cx| driver.poll(cx)).await
+            let (host, visits) = self.host.unzip();
+            let driver = Driver::new(self.options, listeners, dialer, host, self.inbox, self.log)?;
+            drive(driver, visits).await
         }));
         // A DNS lookup that is still running can take half a minute.
         runtime.shutdown_background();

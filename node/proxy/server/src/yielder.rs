@@ -15,8 +15,12 @@ const WAIT_PER_REPLY: Duration = Duration::from_micros(40);
 const WAIT_MIN: Duration = Duration::from_micros(15);
 /// The time for which the CPU counts as shared after another thread has run.
 const SHARED_TIME: Duration = Duration::from_millis(2);
+/// The number of replies from which a turn that has read from a node's socket shows a busy proxy.
+const BUSY_REPLIES: u32 = 6;
+/// The number of turns for which the proxy then counts as busy.
+const BUSY_TURNS: u32 = 16;
 
-/// Yields the CPU between two turns, as long as that is cheap.
+/// Yields the CPU between two turns of a busy proxy, as long as that is cheap.
 ///
 /// A busy proxy never sleeps, so a node or a client on the same machine can wait behind it for a
 /// whole time slice, although it needs only microseconds. That determines the 99th percentile.
@@ -25,6 +29,8 @@ pub(crate) struct Yielder {
     shared_until: Instant,
     /// The number of writes to clients in the current turn.
     replies: u32,
+    /// The remaining turns for which the proxy counts as busy.
+    busy_turns: u32,
 }
 
 impl Yielder {
@@ -33,6 +39,7 @@ impl Yielder {
             resumes_at: Instant::ORIGIN,
             shared_until: Instant::ORIGIN,
             replies: 0,
+            busy_turns: 0,
         }
     }
 
@@ -42,13 +49,22 @@ impl Yielder {
 
     /// Returns whether other threads are likely to run briefly at the end of this turn.
     pub(crate) fn shares_cpu(&self, now: Instant) -> bool {
-        (self.resumes_at..self.shared_until).contains(&now)
+        self.busy_turns > 0 && (self.resumes_at..self.shared_until).contains(&now)
     }
 
-    /// Calls `yield_cpu` unless yielding is paused. That function returns the time of its return.
-    pub(crate) fn end_turn(&mut self, now: Instant, yield_cpu: impl FnOnce() -> Instant) {
+    /// Calls `yield_cpu` if that is likely to pay. That function returns the time of its return.
+    pub(crate) fn end_turn(
+        &mut self,
+        now: Instant,
+        has_remote_input: bool,
+        yield_cpu: impl FnOnce() -> Instant,
+    ) {
         let replies = std::mem::take(&mut self.replies);
-        if now < self.resumes_at {
+        self.busy_turns = match has_remote_input && replies >= BUSY_REPLIES {
+            true => BUSY_TURNS,
+            false => self.busy_turns.saturating_sub(1),
+        };
+        if self.busy_turns == 0 || now < self.resumes_at {
             return;
         }
         let wait = yield_cpu().since(now);
@@ -65,11 +81,21 @@ mod tests {
     use super::*;
 
     #[test]
+    fn few_or_local_replies_cause_no_yield() {
+        for (replies, has_remote_input) in [(1, true), (50, false)] {
+            let mut yielder = Yielder::new();
+            (0..replies).for_each(|_| yielder.note_reply());
+            yielder.end_turn(Instant::ORIGIN, has_remote_input, || panic!("a yield"));
+        }
+    }
+
+    #[test]
     fn long_wait_pauses_yielding_in_proportion() {
         let mut yielder = Yielder::new();
         let mut yields = |now, wait| {
             let mut has_yielded = false;
-            yielder.end_turn(Instant::from_micros(now), || {
+            (0..BUSY_REPLIES).for_each(|_| yielder.note_reply());
+            yielder.end_turn(Instant::from_micros(now), true, || {
                 has_yielded = true;
                 Instant::from_micros(now + wait)
             });
@@ -83,15 +109,15 @@ mod tests {
     #[test]
     fn cpu_is_shared_after_a_wait_that_is_neither_empty_nor_long() {
         for (replies, wait, is_shared) in [
-            (0, 2, false),
-            (0, 50, true),
-            (0, 1500, false),
+            (6, 2, false),
+            (6, 50, true),
+            (6, 1500, false),
             (50, 1500, true),
             (500, 3000, false),
         ] {
             let (mut yielder, end) = (Yielder::new(), Instant::from_micros(wait));
             (0..replies).for_each(|_| yielder.note_reply());
-            yielder.end_turn(Instant::ORIGIN, || end);
+            yielder.end_turn(Instant::ORIGIN, true, || end);
             assert_eq!(yielder.shares_cpu(end), is_shared);
             assert!(!yielder.shares_cpu(end + SHARED_TIME));
         }

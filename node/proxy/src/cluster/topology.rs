@@ -287,6 +287,12 @@ impl Topology {
         self.nodes.get(&index).map(|it| &it.address)
     }
 
+    /// Returns the ID of the working node that the last report lists at `address`.
+    pub(crate) fn id_at(&self, address: &Address) -> Option<NodeId> {
+        let node = self.nodes.get(self.indexes.get(address)?)?;
+        node.id.filter(|_| node.is_alive)
+    }
+
     /// Returns a hash of the way in which the slots are divided. A failover does not change it.
     pub(crate) const fn partition(&self) -> u64 {
         self.partition

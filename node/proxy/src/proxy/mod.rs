@@ -10,7 +10,7 @@ use core::net::SocketAddr;
 use core::time::Duration;
 use std::collections::VecDeque;
 
-use shoal_slots::Instant;
+use shoal_slots::{Address, Instant, NodeId};
 
 use crate::client::Client;
 use crate::context::{Context, Errand, NOTICES_MAX, OUTPUT_MAX, Pressure};
@@ -295,6 +295,13 @@ impl Proxy {
     /// view of the cluster has changed.
     pub const fn refresh_topology(&mut self) {
         self.cx.discovery.request();
+    }
+
+    /// Returns the ID of the working node at `address`, if it is known. A driver inside that node
+    /// can carry out [`Output::Connect`] without a socket.
+    #[must_use]
+    pub fn node_at(&self, address: &Address) -> Option<NodeId> {
+        self.cx.topology.id_at(address)
     }
 
     /// Starts a graceful shutdown. Every client is closed once its commands in flight are answered,

@@ -10,10 +10,24 @@ use tikv_jemalloc_ctl::{Access, AsName};
 /// The index of the arena, once a thread has asked for it.
 static ARENA: OnceLock<Option<u32>> = OnceLock::new();
 
+/// The arena, which is never destroyed.
+#[derive(Clone, Copy)]
+pub(super) struct Arena(u32);
+
+impl Arena {
+    pub(super) fn get() -> Option<Self> {
+        (ARENA.get_or_init(|| "arenas.create\0".name().read().ok())).map(Self)
+    }
+
+    pub(super) const fn index(self) -> usize {
+        self.0 as usize
+    }
+}
+
 /// Makes the calling thread allocate from the arena.
 pub(super) fn enter() {
     shoal_slab::exempt_thread();
-    if let Some(arena) = *ARENA.get_or_init(|| "arenas.create\0".name().read().ok()) {
+    if let Some(Arena(arena)) = Arena::get() {
         let _ = "thread.arena\0".name().write(arena);
         super::flush_thread_cache();
     }

@@ -12,6 +12,8 @@ mod exempt;
 #[cfg(feature = "jemalloc")]
 mod gauge;
 #[cfg(feature = "jemalloc")]
+pub(crate) mod global;
+#[cfg(feature = "jemalloc")]
 mod slabs;
 #[cfg(feature = "jemalloc")]
 mod socket_buffers;
@@ -96,6 +98,39 @@ pub(crate) fn release_idle_pages() {
 #[cfg_attr(not(feature = "proxy"), expect(dead_code))]
 pub(crate) fn exempt_thread() {
     if_jemalloc!(exempt::enter());
+}
+
+/// Like [`exempt_thread`], for a part of a thread's work.
+#[derive(Clone, Copy)]
+#[cfg_attr(not(feature = "proxy"), allow(dead_code))]
+pub(crate) struct Exemption {
+    #[cfg(feature = "jemalloc")]
+    arena: Option<exempt::Arena>,
+}
+
+#[cfg_attr(not(feature = "proxy"), allow(dead_code))]
+impl Exemption {
+    pub(crate) fn new() -> Self {
+        Self {
+            #[cfg(feature = "jemalloc")]
+            arena: if_jemalloc!(exempt::Arena::get(), None),
+        }
+    }
+
+    /// Returns `false` if the program's allocator counts the allocations nonetheless.
+    pub(crate) fn is_effective(self) -> bool {
+        if_jemalloc!(self.arena.is_none_or(global::is_installed), true)
+    }
+
+    /// Exempts the allocations of `work`. Free them in such a call too, or the thread's cache
+    /// reuses them for data that should count.
+    pub(crate) fn apply<R>(self, work: impl FnOnce() -> R) -> R {
+        #[cfg(feature = "jemalloc")]
+        if let Some(arena) = self.arena {
+            return global::with_arena(arena, work);
+        }
+        work()
+    }
 }
 
 /// Enables or disables the allocator's background threads, which return memory to the OS.

@@ -479,6 +479,7 @@ impl Connection {
         }
         let cx = &mut Context::from_waker(&self.waker);
         let usual = self.read_size.limit(missing).max(already_read);
+        let usual = usual.max(self.stream.read_limit_min());
         let (mut len, mut limit) = (0, max.unwrap_or(usual));
         while !self.read_closed {
             let buffer = batch.spare_mut(limit - already_read);

@@ -17,6 +17,11 @@ pub(crate) trait ClientStream: AsyncRead + AsyncWrite + Send + Unpin + 'static {
     /// Lowers the output that the transport buffers to what the memory budget counts.
     fn limit_buffer(&mut self) {}
 
+    /// Returns the lowest limit for the bytes that are read before other clients are served.
+    fn read_limit_min(&self) -> usize {
+        0
+    }
+
     /// Returns the underlying TCP stream, if any.
     fn tcp(&self) -> Option<&TcpStream> {
         self.plain_tcp()

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use shoal_proxy::{Config, ConnectionId, Output, Proxy, Stats};
+use shoal_proxy::{Address, Config, ConnectionId, Output, Proxy, Stats};
 use shoal_simnet::{Arrival, ConnId, HostId, Transport};
 use shoal_slots::Instant;
 
@@ -194,6 +194,13 @@ impl Driver {
     fn perform_outputs(&mut self, world: &mut World, now: Instant) {
         while let Some(output) = self.proxy.poll_output() {
             match output {
+                Output::Connect { id, address } if self.is_home(world, &address) => {
+                    let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+                    let connection = self
+                        .home()
+                        .and_then(|it| world.connect_from(it, peer)?.ok());
+                    self.add(now, id, connection.map(Peer::Home));
+                }
                 Output::Connect { id, address } => {
                     let (at, port) = (world.now(), address.port);
                     let conn = HostId::from_ip(&address.host).map(|to| {
@@ -202,9 +209,7 @@ impl Driver {
                     self.add(now, id, conn.map(Peer::Node));
                 }
                 Output::ConnectLocal(id) => {
-                    let home = self.proxy.config().seeds.first();
-                    let home = home.and_then(|it| HostId::from_ip(&it.host));
-                    let connection = home.and_then(|it| world.connect_internal(it));
+                    let connection = self.home().and_then(|it| world.connect_internal(it));
                     self.add(now, id, connection.map(Peer::Home));
                 }
                 Output::Write(id) => self.update(id, |it| it.wants_write = true),
@@ -222,6 +227,18 @@ impl Driver {
                 _ => {}
             }
         }
+    }
+
+    /// Returns the node in which the proxy runs.
+    fn home(&self) -> Option<HostId> {
+        let config = self.proxy.config();
+        HostId::from_ip(&config.seeds.first().filter(|_| config.is_inside_node)?.host)
+    }
+
+    /// Returns whether a link to `address` is an in-memory pipe.
+    fn is_home(&self, world: &World, address: &Address) -> bool {
+        let home = self.home().and_then(|it| world.data(it));
+        home.is_some_and(|it| self.proxy.node_at(address) == Some(it.view().me().id))
     }
 
     fn add(&mut self, now: Instant, id: ConnectionId, peer: Option<Peer>) {

@@ -288,14 +288,29 @@ fn proxy_port_reopens_after_a_refused_shutdown() {
 #[test]
 #[cfg(feature = "jemalloc")]
 fn buffers_of_the_proxy_do_not_count_as_used_memory() {
-    let (node, port) = lone_node(&[]);
+    check_exemption(false);
+    check_exemption(true);
+}
+
+#[cfg(feature = "jemalloc")]
+fn check_exemption(is_on_data_thread: bool) {
+    let (node, port) = lone_node(&super::threads::OPTIONS);
     let (mut admin, mut client, mut other) = (node.client(), connect(port), connect(port));
     assert_eq!(client.text(&["PING"]), "PONG");
+    if is_on_data_thread {
+        super::threads::move_to_data_thread(&mut other, || node.log());
+    }
+    // Unlike the large buffer below, these come from jemalloc.
+    let mut senders = Vec::from_iter((0..24).map(|_| connect(port)));
+    let write = request(&["SET", "k", &"v".repeat(1 << 20)]);
+    for sender in &mut senders {
+        sender.send(&write[..1 << 20]);
+    }
     client.send(format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n${}\r\n", 60 << 20).as_bytes());
     let rss = admin.info_number("used_memory_rss");
     client.send(&vec![b'v'; 40 << 20]);
     wait_for("the buffer", || {
-        other.info_number("proxy_memory") > 40 << 20
+        other.info_number("proxy_memory") > 64 << 20
     });
     // The resident size shows that the node has sampled its allocator since.
     wait_for("a sample", || {

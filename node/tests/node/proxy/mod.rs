@@ -12,6 +12,7 @@ mod order;
 mod recipes;
 mod resharding;
 mod several;
+mod threads;
 mod tools;
 mod unsharded;
 

@@ -51,3 +51,26 @@ fn proxy_uses_tls_on_both_sides_and_follows_renewed_certificates() {
     node.wait_for_log("Reloaded the TLS certificates");
     assert_eq!(authority.presented(port), authority.certificate());
 }
+
+#[test]
+fn tls_client_follows_the_proxy_between_threads() {
+    let (authority, port) = (Authority::new(), free_port());
+    authority.sign("client");
+    let options = format!(
+        "--cluster-enabled yes --tls-replication yes --proxy-port {port} --loglevel verbose \
+         --enable-debug-command yes"
+    );
+    let (node, _) = authority.start(&shoal(), &words(&options));
+    let mut admin = node.client();
+    serve_all_slots(&mut admin);
+    let mut client = Connection::over(authority.client(Some("client")).connect(port));
+    let mut ask = |args: &[&str]| text_of(&client.ask(args).unwrap());
+    crate::harness::wait_for("the proxy on the data thread", || {
+        (0..100).for_each(|_| assert_eq!(ask(&["SET", "key", "value"]), "OK"));
+        node.log().contains("Proxy: moved to the data thread")
+    });
+    assert_eq!(ask(&["GET", "key"]), "value");
+    admin.send(b"DEBUG LOG hanging\r\nDEBUG SLEEP 10000\r\n");
+    node.wait_for_log("hanging");
+    assert_eq!(ask(&["QUIT"]), "OK");
+}

@@ -1,29 +1,38 @@
-//! `proxy-port`, which a thread of its own serves.
+//! `proxy-port`, which a thread of its own serves, or the data thread while many keys are local.
 
-use std::cell::{Cell, RefCell};
+mod host;
+mod pipe;
+
+use std::cell::{Cell, OnceCell, RefCell};
 use std::io;
 use std::net::SocketAddr;
+use std::rc::Rc;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use shoal_config::{Config, options};
-use shoal_core::{DataPlane, PeerInfo};
+use shoal_core::DataPlane;
 use shoal_platform::error_text;
 use shoal_proxy_server::{Address, Catalog, Handle, LogLevel, Options, Server};
 use shoal_slots::ClusterView;
+use tokio::sync::mpsc;
 
+use crate::data::Data;
 use crate::listeners::{self, Ports};
 use crate::local::Connector;
 use crate::tls::Tls;
 use crate::{StartError, allocator, context, log};
-
-/// The address of the connection for topology queries in `CLIENT LIST`.
-const LOCAL_ADDRESS: &str = "proxy:0";
+use host::OwnNode;
+use pipe::Pipe;
 
 /// The data thread's handle to the proxy, which runs only if `proxy-port` is set. Dropping the
 /// handle stops the proxy.
 pub(crate) struct ProxyPort {
     running: RefCell<Option<Handle>>,
+    /// Set when the proxy first starts.
+    host: OnceCell<Arc<OwnNode>>,
+    /// The proxy's new links to this node, until the node accepts clients.
+    links: Cell<Option<mpsc::Receiver<Pipe>>>,
     stats: ProxyStats,
     /// The last view that the proxy was notified of.
     view: Cell<Weak<ClusterView>>,
@@ -39,6 +48,8 @@ impl ProxyPort {
     pub(crate) fn new(catalog: Catalog, connector: Connector, tls: Tls) -> Self {
         Self {
             running: RefCell::default(),
+            host: OnceCell::new(),
+            links: Cell::default(),
             stats: ProxyStats::default(),
             view: Cell::default(),
             memory_limits: Cell::new([usize::MAX; 3]),
@@ -62,9 +73,18 @@ impl ProxyPort {
         let listeners =
             listeners.map_err(|error| listeners::cannot_listen(port, "proxy", error))?;
         let (addresses, connector) = (listeners::addresses(&listeners), self.connector.clone());
-        let server = Server::new(self.options(config))
+        let host = self.host.get_or_init(|| {
+            let (host, links) = OwnNode::new();
+            self.links.set(Some(links));
+            host
+        });
+        host.configure(config);
+        let (server, guest) = Server::new(self.options(config))
             .with_log(write_log)
-            .with_local_node(move || connect_local(connector.clone()));
+            .with_local_node(move || connect_local(connector.clone()))
+            .with_host(host.clone());
+        let exemption = host.exemption;
+        context::spawn_local(guest.run(move |turn| exemption.apply(turn)));
         let handle = server.handle();
         let run = move || {
             allocator::exempt_thread();
@@ -80,9 +100,17 @@ impl ProxyPort {
         Ok(addresses)
     }
 
+    /// Starts to serve the proxy's links to this node.
+    pub(crate) fn accept_links(&self, data: &Rc<Data>) {
+        if let Some(links) = self.links.take() {
+            context::spawn_local(host::accept(data.clone(), links));
+        }
+    }
+
     /// Applies the current options and certificates.
     pub(crate) fn configure(&self, config: &Config) {
         if let Some(handle) = &*self.running.borrow() {
+            self.host.get().inspect(|it| it.configure(config));
             handle.set_options(self.options(config));
         }
     }
@@ -91,8 +119,9 @@ impl ProxyPort {
     pub(crate) fn share_memory(&self, plane: &mut DataPlane) {
         let stats = self.running.borrow().as_ref().map(Handle::stats);
         let stats = stats.unwrap_or_default();
-        let limits =
-            plane.share_memory_with_proxy(stats.memory + stats.tls_memory, stats.memory_wanted);
+        let pipes = self.host.get().map_or(0, |it| it.pipes.memory());
+        let held = stats.memory + stats.tls_memory + pipes;
+        let limits = plane.share_memory_with_proxy(held, stats.memory_wanted);
         let new =
             (limits.unwrap_or([u64::MAX; 3])).map(|it| usize::try_from(it).unwrap_or(usize::MAX));
         let mut changes = new.into_iter().zip(self.memory_limits.get());
@@ -118,6 +147,7 @@ impl ProxyPort {
         if let Some(handle) = &*self.running.borrow() {
             let previous = self.view.replace(Arc::downgrade(view));
             if previous.as_ptr() != Arc::as_ptr(view) {
+                self.host.get().inspect(|it| it.set_id(view.me().id));
                 handle.refresh_topology();
             }
         }
@@ -205,12 +235,7 @@ fn own_host(config: &Config) -> String {
 }
 
 async fn connect_local(connector: Connector) -> io::Result<tokio::io::DuplexStream> {
-    let peer = PeerInfo {
-        addr: LOCAL_ADDRESS.into(),
-        local_addr: LOCAL_ADDRESS.into(),
-        unix: true,
-        ..PeerInfo::default()
-    };
+    let peer = host::peer_info(0);
     let stream = connector.open(peer, DataPlane::connect_internal).await;
     stream.map_err(io::Error::other)
 }
