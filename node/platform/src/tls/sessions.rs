@@ -109,8 +109,11 @@ impl StoresServerSessions for Sessions {
             .map(|session| session.secrets.clone())
     }
 
+    /// Redeems a TLS 1.3 ticket, which stays valid as in OpenSSL, so that a pool can open all its
+    /// connections with one saved session. Single use only prevents the replay of early data, which
+    /// the server does not accept.
     fn take(&self, key: &[u8]) -> Option<Vec<u8>> {
-        self.cache().take(key).map(|session| session.secrets)
+        self.get(key)
     }
 
     fn can_cache(&self) -> bool {
@@ -148,8 +151,11 @@ mod tests {
         );
         let all = filled(0, LONG);
         assert_eq!(count(&all), 1000);
-        assert_eq!((all.take(&key(5)), all.take(&key(5))), (Some(key(5)), None));
-        assert_eq!(all.cache().by_age.len(), 999);
+        assert_eq!(
+            (all.take(&key(5)), all.take(&key(5))),
+            (Some(key(5)), Some(key(5)))
+        );
+        assert_eq!(all.cache().by_age.len(), 1000);
         // A huge limit must not preallocate memory.
         assert_eq!(count(&filled(2_000_000_000, LONG)), 1000);
     }

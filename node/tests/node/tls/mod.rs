@@ -3,6 +3,7 @@
 mod client;
 mod proxy;
 mod renewal;
+mod sessions;
 mod users;
 
 use std::io::{Read, Write};
