@@ -33,9 +33,9 @@ use crate::local::Connector;
 use crate::metrics::Metrics;
 use crate::options::Changed;
 use crate::proxy::ProxyPort;
-use crate::timer::Timer;
+use crate::stats::Sampler;
 use crate::tls::{self, Tls};
-use crate::{Exit, allocator, container, log, process, stats};
+use crate::{Exit, allocator, log, process, stats};
 
 /// Maximum time that an exiting node waits for pending replies to be written.
 const FINAL_FLUSH_TIMEOUT: Duration = Duration::from_millis(100);
@@ -57,6 +57,8 @@ pub(crate) struct DataIo {
     /// Notified when the data plane is ready to accept clients.
     pub(crate) serve: Notify,
     lazyfree: Lazyfree,
+    /// Set at startup.
+    sampler: OnceCell<Sampler>,
     to_control: Option<ToControlThread>,
     /// Set at startup if the node has a manager.
     to_manager: OnceCell<mpsc::UnboundedSender<ToManager>>,
@@ -92,6 +94,7 @@ impl DataIo {
             links: Links::default(),
             serve: Notify::new(),
             lazyfree,
+            sampler: OnceCell::new(),
             to_control,
             to_manager: OnceCell::new(),
             config_file,
@@ -109,6 +112,10 @@ impl Plane for DataPlane {
 
     fn deadline(&self) -> Option<Instant> {
         self.poll_timeout()
+    }
+
+    fn io_deadline(io: &DataIo) -> Option<Instant> {
+        io.sampler.get().map(Sampler::deadline)
     }
 
     fn before_call(&mut self, io: &DataIo) {
@@ -142,6 +149,9 @@ impl Plane for DataPlane {
         data.call_without_activity(|plane| plane.handle_timeout(now));
         let took = data.clock.now().instant.since(now.instant);
         data.plane.lock().record_timeout_duration(took);
+        if let Some(sampler) = data.io.sampler.get() {
+            sampler.poll(data, now.instant);
+        }
     }
 
     /// Serves the clients whose input arrived while the driver was waiting for a timer deadline.
@@ -234,11 +244,16 @@ impl Data {
         // could execute a command in between, whose memory would be counted twice or not at all.
         self.call_without_activity(|plane| {
             plane.set_memory_stats(stats::memory(probe));
-            self.io.proxy.share_memory(plane);
-            if let Some(control) = &self.io.to_control {
-                control.inbox.set_limit(plane.buffer_allowance());
-            }
+            self.share_memory(plane);
         });
+    }
+
+    /// Passes their parts of the memory budget to the proxy and the control thread.
+    pub(crate) fn share_memory(&self, plane: &mut DataPlane) {
+        self.io.proxy.share_memory(plane);
+        if let Some(control) = &self.io.to_control {
+            control.inbox.set_limit(plane.buffer_allowance());
+        }
     }
 
     /// Completes the work that I/O threads leave to the data thread when they execute commands
@@ -273,6 +288,7 @@ impl Data {
     ) {
         stats::refresh_cpu_time(&mut info);
         self.plane.lock().set_process_info(info.clone());
+        (self.io.sampler).get_or_init(|| Sampler::new(info));
         self.plane.lock().set_commit(crate::cli::commit());
         self.plane
             .lock()
@@ -287,7 +303,6 @@ impl Data {
         // Make an empty call to process the events that the data plane queued when it was created,
         // such as requests to load files and to connect to the primary.
         self.call(|_| ());
-        spawn_local(refresh_stats(self.clone(), info));
         if let Some(from_control) = from_control {
             spawn_local(
                 self.clone()
@@ -448,46 +463,6 @@ impl DataEventHandler for Handler<'_> {
 
     fn log(&mut self, level: LogLevel, text: String) {
         log::log(level, &text);
-    }
-}
-
-/// Periodically refreshes the statistics for `INFO`.
-///
-/// - CPU time is read every second.
-/// - The container's memory limit is read every 10 seconds, because it can be resized.
-/// - Memory usage is read every 100 ms while the node is active, and every second while it is idle.
-///
-/// The idle rate is lower because querying the allocator is the main CPU cost of an idle node.
-async fn refresh_stats(data: Rc<Data>, mut info: ProcessInfo) {
-    const BUSY: Duration = Duration::from_millis(100);
-    const IDLE: Duration = Duration::from_secs(1);
-    const CONTAINER: Duration = Duration::from_secs(10);
-    let probe = Probe::default();
-    let mut refreshed = data.clock.now().instant;
-    let mut container_read = refreshed;
-    let timer = Timer::new(data.clock);
-    let sleep = |time| timer.wait(Some(data.clock.now().instant + time));
-    loop {
-        tokio::select! {
-            () = data.io.notifier.active() => sleep(BUSY).await,
-            () = sleep(IDLE) => {}
-        }
-        data.io.notifier.clear_active();
-        data.refresh_memory(&probe);
-        let now = data.clock.now().instant;
-        if now.since(container_read) >= CONTAINER {
-            container_read = now;
-            let limit = container::budget();
-            data.call_without_activity(|plane| plane.set_container_memory(limit));
-        }
-        if now.since(refreshed) >= IDLE {
-            refreshed = now;
-            stats::refresh_cpu_time(&mut info);
-            data.plane.lock().set_process_info(info.clone());
-            if let Some(log) = context::current().audit.get() {
-                data.plane.lock().set_audit_lines_lost(log.lost());
-            }
-        }
     }
 }
 

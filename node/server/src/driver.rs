@@ -33,6 +33,12 @@ pub(crate) trait Plane: Sized + 'static {
     /// Returns the time at which the state machine next needs [`Self::handle_deadline`].
     fn deadline(&self) -> Option<Instant>;
 
+    /// Returns the time by which the driver's own periodic work needs [`Self::handle_deadline`].
+    /// This time never becomes earlier.
+    fn io_deadline(_io: &Self::Io) -> Option<Instant> {
+        None
+    }
+
     /// A hook that runs at the start of each [`Driver::call`].
     ///
     /// - The data plane uses it to mark the node as active.
@@ -177,6 +183,7 @@ impl<P: Plane> Driver<P> {
         let timer = Timer::new(self.clock);
         loop {
             let deadline = self.plane.lock().deadline();
+            let deadline = deadline.into_iter().chain(P::io_deadline(&self.io)).min();
             self.armed
                 .set(deadline.unwrap_or(Instant::from_micros(u64::MAX)));
             let near = self.clock.now().instant + P::YIELD_THRESHOLD;

@@ -28,17 +28,11 @@ const LOCK_SPINS: u32 = 100;
 /// faster than allocating a buffer for it.
 const COPIED_LEN_MAX: usize = 4096;
 
-/// Wakes the data thread in two cases:
-///
-/// - An idle node becomes active.
-/// - An I/O thread has executed commands that need follow-up work on the data thread.
+/// The signals between the data thread and the I/O threads that need no lock.
 #[derive(Debug, Default)]
 pub(crate) struct Notifier {
-    /// Whether the data plane has been active since memory statistics were last read.
+    /// Whether the data plane has been active since [`Self::take_active`].
     active: AtomicBool,
-    /// Wakes the task that refreshes the memory statistics when an idle node becomes active. That
-    /// task refreshes them less often while the node is idle.
-    activated: Notify,
     /// Notified when an I/O thread has executed commands that need follow-up work on the data
     /// thread.
     deferred: Notify,
@@ -60,20 +54,14 @@ impl Notifier {
     }
 
     pub(crate) fn mark_active(&self) {
-        if !self.active.load(Ordering::Relaxed) && !self.active.swap(true, Ordering::Relaxed) {
-            self.activated.notify_one();
+        if !self.active.load(Ordering::Relaxed) {
+            self.active.store(true, Ordering::Relaxed);
         }
     }
 
-    /// Waits until the node goes from idle to active.
-    pub(crate) async fn active(&self) {
-        self.activated.notified().await;
-    }
-
-    /// Marks the node as idle. The next activity in the data plane then wakes the task that waits
-    /// in [`Self::active`].
-    pub(crate) fn clear_active(&self) {
-        self.active.store(false, Ordering::Relaxed);
+    /// Returns whether the data plane has been active since the previous call.
+    pub(crate) fn take_active(&self) -> bool {
+        self.active.swap(false, Ordering::Relaxed)
     }
 
     /// Waits until an I/O thread has executed commands that need follow-up work on the data thread.

@@ -96,6 +96,20 @@ impl DataPlane {
             timing.record_spike(self.outbox.now, "expire-cycle", nanos);
         }
     }
+
+    /// Returns `false` while one call to [`Self::set_memory_stats`] per second is enough, because
+    /// the node does little and no limit depends on the result.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn wants_memory_stats(&self) -> bool {
+        let (usage, memory) = (memory_usage(self), &self.dataset.memory);
+        let maxmemory = self.env.settings.maxmemory;
+        memory.is_outdated(&usage, self.telemetry.stats.lock_held)
+            || (maxmemory > 0 && memory.used(&usage) > maxmemory / 2)
+            || !budget::has_ample_room(self)
+            || self.dataset.defrag.due().is_some()
+    }
+
     /// Records a sample of the allocator's statistics. Call this a few times per second.
     pub fn set_memory_stats(&mut self, mut stats: MemoryStats) {
         budget::check_budget(self, true);
@@ -105,7 +119,8 @@ impl DataPlane {
             .allocated
             .saturating_sub(self.clients.memory.reserved());
         let usage = memory_usage(self);
-        self.dataset.memory.set_allocator_stats(stats, &usage);
+        let worked = self.telemetry.stats.lock_held;
+        (self.dataset.memory).set_allocator_stats(stats, &usage, worked);
         self.clients
             .eviction_output
             .keep(0, self.clients.pooled_memory());

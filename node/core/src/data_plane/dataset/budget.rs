@@ -32,6 +32,8 @@ const BACKLOG_DIVISOR: u64 = 64;
 const BACKLOG_MAX: u64 = 64 << 20;
 /// The pool of a full node with little overhead.
 const POOL_PERCENT: u64 = 9;
+/// The share below which small changes cannot call for any step.
+const RELAXED_PERCENT: u64 = 75;
 /// The share from which free pages are released, so that the pool's room is not resident already.
 const RELEASE_PERCENT: u64 = 88;
 /// The shares from which defragmentation gets more CPU time, each with its percentage of a core.
@@ -71,6 +73,15 @@ pub(crate) struct Account {
     pub(crate) can_evict: bool,
     /// The part of `keyspace` that has a TTL, if the policy evicts no other keys.
     pub(crate) volatile: Option<u64>,
+}
+
+/// The counters that show cheaply whether the input of clients has changed the [`Account`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Activity {
+    /// The number of changes to the dataset.
+    pub(crate) changes: u64,
+    /// The bytes of all input so far, of the clients' buffers, and of their output.
+    pub(crate) bytes: [u64; 3],
 }
 
 /// The large command or transaction that a replica applies next.
@@ -114,6 +125,8 @@ pub(crate) struct Budget {
     keyspace_max: u64,
     /// A database, and the size above which a write to it must check the budget.
     watched: Option<(usize, u64)>,
+    /// The activity at the last check, if that followed a client's input and found ample room.
+    pub(crate) checked: Option<Activity>,
     expected: Option<Expectation>,
     /// The data that no claim takes, because the policy is `volatile-*`.
     pinned: u64,
@@ -485,6 +498,25 @@ impl Budget {
     #[inline]
     pub(crate) fn needs_check(&self, db: usize, len: u64) -> bool {
         self.watched.is_none_or(|(it, max)| it != db || len > max)
+    }
+
+    /// Returns whether there is no budget, or the node is far from all of its limits.
+    #[inline]
+    pub(crate) fn is_relaxed(&self) -> bool {
+        self.size == 0
+            || (self.resident < self.share(RELAXED_PERCENT)
+                && self.pool.total() <= self.tolerance()
+                && self.pool.claimed() == 0
+                && !self.is_under_pressure())
+    }
+
+    /// Returns whether only a few small reads have run since [`Self::checked`].
+    #[inline]
+    pub(crate) fn has_checked(&self, now: Activity) -> bool {
+        self.checked.is_some_and(|then| {
+            let moved = (0..now.bytes.len()).map(|it| now.bytes[it].abs_diff(then.bytes[it]));
+            now.changes == then.changes && moved.sum::<u64>() < self.size / 16384
+        })
     }
 
     /// Lets database `db`, which has `len` bytes, grow a little without a check.

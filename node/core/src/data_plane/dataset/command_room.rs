@@ -152,6 +152,12 @@ impl CommandRoom {
         self.used_keys.end();
     }
 
+    /// Returns whether no command holds, awaits or has been granted any room.
+    #[inline]
+    pub(crate) const fn is_unused(&self) -> bool {
+        self.wait.is_none() && self.outcome.is_none() && self.stretch.is_none() && !self.is_in_unit
+    }
+
     pub(crate) const fn is_in_unit(&self) -> bool {
         self.is_in_unit
     }

@@ -5,7 +5,14 @@
 //! usage is estimated as the last sample plus the change in those counts since then. A simulation
 //! has no allocator samples and uses the counts alone.
 
+use core::time::Duration;
+
 use crate::data_plane::base::MemoryStats;
+
+/// The change in the counted bytes that outdates a sample.
+const CHANGE_MAX: u64 = 256 * 1024;
+/// The working time that outdates a sample, because some memory, such as Lua's, is not counted.
+const WORK_MAX: Duration = Duration::from_millis(40);
 
 /// The memory usage that each component reports, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -67,6 +74,8 @@ pub(crate) struct MemoryTracker {
     stats: MemoryStats,
     /// The sum of [`MemoryUsage`] at the time of the last allocator sample, in bytes.
     usage: u64,
+    /// The total working time of the data plane at the last allocator sample.
+    worked: Duration,
     /// The allocated bytes at the first sample, before any data was loaded.
     startup: Option<u64>,
     peak: u64,
@@ -74,11 +83,22 @@ pub(crate) struct MemoryTracker {
 
 impl MemoryTracker {
     /// Records an allocator sample.
-    pub(crate) fn set_allocator_stats(&mut self, stats: MemoryStats, usage: &MemoryUsage) {
+    pub(crate) fn set_allocator_stats(
+        &mut self,
+        stats: MemoryStats,
+        usage: &MemoryUsage,
+        worked: Duration,
+    ) {
         self.stats = stats;
+        self.worked = worked;
         self.usage = usage.sum();
         self.startup.get_or_insert(stats.allocated);
         self.update_peak(usage);
+    }
+
+    /// Returns whether enough has happened since the last sample to make the estimate inexact.
+    pub(crate) fn is_outdated(&self, usage: &MemoryUsage, worked: Duration) -> bool {
+        usage.sum().abs_diff(self.usage) >= CHANGE_MAX || worked.abs_diff(self.worked) >= WORK_MAX
     }
 
     pub(crate) const fn allocator_stats(&self) -> MemoryStats {

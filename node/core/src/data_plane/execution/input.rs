@@ -108,7 +108,7 @@ pub(crate) fn process_input(plane: &mut DataPlane, client: ClientId, bytes: &[u8
     back_pressure::input::review(plane, client);
     plane.clients.submit_output(client);
     plane.clients.count_memory_of(client);
-    budget::check_budget(plane, false);
+    budget::check_budget_after_input(plane);
     if kept >= WAITING_INPUT_MAX && should_hold_input(plane, client) {
         plane.clients.hold_input(client, true, &mut plane.outbox);
     }

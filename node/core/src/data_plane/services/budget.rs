@@ -10,7 +10,7 @@ use super::{back_pressure, memory_usage, update_slow_path};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Consumer, LogLevel, MemoryStats};
 use crate::data_plane::clients::Notifier;
-use crate::data_plane::dataset::budget::Account;
+use crate::data_plane::dataset::budget::{Account, Activity};
 use crate::data_plane::dataset::memory::MemoryUsage;
 use crate::data_plane::stats::limits::Limit;
 
@@ -25,6 +25,33 @@ pub(crate) fn check_budget_after_write(plane: &mut DataPlane, db: usize) {
             plane.dataset.budget.watch(db, len, keyspace);
         }
     }
+}
+
+/// Checks the budget after a client's input, if that input can have mattered. A check costs more
+/// than a small read.
+#[inline]
+pub(crate) fn check_budget_after_input(plane: &mut DataPlane) {
+    if plane.dataset.budget.size() == 0 {
+        return;
+    }
+    let (input, clients) = (plane.telemetry.stats.net_input, &plane.clients.memory);
+    let activity = Activity {
+        changes: plane.persistence.dirty,
+        bytes: [input, clients.held(), clients.output()],
+    };
+    if !(plane.dataset.budget.has_checked(activity) && has_ample_room(plane)) {
+        apply_budget(plane, false);
+        plane.dataset.budget.checked = has_ample_room(plane).then_some(activity);
+    }
+}
+
+/// Returns whether nothing is short of memory, or close to that.
+#[inline]
+pub(crate) fn has_ample_room(plane: &DataPlane) -> bool {
+    plane.dataset.budget.is_relaxed()
+        && plane.dataset.command_room.is_unused()
+        && plane.clients.room.next_poll.is_none()
+        && !plane.dataset.evictor.is_over()
 }
 
 /// Compares the memory with the budget, and takes the steps that are due. With `is_forced`, the

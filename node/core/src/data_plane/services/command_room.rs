@@ -61,6 +61,7 @@ pub(crate) fn update_room(plane: &mut DataPlane) {
         *room = Default::default();
         return plane.keyspace.set_room(Room::UNLIMITED);
     }
+    budget.checked = None;
     room.update(budget, unit);
     let value = match plane.keyspace.options().policy {
         EvictionPolicy::NoEviction => u64::MAX,

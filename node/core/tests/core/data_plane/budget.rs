@@ -753,3 +753,25 @@ fn stalled_replica_is_dropped_within_the_budget_without_evicting_keys() {
     assert!(net.rigs[0].logged("closed for overcoming of output buffer limits"));
     net.expect(0, "DBSIZE", ":1000\r\n");
 }
+
+#[test]
+fn node_near_its_budget_wants_every_allocator_sample() {
+    let (mut rig, _, process) = measured(CACHE);
+    for (resident, is_wanted) in [(70, false), (80, true), (70, false)] {
+        process.set(&mut rig, resident, 0);
+        assert_eq!(rig.plane.wants_memory_stats(), is_wanted, "{resident}%");
+    }
+}
+
+#[test]
+fn small_reads_add_up_to_a_measurement_of_resident_memory() {
+    let (mut rig, client, process) = measured(CACHE);
+    let read = format!("GET {}", "k".repeat(500));
+    rig.ask(client, &read);
+    process.0[0].store(16 * MB, Ordering::Relaxed);
+    assert!(!rig.plane.wants_memory_stats());
+    for _ in 0..2000 {
+        rig.ask(client, &read);
+    }
+    assert!(rig.plane.wants_memory_stats());
+}

@@ -306,3 +306,22 @@ fn active_expiry_deletes_many_expired_keys() {
     assert_eq!(rig.stat(client, "expired_keys"), 20_000);
     rig.expect_contains(client, "INFO keyspace", "db0:keys=1,expires=0,avg_ttl=0");
 }
+
+#[test]
+fn allocator_sample_is_wanted_only_after_much_work_or_near_a_limit() {
+    let (mut rig, [client]) = Rig::standalone("maxmemory-rss 1gb").with_clients();
+    let large = format!("SET key {}", "v".repeat(500_000));
+    for (command, millis, is_wanted) in [
+        ("SET key value", 1, false),
+        ("GET key", 50, true),
+        ("GET key", 1, false),
+        (&large, 1, true),
+        ("CONFIG SET maxmemory 100mb", 1, false),
+        ("CONFIG SET maxmemory 15mb", 1, true),
+    ] {
+        rig.plane.set_memory_stats(allocated(10_000_000));
+        rig.ask(client, command);
+        rig.plane.record_lock_time(Duration::from_millis(millis));
+        assert_eq!(rig.plane.wants_memory_stats(), is_wanted, "{command:.30}");
+    }
+}
