@@ -2,6 +2,7 @@
 
 use shoal_core::{ClientId, DataEvent, MemoryDisk, PeerInfo};
 
+use super::budget::Process;
 use crate::support::{Rig, assert_contains, bulk, encode, encode_args};
 
 const CACHE: &str = "maxmemory-policy allkeys-lru\n";
@@ -156,6 +157,22 @@ fn requests_and_transactions_that_grow_in_steps_do_not_deadlock() {
     node.add(30, &transaction(&set("a", 10_000).repeat(20)), LEN);
     let (queued, replies) = ("+QUEUED\r\n".repeat(20), OK.repeat(20));
     node.expect(30, &format!("{OK}{queued}*20\r\n{replies}"));
+}
+
+#[test]
+fn transactions_finish_although_the_pool_shrinks_below_their_size() {
+    let (mut node, process) = (Node::new(CACHE), Process::default());
+    node.rig.expect(node.probe, "FLUSHALL SYNC", OK);
+    node.rig.plane.set_memory_gauge(Box::new(process.clone()));
+    process.set(&mut node.rig, 10, 0);
+    node.add(12, &transaction(&set("a", 10_000).repeat(20)), LEN);
+    node.run(50);
+    process.set(&mut node.rig, 97, 0);
+    node.run(200);
+    assert_eq!(node.evicted_clients(), 0);
+    process.set(&mut node.rig, 10, 0);
+    let (queued, replies) = ("+QUEUED\r\n".repeat(20), OK.repeat(20));
+    node.expect(12, &format!("{OK}{queued}*20\r\n{replies}"));
 }
 
 #[test]

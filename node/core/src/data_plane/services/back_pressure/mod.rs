@@ -45,7 +45,9 @@ pub(super) fn refresh(plane: &mut DataPlane) {
         memory.output(),
         plane.clients.copied_output(),
     ];
-    let own = (memory.buffers() + held[2]).saturating_sub(held[1]);
+    // Requests that were admitted before the pool shrank stop growing, and then run one by one.
+    let admitted = held[0].saturating_sub(memory.uploads());
+    let own = (memory.buffers() + held[2]).saturating_sub(held[1] + admitted);
     let is_overrun = budget.is_overrun(own, plane.outbox.now.instant);
     let is_pressed = budget.is_under_pressure();
     plane.clients.room.is_input_short = held[0] > 0 && input::is_short(plane);
