@@ -391,3 +391,22 @@ fn check_lists_what_would_not_be_copied_and_changes_nothing() {
     assert_eq!(setup.source.client().info_number("sync_full"), 0);
     assert_eq!(setup.home.path().read_dir().unwrap().count(), 0);
 }
+
+#[test]
+fn import_fails_and_keeps_its_copy_if_the_source_restarts_empty_before_the_comparison() {
+    let mut setup = Setup::new();
+    setup.run(&["SET", "key", "value"]);
+    let mut owner = setup.cluster.0[1].client();
+    owner.ok(&["CLIENT", "PAUSE", "600000", "WRITE"]);
+    let (address, cluster, home) = (setup.source.address(), &setup.cluster, setup.home.path());
+    let output = std::thread::scope(|scope| {
+        let import = scope.spawn(|| import(&address, cluster, home, &["--keep"]));
+        owner.wait_until(&["CLIENT", "LIST"], |it| it.contains("flags=b"));
+        setup.source.kill();
+        setup.source.restart();
+        owner.ok(&["CLIENT", "UNPAUSE"]);
+        import.join().unwrap()
+    });
+    assert_fails(&output, "has lost most of its keys");
+    assert_eq!(setup.cluster.text(&["GET", "key"]), "value");
+}

@@ -318,6 +318,10 @@ impl Import {
                 }
             }
         };
+        if self.journal.position != Some(Position::Done) || self.existing == Existing::Replace {
+            // Any copy passes the comparison with a source that has restarted empty meanwhile.
+            self.check_origin(&source)?;
+        }
         self.journal.record(Position::Done)?;
 
         let evicted = source.evicted_keys().saturating_sub(evicted_before);

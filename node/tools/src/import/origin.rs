@@ -1,4 +1,4 @@
-//! Detects that a source has lost its data between two runs of an import. Performs no I/O.
+//! Detects that a source has lost its data since an import began. Performs no I/O.
 
 use std::collections::BTreeMap;
 
@@ -32,13 +32,18 @@ impl Origin {
         format!("origin {}", words.join(" "))
     }
 
-    /// Returns whether processes are gone `now`, and no others have gained half of their keys.
+    /// Returns whether processes are gone `now`, and either no others have gained half of their keys,
+    /// or the successor of one is empty. The other shards can hide the former.
     pub(super) fn is_lost(&self, now: &Self) -> bool {
         let gone = self.0.iter().filter(|(id, _)| !now.0.contains_key(*id));
         let gained = sum(&now.0, |(id, keys)| {
             keys.saturating_sub(self.0.get(id).copied().unwrap_or(0))
         });
+        let successors = now.0.iter().filter(|(id, _)| !self.0.contains_key(*id));
+        let (empty, filled): (Vec<_>, Vec<_>) = successors.partition(|(_, keys)| **keys == 0);
+        let needed = gone.clone().filter(|(_, keys)| **keys > 0).count();
         gained < Lineage::Unrelated.keys_min(sum(gone, |(_, keys)| *keys))
+            || (!empty.is_empty() && filled.len() < needed)
     }
 }
 
@@ -63,6 +68,9 @@ mod tests {
         let of = |text| Origin::parse(&format!("origin {text}")).unwrap();
         let before = of("a=100 b=100 c=100");
         assert!(before.is_lost(&of("a=105 b=105 d=5")));
+        assert!(before.is_lost(&of("a=150 b=150 d=0")));
+        assert!(before.is_lost(&of("a=100 e=100 d=0")));
+        assert!(!before.is_lost(&of("a=100 b=100 c=100 d=0")));
         assert!(!before.is_lost(&of("a=0 b=100 d=90")));
         assert!(!before.is_lost(&of("a=150 b=150")));
     }
