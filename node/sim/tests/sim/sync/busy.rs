@@ -1,4 +1,4 @@
-//! Clients wait, instead of failing, while the members wait for room.
+//! Clients wait, instead of failing, while the members wait for room or catch up.
 
 use shoal_core::shoal_keyspace::{Allocation, DefragHint};
 use shoal_core::{MemoryGauge, MemoryStats};
@@ -72,4 +72,25 @@ fn wait_ends_when_busy_members_stop_responding() {
     world.advance_ms(2300);
     assert!(!world.is_connected(first));
     assert!(world.read(second).starts_with("-NOSYNCREPLICAS"));
+}
+
+#[test]
+fn clients_wait_while_all_members_lag_but_keep_acknowledging() {
+    let mut world = shard("sync-replica-timeout 200\n");
+    let (mut clients, mut has_lagged) = (Vec::new(), false);
+    for step in 0..80 {
+        for host in [B, C] {
+            let lag = std::time::Duration::from_millis(step.min(28) * 10);
+            world.network_mut().slow_down(A, host, lag);
+        }
+        let client = world.client(A);
+        clients.push((client, world.ask(client, "SET key value")));
+        world.advance_ms(20);
+        has_lagged |= field(&mut world, A, "sync_state") == "too-few-replicas";
+    }
+    assert!(has_lagged);
+    world.advance_ms(1000);
+    for (client, reply) in clients {
+        assert_eq!(reply + &world.read(client), "+OK\r\n");
+    }
 }

@@ -1,5 +1,5 @@
 //! Makes clients wait, instead of failing, for members that are *busy*: alive, but taking a large
-//! write or waiting for room.
+//! write, waiting for room, or catching up with a burst.
 //!
 //! All replicas of a full shard become busy with the same write, so removing one does not help. A
 //! notice affects neither the sync set nor what is committed.
@@ -58,7 +58,9 @@ impl SyncReplication {
         let since = self.busy.lacking_since.unwrap_or(now);
         self.busy.lacking_since = set.map(|_| since);
         let holds = set.is_some_and(|set| {
-            set.responsive_replicas() + self.busy_members(now) >= self.node.shard().min_replicas
+            let working = self.count_members(|it| now < it.busy_until.max(it.advancing_until));
+            let alive = working.max(set.responsive_replicas() + self.busy_members(now));
+            alive >= self.node.shard().min_replicas
                 && now.since(since) < BUSY_TIME_MAX + self.hold_timeout
         });
         if core::mem::replace(&mut self.busy.holds_commands, holds) && !holds {
@@ -75,10 +77,14 @@ impl SyncReplication {
     }
 
     fn busy_members(&self, now: Instant) -> usize {
+        self.count_members(|it| now < it.busy_until)
+    }
+
+    fn count_members(&self, is_counted: impl Fn(&Link) -> bool) -> usize {
         let members = &self.node.shard().members;
-        let is_busy = |it: &&Link| {
-            now < it.busy_until && members.get(&it.identity.node) == Some(&it.identity.incarnation)
-        };
-        self.links.iter().filter(is_busy).count()
+        let is_member =
+            |it: &&Link| members.get(&it.identity.node) == Some(&it.identity.incarnation);
+        let links = self.links.iter().filter(is_member);
+        links.filter(|it| is_counted(it)).count()
     }
 }

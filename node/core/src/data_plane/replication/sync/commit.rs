@@ -101,8 +101,12 @@ impl Committer<'_> {
                 set.disconnect(now, &link.identity);
                 return false;
             };
-            if link.is_known && core::mem::replace(&mut link.acked, replica.acked) != replica.acked
-            {
+            if link.is_known && link.acked != replica.acked {
+                // The first offset on a connection may be an old one.
+                if ReplOffset(0) < link.acked && link.acked < replica.acked {
+                    link.advancing_until = now + sync.timeout;
+                }
+                link.acked = replica.acked;
                 set.acknowledge(now, &link.identity, replica.acked, start);
             }
             true

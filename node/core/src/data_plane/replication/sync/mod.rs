@@ -115,6 +115,8 @@ struct Link {
     is_known: bool,
     /// The time at which the replica's last [notice](busy) expires.
     busy_until: Instant,
+    /// The time until which the last growth of `acked` shows that the replica is catching up.
+    advancing_until: Instant,
 }
 
 impl SyncReplication {
@@ -228,6 +230,7 @@ impl SyncReplication {
                 identity,
                 acked: ReplOffset(0),
                 busy_until: Instant::ORIGIN,
+                advancing_until: Instant::ORIGIN,
                 is_known: view.find(&identity.node).is_some(),
             });
         }
