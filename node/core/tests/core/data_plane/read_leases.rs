@@ -16,7 +16,7 @@ const OPTIONS: &str = "cluster-enabled yes\nsave \"\"\nappendonly yes\nappendfsy
 /// which is fast. The keys `{t}a` and `{t}b` are 1.
 fn primary(options: &str) -> (Rig, Box<SyncView>) {
     let options = format!("{OPTIONS}{options}");
-    let mut control = ControlPlane::new(config(&options), None, 3, START).unwrap();
+    let mut control = ControlPlane::new(config(&options), None, 3, START).expect("no file");
     let mut rig = Rig::from_disk(&options, MemoryDisk::default());
     rig.disk_latency = Duration::from_micros(50);
     let (client, mut view) = (rig.client(), None);
@@ -54,7 +54,7 @@ fn primary(options: &str) -> (Rig, Box<SyncView>) {
         assert_eq!(reply + &rig.read(client), OK, "{command}");
     }
     assert_eq!(rig.info(client, "sync_lease_state"), "held");
-    (rig, view.unwrap())
+    (rig, view.expect("the record has the shard"))
 }
 
 /// Stalls the disk, and sends a write that waits for it.
