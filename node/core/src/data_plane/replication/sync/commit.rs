@@ -91,6 +91,9 @@ impl Committer<'_> {
             && due < now
         {
             set.excuse(due..now);
+            for link in sync.links.iter_mut().filter(|it| due < it.advancing_until) {
+                link.advancing_until += now.since(due);
+            }
         }
         if has_output || has_publishes {
             let barrier = set.barrier(start);
