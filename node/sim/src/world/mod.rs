@@ -99,8 +99,9 @@ const REPLY_TIMEOUT_MS: u32 = 2000;
 /// The interval at which [`World::run_until`] evaluates its condition. Evaluating it after every
 /// event could cost more than the events themselves.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// The maximum number of steps at one instant. More indicate a busy loop in a node.
-const MAX_STEPS_PER_INSTANT: u32 = 10_000;
+/// The maximum number of steps at one instant. More indicate a busy loop in a node. With short
+/// turns, a pipeline with a command for each slot takes 16,384 steps.
+const MAX_STEPS_PER_INSTANT: u32 = 50_000;
 /// The number of nodes above which the simulator optimizes for CPU cache misses.
 ///
 /// A larger simulation does not fit in the cache. Its packet arrival times are rounded to
