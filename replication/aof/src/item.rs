@@ -60,7 +60,8 @@ pub struct AofError {
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum AofErrorKind {
-    /// An item starts with a byte other than `*` (command) or `#` (annotation).
+    /// An item starts with a byte other than `*` (command) or `#` (annotation), or an annotation
+    /// contains a zero byte.
     #[error("unexpected byte {got:#04x}")]
     UnexpectedByte {
         /// The unexpected byte.

@@ -170,6 +170,13 @@ impl AofReader {
         if end.unwrap_or(input.len()) > self.line_len_max {
             return Err(AofErrorKind::AnnotationTooLong);
         }
+        // A zeroed block that starts inside the line would otherwise hide the commands in it.
+        if end
+            .and_then(|end| input.get(..end))
+            .is_some_and(|line| line.contains(&0))
+        {
+            return Err(AofErrorKind::UnexpectedByte { got: 0 });
+        }
         self.scanned = if end.is_some() { 0 } else { input.len() };
         Ok(end)
     }

@@ -123,6 +123,7 @@ fn corrupt_command_is_rejected_with_its_start_offset() {
         (&b"!!!"[..], AofErrorKind::UnexpectedByte { got: b'!' }),
         (b"\r\n", AofErrorKind::UnexpectedByte { got: b'\r' }),
         (b"SET a 1\r\n", AofErrorKind::UnexpectedByte { got: b'S' }),
+        (b"#TS:\0\0\r\n", AofErrorKind::UnexpectedByte { got: 0 }),
         (b"*0\r\n", AofErrorKind::EmptyCommand),
         (b"*-1\r\n", AofErrorKind::EmptyCommand),
     ] {

@@ -75,7 +75,8 @@ fn await_rejoined(world: &mut World, host: HostId) {
     let owner = world.owner_of(b"n").unwrap();
     assert_eq!(text(world, owner, &["GET", "n"]), "5");
     assert_eq!(keys(world, host), 1);
-    assert!(world.hosts().iter().all(|it| files(world, *it).is_empty()));
+    let has_no_file = |it: &HostId| files(world, *it).is_empty();
+    assert!(world.hosts().iter().all(has_no_file), "{}", world.log());
 }
 
 #[test]
