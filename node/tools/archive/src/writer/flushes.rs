@@ -9,32 +9,51 @@ use shoal_resp::Frame;
 use super::{Command, Source, Writer};
 use crate::error::{Error, Result};
 
-const COUNTERS: [&str; 3] = ["cmdstat_flushall", "cmdstat_flushdb", "cmdstat_swapdb"];
+/// The commands that empty or replace a database, and the one that erases their statistics.
+const WATCHED: [&str; 4] = [
+    "cmdstat_flushall",
+    "cmdstat_flushdb",
+    "cmdstat_swapdb",
+    "cmdstat_config|resetstat",
+];
 /// The remaining TTL below which a missing key counts as expired, because clocks differ.
 const EXPIRY_MARGIN_MS: i64 = 2000;
 
+/// The statistics of all primaries that show a flush.
+#[derive(Default)]
+pub(super) struct Flushes {
+    /// The lines of the [`WATCHED`] commands.
+    lines: Vec<Option<String>>,
+    /// The number of `INFO` commands. Two resets can have the same line, but this number restarts.
+    queries: u64,
+}
+
+impl Flushes {
+    fn may_have_occurred_since(&self, before: &Self) -> bool {
+        self.lines != before.lines || self.queries < before.queries
+    }
+}
+
 impl Writer {
-    /// Returns the number of commands that have emptied or replaced a database.
-    pub(super) async fn count_flushes(&mut self) -> Result<u64> {
-        let mut count = 0u64;
+    pub(super) async fn flushes(&mut self) -> Result<Flushes> {
+        let mut found = Flushes::default();
         for (_, reply) in self.broadcast(&[b"INFO", b"commandstats"]).await? {
             let info = Info::from(&reply);
-            let calls = |name| Info::subfield(info.get(name)?, "calls")?.parse().ok();
-            count = COUNTERS
-                .into_iter()
-                .filter_map(calls)
-                .fold(count, u64::saturating_add);
+            (found.lines).extend(WATCHED.map(|name| info.get(name).map(String::from)));
+            let line = info.get("cmdstat_info");
+            let calls = line.and_then(|it| Info::subfield(it, "calls")?.parse().ok());
+            found.queries = found.queries.saturating_add(calls.unwrap_or(0));
         }
-        Ok(count)
+        Ok(found)
     }
 
-    /// Fails if the count of flushes exceeds `before`, and a key of `source` is missing.
+    /// Fails if a flush may have occurred since `before`, and a key of `source` is missing.
     pub(super) async fn check_flushes(
         &mut self,
-        before: u64,
+        before: &Flushes,
         source: &mut impl Source,
     ) -> Result<()> {
-        if self.count_flushes().await? <= before {
+        if !self.flushes().await?.may_have_occurred_since(before) {
             return Ok(());
         }
         source.rewind();

@@ -127,7 +127,7 @@ impl Writer {
         copied: &mut Copied,
     ) -> Result<()> {
         let (mut first_rejected, mut rejected) = (None, 0u64);
-        let flushes = self.count_flushes().await?;
+        let flushes = self.flushes().await?;
         while let Some(entries) = source.next().await? {
             for (entry, outcome) in entries.iter().zip(self.put(&entries, replace).await?) {
                 copied.written += u64::from(outcome == Outcome::Written);
@@ -151,7 +151,7 @@ impl Writer {
             let text = format!("{first}. Rejected keys: {rejected}");
             return Err(Error::Refused(self.config.node.clone(), text));
         }
-        self.check_flushes(flushes, source).await?;
+        self.check_flushes(&flushes, source).await?;
         loaded.complete()
     }
 }

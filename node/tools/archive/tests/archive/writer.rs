@@ -117,6 +117,28 @@ fn copy_fails_only_for_a_flush_of_its_own_keys() {
 }
 
 #[test]
+fn copy_fails_for_a_flush_despite_a_reset_of_the_statistics() {
+    const RESET: &str = "CONFIG RESETSTAT";
+    let resets_first = "CONFIG RESETSTAT; FLUSHALL";
+    let resets_last = "FLUSHALL; CONFIG RESETSTAT";
+    for (earlier, during) in [
+        ("PING", RESET),
+        ("PING", resets_last),
+        ("FLUSHALL", resets_first),
+        (RESET, resets_last),
+    ] {
+        let mut target = start(1, 0, "appendonly yes\nappendfsync always\n");
+        on(&mut target, FIRST, earlier);
+        // Commands take no simulated time, so only the monitoring tells two resets apart.
+        on(&mut target, FIRST, &["INFO"; 50].join("; "));
+        let mut rig = copy(target, 300);
+        rig.run_until(|it| keys_on(it, FIRST) > 20);
+        on(&mut rig.target, FIRST, during);
+        assert_eq!(rig.join().is_ok(), during == RESET, "{earlier}, {during}");
+    }
+}
+
+#[test]
 fn copy_waits_until_the_replica_has_the_keys() {
     let mut rig = copy(with_stalled_replica(), 30);
     rig.run(20_000);
