@@ -87,7 +87,7 @@ fn follow_of_a_source_that_restarts_empty_warns_or_fails_and_keeps_the_copy() {
         let mut follower = Follower::start_until_ready(source.port, target.0[0].port, options);
         source.kill();
         if starts_over {
-            target.0[0].ok(&["CLIENT", "IMPORT-LEASE", "ACQUIRE", "other", "0"]);
+            start_over(&source, &target);
             follower.wait_for("Copying all data again");
         }
         let _ = std::fs::remove_file(source.file("dump.rdb"));
@@ -131,18 +131,94 @@ fn loss_during_a_snapshot_fails_and_keeps_the_incomplete_copy() {
 
 #[test]
 #[ignore = "slow"]
-fn loss_before_the_snapshot_of_a_second_copy_fails() {
+fn loss_before_the_snapshot_of_a_second_copy_fails_and_keeps_the_first() {
     let (mut source, target) = (Server::start(&OPTIONS), Cluster::start());
     source.ok(&["MSET", "a", "1", "b", "2", "c", "3"]);
     let mut follower = Follower::start_until_ready(source.port, target.0[0].port, &["--keep-copy"]);
     source.ok(&["CONFIG", "SET", "repl-diskless-sync-delay", "600"]);
-    target.0[0].ok(&["CLIENT", "IMPORT-LEASE", "ACQUIRE", "other", "0"]);
-    wait_long("the import to start over", || target.size() == 0);
+    start_over(&source, &target);
+    (source.client()).wait_for_text(&["INFO", "replication"], "state=wait_bgsave");
     source.kill();
     let _ = std::fs::remove_file(source.file("dump.rdb"));
     source.restart();
-    follower.wait_for("the copy is incomplete");
+    follower.wait_for("has lost its data");
     follower.expect_exit(1);
+    assert_eq!(target.size(), 3);
+}
+
+/// Ends the import mode of the target, so that the import copies all data again.
+fn start_over(_source: &Server, target: &Cluster) {
+    target.0[0].ok(&["CLIENT", "IMPORT-LEASE", "ACQUIRE", "other", "0"]);
+}
+
+/// Makes the source refuse to continue its stream.
+fn force_resync(source: &Server, _target: &Cluster) {
+    source.ok(&["DEBUG", "CHANGE-REPL-ID"]);
+    source.client().text(&["CLIENT", "KILL", "TYPE", "replica"]);
+}
+
+/// Starts a source with 20 MB, and an import with `--keep-copy` that is ready.
+fn follow_large_source() -> (Server, Cluster, Follower) {
+    let options = ["--rdbcompression", "no", "--enable-debug-command", "yes"];
+    let source = Server::start(&[&OPTIONS[..], &options].concat());
+    let (mut client, target) = (source.client(), Cluster::start());
+    for key in 0..1000 {
+        client.ok(&["SET", &key.to_string(), &"x".repeat(20_000)]);
+    }
+    let follower = Follower::start_until_ready(source.port, target.0[0].port, &["--keep-copy"]);
+    (source, target, follower)
+}
+
+fn count_restores(target: &Cluster) -> Vec<String> {
+    let calls = |node: &Server| {
+        let stats = node.client().text(&["INFO", "commandstats"]);
+        let line = stats.lines().find(|it| it.starts_with("cmdstat_restore"));
+        line.unwrap_or_default().to_owned()
+    };
+    target.0.iter().map(calls).collect()
+}
+
+#[test]
+#[ignore = "slow"]
+fn loss_during_a_second_copy_keeps_every_key_of_the_first() {
+    for interrupt in [start_over, force_resync] {
+        let (mut source, target, mut follower) = follow_large_source();
+        let before = count_restores(&target);
+        source.ok(&["CONFIG", "SET", "rdb-key-save-delay", "100000"]);
+        interrupt(&source, &target);
+        wait_long("a part of the snapshot", || {
+            count_restores(&target) != before
+        });
+        source.kill();
+        source.restart();
+        follower.wait_for("has lost its data");
+        follower.expect_exit(1);
+        assert_eq!(target.size(), 1000);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn second_copy_deletes_outdated_keys_before_it_replays_writes_to_them() {
+    for interrupt in [start_over, force_resync] {
+        let (source, target, mut follower) = follow_large_source();
+        let before = count_restores(&target);
+        follower.signal("STOP");
+        source.ok(&["CONFIG", "SET", "rdb-key-save-delay", "100000"]);
+        interrupt(&source, &target);
+        // The import must not receive the deletions.
+        force_resync(&source, &target);
+        source.client().text(&["DEL", "1", "2"]);
+        follower.signal("CONT");
+        wait_long("a part of the snapshot", || {
+            count_restores(&target) != before
+        });
+        source.client().text(&["APPEND", "2", "new"]);
+        source.ok(&["CONFIG", "SET", "rdb-key-save-delay", "0"]);
+        follower.cut_over();
+        assert_eq!(target.size(), 999);
+        assert_eq!(target.text(&["GET", "2"]), "new");
+    }
 }
 
 #[test]
@@ -153,8 +229,7 @@ fn second_copy_of_a_shard_reports_each_verified_key_once() {
     let mut client = source.client();
     client.ok(&["MSET", "a", "1", "b", "2"]);
     let mut follower = Follower::start_until_ready(source.port, target.0[0].port, &[]);
-    client.ok(&["DEBUG", "CHANGE-REPL-ID"]);
-    client.text(&["CLIENT", "KILL", "TYPE", "replica"]);
+    force_resync(&source, &target);
     follower.wait_for("Copying it again");
     let output = follower.cut_over();
     assert_eq!(output.matches("2 keys verified. Ready").count(), 2);

@@ -77,8 +77,8 @@ pub(super) struct TargetScan {
 }
 
 impl Mirror {
-    /// Claims the cluster with the client name `name`, turns `import-mode` on, and deletes all keys
-    /// and functions. Adds the nodes that may have `import-mode` on to `enabled`.
+    /// Claims the cluster with the client name `name`, and turns `import-mode` on. Adds the nodes
+    /// that may have `import-mode` on to `enabled`.
     pub(super) async fn open(
         access: &Access,
         seed: Address,
@@ -103,14 +103,19 @@ impl Mirror {
             import_mode: ImportMode::start(&mut target, name, enabled).await?,
             target,
             layout,
-            has_staged: false,
+            has_staged: true,
             databases: DatabaseMap::default(),
         };
         // The writer detects the losses and evictions that follow its first check.
         mirror.check_unchanged().await?;
-        mirror.flush(None, None).await?;
-        mirror.replace_functions(Vec::new()).await?;
         Ok(mirror)
+    }
+
+    /// Deletes all keys and functions.
+    pub(super) async fn clear(&mut self) -> Result<(), Stop> {
+        self.flush(None, None).await?;
+        self.has_staged = false;
+        self.replace_functions(Vec::new()).await.map(drop)
     }
 
     /// Fails if another import follows a source into this cluster. Each import sets its name before
@@ -233,8 +238,19 @@ impl Mirror {
             }
             return Ok(());
         };
+        self.delete(db, shard, |_, _| true).await
+    }
+
+    /// Like [`Self::flush`], for the keys that `select` accepts.
+    pub(super) async fn delete(
+        &mut self,
+        db: Option<u32>,
+        shard: &Slots,
+        select: impl Fn(u32, &[u8]) -> bool,
+    ) -> Result<(), Stop> {
         let mut scan = self.start_scan(db, shard.followed()).await?;
-        while let Some((db, keys)) = self.scan(&mut scan, shard, shard.followed()).await? {
+        while let Some((db, mut keys)) = self.scan(&mut scan, shard, shard.followed()).await? {
+            keys.retain(|key| select(db, key));
             let db = self.target_of(db)?;
             let unlink = |key: &Bytes| Command::new(db, key, &[&b"UNLINK"[..], key]);
             self.query(&Vec::from_iter(keys.iter().map(unlink)), "UNLINK")

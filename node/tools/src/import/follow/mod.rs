@@ -14,6 +14,7 @@ mod inbox;
 mod interruption;
 mod key;
 mod mirror;
+mod overwritten;
 mod ranges;
 mod replay;
 mod sampler;
@@ -132,6 +133,7 @@ pub(super) async fn run(
         target_nodes: vec![options.target.address.clone()],
         enabled: EnabledNodes::default(),
         histories: Vec::new(),
+        keeps_earlier_copy: false,
         restarts: 0,
     };
     drop(target);
@@ -208,6 +210,8 @@ struct Follower<'a> {
     enabled: EnabledNodes,
     /// A slot and the history of each shard that the previous session has copied.
     histories: Vec<(Slot, History)>,
+    /// Whether the session overwrites the copy of an earlier one, instead of deleting it first.
+    keeps_earlier_copy: bool,
     restarts: u32,
 }
 
@@ -220,6 +224,7 @@ impl Follower<'_> {
                 Err(Stop::Fail(message)) => return Err(message),
                 Err(Stop::Restart(reason)) => reason,
             };
+            self.keeps_earlier_copy = self.options.follow.keep_copy;
             self.restarts += 1;
             if self.restarts > RESTARTS_MAX {
                 return Err(format!(
@@ -232,7 +237,7 @@ impl Follower<'_> {
         }
     }
 
-    /// Waits until both sides are available, and empties the target.
+    /// Waits until both sides are available, and empties the target unless it keeps its copy.
     async fn connect(&mut self) -> Result<(Servers, Mirror), String> {
         let deadline = Instant::now() + RETRY_TIMEOUT;
         loop {
@@ -257,6 +262,9 @@ impl Follower<'_> {
         }
         let seed = self.target_nodes[0].clone();
         let mut mirror = Mirror::open(&self.target, seed, &self.name, &mut self.enabled).await?;
+        if !self.keeps_earlier_copy {
+            mirror.clear().await?;
+        }
         mirror.report_waits(self.console.printer());
         mirror.databases = self.databases.clone();
         self.record.remove();

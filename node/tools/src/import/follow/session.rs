@@ -14,6 +14,7 @@ use super::feed::Feed;
 use super::history::{History, count_keys};
 use super::inbox::Event;
 use super::mirror::Mirror;
+use super::overwritten::Overwritten;
 use super::replay::Action;
 use super::shard::Shard;
 use super::shards::Shards;
@@ -150,6 +151,9 @@ impl<'a, 'b> Session<'a, 'b> {
             match shard.inbox.pop() {
                 None => break,
                 Some(Event::SnapshotKey(key, content)) => {
+                    if let Some(names) = &mut shard.overwritten {
+                        names.insert(key.db, &key.name);
+                    }
                     (shard.replay).handle_snapshot_key(key, content, &mut self.batch)?;
                 }
                 Some(Event::Transaction(commands, end)) => {
@@ -187,7 +191,8 @@ impl<'a, 'b> Session<'a, 'b> {
             Change::FullResync => self.begin_snapshot(index).await?,
             Change::FunctionLibrary(_) => self.are_functions_stale = true,
             Change::SnapshotEnd { position } | Change::Resumed { position } => {
-                shard.handle_stream_start(position);
+                self.delete_leftovers(index).await?;
+                self.shards[index].handle_stream_start(position);
             }
             Change::Migration { event, .. } => shard.replay.handle_migration(event),
             other => return Err(format!("Unexpected change in the source: {other:?}").into()),
@@ -215,10 +220,25 @@ impl<'a, 'b> Session<'a, 'b> {
         if has_copy {
             let text = format!("The source {address} cannot resume its stream. Copying it again");
             self.follower.console.warn(&text);
-            self.are_functions_stale = true;
-            self.mirror.flush(None, Some(shard.replay.slots())).await?;
+        } else if !self.follower.keeps_earlier_copy {
+            return Ok(());
+        }
+        self.are_functions_stale = true;
+        match self.follower.options.follow.keep_copy {
+            true => self.shards[index].overwritten = Some(Overwritten::default()),
+            false => self.mirror.flush(None, Some(shard.replay.slots())).await?,
         }
         Ok(())
+    }
+
+    /// Deletes the keys of an earlier copy that a complete snapshot has not overwritten. This must
+    /// precede the stream, whose commands would otherwise continue from their old values.
+    async fn delete_leftovers(&mut self, index: usize) -> Result<(), Stop> {
+        let Some(names) = self.shards[index].overwritten.take() else {
+            return Ok(());
+        };
+        let slots = self.shards[index].replay.slots();
+        (self.mirror.delete(None, slots, names.into_complement())).await
     }
 
     /// Fails if the snapshot of shard `new` would replace the copy of `old` after a loss of data.

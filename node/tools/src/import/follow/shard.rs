@@ -19,6 +19,7 @@ use super::inbox::{Event, Inbox};
 use super::interruption::InterruptionDetector;
 use super::key::Key;
 use super::mirror::Mirror;
+use super::overwritten::Overwritten;
 use super::replay::{Content, Replay, Sample, Scope};
 use super::sampler::Sampler;
 use super::slots::Slots;
@@ -61,6 +62,8 @@ pub(super) struct Shard {
     source_offset: u64,
     /// Whether the target can have keys from this shard.
     pub(super) has_copy: bool,
+    /// Present while the snapshot overwrites an earlier copy.
+    pub(super) overwritten: Option<Overwritten>,
     /// The number of snapshots since the shard's slots were last verified.
     pub(super) unverified_snapshots: u32,
     /// The earliest time for reading stale keys.
@@ -92,6 +95,7 @@ impl Shard {
             history: None,
             source_offset: 0,
             has_copy: track.is_some(),
+            overwritten: None,
             unverified_snapshots: 0,
             recopy_at: Instant::now(),
             retry_at: Instant::now(),

@@ -64,7 +64,7 @@ impl Shards {
             let slots = shards.served_by(source, node);
             shards.slot_count += slots.len();
             shards.add(None, node.clone(), slots);
-            // An earlier copy has just been deleted, and the source can fail before its snapshot.
+            // The source can fail before the snapshot that replaces an earlier copy.
             if !follower.histories.is_empty() {
                 shards[index].history = History::of(info, follower.scope);
             }
