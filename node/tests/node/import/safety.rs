@@ -410,3 +410,32 @@ fn import_fails_and_keeps_its_copy_if_the_source_restarts_empty_before_the_compa
     assert_fails(&output, "has lost most of its keys");
     assert_eq!(setup.cluster.text(&["GET", "key"]), "value");
 }
+
+#[test]
+#[ignore = "slow"]
+fn import_with_replace_keeps_the_copy_of_a_shard_that_restarts_empty_among_the_deletions() {
+    let (mut source, cluster, home) = (Cluster::start(), Cluster::start(), TempDir::new().unwrap());
+    let address = source.address();
+    // The import looks up the keys in the order in which it has copied them, 1,000 at a time.
+    let keys = Vec::from_iter((0..1000).map(|it| format!("{{b}}{it}")));
+    let mut client = source.0[0].client();
+    keys.iter().for_each(|key| client.ok(&["SET", key, "1"]));
+    succeeded(&import(&address, &cluster, home.path(), &[]));
+    source.0[1].ok(&["SET", "a", "only copy"]);
+    succeeded(&import(&address, &cluster, home.path(), &["--keep"]));
+    client.number(&["DEL", &keys[0]]);
+
+    let mut owner = cluster.0[0].client();
+    owner.ok(&["CLIENT", "PAUSE", "600000", "WRITE"]);
+    let output = std::thread::scope(|scope| {
+        let import = scope.spawn(|| import(&address, &cluster, home.path(), &["--replace"]));
+        owner.wait_until(&["CLIENT", "LIST"], |it| it.contains("flags=b"));
+        source.0[1].kill();
+        source.0[1].restart();
+        (source.0[1].client()).wait_for_text(&["CLUSTER", "INFO"], "cluster_state:ok");
+        owner.ok(&["CLIENT", "UNPAUSE"]);
+        import.join().unwrap()
+    });
+    assert_fails(&output, "has lost most of its keys");
+    assert_eq!(cluster.text(&["GET", "a"]), "only copy");
+}

@@ -14,12 +14,12 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use shoal_archive::writer::Command;
 use shoal_resp::{Frame, write_command};
-use shoal_slots::{DatabaseSet, SlotMap};
 
 use super::Import;
 use super::entry::Entry;
 use super::origin::Origin;
 use super::plan::Existing;
+use super::servers::Servers;
 use super::source::Source;
 use super::target::connect;
 use crate::remote::{Access, Address, Client, Failure};
@@ -178,9 +178,7 @@ impl Import {
         kept.add_origin(source)?;
         let mut lookup = Lookup {
             access,
-            seed: servers.first_node(),
-            slots: servers.slots(),
-            unsharded: servers.unsharded,
+            servers,
             clients: BTreeMap::new(),
         };
         let (mut removed, mut has_deletions) = (0, false);
@@ -212,9 +210,7 @@ impl Import {
 /// Checks whether keys exist in the source.
 struct Lookup<'a> {
     access: &'a Access,
-    seed: &'a Address,
-    slots: &'a SlotMap,
-    unsharded: DatabaseSet,
+    servers: &'a Servers,
     /// The connection to each primary. The key of a standalone server is `None`.
     clients: BTreeMap<Option<&'a shoal_slots::Address>, Client>,
 }
@@ -224,17 +220,17 @@ impl Lookup<'_> {
     async fn partition(&mut self, entries: Vec<Entry>) -> Result<(Vec<Entry>, Vec<Entry>), String> {
         let mut groups = BTreeMap::<_, Vec<Entry>>::new();
         for entry in entries {
-            let slot = (self.unsharded).slot_of_key(entry.database as usize, &entry.key);
-            let primary = self.slots.primary(slot);
+            let slot = (self.servers.unsharded).slot_of_key(entry.database as usize, &entry.key);
+            let primary = self.servers.slots().primary(slot);
             let group = groups.entry((entry.database, primary));
             group.or_default().push(entry);
         }
         let (mut present, mut deleted) = (Vec::new(), Vec::new());
         for ((database, primary), entries) in groups {
-            let node = primary.map_or(self.seed.clone(), Address::from);
+            let node = primary.map_or(self.servers.first_node().clone(), Address::from);
             let client = match self.clients.entry(primary) {
                 Occupied(client) => client.into_mut(),
-                Vacant(vacant) => vacant.insert(connect(self.access, &node).await?),
+                Vacant(vacant) => vacant.insert(reconnect(self.access, self.servers, &node).await?),
             };
             let with_context = |failure: Failure| format!("{node}: {failure}");
             let mut request = Vec::new();
@@ -255,6 +251,21 @@ impl Lookup<'_> {
             }
         }
         Ok((present, deleted))
+    }
+}
+
+/// Connects to `node`. Fails if it has lost its data since `servers` was opened.
+async fn reconnect(access: &Access, servers: &Servers, node: &Address) -> Result<Client, String> {
+    let mut client = connect(access, node).await?;
+    let now = client.info(&["INFO"]).await;
+    let now = now.map_err(|failure| format!("{node}: {failure}"))?;
+    let before = servers.nodes().iter().filter(|it| it.0 == *node);
+    match Origin::of(before.map(|it| &it.1)).is_lost(&Origin::of([&now])) {
+        true => Err(format!(
+            "The source {node} has lost most of its keys, probably in a restart. The cluster keeps \
+             their copies"
+        )),
+        false => Ok(client),
     }
 }
 
