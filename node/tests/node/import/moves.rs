@@ -290,6 +290,22 @@ fn slot_that_is_reassigned_without_its_keys_is_a_loss() {
 
 #[test]
 #[ignore = "needs redis-server"]
+fn shard_that_is_lost_while_the_import_starts_over_is_not_hidden_by_its_successor() {
+    let mut it = Setup::start(REDIS_7.require(), &["--keep-copy"]);
+    it.source.nodes[1].ok(&words("MSET {a}1 x {a}2 x {a}3 x"));
+    wait_long("the writes", || it.target.text(&["DBSIZE"]) == "6");
+    let lost = it.source.nodes[0].id();
+    it.source.nodes[0].kill();
+    it.target.ok(&words("CLIENT IMPORT-LEASE ACQUIRE other 0"));
+    it.follower.wait_for("Copying all data again");
+    it.source.nodes[1].ok(&["CLUSTER", "FORGET", &lost]);
+    it.source.nodes[1].ok(&words("CLUSTER ADDSLOTSRANGE 0 8191"));
+    assert_contains!(it.follower.expect_exit(1), "has lost its data");
+    assert_eq!(it.target.text(&["DBSIZE"]), "6");
+}
+
+#[test]
+#[ignore = "needs redis-server"]
 fn shard_that_restarts_after_a_move_is_copied_again_unless_it_is_empty() {
     let mut it = Setup::start(REDIS_7.require(), &["--keep-copy"]);
     it.migrate_keys(0, 1);

@@ -30,17 +30,8 @@ impl History {
     /// Fails if the shard's primary `source`, whose reply to `INFO` is `info`, has another
     /// replication ID and has lost the keys.
     pub(super) fn check(self, source: &Address, info: &Info, scope: Scope) -> Result<(), String> {
-        let is_known = |name| {
-            let replid = info.get(name).map(|it| ReplId::parse(it.as_bytes()));
-            replid.is_some_and(|it| it.is_ok_and(|it| it == self.replid))
-        };
-        let lineage = match (is_known("master_replid"), is_known("master_replid2")) {
-            (true, _) => Lineage::Same,
-            (false, true) => Lineage::Successor,
-            (false, false) => Lineage::Unrelated,
-        };
         match count_keys(info.databases(), scope) {
-            keys if keys >= lineage.keys_min(self.keys) => Ok(()),
+            keys if keys >= self.lineage(info).keys_min(self.keys) => Ok(()),
             keys => Err(format!(
                 "The source {source} has lost its data, probably in a restart: it has a new \
                  replication ID and {} instead of {}{}",
@@ -52,6 +43,39 @@ impl History {
                 }
             )),
         }
+    }
+
+    fn lineage(self, info: &Info) -> Lineage {
+        let is_known = |name| info.number(name) == Some(self.replid);
+        match (is_known("master_replid"), is_known("master_replid2")) {
+            (true, _) => Lineage::Same,
+            (false, true) => Lineage::Successor,
+            (false, false) => Lineage::Unrelated,
+        }
+    }
+}
+
+/// Fails if some of the `histories` have ended, and the current `primaries` have not gained their
+/// keys. The keys that a primary had before would hide that loss from [`History::check`].
+pub(super) fn check_ended(
+    histories: &[History],
+    primaries: &[&Info],
+    scope: Scope,
+) -> Result<(), String> {
+    let continues = |history: &History, info| history.lineage(info) != Lineage::Unrelated;
+    let has_ended = |it: &&History| !primaries.iter().any(|info| continues(it, info));
+    let ended: u64 = histories.iter().filter(has_ended).map(|it| it.keys).sum();
+    let gains = primaries.iter().map(|info| {
+        let own = histories.iter().find(|it| continues(it, info));
+        count_keys(info.databases(), scope).saturating_sub(own.map_or(0, |it| it.keys))
+    });
+    match gains.sum::<u64>() {
+        gained if gained >= Lineage::Unrelated.keys_min(ended) => Ok(()),
+        gained => Err(format!(
+            "The source has lost its data: shards with {} are gone, and the others have gained only \
+             {gained}",
+            plural(ended, "key", "keys")
+        )),
     }
 }
 

@@ -252,14 +252,7 @@ impl Follower<'_> {
 
     async fn try_connect(&mut self) -> Result<(Servers, Mirror), Stop> {
         let source = self.survey().await.map_err(Stop::Restart)?;
-        for &(slot, history) in &self.histories {
-            let primary = source.slots().primary(slot).map(Address::from);
-            let mut nodes = source.nodes().iter();
-            if let Some((node, info)) = nodes.find(|it| primary.as_ref().is_none_or(|p| *p == it.0))
-            {
-                (history.check(node, info, self.scope)).or_else(|loss| self.handle_loss(&loss))?;
-            }
-        }
+        (self.check_histories(&source)).or_else(|loss| self.handle_loss(&loss))?;
         let seed = self.target_nodes[0].clone();
         let mut mirror = Mirror::open(&self.target, seed, &self.name, &mut self.enabled).await?;
         if !self.keeps_earlier_copy {
@@ -270,6 +263,21 @@ impl Follower<'_> {
         self.record.remove();
         self.target_nodes = mirror.members();
         Ok((source, mirror))
+    }
+
+    /// Fails if `source` has lost the data that the previous session has copied.
+    fn check_histories(&self, source: &Servers) -> Result<(), String> {
+        for &(slot, history) in &self.histories {
+            let primary = source.slots().primary(slot).map(Address::from);
+            let mut nodes = source.nodes().iter();
+            if let Some((node, info)) = nodes.find(|it| primary.as_ref().is_none_or(|p| *p == it.0))
+            {
+                history.check(node, info, self.scope)?;
+            }
+        }
+        let histories = Vec::from_iter(self.histories.iter().map(|it| it.1));
+        let primaries = Vec::from_iter(source.nodes().iter().map(|it| &it.1));
+        history::check_ended(&histories, &primaries, self.scope)
     }
 
     /// Reports that the source has lost its data. Fails with `--keep-copy`.
