@@ -360,6 +360,24 @@ fn import_with_replace_removes_deleted_keys_of_a_source_cluster() {
 }
 
 #[test]
+fn import_with_follow_refuses_a_standby() {
+    let standby = Cluster::start_program(&shoal(), &["--standby", "yes"]);
+    let source = Server::start(&["--save", ""]);
+    source.ok(&["SET", "key", "value"]);
+    let (from, to) = (source.address(), standby.address());
+    let args = [
+        "import",
+        &from,
+        &to,
+        "--follow",
+        "--flush",
+        "--auto-cut-over",
+    ];
+    assert_fails(&run(&shoal(), &args), "is a standby");
+    assert_eq!(standby.size(), 0);
+}
+
+#[test]
 #[ignore = "needs Redis 8"]
 fn check_lists_what_would_not_be_copied_and_changes_nothing() {
     let program = REDIS_8.require();
