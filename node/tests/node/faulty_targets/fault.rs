@@ -22,6 +22,8 @@ pub(super) enum Fault {
     FailsOver,
     /// Like `FailsOver`, when the tool has written all keys and waits for the replica.
     FailsOverAtTheEnd,
+    /// A client flushes the shard when the tool has written all keys and waits for the replica.
+    FlushedAtTheEnd,
     /// Nearly all slots migrate atomically.
     MovesSlots,
     /// A slot migrates key by key, and stays open until a write is redirected.
@@ -47,7 +49,7 @@ impl Incident {
         match fault {
             TooSmall => configure("CONFIG SET maxmemory 100kb maxmemory-policy allkeys-lru"),
             RejectsKey => configure("ACL SETUSER default resetkeys ~[^u]*"),
-            ReplicaLags | FailsOver | FailsOverAtTheEnd => {
+            ReplicaLags | FailsOver | FailsOverAtTheEnd | FlushedAtTheEnd => {
                 target.world.suspend_replication(REPLICA)
             }
             _ => {}
@@ -84,7 +86,9 @@ impl Incident {
                 .any(|it| has_replied(target, it, "NOPERM")),
             FailsOver => target.primaries().contains(&REPLICA),
             MovesSlots => self.has_begun && target.keyspace(OTHER).total_keys() == KEYS,
-            BrieflyFull | ReplicaLags | FailsOverAtTheEnd | MovesKeys => self.has_ended,
+            BrieflyFull | ReplicaLags | FailsOverAtTheEnd | FlushedAtTheEnd | MovesKeys => {
+                self.has_ended
+            }
         }
     }
 
@@ -124,6 +128,10 @@ impl Incident {
                 target.world.resume_replication(REPLICA).unwrap();
             }
             (Fault::FailsOverAtTheEnd, _) if awaits_replica(target) => fail_over(target),
+            (Fault::FlushedAtTheEnd, _) if awaits_replica(target) => {
+                target.call(PRIMARY, "FLUSHALL");
+                target.world.resume_replication(REPLICA).unwrap();
+            }
             (_, Some(slot)) if has_replied(target, PRIMARY, "ASK") => finish_move(target, slot),
             _ => return false,
         }

@@ -16,7 +16,7 @@ use target::Target;
 use tool::{Mode, Tool};
 
 /// Each fault, and a part of the error if no copy can succeed despite it.
-const TABLE: [(Fault, Option<&str>); 10] = [
+const TABLE: [(Fault, Option<&str>); 11] = [
     (Fault::TooSmall, Some("has memory for only")),
     (Fault::Evicts, Some("evicted")),
     (Fault::Full, Some("out of memory")),
@@ -25,6 +25,7 @@ const TABLE: [(Fault, Option<&str>); 10] = [
     (Fault::ReplicaLags, None),
     (Fault::FailsOver, None),
     (Fault::FailsOverAtTheEnd, None),
+    (Fault::FlushedAtTheEnd, None),
     (Fault::MovesSlots, None),
     (Fault::MovesKeys, None),
 ];
@@ -33,9 +34,15 @@ const TABLE: [(Fault, Option<&str>); 10] = [
 fn run_table(mode: Mode) {
     let source = &Source::start(mode);
     thread::scope(|scope| {
-        // A standby refuses to open a slot.
-        let is_possible = |it: &(Fault, _)| (mode, it.0) != (Mode::Standby, Fault::MovesKeys);
-        for (fault, error) in TABLE.into_iter().filter(is_possible) {
+        for (fault, error) in TABLE {
+            let error = match (mode, fault) {
+                // A standby refuses to open a slot, and a client's flush.
+                (Mode::Standby, Fault::MovesKeys | Fault::FlushedAtTheEnd) => continue,
+                // These modes have no pass that would copy the keys again.
+                (Mode::ImportFollow, Fault::FlushedAtTheEnd) => Some("Do not switch"),
+                (Mode::RestoreUntil, Fault::FlushedAtTheEnd) => Some("has flushed"),
+                _ => error,
+            };
             let thread = thread::Builder::new().name(format!("{mode:?}, {fault:?}"));
             let row = move || run_row(mode, source, fault, error);
             thread.spawn_scoped(scope, row).unwrap().join().unwrap();

@@ -37,16 +37,36 @@ impl Import {
         source.rewind(only_db0).await?;
         let mut stats = PassStats::default();
         for _ in 0..ROUNDS {
+            let before = self.write(async |it| it.flushes().await).await?;
+            let keys = self.count_used_databases(source).await?;
             stats = self.compare(source).await?;
             if !self.confirm().await? {
                 return Ok(None);
             }
             stats.resharded |= !source.rewind(only_db0).await?;
-            if stats.written == 0 && !stats.resharded {
+            let after = self.write(async |it| it.flushes().await).await?;
+            if after.may_have_occurred_since(&before) {
+                // Regular flushes of another database must not fail the last pass.
+                stats.flushed = self.count_used_databases(source).await? < keys;
+            } else if stats.written == 0 && !stats.resharded {
                 break;
             }
         }
         Ok(Some(stats))
+    }
+
+    /// Returns the number of keys in those databases of the target that receive the source's,
+    /// plus all expired keys, so that only a deletion lowers the result.
+    async fn count_used_databases(&mut self, source: &Source) -> Result<u64, String> {
+        let databases = source.databases().into_iter();
+        let used = Vec::from_iter(databases.flat_map(|(db, _)| self.database_for(db)));
+        let counts = self.target.counts().await?.into_iter();
+        let kept = counts.filter(|it| used.contains(&it.0)).map(|it| it.1);
+        let stats = self.target.info("stats").await?;
+        let expired = stats
+            .iter()
+            .filter_map(|it| it.1.number::<u64>("expired_keys"));
+        Ok(kept.chain(expired).fold(0, u64::saturating_add))
     }
 
     /// Returns one error message for each problem that leaves the import incomplete. `last` holds
@@ -64,6 +84,13 @@ impl Import {
             failures.push(
                 "The source moved slots or failed over during the last comparison. Run the same \
                  command with --replace"
+                    .into(),
+            );
+        }
+        if last.flushed {
+            failures.push(
+                "A client flushed the cluster during the last comparison. Stop that client, then run \
+                 the same command with --replace"
                     .into(),
             );
         }

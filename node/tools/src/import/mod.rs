@@ -362,6 +362,8 @@ struct PassStats {
     shadowed: u64,
     /// Whether any keys of the source moved to a different primary during this pass.
     resharded: bool,
+    /// Whether a client has flushed keys of the target during this pass.
+    flushed: bool,
 }
 
 struct Import {

@@ -20,8 +20,8 @@ const WATCHED: [&str; 4] = [
 const EXPIRY_MARGIN_MS: i64 = 2000;
 
 /// The statistics of all primaries that show a flush.
-#[derive(Default)]
-pub(super) struct Flushes {
+#[derive(Debug, Default)]
+pub struct Flushes {
     /// The lines of the [`WATCHED`] commands.
     lines: Vec<Option<String>>,
     /// The number of `INFO` commands. Two resets can have the same line, but this number restarts.
@@ -29,13 +29,16 @@ pub(super) struct Flushes {
 }
 
 impl Flushes {
-    fn may_have_occurred_since(&self, before: &Self) -> bool {
+    /// Returns whether a client has flushed a database, or erased the evidence of that.
+    #[must_use]
+    pub fn may_have_occurred_since(&self, before: &Self) -> bool {
         self.lines != before.lines || self.queries < before.queries
     }
 }
 
 impl Writer {
-    pub(super) async fn flushes(&mut self) -> Result<Flushes> {
+    /// Reads the statistics, for a comparison with later ones.
+    pub async fn flushes(&mut self) -> Result<Flushes> {
         let mut found = Flushes::default();
         for (_, reply) in self.broadcast(&[b"INFO", b"commandstats"]).await? {
             let info = Info::from(&reply);
@@ -66,8 +69,8 @@ impl Writer {
             for (entry, reply) in entries.iter().zip(replies) {
                 if reply != Frame::Integer(1) && entry.expires.is_none_or(|at| at > soon) {
                     return Err(Error::Unsuitable(
-                        "A client has flushed or swapped a database of the target, so the copy is \
-                         incomplete. Run the command again"
+                        "Copied keys are missing after a client has flushed or swapped a database of \
+                         the target, or reset its statistics. Run the command again"
                             .into(),
                     ));
                 }

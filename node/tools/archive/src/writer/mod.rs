@@ -7,7 +7,7 @@
 //! | `room` | Refuses data that cannot fit, before the first write |
 //! | `refusal` | Decides which failed commands are sent again |
 //! | `watch` | Detects evictions, and changes of the primaries that may have lost writes |
-//! | `flushes` | Detects that a client has flushed keys that no comparison checks |
+//! | `flushes` | Detects that a client has flushed copied keys |
 //! | `replicas` | Waits until the replicas have the writes |
 //!
 //! This module serves Shoal's own tools and simulator, and is not a stable interface.
@@ -41,6 +41,7 @@ use crate::store::RETRY_TIMEOUT;
 use crate::target::{Locator, Target};
 pub use command::Command;
 pub use entry::Entry;
+pub use flushes::Flushes;
 pub use functions::{Conflict, Loaded, parse_libraries};
 pub(crate) use joiner::Joiner;
 pub use keys::{Copied, Outcome, Source};
