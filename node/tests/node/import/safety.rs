@@ -457,3 +457,29 @@ fn import_with_replace_keeps_the_copy_of_a_shard_that_restarts_empty_among_the_d
     assert_fails(&output, "has lost most of its keys");
     assert_eq!(cluster.text(&["GET", "a"]), "only copy");
 }
+
+#[test]
+fn import_of_a_file_keeps_a_key_that_a_client_creates_in_the_empty_target() {
+    let setup = Setup::new();
+    setup.run(&["SET", "key", "old"]);
+    setup.run(&["SAVE"]);
+    let file = setup.source.file("dump.rdb").display().to_string();
+    let [mut admin, mut client] = [(); 2].map(|()| setup.cluster.0[1].client());
+    let mut await_blocked = |count| {
+        admin.wait_until(&["CLIENT", "LIST"], |it| {
+            it.matches("flags=b").count() == count
+        });
+    };
+    setup.cluster.0[1].ok(&["CLIENT", "PAUSE", "600000", "WRITE"]);
+    client.send(b"SET key new\r\n");
+    await_blocked(1);
+    let (cluster, home) = (&setup.cluster, setup.home.path());
+    let output = std::thread::scope(|scope| {
+        let import = scope.spawn(|| import(&file, cluster, home, &[]));
+        await_blocked(2);
+        cluster.0[1].ok(&["CLIENT", "UNPAUSE"]);
+        import.join().unwrap()
+    });
+    assert_fails(&output, "1 key with different values");
+    assert_eq!(setup.cluster.text(&["GET", "key"]), "new");
+}

@@ -96,8 +96,8 @@ impl Import {
         }
         if self.existing == Existing::Fail && last.taken > 0 {
             failures.push(format!(
-                "The resumed import found {} with different values in the source and the cluster. \
-                 --replace overwrites existing keys; --keep preserves them",
+                "Found {} with different values in the source and the cluster. --replace \
+                 overwrites existing keys; --keep preserves them",
                 plural(last.taken, "key", "keys")
             ));
         }

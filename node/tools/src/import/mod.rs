@@ -268,7 +268,8 @@ impl Import {
         let (journal, existing) =
             plan(conflicts, &state, source, &mut target, &target_databases).await?;
         // A kept key can be smaller than the source's. A later run must not delay the cut-over.
-        if existing == Existing::Replace && journal.position != Some(Position::Done) {
+        let keeps_none = existing == Existing::Replace || target.count().await? == 0;
+        if keeps_none && journal.position != Some(Position::Done) {
             room::check(
                 source,
                 &mut target,

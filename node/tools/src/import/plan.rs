@@ -96,7 +96,14 @@ pub(super) async fn plan(
             )
         }
     };
-    Ok((journal, existing))
+    // Clients may reach an empty target during the copy. A key of a file is written only once,
+    // unless a lower database has one of the same name.
+    let writes_once =
+        matches!(source, Source::File(_)) && journal.rules.databases != Databases::Merge;
+    match existing {
+        Existing::Replace if writes_once && !options.replace => Ok((journal, Existing::Fail)),
+        _ => Ok((journal, existing)),
+    }
 }
 
 /// Fails if the source has keys for a database that the target lacks, or if `--map-database` would
