@@ -199,3 +199,28 @@ fn contradictory_or_invalid_arguments_are_rejected() {
     ];
     expect_failure(run_shoal(&args), "such as 12h");
 }
+
+#[test]
+#[ignore = "slow"]
+fn library_with_other_code_needs_replace_or_keep() {
+    let (server, archive) = (start_server(), Archive::in_directory());
+    let load = |result| {
+        let code =
+            format!("#!lua name=l\nredis.register_function('f', function() return {result} end)");
+        assert_eq!(server.text(&["FUNCTION", "LOAD", "REPLACE", &code]), "l");
+    };
+    load(1);
+    archive.record(&server.address(), &[]).catch_up();
+    let restore =
+        |more| archive.restore(&server.address(), &words(&format!("--until latest{more}")));
+    expect_success(restore(""));
+    load(2);
+    expect_failure(restore(""), "1 function library with other code");
+    assert_contains!(
+        expect_success(restore(" --keep")),
+        "keeps 1 function library"
+    );
+    assert_eq!(server.text(&["FCALL", "f", "0"]), "2");
+    expect_success(restore(" --replace"));
+    assert_eq!(server.text(&["FCALL", "f", "0"]), "1");
+}

@@ -114,6 +114,8 @@ pub struct Plan {
     pub libraries: usize,
     /// The number of keys in the target, whatever their names.
     pub existing_keys: u64,
+    /// The number of libraries to load that the target has with other code.
+    pub conflicting_libraries: usize,
 }
 
 /// An event in the replication streams of a cluster.

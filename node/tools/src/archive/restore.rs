@@ -103,6 +103,17 @@ fn confirm(
             ));
         }
     };
+    if plan.conflicting_libraries > 0 && !scope.replace {
+        let count = plan.conflicting_libraries as u64;
+        let libraries = plural(count, "function library", "function libraries");
+        if !scope.keep {
+            return Err(format!(
+                "The target already has {libraries} with other code. Add --replace to overwrite \
+                 libraries of the same name, or --keep to keep them"
+            ));
+        }
+        warnings.push(format!("The target keeps {libraries} with other code"));
+    }
     let (mut content, time) = (plural(plan.keys, "key", "keys"), timestamp(plan.time));
     content.extend((plan.libraries > 0).then_some(" and the functions"));
     let expired = plural(plan.expired, "other key has", "other keys have");

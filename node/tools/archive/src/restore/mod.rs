@@ -57,6 +57,8 @@ pub(crate) async fn run(io: Io, config: RestoreConfig) -> Result<()> {
         false => Libraries::default(),
     };
     plan.libraries = libraries.0.len();
+    let conflicts = async |it: &mut Target| it.count_conflicts(&libraries).await;
+    plan.conflicting_libraries = writer.retry(conflicts).await?;
     plan.existing_keys = writer.retry(async |it| inspect(it, db_max).await).await?;
     // A kept key can be smaller than the archived one.
     if config.replace || plan.existing_keys == 0 {

@@ -1,6 +1,6 @@
 //! Copies function libraries to every primary.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use shoal_rdb::dump_functions;
@@ -9,7 +9,7 @@ use shoal_resp::Frame;
 use super::Writer;
 use crate::connection::{Connection, text};
 use crate::error::{Error, Result};
-use crate::libraries::PORTABLE_VERSION;
+use crate::libraries::{Libraries, PORTABLE_VERSION};
 use crate::target::Target;
 
 /// The treatment of the libraries that the target has.
@@ -55,6 +55,19 @@ impl Writer {
 }
 
 impl Target {
+    /// Returns the number of `wanted` libraries that a primary has with other code.
+    pub(crate) async fn count_conflicts(&mut self, wanted: &Libraries) -> Result<usize> {
+        let mut names = BTreeSet::new();
+        for primary in self.primaries.iter_mut().filter(|_| !wanted.0.is_empty()) {
+            let mut found = Libraries::default();
+            let codes = list(&mut primary.connection).await?;
+            codes.iter().flatten().for_each(|it| found.load(it));
+            (found.0).retain(|name, code| wanted.0.get(name).is_some_and(|it| it != code));
+            names.extend(found.0.into_keys());
+        }
+        Ok(names.len())
+    }
+
     pub(crate) async fn load_libraries(
         &mut self,
         codes: &[Bytes],
