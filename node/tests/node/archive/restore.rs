@@ -224,3 +224,19 @@ fn library_with_other_code_needs_replace_or_keep() {
     expect_success(restore(" --replace"));
     assert_eq!(server.text(&["FCALL", "f", "0"]), "1");
 }
+
+#[test]
+#[ignore = "slow"]
+fn restore_to_a_standalone_replica_overwrites_no_key_of_its_primary() {
+    let (primary, replica, archive) = (start_server(), start_server(), Archive::in_directory());
+    primary.ok(&["SET", "key", "old"]);
+    archive.record(&primary.address(), &[]).catch_up();
+    primary.ok(&["SET", "key", "new"]);
+    replica.ok(&["REPLICAOF", "127.0.0.1", &primary.port.to_string()]);
+    (replica.client()).wait_for_text(&["INFO", "replication"], "master_link_status:up");
+    let restore = |option| archive.restore(&replica.address(), &["--until", "latest", option]);
+    let notice = format!("is a replica of {}", primary.address());
+    expect_failure(restore("--replace"), &notice);
+    assert_contains!(expect_success(restore("--keep")), &notice);
+    assert_eq!(primary.text(&["GET", "key"]), "new");
+}

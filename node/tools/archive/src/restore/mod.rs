@@ -34,6 +34,18 @@ pub(crate) async fn run(io: Io, config: RestoreConfig) -> Result<()> {
             "The target is a standby. Promote it first, or choose another target".into(),
         ));
     }
+    // The writer follows the failovers of a standalone server, and so also leaves a named replica.
+    if writer.retry(async |it| Ok(it.unsharded.is_none())).await?
+        && let [primary] = &writer.primaries()[..]
+        && *primary != config.node
+    {
+        let text = format!("{} is a replica of {primary}", config.node);
+        if config.replace {
+            let advice = "To overwrite keys, specify that primary";
+            return Err(Error::Unsuitable(format!("{text}. {advice}")));
+        }
+        io.notice(format!("{text}, which receives the keys"));
+    }
     // No comparison follows, so no failover may go unnoticed.
     let has_ids = async |it: &mut Target| Ok(it.primaries.iter().all(|it| it.probe.mark.is_some()));
     if !writer.retry(has_ids).await? {
