@@ -210,7 +210,7 @@ impl Standby {
         self.fence.raise(&mut target).await?;
         let stored = Note::PROMOTED.read(&mut target).await?;
         let decided = match decision.clone().or(stored.as_deref().map(Decision::parse)) {
-            Some(decided) => decided,
+            Some(decided) => self.resume(decided, &target)?,
             None => {
                 let decided;
                 become_writer(&mut target).await?;
@@ -248,6 +248,23 @@ impl Standby {
         Ok(())
     }
 
+    /// Returns the decision of an interrupted attempt, provided that the standby still has its data.
+    fn resume(&self, mut decided: Decision, target: &Target) -> Result<Decision> {
+        let Some(primary) = decided.unrelated_primary(target) else {
+            return Ok(decided);
+        };
+        if !self.config.force {
+            return Err(Error::Unsuitable(format!(
+                "{} has restarted during the promotion, and may have lost its data. Run the command \
+                 again. If it still fails, add --force, and then restore any missing keys with \
+                 --until latest --keep",
+                primary.connection.address
+            )));
+        }
+        decided.applied = None;
+        Ok(decided)
+    }
+
     /// Applies the rest of the archive.
     async fn finish(&self, target: Target) -> Result<(Target, Decision)> {
         let head = self.archive.head().await?;
@@ -281,14 +298,8 @@ impl Standby {
                 format!("the replica {replica} does not have the data, which only --force accepts");
             return Err(Error::Unavailable(self.config.node.clone(), text));
         }
-        let (applied, incomplete) = (Some(time), SlotSet::new());
-        Ok((
-            target,
-            Decision {
-                applied,
-                incomplete,
-            },
-        ))
+        let decision = Decision::new(&target, Some(time), SlotSet::new());
+        Ok((target, decision))
     }
 
     /// Sets `standby no` on all nodes. Fails unless that has taken effect on every primary.
@@ -349,10 +360,7 @@ async fn take_as_is(target: &mut Target) -> Result<Decision> {
     let evicted = memory::evicting_slots(target).await?.intersection(&usable);
     let incomplete = marker::incomplete(&all, target, &usable).union(&evicted);
     let applied = marker::applied(&all.markers, target, &usable).filter(|_| incomplete.is_empty());
-    Ok(Decision {
-        applied,
-        incomplete,
-    })
+    Ok(Decision::new(target, applied, incomplete))
 }
 
 /// Deletes all keys of the follower but the decision, including unfinished large values.

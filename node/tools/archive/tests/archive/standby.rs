@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use shoal_archive::{Error, Event, StandbyConfig, Task, UnixMillis};
 use shoal_resp::Frame;
-use shoal_sim::{HostId, Slot, World};
+use shoal_sim::{HostId, Loss, Slot, World};
 
 use crate::rebuilds::{force, memory};
 use crate::support::*;
@@ -346,6 +346,42 @@ fn promotion_that_is_interrupted_at_any_point_can_be_repeated() {
             Frame::Integer(2 + i64::from(is_open))
         );
         assert_eq!(call(&mut rig.target, "INCR a; DBSIZE"), Frame::Integer(1));
+    }
+}
+
+#[test]
+fn promotion_never_reports_a_time_without_the_data_of_a_primary_that_restarts_empty() {
+    for (shards, is_killed) in [(1, false), (2, false), (2, true)] {
+        let mut rig = following(start(1, 1, ""), start(shards.into(), shards, STANDBY));
+        rig.kill_writer();
+        rig.spawn(|seed| Task::promote(StandbyConfig::new(node()), seed));
+        // The promotion deletes the markers once it has stored its decision.
+        let marker = [b"shoal:standby:{", &Slot::of_key(b"b").tag()[..], b"}"].concat();
+        let has_marker = |world: &World| {
+            let keyspace = world.data(FIRST).unwrap().keyspace();
+            keyspace.contains(0, &marker, UnixMillis(0))
+        };
+        while has_marker(&rig.target) {
+            rig.target.run_for(Duration::from_millis(1)).unwrap();
+            let tap = &mut |world: &World, _, _: &[u8]| has_marker(world);
+            rig.writers[0].step_until_applied(&mut rig.target, &mut rig.store, tap);
+            assert_eq!(rig.writers[0].result, None);
+        }
+        let last = HostId(u32::from(shards) - 1);
+        rig.target.crash(last, Loss::Nothing);
+        rig.target.restart(last).unwrap();
+        if is_killed {
+            rig.kill_writer();
+            rig.run(5000);
+            rig.spawn(|seed| Task::promote(StandbyConfig::new(node()), seed));
+        }
+        let error = rig.join().unwrap_err().to_string();
+        assert!(error.contains("may have lost its data"), "{error}");
+        match shards {
+            1 => assert!(promote(&mut rig, false).unwrap().is_some()),
+            _ => assert_eq!(promote(&mut rig, true), Ok(None)),
+        }
+        assert_eq!(contents(&mut rig.target).len(), 3 - usize::from(shards));
     }
 }
 
