@@ -121,3 +121,16 @@ fn flush_in_a_gap_is_undone_as_the_list_suggests() {
     assert_contains!(output, "The slots 0-16383 are stale");
     assert_eq!(target.text(&["GET", "k"]), "early");
 }
+
+#[test]
+#[ignore = "slow"]
+fn intact_backup_does_not_hide_an_archive_that_has_lost_all_indexes() {
+    let (source, archive) = (start_server(), Archive::in_directory());
+    let (address, location) = (source.address(), &archive.location);
+    archive.record(&address, &[]).catch_up();
+    expect_success(run_shoal(&[
+        "backup", &address, location, "--keep", "1", "--yes",
+    ]));
+    fs::remove_dir_all(format!("{location}/index")).unwrap();
+    expect_failure(run_shoal(&["backup", "--verify", location]), "no archive");
+}

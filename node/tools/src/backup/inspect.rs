@@ -54,7 +54,9 @@ pub(super) async fn run(store: &Store, mode: Mode, console: &Console) -> Result<
         Mode::List => format!("Found {}", plural(count, "backup", "backups")),
         Mode::Verify => format!("{} intact", plural(count, "backup is", "backups are")),
     }));
-    if !store.list("index/", "", 1).map_err(failed)?.is_empty() {
+    let has_any = |prefix| Ok::<_, String>(!store.list(prefix, "", 1).map_err(failed)?.is_empty());
+    // Receipts remain if all indexes are lost.
+    if has_any("index/")? || has_any("commit/")? {
         let result = match mode {
             Mode::List => archive::list::run(store, console).await,
             Mode::Verify => archive::verify::run(store, console).await,

@@ -267,7 +267,10 @@ impl Standby {
 
     /// Applies the rest of the archive.
     async fn finish(&self, target: Target) -> Result<(Target, Decision)> {
-        let head = self.archive.head().await?;
+        let (head, newest) = self.archive.readable_head().await?;
+        if newest > head.number {
+            return Err(self.archive.loss_of(newest).await);
+        }
         let time = head
             .latest
             .time()

@@ -386,6 +386,19 @@ fn promotion_never_reports_a_time_without_the_data_of_a_primary_that_restarts_em
 }
 
 #[test]
+fn promotion_fails_if_the_archive_has_lost_its_newest_index() {
+    let mut rig = following(start(1, 1, ""), start(1, 1, STANDBY));
+    rig.kill_writer();
+    call(&mut rig.source, "SET b 2");
+    rig.checkpoint();
+    rig.kill_archiver();
+    let mut names = rig.store.objects.keys();
+    let head = names.find(|it| it.starts_with("index/")).unwrap().clone();
+    rig.store.objects.remove(&head);
+    assert_eq!(promote(&mut rig, false), Err(Error::Missing(head)));
+}
+
+#[test]
 fn forced_promotion_needs_no_archive() {
     let mut rig = following(start(1, 1, ""), start(1, 1, STANDBY));
     let Some(Event::Applied(time)) = rig.writers[0].events.pop() else {
