@@ -131,6 +131,12 @@ impl Locator {
             }
             let info = first.final_call(&[b"CLUSTER", b"INFO"]).await?;
             target.unsharded = Some(DatabaseSet::from_cluster_info(text(&info)));
+            // `CLUSTER SLOTS` omits replicas without data, which are all replicas of a new cluster.
+            // The user need not have the right to list them.
+            let all = probe::members(&mut first).await.unwrap_or_default();
+            let others =
+                Vec::from_iter(all.into_iter().filter(|it| !members.contains(&it.address)));
+            members.extend(others.into_iter().map(|it| it.address));
         }
         if self.members.is_empty() {
             self.members.clone_from(&members);

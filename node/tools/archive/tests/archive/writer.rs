@@ -107,6 +107,31 @@ fn copy_starts_over_after_a_restart_of_the_target() {
 }
 
 #[test]
+fn copy_into_a_new_cluster_outlasts_the_loss_of_its_only_primary() {
+    let conf = "cluster-autopilot-shards 1\nrepl-ping-replica-period 50\n";
+    let mut target = managed("0", conf);
+    let primary = target.owner_of(b"b").unwrap();
+    // The only range has its two ends and the primary, but no replica.
+    let slots = on(&mut target, primary, "CLUSTER SLOTS");
+    assert_eq!(slots.as_items().unwrap()[0].as_items().unwrap().len(), 3);
+    let mut rig = Rig::idle(start(1, 0, ""), target);
+    let config = WriteConfig::new(shoal_sim::ArchiveProcess::address(primary));
+    rig.spawn(|seed| {
+        Task::write(config, seed, async |mut writer| {
+            let mut source = Strings {
+                next: 0,
+                count: 300,
+            };
+            writer.copy(&mut source, &[], false).await.map(drop)
+        })
+    });
+    rig.run_until(|it| keys_on(it, primary) > 20);
+    rig.target.crash(primary, Loss::Nothing);
+    rig.join().unwrap();
+    assert_eq!(keys_on(&rig, rig.target.owner_of(b"b").unwrap()), 300);
+}
+
+#[test]
 fn copy_fails_only_for_a_flush_of_its_own_keys() {
     for db in [0, 1] {
         let mut rig = copy(start(1, 0, "appendonly yes\nappendfsync always\n"), 300);
