@@ -314,18 +314,23 @@ impl<'a> Follower<'a> {
         Err(Error::SourceLostData(evidence))
     }
 
-    /// Applies those parts of an earlier index that need no rebuild.
+    /// Applies an earlier index, as far as the archive still has its objects.
     async fn catch_up(&mut self, index: &Index) -> Result<()> {
         let mut applied = index.latest.time();
         for part in &index.latest.parts {
-            if part.importer.is_some() || !self.slots_to_rebuild(index, part).await?.is_empty() {
-                applied = None;
-                continue;
-            }
-            match self.advance_part(index, part).await {
+            match self.catch_up_part(index, part).await {
                 Ok(true) => {}
-                Err(error) if !is_break(&error) => return Err(error),
-                _ => return Ok(()),
+                Ok(false) => applied = None,
+                // A permanent obstacle must not prevent the halt.
+                Err(error)
+                    if is_break(&error)
+                        || matches!(error, Error::Unsuitable(_) | Error::Store(_)) =>
+                {
+                    let text = format!("Cannot apply the last writes before the loss. {error}");
+                    self.standby.io.notice(text);
+                    applied = None;
+                }
+                Err(error) => return Err(error),
             }
         }
         if applied > self.applied {
@@ -333,6 +338,28 @@ impl<'a> Follower<'a> {
             self.store_applied().await?;
         }
         Ok(())
+    }
+
+    /// Returns whether the slots of `part` have reached it.
+    async fn catch_up_part(&mut self, index: &Index, part: &Part) -> Result<bool> {
+        // A rebuild must neither take a slot back, nor use the slots of an earlier layout.
+        let marker = |slot: Slot| self.progress[slot.index()].or(self.origins.get(&slot).copied());
+        let is_ahead = |slot| marker(slot).is_some_and(|it| it.place.index > index.number);
+        if part.importer.is_some()
+            || self.slots_of(part).iter().any(is_ahead)
+            || !layout::fits(&self.target, part)
+        {
+            return Ok(false);
+        }
+        let slots = self.slots_to_rebuild(index, part).await?;
+        if !slots.is_empty() {
+            self.rebuild(index, &[self.goal(part, slots)]).await?;
+        }
+        if !self.advance_part(index, part).await? {
+            self.rebuild(index, &[self.goal(part, self.slots_of(part))])
+                .await?;
+        }
+        Ok(true)
     }
 
     /// Replays the archive up to `part`. Its detached slots must be empty. Returns `false` if only a

@@ -7,14 +7,18 @@ use crate::error::{Error, Result};
 use crate::format::{Cut, Part};
 use crate::target::{Primary, Target};
 
+/// Returns whether the standby has slots for exactly the keys of `part`.
+pub(super) fn fits(target: &Target, part: &Part) -> bool {
+    match target.unsharded {
+        Some(_) => part.point.mark.unsharded == target.unsharded,
+        None => part.slots.is_full(),
+    }
+}
+
 /// Fails unless each key has the same slot in the standby as in `cut`. A managed standby is
 /// converted, and the error is then temporary.
 pub(super) async fn align(target: &mut Target, cut: &Cut) -> Result<()> {
-    let fits = |part: &&Part| match target.unsharded {
-        Some(_) => part.point.mark.unsharded == target.unsharded,
-        None => part.slots.is_full(),
-    };
-    let Some(part) = cut.parts.iter().find(|it| !fits(it)) else {
+    let Some(part) = cut.parts.iter().find(|it| !fits(target, it)) else {
         return Ok(());
     };
     let is_managed = target.primaries[0]

@@ -6,7 +6,7 @@ use std::time::Duration;
 use shoal_archive::Error;
 use shoal_sim::{HostId, Loss, Slot};
 
-use crate::rebuilds::{fill, twins};
+use crate::rebuilds::{change_unseen, fill, twins};
 use crate::standby::following;
 use crate::support::*;
 
@@ -101,6 +101,67 @@ fn source_that_is_refilled_before_the_follower_returns_halts_the_standby() {
         rig.run(30_000);
         assert_halts_with(&mut rig, &good);
     }
+}
+
+#[test]
+fn standby_that_needs_a_rebuild_reaches_the_last_state_before_a_loss() {
+    for (shards, interrupted_after) in [(0, None), (1, None), (1, Some(1)), (1, Some(2))] {
+        let mut rig = twins(shards, "");
+        change_unseen(&mut rig, |rig| {
+            fill(rig, "k", 10, 1);
+            call(&mut rig.source, "DEL a");
+        });
+        let good = contents(&mut rig.source);
+        restart(&mut rig);
+        rig.checkpoint();
+        if interrupted_after.is_some() {
+            rig.start_follower().writes_left = interrupted_after;
+            rig.run(3000);
+            rig.kill_writer();
+        }
+        assert_halts_with(&mut rig, &good);
+    }
+}
+
+#[test]
+fn standby_that_cannot_hold_the_last_state_before_a_loss_halts_with_its_own() {
+    let conf = [STANDBY, "maxmemory 3mb\n"].concat();
+    let source = start(1, 1, "repl-backlog-size 16kb\nrdbcompression no\n");
+    let mut rig = following(source, start(1, 1, &conf));
+    let good = contents(&mut rig.source);
+    change_unseen(&mut rig, |rig| fill(rig, "k", 50, 100_000));
+    restart(&mut rig);
+    rig.checkpoint();
+    assert_halts_with(&mut rig, &good);
+}
+
+#[test]
+fn standalone_standby_keeps_its_copy_if_the_source_had_two_shards_before_a_loss() {
+    let mut source = start(2, 2, "");
+    let all = |to| format!("CLUSTER MIGRATESLOTS SLOTSRANGE 8192 16383 NODE {to}");
+    let [first, second] = [FIRST, SECOND].map(|it| source.id_of(it).unwrap());
+    on(
+        &mut source,
+        SECOND,
+        "CONFIG SET cluster-allow-replica-migration no",
+    );
+    on(&mut source, SECOND, &all(first));
+    source.run_for(Duration::from_secs(3)).unwrap();
+    let mut rig = following(source, start(1, 0, STANDBY));
+    let good = contents(&mut rig.source);
+    rig.kill_writer();
+    on(&mut rig.source, FIRST, &all(second));
+    rig.run(3000);
+    rig.checkpoint();
+    rig.kill_archiver();
+    rig.source.crash(SECOND, Loss::Unsynced);
+    restart(&mut rig);
+    let take_all = format!("CLUSTER FORGET {second}; CLUSTER ADDSLOTSRANGE 8192 16383");
+    on(&mut rig.source, FIRST, &take_all);
+    rig.start_archiver();
+    rig.run(5000);
+    rig.checkpoint();
+    assert_halts_with(&mut rig, &good);
 }
 
 #[test]

@@ -27,7 +27,7 @@ pub(crate) fn fill(rig: &mut Rig, prefix: &str, count: usize, len: usize) {
 }
 
 /// Stops the follower, and makes a change that reaches the archive only in a new track.
-fn change_unseen(rig: &mut Rig, change: impl FnOnce(&mut Rig)) {
+pub(crate) fn change_unseen(rig: &mut Rig, change: impl FnOnce(&mut Rig)) {
     rig.assert_standby_catches_up();
     rig.kill_writer();
     rig.kill_archiver();
