@@ -69,7 +69,9 @@ pub(crate) async fn run(session: &Session<'_>, scope: &Scope<'_>) -> Result<Stri
 fn explain_refusal(error: &Error, scope: &Scope<'_>) -> String {
     let is_exact = scope.until.0.is_some() && !scope.allows_stale && !scope.before_flush;
     let advice = match error {
-        Error::Missing(_) | Error::Damaged(_) => ", or choose another time from `backup --list`",
+        Error::Missing(_) | Error::Damaged(_) => {
+            ", or choose another time. `backup --verify` names all such objects"
+        }
         Error::Gap(_) if is_exact => {
             ", or add --allow-stale to take the last earlier state of those slots"
         }

@@ -126,8 +126,8 @@ pub(crate) async fn promote(session: &Session<'_>, force: bool) -> Result<String
 fn explain(error: Error) -> String {
     match error {
         Error::SourceLostData(_) => format!(
-            "{error}. To use that copy, run this command with --promote --force. To delete it, run \
-             it with --follow --accept-loss"
+            "{error}. To use that copy, run `shoal restore` with --promote --force instead of \
+             --follow. To delete it, run it with --follow --accept-loss"
         ),
         _ => error.to_string(),
     }

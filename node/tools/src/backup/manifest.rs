@@ -174,8 +174,8 @@ impl Manifest {
             let reason = store.describe(FILE_NAME, &error);
             match error.kind() {
                 ErrorKind::NotFound | ErrorKind::NotADirectory => format!(
-                    "{reason}. Specify a directory that 'shoal backup' has completed. For an \
-                     archive, add --until"
+                    "{reason}. Specify a directory that 'shoal backup' has completed, as \
+                     'shoal backup --list' shows it. For an archive, add --until"
                 ),
                 _ => reason,
             }

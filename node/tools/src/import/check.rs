@@ -166,11 +166,6 @@ pub(super) async fn obstacles(
     }
     let mut targets = target.info("server").await?;
     targets.extend(target.info("replication").await?);
-    // A standby accepts the writes of an import, because its follower sends them in the same way.
-    if targets.iter().any(|(_, it)| it.get("standby").is_some()) {
-        let text = "The target is a standby. Promote it first, or choose another target";
-        return Ok(vec![text.into()]);
-    }
     for (node, info) in servers.nodes() {
         let is_shared = |name| {
             let value = info.get(name);

@@ -9,6 +9,7 @@ use std::time::Duration;
 use clap::{ArgGroup, Args, Parser};
 
 use super::journal::Journal;
+use super::plan::Existing;
 use super::snapshot::Snapshot;
 use super::source::Source;
 use super::target::{Target, connect};
@@ -142,6 +143,11 @@ async fn restore(options: &Options, console: &Console) -> Result<String, String>
         warnings.extend_from_slice(source.warnings());
         let warning = format!("Keys that are in the {target} and in the backup are overwritten");
         warnings.extend(options.conflicts.replace.then_some(warning));
+        if import.existing == Existing::Keep && !options.conflicts.keep {
+            let text = "Existing keys are kept, as in the interrupted run. To overwrite them, add \
+                        --replace";
+            warnings.push(text.into());
+        }
         copy = Some((import, source));
     }
     let changes = Changes::plan(&options.selection, &settings, &access, &deployment).await?;

@@ -46,6 +46,12 @@ impl Target {
             ));
         }
         if !is_cluster && !is_file {
+            let info = client.info(&["INFO"]).await.unwrap_or_default();
+            if info.get("proxy_shards").is_some() {
+                return Err(format!(
+                    "The target {seed} is a proxy. Name the data port of a node instead"
+                ));
+            }
             return Err(format!(
                 "The target {seed} is not in cluster mode. To copy data to a standalone server, \
                  use REPLICAOF instead"
@@ -62,7 +68,13 @@ impl Target {
             notify: |_| {},
         };
         // Learn the other nodes now, because the seed may fail later.
-        target.info("server").await?;
+        let infos = target.info("replication").await?;
+        // A standby would take the writes of `--follow` for those of its follower.
+        if infos.iter().any(|(_, it)| it.get("standby").is_some()) {
+            return Err(
+                "The target is a standby. Promote it first, or choose another target".into(),
+            );
+        }
         Ok(target)
     }
 

@@ -82,7 +82,8 @@ impl<'a> Follower<'a> {
         }
         if found.is_empty() && target.count_keys().await? > 0 {
             return Err(Error::Unsuitable(
-                "The target has keys that are not from this archive. A standby must start empty"
+                "The target has keys that are not from this archive. A standby must start empty, so \
+                 flush it before you set `standby yes`"
                     .into(),
             ));
         }

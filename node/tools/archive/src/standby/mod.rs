@@ -113,9 +113,9 @@ pub(crate) async fn follow(io: Io, config: StandbyConfig) -> Result<()> {
             _ => error.is_loss() || error == Error::NoArchive,
         };
         if needs_snapshot {
-            standby
-                .io
-                .notice(format!("Waiting for a new snapshot. {error}"));
+            standby.io.notice(format!(
+                "Waiting for a new snapshot, which SIGUSR1 to the archiver starts. {error}"
+            ));
             standby.io.sleep(pause).await;
             pause = REPAIR_PAUSE_MAX.min(pause * 2);
         } else {
