@@ -3,9 +3,10 @@
 use super::driver::lone_node;
 use super::{ProxyProcess, connect};
 use crate::harness::cluster::wait_long;
-use crate::harness::{expect_failure, expect_success, path_of, run_shoal, words};
+use crate::harness::{Server, expect_failure, expect_success, path_of, run_shoal, words};
 use crate::import::follower::Follower;
 use crate::managed::founded;
+use crate::managed::recommended::Recommended;
 
 fn run(line: &str) -> (bool, String) {
     run_shoal(&words(line))
@@ -70,4 +71,24 @@ fn restore_through_a_proxy_waits_for_replicas_and_repeats_lost_writes() {
     nodes[2].signal("CONT");
     restore.expect_exit(0);
     assert_eq!(connect(proxy.port).text(&["GET", "key"]), "value");
+}
+
+#[test]
+#[ignore = "slow"]
+fn import_through_the_proxy_of_a_new_cluster_outlasts_the_loss_of_that_node() {
+    let source = Server::start(&["--repl-diskless-sync-delay", "0"]);
+    source.ok(&["SET", "key", "old"]);
+    let mut cluster = Recommended::found("");
+    let primary = cluster
+        .nodes
+        .iter()
+        .position(|it| !it.is_replica())
+        .unwrap();
+    let mut import = Follower::start_until_ready(source.port, cluster.proxies[primary], &[]);
+    cluster.nodes[primary].kill();
+    source.ok(&["SET", "key", "new"]);
+    import.wait_for("Copying all data again");
+    import.cut_over();
+    let survivor = cluster.proxies[(primary + 1) % 3];
+    assert_eq!(connect(survivor).text(&["GET", "key"]), "new");
 }

@@ -12,7 +12,9 @@ use super::keyspace::{self, Keyspace};
 use super::scan::Budget;
 use crate::archive::Driver;
 use crate::remote::sentinels::{master_names, primary_of};
-use crate::remote::{Access, Address, Client, Failure, field, is_in_cluster, text_of};
+use crate::remote::{
+    Access, Address, Client, Failure, bypass_proxy, field, is_in_cluster, text_of,
+};
 
 pub(super) struct Target {
     access: Access,
@@ -46,11 +48,9 @@ impl Target {
             ));
         }
         if !is_cluster && !is_file {
-            let info = client.info(&["INFO"]).await.unwrap_or_default();
-            if info.get("proxy_shards").is_some() {
-                return Err(format!(
-                    "The target {seed} is a proxy. Name the data port of a node instead"
-                ));
+            let node = bypass_proxy(&access, &seed).await?;
+            if node != seed {
+                return Box::pin(Self::open(access, node)).await;
             }
             return Err(format!(
                 "The target {seed} is not in cluster mode. To copy data to a standalone server, \
