@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use shoal_observer::Info;
-use shoal_slots::{Address, DatabaseSet, Instant, ReplId, SLOT_COUNT, Slot, SlotSet};
+use shoal_slots::{Address, DatabaseSet, Instant, NodeId, ReplId, SLOT_COUNT, Slot, SlotSet};
 
 use crate::connection::{Connection, text};
 use crate::error::{Error, Result};
@@ -31,6 +31,8 @@ pub(crate) struct Locator {
     seed: Address,
     /// The nodes at the last connection.
     pub(crate) members: Vec<Address>,
+    /// Their IDs, of which a standalone server has none.
+    pub(crate) ids: BTreeSet<NodeId>,
     /// The nodes that redirections have named. They are connected even if they have no slots.
     pub(crate) named: BTreeSet<Address>,
     /// Whether the primaries must agree on the slots, because the caller follows no redirections.
@@ -47,6 +49,7 @@ impl Locator {
             io: io.clone(),
             seed: seed.clone(),
             members: Vec::new(),
+            ids: BTreeSet::new(),
             named: BTreeSet::new(),
             is_exact: true,
             attempts: 0,
@@ -114,7 +117,7 @@ impl Locator {
             ping_at: self.io.now() + PING_INTERVAL,
         };
         // An owner without a set of slots is asked for its own.
-        let (mut owners, mut members) = (Vec::new(), Vec::new());
+        let (mut owners, mut members, mut ids) = (Vec::new(), Vec::new(), BTreeSet::new());
         if !is_cluster {
             let primary = Probe::take(&mut first, false).await?.primary();
             members.push(primary.unwrap_or_else(|| address.clone()));
@@ -123,23 +126,28 @@ impl Locator {
             for member in probe::members(&mut first).await? {
                 owners.extend(member.has_slots.then(|| (member.address.clone(), None)));
                 members.push(member.address);
+                ids.insert(member.id);
             }
         } else {
             for (member, slots) in probe::serving_members(&mut first).await? {
                 owners.extend((member.has_slots).then(|| (member.address.clone(), Some(slots))));
                 members.push(member.address);
+                ids.insert(member.id);
             }
             let info = first.final_call(&[b"CLUSTER", b"INFO"]).await?;
             target.unsharded = Some(DatabaseSet::from_cluster_info(text(&info)));
             // `CLUSTER SLOTS` omits replicas without data, which are all replicas of a new cluster.
             // The user need not have the right to list them.
-            let all = probe::members(&mut first).await.unwrap_or_default();
-            let others =
-                Vec::from_iter(all.into_iter().filter(|it| !members.contains(&it.address)));
-            members.extend(others.into_iter().map(|it| it.address));
+            for member in probe::members(&mut first).await.unwrap_or_default() {
+                members.extend(ids.insert(member.id).then_some(member.address));
+            }
+        }
+        // Another server may have taken the address of a dead member.
+        if *address != self.seed && !self.ids.is_empty() && self.ids.is_disjoint(&ids) {
+            return Err(first.unavailable("the server is not a member of the target"));
         }
         if self.members.is_empty() {
-            self.members.clone_from(&members);
+            (self.members, self.ids) = (members.clone(), ids.clone());
         }
         let mut unserved = SlotSet::full();
         for (address, slots) in owners {
@@ -167,7 +175,7 @@ impl Locator {
                 self.named.insert(address);
             }
         }
-        self.members = members;
+        (self.members, self.ids) = (members, ids);
         Ok(target)
     }
 

@@ -31,7 +31,7 @@ use core::fmt;
 use core::time::Duration;
 
 use shoal_resp::{Frame, write_command};
-use shoal_slots::{Address, Instant};
+use shoal_slots::{Address, Instant, NodeId};
 
 use crate::connection::Connection;
 use crate::error::{Error, Result};
@@ -141,6 +141,11 @@ impl Writer {
     #[must_use]
     pub fn members(&self) -> &[Address] {
         self.locator.as_ref().map_or(&[], |it| &it.members)
+    }
+
+    /// Returns the IDs of [`Self::members`], unless the target is a standalone server.
+    pub fn member_ids(&self) -> impl Iterator<Item = NodeId> {
+        self.locator.iter().flat_map(|it| it.ids.iter().copied())
     }
 
     /// Returns the primaries as of the last call, if that has succeeded.

@@ -132,6 +132,25 @@ fn copy_into_a_new_cluster_outlasts_the_loss_of_its_only_primary() {
 }
 
 #[test]
+fn copy_ignores_another_server_at_the_address_of_a_member() {
+    let (mut target, other) = (
+        start(2, 1, "appendonly yes\nappendfsync always\n"),
+        HostId(1),
+    );
+    target.crash(other, Loss::Nothing);
+    let mut rig = copy(target, 300);
+    rig.run_until(|it| keys_on(it, FIRST) > 20);
+    assert_eq!(rig.writers[0].result, None);
+    rig.target.crash(FIRST, Loss::Nothing);
+    rig.target.append_conf(other, "cluster-enabled no\n");
+    rig.target.restart(other).unwrap();
+    rig.run(3000);
+    rig.target.restart(FIRST).unwrap();
+    rig.join().unwrap();
+    assert_eq!([FIRST, other].map(|it| keys_on(&rig, it)), [300, 0]);
+}
+
+#[test]
 fn copy_fails_only_for_a_flush_of_its_own_keys() {
     for db in [0, 1] {
         let mut rig = copy(start(1, 0, "appendonly yes\nappendfsync always\n"), 300);

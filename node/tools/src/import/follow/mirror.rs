@@ -13,12 +13,12 @@ use shoal_slots::{Address as NodeAddress, DatabaseSet, NodeId, SlotSet};
 
 use super::Stop;
 use super::batch::{Batch, Defect, Defects, Operation, Purpose};
-use super::import_mode::{EnabledNodes, IMPORT_SOURCE, ImportMode};
+use super::import_mode::{EnabledNodes, ImportMode};
 use super::key::Key;
 use super::slots::Slots;
 use crate::import::scan::parse_scan_reply;
 use crate::import::target::Target;
-use crate::remote::{Access, Address, Failure, text_of};
+use crate::remote::{Address, Failure, text_of};
 
 /// The start of the client name of every import that follows a source.
 pub(super) const NAME_PREFIX: &str = "shoal-import-";
@@ -80,13 +80,10 @@ impl Mirror {
     /// Claims the cluster with the client name `name`, and turns `import-mode` on. Adds the nodes
     /// that may have `import-mode` on to `enabled`.
     pub(super) async fn open(
-        access: &Access,
-        seed: Address,
+        mut target: Target,
         name: &str,
         enabled: &mut EnabledNodes,
     ) -> Result<Self, Stop> {
-        let target = Target::open(access.with_setup(IMPORT_SOURCE), seed).await;
-        let mut target = target.map_err(Stop::Restart)?;
         // Each key is verified only once, so no failover may go unnoticed.
         for (node, info) in target.info("replication").await.map_err(lost)? {
             if info

@@ -26,6 +26,7 @@ mod spooled;
 mod status;
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::io::{IsTerminal, stdout};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -33,7 +34,7 @@ use std::time::Duration;
 
 use shoal_archive::{DatabaseMap, Error};
 use shoal_platform::clock::unix_micros;
-use shoal_slots::Slot;
+use shoal_slots::{NodeId, Slot};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 
@@ -48,7 +49,7 @@ use crate::remote::sentinels::Sentinels;
 use crate::remote::{Access, Address, may_retry};
 use crate::terminal;
 use history::History;
-use import_mode::EnabledNodes;
+use import_mode::{EnabledNodes, IMPORT_SOURCE};
 use mirror::Mirror;
 use replay::{ReplayError, Scope};
 use session::Session;
@@ -131,6 +132,7 @@ pub(super) async fn run(
         sentinels,
         target: target.access().clone(),
         target_nodes: vec![options.target.address.clone()],
+        target_ids: BTreeSet::new(),
         enabled: EnabledNodes::default(),
         histories: Vec::new(),
         keeps_earlier_copy: false,
@@ -207,6 +209,7 @@ struct Follower<'a> {
     target: Access,
     /// The known nodes of the target, starting with the one to connect to. Never empty.
     target_nodes: Vec<Address>,
+    target_ids: BTreeSet<NodeId>,
     enabled: EnabledNodes,
     /// A slot and the history of each shard that the previous session has copied.
     histories: Vec<(Slot, History)>,
@@ -253,8 +256,8 @@ impl Follower<'_> {
     async fn try_connect(&mut self) -> Result<(Servers, Mirror), Stop> {
         let source = self.survey().await.map_err(Stop::Restart)?;
         (self.check_histories(&source)).or_else(|loss| self.handle_loss(&loss))?;
-        let seed = self.target_nodes[0].clone();
-        let mut mirror = Mirror::open(&self.target, seed, &self.name, &mut self.enabled).await?;
+        let target = self.open_target().await.map_err(Stop::Restart)?;
+        let mut mirror = Mirror::open(target, &self.name, &mut self.enabled).await?;
         if !self.keeps_earlier_copy {
             mirror.clear().await?;
         }
@@ -263,6 +266,18 @@ impl Follower<'_> {
         self.record.remove();
         self.target_nodes = mirror.members();
         Ok((source, mirror))
+    }
+
+    async fn open_target(&mut self) -> Result<Target, String> {
+        let seed = &self.target_nodes[0];
+        let target = Target::open(self.target.with_setup(IMPORT_SOURCE), seed.clone()).await?;
+        let ids = BTreeSet::from_iter(target.writer().member_ids());
+        // Another cluster may have taken the address of a dead member.
+        if *seed != self.options.target.address && ids.is_disjoint(&self.target_ids) {
+            return Err(format!("{seed} is no longer a member of the target"));
+        }
+        self.target_ids = ids;
+        Ok(target)
     }
 
     /// Fails if `source` has lost the data that the previous session has copied.
