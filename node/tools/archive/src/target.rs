@@ -251,6 +251,11 @@ impl Target {
         (self.primaries.iter()).position(|it| it.connection.address == *primary)
     }
 
+    /// Returns whether a primary had the option `standby yes` when it was connected.
+    pub(crate) fn has_standby(&self) -> bool {
+        (self.primaries.iter()).any(|it| it.probe.replication.get("standby").is_some())
+    }
+
     pub(crate) fn io(&self) -> &Io {
         &self.primaries[0].connection.io
     }

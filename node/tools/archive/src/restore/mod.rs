@@ -14,7 +14,7 @@ use crate::event::Event;
 use crate::io::{Io, suspend};
 use crate::libraries::Libraries;
 use crate::store::Store;
-use crate::target::{Primary, Target};
+use crate::target::Target;
 use crate::writer::{Copied, WriteConfig, Writer};
 pub use config::RestoreConfig;
 pub(crate) use evaluate::Evaluator;
@@ -27,9 +27,7 @@ pub(crate) async fn run(io: Io, config: RestoreConfig) -> Result<()> {
     // Detect a wrong address before the long evaluation.
     let mut writer = Writer::new(&io, WriteConfig::new(config.node.clone()));
     writer.config_mut().piece_len = config.piece_len;
-    let is_standby = |it: &Primary| it.probe.replication.get("standby").is_some();
-    let has_standby = async |it: &mut Target| Ok(it.primaries.iter().any(is_standby));
-    if writer.retry(has_standby).await? {
+    if writer.retry(async |it| Ok(it.has_standby())).await? {
         return Err(Error::Unsuitable(
             "The target is a standby. Promote it first, or choose another target".into(),
         ));

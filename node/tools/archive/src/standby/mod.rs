@@ -16,8 +16,10 @@ mod rebuild;
 mod room;
 mod round_trip;
 
+use core::cmp::Reverse;
 use core::convert::Infallible;
 use core::time::Duration;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use bytes::Bytes;
@@ -210,7 +212,7 @@ impl Standby {
         self.fence.raise(&mut target).await?;
         let stored = Note::PROMOTED.read(&mut target).await?;
         let decided = match decision.clone().or(stored.as_deref().map(Decision::parse)) {
-            Some(decided) => self.resume(decided, &target)?,
+            Some(decided) => self.resume(decided, &mut target).await?,
             None => {
                 let decided;
                 become_writer(&mut target).await?;
@@ -221,7 +223,7 @@ impl Standby {
                 Note::PROMOTED.write(&mut target, &decided.encode()).await?;
                 *decision = Some(decided.clone());
                 // A full cache would otherwise evict keys for them.
-                delete_own_keys(&mut target, &decided.incomplete).await?;
+                delete_own_keys(&mut target, &decided.incomplete, true).await?;
                 decided
             }
         };
@@ -230,8 +232,7 @@ impl Standby {
         for primary in &mut target.primaries {
             primary.connection.query("CLIENT IMPORT-SOURCE OFF").await?;
         }
-        // An interruption or a failover may have left some.
-        delete_own_keys(&mut target, &decided.incomplete).await?;
+        delete_own_keys(&mut target, &decided.incomplete, false).await?;
         target.await_replicas().await?;
         Note::PROMOTED.delete(&mut target).await?;
         if !decided.incomplete.is_empty() {
@@ -249,17 +250,24 @@ impl Standby {
     }
 
     /// Returns the decision of an interrupted attempt, provided that the standby still has its data.
-    fn resume(&self, mut decided: Decision, target: &Target) -> Result<Decision> {
-        let Some(primary) = decided.unrelated_primary(target) else {
+    async fn resume(&self, mut decided: Decision, target: &mut Target) -> Result<Decision> {
+        // The last markers are deleted only once no primary is a standby.
+        if !target.has_standby() {
             return Ok(decided);
-        };
-        if !self.config.force {
-            return Err(Error::Unsuitable(format!(
-                "{} has restarted during the promotion, and may have lost its data. Run the command \
-                 again. If it still fails, add --force, and then restore any missing keys with \
-                 --until latest --keep",
-                primary.connection.address
-            )));
+        }
+        let (all, usable) = (
+            marker::read_all(target).await?,
+            marker::usable_slots(target).await?,
+        );
+        if marker::applied(&all.markers, target, &usable) >= decided.applied {
+            return Ok(decided);
+        } else if !self.config.force {
+            return Err(Error::Unsuitable(
+                "A primary of the standby has lost data during the promotion, probably in a restart. \
+                 Run the command again. If it still fails, add --force, and then restore the missing \
+                 keys with --until latest --keep"
+                    .into(),
+            ));
         }
         decided.applied = None;
         Ok(decided)
@@ -301,8 +309,14 @@ impl Standby {
                 format!("the replica {replica} does not have the data, which only --force accepts");
             return Err(Error::Unavailable(self.config.node.clone(), text));
         }
-        let decision = Decision::new(&target, Some(time), SlotSet::new());
-        Ok((target, decision))
+        let (applied, incomplete) = (Some(time), SlotSet::new());
+        Ok((
+            target,
+            Decision {
+                applied,
+                incomplete,
+            },
+        ))
     }
 
     /// Sets `standby no` on all nodes. Fails unless that has taken effect on every primary.
@@ -363,13 +377,24 @@ async fn take_as_is(target: &mut Target) -> Result<Decision> {
     let evicted = memory::evicting_slots(target).await?.intersection(&usable);
     let incomplete = marker::incomplete(&all, target, &usable).union(&evicted);
     let applied = marker::applied(&all.markers, target, &usable).filter(|_| incomplete.is_empty());
-    Ok(Decision::new(target, applied, incomplete))
+    Ok(Decision {
+        applied,
+        incomplete,
+    })
 }
 
-/// Deletes all keys of the follower but the decision, including unfinished large values.
-async fn delete_own_keys(target: &mut Target, incomplete: &SlotSet) -> Result<()> {
-    let markers = marker::read_all(target).await?.markers.into_iter();
-    let mut names = Vec::from_iter(markers.map(|it| (it.db, Bytes::from(it.key))));
+/// Deletes all keys of the follower but the decision, including unfinished large values. With
+/// `keeps_newest`, each shard keeps the marker that proves how recent its data is.
+async fn delete_own_keys(
+    target: &mut Target,
+    incomplete: &SlotSet,
+    keeps_newest: bool,
+) -> Result<()> {
+    let mut markers = marker::read_all(target).await?.markers;
+    markers.sort_by_key(|it| Reverse(it.marker.and_then(|it| it.applied)));
+    let mut shards = BTreeSet::new();
+    markers.retain(|it| !(keeps_newest && shards.insert(target.owner(it.slot))));
+    let mut names = Vec::from_iter(markers.into_iter().map(|it| (it.db, Bytes::from(it.key))));
     if !incomplete.is_empty() {
         leftovers::list(target, incomplete, async |_, db, key| {
             let is_unfinished = key.starts_with(STAGING_PREFIX.as_bytes());

@@ -1,12 +1,12 @@
 //! The keys that store a state of the whole standby.
 
-use shoal_slots::{ReplId, Slot, SlotSet, UnixMillis};
+use shoal_slots::{Slot, SlotSet, UnixMillis};
 
 use super::marker;
 use crate::connection::text;
 use crate::error::Result;
 use crate::mark::{FIRST_SLOT, slot_of};
-use crate::target::{Primary, Target};
+use crate::target::Target;
 
 /// A string in database 0, by the end of its name.
 #[derive(Clone, Copy)]
@@ -65,34 +65,14 @@ impl Note {
 pub(super) struct Decision {
     pub(super) applied: Option<UnixMillis>,
     pub(super) incomplete: SlotSet,
-    /// The replication IDs of the primaries that had the data. An earlier release stores none.
-    histories: Vec<ReplId>,
 }
 
 impl Decision {
-    pub(super) fn new(target: &Target, applied: Option<UnixMillis>, incomplete: SlotSet) -> Self {
-        Self {
-            applied,
-            incomplete,
-            histories: target.primaries.iter().map(|it| it.replid).collect(),
-        }
-    }
-
-    /// Returns a primary that does not continue the history of the decision, and so may lack its data.
-    pub(super) fn unrelated_primary<'a>(&self, target: &'a Target) -> Option<&'a Primary> {
-        target.primaries.iter().find(|primary| {
-            let previous = primary.probe.replication.number("master_replid2");
-            let is_continued = |it: &ReplId| *it == primary.replid || Some(*it) == previous;
-            !self.histories.is_empty() && !self.histories.iter().any(is_continued)
-        })
-    }
-
-    /// Parses the time, which may be empty, and then a space before each slot and replication ID.
+    /// Parses the time, which may be empty, and then a space before each slot.
     pub(super) fn parse(text: &str) -> Self {
         let mut words = text.split(' ');
         Self {
             applied: words.next().and_then(|it| it.parse().ok()).map(UnixMillis),
-            histories: words.clone().filter_map(|it| it.parse().ok()).collect(),
             incomplete: words.filter_map(|it| it.parse::<Slot>().ok()).collect(),
         }
     }
@@ -100,7 +80,6 @@ impl Decision {
     pub(super) fn encode(&self) -> String {
         let mut text = self.applied.map(|it| it.0.to_string()).unwrap_or_default();
         text.extend(self.incomplete.iter().map(|it| format!(" {it}")));
-        text.extend(self.histories.iter().map(|it| format!(" {it}")));
         text
     }
 }

@@ -349,40 +349,69 @@ fn promotion_that_is_interrupted_at_any_point_can_be_repeated() {
     }
 }
 
+/// Starts a promotion, and restarts the last node of the standby just after the decision.
+fn restart_after_the_decision(rig: &mut Rig) {
+    rig.kill_writer();
+    rig.spawn(|seed| Task::promote(StandbyConfig::new(node()), seed));
+    // The promotion deletes this marker once it has stored its decision.
+    let marker = [b"shoal:standby:{", &Slot::of_key(b"b").tag()[..], b"}"].concat();
+    let has_marker = |world: &World| {
+        let keyspace = world.data(FIRST).unwrap().keyspace();
+        keyspace.contains(0, &marker, UnixMillis(0))
+    };
+    while has_marker(&rig.target) {
+        rig.target.run_for(Duration::from_millis(1)).unwrap();
+        let tap = &mut |world: &World, _, _: &[u8]| has_marker(world);
+        rig.writers[0].step_until_applied(&mut rig.target, &mut rig.store, tap);
+        assert_eq!(rig.writers[0].result, None);
+    }
+    rig.target.run_for(Duration::from_millis(50)).unwrap();
+    let last = *rig.target.hosts().last().unwrap();
+    rig.target.crash(last, Loss::Nothing);
+    rig.target.restart(last).unwrap();
+}
+
 #[test]
-fn promotion_never_reports_a_time_without_the_data_of_a_primary_that_restarts_empty() {
-    for (shards, is_killed) in [(1, false), (2, false), (2, true)] {
+fn promotion_reports_no_time_if_a_primary_restarts_empty_or_outdated() {
+    for (shards, is_saved, is_killed) in [
+        (1, false, false),
+        (1, true, false),
+        (2, false, false),
+        (2, true, true),
+    ] {
         let mut rig = following(start(1, 1, ""), start(shards.into(), shards, STANDBY));
-        rig.kill_writer();
-        rig.spawn(|seed| Task::promote(StandbyConfig::new(node()), seed));
-        // The promotion deletes the markers once it has stored its decision.
-        let marker = [b"shoal:standby:{", &Slot::of_key(b"b").tag()[..], b"}"].concat();
-        let has_marker = |world: &World| {
-            let keyspace = world.data(FIRST).unwrap().keyspace();
-            keyspace.contains(0, &marker, UnixMillis(0))
-        };
-        while has_marker(&rig.target) {
-            rig.target.run_for(Duration::from_millis(1)).unwrap();
-            let tap = &mut |world: &World, _, _: &[u8]| has_marker(world);
-            rig.writers[0].step_until_applied(&mut rig.target, &mut rig.store, tap);
-            assert_eq!(rig.writers[0].result, None);
+        for host in rig.target.hosts().into_iter().filter(|_| is_saved) {
+            on(&mut rig.target, host, "SAVE");
         }
-        let last = HostId(u32::from(shards) - 1);
-        rig.target.crash(last, Loss::Nothing);
-        rig.target.restart(last).unwrap();
+        call(&mut rig.source, "SET a 2");
+        rig.assert_standby_catches_up();
+        restart_after_the_decision(&mut rig);
         if is_killed {
             rig.kill_writer();
             rig.run(5000);
             rig.spawn(|seed| Task::promote(StandbyConfig::new(node()), seed));
         }
         let error = rig.join().unwrap_err().to_string();
-        assert!(error.contains("may have lost its data"), "{error}");
-        match shards {
-            1 => assert!(promote(&mut rig, false).unwrap().is_some()),
-            _ => assert_eq!(promote(&mut rig, true), Ok(None)),
+        assert!(error.contains("has lost data"), "{error}");
+        if shards == 1 {
+            assert!(promote(&mut rig, false).unwrap().is_some());
+            assert_eq!(contents(&mut rig.target), contents(&mut rig.source));
+        } else {
+            assert_eq!(promote(&mut rig, true), Ok(None));
         }
-        assert_eq!(contents(&mut rig.target).len(), 3 - usize::from(shards));
     }
+}
+
+#[test]
+fn promotion_continues_if_a_primary_restarts_with_its_data() {
+    let conf = [STANDBY, "appendonly yes\nappendfsync always\n"].concat();
+    let mut rig = following(start(1, 1, ""), start(2, 2, &conf));
+    restart_after_the_decision(&mut rig);
+    assert!(matches!(
+        rig.join().unwrap().pop(),
+        Some(Event::Promoted(Some(_)))
+    ));
+    assert_eq!(contents(&mut rig.target), contents(&mut rig.source));
 }
 
 #[test]
