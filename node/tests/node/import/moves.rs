@@ -13,7 +13,8 @@ use crate::harness::{
 };
 use crate::managed::founded;
 
-const CONF: [&str; 3] = [
+const CONF: [&str; 4] = [
+    "enable-debug-command yes",
     "cluster-node-timeout 60000",
     "repl-diskless-sync-delay 0",
     "save \"\"",
@@ -298,6 +299,8 @@ fn shard_that_is_lost_while_the_import_starts_over_is_not_hidden_by_its_successo
     it.source.nodes[0].kill();
     it.target.ok(&words("CLIENT IMPORT-LEASE ACQUIRE other 0"));
     it.follower.wait_for("Copying all data again");
+    // As after a restart from an AOF, the successor does not continue its own history either.
+    it.source.nodes[1].ok(&words("DEBUG CHANGE-REPL-ID"));
     it.source.nodes[1].ok(&["CLUSTER", "FORGET", &lost]);
     it.source.nodes[1].ok(&words("CLUSTER ADDSLOTSRANGE 0 8191"));
     assert_contains!(it.follower.expect_exit(1), "has lost its data");

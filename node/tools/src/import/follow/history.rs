@@ -3,6 +3,7 @@
 use shoal_archive::Lineage;
 use shoal_capture::ReplId;
 use shoal_observer::Info;
+use shoal_slots::Slot;
 
 use super::replay::Scope;
 use crate::remote::Address;
@@ -55,19 +56,35 @@ impl History {
     }
 }
 
-/// Fails if some of the `histories` have ended, and the current `primaries` have not gained their
-/// keys. The keys that a primary had before would hide that loss from [`History::check`].
-pub(super) fn check_ended(
-    histories: &[History],
-    primaries: &[&Info],
+/// A shard that an earlier session has copied.
+pub(super) struct CopiedShard {
+    /// Any of its slots.
+    pub(super) slot: Slot,
+    pub(super) primary: Address,
+    pub(super) history: History,
+}
+
+/// Fails if some of the `shards` are gone, and the current `primaries` have not gained their keys.
+/// The keys that a primary had before would hide that loss from [`History::check`].
+pub(super) fn check_gone(
+    shards: &[CopiedShard],
+    primaries: &[(Address, Info)],
     scope: Scope,
 ) -> Result<(), String> {
-    let continues = |history: &History, info| history.lineage(info) != Lineage::Unrelated;
-    let has_ended = |it: &&History| !primaries.iter().any(|info| continues(it, info));
-    let ended: u64 = histories.iter().filter(has_ended).map(|it| it.keys).sum();
-    let gains = primaries.iter().map(|info| {
-        let own = histories.iter().find(|it| continues(it, info));
-        count_keys(info.databases(), scope).saturating_sub(own.map_or(0, |it| it.keys))
+    // A primary that has restarted with its data can have an unrelated history.
+    let continues = |shard: &CopiedShard, (node, info): &(Address, Info)| {
+        shard.history.lineage(info) != Lineage::Unrelated
+            || (shard.primary == *node && shard.history.check(node, info, scope).is_ok())
+    };
+    let is_gone = |shard: &&CopiedShard| !primaries.iter().any(|it| continues(shard, it));
+    let ended: u64 = shards
+        .iter()
+        .filter(is_gone)
+        .map(|it| it.history.keys)
+        .sum();
+    let gains = primaries.iter().map(|primary| {
+        let own = shards.iter().find(|it| continues(it, primary));
+        count_keys(primary.1.databases(), scope).saturating_sub(own.map_or(0, |it| it.history.keys))
     });
     match gains.sum::<u64>() {
         gained if gained >= Lineage::Unrelated.keys_min(ended) => Ok(()),

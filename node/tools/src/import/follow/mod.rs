@@ -34,7 +34,7 @@ use std::time::Duration;
 
 use shoal_archive::{DatabaseMap, Error};
 use shoal_platform::clock::unix_micros;
-use shoal_slots::{NodeId, Slot};
+use shoal_slots::NodeId;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 
@@ -48,7 +48,7 @@ use crate::console::{Console, PlanStep};
 use crate::remote::sentinels::Sentinels;
 use crate::remote::{Access, Address, may_retry};
 use crate::terminal;
-use history::History;
+use history::CopiedShard;
 use import_mode::{EnabledNodes, IMPORT_SOURCE};
 use mirror::Mirror;
 use replay::{ReplayError, Scope};
@@ -211,8 +211,8 @@ struct Follower<'a> {
     target_nodes: Vec<Address>,
     target_ids: BTreeSet<NodeId>,
     enabled: EnabledNodes,
-    /// A slot and the history of each shard that the previous session has copied.
-    histories: Vec<(Slot, History)>,
+    /// The shards that the previous session has copied.
+    histories: Vec<CopiedShard>,
     /// Whether the session overwrites the copy of an earlier one, instead of deleting it first.
     keeps_earlier_copy: bool,
     restarts: u32,
@@ -282,7 +282,7 @@ impl Follower<'_> {
 
     /// Fails if `source` has lost the data that the previous session has copied.
     fn check_histories(&self, source: &Servers) -> Result<(), String> {
-        for &(slot, history) in &self.histories {
+        for &CopiedShard { slot, history, .. } in &self.histories {
             let primary = source.slots().primary(slot).map(Address::from);
             let mut nodes = source.nodes().iter();
             if let Some((node, info)) = nodes.find(|it| primary.as_ref().is_none_or(|p| *p == it.0))
@@ -290,9 +290,7 @@ impl Follower<'_> {
                 history.check(node, info, self.scope)?;
             }
         }
-        let histories = Vec::from_iter(self.histories.iter().map(|it| it.1));
-        let primaries = Vec::from_iter(source.nodes().iter().map(|it| &it.1));
-        history::check_ended(&histories, &primaries, self.scope)
+        history::check_gone(&self.histories, source.nodes(), self.scope)
     }
 
     /// Reports that the source has lost its data. Fails with `--keep-copy`.

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use super::batch::Batch;
 use super::cut_over::{WriteWatch, compare_counts};
 use super::feed::Feed;
-use super::history::{History, count_keys};
+use super::history::{CopiedShard, History, count_keys};
 use super::inbox::Event;
 use super::mirror::Mirror;
 use super::overwritten::Overwritten;
@@ -78,7 +78,13 @@ impl<'a, 'b> Session<'a, 'b> {
             result = session.follow() => result,
             stop = reader => Err(stop),
         };
-        let history = |it: &Shard| Some((it.replay.slots().followed().first()?, it.history?));
+        let history = |it: &Shard| {
+            Some(CopiedShard {
+                slot: it.replay.slots().followed().first()?,
+                primary: it.address().clone(),
+                history: it.history?,
+            })
+        };
         session.follower.histories = session.shards.iter().filter_map(history).collect();
         match result {
             // Starting over would delete the data of the clients that have switched.
