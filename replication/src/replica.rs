@@ -350,6 +350,7 @@ impl Replica {
 
     /// Records the replication offset up to which the AOF is synced to disk. The replica reports
     /// this offset in the `FACK` argument of `REPLCONF ACK` (Redis 7.2 and later).
+    /// [`Replica::snapshot_loaded`] clears it.
     pub fn set_fsynced(&mut self, offset: Option<ReplOffset>) {
         self.fsynced = offset;
     }
@@ -551,6 +552,8 @@ impl Replica {
         self.stream.is_lease_released = false;
         self.stream.epoch = None;
         self.sync.ack_limit = self.sync.ack_limit.map(|_| ReplOffset(0));
+        // The AOF still has the data that the snapshot has replaced.
+        self.fsynced = None;
         if !connected {
             self.reconnect(now);
             return;

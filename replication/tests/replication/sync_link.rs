@@ -216,6 +216,16 @@ fn full_resync_resets_the_commit_offset_and_the_limit() {
 }
 
 #[test]
+fn full_resync_acknowledges_no_fsync_of_the_former_data() {
+    let mut replica = streaming();
+    replica.set_fsynced(Some(offset(100)));
+    receive_snapshot(&mut replica);
+    replica.snapshot_loaded(at(0), None);
+    replica.acknowledge_progress();
+    assert_eq!(sent(&mut replica), ack(40));
+}
+
+#[test]
 fn marker_is_appended_only_by_an_unpaused_primary_with_a_backlog() {
     assert!(!Primary::new(PrimaryConfig::new(), 7).append_commit(offset(0)));
     let mut primary = leading_primary(false);
