@@ -210,7 +210,7 @@ impl Standby {
         decision: &mut Option<Decision>,
     ) -> Result<()> {
         self.fence.raise(&mut target).await?;
-        let stored = Note::PROMOTED.read(&mut target).await?;
+        let (stored, mut markers) = (Note::PROMOTED.read(&mut target).await?, None);
         let decided = match decision.clone().or(stored.as_deref().map(Decision::parse)) {
             Some(decided) => self.resume(decided, &mut target).await?,
             None => {
@@ -223,7 +223,7 @@ impl Standby {
                 Note::PROMOTED.write(&mut target, &decided.encode()).await?;
                 *decision = Some(decided.clone());
                 // A full cache would otherwise evict keys for them.
-                delete_own_keys(&mut target, &decided.incomplete, true).await?;
+                markers = Some(delete_own_keys(&mut target, &decided.incomplete).await?);
                 decided
             }
         };
@@ -232,7 +232,12 @@ impl Standby {
         for primary in &mut target.primaries {
             primary.connection.query("CLIENT IMPORT-SOURCE OFF").await?;
         }
-        delete_own_keys(&mut target, &decided.incomplete, false).await?;
+        let markers = match markers {
+            Some(markers) => markers,
+            // An interruption or a failover may have left further keys.
+            None => delete_own_keys(&mut target, &decided.incomplete).await?,
+        };
+        leftovers::unlink(&mut target, &markers).await?;
         target.await_replicas().await?;
         Note::PROMOTED.delete(&mut target).await?;
         if !decided.incomplete.is_empty() {
@@ -383,18 +388,19 @@ async fn take_as_is(target: &mut Target) -> Result<Decision> {
     })
 }
 
-/// Deletes all keys of the follower but the decision, including unfinished large values. With
-/// `keeps_newest`, each shard keeps the marker that proves how recent its data is.
-async fn delete_own_keys(
-    target: &mut Target,
-    incomplete: &SlotSet,
-    keeps_newest: bool,
-) -> Result<()> {
+/// Deletes the keys of the follower, including unfinished large values. Keeps the decision, and the
+/// marker of each shard that proves how recent its data is. Returns those markers.
+async fn delete_own_keys(target: &mut Target, incomplete: &SlotSet) -> Result<Vec<(u32, Bytes)>> {
     let mut markers = marker::read_all(target).await?.markers;
     markers.sort_by_key(|it| Reverse(it.marker.and_then(|it| it.applied)));
-    let mut shards = BTreeSet::new();
-    markers.retain(|it| !(keeps_newest && shards.insert(target.owner(it.slot))));
-    let mut names = Vec::from_iter(markers.into_iter().map(|it| (it.db, Bytes::from(it.key))));
+    let (mut shards, mut newest, mut names) = (BTreeSet::new(), Vec::new(), Vec::new());
+    for found in markers {
+        let list = match shards.insert(target.owner(found.slot)) {
+            true => &mut newest,
+            false => &mut names,
+        };
+        list.push((found.db, Bytes::from(found.key)));
+    }
     if !incomplete.is_empty() {
         leftovers::list(target, incomplete, async |_, db, key| {
             let is_unfinished = key.starts_with(STAGING_PREFIX.as_bytes());
@@ -405,7 +411,7 @@ async fn delete_own_keys(
     }
     leftovers::unlink(target, &names).await?;
     Note::DISPLACED.delete(target).await?;
-    Note::HALTED.delete(target).await
+    Note::HALTED.delete(target).await.map(|()| newest)
 }
 
 /// Returns whether a replay from the same place would fail again.
