@@ -102,3 +102,22 @@ fn redis_and_valkey_send_and_receive_pieces() {
         }
     }
 }
+
+#[test]
+fn large_stream_with_the_idempotent_id_of_a_trimmed_entry_is_imported() {
+    let (source, cluster) = (Server::start(&["--save", ""]), Cluster::start());
+    let add = [
+        "XADD", "stream", "IDMP", "producer", "first", "*", "field", "x",
+    ];
+    source.text(&["XGROUP", "CREATE", "stream", "group", "0", "MKSTREAM"]);
+    source.ok(&["XCFGSET", "stream", "IDMP-DURATION", "9000"]);
+    let id = source.text(&add);
+    let fill = "for n = 1, 30000 do redis.call('XADD', 'stream', '*', 'f', redis.sha1hex(n)) end
+        return redis.call('XTRIM', 'stream', 'MAXLEN', 29990)";
+    assert_eq!(source.client().number(&["EVAL", fill, "0"]), 11);
+    source.ok(&["CONFIG", "SET", "rdbcompression", "no"]);
+    source.ok(&["SAVE"]);
+    succeeded(&cluster.import(&source.file("dump.rdb").display().to_string(), &[]));
+    assert_eq!(cluster.text(&add), id);
+    assert_eq!(cluster.text(&["XLEN", "stream"]), "29990");
+}

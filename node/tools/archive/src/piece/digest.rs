@@ -65,6 +65,8 @@ impl Digest {
                 }
                 Kind::StreamState => {
                     let compared = match element.name {
+                        // This form only makes room for entries behind placeholders.
+                        b"XSETID" if unpack(element.data).count() == 1 => continue,
                         b"XGROUP" => 3,
                         b"XCLAIM" | b"XCFGSET" => 4,
                         b"XNACK" | b"XSETID" => 5,

@@ -2,7 +2,8 @@
 //!
 //! An ID can stay pending after its entry is deleted, but only an existing entry can be claimed,
 //! and an RDB file has the groups after the entries. For such IDs, the target sets the entries
-//! aside, claims and removes placeholders, and then takes the entries back in steps.
+//! aside, claims and removes placeholders, and then takes the entries back in steps. The same applies
+//! to an idempotent ID, which can outlast its entry too.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -58,8 +59,15 @@ impl History {
         let stream = &whole.stream;
         let pending = stream.groups.iter().map(|it| &it.pending);
         let pending = pending.chain(&whole.unowned).flatten().map(|it| it.id);
-        let doubtful = pending.filter(|id| self.recent.binary_search(id).is_err());
-        let doubtful = BTreeSet::from_iter(doubtful);
+        let is_doubtful = |id: &StreamId| self.recent.binary_search(id).is_err();
+        let mut doubtful = BTreeSet::from_iter(pending.filter(is_doubtful));
+        // The order of the records decides which are evicted, so all are written together.
+        let records = whole.idempotency.producers.iter().flat_map(|it| &it.1);
+        let recorded = records.map(|it| it.1);
+        let records_early = recorded.clone().any(|it| is_doubtful(&it));
+        if records_early {
+            doubtful.extend(recorded);
+        }
         if self.counts.is_empty() {
             add(&[CREATE]);
         } else if !doubtful.is_empty() {
@@ -76,6 +84,9 @@ impl History {
                 add(&[b"XADD", &text(id), b"", b""]);
             }
             write_pending(whole, &|id| doubtful.contains(id), &mut add);
+            if records_early {
+                write_idempotency(&whole.idempotency, &mut add);
+            }
             add(&[b"XTRIM", b"MAXLEN", b"0"]);
             add(&[b"XSETID", b"0-0"]);
             for count in &self.counts {
@@ -107,7 +118,9 @@ impl History {
                 &read,
             ]);
         }
-        write_idempotency(&whole.idempotency, &mut add);
+        if !records_early {
+            write_idempotency(&whole.idempotency, &mut add);
+        }
     }
 }
 

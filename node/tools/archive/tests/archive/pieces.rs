@@ -110,6 +110,26 @@ fn every_type_is_restored_with_and_without_later_writes() {
 }
 
 #[test]
+fn idempotent_ids_of_trimmed_entries_are_restored() {
+    let add = |id| format!("XADD {{b}}stream IDMP producer {id} * field value");
+    for kept in [0, 30] {
+        let mut rig = rig(start(1, 1, ""), PIECE_LEN);
+        let later = Vec::from_iter((0..40).map(|it| add(it.to_string())));
+        call(&mut rig.source, &later.join("; "));
+        call(&mut rig.source, &format!("XTRIM {{b}}stream MAXLEN {kept}"));
+        rig.checkpoint();
+        rig.restore_with(|it| it.piece_len = PIECE_LEN).unwrap();
+        assert_equal(&mut rig);
+        for repeat in ["first", "0", "39"].map(|it| add(it.into())) {
+            assert_eq!(
+                call(&mut rig.target, &repeat),
+                call(&mut rig.source, &repeat)
+            );
+        }
+    }
+}
+
+#[test]
 fn user_who_may_not_build_values_restores_them_whole() {
     for rights in [
         "resetkeys ~b ~{b}*",
