@@ -91,14 +91,17 @@ impl Absence {
             // Unreachable voters count as online for up to one and a half node timeouts.
             let is_recent = |since| cx.now.since(since) < cx.config.cluster_node_timeout() * 2;
             let was_away = self.present_since.take().is_none_or(is_recent);
-            let (was_away, since) = *self.verdict.get_or_insert((was_away, cx.now));
-            let patience = cx.config.cluster_node_timeout() * REMOVAL_TIMEOUTS;
-            let is_abandoned = cx.now.since(since) >= patience;
-            return was_away || is_abandoned && cx.config.read(options::CLUSTER_AUTOPILOT);
+            return self.verdict.get_or_insert((was_away, cx.now)).0;
         }
         self.verdict = None;
         let since = self.present_since.unwrap_or(cx.now);
         self.present_since = has_majority.then_some(since);
         !has_majority
+    }
+
+    /// Returns whether nobody has reset or stopped the node in time since its removal.
+    pub(super) fn is_abandoned(&self, cx: &Context) -> bool {
+        let patience = cx.config.cluster_node_timeout() * REMOVAL_TIMEOUTS;
+        (self.verdict).is_some_and(|(_, since)| cx.now.since(since) >= patience)
     }
 }

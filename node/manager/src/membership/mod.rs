@@ -265,6 +265,10 @@ impl Driver {
 
     fn decide(&mut self, cx: &mut Context, findings: &Findings) {
         let bits = u128::from(cx.rng.next_u64()) << 64 | u128::from(cx.rng.next_u64());
+        // A removed node receives no shared settings, so its own `cluster-autopilot` can be outdated.
+        let mut reports = findings.survey.answers.iter().flat_map(|it| &it.reply);
+        self.local.was_away |=
+            self.absence.is_abandoned(cx) && reports.any(|it| it.has_majority && it.has_autopilot);
         match (self.machine).decide(&self.local, &findings.survey, ClusterId::new(bits)) {
             Ok(action) => self.perform(cx, action, findings),
             Err(obstacle) => self.end_round(cx, Some(obstacle)),

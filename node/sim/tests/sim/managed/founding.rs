@@ -765,6 +765,28 @@ fn node_that_is_forgotten_while_it_runs_joins_later_than_one_that_was_cut_off() 
 
 #[test]
 #[ignore = "slow"]
+fn node_that_is_forgotten_while_it_runs_joins_once_the_cluster_has_the_autopilot() {
+    let mut world = founded(22, 4, 4, &format!("{NO_DELAY}cluster-autopilot-shards 1"));
+    let (member, host) = (HostId(0), HostId(3));
+    run_secs(&mut world, 10);
+    let removed = world.id_of(host).unwrap();
+    assert!(world.forget_node(removed).unwrap());
+    await_field(
+        &mut world,
+        host,
+        "cluster_membership_detail",
+        "stays out until it restarts",
+    );
+    let enable = ["CLUSTER", "CONFIG-SET", "cluster-autopilot", "yes"];
+    assert_eq!(text(&mut world, member, &enable), "OK");
+    wait_for(&mut world, "the reset", |it| {
+        it.id_of(host) != Some(removed)
+    });
+    await_joined(&mut world, host, member);
+}
+
+#[test]
+#[ignore = "slow"]
 fn node_with_keys_but_no_cluster_files_accepts_no_revoked_password() {
     let (mut world, host, _) = with_stored_key(23, "user app on >revoked +@all ~*");
     assert_eq!(text(&mut world, host, &["ACL", "DELUSER", "app"]), "1");
