@@ -199,7 +199,12 @@ pub(super) fn cut_one_link(run: &mut Run, shard: &Shard) -> Performed {
     let is_suitable = !cluster.setup.is_synchronous()
         && cluster.setup.management.is_none()
         && !shard.successors(&cluster.world).is_empty();
-    let Some(other) = other.filter(|_| is_suitable) else {
+    // The operator may have removed all voters but one, whose suspicion is then the majority's.
+    let decides_alone = |host: &HostId| {
+        let gossip = cluster.world.gossip(*host);
+        gossip.is_some_and(|it| it.quorum() == 1 && it.is_voter(&it.my_id()))
+    };
+    let Some(other) = other.filter(|it| is_suitable && !decides_alone(it)) else {
         return Ok(false);
     };
     cluster.world.network_mut().isolate(shard.primary, [other]);
