@@ -272,6 +272,14 @@ impl DataPlane {
         clients.any(|session| !session.is_replica() && session.unsent() > 0)
     }
 
+    /// Returns whether a script, a transaction or a reload is suspended, so that the keys may be in a
+    /// state that no client can see. For simulations.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_within_operation(&self) -> bool {
+        self.gate.is_closed()
+    }
+
     /// Returns whether a shutdown has been requested and not aborted.
     #[must_use]
     pub const fn is_shutting_down(&self) -> bool {

@@ -53,24 +53,28 @@ impl States {
             );
             let last = self.samples.iter().rfind(|it| it.host == host);
             // The offset stands still until the first replica connects.
-            let keys = match last
-                .filter(|it| it.version == version && version.0 > 0 && Arc::ptr_eq(&it.view, &view))
-            {
-                Some(last) => last.keys.clone(),
-                None => {
-                    let reader = self.readers.entry(host).or_default();
-                    let keys = reader.keys_by_slot(data.keyspace(), self.slots.iter().copied());
-                    self.add_names(&keys);
-                    Rc::new(keys)
-                }
+            let is_same = |it: &&Sample| {
+                it.version == version && version.0 > 0 && Arc::ptr_eq(&it.view, &view)
             };
-            self.samples.push(Sample {
+            let keys = if data.is_within_operation() {
+                // The offset does not cover the writes of a suspended script yet.
+                last.filter(|it| it.version.0 == version.0)
+                    .map(|it| it.keys.clone())
+            } else if let Some(last) = last.filter(is_same) {
+                Some(last.keys.clone())
+            } else {
+                let reader = self.readers.entry(host).or_default();
+                let keys = reader.keys_by_slot(data.keyspace(), self.slots.iter().copied());
+                self.add_names(&keys);
+                Some(Rc::new(keys))
+            };
+            self.samples.extend(keys.map(|keys| Sample {
                 time,
                 host,
                 view,
                 version,
                 keys,
-            });
+            }));
         }
 
         let field = text
