@@ -7,7 +7,7 @@ use shoal_simnet::HostId;
 use shoal_slots::{DatabaseSet, Instant, SyncMode};
 
 use crate::archive::ArchiveProcess;
-use crate::contents::{Keys, keys_by_slot};
+use crate::contents::{Keys, keys_by_slot, libraries};
 use crate::draw::Draw;
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::node::config::MANAGED;
@@ -202,6 +202,17 @@ impl Target {
         for host in self.primaries() {
             self.world.command(host, &["FLUSHALL"]);
             self.world.command(host, &["FUNCTION", "FLUSH"]);
+        }
+        // A managed cluster deletes its libraries only once the voters have stored that change.
+        let deadline = self.world.now() + TIMEOUT;
+        for host in self.primaries() {
+            while libraries(&mut self.world, host).is_some_and(|it| !it.is_empty()) {
+                ensure!(
+                    self.world.now() < deadline,
+                    "the target keeps its libraries"
+                );
+                self.run_for(Duration::from_millis(20))?;
+            }
         }
         self.settle()
     }
