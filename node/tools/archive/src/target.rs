@@ -23,6 +23,7 @@ const OOM_DELAY_MAX: Duration = Duration::from_secs(60);
 const OOM_TIMEOUT: Duration = Duration::from_secs(3);
 /// Half of the shortest idle `timeout` that a node can have.
 const PING_INTERVAL: Duration = Duration::from_millis(500);
+const NOT_A_MEMBER: &str = "the server is not a member of the target";
 const NOT_SERVING: &str = "the node does not serve its slots";
 
 /// The addresses of a target, and the state of the retries on it.
@@ -144,11 +145,12 @@ impl Locator {
         }
         // Another server may have taken the address of a dead member.
         if *address != self.seed && !self.ids.is_empty() && self.ids.is_disjoint(&ids) {
-            return Err(first.unavailable("the server is not a member of the target"));
+            return Err(first.unavailable(NOT_A_MEMBER));
         }
         if self.members.is_empty() {
-            (self.members, self.ids) = (members.clone(), ids.clone());
+            self.members.clone_from(&members);
         }
+        self.ids = ids;
         let mut unserved = SlotSet::full();
         for (address, slots) in owners {
             let primary = self.primary(open, &address, slots).await?;
@@ -175,7 +177,7 @@ impl Locator {
                 self.named.insert(address);
             }
         }
-        (self.members, self.ids) = (members, ids);
+        self.members = members;
         Ok(target)
     }
 
@@ -193,6 +195,15 @@ impl Locator {
             return Ok(Primary { slots, ..primary });
         }
         let (mut connection, is_cluster) = probe::connect(&self.io, address).await?;
+        // The cluster lists a dead primary at its address until the failover.
+        let is_listed = slots.as_ref().is_none_or(|it| !it.is_empty());
+        if is_listed && !self.ids.is_empty() {
+            // The user need not have the right to ask.
+            let reply = connection.final_call(&[b"CLUSTER", b"MYID"]).await?;
+            if !is_cluster || text(&reply).parse().is_ok_and(|id| !self.ids.contains(&id)) {
+                return Err(connection.unavailable(NOT_A_MEMBER));
+            }
+        }
         let probe = Probe::take(&mut connection, is_cluster && slots.is_none()).await?;
         let mark = probe.mark.as_ref().filter(|_| probe.is_serving());
         let (replid, own) = match mark {

@@ -151,6 +151,21 @@ fn copy_ignores_another_server_at_the_address_of_a_member() {
 }
 
 #[test]
+fn copy_writes_nothing_to_another_server_at_the_address_of_a_primary() {
+    for conf in ["cluster-enabled no\n", "cluster-config-file other.conf\n"] {
+        let (mut target, owner) = (start(2, 2, "cluster-node-timeout 600000\n"), HostId(1));
+        // The first node would notice another ID on the bus.
+        target.network_mut().isolate(FIRST, [owner]);
+        target.crash(owner, Loss::Nothing);
+        target.append_conf(owner, conf);
+        target.remove_nodes_conf(owner);
+        target.restart(owner).unwrap();
+        let error = copy(target, 30).join().unwrap_err();
+        assert!(error.to_string().contains("not a member"), "{error}");
+    }
+}
+
+#[test]
 fn copy_fails_only_for_a_flush_of_its_own_keys() {
     for db in [0, 1] {
         let mut rig = copy(start(1, 0, "appendonly yes\nappendfsync always\n"), 300);
