@@ -212,7 +212,7 @@ impl Standby {
         self.fence.raise(&mut target).await?;
         let (stored, mut markers) = (Note::PROMOTED.read(&mut target).await?, None);
         let decided = match decision.clone().or(stored.as_deref().map(Decision::parse)) {
-            Some(decided) => self.resume(decided, &mut target).await?,
+            Some(decided) => self.resume(decided, stored.is_some(), &mut target).await?,
             None => {
                 let decided;
                 become_writer(&mut target).await?;
@@ -229,6 +229,10 @@ impl Standby {
         };
         *decision = Some(decided.clone());
         self.switch_off(&mut target, members).await?;
+        *decision = Some(Decision {
+            is_open: true,
+            ..decided.clone()
+        });
         for primary in &mut target.primaries {
             primary.connection.query("CLIENT IMPORT-SOURCE OFF").await?;
         }
@@ -237,7 +241,10 @@ impl Standby {
             // An interruption or a failover may have left further keys.
             None => delete_own_keys(&mut target, &decided.incomplete).await?,
         };
-        leftovers::unlink(&mut target, &markers).await?;
+        // One at a time, because the absence of the first shows that the others are not needed.
+        for marker in markers.chunks(1) {
+            leftovers::unlink(&mut target, marker).await?;
+        }
         target.await_replicas().await?;
         Note::PROMOTED.delete(&mut target).await?;
         if !decided.incomplete.is_empty() {
@@ -255,16 +262,21 @@ impl Standby {
     }
 
     /// Returns the decision of an interrupted attempt, provided that the standby still has its data.
-    async fn resume(&self, mut decided: Decision, target: &mut Target) -> Result<Decision> {
-        // The last markers are deleted only once no primary is a standby.
-        if !target.has_standby() {
-            return Ok(decided);
-        }
+    async fn resume(
+        &self,
+        mut decided: Decision,
+        is_stored: bool,
+        target: &mut Target,
+    ) -> Result<Decision> {
         let (all, usable) = (
             marker::read_all(target).await?,
             marker::usable_slots(target).await?,
         );
-        if marker::applied(&all.markers, target, &usable) >= decided.applied {
+        // The shard with the decision loses its last marker only once all primaries accept writes.
+        let home = Note::PROMOTED.owner(target);
+        let was_opened = is_stored && all.markers.iter().all(|it| target.owner(it.slot) != home);
+        let applied = marker::applied(&all.markers, target, &usable);
+        if decided.is_open || was_opened || applied >= decided.applied {
             return Ok(decided);
         } else if !self.config.force {
             return Err(Error::Unsuitable(
@@ -320,6 +332,7 @@ impl Standby {
             Decision {
                 applied,
                 incomplete,
+                is_open: false,
             },
         ))
     }
@@ -385,14 +398,22 @@ async fn take_as_is(target: &mut Target) -> Result<Decision> {
     Ok(Decision {
         applied,
         incomplete,
+        is_open: false,
     })
 }
 
 /// Deletes the keys of the follower, including unfinished large values. Keeps the decision, and the
-/// marker of each shard that proves how recent its data is. Returns those markers.
+/// marker of each shard that proves how recent its data is. Returns those markers, starting with
+/// that of the decision's shard.
 async fn delete_own_keys(target: &mut Target, incomplete: &SlotSet) -> Result<Vec<(u32, Bytes)>> {
     let mut markers = marker::read_all(target).await?.markers;
-    markers.sort_by_key(|it| Reverse(it.marker.and_then(|it| it.applied)));
+    let home = Note::PROMOTED.owner(target);
+    markers.sort_by_key(|it| {
+        (
+            target.owner(it.slot) != home,
+            Reverse(it.marker.and_then(|it| it.applied)),
+        )
+    });
     let (mut shards, mut newest, mut names) = (BTreeSet::new(), Vec::new(), Vec::new());
     for found in markers {
         let list = match shards.insert(target.owner(found.slot)) {

@@ -24,6 +24,11 @@ impl Note {
         [&marker::key(FIRST_SLOT), self.0.as_bytes()].concat()
     }
 
+    /// Returns the index of the primary that has the key.
+    pub(super) fn owner(self, target: &Target) -> usize {
+        target.owner(slot_of(target.unsharded, 0, &self.key()))
+    }
+
     pub(super) async fn read(self, target: &mut Target) -> Result<Option<String>> {
         self.call(target, "GET", None).await
     }
@@ -65,6 +70,8 @@ impl Note {
 pub(super) struct Decision {
     pub(super) applied: Option<UnixMillis>,
     pub(super) incomplete: SlotSet,
+    /// Whether this process has seen all primaries accept writes with their data. Not stored.
+    pub(super) is_open: bool,
 }
 
 impl Decision {
@@ -74,6 +81,7 @@ impl Decision {
         Self {
             applied: words.next().and_then(|it| it.parse().ok()).map(UnixMillis),
             incomplete: words.filter_map(|it| it.parse::<Slot>().ok()).collect(),
+            is_open: false,
         }
     }
 

@@ -403,6 +403,17 @@ fn promotion_reports_no_time_if_a_primary_restarts_empty_or_outdated() {
 }
 
 #[test]
+fn promotion_fails_if_it_has_switched_off_a_primary_that_has_restarted_empty() {
+    let mut rig = following(start(1, 1, ""), start(2, 2, STANDBY));
+    restart_after_the_decision(&mut rig);
+    for host in rig.target.hosts() {
+        on(&mut rig.target, host, "CONFIG SET standby no");
+    }
+    let error = rig.join().unwrap_err().to_string();
+    assert!(error.contains("has lost data"), "{error}");
+}
+
+#[test]
 fn promotion_continues_if_a_primary_restarts_with_its_data() {
     let conf = [STANDBY, "appendonly yes\nappendfsync always\n"].concat();
     let mut rig = following(start(1, 1, ""), start(2, 2, &conf));
