@@ -39,6 +39,8 @@ pub(super) struct Follower<'a> {
     short_batches: u32,
     /// The last values of the markers at the start, including invalid ones and strays.
     origins: BTreeMap<Slot, Marker>,
+    /// The slots that had no whole state at the start, as after an interrupted rebuild.
+    unfinished: SlotSet,
     /// The last index up to which the source has lost no data.
     intact: Option<Rc<Index>>,
     pub(super) target: Target,
@@ -49,7 +51,7 @@ pub(super) struct Follower<'a> {
     /// `applied` is the time of the slot itself.
     progress: Vec<Option<Marker>>,
     /// The time that all slots have reached.
-    pub(super) applied: Option<UnixMillis>,
+    applied: Option<UnixMillis>,
     libraries: Option<Vec<Series>>,
 }
 
@@ -106,7 +108,9 @@ impl<'a> Follower<'a> {
         damaged.iter().for_each(|it| progress[it.index()] = None);
         memory::forget_evictions(&mut target, &evicted).await?;
         watch.observe(&mut target).await?;
+        let unfinished = found.iter().filter(|it| !is_whole(it.marker));
         Ok(Self {
+            unfinished: SlotSet::from_iter(unfinished.map(|it| it.slot)).union(&damaged),
             standby,
             watch,
             catalog: standby.config.extensions.catalog(),
@@ -123,6 +127,13 @@ impl<'a> Follower<'a> {
             libraries: None,
             intact: None,
         })
+    }
+
+    /// Returns the time that all slots have reached, unless one of them has no whole state.
+    pub(super) fn reached(&self) -> Option<UnixMillis> {
+        let mut slots = self.unfinished.iter();
+        self.applied
+            .filter(|_| slots.all(|it| is_whole(self.progress[it.index()])))
     }
 
     /// Applies the newest state of each slot. Unless `is_final`, a slot that the source is moving
@@ -556,6 +567,10 @@ impl<'a> Follower<'a> {
             self.progress[range.start().index()..=range.end().index()].fill(Some(marker));
         }
     }
+}
+
+fn is_whole(marker: Option<Marker>) -> bool {
+    marker.is_some_and(|it| !it.is_rebuilding())
 }
 
 fn grows(effect: &Effect<'_>) -> bool {

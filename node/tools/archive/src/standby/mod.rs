@@ -180,7 +180,7 @@ impl Standby {
                 (false, Err(Error::Full(..))) => {}
                 (_, fit) => fit?,
             }
-            if let Some(time) = follower.applied.filter(|_| fits) {
+            if let Some(time) = follower.reached().filter(|_| fits) {
                 self.io.emit(Event::Applied(time));
             }
             *head = self.next_head(head.number).await?;

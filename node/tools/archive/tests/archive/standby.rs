@@ -208,6 +208,37 @@ fn slot_whose_marker_has_disappeared_is_rebuilt() {
 }
 
 #[test]
+fn follower_reports_no_time_while_an_interrupted_rebuild_has_to_wait() {
+    for is_interrupted in [false, true] {
+        let mut rig = following(start(2, 2, ""), start(1, 1, STANDBY));
+        rig.kill_writer();
+        if is_interrupted {
+            let tag = Slot::of_key(b"b").tag();
+            let marker = format!("shoal:standby:{{{}}}", String::from_utf8_lossy(&tag));
+            let edit = format!("CLIENT IMPORT-SOURCE ON; RPUSHX {marker} token");
+            assert_eq!(on(&mut rig.target, FIRST, &edit), Frame::Integer(3));
+        }
+        split_slot(&mut rig.source);
+        rig.run(3000);
+        rig.start_follower();
+        rig.run(3000);
+        let events = &rig.writers[0].events;
+        let has_reported = events.iter().any(|it| matches!(it, Event::Applied(_)));
+        assert_eq!(has_reported, !is_interrupted);
+
+        let id = rig.source.id_of(HostId(1)).unwrap();
+        for host in [HostId(1), FIRST] {
+            on(
+                &mut rig.source,
+                host,
+                &format!("CLUSTER SETSLOT 3300 NODE {id}"),
+            );
+        }
+        rig.assert_standby_catches_up();
+    }
+}
+
+#[test]
 fn follower_that_pruning_has_overtaken_rebuilds_the_standby() {
     let mut rig = following(start(1, 1, ""), start(1, 1, STANDBY));
     rig.kill_writer();
