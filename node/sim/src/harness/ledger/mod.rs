@@ -163,6 +163,12 @@ impl Ledger {
         }
     }
 
+    /// Returns the witnesses that have a copy whose loss is not accepted.
+    pub(super) fn kept(&self) -> Set {
+        let copies = self.machines.iter();
+        copies.fold(0, |set, it| set | (it.memory | it.on_disk) & !it.waived)
+    }
+
     /// Accepts that these witnesses are no longer served. The replicated ones must keep a copy.
     pub(super) const fn undo(&mut self, set: Set) {
         self.promised &= !set;

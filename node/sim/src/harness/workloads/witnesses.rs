@@ -339,7 +339,9 @@ impl Workload for Witnesses {
             cluster.memory.enlarge(&mut cluster.world);
         }
         set_aside::bring_back(cluster, undone)?;
-        read_back(cluster, undone & cluster.ledger.replicated)
+        // A former owner's old snapshot can have keys that their next owner has lost in a crash.
+        let ledger = &cluster.ledger;
+        read_back(cluster, undone & ledger.replicated & ledger.kept())
     }
 }
 
