@@ -77,9 +77,9 @@ impl Node {
         self.local.opened
     }
 
-    pub(crate) fn is_connected(&self, number: u64) -> bool {
-        let client = self.local.clients.get(&number);
-        client.is_some_and(|client| client.id.is_some())
+    /// Returns the ID of a client that is still connected.
+    pub(crate) fn client_id(&self, number: u64) -> Option<ClientId> {
+        self.local.clients.get(&number)?.id
     }
 
     pub(crate) fn is_input_paused(&self, number: u64) -> bool {

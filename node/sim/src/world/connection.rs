@@ -103,8 +103,12 @@ impl World {
     /// Returns `false` once either side has closed the connection or the node has exited.
     #[must_use]
     pub fn is_connected(&self, connection: Connection) -> bool {
-        let node = self.node(connection.host);
-        node.is_some_and(|node| node.is_connected(connection.number))
+        self.client_id(connection).is_some()
+    }
+
+    /// Returns the ID that the node has for an open connection.
+    pub(crate) fn client_id(&self, connection: Connection) -> Option<ClientId> {
+        self.node(connection.host)?.client_id(connection.number)
     }
 
     pub(super) fn is_input_paused(&self, connection: Connection) -> bool {

@@ -5,6 +5,7 @@ use core::time::Duration;
 use std::rc::Rc;
 
 use bytes::BytesMut;
+use shoal_core::ClientId;
 use shoal_resp::{Decoder, Frame, Limits};
 use shoal_simnet::HostId;
 use shoal_slots::{Instant, Slot};
@@ -73,6 +74,8 @@ pub(super) struct Client {
     /// The longest pause between two calls, in milliseconds.
     think_millis: u32,
     link: Option<Link>,
+    /// The last session that still had to run a call when this client closed it.
+    abandoned: Option<(HostId, ClientId)>,
     /// The end of the current pause, or the timeout of the current call.
     due: Instant,
     /// The time at which the last commands were sent.
@@ -107,6 +110,7 @@ impl Client {
             host: HostId(0),
             think_millis,
             link: None,
+            abandoned: None,
             due: Instant::ORIGIN,
             sent: Duration::ZERO,
             is_out_of_memory: false,
@@ -295,12 +299,29 @@ impl Client {
         self.due = world.now() + Duration::from_millis(millis.into());
     }
 
+    /// Returns whether a node is still going to run a call whose connection this client has closed.
+    pub(super) fn has_abandoned_call(&self, world: &World) -> bool {
+        self.abandoned.is_some_and(|it| is_delayed(world, it))
+    }
+
     pub(super) fn disconnect(&mut self, world: &mut World) {
         match self.link.take().map(|it| it.peer) {
-            Some(Peer::Node(connection)) => world.disconnect(connection),
+            Some(Peer::Node(connection)) => {
+                let session = world.client_id(connection).map(|id| (self.host, id));
+                world.disconnect(connection);
+                self.abandoned = session
+                    .filter(|it| is_delayed(world, *it))
+                    .or(self.abandoned);
+            }
             Some(Peer::Proxy(pipe)) => pipe.borrow_mut().is_closed = true,
             None => {}
         }
         self.due = world.now() + RECONNECT_DELAY;
     }
+}
+
+fn is_delayed(world: &World, (host, id): (HostId, ClientId)) -> bool {
+    world
+        .data(host)
+        .is_some_and(|it| it.has_delayed_requests(id))
 }

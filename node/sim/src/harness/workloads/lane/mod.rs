@@ -108,6 +108,8 @@ impl Lane {
 
     fn step_writer(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Result<(), SimError> {
         match self.writer.poll(cluster, draw)? {
+            // A read cannot show the outcome of an operation that has yet to run.
+            Progress::Ready if self.writer.has_abandoned_call(&cluster.world) => {}
             Progress::Ready if self.writer.is_new() => {
                 self.is_reading = true;
                 let dump = words(self.model.dump_command());
