@@ -143,17 +143,18 @@ impl Locator {
                 members.extend(ids.insert(member.id).then_some(member.address));
             }
         }
-        // Another server may have taken the address of a dead member.
-        if *address != self.seed && !self.ids.is_empty() && self.ids.is_disjoint(&ids) {
+        // Another server may have taken the address of a dead member. Only the seed can lead to a
+        // cluster whose nodes are all new.
+        let is_unknown = !self.ids.is_empty() && self.ids.is_disjoint(&ids);
+        if is_unknown && (*address != self.seed || !is_cluster) {
             return Err(first.unavailable(NOT_A_MEMBER));
         }
         if self.members.is_empty() {
-            self.members.clone_from(&members);
+            (self.members, self.ids) = (members.clone(), ids.clone());
         }
-        self.ids = ids;
         let mut unserved = SlotSet::full();
         for (address, slots) in owners {
-            let primary = self.primary(open, &address, slots).await?;
+            let primary = self.primary(open, &ids, &address, slots).await?;
             if !primary.slots.is_subset(&unserved) {
                 return Err(primary.connection.unavailable(NOT_SERVING));
             }
@@ -171,20 +172,24 @@ impl Locator {
         }
         for address in core::mem::take(&mut self.named) {
             if target.index_of(&address).is_none()
-                && let Ok(primary) = self.primary(open, &address, Some(SlotSet::new())).await
+                && let Ok(primary) = self
+                    .primary(open, &ids, &address, Some(SlotSet::new()))
+                    .await
             {
                 target.primaries.push(primary);
                 self.named.insert(address);
             }
         }
-        self.members = members;
+        (self.members, self.ids) = (members, ids);
         Ok(target)
     }
 
-    /// Takes the primary at `address` from `open`, or connects to it.
+    /// Takes the primary at `address` from `open`, or connects to it. In a cluster, it must have one
+    /// of the `ids`.
     async fn primary(
         &self,
         open: &mut Vec<Primary>,
+        ids: &BTreeSet<NodeId>,
         address: &Address,
         slots: Option<SlotSet>,
     ) -> Result<Primary> {
@@ -197,10 +202,10 @@ impl Locator {
         let (mut connection, is_cluster) = probe::connect(&self.io, address).await?;
         // The cluster lists a dead primary at its address until the failover.
         let is_listed = slots.as_ref().is_none_or(|it| !it.is_empty());
-        if is_listed && !self.ids.is_empty() {
+        if is_listed && !ids.is_empty() {
             // The user need not have the right to ask.
             let reply = connection.final_call(&[b"CLUSTER", b"MYID"]).await?;
-            if !is_cluster || text(&reply).parse().is_ok_and(|id| !self.ids.contains(&id)) {
+            if !is_cluster || text(&reply).parse().is_ok_and(|id| !ids.contains(&id)) {
                 return Err(connection.unavailable(NOT_A_MEMBER));
             }
         }

@@ -166,6 +166,25 @@ fn copy_writes_nothing_to_another_server_at_the_address_of_a_primary() {
 }
 
 #[test]
+fn copy_finds_its_cluster_again_if_another_server_takes_the_first_address() {
+    for conf in ["cluster-enabled no\n", "cluster-config-file other.conf\n"] {
+        let (target, replica) = (start(2, 1, "cluster-node-timeout 600000\n"), HostId(1));
+        let mut rig = copy(target, 300);
+        rig.run_until(|it| keys_on(it, FIRST) > 20);
+        assert_eq!(rig.writers[0].result, None);
+        rig.target.network_mut().isolate(FIRST, [replica]);
+        rig.target.crash(FIRST, Loss::Nothing);
+        rig.target.append_conf(FIRST, conf);
+        rig.target.remove_nodes_conf(FIRST);
+        rig.target.restart(FIRST).unwrap();
+        rig.run(3000);
+        on(&mut rig.target, replica, "CLUSTER FAILOVER TAKEOVER");
+        rig.join().unwrap();
+        assert_eq!([FIRST, replica].map(|it| keys_on(&rig, it)), [0, 300]);
+    }
+}
+
+#[test]
 fn copy_fails_only_for_a_flush_of_its_own_keys() {
     for db in [0, 1] {
         let mut rig = copy(start(1, 0, "appendonly yes\nappendfsync always\n"), 300);
