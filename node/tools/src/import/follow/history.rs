@@ -73,8 +73,11 @@ pub(super) fn check_gone(
 ) -> Result<(), String> {
     // A primary that has restarted with its data can have an unrelated history.
     let continues = |shard: &CopiedShard, (node, info): &(Address, Info)| {
-        shard.history.lineage(info) != Lineage::Unrelated
-            || (shard.primary == *node && shard.history.check(node, info, scope).is_ok())
+        let is_related = |it: &CopiedShard| it.history.lineage(info) != Lineage::Unrelated;
+        match shards.iter().any(is_related) {
+            true => is_related(shard),
+            false => shard.primary == *node && shard.history.check(node, info, scope).is_ok(),
+        }
     };
     let is_gone = |shard: &&CopiedShard| !primaries.iter().any(|it| continues(shard, it));
     let ended: u64 = shards
@@ -119,6 +122,25 @@ mod tests {
             is_copied: true,
         };
         (history.check(&Address::local(1), &info, Scope::OnlyDb0)).is_ok()
+    }
+
+    #[test]
+    fn primary_at_the_address_of_a_lost_shard_does_not_hide_the_loss() {
+        let shards = [(1, b'a'), (2, b'b')].map(|(port, digit)| CopiedShard {
+            slot: Slot::of_key(&[digit]),
+            primary: Address::local(port),
+            history: History {
+                replid: ReplId::parse(&[digit; 40]).unwrap(),
+                keys: 100,
+                is_copied: true,
+            },
+        });
+        for (keys, is_intact) in [(100, false), (200, true)] {
+            let id = "b".repeat(40);
+            let info = Info::new(format!("master_replid:{id}\r\ndb0:keys={keys}"));
+            let result = check_gone(&shards, &[(Address::local(1), info)], Scope::OnlyDb0);
+            assert_eq!(result.is_ok(), is_intact);
+        }
     }
 
     #[test]
