@@ -216,7 +216,12 @@ impl<'a> Follower<'a> {
     /// Stores the time in one marker of each shard, for a promotion that cannot read the archive.
     async fn store_applied(&mut self) -> Result<()> {
         let primaries = self.target.primaries.iter();
-        let firsts = primaries.filter_map(|it| it.slots.intersection(&self.usable).first());
+        let firsts = primaries.filter_map(|primary| {
+            // A promotion invalidates the marker of a slot that the source was moving.
+            let slots = primary.slots.intersection(&self.usable);
+            let whole = slots.iter().find(|it| is_whole(self.progress[it.index()]));
+            whole.or(slots.first())
+        });
         for slot in Vec::from_iter(firsts) {
             if let Some(mut marker) = self.progress[slot.index()] {
                 marker.applied = self.applied;

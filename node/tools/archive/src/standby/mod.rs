@@ -236,6 +236,10 @@ impl Standby {
         for primary in &mut target.primaries {
             primary.connection.query("CLIENT IMPORT-SOURCE OFF").await?;
         }
+        // Without the markers, a later attempt would trust the time from before a loss.
+        if stored.is_some_and(|it| it != decided.encode()) {
+            Note::PROMOTED.write(&mut target, &decided.encode()).await?;
+        }
         let markers = match markers {
             Some(markers) => markers,
             // An interruption or a failover may have left further keys.

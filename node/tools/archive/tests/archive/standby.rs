@@ -380,8 +380,8 @@ fn promotion_that_is_interrupted_at_any_point_can_be_repeated() {
     }
 }
 
-/// Starts a promotion, and restarts the last node of the standby just after the decision.
-fn restart_after_the_decision(rig: &mut Rig) {
+/// Starts a promotion, and runs it until just after the decision.
+fn decide(rig: &mut Rig) {
     rig.kill_writer();
     rig.spawn(|seed| Task::promote(StandbyConfig::new(node()), seed));
     // The promotion deletes this marker once it has stored its decision.
@@ -396,6 +396,11 @@ fn restart_after_the_decision(rig: &mut Rig) {
         rig.writers[0].step_until_applied(&mut rig.target, &mut rig.store, tap);
         assert_eq!(rig.writers[0].result, None);
     }
+}
+
+/// Starts a promotion, and restarts the last node of the standby just after the decision.
+fn restart_after_the_decision(rig: &mut Rig) {
+    decide(rig);
     rig.target.run_for(Duration::from_millis(50)).unwrap();
     let last = *rig.target.hosts().last().unwrap();
     rig.target.crash(last, Loss::Nothing);
@@ -442,6 +447,58 @@ fn promotion_fails_if_it_has_switched_off_a_primary_that_has_restarted_empty() {
     }
     let error = rig.join().unwrap_err().to_string();
     assert!(error.contains("has lost data"), "{error}");
+}
+
+#[test]
+fn promotion_resumes_if_the_source_was_moving_the_first_slot() {
+    let mut rig = following(start(2, 2, ""), start(1, 1, STANDBY));
+    let [from, to] = [0, 1].map(|it| rig.source.id_of(HostId(it)).unwrap());
+    on(
+        &mut rig.source,
+        HostId(1),
+        &format!("CLUSTER SETSLOT 0 IMPORTING {from}"),
+    );
+    on(
+        &mut rig.source,
+        FIRST,
+        &format!("CLUSTER SETSLOT 0 MIGRATING {to}"),
+    );
+    rig.run(3000);
+    decide(&mut rig);
+    rig.kill_writer();
+    assert!(promote(&mut rig, false).unwrap().is_some());
+}
+
+#[test]
+fn forced_promotion_after_a_loss_reports_no_time_if_it_is_repeated() {
+    let count = |world: &World| {
+        let keys = |host| world.data(host).unwrap().keyspace().total_keys();
+        world.hosts().into_iter().map(keys).sum::<usize>()
+    };
+    for deletions in 1.. {
+        let mut rig = following(start(1, 1, ""), start(2, 2, STANDBY));
+        on(&mut rig.target, HostId(1), "SAVE");
+        call(&mut rig.source, "SET a 2");
+        rig.assert_standby_catches_up();
+        restart_after_the_decision(&mut rig);
+        rig.kill_writer();
+        rig.run(5000);
+
+        let mut config = StandbyConfig::new(node());
+        config.force = true;
+        rig.spawn(|seed| Task::promote(config, seed));
+        let goal = count(&rig.target).saturating_sub(deletions);
+        while count(&rig.target) > goal {
+            rig.target.run_for(Duration::from_millis(1)).unwrap();
+            let tap = &mut |world: &World, _, _: &[u8]| count(world) > goal;
+            rig.writers[0].step_until_applied(&mut rig.target, &mut rig.store, tap);
+            if let Some(result) = &rig.writers[0].result {
+                return assert_eq!((result, deletions > 2), (&Ok(()), true));
+            }
+        }
+        rig.kill_writer();
+        assert_eq!(promote(&mut rig, false).ok().flatten(), None, "{deletions}");
+    }
 }
 
 #[test]
