@@ -558,7 +558,8 @@ impl Cluster {
         let (is_owner, shard) = (self.world.owns_slots(host), self.shard_of(host));
         let visible = self.ledger.visible(host);
         for other in self.hosts_where(|it, _| !shard.contains(&it)) {
-            self.ledger.waive(other, if is_owner { visible } else { 0 });
+            self.ledger
+                .strand(other, if is_owner { visible } else { 0 });
         }
         self.world.crash(host, loss);
         self.note_fault(&[host]);

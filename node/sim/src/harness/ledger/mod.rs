@@ -58,6 +58,8 @@ struct Copies {
     on_disk: Set,
     /// The copies whose loss is accepted.
     waived: Set,
+    /// The part of `waived` that a former owner has.
+    stranded: Set,
     /// The number of the running process.
     process: Option<u64>,
     /// The state in which `memory` was read: the number and the size of the keys, the replication
@@ -163,10 +165,18 @@ impl Ledger {
         }
     }
 
-    /// Returns the witnesses that have a copy whose loss is not accepted.
+    /// Accepts the loss of these copies on `host`, because their owner in another shard has crashed.
+    pub(super) fn strand(&mut self, host: HostId, set: Set) {
+        self.waive(host, set);
+        if let Some(copies) = self.machines.get_mut(host.0 as usize) {
+            copies.stranded |= set & copies.waived;
+        }
+    }
+
+    /// Returns the witnesses that have a copy which is not [stranded](Self::strand).
     pub(super) fn kept(&self) -> Set {
         let copies = self.machines.iter();
-        copies.fold(0, |set, it| set | (it.memory | it.on_disk) & !it.waived)
+        copies.fold(0, |set, it| set | (it.memory | it.on_disk) & !it.stranded)
     }
 
     /// Accepts that these witnesses are no longer served. The replicated ones must keep a copy.
@@ -256,6 +266,7 @@ impl Ledger {
             excused.files |= files;
             excused.copies |= files | exited | memory & !copies.memory & waived;
             copies.waived &= copies.memory | copies.on_disk;
+            copies.stranded &= copies.waived;
         }
         excused
     }

@@ -299,9 +299,10 @@ impl Client {
         self.due = world.now() + Duration::from_millis(millis.into());
     }
 
-    /// Returns whether a node is still going to run a call whose connection this client has closed.
+    /// Returns whether the current node has yet to run a call whose connection this client has closed.
     pub(super) fn has_abandoned_call(&self, world: &World) -> bool {
-        self.abandoned.is_some_and(|it| is_delayed(world, it))
+        self.abandoned
+            .is_some_and(|it| it.0 == self.host && is_delayed(world, it))
     }
 
     pub(super) fn disconnect(&mut self, world: &mut World) {
