@@ -71,13 +71,16 @@ pub(super) fn check_gone(
     primaries: &[(Address, Info)],
     scope: Scope,
 ) -> Result<(), String> {
-    // A primary that has restarted with its data can have an unrelated history.
+    let is_related =
+        |shard: &CopiedShard, info: &Info| shard.history.lineage(info) != Lineage::Unrelated;
+    // A primary that has restarted with its data can have an unrelated history. The address then
+    // identifies it, unless a history identifies either side.
     let continues = |shard: &CopiedShard, (node, info): &(Address, Info)| {
-        let is_related = |it: &CopiedShard| it.history.lineage(info) != Lineage::Unrelated;
-        match shards.iter().any(is_related) {
-            true => is_related(shard),
-            false => shard.primary == *node && shard.history.check(node, info, scope).is_ok(),
-        }
+        is_related(shard, info)
+            || shard.primary == *node
+                && !shards.iter().any(|it| is_related(it, info))
+                && !primaries.iter().any(|it| is_related(shard, &it.1))
+                && shard.history.check(node, info, scope).is_ok()
     };
     let is_gone = |shard: &&CopiedShard| !primaries.iter().any(|it| continues(shard, it));
     let ended: u64 = shards
@@ -125,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn primary_at_the_address_of_a_lost_shard_does_not_hide_the_loss() {
+    fn primary_at_the_address_of_another_shard_neither_hides_nor_feigns_a_loss() {
         let shards = [(1, b'a'), (2, b'b')].map(|(port, digit)| CopiedShard {
             slot: Slot::of_key(&[digit]),
             primary: Address::local(port),
@@ -135,12 +138,16 @@ mod tests {
                 is_copied: true,
             },
         });
-        for (keys, is_intact) in [(100, false), (200, true)] {
-            let id = "b".repeat(40);
-            let info = Info::new(format!("master_replid:{id}\r\ndb0:keys={keys}"));
-            let result = check_gone(&shards, &[(Address::local(1), info)], Scope::OnlyDb0);
-            assert_eq!(result.is_ok(), is_intact);
-        }
+        let is_intact = |primaries: &[(&str, u64)]| {
+            let primaries = (1..).zip(primaries).map(|(port, (digit, keys))| {
+                let id = digit.repeat(40);
+                let info = format!("master_replid:{id}\r\ndb0:keys={keys}");
+                (Address::local(port), Info::new(info))
+            });
+            check_gone(&shards, &Vec::from_iter(primaries), Scope::OnlyDb0).is_ok()
+        };
+        assert!(!is_intact(&[("b", 100)]) && is_intact(&[("b", 200)]));
+        assert!(!is_intact(&[("b", 100), ("c", 0)]) && is_intact(&[("b", 100), ("c", 100)]));
     }
 
     #[test]
