@@ -238,7 +238,11 @@ impl Standby {
         }
         // Without the markers, a later attempt would trust the time from before a loss.
         if stored.is_some_and(|it| it != decided.encode()) {
-            Note::PROMOTED.write(&mut target, &decided.encode()).await?;
+            match Note::PROMOTED.write(&mut target, &decided.encode()).await {
+                // Clients may have filled the node, which must not prevent the cleanup.
+                Err(Error::Full(..)) => {}
+                result => result?,
+            }
         }
         let markers = match markers {
             Some(markers) => markers,

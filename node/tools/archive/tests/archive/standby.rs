@@ -469,6 +469,27 @@ fn promotion_resumes_if_the_source_was_moving_the_first_slot() {
     assert!(promote(&mut rig, false).unwrap().is_some());
 }
 
+/// Returns a standby whose promotion was interrupted, and whose second shard has lost a write since.
+fn outdated_after_the_decision() -> Rig {
+    let mut rig = following(start(1, 1, ""), start(2, 2, STANDBY));
+    on(&mut rig.target, HostId(1), "SAVE");
+    call(&mut rig.source, "SET a 2");
+    rig.assert_standby_catches_up();
+    restart_after_the_decision(&mut rig);
+    rig.kill_writer();
+    rig.run(5000);
+    rig
+}
+
+#[test]
+fn forced_promotion_after_a_loss_needs_no_free_memory() {
+    let mut rig = outdated_after_the_decision();
+    for host in rig.target.hosts() {
+        on(&mut rig.target, host, "CONFIG SET maxmemory 1");
+    }
+    assert_eq!(promote(&mut rig, true), Ok(None));
+}
+
 #[test]
 fn forced_promotion_after_a_loss_reports_no_time_if_it_is_repeated() {
     let count = |world: &World| {
@@ -476,14 +497,7 @@ fn forced_promotion_after_a_loss_reports_no_time_if_it_is_repeated() {
         world.hosts().into_iter().map(keys).sum::<usize>()
     };
     for deletions in 1.. {
-        let mut rig = following(start(1, 1, ""), start(2, 2, STANDBY));
-        on(&mut rig.target, HostId(1), "SAVE");
-        call(&mut rig.source, "SET a 2");
-        rig.assert_standby_catches_up();
-        restart_after_the_decision(&mut rig);
-        rig.kill_writer();
-        rig.run(5000);
-
+        let mut rig = outdated_after_the_decision();
         let mut config = StandbyConfig::new(node());
         config.force = true;
         rig.spawn(|seed| Task::promote(config, seed));
