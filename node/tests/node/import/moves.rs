@@ -86,12 +86,18 @@ struct Setup {
 
 impl Setup {
     fn start(program: &Path, options: &[&str]) -> Self {
+        Self::start_after(program, options, |_| {})
+    }
+
+    /// Like [`Self::start`], but lets `prepare` change the source before the import begins.
+    fn start_after(program: &Path, options: &[&str], prepare: fn(&Cluster)) -> Self {
         let user = "user minimal on >secret ~* +psync +replconf +ping +info +role +scan +dump \
                     +pexpiretime +memory|usage +acl|whoami +multi +exec +select +command \
                     +function|list +cluster|slots +cluster|info";
         let nodes = [(); 2].map(|()| Node::start(program.into(), &[&CONF[..], &[user]].concat()));
         let source = Cluster::form_with_primaries(nodes.into(), 2);
         source.nodes[0].ok(&words("MSET {b}1 x {b}2 x {b}3 x"));
+        prepare(&source);
         let target = Server::start_node(&["--save", ""]);
         serve_all_slots(&mut target.client());
         let follower = Follower::start_until_ready(source.nodes[0].port, target.port, options);
@@ -292,9 +298,10 @@ fn slot_that_is_reassigned_without_its_keys_is_a_loss() {
 #[test]
 #[ignore = "needs redis-server"]
 fn shard_that_is_lost_while_the_import_starts_over_is_not_hidden_by_its_successor() {
-    let mut it = Setup::start(REDIS_7.require(), &["--keep-copy"]);
-    it.source.nodes[1].ok(&words("MSET {a}1 x {a}2 x {a}3 x"));
-    wait_long("the writes", || it.target.text(&["DBSIZE"]) == "6");
+    // The import polls the numbers of keys, so it may not have counted later writes yet.
+    let mut it = Setup::start_after(REDIS_7.require(), &["--keep-copy"], |source| {
+        source.nodes[1].ok(&words("MSET {a}1 x {a}2 x {a}3 x"));
+    });
     let lost = it.source.nodes[0].id();
     it.source.nodes[0].kill();
     it.target.ok(&words("CLIENT IMPORT-LEASE ACQUIRE other 0"));
