@@ -54,6 +54,12 @@ pub(super) fn place(planner: &mut Planner<'_>) -> Option<Goal> {
     rest.append(&mut groups);
     let singles = rest.iter().filter(|it| it.is_single());
     let changes = add_spares(planner, singles.map(|it| it.primary));
+    // Keep the empty nodes for such a shard, which would get a spare only after the grace period.
+    let awaits_failover =
+        |it: &Shard<'_>| !it.primary.serves() && (1..copies).contains(&it.staying().count());
+    if planner.roles.shards.iter().any(awaits_failover) {
+        return None;
+    }
     if !changes.is_empty() && room > 0 && planner.timers.has_recent_arrival(planner.policy) {
         let seconds = planner.policy.quiet_period().as_secs();
         planner.wait(format!(

@@ -1,6 +1,6 @@
 //! Failed, returning and draining nodes, and the spread over zones.
 
-use shoal_autopilot::{Address, Change, Decision, Vote};
+use shoal_autopilot::{Address, Change, Decision, Health, Vote};
 
 use super::model::{Model, id};
 use super::{assert_waits, shards, voters};
@@ -74,6 +74,21 @@ fn spare_replaces_a_dead_node_only_after_the_grace_period() {
     model.wait(1);
     assert_eq!(model.run(), Decision::Idle);
     assert_eq!(shards(&model), "ac bc ca");
+}
+
+#[test]
+fn new_node_waits_for_the_failover_of_a_shard_that_will_need_it() {
+    for health in [Health::Unclear, Health::Down] {
+        let mut model = Model::new("Ab Bc Ca");
+        model.policy.shards = Some(3);
+        model.node(0).health = health;
+        model.add("a");
+        while let Decision::Goal(_) = model.step() {}
+        assert_eq!(model.node(6).primary, None);
+        model.kill(0);
+        model.run();
+        assert_eq!(model.node(6).primary, Some(id(1)));
+    }
 }
 
 #[test]
