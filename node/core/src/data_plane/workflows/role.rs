@@ -163,6 +163,11 @@ pub(crate) fn become_primary(plane: &mut DataPlane) {
     );
     plane.dataset.replica_ttl_keys.clear();
     share_budget(plane);
+    let context = plane.aof_context();
+    if (plane.persistence.aof).handle_promotion(context, &mut plane.outbox) {
+        // The next command of a pipeline runs before any follow-up.
+        plane.pause.by_disk(true);
+    }
     // A full resync can discard the data while the election is under way.
     if plane.replication.lineage.is_discarded()
         && plane.env.settings.cluster_enabled

@@ -2,10 +2,11 @@
 
 use core::time::Duration;
 
-use shoal_core::MemoryDisk;
+use shoal_core::{ClientId, MemoryDisk};
 
-use crate::support::Rig;
 use crate::support::files::{aof_path, ask, digest, fatal, info, io_error, stat};
+use crate::support::net::Net;
+use crate::support::{Rig, encode};
 
 fn start(text: &str, disk: MemoryDisk) -> Rig {
     let text = format!("enable-debug-command yes\nsave \"\"\n{text}");
@@ -253,6 +254,79 @@ fn automatic_rewrite_backs_off_after_three_failures() {
     rig.advance(Duration::from_secs(40));
     rig.run_pending();
     assert_eq!(info(&mut rig, "aof_rewrites_consecutive_failures"), "0");
+}
+
+/// Returns a replica whose disk has been stalled since before its full resync.
+fn replica_before_its_rewrite(policy: &str) -> (Rig, ClientId) {
+    let rigs = [7000, 7001].map(|port| {
+        let text = format!(
+            "port {port}\nappendonly yes\nappendfsync {policy}\nsave \"\"\n\
+             repl-diskless-sync-delay 0\nrepl-diskless-load swapdb\n"
+        );
+        Rig::boot(&text, MemoryDisk::default())
+    });
+    let mut net = Net::new(rigs.into());
+    net.rigs[1].disk_stalls = true;
+    net.replicate(1, 0);
+    assert_eq!(net.info(1, "aof_awaiting_base"), "1");
+    let (rig, [client]) = net.rigs.remove(1).with_clients();
+    (rig, client)
+}
+
+fn promoted_before_its_rewrite(policy: &str) -> (Rig, ClientId) {
+    let (mut rig, client) = replica_before_its_rewrite(policy);
+    rig.expect(client, "REPLICAOF NO ONE", "+OK\r\n");
+    (rig, client)
+}
+
+#[test]
+fn always_acknowledges_no_write_before_the_rewrite_after_a_full_resync() {
+    let (mut rig, client) = replica_before_its_rewrite("always");
+    let pipeline = ["REPLICAOF NO ONE", "SET a 1"].map(encode).concat();
+    assert_eq!(rig.send(client, &pipeline), "+OK\r\n");
+    let reply = (0..1000).find_map(|_| {
+        rig.disk_step();
+        rig.advance_ms(10);
+        Some(rig.read(client)).filter(|it| !it.is_empty())
+    });
+    assert_eq!(reply.as_deref(), Some("+OK\r\n"));
+    let (mut rig, [client]) = Rig::boot("appendonly yes", rig.disk).with_clients();
+    rig.expect(client, "GET a", "$1\r\n1\r\n");
+}
+
+#[test]
+fn change_to_always_pauses_writes_until_the_rewrite_after_a_full_resync() {
+    let (mut rig, client) = promoted_before_its_rewrite("everysec");
+    rig.expect(client, "SET a 1", "+OK\r\n");
+    rig.ask_and_run(client, "CONFIG SET appendfsync always");
+    rig.read(client);
+    rig.block(client, "SET a 2");
+}
+
+#[test]
+fn first_rewrite_starts_again_after_an_aborted_shutdown() {
+    let (mut rig, client) = promoted_before_its_rewrite("always");
+    let other = rig.client();
+    rig.block(other, "SHUTDOWN SAVE FORCE");
+    rig.expect(client, "SHUTDOWN ABORT", "+OK\r\n");
+    rig.resume_disk();
+    rig.advance_ms(1000);
+    rig.expect(client, "SET a 1", "+OK\r\n");
+}
+
+#[test]
+fn always_refuses_writes_while_the_rewrite_after_a_full_resync_fails() {
+    let (mut rig, client) = promoted_before_its_rewrite("always");
+    rig.block(client, "SET a 1");
+    rig.disk_is_full = true;
+    rig.resume_disk();
+    rig.advance_ms(1000);
+    assert!(rig.read(client).starts_with("-MISCONF"));
+    rig.disk_is_full = false;
+    rig.advance_ms(10_000);
+    rig.run_pending();
+    rig.ask_and_run(client, "SET a 1");
+    rig.expect(client, "GET a", "$1\r\n1\r\n");
 }
 
 #[test]

@@ -15,6 +15,9 @@
 //! back nor acknowledged, unless the [`Reserve`] makes room. With other policies, client writes
 //! are refused until the disk recovers, and the buffer is kept.
 //!
+//! After a full resync, nothing is durable until a rewrite has ended. With `always`, a replica that is
+//! promoted before then pauses client writes, and refuses them if the rewrite fails.
+//!
 //! A replica cannot refuse its primary's writes. Once [`UNWRITABLE_MAX`] bytes are buffered for a
 //! failing disk, the replica discards them and appends nothing more to the existing files, so that
 //! those files have no gap. A rewrite then replaces the files, as when the AOF is first enabled.
@@ -58,6 +61,7 @@ const UNSYNCED_MAX: Duration = Duration::from_secs(2);
 const INLINE_MAX: usize = 1024 * 1024;
 /// The minimum interval between log messages about write errors.
 const ERROR_LOG_INTERVAL: Duration = Duration::from_secs(30);
+const NO_BASE: &str = "the rewrite after a full resync has failed";
 
 /// Whether commands are appended to the AOF.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
@@ -94,6 +98,10 @@ pub(super) struct Appender {
     reported_sync: (bool, u64),
     /// Whether client writes are paused because the disk is too slow.
     writes_paused: bool,
+    /// Whether a full resync has replaced the dataset, and no rewrite has stored it yet.
+    is_outdated: bool,
+    /// Whether a rewrite has failed since the last full resync.
+    has_rewrite_failed: bool,
     /// Whether a slot import waits for the buffer to drain.
     import_waits: bool,
     delayed_syncs: u64,
@@ -277,7 +285,8 @@ impl Appender {
     pub(super) fn error(&self) -> Option<&str> {
         let errors = [&self.write_error, &self.sync_error, &self.discard_error];
         let error = errors.into_iter().find_map(Option::as_deref);
-        error.or_else(|| self.reserve.shortage())
+        let no_base = || self.needs_repair().then_some(NO_BASE);
+        error.or_else(|| self.reserve.shortage()).or_else(no_base)
     }
 
     /// Returns whether changes were discarded after a write error, so that a rewrite is needed.
@@ -320,12 +329,12 @@ impl Appender {
         self.output.ready() > 0
     }
 
-    /// Returns whether `flush` has work to do: some bytes are not yet synced, or client writes are
-    /// paused for a slow disk.
+    /// Returns whether `flush` has work to do: some bytes are not yet synced, or the pause of client
+    /// writes may have to begin or end.
     #[inline]
     pub(super) const fn wants_flush(&self) -> bool {
-        (self.output.has_unsynced_bytes() || self.writes_paused || self.import_waits)
-            && !self.fatal_error
+        let may_pause = self.writes_paused || self.import_waits || self.is_outdated;
+        (self.output.has_unsynced_bytes() || may_pause) && !self.fatal_error
     }
 
     /// Starts writing the buffered commands, and starts an fsync if `appendfsync` requires one now.
@@ -437,11 +446,13 @@ impl Appender {
             self.output.buffered(),
             self.is_sync_late(context, outbox.now),
         );
-        let writes_paused = if self.writes_paused {
-            late || buffered >= self.buffered_max(context) / 2
+        let is_full = if self.writes_paused {
+            buffered >= self.buffered_max(context) / 2
         } else {
-            late || buffered > self.buffered_max(context)
+            buffered > self.buffered_max(context)
         };
+        let awaits_base = self.needs_base() && !context.replica && self.error().is_none();
+        let writes_paused = late || is_full || awaits_base;
         if writes_paused && !self.writes_paused && late {
             self.delayed_syncs += 1;
             let text = "Asynchronous AOF fsync is taking too long (disk is busy?). \
@@ -449,6 +460,32 @@ impl Appender {
             outbox.log(LogLevel::Notice, text);
         }
         self.set_writes_paused(writes_paused, outbox);
+    }
+
+    pub(super) const fn pauses_writes(&self) -> bool {
+        self.writes_paused
+    }
+
+    /// Returns whether `always` allows no write to be acknowledged, because a restart would load the
+    /// data from before the last full resync.
+    pub(super) fn needs_base(&self) -> bool {
+        self.is_outdated && self.fsync == AppendFsync::Always
+    }
+
+    /// Records that a full resync has replaced the dataset.
+    pub(super) fn note_resync(&mut self) {
+        (self.is_outdated, self.has_rewrite_failed) = (true, false);
+        self.reset_offset_mapping();
+    }
+
+    /// Records that a rewrite has failed. Writes that have waited for it are then refused.
+    pub(super) const fn note_failed_rewrite(&mut self) {
+        self.has_rewrite_failed = true;
+    }
+
+    /// Returns whether writes are refused until a rewrite succeeds.
+    pub(super) fn needs_repair(&self) -> bool {
+        self.has_discarded() || self.needs_base() && self.has_rewrite_failed
     }
 
     /// Returns whether a slot import must wait for the disk. If so, [`Followup::PauseForDisk`] ends
@@ -706,7 +743,7 @@ impl Appender {
             return;
         }
         self.state = State::On;
-        self.discard_error = None;
+        (self.discard_error, self.is_outdated) = (None, false);
         let increment = self.output.file().map_or(0, |file| file.len);
         self.set_sizes(base_len + increment, base_len + increment);
     }
@@ -789,7 +826,7 @@ impl Appender {
     /// Disables the AOF: writes the remaining bytes, then syncs and closes the file.
     pub(super) fn close(&mut self, outbox: &mut Outbox) {
         self.state = State::Off;
-        self.discard_error = None;
+        (self.discard_error, self.is_outdated) = (None, false);
         let Some((file, rest)) = self.output.end() else {
             return;
         };

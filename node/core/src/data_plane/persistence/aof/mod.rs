@@ -354,8 +354,8 @@ impl Aof {
         self.appender.has_unwritten()
     }
 
-    /// Returns whether `flush` has work to do: some bytes are not yet synced, or client writes are
-    /// paused for a slow disk.
+    /// Returns whether `flush` has work to do: some bytes are not yet synced, or the pause of client
+    /// writes may have to begin or end.
     #[inline]
     pub(crate) const fn wants_flush(&self) -> bool {
         self.appender.wants_flush()
@@ -568,9 +568,6 @@ impl Aof {
             let text = format!("Killing running AOF rewrite child: {pid}");
             outbox.log(LogLevel::Notice, text);
             self.cancel_rewrite(outbox);
-            if self.appender.state() == State::Waiting {
-                self.rewrite.set_scheduled(true);
-            }
         }
     }
 
@@ -578,9 +575,15 @@ impl Aof {
     pub(crate) fn restart(&mut self, context: AofContext, outbox: &mut Outbox) {
         if self.appender.state() != State::Off {
             self.switch_off(outbox);
-            self.appender.reset_offset_mapping();
+            self.appender.note_resync();
             self.switch_on(context, outbox);
         }
+    }
+
+    /// Returns whether client writes must wait for the disk, now that this node is a primary.
+    pub(crate) fn handle_promotion(&mut self, context: AofContext, outbox: &mut Outbox) -> bool {
+        self.appender.update_write_pause(context, outbox);
+        self.appender.pauses_writes()
     }
 
     /// Ends any rewrite and syncs the AOF before a shutdown.

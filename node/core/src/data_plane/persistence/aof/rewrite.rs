@@ -111,15 +111,15 @@ impl Rewrite {
         files: &mut Files,
         outbox: &mut Outbox,
     ) {
-        if appender.has_discarded() {
-            // Commands were discarded after a write error, and only a rewrite can repair the AOF.
+        if appender.needs_repair() {
             // Retry after a short delay, because the normal backoff can last up to an hour.
             if self.recovery_retry_at <= outbox.now.instant {
                 self.begin(appender, files, outbox);
             }
             return;
         }
-        if !(self.scheduled || growth.is_some()) || self.is_backing_off(outbox) {
+        let is_due = self.scheduled || growth.is_some();
+        if !is_due || !appender.needs_base() && self.is_backing_off(outbox) {
             return;
         }
         if let Some(growth) = growth.filter(|_| !self.scheduled) {
@@ -366,8 +366,7 @@ impl Rewrite {
         let text = "Background AOF rewrite terminated with error";
         outbox.log(LogLevel::Warning, text);
         self.abandon(appender, files, outbox);
-        // A newly enabled AOF needs a base file, so try again.
-        self.scheduled |= appender.state() == State::Waiting;
+        appender.note_failed_rewrite();
     }
 
     /// Cancels the rewrite and its queued disk operations.
@@ -410,6 +409,8 @@ impl Rewrite {
                 outbox.submit_disk_op(Lane::Log, operation, DiskPurpose::Cleanup);
             }
         }
+        // A newly enabled AOF needs a base file, so try again.
+        self.scheduled |= appender.state() == State::Waiting;
         self.end(outbox);
     }
 
