@@ -1,11 +1,13 @@
 //! The queries for a node's role, slots and cluster.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use shoal_gossip::nodes_conf::{NodeLine, OpenSlot};
+use shoal_gossip::wire::NodeFlags;
 use shoal_observer::Info;
 use shoal_resp::Frame;
-use shoal_slots::topology::{Shard, TopologyNode, parse_nodes, parse_slots};
+use shoal_slots::topology::{Shard, TopologyError, TopologyNode, parse_nodes, parse_slots};
 use shoal_slots::{Address, DatabaseLayout, DatabaseSet, Host, NodeId, SlotSet, UnixMillis};
 
 use crate::connection::{Connection, text};
@@ -172,9 +174,14 @@ pub(crate) async fn members(connection: &mut Connection) -> Result<Vec<Member>> 
     // Only the first reply has the shards without slots, and only the second one has the
     // preferred endpoints.
     connection.send_lines(&["CLUSTER NODES", "CLUSTER SLOTS"]);
-    let all = parse_nodes(text(&connection.success().await?));
-    let all = all.map_err(|error| connection.unavailable(&error.to_string()))?;
-    let serving = parse_slots(&connection.reply().await?).map_or(Vec::new(), |it| it.shards);
+    let (nodes, slots) = (connection.success().await?, connection.reply().await?);
+    parse_members(text(&nodes), &slots, &connection.address.host)
+        .map_err(|error| connection.unavailable(&error.to_string()))
+}
+
+fn parse_members(nodes: &str, slots: &Frame, host: &str) -> Result<Vec<Member>, TopologyError> {
+    let all = parse_nodes(nodes)?;
+    let serving = parse_slots(slots).map_or(Vec::new(), |it| it.shards);
     let serving = Vec::from_iter(serving.iter().flat_map(nodes_of));
     let hostname = |node: &TopologyNode| node.hostname.as_deref().map(Host::parse);
     let mut hostnames = all.shards.iter().flat_map(nodes_of).filter_map(hostname);
@@ -188,7 +195,7 @@ pub(crate) async fn members(connection: &mut Connection) -> Result<Vec<Member>> 
             } else if prefers_hostnames && let Some(name) = hostname(node) {
                 endpoint.host = name;
             }
-            let address = endpoint.address(&connection.address.host, false);
+            let address = endpoint.address(host, false);
             members.extend(node.id.zip(address).map(|(id, address)| Member {
                 id,
                 address,
@@ -196,6 +203,23 @@ pub(crate) async fn members(connection: &mut Connection) -> Result<Vec<Member>> 
             }));
         }
     }
+    // A removed node does not learn of new primaries. Their replicas are its only link to the cluster.
+    let listed = BTreeSet::from_iter(members.iter().map(|it| it.id));
+    let orphans = (nodes.lines().filter_map(|it| NodeLine::parse(it, 1).ok())).filter(|it| {
+        !listed.contains(&it.id)
+            && !it
+                .flags
+                .intersects(NodeFlags::HANDSHAKE | NodeFlags::NOADDR)
+    });
+    members.extend(orphans.map(|it| {
+        let hostname = it.hostname.filter(|_| prefers_hostnames);
+        let name = hostname.map_or_else(|| it.ip.to_string(), |it| it.to_string());
+        Member {
+            id: it.id,
+            address: Address::new(if name.is_empty() { host } else { &name }, it.port),
+            has_slots: false,
+        }
+    }));
     Ok(members)
 }
 
@@ -219,4 +243,24 @@ pub(crate) async fn serving_members(connection: &mut Connection) -> Result<Vec<(
 
 fn nodes_of(shard: &Shard) -> impl Iterator<Item = &TopologyNode> {
     shard.primary.iter().chain(&shard.replicas)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn members_include_the_replicas_of_an_unknown_primary() {
+        let [a, b, c, d, unknown] = ["a", "b", "c", "d", "e"].map(|it| it.repeat(40));
+        let nodes = format!(
+            "{a} 10.0.0.1:7000@17000 myself,master - 0 0 1 connected 0-16383\n\
+             {b} 10.0.0.2:7000@17000 slave - 0 0 1 connected\n\
+             {c} 10.0.0.3:7000@17000 slave {unknown} 0 0 1 connected\n\
+             {d} 10.0.0.4:7000@17000 handshake - 0 0 0 connected\n"
+        );
+        let members = parse_members(&nodes, &Frame::bulk(""), "").unwrap();
+        let found = Vec::from_iter(members.iter().map(|it| (&*it.address.host, it.has_slots)));
+        let expected = [("10.0.0.1", true), ("10.0.0.2", false), ("10.0.0.3", false)];
+        assert_eq!(found, expected);
+    }
 }
