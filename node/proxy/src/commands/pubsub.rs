@@ -268,7 +268,7 @@ impl Subscriptions {
         let (event, name) = (next(), next());
         if let Some(kind) = Kind::of_message(event) {
             let channel = if kind == Kind::Pattern { next() } else { name };
-            if self.is_source(cx, id, kind, name, channel) {
+            if self.is_source(cx, &exchange.job, id, kind, [name, channel]) {
                 let is_resp2 = exchange.router.version() == Version::Resp2;
                 exchange.deliver_push(id, [if is_resp2 { b"*" } else { b">" }, &push[1..]]);
             }
@@ -290,14 +290,26 @@ impl Subscriptions {
     }
 
     /// Returns whether the subscription `name` takes the messages of `channel` from the link `id`.
-    fn is_source(&self, cx: &Context, id: LinkId, kind: Kind, name: &[u8], channel: &[u8]) -> bool {
+    fn is_source(
+        &self,
+        cx: &Context,
+        job: &Job,
+        id: LinkId,
+        kind: Kind,
+        [name, channel]: [&[u8]; 2],
+    ) -> bool {
         let (Some(link), Some(shard_link)) =
             (cx.links.get(id), self.names[kind as usize].get(name))
         else {
             return false;
         };
         match kind {
-            Kind::Shard => [id, LinkId::NONE].contains(shard_link),
+            // The node of an earlier attempt may have kept the subscription, and delivers copies.
+            Kind::Shard if *shard_link == LinkId::NONE => {
+                let target = Target::Slot(Slot::of_key(name));
+                (job.parts.iter()).any(|it| (it.link, it.target) == (id, target))
+            }
+            Kind::Shard => *shard_link == id,
             _ if Kind::Channel.is_notified(channel) => self.is_notifier(link.node, kind, name),
             _ => self.home.is_some_and(|it| it.0 == link.node),
         }

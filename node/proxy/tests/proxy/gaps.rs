@@ -152,3 +152,17 @@ fn repeated_subscription_drops_only_the_messages_of_its_failed_attempt() {
         assert_eq!(net.wait(client, 500), "[psubscribe * 2]; [message old 2]");
     });
 }
+
+#[test]
+fn unconfirmed_shard_channel_takes_messages_only_from_the_node_that_was_asked() {
+    on_both(|mut net| {
+        let client = net.client();
+        assert_eq!(net.call(client, "SUBSCRIBE old"), "[subscribe old 1]");
+        net.cluster.nodes[1].state = State::Frozen;
+        assert_eq!(net.call(client, "SSUBSCRIBE b"), "");
+        (net.link(|it| it.is_subscribed)).push(&["smessage", "b", "copy"]);
+        net.settle();
+        net.cluster.nodes[1].state = State::Up;
+        assert_eq!(net.wait(client, 0), "[ssubscribe b 1]");
+    });
+}
