@@ -232,6 +232,8 @@ impl Discovery {
                 let is_first = self.answered == 0;
                 self.has_confirmed |= self.awaited > self.answered;
                 (self.answered, self.has_failed) = (number, false);
+                // Such a node may never learn of later failovers.
+                self.should_rotate |= report.is_down;
                 topology.load(report, now);
                 if is_first || !self.logged.is_empty() {
                     let (node, shards) = (&connection.node, topology.shards().len());

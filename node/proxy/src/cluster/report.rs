@@ -20,6 +20,8 @@ pub(crate) struct Report {
     pub(crate) awaits_settings: bool,
     /// Whether the node is a Shoal node.
     pub(crate) is_shoal: bool,
+    /// Whether the node refuses clients, as a removed or isolated node does.
+    pub(crate) is_down: bool,
     pub(crate) is_synchronous: bool,
     pub(crate) unsharded: DatabaseSet,
 }
@@ -86,10 +88,11 @@ impl Report {
                 }));
             }
         }
-        let is_zero = |name: &[u8]| {
+        let field = |name: &[u8]| {
             let mut lines = info.as_bytes().unwrap_or_default().split(|it| *it == b'\n');
-            lines.find_map(|line| Some(line.strip_prefix(name)?.trim_ascii() == b"0"))
+            lines.find_map(|line| Some(line.strip_prefix(name)?.trim_ascii()))
         };
+        let is_zero = |name| field(name).map(|it| it == b"0");
         let has_no_version = is_zero(b"cluster_settings_version:");
         let awaits_settings = has_no_version == Some(true) && nodes.len() > 1;
         Ok(Self {
@@ -99,6 +102,7 @@ impl Report {
             shares_settings: has_no_version == Some(false),
             awaits_settings,
             is_shoal: false,
+            is_down: field(b"cluster_state:") == Some(b"fail"),
             is_synchronous: is_zero(b"cluster_sync_replication:") == Some(false),
             unsharded: DatabaseSet::from_cluster_info(&String::from_utf8_lossy(
                 info.as_bytes().unwrap_or_default(),

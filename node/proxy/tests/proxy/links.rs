@@ -163,3 +163,16 @@ fn command_without_a_link_names_the_limit() {
         assert!(reply.contains("limit of connections"), "{command}: {reply}");
     }
 }
+
+#[test]
+fn topology_is_read_elsewhere_if_a_node_refuses_clients() {
+    on_both(|mut net| {
+        let _client = net.client();
+        net.advance(2500);
+        assert_eq!(net.cluster.count_received("1: CLUSTER SHARDS"), 0);
+        let down = Fault::Reply("$18\r\ncluster_state:fail\r\n");
+        net.cluster.nodes[0].always("CLUSTER INFO", down);
+        net.advance(2500);
+        assert_ne!(net.cluster.count_received("1: CLUSTER SHARDS"), 0);
+    });
+}
