@@ -14,6 +14,8 @@ const READ_LEN: usize = 16 * 1024;
 pub(super) struct LocalClients {
     clients: BTreeMap<u64, LocalClient>,
     opened: u64,
+    /// The clients that have disconnected from a suspended data plane.
+    departed: Vec<ClientId>,
 }
 
 #[derive(Default)]
@@ -54,6 +56,7 @@ impl LocalClients {
     /// Closes the node's end of each connection for which `selected` returns `true`. The client can
     /// still read the replies that were produced before, unless the node has discarded them.
     pub(super) fn close(&mut self, data: &mut DataPlane, selected: impl Fn(ClientId) -> bool) {
+        self.departed.retain(|id| !selected(*id));
         for client in self.clients.values_mut() {
             if let Some(id) = client.id.filter(|id| selected(*id)) {
                 if !data.should_discard_output(id) {
@@ -82,6 +85,10 @@ impl Node {
         self.local.clients.get(&number)?.id
     }
 
+    pub(crate) fn is_data_suspended(&self) -> bool {
+        self.process.as_ref().is_some_and(|it| it.is_data_suspended)
+    }
+
     pub(crate) fn is_input_paused(&self, number: u64) -> bool {
         let client = self.local.clients.get(&number);
         client.is_some_and(|client| client.is_paused)
@@ -100,6 +107,9 @@ impl Node {
     pub(crate) fn read_local_input(&mut self, world: &mut NodeContext<'_>) {
         let max = self.container_memory.map_or(usize::MAX, |_| READ_LEN);
         while let Some(process) = self.process.as_mut().filter(|it| !it.is_data_suspended) {
+            for id in self.local.departed.drain(..) {
+                process.data.handle_closed(world.now, id);
+            }
             for client in self.local.clients.values_mut() {
                 if let Some(id) = client.id.filter(|_| client.is_readable()) {
                     let input = client.input.drain(..client.input.len().min(max));
@@ -131,6 +141,10 @@ impl Node {
     pub(crate) fn disconnect(&mut self, world: &mut NodeContext<'_>, number: u64) {
         let id = self.local.clients.remove(&number).and_then(|it| it.id);
         if let (Some(id), Some(process)) = (id, &mut self.process) {
+            // Any call would let the data plane's timers run.
+            if process.is_data_suspended {
+                return self.local.departed.push(id);
+            }
             process.data.handle_closed(world.now, id);
             self.flush(world);
         }

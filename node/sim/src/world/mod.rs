@@ -251,6 +251,9 @@ impl World {
 
     /// Sends commands to a node, and returns the replies that arrive without advancing time.
     pub(crate) fn send_commands(&mut self, host: HostId, commands: &[&[&str]]) -> Vec<Frame> {
+        if self.node(host).is_some_and(Node::is_data_suspended) {
+            return Vec::new();
+        }
         let Some(mut session) = Session::open(self, host, commands) else {
             return Vec::new();
         };
