@@ -149,11 +149,12 @@ fn intervene(cluster: &mut Cluster) {
     let may_promote = !is_cautious || !cluster.setup.is_synchronous();
     let mut promoted = Vec::new();
     for host in cluster.hosts() {
+        let is_limit = |text: &str| text.contains("set-aside-max-files");
+        let world = &mut cluster.world;
         if !is_cautious
-            && cluster
-                .world
-                .info_field(host, "persistence", "set_aside_error")
-                .is_some_and(|it| it.contains("set-aside-max-files"))
+            && ((world.manager_field(host, "cluster_membership_detail")).is_some_and(is_limit)
+                || (world.info_field(host, "persistence", "set_aside_error"))
+                    .is_some_and(|it| is_limit(&it)))
         {
             cluster.tolerate(host, KnownFailure::SetAsideFilesBlockReplica);
             cluster.send(host, "CONFIG SET set-aside-max-files 100");
@@ -184,6 +185,10 @@ pub(super) fn find_problem(run: &mut Run) -> Option<String> {
             "{host} has sync_state:{}",
             state.unwrap_or_default()
         ));
+    }
+    // A primary notices only after a timeout that its last replica has moved to another shard.
+    if min_sync_replicas(cluster).is_some_and(|(current, feasible)| current > feasible) {
+        return Some("a shard has fewer replicas than min-sync-replicas".into());
     }
     for host in cluster.hosts() {
         let data = cluster.world.data(host);
@@ -288,17 +293,10 @@ pub(super) fn adopt_outsiders(cluster: &mut Cluster) -> Result<(), SimError> {
 
 /// Makes all replicas eligible, and lowers `min-sync-replicas` to what the smallest shard has.
 fn restore_sync_options(cluster: &mut Cluster) {
-    let Some(record) = cluster
-        .world
-        .newest_record()
-        .filter(|_| cluster.setup.is_synchronous())
-    else {
+    let Some((current, feasible)) = min_sync_replicas(cluster) else {
         return;
     };
-    let current = usize::from(record.sync_options().min_replicas);
     let owners = cluster.hosts_where(|it, _| cluster.world.owns_slots(it));
-    let replicas = owners.iter().map(|it| cluster.shard_of(*it).len() - 1);
-    let feasible = replicas.fold(cluster.setup.min_sync_replicas as usize, usize::min);
     if let Some(owner) = owners.first().filter(|_| current != feasible) {
         cluster.send(
             *owner,
@@ -310,6 +308,16 @@ fn restore_sync_options(cluster: &mut Cluster) {
             .world
             .send_commands(host, &[&["CONFIG", "SET", "sync-eligible", "yes"]]);
     }
+}
+
+/// Returns the current `min-sync-replicas`, and the highest value up to that of the setup which all
+/// shards can meet.
+fn min_sync_replicas(cluster: &Cluster) -> Option<(usize, usize)> {
+    let record = (cluster.world.newest_record()).filter(|_| cluster.setup.is_synchronous())?;
+    let owners = cluster.hosts_where(|it, _| cluster.world.owns_slots(it));
+    let replicas = owners.iter().map(|it| cluster.shard_of(*it).len() - 1);
+    let feasible = replicas.fold(cluster.setup.min_sync_replicas as usize, usize::min);
+    Some((record.sync_options().min_replicas.into(), feasible))
 }
 
 /// Promotes `host` by hand if its shard has slots but no working primary, and the faults explain

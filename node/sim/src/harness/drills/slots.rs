@@ -140,7 +140,12 @@ pub(super) fn migrate_key_by_key(run: &mut Run, _: &Shard) -> Performed {
 /// neither takes the slot nor shows its keys. Returns `false` if it has neither.
 fn begin_held(run: &mut Run, shard: &Shard, target: HostId) -> Result<bool, SimError> {
     let (cluster, slot) = (&mut run.cluster, shard.slot);
-    let replicas = replicas_of(&cluster.world, target);
+    let mut replicas = replicas_of(&cluster.world, target);
+    // A synchronous target waits only for its sync set.
+    replicas.retain(|it| {
+        let [state] = cluster.world.peek_replication_info(*it, ["sync_state"]);
+        state.is_none_or(|it| it == "member")
+    });
     let stalls_disk = cluster.setup.persistence != Persistence::None
         && (replicas.is_empty() || run.draw.one_in(2));
     match stalls_disk {
