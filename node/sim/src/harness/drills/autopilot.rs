@@ -89,10 +89,11 @@ pub(super) fn replace_dead_node(run: &mut Run, shard: &Shard) -> Performed {
     run.cluster
         .world
         .run_until(TIMEOUT, |it| it.has_loaded(dead))?;
-    let has_keys = run
-        .cluster
-        .world
+    // A primary without data has not loaded until it has rejoined.
+    let world = &run.cluster.world;
+    let has_keys = world
         .data(dead)
+        .filter(|_| world.id_of(dead) == Some(id))
         .is_some_and(|it| it.keyspace().total_keys() > 0);
     run.advance_until(TIMEOUT, |it| {
         (it.world.id_of(dead) == Some(id)).then(|| format!("{dead} does not rejoin"))
