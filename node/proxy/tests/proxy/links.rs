@@ -165,14 +165,19 @@ fn command_without_a_link_names_the_limit() {
 }
 
 #[test]
-fn topology_is_read_elsewhere_if_a_node_refuses_clients() {
+fn outdated_topology_of_a_node_that_refuses_clients_closes_no_subscriber() {
     on_both(|mut net| {
-        let _client = net.client();
-        net.advance(2500);
-        assert_eq!(net.cluster.count_received("1: CLUSTER SHARDS"), 0);
+        let client = net.client();
+        assert_eq!(net.call(client, "SSUBSCRIBE b"), "[ssubscribe b 1]");
         let down = Fault::Reply("$18\r\ncluster_state:fail\r\n");
         net.cluster.nodes[0].always("CLUSTER INFO", down);
-        net.advance(2500);
+        net.cluster.assign("b", 2);
+        let queries = net.cluster.count_received("0: CLUSTER SHARDS");
+        while net.cluster.count_received("0: CLUSTER SHARDS") == queries {
+            net.advance(1);
+        }
+        net.cluster.assign("b", 1);
+        assert_eq!(net.wait(client, 2500), "");
         assert_ne!(net.cluster.count_received("1: CLUSTER SHARDS"), 0);
     });
 }
