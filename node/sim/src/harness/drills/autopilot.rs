@@ -157,7 +157,7 @@ pub(super) fn replace_voters(run: &mut Run, _: &Shard) -> Performed {
 fn is_ready(cluster: &mut Cluster, host: HostId) -> bool {
     let [state, set] = (cluster.world).peek_replication_info(host, ["sync_state", "sync_set"]);
     // A shard without slots has no sync set.
-    let state = state.filter(|_| set.is_some_and(|it| !it.is_empty()));
+    let state = state.filter(|it| it != "not-member" || set.is_some_and(|it| !it.is_empty()));
     let world = &cluster.world;
     cluster.is_member(host)
         && (world.manager_field(host, "cluster_awaits_autopilot")).is_none()
