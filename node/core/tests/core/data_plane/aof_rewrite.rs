@@ -311,6 +311,7 @@ fn first_rewrite_starts_again_after_an_aborted_shutdown() {
     rig.expect(client, "SHUTDOWN ABORT", "+OK\r\n");
     rig.resume_disk();
     rig.advance_ms(1000);
+    assert!(rig.logged("Background AOF rewrite finished successfully"));
     rig.expect(client, "SET a 1", "+OK\r\n");
 }
 
