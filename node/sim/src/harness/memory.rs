@@ -51,11 +51,8 @@ impl Memory {
             return world.set_container_memory(host, bytes * 100 / DATA_PERCENT);
         }
         let value = (self.baseline - self.tables + bytes).to_string();
-        // The histograms of thirty commands would take more memory than the keys.
-        for (name, value) in [("latency-tracking", "no"), ("maxmemory", &value)] {
-            world.append_conf(host, &format!("{name} {value}\n"));
-            world.inspect(host, &["CONFIG", "SET", name, value]);
-        }
+        world.append_conf(host, &format!("maxmemory {value}\n"));
+        world.inspect(host, &["CONFIG", "SET", "maxmemory", &value]);
     }
 
     /// Returns the bytes that a running node's keys use, and those that they may use.

@@ -104,6 +104,10 @@ impl CombinedRun {
             setup.set("maxmemory-policy", policy);
             setup.options.conf += "maxmemory-rss auto\nrepl-backlog-size 16kb\n";
         }
+        // The histograms of thirty commands would take more of `maxmemory` than the keys.
+        if sizes.is_some_and(|it| !it.uses_budget) {
+            setup.set("latency-tracking", "no");
+        }
         setup.has_short_turns = self.seed % 3 == 1;
         if self.seed % 2 == 1 {
             setup.options.conf += "audit-log audit.log\naudit-commands \"+@all -@read\"\n";
