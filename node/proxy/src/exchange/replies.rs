@@ -103,11 +103,13 @@ impl Exchange {
     /// Lets an upload begin, unless its scout was rejected. `reply` is empty if the link was lost.
     fn handle_scout(&mut self, cx: &mut Context, index: usize, reply: &[u8]) {
         self.job.in_flight -= 1;
+        // A part that keeps its link would let the upload pass, even after the part has failed.
+        self.job.parts[index].link = LinkId::NONE;
         if reply.is_empty() || Rejection::parse(reply).is_some() {
             return self.retry(cx, index, reply);
         }
         let part = &mut self.job.parts[index];
-        (part.state, part.link, part.extra().scout) = (State::Unsent, LinkId::NONE, None);
+        (part.state, part.extra().scout) = (State::Unsent, None);
         (self.job.hold.since, self.job.hold.pauses) = (None, 0);
     }
 

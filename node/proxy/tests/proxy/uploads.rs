@@ -223,6 +223,22 @@ fn upload_runs_once_after_its_scout_has_failed() {
 }
 
 #[test]
+fn upload_is_discarded_if_its_scout_is_rejected_until_the_hold_timeout() {
+    let (mut net, client) = start(false, true);
+    net.cluster.nodes[0].always("EXISTS", Fault::reject("CLUSTERDOWN now"));
+    let request = encode(&format!("EVAL x 1 a {}; GET a", "x".repeat(LIMIT)));
+    assert_eq!(feed(&mut net, client, &request), "");
+    net.advance(1500);
+    net.cluster.nodes[0].state = State::Frozen;
+    net.advance(600);
+    net.cluster.nodes[0].state = State::Up;
+    // The rejection arrives before the reply that ends its bracket.
+    (0..200).for_each(|_| _ = net.round(1));
+    assert_eq!(feed(&mut net, client, &[]), "-CLUSTERDOWN; a");
+    assert_eq!(net.cluster.count_received("EVAL"), 0);
+}
+
+#[test]
 fn uploaded_transaction_runs_only_after_its_script_was_offered_to_the_node() {
     for (fault, reply, executed) in [
         (
