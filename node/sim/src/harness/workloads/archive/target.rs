@@ -40,8 +40,11 @@ impl Target {
             });
         let is_standby = conf.contains("standby yes");
         let mut conf = format!("{conf}save \"\"\ncluster-databases {databases}\n");
-        let is_about_memory =
-            |it: &&str| it.starts_with("maxmemory-") || it.starts_with("repl-backlog-size");
+        let is_about_memory = |it: &&str| {
+            ["maxmemory-", "repl-backlog-size", "latency-tracking"]
+                .iter()
+                .any(|name| it.starts_with(name))
+        };
         conf.extend(
             setup
                 .options
