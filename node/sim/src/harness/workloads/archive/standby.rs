@@ -64,6 +64,8 @@ impl Standby {
         states: &mut States,
         draw: &mut Draw,
     ) -> Result<(), SimError> {
+        // One step can span the whole failover, if the checks of another workload have taken time.
+        let is_failing_over = self.target.world.now() <= self.failed_over_until;
         self.target
             .run_for(cluster.world.now().since(self.target.world.now()))?;
         self.conservation.follow_source(&cluster.ledger);
@@ -84,7 +86,7 @@ impl Standby {
             }
         }
         self.conservation.observe(world);
-        if now <= self.failed_over_until {
+        if is_failing_over {
             self.conservation.excuse();
         }
         self.conservation.check()?;
