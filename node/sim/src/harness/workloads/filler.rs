@@ -63,7 +63,8 @@ impl Filler {
         {
             ensure!(
                 used < before + VALUE_LEN || used <= limit + SLACK,
-                "{host} lets its keys grow to {used} of {limit} bytes"
+                "{host} lets its keys grow from {before} to {used} of {limit} bytes: {:?}",
+                cluster.world.inspect(host, &["INFO", "memory", "clients"])
             );
         }
         Ok(())
