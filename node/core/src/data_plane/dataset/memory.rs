@@ -114,8 +114,10 @@ impl MemoryTracker {
 
     /// Returns the bytes that count toward `maxmemory`.
     pub(crate) fn limited(&self, usage: &MemoryUsage) -> u64 {
+        // The exemption includes pooled buffers, which only an allocator sample counts.
         self.used(usage)
             .saturating_sub(usage.not_counted_for_evict())
+            .max(usage.keyspace)
     }
 
     pub(crate) fn update_peak(&mut self, usage: &MemoryUsage) {
@@ -129,5 +131,20 @@ impl MemoryTracker {
     /// Returns the bytes used before any data was loaded, or zero if unknown.
     pub(crate) fn startup(&self) -> u64 {
         self.startup.unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_count_toward_the_limit_whatever_is_exempt() {
+        let usage = MemoryUsage {
+            keyspace: 1000,
+            eviction_output: 300,
+            ..MemoryUsage::default()
+        };
+        assert_eq!(MemoryTracker::default().limited(&usage), 1000);
     }
 }
