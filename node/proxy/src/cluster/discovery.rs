@@ -59,8 +59,8 @@ pub(crate) struct Discovery {
     /// Whether a session waits for a query that has succeeded.
     has_confirmed: bool,
     has_failed: bool,
-    /// Whether the last answer came from a node that serves clients.
-    was_up: bool,
+    /// The number of further answers to ignore if they come from nodes that refuse clients.
+    skips_left: usize,
     /// The last reason for a failure that was logged.
     logged: String,
 }
@@ -79,7 +79,7 @@ impl Discovery {
             should_rotate: false,
             has_confirmed: false,
             has_failed: false,
-            was_up: false,
+            skips_left: 0,
             logged: String::new(),
         }
     }
@@ -232,15 +232,18 @@ impl Discovery {
         match connection.read(bytes, topology, config) {
             Ok(None) => {}
             // A removed or isolated node may have missed failovers, so ask another one first.
-            Ok(Some((_, report))) if report.is_down && self.was_up && !config.is_inside_node => {
-                self.was_up = false;
+            Ok(Some((_, report))) if report.is_down && self.skips_left > 0 => {
+                self.skips_left -= 1;
                 self.request_elsewhere();
             }
             Ok(Some((number, report))) => {
                 let is_first = self.answered == 0;
                 self.has_confirmed |= self.awaited > self.answered;
                 (self.answered, self.has_failed) = (number, false);
-                self.was_up = !report.is_down;
+                // Each seed may have been removed, and stays in the rotation.
+                if !report.is_down && !config.is_inside_node {
+                    self.skips_left = config.seeds.len();
+                }
                 self.should_rotate |= report.is_down;
                 topology.load(report, now);
                 if is_first || !self.logged.is_empty() {
