@@ -51,7 +51,6 @@ impl Counters {
                     assert_eq!(reply, expected, "{key}");
                 }
                 shared.fetch_add(1, Ordering::Relaxed);
-                std::thread::sleep(Writer::PAUSE * 4);
             }
         });
         Self { rounds, worker }
