@@ -54,7 +54,7 @@ pub(super) fn place(planner: &mut Planner<'_>) -> Option<Goal> {
     rest.append(&mut groups);
     let singles = rest.iter().filter(|it| it.is_single());
     let changes = add_spares(planner, singles.map(|it| it.primary));
-    // Keep the empty nodes for such a shard, which would get a spare only after the grace period.
+    // A short shard gets an empty node after its failover, but a spare only after the grace period.
     let awaits_failover =
         |it: &Shard<'_>| !it.primary.serves() && (1..copies).contains(&it.staying().count());
     if planner.roles.shards.iter().any(awaits_failover) {
