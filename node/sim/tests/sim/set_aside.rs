@@ -107,6 +107,20 @@ fn replica_sets_its_data_aside_before_it_follows_an_empty_primary() {
 }
 
 #[test]
+fn restart_after_a_resync_does_not_set_the_same_data_aside_again() {
+    for conf in &LOAD_MODES[..5] {
+        let mut world = filled(1, &format!("save 3600 1\n{conf}"));
+        assert_eq!(world.run(D, &["SAVE"]), OK);
+        lose_data(&mut world, A);
+        await_copy(&mut world, D, A);
+        world.advance_ms(1000);
+        world.reboot(D);
+        await_copy(&mut world, D, A);
+        assert_set_aside(&mut world, D, 10);
+    }
+}
+
+#[test]
 fn replica_sets_its_data_aside_although_an_older_primary_has_overtaken_its_offset() {
     for conf in &LOAD_MODES[..5] {
         let mut world = filled(1, conf);

@@ -16,6 +16,7 @@ use crate::data_plane::persistence::loading::{
     log_loading,
 };
 use crate::data_plane::persistence::provenance::Provenance;
+use crate::data_plane::persistence::snapshots::Purpose;
 use crate::data_plane::resharding::slot_changes::open_slots;
 use crate::disk::{FileKey, Lane};
 use crate::messages::ToControl;
@@ -223,9 +224,14 @@ fn install(plane: &mut DataPlane) {
         let migrations = &mut plane.resharding.slot_migrations;
         migrations.restore(plane.outbox.now, journal);
     }
+    let is_set_aside = plane.persistence.set_aside.for_resync.is_some();
     finish(plane, &mut incoming.loader);
+    let has_save_points = !plane.env.settings.saving.points.is_empty();
     if let Some(path) = incoming.file {
         remove_file(plane, path);
+    } else if is_set_aside && has_save_points && !plane.env.config.appendonly() {
+        // Until the next save, each restart would load the old data and set it aside again.
+        scheduler::want_snapshot(plane, Purpose::Background);
     }
 }
 
