@@ -317,6 +317,11 @@ impl Cluster {
             self.succession.read_log(host, &text);
             if text.contains("keys are deleted, because set-aside-max-files is 0") {
                 self.ledger.waive(host, !0);
+            } else if text.contains("Migrating to orphaned master")
+                && matches!(self.setup.persistence, Persistence::Snapshots(_))
+                && let Some(primary) = self.primary_of(host)
+            {
+                self.ledger.leave_saving_to(primary, host);
             } else if text.contains("Promoting the newest copy") {
                 // The election may be over already, and have made `host` a member.
                 let mut proven = self.proven_members(host);

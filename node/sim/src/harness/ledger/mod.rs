@@ -5,7 +5,8 @@
 //! they could load after a power loss. An acknowledged witness must be served, unless a rollback
 //! undoes it. If every replica has acknowledged it, it must keep a copy even then. If a file has had
 //! it, it must keep a file. Only a fault, the exit of a process, and the operator's consent excuse
-//! the loss of a last copy.
+//! the loss of a last copy. A replica that migrates may drop a file that it has saved sooner than the
+//! save points require of its shard.
 
 mod files;
 
@@ -60,6 +61,8 @@ struct Copies {
     waived: Set,
     /// The part of `waived` that a former owner has.
     stranded: Set,
+    /// The copies that may lose their file, but not their last copy.
+    saved_early: Set,
     /// The number of the running process.
     process: Option<u64>,
     /// The state in which `memory` was read: the number and the size of the keys, the replication
@@ -173,6 +176,15 @@ impl Ledger {
         }
     }
 
+    /// Accepts that `replica` replaces its file, although the save points of `primary` have not made
+    /// it save the same witnesses yet.
+    pub(super) fn leave_saving_to(&mut self, primary: HostId, replica: HostId) {
+        let unsaved = self.in_memory(primary) & !self.on_disk(primary);
+        if let Some(copies) = self.machines.get_mut(replica.0 as usize) {
+            copies.saved_early |= unsaved;
+        }
+    }
+
     /// Returns the witnesses that have a copy which is not [stranded](Self::strand).
     pub(super) fn kept(&self) -> Set {
         let copies = self.machines.iter();
@@ -263,10 +275,11 @@ impl Ledger {
             let waived = if is_fault { Set::MAX } else { copies.waived };
             let exited = if process == copies.process { 0 } else { memory };
             let files = on_disk & !copies.on_disk & waived;
-            excused.files |= files;
+            excused.files |= files | on_disk & !copies.on_disk & copies.saved_early;
             excused.copies |= files | exited | memory & !copies.memory & waived;
             copies.waived &= copies.memory | copies.on_disk;
             copies.stranded &= copies.waived;
+            copies.saved_early &= copies.memory | copies.on_disk;
         }
         excused
     }
