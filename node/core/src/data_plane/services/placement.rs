@@ -103,12 +103,18 @@ impl<'a> Placed<'a> {
         }
     }
 
+    /// Returns whether the command is complete only if it runs on every shard.
+    pub(super) fn covers_all_shards(self, view: &ClusterView) -> bool {
+        let covers = |scope| attributes(self.spec).contains(scope);
+        covers(Attributes::COVERS_ALL_DATABASES)
+            || (covers(Attributes::COVERS_DATABASE)
+                && !view.databases().unsharded.contains(self.db))
+    }
+
     /// Returns whether a script of a proxy's client would take this shard's keys for all keys.
     pub(crate) fn sees_one_shard(self, view: &ClusterView, caller: Flags) -> bool {
-        let covers = |scope| attributes(self.spec).contains(scope);
-        let is_partial = covers(Attributes::COVERS_ALL_DATABASES)
-            || (covers(Attributes::COVERS_DATABASE)
-                && !view.databases().unsharded.contains(self.db));
-        is_partial && caller.contains(Flags::PROXIED) && !view.my_slots().is_full()
+        self.covers_all_shards(view)
+            && caller.contains(Flags::PROXIED)
+            && !view.my_slots().is_full()
     }
 }

@@ -17,6 +17,8 @@ use crate::data_plane::clients::{Clients, Flags, Session};
 use crate::data_plane::resharding::slot_migration::SlotMigrations;
 use crate::data_plane::sentinel::{Sentinel, standalone};
 
+const TAKING_OVER: &str = "CLUSTERDOWN This node is about to take over slots";
+
 /// Routes requests according to the current cluster view and the keys that exist.
 #[derive(Clone, Copy)]
 pub(crate) struct Router<'a> {
@@ -78,6 +80,10 @@ impl<'a> Router<'a> {
             }
             if let Some(text) = self.route_error(session, &command.route_message(view, caller)) {
                 return Err(text);
+            }
+            // The proxy may have learned of the takeover first, and would miss the hidden keys.
+            if command.covers_all_shards(view) && self.slot_migrations.awaits_takeover(view) {
+                return Err(TAKING_OVER.into());
             }
         }
         let keys = command.keys(view, caller);

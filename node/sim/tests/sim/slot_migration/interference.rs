@@ -366,6 +366,22 @@ fn target_cannot_take_over_slots_after_source_has_timed_out_and_resumed_writes()
 }
 
 #[test]
+fn target_answers_a_proxys_command_for_all_shards_only_after_the_takeover() {
+    let mut world = filled(&[], "");
+    let proxy = world.client(TARGET);
+    assert_eq!(world.ask(proxy, "CLIENT PROXY SHARED"), OK);
+    hold_after_grant(&mut world);
+    for command in ["KEYS *", "DBSIZE", "RANDOMKEY", "FLUSHDB", "FLUSHALL"] {
+        let reply = world.ask(proxy, command);
+        assert!(reply.starts_with("-CLUSTERDOWN "), "{command}: {reply}");
+    }
+    assert_eq!(world.cmd(TARGET, "KEYS *"), "*0\r\n");
+    allow_takeover(&mut world);
+    assert_succeeds(&mut world);
+    assert_eq!(world.ask(proxy, "DBSIZE"), format!(":{KEYS}\r\n"));
+}
+
+#[test]
 fn migration_to_node_that_just_started_succeeds() {
     let mut world = cluster(&[]);
     fill(&mut world, KEYS);

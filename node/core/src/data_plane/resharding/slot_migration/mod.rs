@@ -213,6 +213,16 @@ impl SlotMigrations {
         importing.union(&self.copies.deleting())
     }
 
+    /// Returns whether a running import has all its data, but this node does not own the slots yet.
+    pub(crate) fn awaits_takeover(&self, view: &ClusterView) -> bool {
+        let is_waiting = |it: &Record| {
+            it.direction == Direction::Import
+                && it.complete
+                && !it.copies(&view.my_slots()).is_empty()
+        };
+        !self.imports.is_empty() && self.journal().records().iter().any(is_waiting)
+    }
+
     /// Returns the bytes that exports have queued for their targets.
     pub(crate) fn memory(&self) -> u64 {
         self.exports.iter().map(ExportJob::memory).sum()
