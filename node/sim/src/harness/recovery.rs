@@ -13,7 +13,7 @@ use super::layout::Stage;
 use super::machine::{is_primary, primary_id};
 use super::run::Run;
 use super::setup::Caution;
-use super::{checks, target};
+use super::{checks, set_aside, target};
 use crate::node::{CLIENT_PORT, EXACT};
 use crate::world::SimError;
 
@@ -157,7 +157,7 @@ fn intervene(cluster: &mut Cluster) {
                     .is_some_and(|it| is_limit(&it)))
         {
             cluster.tolerate(host, KnownFailure::SetAsideFilesBlockReplica);
-            cluster.send(host, "CONFIG SET set-aside-max-files 100");
+            set_aside::make_room(cluster, host);
         }
         let shard = cluster.machine(host).shard;
         if may_promote && !promoted.contains(&shard) && promote_if_lost(cluster, host) {

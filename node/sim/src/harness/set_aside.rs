@@ -9,7 +9,9 @@ use super::cluster::Cluster;
 use super::ledger::Set;
 use crate::world::{Options, SimError, World};
 
-const PREFIXES: [&str; 3] = ["set-aside-", "lost-slots-", "forgotten-"];
+/// Precedes the name of a file that the operator has moved away, and that its node no longer counts.
+pub(super) const MOVED: &str = "moved-";
+const PREFIXES: [&str; 4] = ["set-aside-", "lost-slots-", "forgotten-", MOVED];
 
 /// Returns the set-aside files of all machines.
 pub(super) fn files(cluster: &Cluster) -> Vec<(HostId, String)> {
@@ -23,6 +25,23 @@ pub(super) fn files(cluster: &Cluster) -> Vec<(HostId, String)> {
     let all = cluster.hosts().into_iter().flat_map(of_host);
     all.filter(|(_, path)| PREFIXES.iter().any(|it| path.starts_with(it)))
         .collect()
+}
+
+/// Raises `set-aside-max-files`, or moves the files away if the node serves no clients.
+pub(super) fn make_room(cluster: &mut Cluster, host: HostId) {
+    if cluster.send(host, "CONFIG SET set-aside-max-files 100") {
+        return;
+    }
+    for (owner, path) in files(cluster) {
+        if owner == host && !path.starts_with(MOVED) {
+            let moved = format!("{MOVED}{path}");
+            cluster.world.rename_file(host, &path, &moved);
+            let machine = cluster.machine_mut(host);
+            if machine.truncated.contains(&path) {
+                machine.truncated.push(moved);
+            }
+        }
+    }
 }
 
 /// Starts a server from each file as a power loss would leave it, and copies the `missing`

@@ -96,6 +96,15 @@ impl World {
         }
     }
 
+    /// Renames a file, unless the name is taken or the disk is broken.
+    pub(crate) fn rename_file(&mut self, host: HostId, from: &str, to: &str) {
+        if let Some(node) = self.node_mut(host)
+            && node.disk.rename_new(from, to).is_ok()
+        {
+            self.note(host, format_args!("file {from} renamed to {to}"));
+        }
+    }
+
     /// Deletes one of the [`Self::files`] of a stopped machine. Does nothing while the node is
     /// running.
     ///

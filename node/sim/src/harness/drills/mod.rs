@@ -149,6 +149,7 @@ fn perform_harmless(run: &mut Run, drills: &[Drill], count: usize) -> Result<(),
     );
     let mut new = set_aside::files(cluster);
     new.retain(|it| !files.contains(it) && !it.1.starts_with("forgotten-"));
+    new.retain(|it| !it.1.starts_with(set_aside::MOVED));
     // A crash can bring back the keys of a slot that has just migrated.
     new.retain(|it| cluster.last_loss < began || !it.1.starts_with("lost-slots-"));
     let has_migrated = |(host, _): &mut (HostId, _)| {

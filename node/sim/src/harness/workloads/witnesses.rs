@@ -310,7 +310,7 @@ impl Workload for Witnesses {
 
     fn verify(&mut self, cluster: &mut Cluster, _: &mut Draw) -> Result<(), SimError> {
         let mut files = set_aside::files(cluster);
-        files.retain(|it| !it.1.starts_with("forgotten-"));
+        files.retain(|it| !it.1.contains("forgotten-"));
         for (host, _) in Vec::from_iter(files.extract_if(.., |(host, path)| {
             cluster.has_changed_members && set_aside::has_no_keys(cluster, *host, path)
         })) {
