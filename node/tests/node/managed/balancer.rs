@@ -1,5 +1,7 @@
 //! HAProxy prefers the primary's proxy, with the configuration of the manual.
 
+use std::io::{ErrorKind, Read};
+use std::net::TcpStream;
 use std::process::{Command, Stdio};
 
 use super::recommended::Recommended;
@@ -56,7 +58,16 @@ fn haproxy_prefers_the_primary_and_falls_back_to_the_other_nodes() {
             first.filter(|_| (0..10).all(|_| reached() == first))
         })
     };
+    let former = wait_for_primary(&cluster);
+    let mut early = Client::try_connect(port).unwrap();
+    early.ok(&["SET", "key", "value"]);
+    let successor = &cluster.nodes[(former + 1) % 3];
+    wait_long("a planned failover", || {
+        successor.text(&["CLUSTER", "FAILOVER"]);
+        cluster.nodes[former].is_synced_replica()
+    });
     let primary = wait_for_primary(&cluster);
+    assert_eq!(early.text(&["GET", "key"]), "value");
     let replica = (primary + 1) % 3;
     assert_eq!(get(metrics[replica], "/primary").0, 503);
 
@@ -67,6 +78,15 @@ fn haproxy_prefers_the_primary_and_falls_back_to_the_other_nodes() {
         }
     };
     forbid_failover(&cluster, "yes");
+    let mut waiting = TcpStream::connect(("127.0.0.1", port)).unwrap();
+    let mut client = Client::over(waiting.try_clone().unwrap()).long_timeout();
+    client.text(&["PING"]);
+    cluster.nodes[primary].signal("STOP");
+    let end = waiting.read(&mut [0]).map_err(|it| it.kind());
+    assert!(
+        matches!(end, Ok(0) | Err(ErrorKind::ConnectionReset)),
+        "{end:?}"
+    );
     cluster.nodes[primary].kill();
     wait_long("a replica to get connections", || {
         reached() == Some(replica)
