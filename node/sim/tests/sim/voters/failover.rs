@@ -209,6 +209,8 @@ fn target_that_restarts_before_it_learns_of_its_takeover_keeps_the_imported_keys
     world.isolate(B);
     world.restart(B).unwrap();
     world.advance_ms(500);
+    let reply = world.run(B, &["CLIENT PROXY SHARED", "DBSIZE"]);
+    assert!(reply.contains("about to take over slots"), "{reply}");
     world.network_mut().heal();
     world.wait_for(10_000, World::is_fully_healthy);
     world.advance_ms(100);

@@ -36,6 +36,11 @@ impl Copies {
         self.deleting.is_some()
     }
 
+    /// Returns whether the outcome of migration `id` is decided, but its record has yet to end.
+    pub(super) fn is_ending(&self, id: MigrationId) -> bool {
+        self.ending.iter().any(|it| it.0 == id)
+    }
+
     pub(super) const fn journal(&self) -> &Journal {
         &self.journal
     }
@@ -87,9 +92,12 @@ impl Copies {
         view: &ClusterView,
         is_running: impl Fn(MigrationId) -> bool,
     ) {
-        while let Some(record) = self.journal.records().iter().find(|record| {
-            !is_running(record.id) && self.ending.iter().all(|(id, _)| *id != record.id)
-        }) {
+        while let Some(record) = self
+            .journal
+            .records()
+            .iter()
+            .find(|record| !is_running(record.id) && !self.is_ending(record.id))
+        {
             let succeeded = record.copies(&view.my_slots()).is_empty();
             let reason = self.interruption.unwrap_or("Process restarted");
             self.end(record.id, (!succeeded).then(|| reason.into()), view);

@@ -213,14 +213,16 @@ impl SlotMigrations {
         importing.union(&self.copies.deleting())
     }
 
-    /// Returns whether a running import has all its data, but this node does not own the slots yet.
+    /// Returns whether this primary hides the keys of a complete import whose slots it may have won.
+    /// The import may be from before a restart.
     pub(crate) fn awaits_takeover(&self, view: &ClusterView) -> bool {
         let is_waiting = |it: &Record| {
             it.direction == Direction::Import
                 && it.complete
+                && !self.copies.is_ending(it.id)
                 && !it.copies(&view.my_slots()).is_empty()
         };
-        !self.imports.is_empty() && self.journal().records().iter().any(is_waiting)
+        view.my_role() == Role::Primary && self.journal().records().iter().any(is_waiting)
     }
 
     /// Returns the bytes that exports have queued for their targets.
