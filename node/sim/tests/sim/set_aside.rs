@@ -108,8 +108,9 @@ fn replica_sets_its_data_aside_before_it_follows_an_empty_primary() {
 
 #[test]
 fn restart_after_a_resync_does_not_set_the_same_data_aside_again() {
-    for conf in &LOAD_MODES[..5] {
-        let mut world = filled(1, &format!("save 3600 1\n{conf}"));
+    let with_saves = |mode| ["3600 1", "\"\""].map(|points| format!("save {points}\n{mode}"));
+    for conf in LOAD_MODES[..5].iter().flat_map(with_saves) {
+        let mut world = filled(1, &conf);
         assert_eq!(world.run(D, &["SAVE"]), OK);
         lose_data(&mut world, A);
         await_copy(&mut world, D, A);

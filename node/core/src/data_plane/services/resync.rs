@@ -16,7 +16,6 @@ use crate::data_plane::persistence::loading::{
     log_loading,
 };
 use crate::data_plane::persistence::provenance::Provenance;
-use crate::data_plane::persistence::snapshots::Purpose;
 use crate::data_plane::resharding::slot_changes::open_slots;
 use crate::disk::{FileKey, Lane};
 use crate::messages::ToControl;
@@ -226,12 +225,12 @@ fn install(plane: &mut DataPlane) {
     }
     let is_set_aside = plane.persistence.set_aside.for_resync.is_some();
     finish(plane, &mut incoming.loader);
-    let has_save_points = !plane.env.settings.saving.points.is_empty();
+    let restarts_from_file = plane.persistence.has_used_rdb_file && !plane.env.config.appendonly();
     if let Some(path) = incoming.file {
         remove_file(plane, path);
-    } else if is_set_aside && has_save_points && !plane.env.config.appendonly() {
+    } else if is_set_aside && restarts_from_file {
         // Until the next save, each restart would load the old data and set it aside again.
-        scheduler::want_snapshot(plane, Purpose::Background);
+        scheduler::remove_rdb_file(plane);
     }
 }
 

@@ -362,10 +362,15 @@ pub(crate) fn save_reset(plane: &mut DataPlane) {
     }
     if plane.env.settings.saving.points.is_empty() && !plane.persistence.set_aside.needs_rdb_file()
     {
-        let path = rdb_path(&plane.env.config);
-        let remove = DiskOperation::Remove { path };
-        (plane.outbox).submit_disk_op(Lane::Snapshot, remove, DiskPurpose::Cleanup);
+        remove_rdb_file(plane);
     }
+}
+
+/// Deletes the RDB file. The lane orders that before any later save.
+pub(super) fn remove_rdb_file(plane: &mut DataPlane) {
+    let path = rdb_path(&plane.env.config);
+    let remove = DiskOperation::Remove { path };
+    (plane.outbox).submit_disk_op(Lane::Snapshot, remove, DiskPurpose::Cleanup);
 }
 
 /// Starts the snapshot that an AOF rewrite waits for, unless another one is running or a full
