@@ -139,6 +139,17 @@ fn entries_read_counter_of_a_consumer_group_becomes_null_when_it_overflows() {
 }
 
 #[test]
+fn reading_does_not_raise_the_entries_read_counter_above_entries_added() {
+    let mut node = node();
+    for id in 1..=4 {
+        node.send(&format!("XADD s {id} f v"), NOW);
+    }
+    node.send("XGROUP CREATE s g 1 ENTRIESREAD 3", NOW);
+    node.send("XREADGROUP GROUP g c STREAMS s >", NOW);
+    assert_eq!(read_lag(&mut node), (":4".into(), ":0".into()));
+}
+
+#[test]
 fn entriesread_above_entries_added_is_capped_and_propagated_as_stored() {
     let mut node = node();
     let mut assert_propagates = |command: &str, expected: Option<&str>, counter: &str| {

@@ -41,7 +41,8 @@ impl Metadata {
     /// or `None` if the counter is unknown. `id` must be the group's next unread entry.
     pub(super) fn count_read(&self, group: &Group, id: StreamId) -> Option<u64> {
         let read = match self.valid_counter(group) {
-            Some(read) => read.checked_add(1),
+            // A wrong `ENTRIESREAD` must not grow into a counter that no client could set again.
+            Some(read) => (read < self.entries_added).then(|| read + 1),
             None => self.entries_up_to(id),
         };
         // The counter is replicated as an `ENTRIESREAD` argument, which replicas parse as an `i64`.
