@@ -122,6 +122,23 @@ fn restart_after_a_resync_does_not_set_the_same_data_aside_again() {
 }
 
 #[test]
+fn diskless_resync_spares_an_rdb_file_that_the_replica_has_not_used() {
+    let conf = "save \"\"\nrepl-diskless-load swapdb\nenable-protected-configs yes\n";
+    let mut world = filled(1, conf);
+    for name in ["backup.rdb", "dump.rdb"] {
+        assert_eq!(
+            world.run(D, &[&format!("CONFIG SET dbfilename {name}")]),
+            OK
+        );
+        assert_eq!(world.run(D, &["SAVE"]), OK);
+    }
+    assert_eq!(world.run(D, &["CONFIG SET dbfilename backup.rdb"]), OK);
+    lose_data(&mut world, A);
+    await_copy(&mut world, D, A);
+    assert_eq!(keys_in(&mut world, D, "backup.rdb"), 10);
+}
+
+#[test]
 fn replica_sets_its_data_aside_although_an_older_primary_has_overtaken_its_offset() {
     for conf in &LOAD_MODES[..5] {
         let mut world = filled(1, conf);

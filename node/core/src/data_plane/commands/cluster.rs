@@ -271,7 +271,7 @@ pub(crate) fn ask_control_for(
         plane.resharding.slot_changes.note_asked(ticket, slot);
     }
     // An empty dataset says nothing about a file that this process has never used.
-    let clears_file = plane.persistence.has_used_rdb_file && !plane.is_replica();
+    let clears_file = plane.persistence.has_used_rdb_file(&plane.env.config) && !plane.is_replica();
     if matches!(request, ClusterRequest::Reset { .. }) && clears_file {
         plane.persistence.pending_reset = Some(ticket);
     }

@@ -16,7 +16,7 @@ mod stall;
 use shoal_config::Config;
 use shoal_slots::Now;
 
-use super::base::PersistenceSettings;
+use super::base::{PersistenceSettings, rdb_path};
 use super::clients::replies::barrier::Progress;
 use crate::messages::Ticket;
 use aof::Aof;
@@ -39,8 +39,8 @@ pub(crate) struct Persistence {
     pub(crate) provenance: Provenance,
     pub(crate) set_aside: SetAside,
     pub(crate) save_pause: SavePause,
-    /// Whether this process has loaded the RDB file, or has begun to replace it.
-    pub(crate) has_used_rdb_file: bool,
+    /// The path of the last RDB file that this process has loaded, or has begun to replace.
+    used_rdb_file: Option<String>,
     /// The ticket of a pending `CLUSTER RESET` on this primary.
     pub(crate) pending_reset: Option<Ticket>,
     pub(crate) shutdown: Shutdown,
@@ -59,12 +59,22 @@ impl Persistence {
             provenance: Provenance::default(),
             set_aside: SetAside::default(),
             save_pause: SavePause::Off,
-            has_used_rdb_file: false,
+            used_rdb_file: None,
             pending_reset: None,
             shutdown: Shutdown::default(),
             stall: Stall::default(),
             dirty: 0,
         }
+    }
+
+    /// Records that this process loads or replaces the configured RDB file.
+    pub(crate) fn use_rdb_file(&mut self, config: &Config) {
+        self.used_rdb_file = Some(rdb_path(config));
+    }
+
+    /// Returns whether the configured RDB file has this process's data. `CONFIG SET` can name another.
+    pub(crate) fn has_used_rdb_file(&self, config: &Config) -> bool {
+        self.used_rdb_file == Some(rdb_path(config))
     }
 
     /// Returns whether the node is starting, or is loading an RDB file or the AOF.

@@ -78,7 +78,9 @@ pub(crate) fn file_step_done(
     let handled = incoming
         .is_some_and(|incoming| incoming.file_step_done(file, step, result, &mut plane.outbox));
     if handled {
-        plane.persistence.has_used_rdb_file |= matches!(step, SnapshotStep::Closed);
+        if matches!(step, SnapshotStep::Closed) {
+            plane.persistence.use_rdb_file(&plane.env.config);
+        }
         advance(plane);
     }
     handled
@@ -225,11 +227,14 @@ fn install(plane: &mut DataPlane) {
     }
     let is_set_aside = plane.persistence.set_aside.for_resync.is_some();
     finish(plane, &mut incoming.loader);
-    let restarts_from_file = plane.persistence.has_used_rdb_file && !plane.env.config.appendonly();
+    let config = &plane.env.config;
+    let restarts_from_file = plane.persistence.has_used_rdb_file(config) && !config.appendonly();
     if let Some(path) = incoming.file {
         remove_file(plane, path);
     } else if is_set_aside && restarts_from_file {
         // Until the next save, each restart would load the old data and set it aside again.
+        let text = "Removing the old RDB file, because its data has been set aside";
+        plane.outbox.log(LogLevel::Notice, text);
         scheduler::remove_rdb_file(plane);
     }
 }

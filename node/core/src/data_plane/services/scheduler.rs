@@ -81,6 +81,7 @@ fn begin_snapshot(plane: &mut DataPlane, purpose: Purpose) {
             return snapshot_ended(plane, refused);
         }
         plane.persistence.save_pause.note_save();
+        plane.persistence.use_rdb_file(&plane.env.config);
     }
     let pid = plane.env.process.pid;
     let paths = match purpose {
@@ -123,7 +124,6 @@ fn begin_snapshot(plane: &mut DataPlane, purpose: Purpose) {
         unsaved: plane.persistence.dirty,
         pid,
     };
-    plane.persistence.has_used_rdb_file |= purpose.is_saved();
     let snapshots = &mut plane.persistence.snapshots;
     snapshots.begin(new, &mut plane.keyspace, &mut plane.outbox);
     // Run the first step at once, which is enough to serialize a small dataset completely.

@@ -42,7 +42,7 @@ fn place_databases(plane: &mut DataPlane) {
         plane.keyspace.begin_placing_keys(unsharded);
         // The RDB file may have keys that were deleted for this change. After a crash, they would
         // return in the slots of other shards.
-        if plane.persistence.has_used_rdb_file
+        if plane.persistence.has_used_rdb_file(&plane.env.config)
             && plane.env.view.databases().version > 0
             && plane.persistence.dirty > 0
             && !plane.env.config.appendonly()
