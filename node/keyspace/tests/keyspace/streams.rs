@@ -128,14 +128,14 @@ fn group_lag_reaches_zero_even_if_unread_entries_were_deleted() {
 }
 
 #[test]
-fn entries_read_counter_of_a_consumer_group_becomes_null_when_it_overflows() {
+fn entries_read_counter_of_a_consumer_group_is_recomputed_instead_of_overflowing() {
     let mut node = node();
     node.send("XADD s 1 f v", NOW);
     node.send("XADD s 2 f v", NOW);
     node.from_primary = true;
     node.send("XGROUP CREATE s g 1 ENTRIESREAD 9223372036854775807", NOW);
     node.send("XREADGROUP GROUP g c STREAMS s >", NOW);
-    assert_eq!(read_lag(&mut node), ("$-1".into(), ":0".into()));
+    assert_eq!(read_lag(&mut node), (":2".into(), ":0".into()));
 }
 
 #[test]

@@ -42,8 +42,8 @@ impl Metadata {
     pub(super) fn count_read(&self, group: &Group, id: StreamId) -> Option<u64> {
         let read = match self.valid_counter(group) {
             // A wrong `ENTRIESREAD` must not grow into a counter that no client could set again.
-            Some(read) => (read < self.entries_added).then(|| read + 1),
-            None => self.entries_up_to(id),
+            Some(read) if read < self.entries_added => Some(read + 1),
+            _ => self.entries_up_to(id),
         };
         // The counter is replicated as an `ENTRIESREAD` argument, which replicas parse as an `i64`.
         // Treat a larger value as unknown, because replicas would reject it.
