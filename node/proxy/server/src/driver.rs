@@ -95,12 +95,10 @@ impl Driver {
         self.accept(cx, now);
         self.finish_dialing(cx, now);
         self.connections.queue_ready();
-        let mut has_remote_input = false;
         loop {
             let reads = self.connections.read(&mut self.proxy, now)?;
             self.batcher.note_input(reads.clients);
             self.placement.record(now, reads);
-            has_remote_input |= reads.remote > 0;
             self.carry_out(now)?;
             if !self.connections.has_reads() {
                 break;
@@ -129,7 +127,7 @@ impl Driver {
             wake_after_others(cx);
         }
         now = self.clock.instant();
-        self.yielder.end_turn(now, has_remote_input, || {
+        self.yielder.end_turn(now, || {
             std::thread::yield_now();
             self.clock.instant()
         });

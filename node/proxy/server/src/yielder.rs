@@ -15,7 +15,7 @@ const WAIT_PER_REPLY: Duration = Duration::from_micros(40);
 const WAIT_MIN: Duration = Duration::from_micros(15);
 /// The time for which the CPU counts as shared after another thread has run.
 const SHARED_TIME: Duration = Duration::from_millis(2);
-/// The number of replies from which a turn that has read from a node's socket shows a busy proxy.
+/// The number of replies from which a turn shows a busy proxy.
 const BUSY_REPLIES: u32 = 6;
 /// The number of turns for which the proxy then counts as busy.
 const BUSY_TURNS: u32 = 16;
@@ -53,14 +53,9 @@ impl Yielder {
     }
 
     /// Calls `yield_cpu` if that is likely to pay. That function returns the time of its return.
-    pub(crate) fn end_turn(
-        &mut self,
-        now: Instant,
-        has_remote_input: bool,
-        yield_cpu: impl FnOnce() -> Instant,
-    ) {
+    pub(crate) fn end_turn(&mut self, now: Instant, yield_cpu: impl FnOnce() -> Instant) {
         let replies = std::mem::take(&mut self.replies);
-        self.busy_turns = match has_remote_input && replies >= BUSY_REPLIES {
+        self.busy_turns = match replies >= BUSY_REPLIES {
             true => BUSY_TURNS,
             false => self.busy_turns.saturating_sub(1),
         };
@@ -81,12 +76,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn few_or_local_replies_cause_no_yield() {
-        for (replies, has_remote_input) in [(1, true), (50, false)] {
-            let mut yielder = Yielder::new();
-            (0..replies).for_each(|_| yielder.note_reply());
-            yielder.end_turn(Instant::ORIGIN, has_remote_input, || panic!("a yield"));
-        }
+    fn few_replies_cause_no_yield() {
+        let mut yielder = Yielder::new();
+        (1..BUSY_REPLIES).for_each(|_| yielder.note_reply());
+        yielder.end_turn(Instant::ORIGIN, || panic!("a yield"));
     }
 
     #[test]
@@ -95,7 +88,7 @@ mod tests {
         let mut yields = |now, wait| {
             let mut has_yielded = false;
             (0..BUSY_REPLIES).for_each(|_| yielder.note_reply());
-            yielder.end_turn(Instant::from_micros(now), true, || {
+            yielder.end_turn(Instant::from_micros(now), || {
                 has_yielded = true;
                 Instant::from_micros(now + wait)
             });
@@ -117,7 +110,7 @@ mod tests {
         ] {
             let (mut yielder, end) = (Yielder::new(), Instant::from_micros(wait));
             (0..replies).for_each(|_| yielder.note_reply());
-            yielder.end_turn(Instant::ORIGIN, true, || end);
+            yielder.end_turn(Instant::ORIGIN, || end);
             assert_eq!(yielder.shares_cpu(end), is_shared);
             assert!(!yielder.shares_cpu(end + SHARED_TIME));
         }
