@@ -122,20 +122,30 @@ fn restart_after_a_resync_does_not_set_the_same_data_aside_again() {
 }
 
 #[test]
-fn diskless_resync_spares_an_rdb_file_that_the_replica_has_not_used() {
+fn diskless_resync_removes_the_rdb_file_only_if_this_process_has_used_it() {
     let conf = "save \"\"\nrepl-diskless-load swapdb\nenable-protected-configs yes\n";
-    let mut world = filled(1, conf);
-    for name in ["backup.rdb", "dump.rdb"] {
+    let rename = |world: &mut World, name| {
         assert_eq!(
             world.run(D, &[&format!("CONFIG SET dbfilename {name}")]),
             OK
         );
+    };
+    for (name, is_kept) in [("old.rdb", true), ("dump.rdb", false)] {
+        let mut world = filled(1, conf);
+        rename(&mut world, "old.rdb");
         assert_eq!(world.run(D, &["SAVE"]), OK);
+        world.reboot(D);
+        await_copy(&mut world, D, A);
+        for saved in ["dump.rdb", "backup.rdb"] {
+            rename(&mut world, saved);
+            assert_eq!(world.run(D, &["SAVE"]), OK);
+        }
+        rename(&mut world, name);
+        lose_data(&mut world, A);
+        await_copy(&mut world, D, A);
+        world.advance_ms(1000);
+        assert_eq!(world.files(D).iter().any(|it| it.0 == name), is_kept);
     }
-    assert_eq!(world.run(D, &["CONFIG SET dbfilename backup.rdb"]), OK);
-    lose_data(&mut world, A);
-    await_copy(&mut world, D, A);
-    assert_eq!(keys_in(&mut world, D, "backup.rdb"), 10);
 }
 
 #[test]

@@ -39,8 +39,8 @@ pub(crate) struct Persistence {
     pub(crate) provenance: Provenance,
     pub(crate) set_aside: SetAside,
     pub(crate) save_pause: SavePause,
-    /// The path of the last RDB file that this process has loaded, or has begun to replace.
-    used_rdb_file: Option<String>,
+    /// The paths of the RDB files that this process has loaded, or has begun to replace.
+    used_rdb_files: Vec<String>,
     /// The ticket of a pending `CLUSTER RESET` on this primary.
     pub(crate) pending_reset: Option<Ticket>,
     pub(crate) shutdown: Shutdown,
@@ -59,7 +59,7 @@ impl Persistence {
             provenance: Provenance::default(),
             set_aside: SetAside::default(),
             save_pause: SavePause::Off,
-            used_rdb_file: None,
+            used_rdb_files: Vec::new(),
             pending_reset: None,
             shutdown: Shutdown::default(),
             stall: Stall::default(),
@@ -67,14 +67,22 @@ impl Persistence {
         }
     }
 
-    /// Records that this process loads or replaces the configured RDB file.
-    pub(crate) fn use_rdb_file(&mut self, config: &Config) {
-        self.used_rdb_file = Some(rdb_path(config));
+    /// Records that this process loads or replaces the RDB file at `path`.
+    pub(crate) fn use_rdb_file(&mut self, path: String) {
+        /// Backups under ever new names must not grow the list. The first path is always kept.
+        const FILES_MAX: usize = 16;
+        let files = &mut self.used_rdb_files;
+        if !files.contains(&path) {
+            if files.len() == FILES_MAX {
+                files.remove(1);
+            }
+            files.push(path);
+        }
     }
 
     /// Returns whether the configured RDB file has this process's data. `CONFIG SET` can name another.
     pub(crate) fn has_used_rdb_file(&self, config: &Config) -> bool {
-        self.used_rdb_file == Some(rdb_path(config))
+        self.used_rdb_files.contains(&rdb_path(config))
     }
 
     /// Returns whether the node is starting, or is loading an RDB file or the AOF.

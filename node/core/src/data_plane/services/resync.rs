@@ -78,8 +78,10 @@ pub(crate) fn file_step_done(
     let handled = incoming
         .is_some_and(|incoming| incoming.file_step_done(file, step, result, &mut plane.outbox));
     if handled {
-        if matches!(step, SnapshotStep::Closed) {
-            plane.persistence.use_rdb_file(&plane.env.config);
+        if matches!(step, SnapshotStep::Closed)
+            && let Some(incoming) = plane.replication.incoming()
+        {
+            plane.persistence.use_rdb_file(incoming.target().into());
         }
         advance(plane);
     }

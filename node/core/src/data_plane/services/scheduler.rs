@@ -81,7 +81,7 @@ fn begin_snapshot(plane: &mut DataPlane, purpose: Purpose) {
             return snapshot_ended(plane, refused);
         }
         plane.persistence.save_pause.note_save();
-        plane.persistence.use_rdb_file(&plane.env.config);
+        plane.persistence.use_rdb_file(rdb_path(&plane.env.config));
     }
     let pid = plane.env.process.pid;
     let paths = match purpose {

@@ -148,7 +148,7 @@ pub(super) fn file_loaded(plane: &mut DataPlane, file: LoadedFile) {
             let seconds = file.took.as_secs_f64();
             let text = format!("DB loaded from disk: {seconds:.3} seconds");
             plane.outbox.log(LogLevel::Notice, text);
-            plane.persistence.use_rdb_file(&plane.env.config);
+            plane.persistence.use_rdb_file(file.path.clone());
             begin_service(plane, Some(loader));
         }
         (LoadFor::Start, end) => {

@@ -501,6 +501,11 @@ impl IncomingSnapshot {
             )
     }
 
+    /// Returns the path of the RDB file that a disk-based resync replaces.
+    pub(crate) fn target(&self) -> &str {
+        &self.plan.target
+    }
+
     /// Describes the snapshot, from the first [`ResyncStep::AwaitApproval`] on.
     pub(crate) const fn offer(&self) -> Option<Offer> {
         self.offer
