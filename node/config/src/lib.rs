@@ -3,6 +3,8 @@
 
 mod append_only;
 mod args;
+#[doc(hidden)]
+pub mod budget;
 mod check;
 mod comment;
 mod commit;

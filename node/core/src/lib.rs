@@ -10,7 +10,6 @@ pub mod control_plane;
 pub mod data_plane;
 pub mod disk;
 pub mod link;
-mod managed_options;
 pub mod management;
 pub mod messages;
 mod sentinel;

@@ -17,7 +17,8 @@ use shoal_slots::{ClusterView, NodeId, ViewNode};
 use crate::data_plane::ClientId;
 use crate::messages::Ticket;
 
-pub use crate::managed_options::check_options;
+#[doc(inline)]
+pub use shoal_settings::managed_options::check_options;
 
 /// A message from a node to its manager.
 #[derive(Clone, Debug)]

@@ -40,10 +40,10 @@ use shoal_gossip::nodes_conf::{NodesConf, NodesConfError};
 use shoal_gossip::wire::PacketError;
 use shoal_gossip::{Gossip, LinkChange, LinkId, RestoreError, Transmit};
 use shoal_replication::{ElectionError, ManualKind, PrimaryLink};
+use shoal_settings::managed_options::{UNEXPANDED, unexpanded_secrets};
 use shoal_slots::{ClusterAuth, ClusterState, Instant, NodeId, Now, SlotSet};
 
 use crate::data_plane::LogLevel;
-use crate::managed_options::{UNEXPANDED, unexpanded_secrets};
 use crate::messages::{
     HEARTBEAT_INTERVAL_MAX, PrimaryLinkStatus, ReplicationStatus, Ticket, ToControl, ToData,
 };

@@ -4,6 +4,9 @@ use shoal_acl::PasswordHash;
 use shoal_config::options::Id;
 use shoal_config::{Allowed, Config, SetContext, SetError, Update, options};
 use shoal_keyspace::command::find_by_full_name;
+use shoal_settings::managed_options::{
+    UNEXPANDED, check_options, hide_secrets, unexpanded_secrets,
+};
 
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{
@@ -13,7 +16,6 @@ use crate::data_plane::base::{
 use crate::data_plane::clients::acl::{Access, may_run};
 use crate::data_plane::clients::{Blocked, Clients, Flags};
 use crate::data_plane::workflows::{concerns_control, options_changed};
-use crate::managed_options::{UNEXPANDED, check_options, hide_secrets, unexpanded_secrets};
 use crate::messages::{Ticket, ToControl};
 
 /// The parts of the data plane that `CONFIG GET` and `CONFIG REWRITE` use.

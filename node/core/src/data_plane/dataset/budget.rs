@@ -15,6 +15,7 @@
 
 use core::time::Duration;
 
+use shoal_config::budget::{DATA_PERCENT, data_share, extra_backlog};
 use shoal_config::{Config, options};
 use shoal_slots::{Instant, ReplOffset};
 
@@ -22,14 +23,6 @@ use super::command_room::{DEFRAG_PATIENCE, GROWTH_MIN};
 use super::defrag::Urgency;
 use crate::data_plane::base::{Capacity, Consumer, MemoryGauge, MemoryStats, Pacer, Pool};
 
-const DATA_PERCENT: u64 = 85;
-/// The part of the data's share that is left to the program and its threads.
-const PROGRAM_BYTES: u64 = 16 << 20;
-/// The budget from which the data gets at least four fifths.
-const ROOMY_BYTES: u64 = 256 << 20;
-/// The divisor of the memory limit, and the largest size, of an automatic replication backlog.
-const BACKLOG_DIVISOR: u64 = 64;
-const BACKLOG_MAX: u64 = 64 << 20;
 /// The pool of a full node with little overhead.
 const POOL_PERCENT: u64 = 9;
 /// The share below which small changes cannot call for any step.
@@ -205,8 +198,7 @@ impl Budget {
     }
 
     fn usual_data_limit(&self) -> u64 {
-        let limit = (self.share(DATA_PERCENT)).saturating_sub(PROGRAM_BYTES.min(self.size / 4));
-        limit.max(self.size.saturating_sub(self.size.max(ROOMY_BYTES) / 5)) + self.extra_backlog
+        data_share(self.size) + self.extra_backlog
     }
 
     /// Returns the size below which neither relief nor a claim takes the data.
@@ -635,15 +627,4 @@ impl Budget {
         let poll = self.relieved.and(self.released)? + POLL_INTERVAL;
         Some(self.pacer.due().map_or(poll, |due| due.min(poll)))
     }
-}
-
-/// Returns the bytes by which a node with a budget of `size` bytes enlarges its backlog.
-fn extra_backlog(config: &Config, size: u64) -> u64 {
-    if !config.read(options::CLUSTER_MANAGED) || !config.has_default(options::Id::REPL_BACKLOG_SIZE)
-    {
-        return 0;
-    }
-    let limits = [size, config.maxmemory()].into_iter().filter(|it| *it > 0);
-    let backlog = limits.fold(BACKLOG_MAX, |max, it| max.min(it / BACKLOG_DIVISOR));
-    backlog.saturating_sub(config.repl_backlog_size())
 }

@@ -4,7 +4,7 @@ use core::net::IpAddr;
 
 use shoal_acl::PasswordHash;
 use shoal_config::{Config, options};
-use shoal_coordinator::shoal_record::Record;
+use shoal_record::Record;
 use shoal_slots::ClusterAuth;
 
 /// The minimum number of founders. They become the first voters.
@@ -15,7 +15,7 @@ const SECRETS: [&[u8]; 2] = [b"cluster-auth-secret", b"cluster-auth-other-secret
 /// and the secret. The hash of the secret alone would be the HMAC key of a long secret.
 const FINGERPRINT: &[u8] = b"fingerprint:";
 /// The reason why one of the [`unexpanded_secrets`] is refused.
-pub(crate) const UNEXPANDED: &str = "a cluster-auth secret has the form of a variable, such as \
+pub const UNEXPANDED: &str = "a cluster-auth secret has the form of a variable, such as \
     ${NAME}, but variables are not expanded. Set the secret itself";
 
 /// Checks that the options of self-management fit together.
@@ -83,7 +83,8 @@ pub fn check_options(config: &Config) -> Result<(), String> {
 
 /// Returns the secrets of the form `$NAME`, `${NAME}` or `$(NAME)`. All nodes would share such a
 /// mistake, so nothing would fail, and anyone could guess the secret.
-pub(crate) fn unexpanded_secrets(config: &Config) -> Vec<Vec<u8>> {
+#[must_use]
+pub fn unexpanded_secrets(config: &Config) -> Vec<Vec<u8>> {
     let is_variable = |secret: &Vec<u8>| match &secret[..] {
         [b'$', b'{', .., b'}'] | [b'$', b'(', .., b')'] => true,
         [b'$', name @ ..] => name
@@ -100,11 +101,17 @@ pub(crate) fn unexpanded_secrets(config: &Config) -> Vec<Vec<u8>> {
 }
 
 /// Replaces the secrets in a reply to `CONFIG GET` with fingerprints, which tools can compare.
-pub(crate) fn hide_secrets(values: &mut [(Vec<u8>, Vec<u8>)]) {
+pub fn hide_secrets(values: &mut [(Vec<u8>, Vec<u8>)]) {
     for (name, value) in values {
         if SECRETS.iter().any(|it| it.eq_ignore_ascii_case(name)) && !value.is_empty() {
-            let hash = PasswordHash::of(&[FINGERPRINT, value].concat());
-            *value = [FINGERPRINT, hash.as_bytes()].concat();
+            *value = fingerprint(value);
         }
     }
+}
+
+/// Returns the text that `CONFIG GET` shows in place of `secret`.
+#[must_use]
+pub fn fingerprint(secret: &[u8]) -> Vec<u8> {
+    let hash = PasswordHash::of(&[FINGERPRINT, secret].concat());
+    [FINGERPRINT, hash.as_bytes()].concat()
 }
