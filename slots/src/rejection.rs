@@ -29,6 +29,24 @@ impl Rejection {
             .unwrap_or(error)
     }
 
+    /// Returns whether a command may have taken effect, fully or in part, despite this error reply.
+    ///
+    /// Any other error that a node writes means that the command has changed nothing, unless the
+    /// command runs a script or belongs to an extension.
+    #[must_use]
+    pub fn may_follow_effect(error: &[u8]) -> bool {
+        const PREFIXES: [&[u8]; 7] = [
+            b"PARTIAL ",
+            b"ERR The change is committed ",
+            b"ERR The voters have not confirmed the change",
+            b"TRYAGAIN The voters have not confirmed the change",
+            b"TRYAGAIN A majority of the voters did not respond",
+            b"TRYAGAIN The removal of voter ",
+            b"TRYAGAIN Voter mode was turned off ",
+        ];
+        PREFIXES.iter().any(|prefix| error.starts_with(prefix))
+    }
+
     /// Classifies the text of an error reply. Returns `None` for an error that is final.
     ///
     /// The result is meaningful only if the node wrote the text, and not a script.
