@@ -65,6 +65,11 @@ pub trait Host {
     fn check_user(&self, _args: &[Vec<u8>]) -> Result<(), (usize, String)> {
         Ok(())
     }
+
+    /// Called after each line of the file `path`, even an invalid one. `option` is the option that
+    /// the line has set, if any.
+    #[doc(hidden)]
+    fn note_line(&mut self, _path: &[u8], _option: Option<Id>) {}
 }
 
 struct OpenFile {
@@ -105,6 +110,8 @@ struct Loader<'a> {
     save_seen: bool,
     /// Whether a line sets `cluster-databases`, even to its default.
     has_stated_count: bool,
+    /// The option that the current line has set.
+    stated: Option<Id>,
 }
 
 pub(crate) fn load(
@@ -119,6 +126,7 @@ pub(crate) fn load(
         warnings: Vec::new(),
         save_seen: false,
         has_stated_count: false,
+        stated: None,
     };
     loader.run(OpenFile::new(path.unwrap_or_default(), text)?)?;
     loader.finish()?;
@@ -148,7 +156,9 @@ impl Loader<'_> {
                     lossy(&file.path)
                 ));
             }
-            if let Step::Include(path) = self.line(&line).map_err(fatal)? {
+            let step = self.line(&line);
+            self.host.note_line(&file.path, self.stated.take());
+            if let Step::Include(path) = step.map_err(fatal)? {
                 includes += 1;
                 if let Some(reason) = include_error(&path, &open, includes) {
                     return Err(fatal(reason));
@@ -228,6 +238,7 @@ impl Loader<'_> {
         self.save_seen |= spec.id == Id::SAVE;
         self.has_stated_count |= spec.id == Id::CLUSTER_DATABASES;
         self.config.put(spec.id, value);
+        self.stated = Some(spec.id);
         Ok(())
     }
 

@@ -67,6 +67,10 @@ pub(super) fn server(plane: &DataPlane, mode: Mode) -> Lines {
     if let Some(overrides) = management.and_then(|it| it.settings.overrides.as_ref()) {
         lines.extend(overrides.lines());
     }
+    if let Some(shared) = management.and_then(|it| it.settings.options.as_ref()) {
+        let names = Vec::from_iter(shared.iter().map(|id| id.definition().name));
+        lines.extend(lines! { "settings_shared_options": names.join(",") });
+    }
     lines
 }
 
