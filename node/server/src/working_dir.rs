@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use rustix::io::Errno;
-use shoal_config::{Host, read_text};
+use shoal_config::Host;
 use shoal_platform::error_text;
 
 use crate::context::{self, lock};
@@ -70,28 +70,7 @@ impl WorkingDir {
 
 impl Host for WorkingDir {
     fn read(&mut self, path: &[u8]) -> Result<Vec<u8>, String> {
-        let read = |path: &Path| {
-            let bytes = std::fs::read(path).map_err(|error| error_text(&error))?;
-            // Decode each file separately, because their encodings may differ.
-            let text = read_text(&bytes).map_err(|error| format!("{}: {error}", path.display()))?;
-            Ok::<_, String>(text.into_owned())
-        };
-        if !path.iter().any(|byte| matches!(byte, b'*' | b'?' | b'[')) {
-            return read(&self.base().join(OsStr::from_bytes(path)));
-        }
-        // A glob pattern that matches no file is not an error, so that an empty conf.d directory
-        // can be included.
-        let base = glob::Pattern::escape(&self.base().to_string_lossy());
-        let pattern = Path::new(&base).join(OsStr::from_bytes(path));
-        let mut text = Vec::new();
-        for path in glob::glob(&pattern.to_string_lossy())
-            .map_err(|error| error.to_string())?
-            .flatten()
-        {
-            text.extend(read(&path)?);
-            text.push(b'\n');
-        }
-        Ok(text)
+        shoal_platform::fs::read_included(&self.base(), path)
     }
 
     fn change_dir(&mut self, path: &[u8]) -> Result<Vec<u8>, String> {
