@@ -9,8 +9,8 @@ use clap_complete::Shell;
 
 use crate::terminal::{options, print, print_error};
 use crate::{
-    backup, call, check_aof, check_rdb, create, dashboard, doctor, drain, import, lifecycle, local,
-    ping, proxy, simulate, top,
+    apply, backup, call, check_aof, check_rdb, create, dashboard, doctor, drain, import, lifecycle,
+    local, ping, proxy, simulate, top,
 };
 
 /// The exit code for invalid arguments, which clap uses too.
@@ -45,6 +45,8 @@ const SUBCOMMANDS: &[Subcommand] = subcommands! {
         simulate::Options::command, simulate::main;
     "create" "HOST:PORT...", "Form a cluster from running nodes",
         create::Options::command, create::main;
+    "apply" "FILE [NODE]", "Check a file, or change a cluster to match it",
+        apply::Options::command, apply::main;
     "shard" "NODE [--shards N]", "Let a database spread over shards",
         lifecycle::Shard::command, lifecycle::shard;
     "unshard" "NODE", "Keep a database on one shard",

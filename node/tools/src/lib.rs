@@ -1,6 +1,7 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
+mod apply;
 mod archive;
 mod backup;
 mod call;
@@ -18,6 +19,7 @@ mod lifecycle;
 mod local;
 mod man;
 mod ping;
+mod plan;
 mod proxy;
 mod remote;
 mod simulate;

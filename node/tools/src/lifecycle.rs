@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args, Parser, ValueEnum};
 use shoal_lifecycle::{
-    Action, Config, DatabaseSet, Error, Force, Goal, Measure, NodeRef, Operation, Plan, Shards,
-    Step,
+    Config, DatabaseSet, Force, Goal, Measure, NodeRef, Operation, Plan, Shards, Step,
 };
 
-use crate::console::{Console, ConsoleOptions, PlanStep};
+use crate::console::{Console, ConsoleOptions};
+use crate::plan::{execute, make_plan, steps_of};
 use crate::remote::{
     Address, Endpoint, Login, LoginOptions, OperationDriver, bypass_proxy, parse_member,
 };
@@ -433,28 +433,17 @@ fn reach(
         let seed = bypass_proxy(&access, &node.address).await?;
         let operation = Operation::new(seed.into(), goal, config);
         let mut driver = OperationDriver::new(access, operation);
-        let plan = loop {
-            match driver.next().await {
-                Action::Confirm(plan) if plan.steps.is_empty() => {
-                    let warnings = plan.warnings.iter().map(|it| format!("\nWarning: {it}"));
-                    return Ok(format!(
-                        "Nothing to do: {unneeded}{}",
-                        String::from_iter(warnings)
-                    ));
-                }
-                Action::Confirm(plan) => {
-                    let steps = Vec::from_iter(plan.steps.iter().map(describe));
-                    if let Some(ending) = console.confirm(&steps, &plan.warnings)? {
-                        return Ok(ending);
-                    }
-                    break plan;
-                }
-                Action::Progress(text) => console.progress(text),
-                Action::Notice(text) => console.warn(&text),
-                Action::Finished(Err(error)) => return Err(explain(&error)),
-                _ => {}
-            }
-        };
+        let plan = make_plan(&mut driver, console).await?;
+        if plan.steps.is_empty() {
+            let warnings = plan.warnings.iter().map(|it| format!("\nWarning: {it}"));
+            return Ok(format!(
+                "Nothing to do: {unneeded}{}",
+                String::from_iter(warnings)
+            ));
+        }
+        if let Some(ending) = console.confirm(&steps_of(&plan), &plan.warnings)? {
+            return Ok(ending);
+        }
         let stopped = "Stopped. A step that has begun may continue on the nodes";
         (interruptible(stopped, execute(&mut driver, &plan, console)).await)
             .map(|()| done(&plan))
@@ -476,74 +465,5 @@ const fn command_of(goal: &Goal) -> &'static str {
         Goal::Shard { .. } => "shard",
         Goal::Unshard(_) => "unshard",
         _ => "rebalance",
-    }
-}
-
-async fn execute(
-    driver: &mut OperationDriver,
-    plan: &Plan,
-    console: &Console,
-) -> Result<(), String> {
-    let mut planned = Vec::from_iter(plan.steps.iter().map(ToString::to_string).zip(1..));
-    loop {
-        match driver.next().await {
-            // The operation skips a step that has become unnecessary, and adds any that it needs.
-            // The texts are compared, because a node can get a new ID when it joins.
-            Action::Begin(step) => {
-                let text = step.to_string();
-                let index = planned.iter().position(|(other, _)| *other == text);
-                let number = index.map(|index| planned.remove(index).1);
-                console.begin_numbered(&describe(&step), number);
-            }
-            Action::Progress(text) => {
-                console.progress_with(text, driver.counters().iter().copied().collect());
-            }
-            Action::Finished(result) => return result.map_err(|error| explain(&error)),
-            _ => {}
-        }
-    }
-}
-
-fn explain(error: &Error) -> String {
-    match error {
-        Error::Unfit(text) => {
-            format!("{text}\nTo accept the differences instead, add --allow-differences")
-        }
-        error => error.to_string(),
-    }
-}
-
-fn describe(step: &Step) -> PlanStep {
-    let described = PlanStep::new(step.kind(), step);
-    match step {
-        Step::Migrate {
-            slots,
-            source,
-            target,
-            ..
-        } => described
-            .with("slots", slots)
-            .with("source", source)
-            .with("node", target),
-        Step::CopyFunctions { source, target }
-        | Step::Replicate {
-            primary: source,
-            replica: target,
-        } => described.with("source", source).with("node", target),
-        Step::AssignSlots { slots, node } => described.with("slots", slots).with("node", node),
-        Step::CloseSlot { slot, node } => described.with("slots", slot).with("node", node),
-        Step::Shard(databases) | Step::Unshard(databases) => described.with("databases", databases),
-        Step::Join(node)
-        | Step::AwaitSync(node)
-        | Step::Promote(node)
-        | Step::TakeOver(node)
-        | Step::Elect(node)
-        | Step::PromoteUnclean(node)
-        | Step::PinToShard(node)
-        | Step::AddVoter(node)
-        | Step::RemoveVoter(node)
-        | Step::Reset(node)
-        | Step::Forget(node) => described.with("node", node),
-        _ => described,
     }
 }

@@ -5,10 +5,11 @@ use std::io::{self, Write};
 use clap::Command;
 use clap_mangen::roff::{Roff, bold, roman};
 
+use crate::apply::{OTHER_CLUSTER_SECRET, PREVIOUS_PASSWORD};
 use crate::remote::{CLUSTER_SECRET, OTHER_PASSWORD, PASSWORD};
 
 /// Each exit status, the subcommand that it is limited to, and its meaning.
-const STATUSES: [(&str, Option<&str>, &str); 7] = [
+const STATUSES: [(&str, Option<&str>, &str); 9] = [
     (
         "0",
         None,
@@ -32,6 +33,11 @@ const STATUSES: [(&str, Option<&str>, &str); 7] = [
     ),
     (
         "3",
+        Some("apply"),
+        "shoal apply found the file valid, but no running cluster.",
+    ),
+    (
+        "3",
         Some("import"),
         "shoal import --follow failed after the cut-over. Do not run it again.",
     ),
@@ -40,16 +46,31 @@ const STATUSES: [(&str, Option<&str>, &str); 7] = [
         Some("restore"),
         "The target of shoal restore --follow is not a standby, or another process has taken over.",
     ),
+    (
+        "4",
+        Some("apply"),
+        "shoal apply --dry-run found a difference.",
+    ),
 ];
 
 /// Each environment variable, an option of the subcommands that read it, and its purpose.
-const VARIABLES: [(&str, &str, &str); 7] = [
+const VARIABLES: [(&str, &str, &str); 9] = [
     (PASSWORD, "pass", "The password for the nodes."),
     (
         CLUSTER_SECRET,
         "pass",
         "The cluster-auth-secret of a managed cluster, to log in as a node unless a user or \
          password is given.",
+    ),
+    (
+        OTHER_CLUSTER_SECRET,
+        "before-restart",
+        "A further cluster secret that shoal apply tries.",
+    ),
+    (
+        PREVIOUS_PASSWORD,
+        "before-restart",
+        "A password that shoal apply leaves valid beside requirepass.",
     ),
     (
         OTHER_PASSWORD,
@@ -80,7 +101,7 @@ const VARIABLES: [(&str, &str, &str); 7] = [
 ];
 
 /// Each example's arguments, and its purpose.
-const EXAMPLES: [(&str, &str); 24] = [
+const EXAMPLES: [(&str, &str); 25] = [
     (
         "/etc/shoal/6379.conf --loglevel verbose",
         "Run a server, and override one option.",
@@ -93,6 +114,10 @@ const EXAMPLES: [(&str, &str); 24] = [
     (
         "create db1:7000 db2:7000 db3:7000",
         "Form a cluster of three primaries.",
+    ),
+    (
+        "apply shoal.conf db1:7000",
+        "Change a managed cluster to match a file.",
     ),
     (
         "shard db1:7000 --shards 3",

@@ -55,6 +55,11 @@ pub enum Error {
 }
 
 impl Error {
+    /// Returns `true` if a node has refused the login or the command, which no waiting resolves.
+    pub(crate) fn is_denial(&self) -> bool {
+        (["NOAUTH", "WRONGPASS", "NOPERM"].iter()).any(|code| self.is_reply_with(code))
+    }
+
     /// Returns `true` for an error reply that contains `text`, ignoring ASCII case.
     pub(crate) fn is_reply_with(&self, text: &str) -> bool {
         let text = text.to_ascii_lowercase();

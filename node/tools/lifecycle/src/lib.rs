@@ -1,10 +1,13 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
+mod apply;
 mod change;
 mod cluster;
+mod contacts;
 mod copies;
 mod create;
+mod drain;
 mod error;
 mod execute;
 mod files;
@@ -25,15 +28,19 @@ mod survey;
 mod usage;
 mod weights;
 
+pub use apply::{ConfigFile, Target};
 pub use change::{Change, Failure};
 pub use cluster::{Cluster, Node, State};
 pub use create::{Blueprint, Summary};
+pub use drain::Members;
 pub use error::Error;
 pub use goal::{Config, Force, Goal, Measure, NodeRef, Shards};
 pub use io::{Request, Response};
 pub use memory::Memory;
 pub use operation::{Action, Operation};
 pub use placement::failure_domains;
+pub use shoal_config::Host;
 pub use shoal_resp::Frame;
+pub use shoal_settings::shoal_acl::Catalog;
 pub use shoal_slots::{Address, DatabaseSet, Instant, NodeId, Slot, SlotSet};
 pub use step::{Name, Plan, Step};

@@ -127,7 +127,7 @@ impl Memory {
         self.limit == 0 || (1..=self.limit.saturating_sub(extra_backlog)).contains(&other.limit)
     }
 
-    const fn used(&self) -> u64 {
+    pub(crate) const fn used(&self) -> u64 {
         (self.baseline.saturating_add(self.backlog)).saturating_add(self.data)
     }
 

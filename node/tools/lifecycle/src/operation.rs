@@ -8,9 +8,11 @@ use std::sync::Arc;
 
 use shoal_slots::{Address, Instant};
 
+use crate::apply::{self, Target};
 use crate::change::{Change, Failure};
 use crate::cluster::Cluster;
 use crate::create::Summary;
+use crate::drain::{self, Members};
 use crate::error::Error;
 use crate::goal::{Config, Goal};
 use crate::io::{Counters, Effect, Io, Request, Response};
@@ -80,6 +82,23 @@ impl Operation {
     #[must_use]
     pub fn steer(member: Address, config: Config) -> Self {
         Self::start(|io| Box::pin(steer(io, member, config)))
+    }
+
+    /// Creates an operation that brings the managed Shoal cluster of `member` to `target`. It checks
+    /// all differences before its plan, and fails if the autopilot does no work that it waits for
+    /// within [`Config::timeout`].
+    ///
+    /// The driver should log in as a node, and accept both the old and the new cluster secret.
+    #[must_use]
+    pub fn apply(member: Address, target: Target, config: Config) -> Self {
+        Self::start(|io| Box::pin(apply::run(io, member, target, config)))
+    }
+
+    /// Creates an operation that has the autopilot retire `members`, and waits until they have left.
+    /// If the autopilot does no work for [`Config::timeout`], it cancels the drains and fails.
+    #[must_use]
+    pub fn drain(member: Address, members: Vec<Members>, config: Config) -> Self {
+        Self::start(|io| Box::pin(drain::run(io, member, members, config)))
     }
 
     /// Passes the answer to the last [`Action::Surveyed`]. The changes must be independent of each

@@ -32,8 +32,6 @@ const ATTEMPTS: u32 = 3;
 const REPETITIONS_MAX: usize = 5;
 /// The pause after a failed step, during which the nodes can clean up or detect a failure.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// The error codes that no amount of waiting resolves.
-const ACCESS_ERRORS: [&str; 3] = ["NOAUTH", "WRONGPASS", "NOPERM"];
 /// The length from which a host name does not begin a member's ID by chance. Such a prefix is not
 /// tried as a host, which would be sent the password.
 const UNMISTAKABLE_PREFIX_LEN: usize = 8;
@@ -47,21 +45,18 @@ pub(crate) async fn run(io: Io, member: Address, goal: Goal, config: Config) -> 
         Goal::Create(blueprint) => blueprint.contact(&io).await?,
         _ => Surveyor::new(io.clone(), member, named),
     };
-    let mut run = Run {
-        io: &io,
-        goal: &goal,
-        config: &config,
-        surveyor,
-        lock: Lock::new(&io, &goal, &config),
-        expects_eviction: false,
-        expects_empty_slots: false,
-    };
-    let result = match run.plan().await {
-        Ok(planner) => run.execute(&planner).await,
-        Err(error) => Err(error),
-    };
-    run.lock.release().await;
-    result
+    Run::new(&io, &goal, &config, surveyor).finish(true).await
+}
+
+/// Reaches a goal that names no node, and is part of a plan that has been confirmed already.
+pub(crate) async fn run_confirmed(
+    io: &Io,
+    member: Address,
+    goal: &Goal,
+    config: &Config,
+) -> Result<(), Error> {
+    let surveyor = Surveyor::new(io.clone(), member, Vec::new());
+    Run::new(io, goal, config, surveyor).finish(false).await
 }
 
 /// Returns the address that `name` stands for, unless it is a word that can only be meant as the
@@ -100,9 +95,30 @@ struct Run<'a> {
     expects_empty_slots: bool,
 }
 
-impl Run<'_> {
-    /// Makes the plan, and waits for the driver to confirm it.
-    async fn plan(&mut self) -> Result<Planner, Error> {
+impl<'a> Run<'a> {
+    fn new(io: &'a Io, goal: &'a Goal, config: &'a Config, surveyor: Surveyor) -> Self {
+        Self {
+            io,
+            goal,
+            config,
+            surveyor,
+            lock: Lock::new(io, goal, config),
+            expects_eviction: false,
+            expects_empty_slots: false,
+        }
+    }
+
+    async fn finish(mut self, confirms: bool) -> Result<(), Error> {
+        let result = match self.plan(confirms).await {
+            Ok(planner) => self.execute(&planner).await,
+            Err(error) => Err(error),
+        };
+        self.lock.release().await;
+        result
+    }
+
+    /// Makes the plan. With `confirms`, also waits for the driver to confirm it.
+    async fn plan(&mut self, confirms: bool) -> Result<Planner, Error> {
         let goal = self.goal;
         let mut wait = Wait::new(self.io, self.config.timeout);
         loop {
@@ -129,7 +145,9 @@ impl Run<'_> {
                     plan.warnings.splice(..0, counted);
                     self.expects_eviction = plan.expects_eviction;
                     self.expects_empty_slots = plan.steps.iter().any(drops_keys);
-                    self.io.perform(Effect::Confirm(plan)).await;
+                    if confirms {
+                        self.io.perform(Effect::Confirm(plan)).await;
+                    }
                     return Ok(planner);
                 }
             }
@@ -318,7 +336,7 @@ impl Run<'_> {
             }
             for node in cluster.nodes() {
                 if let State::Unreachable(error) = &node.state
-                    && ACCESS_ERRORS.iter().any(|code| error.is_reply_with(code))
+                    && error.is_denial()
                 {
                     return Err(error.clone());
                 }

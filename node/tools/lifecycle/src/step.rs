@@ -22,6 +22,8 @@ pub struct Plan {
     pub warnings: Vec<String>,
     /// Sentences that introduce the plan of a [`Goal::Create`](crate::Goal::Create).
     pub notes: Vec<String>,
+    /// The options of a [`Target`](crate::Target) that take effect only when the nodes restart.
+    pub needs_restart: Vec<&'static str>,
     /// Whether a warning announces that a node will evict keys.
     pub(crate) expects_eviction: bool,
 }
@@ -130,6 +132,38 @@ pub enum Step {
     Shard(DatabaseSet),
     /// Gives all keys of each of these sharded databases one slot.
     Unshard(DatabaseSet),
+    /// Stops sharing this option, so that each node takes it from its file at its next start.
+    UnsetOption(&'static str),
+    /// Sets an option on single nodes, with `CONFIG SET`.
+    #[non_exhaustive]
+    SetLocalOption {
+        /// The name of the option.
+        name: &'static str,
+        /// Its new value, unless that is a secret.
+        value: Option<String>,
+        /// The nodes that have another value.
+        nodes: Vec<Name>,
+    },
+    /// Creates this ACL user, or replaces all its rules.
+    SetUser(String),
+    /// Replaces the passwords of the user `default`.
+    SetPassword,
+    /// Lets the user `default` log in without a password.
+    RemovePassword,
+    /// Changes the cluster secret on all members.
+    RotateSecret,
+    /// Waits until the autopilot has reached this number of shards.
+    AwaitShards(usize),
+    /// Has the autopilot retire a member, and waits until it has left.
+    #[non_exhaustive]
+    Drain {
+        /// The member.
+        node: Name,
+        /// Its announced hostname, or an empty string.
+        hostname: String,
+    },
+    /// Cancels the drain of this member.
+    Undrain(Name),
 }
 
 impl Step {
@@ -160,6 +194,15 @@ impl Step {
             Self::Detach(_) => "detach",
             Self::Shard(_) => "shard",
             Self::Unshard(_) => "unshard",
+            Self::UnsetOption(_) => "unset-option",
+            Self::SetLocalOption { .. } => "set-local-option",
+            Self::SetUser(_) => "set-user",
+            Self::SetPassword => "set-password",
+            Self::RemovePassword => "remove-password",
+            Self::RotateSecret => "rotate-secret",
+            Self::AwaitShards(_) => "await-shards",
+            Self::Drain { .. } => "drain",
+            Self::Undrain(_) => "undrain",
         }
     }
 
@@ -328,6 +371,28 @@ impl fmt::Display for Step {
             Self::Detach(node) => write!(f, "Take {node} out of its shard, which deletes its data"),
             Self::Shard(set) => write!(f, "Shard {}, keeping the keys", name_databases(set)),
             Self::Unshard(set) => write!(f, "Unshard {}, keeping the keys", name_databases(set)),
+            Self::UnsetOption(name) => write!(f, "Stop sharing {name}, which overrides the file"),
+            Self::SetLocalOption { name, value, nodes } => {
+                let value = value.as_deref().unwrap_or("the file's value");
+                match &nodes[..] {
+                    [node] => write!(f, "Set {name} to {value} on {node}"),
+                    _ => write!(f, "Set {name} to {value} on {} nodes", nodes.len()),
+                }
+            }
+            Self::SetUser(name) => write!(f, "Give the user {name} the file's rules"),
+            Self::SetPassword => f.write_str("Change the password of the user default"),
+            Self::RemovePassword => f.write_str("Let anyone log in as the user default"),
+            Self::RotateSecret => f.write_str("Change the cluster secret"),
+            Self::AwaitShards(count) => write!(f, "Wait until the cluster has {count} shard(s)"),
+            Self::Drain { node, hostname } => {
+                let space = if hostname.is_empty() { "" } else { " " };
+                write!(
+                    f,
+                    "Drain {node} (ID {:.8}){space}{hostname}",
+                    node.id.as_str()
+                )
+            }
+            Self::Undrain(node) => write!(f, "Cancel the drain of {node}"),
         }
     }
 }

@@ -33,8 +33,8 @@ pub(crate) async fn check(
                 warnings.extend(usage.describe());
                 if !usage.counts.is_empty() && !matches!(goal, Goal::Shard { force: true, .. }) {
                     refuse!(
-                        "{}\nChange the applications and run CONFIG RESETSTAT on all nodes, or add \
-                         --force",
+                        "{}\nChange the applications and run CONFIG RESETSTAT on all nodes, or run \
+                         shoal shard with --force",
                         warnings.join("\n")
                     );
                 }

@@ -133,7 +133,7 @@ impl SourceLogin {
             user,
             password: password.filter(|password| !password.is_empty()),
             other_passwords: Vec::new(),
-            node_login: None,
+            node_logins: Vec::new(),
             certificates: tls.then(|| certificates.load_certificates()).transpose()?,
             setup: None,
             is_source: true,
@@ -160,8 +160,9 @@ pub(crate) struct Access {
     pub(super) password: Option<String>,
     /// The passwords to try, in order, on a node that refuses `password`.
     other_passwords: Vec<String>,
-    /// The login as `shoal-node`. The passwords are then used only on nodes that are not managed.
-    pub(super) node_login: Option<NodeLogin>,
+    /// The logins as `shoal-node` to try, in order. With any, the passwords are used only on nodes
+    /// that are not managed.
+    pub(super) node_logins: Vec<NodeLogin>,
     certificates: Option<Arc<Certificates>>,
     pub(super) advice: Advice,
     /// A command that is sent on each new connection. An error reply to it is ignored.
@@ -206,7 +207,7 @@ impl Access {
 
     /// Returns whether connections to managed nodes run as `shoal-node` instead of [`Self::user`].
     pub(crate) const fn has_node_login(&self) -> bool {
-        self.node_login.is_some()
+        !self.node_logins.is_empty()
     }
 
     /// Returns the remedy for a `NOAUTH` error.
@@ -218,14 +219,14 @@ impl Access {
     /// restricts access. The dashboard uses this to decide whether viewing it requires an access
     /// token.
     pub(crate) const fn has_credentials(&self) -> bool {
-        self.password.is_some() || self.node_login.is_some() || self.certificates.is_some()
+        self.password.is_some() || self.has_node_login() || self.certificates.is_some()
     }
 
     /// Returns the `AUTH` or `AUTH2` arguments for `MIGRATE`.
     pub(crate) fn auth_args(&self) -> Vec<String> {
         let args = match (&self.user, &self.password) {
             // The source logs in as a node by itself.
-            _ if self.node_login.is_some() => Vec::new(),
+            _ if self.has_node_login() => Vec::new(),
             (_, None) => Vec::new(),
             (None, Some(password)) => vec!["AUTH", password],
             (Some(user), Some(password)) => vec!["AUTH2", user, password],
@@ -246,15 +247,25 @@ impl Login {
     /// Loads the credentials for `endpoint`, whose URL overrides the options. Fails if a
     /// certificate or key file is unreadable or invalid.
     pub(crate) fn prepare(&self, endpoint: &Endpoint) -> Result<Access, String> {
+        self.prepare_with_secrets(endpoint, environment(CLUSTER_SECRET))
+    }
+
+    /// Like [`Self::prepare`], with these cluster secrets instead of the environment's.
+    pub(crate) fn prepare_with_secrets(
+        &self,
+        endpoint: &Endpoint,
+        secrets: impl IntoIterator<Item = impl AsRef<[u8]>>,
+    ) -> Result<Access, String> {
         let password = self.explicit_password(endpoint);
         let tls = self.tls || endpoint.tls;
         if self.cacert.is_some() && !tls {
             return Err("A CA certificate needs TLS. Add --tls, or use a rediss:// URL".into());
         }
         let user = endpoint.user.clone().or_else(|| self.user.clone());
-        let secret = environment(CLUSTER_SECRET).filter(|_| user.is_none() && password.is_none());
+        let is_used = |secret: &[u8]| !secret.is_empty() && user.is_none() && password.is_none();
+        let secrets = secrets.into_iter().filter(|it| is_used(it.as_ref()));
         Ok(Access {
-            node_login: secret.map(|secret| NodeLogin::new(secret.as_bytes())),
+            node_logins: secrets.map(|it| NodeLogin::new(it.as_ref())).collect(),
             advice: Advice::for_target(endpoint, user.clone(), tls, self.cert.is_some()),
             user,
             password: password.map(Into::into).or_else(|| environment(PASSWORD)),

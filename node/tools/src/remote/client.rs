@@ -92,6 +92,20 @@ impl Client {
         access: &Access,
         address: &Address,
     ) -> Result<Self, Failure> {
+        let mut logins = access.node_logins.iter();
+        loop {
+            match Self::connect_with(access, address, logins.next()).await {
+                Err(failure) if failure.is("WRONGPASS") && logins.len() > 0 => {}
+                result => return result,
+            }
+        }
+    }
+
+    async fn connect_with(
+        access: &Access,
+        address: &Address,
+        node_login: Option<&NodeLogin>,
+    ) -> Result<Self, Failure> {
         let late = |_| Failure::Unreachable("connection timed out".into());
         let stream = timeout(REPLY_TIMEOUT, dial(access, address))
             .await
@@ -106,7 +120,7 @@ impl Client {
             advice: access.advice.clone(),
             has_replied: false,
         };
-        let is_node = match &access.node_login {
+        let is_node = match node_login {
             Some(login) => timeout(REPLY_TIMEOUT, client.log_in_as_node(login)).await??,
             None => false,
         };

@@ -152,6 +152,15 @@ impl Executor<'_> {
                     _ => result,
                 };
             }
+            Step::UnsetOption(_)
+            | Step::SetLocalOption { .. }
+            | Step::SetUser(_)
+            | Step::SetPassword
+            | Step::RemovePassword
+            | Step::RotateSecret
+            | Step::AwaitShards(_)
+            | Step::Drain { .. }
+            | Step::Undrain(_) => unreachable!("no goal has the step '{step}'"),
         };
         self.io.query(request).await.map(drop)
     }

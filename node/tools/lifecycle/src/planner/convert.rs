@@ -73,7 +73,8 @@ fn await_conversion(cluster: &Cluster) -> Next {
     }
 }
 
-fn check_convertible(cluster: &Cluster) -> Result<(), Error> {
+/// Fails unless every member can take part in a conversion.
+pub(crate) fn check_members(cluster: &Cluster) -> Result<(), Error> {
     if let Some(node) = cluster.members().find(|it| !it.is_up()) {
         refuse!(
             "{} is down, but every member must take part in a conversion. Start or remove it",
@@ -86,6 +87,11 @@ fn check_convertible(cluster: &Cluster) -> Result<(), Error> {
             node.name()
         );
     }
+    Ok(())
+}
+
+fn check_convertible(cluster: &Cluster) -> Result<(), Error> {
+    check_members(cluster)?;
     if let shards @ 2.. = cluster.shard_count() {
         refuse!(
             "A database can be converted only while the cluster has one shard, and it has {shards}. \

@@ -27,6 +27,7 @@ use crate::memory::{self, Shortage};
 use crate::step::{Plan, Step};
 use crate::weights::Weights;
 pub(crate) use balance::descending;
+pub(crate) use convert::check_members;
 use failover::Failover;
 
 /// The maximum number of steps in a plan. A longer plan means that the prediction does not converge.

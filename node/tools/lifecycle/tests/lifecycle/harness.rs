@@ -26,7 +26,7 @@ pub const Y: HostId = HostId(7);
 
 const TICK: Duration = Duration::from_millis(5);
 /// The parts of commands that change a cluster.
-const MUTATIONS: [&str; 13] = [
+const MUTATIONS: [&str; 15] = [
     "ADDSLOTS",
     "ADDVOTER",
     "DELVOTER",
@@ -40,6 +40,8 @@ const MUTATIONS: [&str; 13] = [
     "FORGET",
     "RESTORE",
     "SET\r",
+    "SETUSER",
+    "DRAIN",
 ];
 
 pub fn address(host: HostId) -> Address {
@@ -105,7 +107,7 @@ pub struct Harness {
     pub lock_connection: Option<Connection>,
     /// Runs before each request. A response takes the place of the node's.
     pub intercept: Option<Interceptor>,
-    is_dry_run: bool,
+    pub is_dry_run: bool,
 }
 
 pub type Interceptor = Box<dyn FnMut(&mut Harness, &Request) -> Option<Response>>;
@@ -220,15 +222,28 @@ impl Harness {
     /// Runs an operation through `A`. After each request that changes the cluster, `proceed` gets
     /// the number of such requests so far, and returns `false` to kill the operation.
     pub fn run(&mut self, goal: &Goal, proceed: impl FnMut(&mut Self, usize) -> bool) -> Trace {
-        let trace = self.drive(goal, proceed);
+        let operation = Operation::new(address(A), goal.clone(), self.config.clone());
+        self.run_operation(operation, proceed)
+    }
+
+    /// Like [`Self::run`], for any operation.
+    pub fn run_operation(
+        &mut self,
+        operation: Operation,
+        proceed: impl FnMut(&mut Self, usize) -> bool,
+    ) -> Trace {
+        let trace = self.drive(operation, proceed);
         if let Some(connection) = self.lock_connection.take() {
             self.world.disconnect(connection);
         }
         trace
     }
 
-    fn drive(&mut self, goal: &Goal, mut proceed: impl FnMut(&mut Self, usize) -> bool) -> Trace {
-        let mut operation = Operation::new(address(A), goal.clone(), self.config.clone());
+    fn drive(
+        &mut self,
+        mut operation: Operation,
+        mut proceed: impl FnMut(&mut Self, usize) -> bool,
+    ) -> Trace {
         let mut trace = Trace::default();
         let deadline = self.world.elapsed() + Duration::from_secs(90);
         loop {

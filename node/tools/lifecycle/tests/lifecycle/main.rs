@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
 #![allow(unreachable_pub, reason = "the modules of a test share helpers")]
 
+mod apply;
 mod create;
 mod differences;
 mod failover;

@@ -1,0 +1,229 @@
+//! A configuration file, read as a node reads it, together with the options that it mentions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use shoal_config::options::{self, Id};
+use shoal_config::{Config, FatalError, Host, read_text, split_args};
+use shoal_settings::managed_options::{UNEXPANDED, check_options, unexpanded_secrets};
+use shoal_settings::shoal_acl::{Catalog, Policy};
+
+use super::editor::Editor;
+use crate::error::{Error, refuse};
+use crate::io::printable;
+
+/// The lines that every member of a managed cluster has, and that a part of a file may omit.
+const MANAGED: &[u8] = b"cluster-enabled yes\ncluster-managed yes\ncluster-auth require\n\
+    cluster-name unknown\ncluster-auth-secret unknown\n";
+/// The lines that set no option.
+const DIRECTIVES: [&str; 5] = [
+    "include",
+    "user",
+    "rename-command",
+    "loadmodule",
+    "sentinel",
+];
+/// The normalized edit similarity from which a word counts as a misspelling of an option.
+const SIMILARITY_MIN: f64 = 0.7;
+
+/// A valid configuration file. `Debug` shows no secret.
+#[derive(Clone)]
+pub struct ConfigFile {
+    pub(super) config: Config,
+    /// The options that the file mentions, even with their default values.
+    pub(super) stated: BTreeSet<Id>,
+    /// The rules of each user of the file, or of its `aclfile`.
+    pub(super) users: BTreeMap<Vec<u8>, Vec<Vec<u8>>>,
+    pub(super) catalog: Catalog,
+    warnings: Vec<String>,
+}
+
+impl ConfigFile {
+    /// Parses `text`, with which a node must be able to start. `path` names it in errors, `host`
+    /// reads the files that it refers to, and `catalog` has the commands that ACL rules may name.
+    ///
+    /// # Errors
+    /// Returns [`Error::Refused`] with the file, the line and the reason. The text has no secret.
+    pub fn parse(
+        path: &[u8],
+        text: &[u8],
+        host: &mut dyn Host,
+        catalog: Catalog,
+    ) -> Result<Self, Error> {
+        Self::load(Config::new(), path, text, host, catalog)
+    }
+
+    /// Like [`Self::parse`], but `text` may omit the lines that make a node a managed one.
+    ///
+    /// # Errors
+    /// See [`Self::parse`].
+    pub fn parse_part(
+        path: &[u8],
+        text: &[u8],
+        host: &mut dyn Host,
+        catalog: Catalog,
+    ) -> Result<Self, Error> {
+        let mut config = Config::new();
+        let loaded = config.load(None, MANAGED, host);
+        loaded.expect("the lines of a managed node are valid");
+        Self::load(config, path, text, host, catalog)
+    }
+
+    /// Returns the remarks that a node would log about the file.
+    #[must_use]
+    pub fn warnings(&self) -> &[String] {
+        &self.warnings
+    }
+
+    /// Returns the file's value of the option `name`, if it mentions that option.
+    #[must_use]
+    pub fn value(&self, name: &str) -> Option<Vec<u8>> {
+        self.stated_value(options::find(name.as_bytes())?.0.id)
+    }
+
+    /// Returns the value of an option as `CONFIG GET` formats it, if the file mentions it.
+    pub(super) fn stated_value(&self, id: Id) -> Option<Vec<u8>> {
+        self.stated.contains(&id).then(|| self.config.display(id))
+    }
+
+    fn load(
+        mut config: Config,
+        path: &[u8],
+        text: &[u8],
+        host: &mut dyn Host,
+        catalog: Catalog,
+    ) -> Result<Self, Error> {
+        let mut recorder = Recorder {
+            host,
+            editor: Editor::new(Policy::default(), catalog.clone()),
+            path: path.to_vec(),
+            stated: BTreeSet::new(),
+        };
+        let loaded = config.load(Some(path), text, &mut recorder);
+        let mut warnings = loaded.map_err(|error| explain(error, path, &recorder.path))?;
+        let shown = printable(path);
+        check_options(&config).map_err(|reason| Error::Refused(format!("{shown}: {reason}")))?;
+        if !unexpanded_secrets(&config).is_empty() {
+            refuse!("{shown}: {UNEXPANDED}");
+        }
+        let mut lines = config.directives().users.clone();
+        if let Some(acl_path) = config.read_bytes(options::ACLFILE) {
+            if !lines.is_empty() {
+                refuse!("{shown}: aclfile cannot be combined with user lines");
+            }
+            // A node ignores the option in this case.
+            recorder.stated.remove(&Id::REQUIREPASS);
+            match recorder.host.read(acl_path) {
+                Ok(text) => lines = parse_acl_file(acl_path, &text, &recorder.editor)?,
+                Err(reason) => warnings.push(format!(
+                    "The users of {} are left alone, because it cannot be read here: {reason}",
+                    printable(acl_path)
+                )),
+            }
+        }
+        let users = lines.into_iter().map(|mut rules| (rules.remove(0), rules));
+        Ok(Self {
+            stated: recorder.stated,
+            users: users.collect(),
+            warnings: warnings.iter().map(|it| printable(it.as_bytes())).collect(),
+            config,
+            catalog,
+        })
+    }
+}
+
+impl core::fmt::Debug for ConfigFile {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.debug_struct("ConfigFile")
+            .field("config", &self.config)
+            .finish_non_exhaustive()
+    }
+}
+
+/// Passes the loader's requests to the caller's host, and notes what the lines set.
+struct Recorder<'a> {
+    host: &'a mut dyn Host,
+    editor: Editor,
+    /// The file that has the last line.
+    path: Vec<u8>,
+    stated: BTreeSet<Id>,
+}
+
+impl Host for Recorder<'_> {
+    fn read(&mut self, path: &[u8]) -> Result<Vec<u8>, String> {
+        self.host.read(path)
+    }
+
+    fn change_dir(&mut self, path: &[u8]) -> Result<Vec<u8>, String> {
+        self.host.change_dir(path)
+    }
+
+    fn knows_command(&self, name: &[u8]) -> bool {
+        self.host.knows_command(name)
+    }
+
+    fn check_user(&self, args: &[Vec<u8>]) -> Result<(), (usize, String)> {
+        // The loader quotes the argument at the index, so it must be the name and not a password.
+        let user = self.editor.user(&args[1], &args[2..]);
+        user.map(drop).map_err(|reason| (1, reason))
+    }
+
+    fn note_line(&mut self, path: &[u8], option: Option<Id>) {
+        path.clone_into(&mut self.path);
+        self.stated.extend(option);
+    }
+}
+
+/// Returns the name and the rules of each user.
+fn parse_acl_file(path: &[u8], text: &[u8], editor: &Editor) -> Result<Vec<Vec<Vec<u8>>>, Error> {
+    let path = printable(path);
+    let text = read_text(text).map_err(|error| Error::Refused(format!("{path}: {error}")))?;
+    let (mut users, mut names) = (Vec::new(), BTreeSet::new());
+    for (line, number) in text.split(|byte| *byte == b'\n').zip(1..) {
+        let words = line.trim_ascii().split(|byte| *byte == b' ');
+        let words = Vec::from_iter(words.filter(|it| !it.is_empty()).map(<[u8]>::to_vec));
+        let checked = match &words[..] {
+            [] => continue,
+            [first, ..] if first.starts_with(b"#") => continue,
+            [first, name, rules @ ..] if first == b"user" => match names.insert(name.clone()) {
+                true => editor.user(name, rules).map(drop),
+                false => Err("this user is defined twice".into()),
+            },
+            _ => Err("a line must begin with 'user' and a name".into()),
+        };
+        checked.map_err(|reason| Error::Refused(format!("{path}:{number}: {reason}")))?;
+        users.push(words[1..].to_vec());
+    }
+    Ok(users)
+}
+
+/// Describes an error without the values of its line, any of which may be a secret.
+fn explain(error: FatalError, root: &[u8], current: &[u8]) -> Error {
+    Error::Refused(match error {
+        FatalError::AtLine { line, text, reason } => {
+            let first = text.split_whitespace().next().unwrap_or_default();
+            let first = split_args(first.as_bytes()).and_then(|it| it.into_iter().next());
+            let name = printable(&first.unwrap_or_default()).to_ascii_lowercase();
+            let is_known = options::find(name.as_bytes()).is_some() || DIRECTIVES.contains(&&*name);
+            let reason = match (is_known, suggestion(&name)) {
+                (true, _) => format!("{name}: {}", printable(reason.as_bytes())),
+                (_, Some(other)) => format!("'{name}' is not an option. Did you mean '{other}'?"),
+                (_, None) => "the line does not begin with an option".into(),
+            };
+            format!("{}:{line}: {reason}", printable(current))
+        }
+        FatalError::Whole { reason } => format!("{}: {reason}", printable(root)),
+        FatalError::CannotOpen { path, reason } => {
+            format!("Cannot read {}: {reason}", printable(path.as_bytes()))
+        }
+    })
+}
+
+fn suggestion(word: &str) -> Option<&'static str> {
+    let names = options::all().iter().flat_map(|it| [it.name, it.alias]);
+    let rated = (names.chain(DIRECTIVES).filter(|it| !it.is_empty()))
+        // A longer word may be an option that is joined to its value, as in `requirepass=secret`.
+        .filter(|name| word.len() <= name.len() + 1)
+        .map(|name| (strsim::normalized_damerau_levenshtein(word, name), name));
+    let best = rated.max_by(|a, b| a.0.total_cmp(&b.0))?;
+    (best.0 >= SIMILARITY_MIN).then_some(best.1)
+}

@@ -1,0 +1,321 @@
+//! Plans the changes of shards, replicas, members and synchronous replication.
+//!
+//! The order matters, because the autopilot acts on each value at once. The number of shards falls
+//! first, so that freed nodes form no new shard, and rises last, when each shard's size is known.
+
+use shoal_config::options::{self, Id};
+use shoal_slots::DatabaseSet;
+
+use super::edit::{Edit, short_shard};
+use super::running::Running;
+use super::{Target, limits};
+use crate::cluster::Node;
+use crate::drain::Leaving;
+use crate::error::{Error, refuse};
+use crate::goal::Goal;
+use crate::planner::VOTERS_MIN;
+use crate::step::Step;
+
+const SHARDS: Id = Id::CLUSTER_AUTOPILOT_SHARDS;
+const REPLICAS: Id = Id::CLUSTER_AUTOPILOT_REPLICAS;
+
+/// The options that this module compares.
+pub(super) const OPTIONS: [Id; 9] = [
+    Id::CLUSTER_AUTOPILOT,
+    Id::CLUSTER_AUTOPILOT_BALANCE,
+    Id::CLUSTER_AUTOPILOT_GRACE,
+    REPLICAS,
+    SHARDS,
+    Id::CLUSTER_UNSHARDED_DATABASES,
+    Id::MIN_SYNC_REPLICAS,
+    Id::SYNC_READ_LEASE,
+    Id::SYNC_REPLICATION,
+];
+
+#[derive(Default)]
+pub(super) struct Changes {
+    /// The edits that remove shards and members.
+    pub(super) first: Vec<Edit>,
+    /// The edits that follow those of other options, such as `appendfsync`.
+    pub(super) second: Vec<Edit>,
+    pub(super) warnings: Vec<String>,
+}
+
+/// The values that decide how many nodes a cluster needs.
+#[derive(Clone, Copy, PartialEq)]
+struct Shape {
+    /// `None` stands for `auto`.
+    shards: Option<usize>,
+    replicas: usize,
+    /// `None` if synchronous replication is off.
+    min_sync_replicas: Option<usize>,
+}
+
+impl Shape {
+    fn new(value: impl Fn(Id) -> String) -> Self {
+        let min_sync_replicas = value(Id::MIN_SYNC_REPLICAS).parse().ok();
+        Self {
+            shards: value(SHARDS).parse().ok(),
+            replicas: value(REPLICAS).parse().unwrap_or(0),
+            min_sync_replicas: min_sync_replicas.filter(|_| value(Id::SYNC_REPLICATION) != "no"),
+        }
+    }
+
+    /// Returns the number of nodes that the autopilot gives each shard.
+    fn copies(&self) -> usize {
+        1 + (self.replicas).max(self.min_sync_replicas.map_or(0, |it| it + 1))
+    }
+}
+
+pub(super) struct Layout<'a> {
+    running: &'a Running<'a>,
+    target: &'a Target,
+    old: Shape,
+    new: Shape,
+    /// The number of shards that own slots.
+    count: usize,
+    changes: Changes,
+}
+
+impl<'a> Layout<'a> {
+    /// `was_auto` is whether this operation has replaced `cluster-autopilot-shards auto` for a while.
+    pub(super) fn compare(
+        running: &'a Running<'a>,
+        target: &'a Target,
+        leaving: &Leaving,
+        was_auto: bool,
+    ) -> Result<Changes, Error> {
+        let mut layout = Self {
+            running,
+            target,
+            old: Shape::new(|id| running.text(id)),
+            new: Shape::new(|id| running.future_text(id, &target.file)),
+            count: running.cluster.shard_count(),
+            changes: Changes::default(),
+        };
+        if was_auto && !target.file.stated.contains(&SHARDS) {
+            layout.new.shards = None;
+        }
+        let kept = layout.fit_shards_to_nodes()?;
+        let shards = layout.shrink(kept, leaving)?;
+        layout.synchronize(kept)?;
+        layout.convert(kept)?;
+        layout.grow(shards);
+        Ok(layout.changes)
+    }
+
+    /// Returns the file's value of an option if it differs from the cluster's.
+    fn changed(&self, id: Id) -> Option<Vec<u8>> {
+        let wanted = self.target.file.stated_value(id);
+        wanted.filter(|it| self.running.text(id).as_bytes() != *it)
+    }
+
+    fn prepare(&mut self, id: Id, value: Option<Vec<u8>>) {
+        let old = self.running.text(id).into();
+        (self.changes.first).extend(value.map(|value| Edit::Prepare(id, value, old)));
+    }
+
+    fn share(&mut self, id: Id) {
+        let edit = self.changed(id).map(|value| Edit::Share(id, value));
+        self.changes.second.extend(edit);
+    }
+
+    fn has_autopilot(&self) -> bool {
+        (self.running).future_text(Id::CLUSTER_AUTOPILOT, &self.target.file) == "yes"
+    }
+
+    /// Returns the number of the present shards that remain. Fails if the nodes do not suffice.
+    fn fit_shards_to_nodes(&mut self) -> Result<usize, Error> {
+        let (running, target) = (self.running, self.target);
+        let drains = !running.leaving.is_empty();
+        let mut kept = self.new.shards.map_or(self.count, |it| it.min(self.count));
+        if !self.has_autopilot() {
+            if drains || self.new.shards != self.old.shards && self.new.shards != Some(self.count) {
+                refuse!("The autopilot is off, so it cannot remove nodes or change the shards");
+            }
+            return Ok(self.count);
+        }
+        if drains && target.nodes.unwrap_or(running.staying().count()) < VOTERS_MIN {
+            refuse!("A managed cluster needs {VOTERS_MIN} members. Drain fewer nodes");
+        }
+        let adds_shards = self.new.shards > Some(self.count) && self.new.shards != self.old.shards;
+        if adds_shards && running.cluster.needs_one_shard() && !target.is_before_restart {
+            refuse!(
+                "A node has sentinel-port or cluster-allow-cross-slot-keys, so the cluster must keep \
+                 one shard"
+            );
+        }
+        // A cluster that lacks nodes already must still accept other changes.
+        if !drains && !adds_shards && self.new.copies() <= self.old.copies() {
+            return Ok(kept);
+        }
+        let members = running.staying().filter(|it| !it.is_arbiter()).count();
+        let (nodes, copies) = (target.nodes.unwrap_or(members), self.new.copies());
+        let is_stated = target.file.stated.contains(&SHARDS) && self.new.shards.is_some();
+        if target.nodes.is_some() && !is_stated && nodes >= copies {
+            kept = kept.min(nodes / copies);
+            self.new.shards = self.new.shards.map(|it| it.min(nodes / copies));
+        }
+        let shards = self.new.shards.filter(|_| adds_shards).unwrap_or(kept);
+        if nodes < shards * copies {
+            refuse!(
+                "{shards} shard(s) of {copies} node(s) need {} nodes, but the cluster would have \
+                 {nodes}. Start more nodes first, or lower cluster-autopilot-shards",
+                shards * copies
+            );
+        }
+        Ok(kept)
+    }
+
+    /// Plans the merge and the drain. Returns the value of `cluster-autopilot-shards` after them.
+    fn shrink(&mut self, kept: usize, leaving: &Leaving) -> Result<Option<usize>, Error> {
+        let (running, target) = (self.running, self.target);
+        let (merges, drains) = (kept < self.count, !leaving.ids.is_empty());
+        let may_grow = self.old.shards.is_none_or(|it| it > kept);
+        let frees_nodes = self.new.copies() < self.old.copies();
+        let mut shards = self.old.shards;
+        if merges {
+            limits::check_merge(running, target, kept)?;
+        }
+        if merges || may_grow && frees_nodes && (drains || self.new.shards != shards) {
+            // After an interruption, only the file could tell what the option was.
+            if !target.file.stated.contains(&SHARDS) && target.nodes.is_none() && may_grow {
+                refuse!(
+                    "Add cluster-autopilot-shards to the file, or the freed nodes form a shard"
+                );
+            }
+            let value = (shards != Some(kept)).then(|| kept.to_string().into());
+            self.prepare(SHARDS, value);
+            shards = Some(kept);
+        }
+        let marks = running.nodes[0]
+            .0
+            .cluster_info("cluster_autopilot_draining");
+        let is_marked = |it: &&Node| marks.is_some_and(|marks| marks.contains(it.id.as_str()));
+        for node in running.staying().filter(is_marked) {
+            match (target.drain.iter()).any(|it| it.selects_by_number(node) == Some(false)) {
+                true => self.changes.first.push(Edit::Undrain(node.name())),
+                false => (self.changes.warnings).push(format!("{} is draining", node.name())),
+            }
+        }
+        if merges || drains {
+            self.prepare(Id::CLUSTER_AUTOPILOT, self.changed(Id::CLUSTER_AUTOPILOT));
+        }
+        self.changes
+            .first
+            .extend(merges.then_some(Edit::Merge(kept)));
+        if !self.tightens_sync() {
+            self.prepare(Id::SYNC_REPLICATION, self.changed(Id::SYNC_REPLICATION));
+            self.prepare(Id::MIN_SYNC_REPLICAS, self.changed(Id::MIN_SYNC_REPLICAS));
+        }
+        self.prepare(REPLICAS, self.changed(REPLICAS));
+        if drains {
+            let steps = leaving.steps(running.cluster);
+            self.changes
+                .first
+                .push(Edit::Drain(leaving.ids.clone(), steps));
+        }
+        Ok(shards)
+    }
+
+    /// Returns whether shards will need more replicas than now to accept writes.
+    fn tightens_sync(&self) -> bool {
+        self.new.min_sync_replicas > self.old.min_sync_replicas
+    }
+
+    fn synchronize(&mut self, kept: usize) -> Result<(), Error> {
+        self.share(Id::SYNC_READ_LEASE);
+        let Some(count) = self.new.min_sync_replicas.filter(|_| self.tightens_sync()) else {
+            return Ok(());
+        };
+        // A merge frees nodes, which then become the missing replicas.
+        let will_get = kept < self.count && self.new.replicas >= count;
+        if let Some(text) = short_shard(self.running.cluster, count).filter(|_| !will_get) {
+            refuse!(
+                "{text} for synchronous replication, so it would refuse writes. First repair it, or \
+                 raise cluster-autopilot-replicas"
+            );
+        }
+        for id in [Id::MIN_SYNC_REPLICAS, Id::SYNC_REPLICATION] {
+            let edit = self.changed(id).map(|it| Edit::Synchronize(id, it, count));
+            self.changes.second.extend(edit);
+        }
+        Ok(())
+    }
+
+    /// Plans the conversions of databases, which need a cluster of one shard.
+    fn convert(&mut self, kept: usize) -> Result<(), Error> {
+        let (cluster, config) = (self.running.cluster, &self.target.file.config);
+        let splits =
+            self.count == 1 && self.new.shards != self.old.shards && self.new.shards != Some(1);
+        let (old, mut new) = (
+            cluster.unsharded(),
+            config.read(options::CLUSTER_UNSHARDED_DATABASES),
+        );
+        if self.target.is_before_restart {
+            new = old;
+        } else if new.is_empty() {
+            // As at the founding, a number of shards above 1 means that database 0 is sharded.
+            let shards_first = splits && self.new.shards.is_some();
+            new = old.iter().filter(|db| *db > 0 || !shards_first).collect();
+        }
+        if splits && new.contains(0) {
+            self.changes.warnings.extend(cluster.first_split_warning());
+        }
+        if new != old && kept > 1 {
+            refuse!(
+                "The file has other unsharded databases than the cluster ({old}), but a database can \
+                 be converted only while the cluster has one shard"
+            );
+        }
+        let without = |all: DatabaseSet, some: DatabaseSet| {
+            let rest = DatabaseSet::from_iter(all.iter().filter(|db| !some.contains(*db)));
+            (!rest.is_empty()).then_some(rest)
+        };
+        if let Some(databases) = without(new, old) {
+            let edit = Edit::Convert(Goal::Unshard(databases), Step::Unshard(databases));
+            self.changes.second.push(edit);
+        }
+        if let Some(databases) = without(old, new) {
+            let goal = Goal::Shard {
+                databases,
+                shards: None,
+                force: false,
+            };
+            (self.changes.second).push(Edit::Convert(goal, Step::Shard(databases)));
+        }
+        Ok(())
+    }
+
+    /// Plans the rest. `shards` is the value of `cluster-autopilot-shards` so far.
+    fn grow(&mut self, shards: Option<usize>) {
+        let (running, target) = (self.running, self.target);
+        self.share(Id::CLUSTER_AUTOPILOT_BALANCE);
+        self.share(Id::CLUSTER_AUTOPILOT_GRACE);
+        if shards != self.new.shards {
+            let value = self.new.shards.map_or("auto".into(), |it| it.to_string());
+            self.changes.second.push(Edit::Share(SHARDS, value.into()));
+        }
+        let is_prepared = |it: &Edit| matches!(it, Edit::Prepare(Id::CLUSTER_AUTOPILOT, ..));
+        if !self.changes.first.iter().any(is_prepared) {
+            self.share(Id::CLUSTER_AUTOPILOT);
+        }
+        let is_awaited = target.file.stated.contains(&SHARDS) && !target.is_before_restart;
+        let Some(wanted) = self.new.shards.filter(|it| *it > self.count && is_awaited) else {
+            return;
+        };
+        // A new shard gets its slots from the balancing, which by memory may find no need.
+        let is_certain = self.has_autopilot()
+            && running.future_text(Id::CLUSTER_AUTOPILOT_BALANCE, &target.file) == "slots"
+            && running.data_nodes().count() >= wanted * self.new.copies()
+            && !running.cluster.needs_one_shard();
+        match is_certain {
+            true => self.changes.second.push(Edit::Grow(wanted)),
+            false => self.changes.warnings.push(format!(
+                "The cluster has {} of {wanted} shards. The others need running nodes, and an \
+                 autopilot that balances the slots",
+                self.count
+            )),
+        }
+    }
+}

@@ -1,0 +1,283 @@
+//! Brings a managed cluster to the state that a configuration file describes.
+//!
+//! Each round compares the file with the cluster, checks all differences, and only then removes
+//! them. The operation ends with a round that finds none. It stores no progress, so another
+//! operation completes or reverses an interrupted one.
+
+mod edit;
+mod editor;
+mod file;
+mod layout;
+mod limits;
+mod options;
+mod running;
+mod secret;
+mod users;
+
+use core::time::Duration;
+use std::collections::BTreeSet;
+
+use shoal_config::options::Id;
+use shoal_slots::{Address, Rejection};
+
+use crate::cluster::{Cluster, State};
+use crate::contacts::Contacts;
+use crate::drain::{Leaving, Members};
+use crate::error::Error;
+use crate::goal::Config;
+use crate::io::{Effect, Io, Wait};
+use crate::step::Plan;
+use crate::survey::Surveyor;
+use crate::{planner, usage};
+use edit::Edit;
+pub use file::ConfigFile;
+use layout::Layout;
+use running::Running;
+
+/// The number of rounds that may end with a lasting error, or leave differences without one.
+const ATTEMPTS: u32 = 4;
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// The state to which [`Operation::apply`](crate::Operation::apply) brings a cluster.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct Target {
+    /// The options and users. Those that it does not mention are left alone.
+    pub file: ConfigFile,
+    /// The members to drain.
+    pub drain: Vec<Members>,
+    /// Cluster secrets other than the file's. A rotation needs the one that is in use.
+    pub secrets: Vec<Vec<u8>>,
+    /// A password of the user `default` that stays valid beside the file's `requirepass`.
+    pub previous_password: Option<Vec<u8>>,
+    /// Whether the nodes are about to restart with the file. The operation then changes only what a
+    /// restart cannot, leaves the old secret valid, and converts no database.
+    pub is_before_restart: bool,
+    /// The number of nodes after that restart. Shards are merged if it does not suffice for them,
+    /// unless the file has a number of shards.
+    pub nodes: Option<usize>,
+    /// The limit of each node's container after that restart, in bytes.
+    pub memory_limit: Option<u64>,
+}
+
+impl Target {
+    /// Creates a target that consists of `file` alone.
+    #[must_use]
+    pub const fn new(file: ConfigFile) -> Self {
+        Self {
+            file,
+            drain: Vec::new(),
+            secrets: Vec::new(),
+            previous_password: None,
+            is_before_restart: false,
+            nodes: None,
+            memory_limit: None,
+        }
+    }
+}
+
+impl core::fmt::Debug for Target {
+    /// Omits the secrets.
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.debug_struct("Target")
+            .field("file", &self.file)
+            .field("drain", &self.drain)
+            .finish_non_exhaustive()
+    }
+}
+
+pub(crate) async fn run(
+    io: Io,
+    member: Address,
+    target: Target,
+    config: Config,
+) -> Result<(), Error> {
+    let cluster = Surveyor::new(io.clone(), member, Vec::new())
+        .survey()
+        .await?;
+    let leaving = Leaving::resolve(&io, &cluster, &target.drain, &config).await?;
+    let mut run = Run {
+        contacts: Contacts::new(&io, &cluster, |it| !leaving.ids.contains(&it.id))?,
+        target: &target,
+        config: &config,
+        leaving,
+        unshared: BTreeSet::new(),
+        prepared: Vec::new(),
+    };
+    let (edits, plan) = run.compare(&cluster).await?;
+    io.perform(Effect::Confirm(plan)).await;
+    match edits.is_empty() {
+        true => Ok(()),
+        false => run.converge().await,
+    }
+}
+
+struct Run<'a> {
+    contacts: Contacts<'a>,
+    target: &'a Target,
+    config: &'a Config,
+    leaving: Leaving,
+    /// The options that this run has stopped sharing.
+    unshared: BTreeSet<Id>,
+    /// The options that this run has changed for a merge or a drain, with their former values.
+    prepared: Vec<(Id, Vec<u8>)>,
+}
+
+impl Run<'_> {
+    /// Repeats rounds until one finds no difference. The first compares again, because the cluster
+    /// may have changed while the plan awaited its confirmation.
+    async fn converge(&mut self) -> Result<(), Error> {
+        let io = self.contacts.io;
+        let mut wait = Wait::new(io, self.config.timeout);
+        let (mut attempts, mut has_set_users) = (0, false);
+        loop {
+            let result = match self.next_edits().await {
+                Ok(edits) if edits.is_empty() => return Ok(()),
+                Ok(edits) if attempts == ATTEMPTS => {
+                    let step = edits[0].steps().remove(0);
+                    return Err(Error::Failed(format!(
+                        "Something keeps undoing this step: {step}"
+                    )));
+                }
+                Ok(edits) => {
+                    let result = self.execute(&edits).await;
+                    let sets_users = edits.iter().any(|it| matches!(it, Edit::SetUser(..)));
+                    has_set_users = sets_users && result.is_ok();
+                    result
+                }
+                // Every edit was acknowledged, and one of them has revoked this operation's login.
+                Err(error) if has_set_users && error.is_denial() => return Ok(()),
+                Err(error) => Err(error),
+            };
+            match result {
+                Ok(()) => attempts += 1,
+                Err(error @ (Error::Refused(_) | Error::Timeout { .. })) => return Err(error),
+                Err(error) => {
+                    attempts += u32::from(!is_temporary(&error));
+                    if attempts >= ATTEMPTS {
+                        return Err(error);
+                    }
+                    wait.pause(format!("Retrying after an error: {error}"))
+                        .await?;
+                    io.sleep(RETRY_DELAY).await;
+                }
+            }
+        }
+    }
+
+    async fn next_edits(&mut self) -> Result<Vec<Edit>, Error> {
+        let (io, cluster) = (self.contacts.io, self.contacts.survey().await?);
+        // A name stands for the nodes that the plan has shown. A series also has those that have
+        // started since, because they could receive the data of the others.
+        let is_numbered =
+            |node| (self.target.drain.iter()).any(|it| it.selects_by_number(node) == Some(true));
+        let leaving =
+            (cluster.members()).filter(|it| self.leaving.ids.contains(&it.id) || is_numbered(it));
+        self.leaving.ids = leaving.map(|it| it.id).collect();
+        self.contacts = Contacts::new(io, &cluster, |it| !self.leaving.ids.contains(&it.id))?;
+        Ok(self.compare(&cluster).await?.0)
+    }
+
+    /// Returns the edits in their order, and their description. Fails if any of them is unsafe.
+    async fn compare(&self, cluster: &Cluster) -> Result<(Vec<Edit>, Plan), Error> {
+        let (io, target) = (self.contacts.io, self.target);
+        let running = Running::query(io, cluster, &self.leaving.ids, &target.file).await?;
+        let mut warnings = self.leaving.warnings.clone();
+        for node in running.staying().filter(|it| !it.is_up()) {
+            match &node.state {
+                State::Unreachable(error) if error.is_denial() => return Err(error.clone()),
+                _ => warnings.push(format!(
+                    "{} is down, so its options were not compared",
+                    node.name()
+                )),
+            }
+        }
+        let options = options::compare(&running, target, &self.unshared)?;
+        warnings.extend(limits::check_data(&running, target)?);
+        let was_auto = |it: &(Id, Vec<u8>)| it.0 == Id::CLUSTER_AUTOPILOT_SHARDS && it.1 == b"auto";
+        let was_auto = self.prepared.iter().any(was_auto);
+        let layout = Layout::compare(&running, target, &self.leaving, was_auto)?;
+        for edit in &layout.second {
+            if let Edit::Convert(goal, step) = edit {
+                planner::check_members(cluster)?;
+                warnings
+                    .extend(usage::check(io, cluster, goal, core::slice::from_ref(step)).await?);
+            }
+        }
+        let secret = secret::compare(&running, target, &mut warnings)?;
+        warnings.extend(options.warnings.into_iter().chain(layout.warnings));
+
+        // The edits that can fail despite the checks come first. The credentials come last, because
+        // they can end this operation's access.
+        let mut edits = options.local;
+        edits.extend(
+            layout
+                .first
+                .into_iter()
+                .chain(options.shared)
+                .chain(layout.second),
+        );
+        edits.extend(secret);
+        edits.extend(users::compare(&running, target)?);
+        let plan = Plan {
+            steps: edits.iter().flat_map(Edit::steps).collect(),
+            needs_restart: options.needs_restart,
+            warnings,
+            ..Plan::default()
+        };
+        Ok((edits, plan))
+    }
+
+    async fn execute(&mut self, edits: &[Edit]) -> Result<(), Error> {
+        for edit in edits {
+            // A conversion announces its own steps.
+            for step in (edit.steps())
+                .into_iter()
+                .filter(|_| !matches!(edit, Edit::Convert(..)))
+            {
+                self.contacts.io.perform(Effect::Begin(step)).await;
+            }
+            if let Edit::Prepare(id, _, old) = edit {
+                self.prepared.push((*id, old.clone()));
+            }
+            let result = edit
+                .execute(&mut self.contacts, self.target, self.config)
+                .await;
+            match (edit, result) {
+                (Edit::Merge(_) | Edit::Drain(..), Err(Error::Refused(reason))) => {
+                    return Err(Error::Refused(reason + &self.restore().await));
+                }
+                (Edit::Unshare(id), Ok(())) => drop(self.unshared.insert(*id)),
+                (_, result) => result?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Undoes the preparations of a failed merge or drain, so that the autopilot does not resume it
+    /// at some later time. Returns a line for each option.
+    async fn restore(&mut self) -> String {
+        let mut report = String::new();
+        while let Some((id, value)) = self.prepared.pop() {
+            let (name, shown) = (id.definition().name, String::from_utf8_lossy(&value));
+            report += &match edit::share(&mut self.contacts, id, &value).await {
+                Ok(()) => format!("\n{name} is {shown} again"),
+                Err(error) => format!("\nCannot set {name} back to {shown}: {error}"),
+            };
+        }
+        report
+    }
+}
+
+/// Returns whether an error is likely to end by itself, for example when a crash is detected.
+fn is_temporary(error: &Error) -> bool {
+    match error {
+        Error::Unreachable { .. } => true,
+        Error::Reply { reply, .. } => {
+            reply.starts_with("TRYAGAIN")
+                || Rejection::parse(reply.as_bytes()).is_some()
+                || Rejection::may_follow_effect(reply.as_bytes())
+        }
+        _ => false,
+    }
+}

@@ -1,0 +1,141 @@
+//! The options and users that a cluster has now.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use shoal_config::options::{self, Id};
+use shoal_observer::Info;
+use shoal_observer::reply::{acl_user, text_of};
+use shoal_resp::Frame;
+use shoal_slots::NodeId;
+
+use super::ConfigFile;
+use crate::cluster::{Cluster, Node};
+use crate::error::{Error, refuse};
+use crate::io::{Io, Request};
+
+/// The options that a plan depends on, whether the file mentions them or not.
+const NEEDED: [Id; 11] = [
+    Id::ACL_PUBSUB_DEFAULT,
+    Id::CLUSTER_AUTH_OTHER_SECRET,
+    Id::CLUSTER_AUTH_SECRET,
+    Id::CLUSTER_AUTOPILOT,
+    Id::CLUSTER_AUTOPILOT_BALANCE,
+    Id::CLUSTER_AUTOPILOT_REPLICAS,
+    Id::CLUSTER_AUTOPILOT_SHARDS,
+    Id::ENCODING_VERSION,
+    Id::MAXMEMORY_POLICY,
+    Id::MIN_SYNC_REPLICAS,
+    Id::SYNC_REPLICATION,
+];
+/// A server closes the connection instead of replying `NOAUTH` if a command has more than ten words.
+const NAMES_PER_COMMAND: usize = 8;
+
+/// The options of one node, as `CONFIG GET` shows them. An earlier release lacks some.
+pub(super) type Values = BTreeMap<Id, Vec<u8>>;
+
+pub(super) struct Running<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) leaving: &'a BTreeSet<NodeId>,
+    /// The running members that stay. The first has the newest shared settings.
+    pub(super) nodes: Vec<(&'a Node, Values)>,
+    /// The shared options, or `None` if the nodes' release does not report them.
+    pub(super) shared: Option<BTreeSet<Id>>,
+    /// The options for which the shared settings override the first node's file.
+    pub(super) overridden: BTreeSet<Id>,
+    /// The rules of each user, if the file has users or a password.
+    pub(super) users: BTreeMap<Vec<u8>, Vec<Vec<u8>>>,
+}
+
+impl<'a> Running<'a> {
+    pub(super) async fn query(
+        io: &Io,
+        cluster: &'a Cluster,
+        leaving: &'a BTreeSet<NodeId>,
+        file: &ConfigFile,
+    ) -> Result<Self, Error> {
+        let mut nodes = Vec::from_iter(cluster.up().filter(|it| !leaving.contains(&it.id)));
+        nodes.sort_by_key(|it| (core::cmp::Reverse(settings_version(it)), it.is_arbiter()));
+        let Some(newest) = nodes.first().filter(|it| settings_version(it) > 0) else {
+            refuse!(
+                "This cluster has no shared settings. They need 'cluster-managed yes' on all \
+                 members, and voters"
+            );
+        };
+        let mut request = Request::to(&newest.address).with("INFO server");
+        if !file.users.is_empty() || file.stated.contains(&Id::REQUIREPASS) {
+            request = request.with("ACL LIST");
+        }
+        let replies = io.query(request).await?;
+        let info = Info::from(&replies[0]);
+        let ids = |list: &str| list.split(',').filter_map(|it| id_of(it.trim())).collect();
+        let lines = replies.get(1).and_then(Frame::as_items).unwrap_or_default();
+        let users = lines.iter().filter_map(|line| {
+            let (name, rules) = acl_user(line.as_bytes()?)?;
+            Some((name.to_vec(), rules.map(<[u8]>::to_vec).collect()))
+        });
+        let wanted = Vec::from_iter(file.stated.union(&NEEDED.into()).copied());
+        let values = query_values(io, &nodes, &wanted).await?;
+        Ok(Self {
+            cluster,
+            leaving,
+            nodes: nodes.into_iter().zip(values).collect(),
+            shared: info.get("settings_shared_options").map(ids),
+            overridden: info.get("settings_overridden").map(ids).unwrap_or_default(),
+            users: users.collect(),
+        })
+    }
+
+    /// Returns the members that stay, in any state.
+    pub(super) fn staying(&self) -> impl Iterator<Item = &'a Node> + Clone {
+        let leaving = self.leaving;
+        (self.cluster.members()).filter(move |it| !leaving.contains(&it.id))
+    }
+
+    /// Returns the running members that stay and can have data.
+    pub(super) fn data_nodes(&self) -> impl Iterator<Item = &(&'a Node, Values)> + Clone {
+        self.nodes.iter().filter(|(node, _)| !node.is_arbiter())
+    }
+
+    /// Returns the value of an option of the whole cluster.
+    pub(super) fn text(&self, id: Id) -> String {
+        let value = self.nodes[0].1.get(&id);
+        String::from_utf8_lossy(value.map_or(&[], Vec::as_slice)).into()
+    }
+
+    /// Returns the value that an option of the whole cluster has once `file` is applied.
+    pub(super) fn future_text(&self, id: Id, file: &ConfigFile) -> String {
+        let stated = file.stated_value(id);
+        stated.map_or_else(|| self.text(id), |it| String::from_utf8_lossy(&it).into())
+    }
+}
+
+/// Returns the values of the options `ids` on each of `nodes`.
+pub(super) async fn query_values(
+    io: &Io,
+    nodes: &[&Node],
+    ids: &[Id],
+) -> Result<Vec<Values>, Error> {
+    let request = |node: &&Node| {
+        (ids.chunks(NAMES_PER_COMMAND)).fold(Request::to(&node.address), |request, ids| {
+            request.with_args("CONFIG GET", ids.iter().map(|id| id.definition().name))
+        })
+    };
+    let mut all = Vec::new();
+    for replies in io.exchange(nodes.iter().map(request).collect()).await {
+        let replies = replies?.into_iter().collect::<Result<Vec<_>, _>>()?;
+        let pairs = replies.iter().filter_map(Frame::as_pairs).flatten();
+        let entries = pairs
+            .filter_map(|(name, value)| Some((id_of(&text_of(name))?, value.as_bytes()?.to_vec())));
+        all.push(entries.collect());
+    }
+    Ok(all)
+}
+
+fn id_of(name: &str) -> Option<Id> {
+    Some(options::find(name.as_bytes())?.0.id)
+}
+
+fn settings_version(node: &Node) -> u64 {
+    let version = node.cluster_info("cluster_settings_version");
+    version.and_then(|it| it.parse().ok()).unwrap_or(0)
+}

@@ -1,0 +1,234 @@
+//! `shoal apply`: validates a configuration file, and brings a managed cluster to it.
+
+use std::cell::Cell;
+use std::ffi::OsStr;
+use std::fs::File;
+use std::io::{self, Read};
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::Parser;
+use shoal_lifecycle::{Action, Config, ConfigFile, Error, Host, Members, Operation, Plan, Target};
+use shoal_platform::error_text;
+
+use crate::console::{Console, ConsoleOptions};
+use crate::drain::parse_members;
+use crate::extensions::extensions;
+use crate::plan::{execute, make_plan, steps_of};
+use crate::remote::{
+    Access, Address, CLUSTER_SECRET, Endpoint, Login, OperationDriver, bypass_proxy, environment,
+};
+use crate::terminal::{interruptible, options};
+
+/// The environment variable that holds a further cluster secret with which to log in.
+pub(crate) const OTHER_CLUSTER_SECRET: &str = "SHOAL_OTHER_CLUSTER_SECRET";
+/// The environment variable that holds a password that stays valid beside `requirepass`.
+pub(crate) const PREVIOUS_PASSWORD: &str = "SHOAL_PREVIOUS_PASS";
+/// The exit code if no node is a running member of a cluster.
+const NO_CLUSTER: u8 = 3;
+/// The exit code of a dry run that finds a difference.
+const DRIFT: u8 = 4;
+const FILE_LEN_MAX: u64 = 16 << 20;
+
+/// Compare a configuration file with a managed cluster, and change the cluster to match it. What the
+/// file does not mention is left alone.
+#[derive(Clone, Debug, Parser)]
+#[command(name = "shoal apply", bin_name = "shoal apply", version)]
+pub(crate) struct Options {
+    /// The configuration file, or - for standard input.
+    file: PathBuf,
+    /// Any running member, or several with commas. Without one, the file is only validated.
+    #[arg(value_name = "NODE", value_parser = parse_nodes)]
+    nodes: Option<Nodes>,
+    /// A member to drain, named as for shoal drain.
+    #[arg(long, value_name = "MEMBER", value_parser = parse_members, requires = "nodes")]
+    drain: Vec<Members>,
+    /// Fail if there is no progress for this long.
+    #[arg(long, value_name = "SECONDS", default_value_t = 120)]
+    timeout: u32,
+    /// Change only what a restart with this file cannot, because one is about to follow.
+    #[arg(long)]
+    before_restart: bool,
+    /// The number of nodes after that restart. Shards are merged if it does not suffice for them.
+    #[arg(long = "nodes", value_name = "COUNT", requires = "before_restart")]
+    node_count: Option<u16>,
+    /// The memory limit of each container after that restart, or 0 for none.
+    #[arg(long, value_name = "BYTES", requires = "before_restart")]
+    memory_limit: Option<u64>,
+    #[command(flatten)]
+    console: ConsoleOptions,
+    #[command(flatten)]
+    login: Login,
+}
+
+#[derive(Clone, Debug)]
+struct Nodes(Vec<Endpoint>);
+
+fn parse_nodes(text: &str) -> Result<Nodes, String> {
+    // The password in a URL may contain a comma.
+    let parts = text.split(|it| it == ',' && !text.contains("://"));
+    parts.map(str::parse).collect::<Result<_, _>>().map(Nodes)
+}
+
+pub(crate) fn main() -> ExitCode {
+    let (options, code): (Options, _) = (options(), Cell::new(None));
+    let usual = (options.console).run(async |console| run(&options, console, &code).await);
+    code.get().map_or(usual, ExitCode::from)
+}
+
+async fn run(
+    options: &Options,
+    console: &Console,
+    code: &Cell<Option<u8>>,
+) -> Result<String, String> {
+    let file = read_file(options)?;
+    file.warnings().iter().for_each(|it| console.warn(it));
+    let Some(Nodes(nodes)) = &options.nodes else {
+        return Ok(format!("{} is valid", options.file.display()));
+    };
+    let target = target_of(options, file);
+    let own = ["cluster-auth-secret", "cluster-auth-other-secret"].map(|it| target.file.value(it));
+    let secrets = target.secrets.iter().chain(own.iter().flatten());
+    let password = target.file.value("requirepass").filter(|it| !it.is_empty());
+    let access = (options.login.prepare_with_secrets(&nodes[0], secrets)?)
+        .with_other_password(password.and_then(|it| String::from_utf8(it).ok()));
+    let member = find_member(&access, nodes).await?;
+    let member = member.inspect_err(|_| code.set(Some(NO_CLUSTER)))?;
+
+    let mut config = Config::default();
+    config.timeout = Duration::from_secs(options.timeout.into());
+    config.transfer_timeout = 10 * config.timeout;
+    config.lock = Some("shoal apply".into());
+    let mut driver = OperationDriver::new(access, Operation::apply(member.into(), target, config));
+    let plan = make_plan(&mut driver, console).await?;
+    if console.is_dry_run() && !(plan.steps.is_empty() && plan.needs_restart.is_empty()) {
+        code.set(Some(DRIFT));
+    }
+    if plan.steps.is_empty() {
+        plan.warnings.iter().for_each(|it| console.warn(it));
+        return Ok(
+            restart_advice(&plan).unwrap_or("Nothing to do: the cluster matches the file".into())
+        );
+    }
+    let warnings = Vec::from_iter(plan.warnings.iter().cloned().chain(restart_advice(&plan)));
+    if let Some(ending) = console.confirm(&steps_of(&plan), &warnings)? {
+        return Ok(ending);
+    }
+    let stopped = "Stopped. A step that has begun may continue on the nodes";
+    (interruptible(stopped, execute(&mut driver, &plan, console)).await)
+        .map_err(|reason| format!("{reason}\nTo continue, run the same command again"))?;
+    Ok(restart_advice(&plan).unwrap_or("The cluster matches the file".into()))
+}
+
+fn restart_advice(plan: &Plan) -> Option<String> {
+    let names = plan.needs_restart.join(", ");
+    (!names.is_empty()).then(|| format!("These options need a restart with the file: {names}"))
+}
+
+fn target_of(options: &Options, file: ConfigFile) -> Target {
+    let mut target = Target::new(file);
+    let secrets = [CLUSTER_SECRET, OTHER_CLUSTER_SECRET]
+        .into_iter()
+        .filter_map(environment);
+    target.secrets = secrets.map(Into::into).collect();
+    target.previous_password = environment(PREVIOUS_PASSWORD).map(Into::into);
+    target.drain.clone_from(&options.drain);
+    target.is_before_restart = options.before_restart;
+    target.nodes = options.node_count.map(Into::into);
+    target.memory_limit = options.memory_limit;
+    target
+}
+
+/// Returns the first of `nodes` that is a running member of a cluster. The inner error says why none
+/// is. The outer one is any other failure, such as a refused login.
+async fn find_member(
+    access: &Access,
+    nodes: &[Endpoint],
+) -> Result<Result<Address, String>, String> {
+    let (mut reasons, mut refusal) = (Vec::new(), None);
+    for node in nodes {
+        let address = bypass_proxy(access, &node.address).await?;
+        let mut driver =
+            OperationDriver::new(access.clone(), Operation::survey(address.clone().into()));
+        let Action::Finished(result) = driver.next().await else {
+            unreachable!("a survey has no other action for the operator");
+        };
+        match result {
+            Ok(cluster) => {
+                let field = |name| {
+                    cluster
+                        .nodes()
+                        .iter()
+                        .filter_map(move |it| it.cluster_info(name))
+                };
+                let is_managed = field("cluster_managed").any(|it| it == "1");
+                let has_settings = field("cluster_settings_version").any(|it| it != "0");
+                let has_slots = cluster.nodes().iter().any(|it| !it.slots.is_empty());
+                if !is_managed || has_settings && has_slots && cluster.nodes().len() > 1 {
+                    return Ok(Ok(address));
+                }
+                reasons.push(format!(
+                    "{address} is in no cluster that has shared settings"
+                ));
+            }
+            Err(Error::Reply { reply, .. }) if reply.starts_with("LOADING") => {
+                reasons.push(format!("{address}: {reply}"));
+            }
+            Err(error @ Error::Unreachable { .. }) => reasons.push(error.to_string()),
+            Err(error) => refusal = refusal.or(Some(error.to_string())),
+        }
+    }
+    let absent = || {
+        format!(
+            "The file is valid, but no cluster was found:\n{}",
+            reasons.join("\n")
+        )
+    };
+    refusal.map_or_else(|| Ok(Err(absent())), Err)
+}
+
+fn read_file(options: &Options) -> Result<ConfigFile, String> {
+    let (path, mut text) = (&options.file, Vec::new());
+    let source: io::Result<Box<dyn Read>> = match path.to_str() {
+        Some("-") => Ok(Box::new(io::stdin())),
+        _ => File::open(path).map(|it| Box::new(it) as _),
+    };
+    let read = source.and_then(|it| it.take(FILE_LEN_MAX + 1).read_to_end(&mut text));
+    match read.map_err(|error| format!("Cannot read {}: {}", path.display(), error_text(&error)))? {
+        0 => return Err(format!("{} is empty", path.display())),
+        len if len as u64 > FILE_LEN_MAX => {
+            return Err(format!(
+                "{} exceeds {} MiB",
+                path.display(),
+                FILE_LEN_MAX >> 20
+            ));
+        }
+        _ => {}
+    }
+    let parse = match options.nodes.is_none() || options.before_restart {
+        true => ConfigFile::parse,
+        false => ConfigFile::parse_part,
+    };
+    let (path, catalog) = (path.as_os_str().as_bytes(), extensions().catalog());
+    parse(path, &text, &mut Includes(PathBuf::new()), catalog).map_err(|error| error.to_string())
+}
+
+/// Reads included files. Its path is the value of `dir`, which need not exist on this machine.
+struct Includes(PathBuf);
+
+impl Host for Includes {
+    fn read(&mut self, path: &[u8]) -> Result<Vec<u8>, String> {
+        shoal_platform::fs::read_included(&self.0, path)
+    }
+
+    fn change_dir(&mut self, path: &[u8]) -> Result<Vec<u8>, String> {
+        self.0.push(Path::new(OsStr::from_bytes(path)));
+        Ok(self.0.as_os_str().as_bytes().into())
+    }
+
+    fn knows_command(&self, name: &[u8]) -> bool {
+        shoal_keyspace::command::lookup(name).is_some()
+    }
+}
