@@ -80,6 +80,7 @@ metrics:
 persistence:
   # Without volumes, a pod that is replaced returns empty, and copies its shard again.
   enabled: true
+  # To raise this later, see "Enlarge the volumes" in the manual.
   size: 4Gi
   storageClass: ""
 
@@ -126,9 +127,13 @@ standby:
 podDisruptionBudget:
   enabled: true
 
-# The Job that prepares the cluster for each upgrade and rollback.
+# The Job that validates the configuration, and applies it to the running cluster.
 hook:
   enabled: true
+  # Turn this off if the Job needs objects that the installation creates, such as a pull secret.
+  beforeInstall: true
+  # A newer image as REPOSITORY:TAG, if that of the nodes has no `shoal apply`.
+  image: ""
   # The time without progress after which a shrink fails.
   patienceSeconds: 90
   resources:
@@ -173,6 +178,12 @@ clusterDomain: cluster.local
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+commonPodAnnotations: {}
+commonPodLabels: {}
+# The user and group of all pods. With "", the platform chooses them, as OpenShift requires.
+userId: 999
+# Overrides fields of the security context of all pods.
+podSecurityContext: {}
 
 # These apply only to the pods of the nodes.
 affinity: {}

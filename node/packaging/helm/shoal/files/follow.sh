@@ -1,7 +1,7 @@
 #!/bin/bash
-# Runs the archiver or the standby's follower, or promotes the standby. The first argument is archive,
-# standby or promote, and the others are further options for that command. With ready, the script is
-# the pod's readiness probe.
+# Runs the archiver or the standby's follower, promotes the standby, or restores ARCHIVE, which may
+# also be a backup. The first argument is archive, standby, promote or restore, and the others are
+# further options for that command. With ready, the script is the pod's readiness probe.
 set -euo pipefail
 : "${NAME:?}" "${DOMAIN:?}" "${ARCHIVE:?}"
 role=$1
@@ -20,7 +20,7 @@ read -ra tls <<<"${TLS:-}"
 options=("${@:2}" --yes "${tls[@]}")
 if [[ $* = *--metrics-port* ]]; then
     if [[ ${POD_IP:-} = *:* ]]; then options+=(--bind ::); else options+=(--bind 0.0.0.0); fi
-elif [ "$role" != promote ]; then
+elif [[ $role = archive || $role = standby ]]; then
     options+=(--metrics-port 9121)
 fi
 trap 'kill %% 2>/dev/null || true; exit 0' TERM
@@ -61,9 +61,10 @@ find_node
 case $role in
 archive) exec shoal backup "$node" "$ARCHIVE" --follow "${options[@]}" ;;
 promote) exec shoal restore "$ARCHIVE" "$node" --promote "${options[@]}" ;;
+restore) exec shoal restore "$ARCHIVE" "$node" "${@:2}" "${tls[@]}" ;;
 standby) follow ;;
 *)
-    echo "Usage: $0 archive|standby|promote|ready [OPTION...]" >&2
+    echo "Usage: $0 archive|standby|promote|restore|ready [OPTION...]" >&2
     exit 2
     ;;
 esac

@@ -40,6 +40,17 @@ generated. The result is cached, so that all templates get the same random value
 {{- toJson .Values.credentials -}}
 {{- end -}}
 
+{{/* The number of bytes in a quantity of Kubernetes, such as 1.5Gi or 5e7. */}}
+{{- define "shoal.bytes" -}}
+{{- $suffix := regexFind "[A-Za-z]*$" (toString .) -}}
+{{- $units := dict "" 1 "m" 1e-3 "k" 1e3 "K" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 "Pi" 1125899906842624 -}}
+{{- $number := trimSuffix $suffix (toString .) -}}
+{{- if not (and (hasKey $units $suffix) (regexMatch "^[+]?[0-9.]+([eE][+-]?[0-9]+)?$" $number)) -}}
+{{- fail (printf "%v is not a quantity of Kubernetes. Write a size such as 512Mi or 8Gi" .) -}}
+{{- end -}}
+{{- mulf $number (get $units $suffix) | ceil | int64 -}}
+{{- end -}}
+
 {{/* The keys of the ConfigMap. */}}
 {{- define "shoal.files" -}}
 {{ (include (print .Template.BasePath "/configmap.yaml") . | fromYaml).data | toJson }}
@@ -71,18 +82,31 @@ labels:
   app.kubernetes.io/managed-by: {{ $root.Release.Service }}
 {{- end -}}
 
+{{/*
+The metadata of a pod. The arguments are the root context, the component, and further labels and
+annotations, which override those for all pods.
+*/}}
+{{- define "shoal.podMetadata" -}}
+{{- $root := index . 0 -}}
+{{- $labels := set (include "shoal.labels" $root | fromYaml) "app.kubernetes.io/component" (index . 1) -}}
+labels:
+  {{- mergeOverwrite dict ($root.Values.commonPodLabels | default dict) (index . 2 | default dict) $labels | toYaml | nindent 2 }}
+{{- with mergeOverwrite dict ($root.Values.commonPodAnnotations | default dict) (index . 3 | default dict) }}
+annotations:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end -}}
+
 {{/* The settings of all pods, which meet the restricted Pod Security Standard. */}}
 {{- define "shoal.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 999
-  runAsGroup: 999
-  fsGroup: 999
-  # Otherwise every start would make the files with secrets readable by the group.
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: {type: RuntimeDefault}
+{{- /* With another policy, every start would make the files with secrets readable by the group. */}}
+{{- $context := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") }}
+{{- with dig "userId" 999 .Values.AsMap }}
+{{- $context = merge $context (dict "runAsUser" (int .) "runAsGroup" (int .) "fsGroup" (int .)) }}
+{{- end }}
+securityContext: {{ mergeOverwrite $context (.Values.podSecurityContext | default dict) | toJson }}
 imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
 nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
@@ -124,6 +148,55 @@ not form new shards while the mode is off.
 {{/* The annotation that restarts a pod when the chart's own Secret changes. */}}
 {{- define "shoal.secretChecksum" -}}
 checksum/secret: {{ omit (include "shoal.credentials" . | fromJson) "previous-password" | toJson | sha256sum | quote }}
+{{- end -}}
+
+{{/* The variables that follow.sh and the hook need to reach the nodes. */}}
+{{- define "shoal.addressVariables" -}}
+- {name: NAME, value: {{ include "shoal.name" . }}}
+- {name: DOMAIN, value: {{ include "shoal.domain" . }}}
+- {name: TLS, value: {{ include "shoal.tlsArgs" . | replace "," "" | quote }}}
+{{- end -}}
+
+{{/* The label selector of the nodes and their claims, for kubectl. */}}
+{{- define "shoal.kubectlSelector" -}}
+app.kubernetes.io/instance={{ .Release.Name }},app.kubernetes.io/name=shoal,app.kubernetes.io/component=node
+{{- end -}}
+
+{{/* Fails for the changes of the StatefulSet that Kubernetes would reject only after the hook. */}}
+{{- define "shoal.validateChange" -}}
+{{- $name := include "shoal.name" . -}}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- if and $set .Release.IsUpgrade -}}
+{{- $kubectl := print "kubectl --namespace " .Release.Namespace -}}
+{{- $orphan := printf "'%s delete statefulset %s --cascade=orphan', which leaves the pods running" $kubectl $name -}}
+{{- $volumes := .Values.persistence -}}
+{{- $claim := ($set.spec.volumeClaimTemplates | default list | first | default dict).spec -}}
+{{- if ne (empty $claim) (not $volumes.enabled) -}}
+{{- fail (printf "Kubernetes cannot change persistence.enabled of a StatefulSet. Keep the value, or first run %s. Each pod then restarts empty, and copies its shard from a replica, if it has one" $orphan) -}}
+{{- end -}}
+{{- with $claim -}}
+{{- if ne (.storageClassName | default "") ($volumes.storageClass | default "") -}}
+{{- fail (printf "Kubernetes cannot change the storage class of a StatefulSet. Keep persistence.storageClass=%s, or first run %s. Only new claims get the new class" (.storageClassName | default "") $orphan) -}}
+{{- end -}}
+{{- if ne (include "shoal.bytes" .resources.requests.storage) (include "shoal.bytes" $volumes.size) -}}
+{{- fail (printf "Kubernetes cannot change the volume size of a StatefulSet. Keep persistence.size=%s, or enlarge the claims as in \"Enlarge the volumes\" in the manual, run %s, and repeat the upgrade" .resources.requests.storage $orphan) -}}
+{{- end -}}
+{{- end -}}
+{{- /* Only a server-side apply has conflicts. Without pods, the hook can change nothing. */ -}}
+{{- $applied := false -}}
+{{- $owner := "" -}}
+{{- range $set.metadata.managedFields -}}
+{{- if and (eq .operation "Apply") (hasKey (dig "fieldsV1" "f:spec" dict .) "f:selector") -}}
+{{- $applied = true -}}
+{{- else if hasKey (dig "fieldsV1" "f:spec" dict .) "f:replicas" -}}
+{{- $owner = .manager -}}
+{{- end -}}
+{{- end -}}
+{{- $replicas := int $set.spec.replicas -}}
+{{- if and $applied $owner $replicas (ne $replicas (int .Values.nodes)) -}}
+{{- fail (printf "%s has scaled the StatefulSet to %d pods, so Helm cannot change that number. Set nodes=%[2]d, or run %s, and repeat the upgrade" $owner $replicas $orphan) -}}
+{{- end -}}
+{{- end -}}
 {{- end -}}
 
 {{/* Fails for the combinations of values that values.schema.json cannot express. */}}

@@ -20,12 +20,11 @@ spec:
       {{- $labels | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- $labels | nindent 8 }}
+      {{- $checksum := dict }}
       {{- if not $.Values.auth.existingSecret }}
-      annotations:
-        {{- include "shoal.secretChecksum" $ | nindent 8 }}
+      {{- $checksum = include "shoal.secretChecksum" $ | fromYaml }}
       {{- end }}
+      {{- include "shoal.podMetadata" (list $ $role dict $checksum) | nindent 6 }}
     spec:
       {{- include "shoal.pod" $ | nindent 6 }}
       serviceAccountName: {{ include "shoal.serviceAccountName" $ }}
@@ -50,10 +49,8 @@ spec:
             timeoutSeconds: 5
           env:
             - {name: TMPDIR, value: /scratch}
-            - {name: NAME, value: {{ include "shoal.name" $ }}}
-            - {name: DOMAIN, value: {{ include "shoal.domain" $ }}}
+            {{- include "shoal.addressVariables" $ | nindent 12 }}
             - {name: ARCHIVE, value: {{ $values.url | default "/volume/archive" | quote }}}
-            - {name: TLS, value: {{ include "shoal.tlsArgs" $ | replace "," "" | quote }}}
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             {{- include "shoal.secretVariable" (list $ "SHOAL_CLUSTER_SECRET" "cluster-secret") | nindent 12 }}

@@ -1,3 +1,15 @@
+{{- include "shoal.validateChange" . -}}
+{{- /*
+Each pod carries its configuration file in an annotation. It therefore keeps the file with which it
+was created, and a change restarts the pods one at a time. The pattern tolerates the ConfigMap of an
+earlier chart, which lacks shared.conf.
+*/ -}}
+{{- $annotations := dict "shoal.conf" (print (include "shoal.options" (list . "include /etc/shoal/shared*.conf")) "\n") -}}
+{{- $_ := set $annotations "checksum/start" (.Files.Get "files/start.sh" | sha256sum) -}}
+{{- if not .Values.auth.existingSecret -}}
+{{- $annotations = merge $annotations (include "shoal.secretChecksum" . | fromYaml) -}}
+{{- end -}}
+{{- $http := and .Values.metrics.enabled (not (regexMatch "(?mi)^\\s*metrics-port\\s" .Values.config)) -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -12,23 +24,7 @@ spec:
       {{- include "shoal.selector" . | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- include "shoal.selector" . | nindent 8 }}
-        {{- with .Values.podLabels }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
-      annotations:
-        # Restarts the pods, one at a time, when the configuration or the credentials change. The
-        # autopilot's options and the end of a standby need no restart.
-        {{- $files := include "shoal.files" . | fromJson }}
-        {{- $options := regexReplaceAll "(?m)^(cluster-autopilot-|standby ).*\n" (get $files "shoal.conf") "" }}
-        checksum/config: {{ print $options (get $files "start.sh") | sha256sum | quote }}
-        {{- if not .Values.auth.existingSecret }}
-        {{- include "shoal.secretChecksum" . | nindent 8 }}
-        {{- end }}
-        {{- with .Values.podAnnotations }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+      {{- include "shoal.podMetadata" (list . "node" .Values.podLabels (merge $annotations (.Values.podAnnotations | default dict))) | nindent 6 }}
     spec:
       {{- include "shoal.pod" . | nindent 6 }}
       serviceAccountName: {{ include "shoal.serviceAccountName" . }}
@@ -70,7 +66,7 @@ spec:
               {{- else }}
               value: $(NODE_NAME)
               {{- end }}
-            # The probes, and commands that are run with kubectl exec, log in with this variable.
+            # Commands that are run with kubectl exec also log in with this variable.
             {{- include "shoal.secretVariable" (list . "SHOAL_CLUSTER_SECRET" "cluster-secret") | nindent 12 }}
             {{- include "shoal.secretVariable" (list . "CLIENT_PASSWORD" "password") | nindent 12 }}
             {{- if and .Values.sentinel.enabled .Values.sentinel.requirePassword }}
@@ -88,14 +84,30 @@ spec:
             {{- end }}
           # A node that loads its data or looks for its cluster is alive, but not ready.
           livenessProbe:
+            {{- if $http }}
+            httpGet: {path: /health, port: metrics}
+            {{- else }}
             exec: {command: [shoal, ping, --alive{{ include "shoal.tlsArgs" . }}]}
+            {{- end }}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           # A node is ready once it has a role and, as a replica, is synchronized. A rolling update
           # can then safely stop the next pod.
           readinessProbe:
-            exec: {command: [shoal, ping, --cluster{{ include "shoal.tlsArgs" . }}]}
+            {{- if $http }}
+            httpGet: {path: /ready, port: metrics}
+            {{- else }}
+            {{- /* The variable has the secret of the pod's start, and the file has the current one. */}}
+            exec:
+              command:
+                - sh
+                - -c
+                - '"$@" || { secret=$(cat /secret/cluster-secret; echo .); SHOAL_CLUSTER_SECRET=${secret%.} "$@"; }'
+                {{- range splitList ", " (print "sh, shoal, ping, --cluster" (include "shoal.tlsArgs" .)) }}
+                - {{ . }}
+                {{- end }}
+            {{- end }}
             periodSeconds: 5
             timeoutSeconds: 5
           # The Service sends new clients to a pod for a moment after its deletion.
@@ -106,6 +118,9 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: config, mountPath: /etc/shoal}
+            {{- if not $http }}
+            - {name: cluster-secret, mountPath: /secret}
+            {{- end }}
             {{- if .Values.tls.existingSecret }}
             - {name: tls, mountPath: /tls}
             {{- end }}
@@ -117,7 +132,23 @@ spec:
         - {{ toJson . }}
         {{- end }}
         - name: config
-          configMap: {name: {{ include "shoal.name" . }}}
+          projected:
+            sources:
+              - downwardAPI:
+                  items: [{path: shoal.conf, fieldRef: {fieldPath: "metadata.annotations['shoal.conf']"}}]
+              - configMap:
+                  name: {{ include "shoal.name" . }}
+                  items: [{key: start.sh, path: start.sh}]
+              - configMap:
+                  name: {{ include "shoal.name" . }}
+                  items: [{key: shared.conf, path: shared.conf}]
+                  optional: true
+        {{- if not $http }}
+        - name: cluster-secret
+          secret:
+            secretName: {{ include "shoal.secretName" . | quote }}
+            items: [{key: cluster-secret, path: cluster-secret}]
+        {{- end }}
         {{- with .Values.tls.existingSecret }}
         - name: tls
           secret: {secretName: {{ quote . }}}
