@@ -1,6 +1,9 @@
 """A release of the chart, and a client that writes through its Service."""
 
 import json
+import os
+import shlex
+import signal
 import subprocess
 import threading
 import time
@@ -13,27 +16,39 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-CHART = Path(__file__).parents[3] / "node/packaging/helm/shoal"
+ROOT = Path(__file__).parents[3]
+CHART = ROOT / "node/packaging/helm/shoal"
 NODES = "--selector app.kubernetes.io/component=node"
-DEFAULTS = "image.repository=localhost/shoal,image.pullPolicy=Never,resources.requests.cpu=100m"
+DEFAULTS = "image.repository=localhost/shoal,image.pullPolicy=Never,resources.requests.cpu=50m"
 
 
 class CommandError(Exception):
     pass
 
 
-def run(command: str) -> str:
-    result = subprocess.run(command.split(), capture_output=True, text=True)
+def run(command: str, stdin: str = "") -> str:
+    result = subprocess.run(shlex.split(command), input=stdin, capture_output=True, text=True)
     if result.returncode != 0:
         raise CommandError(f"{command}\n{result.stdout}{result.stderr}")
     return result.stdout
 
 
-def wait_for(what: str, condition: Callable[[], object]) -> None:
+@contextmanager
+def failing(reason: str) -> Iterator[None]:
+    """Checks that a command fails with the reason."""
+    try:
+        yield
+    except CommandError as error:
+        assert reason in str(error), error
+    else:
+        raise AssertionError(f"a command has succeeded instead of failing with: {reason}")
+
+
+def wait_for(what: str, condition: Callable[[], object], pause: float = 2) -> None:
     deadline = time.monotonic() + 600
     while not condition():
         assert time.monotonic() < deadline, f"timed out waiting for {what}"
-        time.sleep(0.5)
+        time.sleep(pause)
 
 
 class Release:
@@ -47,32 +62,53 @@ class Release:
         run(f"kubectl create namespace {namespace}")
         run(f"kubectl label namespace {namespace} pod-security.kubernetes.io/enforce=restricted")
 
-    def kubectl(self, command: str) -> str:
-        return run(f"kubectl --namespace {self.namespace} {command}")
+    def kubectl(self, command: str, stdin: str = "") -> str:
+        return run(f"kubectl --namespace {self.namespace} {command}", stdin)
 
     def get(self, what: str) -> Any:
         return json.loads(self.kubectl(f"get {what} --output json"))
 
-    def helm(self, command: str) -> None:
-        run(f"helm --namespace {self.namespace} {command} --wait --timeout 15m")
+    def helm(self, command: str, wait: str = "--wait --timeout 15m") -> None:
+        run(f"helm --namespace {self.namespace} {command} {wait}")
 
-    def install(self, values: str) -> None:
-        self.helm(f"install shoal {CHART} --set {DEFAULTS},{values} --set-string image.tag=1")
+    def install(self, values: str, chart: Path = CHART) -> None:
+        self.helm(f"install shoal {chart} --set {DEFAULTS},{values} --set-string image.tag=1")
         self.address = self.get("service shoal")["spec"]["clusterIP"]
 
     def upgrade(self, values: str) -> None:
         self.helm(f"upgrade shoal {CHART} --reuse-values --set {values}")
 
     def expect_refusal(self, values: str, reason: str) -> None:
-        """Checks that an upgrade fails with the reason, and leaves the pods and slots alone."""
-        before = self.pod_ids(), self.slots()
-        try:
+        """Checks that an upgrade fails with the reason, and changes no pod, slot or file."""
+
+        def state() -> object:
+            return self.pod_ids(), self.slots(), self.get("configmap shoal")["data"]
+
+        before = state()
+        with failing(reason):
             self.upgrade(values)
-        except CommandError as error:
-            assert reason in str(error), error
-        else:
-            raise AssertionError(f"the upgrade to {values} has succeeded")
-        assert (self.pod_ids(), self.slots()) == before
+        assert state() == before
+
+    def create_claim(self, name: str) -> None:
+        spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+        claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name}}
+        self.kubectl("create --filename -", json.dumps(claim | {"spec": spec}))
+
+    def finish_job(self, name: str) -> str:
+        """Waits for a Job, and returns whether it has `succeeded` or `failed`."""
+
+        def result() -> str:
+            status = self.get(f"job {name}")["status"]
+            return next((it for it in ("succeeded", "failed") if status.get(it)), "")
+
+        wait_for(f"the Job {name}", result)
+        return result()
+
+    def kill(self, pod: Any) -> None:
+        tasks = run("ctr --namespace k8s.io tasks list").splitlines()
+        processes = dict(line.split()[:2] for line in tasks)
+        container = pod["status"]["containerStatuses"][0]["containerID"].split("/")[-1]
+        os.kill(int(processes[container]), signal.SIGKILL)
 
     def pods(self) -> list[Any]:
         return list(self.get(f"pods {NODES}")["items"])
@@ -162,6 +198,6 @@ class Release:
         lost = [number for number, value in enumerate(values) if value != b"%d" % number]
         assert not lost, f"lost writes: {lost}"
         print(
-            f"{step}: {time.monotonic() - start:.0f} s, {len(waits) - 1} writes,",
-            f"longest wait {max(waits):.2f} s, errors: {sorted(errors)}",
+            f"{self.namespace}: {step}: {time.monotonic() - start:.0f} s, {len(waits) - 1} writes,"
+            f" longest wait {max(waits):.2f} s, errors: {sorted(errors)}"
         )
