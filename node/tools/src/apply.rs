@@ -103,16 +103,21 @@ async fn run(
     config.lock = Some("shoal apply".into());
     let mut driver = OperationDriver::new(access, Operation::apply(member.into(), target, config));
     let plan = make_plan(&mut driver, console).await?;
-    if console.is_dry_run() && !(plan.steps.is_empty() && plan.needs_restart.is_empty()) {
+    let is_met = plan.steps.is_empty() && plan.unmet.is_empty();
+    if console.is_dry_run() && !(is_met && plan.needs_restart.is_empty()) {
         code.set(Some(DRIFT));
     }
     if plan.steps.is_empty() {
         plan.warnings.iter().for_each(|it| console.warn(it));
-        return Ok(
-            restart_advice(&plan).unwrap_or("Nothing to do: the cluster matches the file".into())
-        );
+        let remaining = Vec::from_iter(plan.unmet.iter().cloned().chain(restart_advice(&plan)));
+        return match (is_met, &remaining[..]) {
+            (true, []) => Ok("Nothing to do: the cluster matches the file".into()),
+            (true, _) => Ok(remaining.join("\n")),
+            (false, _) => Err(remaining.join("\n")),
+        };
     }
-    let warnings = Vec::from_iter(plan.warnings.iter().cloned().chain(restart_advice(&plan)));
+    let warnings = plan.warnings.iter().chain(&plan.unmet).cloned();
+    let warnings = Vec::from_iter(warnings.chain(restart_advice(&plan)));
     if let Some(ending) = console.confirm(&steps_of(&plan), &warnings)? {
         return Ok(ending);
     }

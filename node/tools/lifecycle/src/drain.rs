@@ -63,13 +63,26 @@ impl Leaving {
     ) -> Result<Self, Error> {
         let mut leaving = Self::default();
         for name in names {
-            let Members::Named { text, node } = name else {
-                let selected = |it: &&Node| name.selects_by_number(it) == Some(true);
-                (leaving.ids).extend(cluster.members().filter(selected).map(|it| it.id));
-                continue;
+            let (ids, absent) = match name {
+                Members::Named { text, node } => (
+                    resolve(io, cluster, text, node).await?,
+                    format!("{text} is not a member of this cluster"),
+                ),
+                Members::Numbered { prefix, .. } => {
+                    let mut series = cluster
+                        .members()
+                        .filter_map(|it| Some((it.id, name.selects_by_number(it)?)))
+                        .peekable();
+                    if series.peek().is_some() {
+                        leaving.ids.extend(series.filter(|it| it.1).map(|it| it.0));
+                        continue;
+                    }
+                    (
+                        Vec::new(),
+                        format!("No member has a hostname of {prefix} and a number"),
+                    )
+                }
             };
-            let ids = resolve(io, cluster, text, node).await?;
-            let absent = format!("{text} is not a member of this cluster");
             match (cluster.nodes(), ids.is_empty()) {
                 ([alone], true) => return Err(in_no_cluster(&alone.address)),
                 ([_, _, ..], false) => leaving.ids.extend(ids),

@@ -26,7 +26,7 @@ pub struct Memory {
     /// The size to which `backlog` grows, for example by the commands of an import.
     backlog_max: u64,
     /// `repl-backlog-size`, which becomes `backlog_max` once the node replicates or has a replica.
-    backlog_size: u64,
+    pub(crate) backlog_size: u64,
     /// The usage beyond the baseline, without replication buffers.
     pub(crate) data: u64,
     limit: u64,

@@ -24,6 +24,9 @@ pub struct Plan {
     pub notes: Vec<String>,
     /// The options of a [`Target`](crate::Target) that take effect only when the nodes restart.
     pub needs_restart: Vec<&'static str>,
+    /// The parts of a [`Target`](crate::Target) that no step can reach now. The operation takes its
+    /// steps, and then fails with these sentences.
+    pub unmet: Vec<String>,
     /// Whether a warning announces that a node will evict keys.
     pub(crate) expects_eviction: bool,
 }
@@ -154,6 +157,8 @@ pub enum Step {
     RotateSecret,
     /// Waits until the autopilot has reached this number of shards.
     AwaitShards(usize),
+    /// Waits until every shard commits writes with synchronous replication.
+    AwaitCommits,
     /// Has the autopilot retire a member, and waits until it has left.
     #[non_exhaustive]
     Drain {
@@ -201,6 +206,7 @@ impl Step {
             Self::RemovePassword => "remove-password",
             Self::RotateSecret => "rotate-secret",
             Self::AwaitShards(_) => "await-shards",
+            Self::AwaitCommits => "await-commits",
             Self::Drain { .. } => "drain",
             Self::Undrain(_) => "undrain",
         }
@@ -384,6 +390,7 @@ impl fmt::Display for Step {
             Self::RemovePassword => f.write_str("Let anyone log in as the user default"),
             Self::RotateSecret => f.write_str("Change the cluster secret"),
             Self::AwaitShards(count) => write!(f, "Wait until the cluster has {count} shard(s)"),
+            Self::AwaitCommits => f.write_str("Wait until every shard commits writes"),
             Self::Drain { node, hostname } => {
                 let space = if hostname.is_empty() { "" } else { " " };
                 write!(

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use shoal_config::options::Id;
-use shoal_observer::SyncState;
+use shoal_observer::{Info, SyncState};
 use shoal_slots::NodeId;
 
 use super::{Target, secret};
 use crate::cluster::{Cluster, Node};
 use crate::contacts::{AutopilotStatus, AutopilotWatch, Contacts};
-use crate::error::Error;
+use crate::error::{Error, refuse};
 use crate::goal::{Config, Goal};
 use crate::io::{Request, Wait, printable};
 use crate::step::{Name, Step};
@@ -24,6 +24,7 @@ pub(super) enum Edit {
     Prepare(Id, Vec<u8>, Vec<u8>),
     /// Like `Share`, once every shard has this many replicas, and no slot is migrating.
     Synchronize(Id, Vec<u8>, usize),
+    AwaitCommits,
     Unshare(Id),
     SetLocal(Id, Vec<u8>, Vec<Name>),
     /// The arguments of `ACL SETUSER`.
@@ -45,6 +46,7 @@ impl Edit {
                 let (name, value) = (id.definition().name, shown(value));
                 Step::SetOption { name, value }
             }
+            Self::AwaitCommits => Step::AwaitCommits,
             Self::Unshare(id) => Step::UnsetOption(id.definition().name),
             Self::SetLocal(id, value, nodes) => Step::SetLocalOption {
                 name: id.definition().name,
@@ -72,12 +74,9 @@ impl Edit {
             }
             Self::Synchronize(id, value, replicas) => {
                 await_cluster(contacts, config, |it| obstacle_to_sync(it, *replicas)).await?;
-                share(contacts, *id, value).await?;
-                if *id == Id::SYNC_REPLICATION {
-                    await_cluster(contacts, config, uncommitted_shard).await?;
-                }
-                Ok(())
+                share(contacts, *id, value).await
             }
+            Self::AwaitCommits => await_cluster(contacts, config, uncommitted_shard).await,
             Self::Unshare(id) => {
                 let args = [id.definition().name];
                 contacts.send("CLUSTER CONFIG-UNSET", &args).await.map(drop)
@@ -87,6 +86,9 @@ impl Edit {
                 for node in nodes {
                     let args = [id.definition().name.as_bytes(), value];
                     (io.query(Request::to(&node.address).with_args("CONFIG SET", args))).await?;
+                    if *id == Id::APPENDONLY {
+                        await_file(contacts, node, config).await?;
+                    }
                 }
                 Ok(())
             }
@@ -116,7 +118,46 @@ impl Edit {
 
 pub(super) async fn share(contacts: &mut Contacts<'_>, id: Id, value: &[u8]) -> Result<(), Error> {
     let args = [id.definition().name.as_bytes(), value];
-    contacts.send("CLUSTER CONFIG-SET", &args).await.map(drop)
+    let Err(error) = contacts.send("CLUSTER CONFIG-SET", &args).await else {
+        return Ok(());
+    };
+    // The value is committed before the nodes put it into effect, so repeating it would not help.
+    let quoted = format!("'{}'", id.definition().name);
+    for node in contacts.survey().await.iter().flat_map(Cluster::up) {
+        if let Some(text) = node
+            .cluster_info("cluster_settings_error")
+            .filter(|it| it.contains(&quoted))
+        {
+            refuse!(
+                "{}: {}. Apply a file with another value",
+                node.name(),
+                printable(text.as_bytes())
+            );
+        }
+    }
+    Err(error)
+}
+
+/// Waits until the node has written its first AOF, or any other file that it has begun.
+async fn await_file(contacts: &Contacts<'_>, node: &Name, config: &Config) -> Result<(), Error> {
+    let (io, request) = (
+        contacts.io,
+        Request::to(&node.address).with("INFO persistence"),
+    );
+    let mut wait = Wait::new(io, config.transfer_timeout);
+    loop {
+        let info = Info::from(&io.query(request.clone()).await?[0]);
+        let fields = [
+            "aof_rewrite_in_progress",
+            "aof_rewrite_scheduled",
+            "rdb_bgsave_in_progress",
+        ];
+        if fields.iter().all(|it| info.get(it) != Some("1")) {
+            return Ok(());
+        }
+        wait.pause(format!("Waiting for {node} to write its data"))
+            .await?;
+    }
 }
 
 fn shown(value: &[u8]) -> String {
@@ -146,7 +187,7 @@ fn obstacle_to_sync(cluster: &Cluster, replicas: usize) -> Option<String> {
     moving.or_else(|| short_shard(cluster, replicas))
 }
 
-fn uncommitted_shard(cluster: &Cluster) -> Option<String> {
+pub(super) fn uncommitted_shard(cluster: &Cluster) -> Option<String> {
     let commits = |it: &Node| {
         it.status
             .sync

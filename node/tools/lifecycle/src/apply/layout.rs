@@ -6,7 +6,7 @@
 use shoal_config::options::{self, Id};
 use shoal_slots::DatabaseSet;
 
-use super::edit::{Edit, short_shard};
+use super::edit::{Edit, short_shard, uncommitted_shard};
 use super::running::Running;
 use super::{Target, limits};
 use crate::cluster::Node;
@@ -38,7 +38,10 @@ pub(super) struct Changes {
     pub(super) first: Vec<Edit>,
     /// The edits that follow those of other options, such as `appendfsync`.
     pub(super) second: Vec<Edit>,
+    /// The wait for synchronous replication that an earlier operation has turned on.
+    pub(super) last: Option<Edit>,
     pub(super) warnings: Vec<String>,
+    pub(super) unmet: Vec<String>,
 }
 
 /// The values that decide how many nodes a cluster needs.
@@ -49,6 +52,8 @@ struct Shape {
     replicas: usize,
     /// `None` if synchronous replication is off.
     min_sync_replicas: Option<usize>,
+    /// Whether that mode applies to all connections, and not only to those that opt in.
+    is_sync_default: bool,
 }
 
 impl Shape {
@@ -58,6 +63,7 @@ impl Shape {
             shards: value(SHARDS).parse().ok(),
             replicas: value(REPLICAS).parse().unwrap_or(0),
             min_sync_replicas: min_sync_replicas.filter(|_| value(Id::SYNC_REPLICATION) != "no"),
+            is_sync_default: value(Id::SYNC_REPLICATION) == "yes",
         }
     }
 
@@ -124,6 +130,32 @@ impl<'a> Layout<'a> {
         (self.running).future_text(Id::CLUSTER_AUTOPILOT, &self.target.file) == "yes"
     }
 
+    fn needs_one_shard(&self) -> bool {
+        let config = &self.target.file.config;
+        self.running.cluster.needs_one_shard()
+            || config.sentinel_port() != 0
+            || config.read(options::CLUSTER_ALLOW_CROSS_SLOT_KEYS)
+    }
+
+    /// Returns whether an earlier drain has marked `node`.
+    fn is_marked(&self, node: &Node) -> bool {
+        let marks = self.running.nodes[0]
+            .0
+            .cluster_info("cluster_autopilot_draining");
+        marks.is_some_and(|it| it.contains(node.id.as_str()))
+    }
+
+    /// Returns whether `node` will leave although the target does not drain it.
+    fn keeps_draining(&self, node: &Node) -> bool {
+        let mut series = self.target.drain.iter();
+        self.is_marked(node) && !series.any(|it| it.selects_by_number(node) == Some(false))
+    }
+
+    /// Returns the members that stay, and can have data.
+    fn usable(&self) -> impl Iterator<Item = &'a Node> {
+        (self.running.staying()).filter(|it| !it.is_arbiter() && !self.keeps_draining(it))
+    }
+
     /// Returns the number of the present shards that remain. Fails if the nodes do not suffice.
     fn fit_shards_to_nodes(&mut self) -> Result<usize, Error> {
         let (running, target) = (self.running, self.target);
@@ -139,7 +171,7 @@ impl<'a> Layout<'a> {
             refuse!("A managed cluster needs {VOTERS_MIN} members. Drain fewer nodes");
         }
         let adds_shards = self.new.shards > Some(self.count) && self.new.shards != self.old.shards;
-        if adds_shards && running.cluster.needs_one_shard() && !target.is_before_restart {
+        if adds_shards && self.needs_one_shard() && !target.is_before_restart {
             refuse!(
                 "A node has sentinel-port or cluster-allow-cross-slot-keys, so the cluster must keep \
                  one shard"
@@ -149,7 +181,7 @@ impl<'a> Layout<'a> {
         if !drains && !adds_shards && self.new.copies() <= self.old.copies() {
             return Ok(kept);
         }
-        let members = running.staying().filter(|it| !it.is_arbiter()).count();
+        let members = self.usable().count();
         let (nodes, copies) = (target.nodes.unwrap_or(members), self.new.copies());
         let is_stated = target.file.stated.contains(&SHARDS) && self.new.shards.is_some();
         if target.nodes.is_some() && !is_stated && nodes >= copies {
@@ -160,7 +192,8 @@ impl<'a> Layout<'a> {
         if nodes < shards * copies {
             refuse!(
                 "{shards} shard(s) of {copies} node(s) need {} nodes, but the cluster would have \
-                 {nodes}. Start more nodes first, or lower cluster-autopilot-shards",
+                 {nodes} that are not draining. Start more nodes first, or lower \
+                 cluster-autopilot-shards",
                 shards * copies
             );
         }
@@ -188,14 +221,14 @@ impl<'a> Layout<'a> {
             self.prepare(SHARDS, value);
             shards = Some(kept);
         }
-        let marks = running.nodes[0]
-            .0
-            .cluster_info("cluster_autopilot_draining");
-        let is_marked = |it: &&Node| marks.is_some_and(|marks| marks.contains(it.id.as_str()));
-        for node in running.staying().filter(is_marked) {
-            match (target.drain.iter()).any(|it| it.selects_by_number(node) == Some(false)) {
-                true => self.changes.first.push(Edit::Undrain(node.name())),
-                false => (self.changes.warnings).push(format!("{} is draining", node.name())),
+        for node in running.staying() {
+            if self.keeps_draining(node) {
+                let (name, id) = (node.name(), node.id);
+                let text =
+                    format!("{name} is draining. To keep it, send CLUSTER AUTOPILOT UNDRAIN {id}");
+                self.changes.warnings.push(text);
+            } else if self.is_marked(node) {
+                self.changes.first.push(Edit::Undrain(node.name()));
             }
         }
         if merges || drains {
@@ -221,11 +254,18 @@ impl<'a> Layout<'a> {
     /// Returns whether shards will need more replicas than now to accept writes.
     fn tightens_sync(&self) -> bool {
         self.new.min_sync_replicas > self.old.min_sync_replicas
+            || self.new.is_sync_default && !self.old.is_sync_default
     }
 
     fn synchronize(&mut self, kept: usize) -> Result<(), Error> {
         self.share(Id::SYNC_READ_LEASE);
         let Some(count) = self.new.min_sync_replicas.filter(|_| self.tightens_sync()) else {
+            let is_stated = self.target.file.stated.contains(&Id::SYNC_REPLICATION);
+            // A restart may be the very repair that a shard needs.
+            let is_due =
+                is_stated && self.new.min_sync_replicas.is_some() && !self.target.is_before_restart;
+            let is_pending = is_due && uncommitted_shard(self.running.cluster).is_some();
+            self.changes.last = is_pending.then_some(Edit::AwaitCommits);
             return Ok(());
         };
         // A merge frees nodes, which then become the missing replicas.
@@ -240,6 +280,7 @@ impl<'a> Layout<'a> {
             let edit = self.changed(id).map(|it| Edit::Synchronize(id, it, count));
             self.changes.second.extend(edit);
         }
+        self.changes.second.push(Edit::AwaitCommits);
         Ok(())
     }
 
@@ -260,12 +301,19 @@ impl<'a> Layout<'a> {
             new = old.iter().filter(|db| *db > 0 || !shards_first).collect();
         }
         if splits && new.contains(0) {
+            // `CONFIG REWRITE` adds this line by itself.
+            if self.new.shards.is_some() && !self.target.is_before_restart {
+                let text =
+                    "To spread database 0, remove it from the file's cluster-unsharded-databases";
+                self.changes.warnings.push(text.into());
+            }
             self.changes.warnings.extend(cluster.first_split_warning());
         }
         if new != old && kept > 1 {
             refuse!(
-                "The file has other unsharded databases than the cluster ({old}), but a database can \
-                 be converted only while the cluster has one shard"
+                "The file's cluster-unsharded-databases differs from the cluster's ({old}), but a \
+                 database can be converted only while the cluster has one shard. Correct or remove \
+                 that line"
             );
         }
         let without = |all: DatabaseSet, some: DatabaseSet| {
@@ -307,11 +355,11 @@ impl<'a> Layout<'a> {
         // A new shard gets its slots from the balancing, which by memory may find no need.
         let is_certain = self.has_autopilot()
             && running.future_text(Id::CLUSTER_AUTOPILOT_BALANCE, &target.file) == "slots"
-            && running.data_nodes().count() >= wanted * self.new.copies()
-            && !running.cluster.needs_one_shard();
+            && self.usable().filter(|it| it.is_up()).count() >= wanted * self.new.copies()
+            && !self.needs_one_shard();
         match is_certain {
             true => self.changes.second.push(Edit::Grow(wanted)),
-            false => self.changes.warnings.push(format!(
+            false => self.changes.unmet.push(format!(
                 "The cluster has {} of {wanted} shards. The others need running nodes, and an \
                  autopilot that balances the slots",
                 self.count

@@ -105,10 +105,18 @@ pub(crate) async fn run(
         prepared: Vec::new(),
     };
     let (edits, plan) = run.compare(&cluster).await?;
-    io.perform(Effect::Confirm(plan)).await;
+    io.perform(Effect::Confirm(plan.clone())).await;
     match edits.is_empty() {
-        true => Ok(()),
+        true => conclude(&plan),
         false => run.converge().await,
+    }
+}
+
+/// Returns the result of an operation whose last round has this plan without steps.
+fn conclude(plan: &Plan) -> Result<(), Error> {
+    match plan.unmet.is_empty() {
+        true => Ok(()),
+        false => Err(Error::Refused(plan.unmet.join("\n"))),
     }
 }
 
@@ -129,24 +137,26 @@ impl Run<'_> {
     async fn converge(&mut self) -> Result<(), Error> {
         let io = self.contacts.io;
         let mut wait = Wait::new(io, self.config.timeout);
-        let (mut attempts, mut has_set_users) = (0, false);
+        let (mut attempts, mut acknowledged) = (0, None);
         loop {
-            let result = match self.next_edits().await {
-                Ok(edits) if edits.is_empty() => return Ok(()),
-                Ok(edits) if attempts == ATTEMPTS => {
+            let result = match self.compare_again().await {
+                Ok((edits, plan)) if edits.is_empty() => return conclude(&plan),
+                Ok((edits, _)) if attempts == ATTEMPTS => {
                     let step = edits[0].steps().remove(0);
                     return Err(Error::Failed(format!(
                         "Something keeps undoing this step: {step}"
                     )));
                 }
-                Ok(edits) => {
+                Ok((edits, plan)) => {
                     let result = self.execute(&edits).await;
                     let sets_users = edits.iter().any(|it| matches!(it, Edit::SetUser(..)));
-                    has_set_users = sets_users && result.is_ok();
+                    acknowledged = (sets_users && result.is_ok()).then_some(plan);
                     result
                 }
                 // Every edit was acknowledged, and one of them has revoked this operation's login.
-                Err(error) if has_set_users && error.is_denial() => return Ok(()),
+                Err(error) if error.is_denial() => {
+                    return acknowledged.as_ref().map_or(Err(error), conclude);
+                }
                 Err(error) => Err(error),
             };
             match result {
@@ -165,7 +175,7 @@ impl Run<'_> {
         }
     }
 
-    async fn next_edits(&mut self) -> Result<Vec<Edit>, Error> {
+    async fn compare_again(&mut self) -> Result<(Vec<Edit>, Plan), Error> {
         let (io, cluster) = (self.contacts.io, self.contacts.survey().await?);
         // A name stands for the nodes that the plan has shown. A series also has those that have
         // started since, because they could receive the data of the others.
@@ -175,7 +185,7 @@ impl Run<'_> {
             (cluster.members()).filter(|it| self.leaving.ids.contains(&it.id) || is_numbered(it));
         self.leaving.ids = leaving.map(|it| it.id).collect();
         self.contacts = Contacts::new(io, &cluster, |it| !self.leaving.ids.contains(&it.id))?;
-        Ok(self.compare(&cluster).await?.0)
+        self.compare(&cluster).await
     }
 
     /// Returns the edits in their order, and their description. Fails if any of them is unsafe.
@@ -204,8 +214,14 @@ impl Run<'_> {
                     .extend(usage::check(io, cluster, goal, core::slice::from_ref(step)).await?);
             }
         }
-        let secret = secret::compare(&running, target, &mut warnings)?;
         warnings.extend(options.warnings.into_iter().chain(layout.warnings));
+        let mut plan = Plan {
+            needs_restart: options.needs_restart,
+            unmet: layout.unmet,
+            warnings,
+            ..Plan::default()
+        };
+        let secret = secret::compare(&running, target, &mut plan)?;
 
         // The edits that can fail despite the checks come first. The credentials come last, because
         // they can end this operation's access.
@@ -219,12 +235,8 @@ impl Run<'_> {
         );
         edits.extend(secret);
         edits.extend(users::compare(&running, target)?);
-        let plan = Plan {
-            steps: edits.iter().flat_map(Edit::steps).collect(),
-            needs_restart: options.needs_restart,
-            warnings,
-            ..Plan::default()
-        };
+        edits.extend(layout.last);
+        plan.steps = edits.iter().flat_map(Edit::steps).collect();
         Ok((edits, plan))
     }
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use shoal_config::Flags;
 use shoal_config::options::{Id, is_local};
+use shoal_config::{Flags, memory};
 use shoal_settings::document::can_share;
 use shoal_settings::shoal_acl::Policy;
 
@@ -11,6 +11,7 @@ use super::edit::Edit;
 use super::editor::Editor;
 use super::running::Running;
 use super::{Target, layout};
+use crate::cluster::Node;
 use crate::error::{Error, refuse};
 use crate::io::printable;
 
@@ -34,6 +35,20 @@ const CONNECTION_PARTS: [&str; 7] = [
     "tls-",
 ];
 
+/// The values that keep a node from being promoted, or from counting as a copy.
+const EXCLUSIONS: [(Id, &[u8]); 3] = [
+    (Id::CLUSTER_REPLICA_NO_FAILOVER, b"yes"),
+    (Id::REPLICA_PRIORITY, b"0"),
+    (Id::SYNC_ELIGIBLE, b"no"),
+];
+/// The options that name the files from which a node starts.
+const DATA_FILES: [Id; 4] = [
+    Id::APPENDDIRNAME,
+    Id::APPENDFILENAME,
+    Id::CLUSTER_CONFIG_FILE,
+    Id::DBFILENAME,
+];
+
 /// The differences between the file's options and the cluster's.
 #[derive(Default)]
 pub(super) struct Differences {
@@ -49,49 +64,156 @@ pub(super) fn compare(
     target: &Target,
     unshared: &BTreeSet<Id>,
 ) -> Result<Differences, Error> {
-    let (file, mut found) = (&target.file, Differences::default());
-    let editor = Editor::new(Policy::default(), file.catalog.clone());
     check_standby(running, target)?;
+    let mut found = Differences::default();
     let is_plain = |id: &&Id| !SPECIAL.contains(id) && !layout::OPTIONS.contains(id);
-    for &id in file.stated.iter().filter(is_plain) {
-        let (name, wanted) = (id.definition().name, file.config.display(id));
+    for &id in target.file.stated.iter().filter(is_plain) {
         let values = running.data_nodes();
-        let values = values.filter_map(|(node, values)| Some((node, values.get(&id)?)));
-        let others = Vec::from_iter(values.clone().filter(|it| *it.1 != wanted));
-        let Some((_, other)) = others.first() else {
-            // An upgrade can bring the option.
-            if values.count() == 0 && !file.config.has_default(id) {
-                found.needs_restart.push(name);
-            }
-            continue;
+        let values = values.filter_map(|(node, values)| Some((*node, &values.get(&id)?[..])));
+        let option = Comparison {
+            id,
+            values: values.collect(),
+            // Without a report, any option may be shared.
+            is_shared: (running.shared.as_ref())
+                .map_or(!unshared.contains(&id), |it| it.contains(&id)),
+            target,
         };
-        check_difference(id, other, target)?;
-        let is_per_node = is_local(name) || id == Id::PORT;
-        if can_share(id) && target.is_before_restart {
-            let is_shared = running.shared.as_ref().map(|it| it.contains(&id));
-            if is_shared.unwrap_or(!unshared.contains(&id)) {
-                found.shared.push(Edit::Unshare(id));
-            }
-            found.needs_restart.push(name);
+        if option.values.is_empty() {
+            // An upgrade can bring the option.
+            (found.needs_restart)
+                .extend((!target.file.config.has_default(id)).then_some(option.name()));
         } else if can_share(id) {
-            let value = exact_value(id, target);
-            editor.check_option(name, &value).map_err(Error::Refused)?;
-            found.shared.push(Edit::Share(id, value));
-        } else if is_changeable(id) && !target.is_before_restart {
-            let nodes = others.iter().map(|(node, _)| node.name()).collect();
-            found.local.push(Edit::SetLocal(id, wanted, nodes));
-        } else if !is_per_node || others.iter().all(|it| it.1 == *other) {
-            // With several other values, each node has one of its own, such as its port.
-            found.needs_restart.push(name);
+            option.compare_shared(&mut found)?;
+        } else {
+            option.compare_local(&mut found)?;
         }
     }
-    if !found.local.is_empty() {
+    if !found.local.is_empty() && !target.is_before_restart {
         found.warnings.push(
             "The options that are set on single nodes last until a restart. Give each node this file"
                 .into(),
         );
     }
     Ok(found)
+}
+
+/// One option of the file.
+struct Comparison<'a> {
+    id: Id,
+    /// The nodes that know the option, each with its value.
+    values: Vec<(&'a Node, &'a [u8])>,
+    is_shared: bool,
+    target: &'a Target,
+}
+
+impl Comparison<'_> {
+    fn name(&self) -> &'static str {
+        self.id.definition().name
+    }
+
+    fn wanted(&self) -> Vec<u8> {
+        self.target.file.config.display(self.id)
+    }
+
+    /// Returns whether `node`, which shows `value`, lacks the file's value.
+    fn differs(&self, node: &Node, value: &[u8]) -> bool {
+        let (config, shown) = (&self.target.file.config, self.wanted());
+        let failure = node.cluster_info("cluster_settings_error");
+        // The node keeps its value if it cannot put the shared one into effect.
+        if failure.is_some_and(|it| it.contains(&format!("'{}'", self.name()))) {
+            return true;
+        }
+        // In these cases, `CONFIG GET` shows the same text for different values.
+        let may_differ = match self.id {
+            Id::MAXMEMORY_RSS => return memory(value) != memory(&shown),
+            Id::NOTIFY_KEYSPACE_EVENTS => exact_value(self.id, self.target) != shown,
+            Id::REPL_BACKLOG_SIZE => {
+                !config.has_default(self.id)
+                    && node.memory().backlog_size > config.repl_backlog_size()
+            }
+            _ => false,
+        };
+        value != shown || may_differ && !self.is_shared && !self.target.is_before_restart
+    }
+
+    fn compare_shared(&self, found: &mut Differences) -> Result<(), Error> {
+        let (id, file) = (self.id, &self.target.file);
+        let others = self
+            .values
+            .iter()
+            .filter(|(node, value)| self.differs(node, value));
+        let others = Vec::from_iter(others.map(|(node, _)| node.name()));
+        if others.is_empty() {
+            return Ok(());
+        }
+        if self.target.is_before_restart {
+            found
+                .shared
+                .extend(self.is_shared.then_some(Edit::Unshare(id)));
+            found.needs_restart.push(self.name());
+            return Ok(());
+        }
+        let (value, editor) = (
+            exact_value(id, self.target),
+            Editor::new(Policy::default(), file.catalog.clone()),
+        );
+        editor
+            .check_option(self.name(), &value)
+            .map_err(Error::Refused)?;
+        // Only a node knows its limit on descriptors. It refuses this before the value is committed.
+        if id == Id::MAXCLIENTS && !self.is_shared {
+            found.local.push(Edit::SetLocal(id, value.clone(), others));
+        }
+        found.shared.push(Edit::Share(id, value));
+        Ok(())
+    }
+
+    fn compare_local(&self, found: &mut Differences) -> Result<(), Error> {
+        let (id, name, wanted) = (self.id, self.name(), self.wanted());
+        let is_excluding = |value: &[u8]| EXCLUSIONS.contains(&(id, value));
+        let (kept, others): (Vec<_>, Vec<_>) = (self.values.iter().copied())
+            .filter(|(node, value)| self.differs(node, value))
+            .partition(|(_, value)| is_excluding(value));
+        for (node, value) in kept {
+            (found.warnings).push(format!(
+                "{} keeps its own {name} {}",
+                node.name(),
+                printable(value)
+            ));
+        }
+        let Some((_, other)) = others.first() else {
+            return Ok(());
+        };
+        if is_excluding(&wanted) {
+            refuse!(
+                "With {name} {} on all nodes, no replica could take over. Apply a file without that \
+                 line, and set the option on single nodes",
+                printable(&wanted)
+            );
+        }
+        check_difference(id, other, self.target)?;
+        // A node that restarts with another `appendonly` loads a file that lacks its data.
+        if is_changeable(id) && (!self.target.is_before_restart || id == Id::APPENDONLY) {
+            let nodes = others.iter().map(|(node, _)| node.name()).collect();
+            found.local.push(Edit::SetLocal(id, wanted, nodes));
+            return Ok(());
+        }
+        let has_own_values = self.values.iter().any(|(_, value)| value != other);
+        if has_own_values && (is_local(name) || id == Id::PORT) {
+            return Ok(());
+        }
+        if DATA_FILES.contains(&id) {
+            let text = format!(
+                "With another {name}, a node restarts without its files. Rename them while it is stopped"
+            );
+            match self.target.is_before_restart {
+                true => return Err(Error::Refused(text)),
+                false => found.warnings.push(text),
+            }
+        }
+        found.needs_restart.push(name);
+        Ok(())
+    }
 }
 
 /// Returns whether an option that is not shared is set on running nodes. A wrong address or

@@ -44,6 +44,8 @@ pub(super) struct Running<'a> {
     pub(super) overridden: BTreeSet<Id>,
     /// The rules of each user, if the file has users or a password.
     pub(super) users: BTreeMap<Vec<u8>, Vec<Vec<u8>>>,
+    /// The user as which this operation has logged in, if `users` were queried.
+    pub(super) own_user: Vec<u8>,
 }
 
 impl<'a> Running<'a> {
@@ -63,7 +65,7 @@ impl<'a> Running<'a> {
         };
         let mut request = Request::to(&newest.address).with("INFO server");
         if !file.users.is_empty() || file.stated.contains(&Id::REQUIREPASS) {
-            request = request.with("ACL LIST");
+            request = request.with("ACL LIST").with("ACL WHOAMI");
         }
         let replies = io.query(request).await?;
         let info = Info::from(&replies[0]);
@@ -82,6 +84,11 @@ impl<'a> Running<'a> {
             shared: info.get("settings_shared_options").map(ids),
             overridden: info.get("settings_overridden").map(ids).unwrap_or_default(),
             users: users.collect(),
+            own_user: replies
+                .get(2)
+                .and_then(Frame::as_bytes)
+                .unwrap_or_default()
+                .into(),
         })
     }
 

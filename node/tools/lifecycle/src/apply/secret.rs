@@ -20,15 +20,16 @@ use crate::contacts::Contacts;
 use crate::error::{Error, refuse};
 use crate::goal::Config;
 use crate::io::{Request, Wait};
+use crate::step::Plan;
 
 const SECRET: Id = Id::CLUSTER_AUTH_SECRET;
 const OTHER: Id = Id::CLUSTER_AUTH_OTHER_SECRET;
 
-/// Returns the edit if one is needed and possible, and adds its warnings.
+/// Returns the edit if one is needed and possible, and adds its remarks to `plan`.
 pub(super) fn compare(
     running: &Running<'_>,
     target: &Target,
-    warnings: &mut Vec<String>,
+    plan: &mut Plan,
 ) -> Result<Option<Edit>, Error> {
     let stated = &target.file.stated;
     if !stated.contains(&SECRET) {
@@ -43,8 +44,8 @@ pub(super) fn compare(
     match (running.staying().find(|it| !it.is_up()), stage) {
         (Some(node), 3) => {
             let name = node.name();
-            warnings.push(format!(
-                "The second secret is left as it is, because {name} is down"
+            plan.unmet.push(format!(
+                "The nodes accept another second secret than the file has. That can change only once {name} runs, or is drained"
             ));
             return Ok(None);
         }
@@ -53,7 +54,7 @@ pub(super) fn compare(
              drain it",
             node.name()
         ),
-        (None, 1 | 2) if !target.is_before_restart => warnings.push(
+        (None, 1 | 2) if !target.is_before_restart => plan.warnings.push(
             "A node that restarts with the old secret cannot rejoin. Give each node this file"
                 .into(),
         ),

@@ -17,7 +17,8 @@ use crate::step::Step;
 
 const DEFAULT: &[u8] = b"default";
 
-/// Returns the edits in an order in which the cluster always has an administrator.
+/// Returns the edits in an order in which the cluster always has an administrator, and the
+/// operation keeps its own rights until the last.
 pub(super) fn compare(running: &Running<'_>, target: &Target) -> Result<Vec<Edit>, Error> {
     let file = &target.file;
     let policy = Policy {
@@ -52,7 +53,7 @@ pub(super) fn compare(running: &Running<'_>, target: &Target) -> Result<Vec<Edit
                 Step::SetUser(printable(name)),
                 words.map(Vec::from).collect(),
             );
-            edits.push((!is_administrator(&user), edit));
+            edits.push(((*name == running.own_user, !is_administrator(&user)), edit));
         }
         users.insert(name, user);
     }
@@ -61,7 +62,7 @@ pub(super) fn compare(running: &Running<'_>, target: &Target) -> Result<Vec<Edit
             "With the file's users, nobody could log in and run ACL SETUSER. Add an administrator"
         );
     }
-    edits.sort_by_key(|(is_later, _)| *is_later);
+    edits.sort_by_key(|(rank, _)| *rank);
     let mut edits = Vec::from_iter(edits.into_iter().map(|(_, edit)| edit));
     // As on a node, a line for the user `default` overrides `requirepass`.
     if !file.users.contains_key(DEFAULT) {

@@ -159,6 +159,7 @@ impl Executor<'_> {
             | Step::RemovePassword
             | Step::RotateSecret
             | Step::AwaitShards(_)
+            | Step::AwaitCommits
             | Step::Drain { .. }
             | Step::Undrain(_) => unreachable!("no goal has the step '{step}'"),
         };
