@@ -16,6 +16,8 @@ mod standby;
 
 mod lock;
 
+mod apply;
+
 mod autopilot;
 
 mod damage;

@@ -244,6 +244,12 @@ fn unsafe_file_changes_nothing() {
             "cluster-autopilot no\ncluster-autopilot-shards 2",
             "autopilot is off",
         ),
+        ("replica-priority 0", "no replica could take over"),
+        ("sync-eligible no", "no replica could take over"),
+        (
+            "cluster-autopilot-replicas 0\ncluster-autopilot-shards 2\nsentinel-port 1",
+            "must keep one shard",
+        ),
         ("maxclients 3", "would disconnect the nodes"),
         ("maxmemory 1kb", "leave room for 1024"),
         ("standby yes", "cannot become a standby"),
@@ -261,6 +267,7 @@ fn unsafe_file_changes_nothing() {
     wanted.drain = pods_from(2);
     harness.assert_not_applied(&wanted, "needs 3 members");
     harness.assert_not_applied(&before_restart("tls-cluster yes"), "Stop all nodes");
+    harness.assert_not_applied(&before_restart("appenddirname other"), "without its files");
     let mut wanted = before_restart("maxmemory-policy allkeys-lru");
     wanted.memory_limit = Some(1000);
     harness.assert_not_applied(&wanted, "leave room for");
@@ -275,11 +282,15 @@ fn unsafe_file_changes_nothing() {
 #[test]
 fn synchronous_replication_needs_its_replicas_and_is_in_force_at_the_end() {
     let mut harness = cluster(&THREE, "");
-    harness.command(B, "CONFIG SET sync-eligible no");
-    harness.command(C, "CONFIG SET sync-eligible no");
-    harness.command(A, "CONFIG SET sync-eligible no");
+    let set_eligible = |harness: &mut Harness, value: &str| {
+        THREE.map(|it| harness.command(it, &format!("CONFIG SET sync-eligible {value}")))
+    };
+    harness.apply(&target("sync-replication optin"));
+    set_eligible(&mut harness, "no");
     harness.assert_not_applied(&target(SYNCHRONOUS), "would refuse writes");
-    harness.apply(&target("sync-eligible yes"));
+    harness.apply(&target("sync-replication no"));
+    harness.assert_not_applied(&target(SYNCHRONOUS), "would refuse writes");
+    set_eligible(&mut harness, "yes");
     harness.apply(&target(SYNCHRONOUS));
     let primary = harness.world.owner_of(b"key").unwrap();
     assert!(
@@ -430,14 +441,71 @@ fn run_before_a_restart_changes_only_what_the_restart_cannot() {
 fn new_administrator_exists_before_the_old_one_is_disabled() {
     let mut harness = cluster(&THREE, "");
     harness.writer.is_paused = true;
-    let wanted = target("user default off\nuser root on >a ~* +@all\n");
+    let wanted = target("user default off\nuser root on >a ~* +@all\nuser zed on\n");
     assert_eq!(harness.apply_killed(&wanted, 1).result, None);
     assert_eq!(harness.command(B, "AUTH root a"), "+OK\r\n");
     assert_eq!(harness.command(B, "PING"), "+PONG\r\n");
-    // The operation itself is logged in as `default`.
+    // The operation itself is logged in as `default`, which must therefore come last.
     assert_eq!(
         harness.apply_killed(&wanted, usize::MAX).result,
         Some(Ok(()))
     );
     assert!(harness.command(B, "PING").starts_with("-NOAUTH"));
+}
+
+#[test]
+fn values_that_belong_to_single_nodes_and_other_spellings_are_no_difference() {
+    let mut harness = cluster(&THREE, "maxmemory-rss 1gb\n");
+    harness.command(B, "CONFIG SET replica-priority 0 availability-zone b");
+    let mut wanted = target("replica-priority 100\navailability-zone b\nmaxmemory-rss 1024MB");
+    wanted.drain = vec![Members::Numbered {
+        prefix: "db-".into(),
+        first: 3,
+    }];
+    let plan = harness.apply(&wanted).plan;
+    assert!(
+        plan.steps.is_empty() && plan.needs_restart.is_empty(),
+        "{plan:#?}"
+    );
+    assert!(
+        plan.warnings[0].starts_with("No member has a hostname of db-"),
+        "{plan:#?}"
+    );
+    assert!(
+        plan.warnings[1].ends_with("keeps its own replica-priority 0"),
+        "{plan:#?}"
+    );
+    // `CONFIG GET` shows this value for `auto` too.
+    assert_eq!(
+        harness.apply(&target("repl-backlog-size 1mb")).kinds(),
+        "set-option"
+    );
+}
+
+#[test]
+fn part_that_cannot_be_reached_fails_the_operation_after_the_rest() {
+    let mut harness = cluster(&THREE, "");
+    harness.apply(&before_restart("cluster-auth-secret second"));
+    harness.kill(C);
+    harness.advance(Duration::from_secs(8));
+    let trace = harness.apply_killed(&target("cluster-auth-secret second\nhz 17"), usize::MAX);
+    let error = trace.result.unwrap().unwrap_err().to_string();
+    assert!(error.contains("another second secret"), "{error}");
+    assert_eq!(option(&mut harness, A, "hz"), "17");
+}
+
+#[test]
+fn aof_is_written_before_a_restart_that_would_load_it() {
+    let mut harness = cluster(&THREE, "appendonly no\nrdb-key-save-delay 20000\n");
+    assert_eq!(
+        harness.apply(&before_restart("appendonly yes")).kinds(),
+        "set-local-option"
+    );
+    for host in THREE {
+        let info = harness.command(host, "INFO persistence");
+        assert!(
+            info.contains("aof_enabled:1") && info.contains("aof_rewrite_in_progress:0"),
+            "{info}"
+        );
+    }
 }

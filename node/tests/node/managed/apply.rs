@@ -1,0 +1,164 @@
+//! `shoal apply` on real processes with the recommended file.
+
+use std::path::Path;
+
+use super::recommended::Recommended;
+use super::{SECRET, founded};
+use crate::harness::load::{ClusterClient, Outcome};
+use crate::harness::{
+    Worker, expect_success, free_port, run_shoal_with, shoal_command, text_of, words,
+};
+
+const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+const NEW_SECRET: &str = "a-new-secret-that-must-stay-hidden";
+
+/// Writes `text` to a file, and applies it. Returns the exit code and the output.
+fn apply(directory: &Path, text: &str, args: &str) -> (Option<i32>, String) {
+    std::fs::write(directory.join("shoal.conf"), text).unwrap();
+    let mut command = shoal_command(&words(format!("apply shoal.conf {args}").trim()));
+    command
+        .current_dir(directory)
+        .env("SHOAL_CLUSTER_SECRET", SECRET);
+    let output = command.output().unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(!text.contains("hidden") && !text.contains(SECRET), "{text}");
+    (output.status.code(), text)
+}
+
+#[track_caller]
+fn expect((code, output): (Option<i32>, String), expected: i32, part: &str) {
+    assert!(
+        code == Some(expected) && output.contains(part),
+        "{code:?}: {output}"
+    );
+}
+
+#[test]
+fn file_is_validated_without_a_node() {
+    let home = tempfile::tempdir().unwrap();
+    let run = |text: &str, args: &str| apply(home.path(), text, args);
+    std::fs::create_dir(home.path().join("conf.d")).unwrap();
+    std::fs::write(home.path().join("conf.d/a.conf"), "\nhz often\n").unwrap();
+    let file = format!(
+        "include {ROOT}/packaging/recommended.conf\ncluster-name orders\n\
+         cluster-auth-secret {NEW_SECRET}\nuser app on +json.get\ndir /no/such/directory\n"
+    );
+    expect(run(&file, ""), 0, "shoal.conf is valid");
+    expect(
+        run(&format!("{file}requirepas hidden"), ""),
+        1,
+        "shoal.conf:6: 'requirepas' is not",
+    );
+    expect(run("dir conf.d\ninclude *.conf", ""), 1, "*.conf:2: hz: ");
+    expect(run("", ""), 1, "is empty");
+    expect(
+        run(&file, &format!("127.0.0.1:{}", free_port())),
+        3,
+        "no cluster was found",
+    );
+}
+
+#[test]
+fn dry_run_reports_drift_and_the_password_changes_with_the_file() {
+    let (nodes, home) = (founded(3, &[]), tempfile::tempdir().unwrap());
+    let contacts = format!("127.0.0.1:{},{}", free_port(), nodes[0].address());
+    let run = |text: &str, args: &str| apply(home.path(), text, &format!("{contacts} {args}"));
+    let login = |password| nodes[1].text(&["AUTH", password]);
+    let file = "requirepass hidden\nmaxmemory 1gb\n";
+    expect(run(file, "--dry-run"), 4, "Change the password");
+    expect(run(file, ""), 1, "add --yes");
+    expect(run(&format!("{file}hz often"), "--yes"), 1, "shoal.conf:3");
+    assert_eq!(nodes[1].text(&["PING"]), "PONG");
+    expect(run(file, "--yes --drain pod-9"), 0, "pod-9 is not a member");
+    assert_eq!(login("hidden"), "OK");
+    expect(run(file, "--dry-run"), 0, "Nothing to do");
+    expect(
+        run("tcp-backlog 99", "--dry-run"),
+        4,
+        "need a restart with the file: tcp-backlog",
+    );
+
+    // This login is the password that the file replaces.
+    let path = home.path().join("shoal.conf");
+    std::fs::write(&path, "requirepass newer").unwrap();
+    let args = ["apply", path.to_str().unwrap(), &contacts, "--yes"];
+    let environment = [
+        ("REDISCLI_AUTH", "hidden"),
+        ("SHOAL_PREVIOUS_PASS", "older"),
+    ];
+    expect_success(run_shoal_with(&args, &environment));
+    assert_eq!(["newer", "older"].map(login), ["OK"; 2]);
+    assert_contains!(login("hidden"), "WRONGPASS");
+}
+
+#[test]
+#[ignore = "slow"]
+fn edits_change_the_shards_the_mode_and_the_secret_under_checked_writes() {
+    let (mut cluster, home) = (Recommended::found(""), tempfile::tempdir().unwrap());
+    cluster.double();
+    let seeds = Vec::from_iter(cluster.nodes.iter().map(|it| it.address()));
+    let (mut client, mut written) = (ClusterClient::new(seeds.clone()), Vec::new());
+    let writer = Worker::start(move |is_running| {
+        for key in (0..)
+            .map(|it| format!("key:{it}"))
+            .take_while(|_| is_running())
+        {
+            if let Outcome::Reply(..) = client.ask(&key, &["SET", &key, "1"]) {
+                written.push(key);
+            }
+        }
+        written
+    });
+    let mut file = format!(
+        "include {ROOT}/packaging/recommended.conf\nmaxmemory-rss 1gb\ncluster-auth-secret {SECRET}\n"
+    );
+    let mut edit = |lines: &str, step: &str| {
+        file += lines;
+        expect(
+            apply(home.path(), &file, &format!("{} --yes", seeds[0])),
+            0,
+            step,
+        );
+        expect(
+            apply(home.path(), &file, &format!("{} --dry-run", seeds[1])),
+            0,
+            "Nothing to do",
+        );
+    };
+    let on_all = |args: &str, part: &str| {
+        for node in &cluster.nodes {
+            node.client().wait_for_text(&words(args), part);
+        }
+    };
+    edit("cluster-autopilot-shards 3\n", "Shard database 0");
+    on_all("CLUSTER INFO", "cluster_size:3");
+    edit(
+        "cluster-autopilot-shards 1\n",
+        "Wait until the cluster has 1 shard",
+    );
+    on_all("CLUSTER INFO", "cluster_size:1");
+    edit(
+        "sync-replication yes\nappendfsync always\ncluster-autopilot-replicas 2\nsync-read-lease 1000\n",
+        "Set sync-replication to yes",
+    );
+    on_all("INFO replication", "sync_state:");
+    edit(
+        &format!("cluster-auth-secret {NEW_SECRET}\n"),
+        "Change the cluster secret",
+    );
+    let ping = |secret| {
+        let args = ["ping", "--cluster", &seeds[2]];
+        run_shoal_with(&args, &[("SHOAL_CLUSTER_SECRET", secret)]).1
+    };
+    assert_contains!(ping(SECRET), "WRONGPASS");
+    assert!(!ping(NEW_SECRET).contains("WRONGPASS"));
+
+    let (written, mut client) = (writer.stop(), ClusterClient::new(seeds));
+    assert!(written.len() > 100);
+    for keys in written.iter().map(String::as_str) {
+        crate::harness::cluster::wait_long("the key", || match client.ask(keys, &["GET", keys]) {
+            Outcome::Reply(value, _) => Some(assert_eq!(text_of(&value), "1", "{keys}")),
+            _ => None,
+        });
+    }
+}
