@@ -23,6 +23,8 @@ pub(crate) struct Inspection {
     pub(super) zone: Option<String>,
     /// Whether the node has a key that its `maxmemory-policy` allows it to evict.
     pub(super) can_evict: bool,
+    /// Whether the node has neither `maxmemory` nor a memory budget.
+    pub(super) lacks_memory_limit: bool,
     /// Whether writes to one database can evict keys without a TTL from another.
     pub(super) evicts_across_databases: bool,
     /// The databases that have keys.
@@ -107,6 +109,7 @@ impl Inspection {
         let policy = info.get("maxmemory_policy").unwrap_or_default();
         self.can_evict = (policy.starts_with("allkeys") && has_any("keys"))
             || (policy.starts_with("volatile") && has_any("expires"));
+        self.lacks_memory_limit = info.memory_limit() == Some(0);
         let has_permanent_keys = |(name, value): (&str, &str)| {
             name.starts_with("db")
                 && Info::subfield(value, "keys") != Info::subfield(value, "expires")

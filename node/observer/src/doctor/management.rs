@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use shoal_slots::{Instant, NodeId};
 
+use super::advice::set_options;
 use super::settings::differences;
 use super::{Findings, cluster_command, finding, names, plural, responsive};
 use crate::cluster_view::ClusterView;
@@ -28,6 +29,26 @@ pub(super) fn unmanaged_members(cluster: &ClusterView, _: Instant, findings: &mu
             ),
             "They receive no shared users, options or function libraries. Restart them, one at a \
              time, with 'cluster-managed yes'",
+        ));
+    }
+}
+
+/// Warns of managed nodes without a memory limit, as `maxmemory-rss auto` outside a container leaves them.
+pub(super) fn unlimited_memory(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    let unlimited = responsive(cluster).filter(|(id, it)| {
+        it.management.is_some() && it.inspection.lacks_memory_limit && !cluster.is_arbiter(*id)
+    });
+    let unlimited = Vec::from_iter(unlimited.map(|(id, _)| id));
+    if !unlimited.is_empty() {
+        findings.push(finding(
+            Level::Warning,
+            &unlimited,
+            format!("Nodes without a memory limit: {}", names(cluster, &unlimited)),
+            format!(
+                "The kernel kills such a node when its machine is full, and then its replicas. Give \
+                 maxmemory-rss a size in the nodes' file and apply it, or run: {}",
+                set_options(cluster, "maxmemory-rss BYTES")
+            ),
         ));
     }
 }

@@ -75,6 +75,7 @@ const CLUSTER_RULES: &[Rule] = &[
     management::cluster_ids,
     management::unmanaged_members,
     management::refusals,
+    management::unlimited_memory,
     management::settings_obstacles,
     management::overridden_settings,
     management::lagging_settings,

@@ -10,6 +10,7 @@ const DEFAULTS: &str = "cluster_id:c1\ncluster_settings_version:7\ncluster_autop
 fn managed() -> (MockCluster, String, String) {
     let mut servers = MockCluster::new(&SHOAL);
     servers.state = format!("{MANAGED}{DEFAULTS}").leak();
+    servers.limit_memory();
     let (leader, seed) = (servers.at(" slave "), servers.at("myself"));
     servers.report(&leader, "cluster_autopilot:idle");
     (servers, leader, seed)
@@ -250,6 +251,19 @@ fn metrics_of_a_managed_node_have_descriptions_and_no_free_text() {
     assert!(
         !page.contains("4242") && !page.contains("The server's field"),
         "{page}"
+    );
+}
+
+#[test]
+fn managed_node_without_a_memory_limit_is_a_warning() {
+    let (mut servers, _, seed) = managed();
+    servers.expect_none("without a memory limit");
+    servers.change(&seed, "maxmemory", "0");
+    let title = format!("Nodes without a memory limit: {seed}");
+    assert!(
+        servers
+            .expect(Level::Warning, &title)
+            .contains("maxmemory-rss")
     );
 }
 

@@ -92,6 +92,12 @@ impl MockCluster {
         *info = info.replace(old.unwrap(), &format!("{name}:{value}"));
     }
 
+    fn limit_memory(&mut self) {
+        for address in Vec::from_iter(self.infos.keys().cloned()) {
+            self.change(&address, "maxmemory", "1000000000");
+        }
+    }
+
     fn add_info(&mut self, address: &str, lines: &str) {
         self.infos.get_mut(address).unwrap().insert_str(0, lines);
     }

@@ -7,6 +7,7 @@ fn cluster_with(lines: &str) -> (MockCluster, String) {
     let mut servers = MockCluster::new(&SHOAL);
     servers.state = "cluster_state:ok\ncluster_managed:1\ncluster_settings_version:7\n\
                      cluster_unsharded_databases:1\n";
+    servers.limit_memory();
     let node = servers.at(" 5461-10922");
     servers.add_info(&node, lines);
     (servers, node)

@@ -1,7 +1,7 @@
 //! `shoal local --autopilot`, and what the tools report about a managed cluster.
 
 use super::{SECRET, serving_node, start_node};
-use crate::harness::load::ClusterClient;
+use crate::harness::load::{ClusterClient, Outcome};
 use crate::harness::local::Local;
 use crate::harness::{
     expect_failure, expect_success, free_port, free_ports, mode_of, path_of, run_shoal,
@@ -94,6 +94,10 @@ fn local_cluster_with_autopilot_adds_wipes_replaces_and_drains_nodes() {
     );
     enter("d", &[&gone(fifth)]);
     assert_eq!(client().text(&["GET", "user:1"]), "Alice");
+    wait_for("a memory limit", || {
+        let limit = ["CLUSTER", "CONFIG-SET", "maxmemory", "1gb"];
+        matches!(client().ask("", &limit), Outcome::Reply(..))
+    });
     wait_for("doctor to find no problem", || {
         run_shoal(&["doctor", &fourth.to_string()]).0
     });
