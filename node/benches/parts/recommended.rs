@@ -8,7 +8,8 @@ const SYNCHRONOUS: [&str; 4] = [
     "sync-read-lease",
 ];
 
-/// Returns the file for a cluster whose founders listen on the loopback `ports`.
+/// Returns the file for a cluster whose founders listen on the loopback `ports`. They share
+/// the machine, so they cannot all have the metrics port.
 pub(crate) fn file(ports: &[u16], is_synchronous: bool) -> String {
     let mut conf = FILE.to_owned();
     for name in SYNCHRONOUS.iter().filter(|_| is_synchronous) {
@@ -18,6 +19,6 @@ pub(crate) fn file(ports: &[u16], is_synchronous: bool) -> String {
     let founders = Vec::from_iter(ports.iter().map(|it| format!("127.0.0.1:{it}"))).join(" ");
     conf + &format!(
         "cluster-name bench\ncluster-auth-secret 0123456789abcdef0123456789abcdef\n\
-         cluster-founders {founders}\ncluster-seeds {founders}\n"
+         cluster-founders {founders}\ncluster-seeds {founders}\nmetrics-port 0\n"
     )
 }

@@ -71,7 +71,7 @@ fn found(copies: usize, options: &[&str]) -> Result<(Vec<Server>, u16)> {
         let own = format!(
             "--cluster-name bench --cluster-auth-secret {SECRET} --cluster-founders {names} \
              --cluster-seeds {names} --proxy-port {proxy} --cluster-arbiter {is_arbiter} \
-             --cluster-autopilot-replicas {}",
+             --cluster-autopilot-replicas {} --metrics-port 0",
             copies - 1
         );
         let args = [&[RECOMMENDED], &Vec::from_iter(own.split(' '))[..], options].concat();

@@ -57,7 +57,11 @@ impl Recommended {
     fn start(&mut self, ports: [u16; 3]) {
         for port in ports {
             let proxy = free_port();
-            let lines = format!("include '{ROOT}/packaging/recommended.conf'\nproxy-port {proxy}");
+            let lines = format!(
+                "include '{ROOT}/packaging/recommended.conf'\nproxy-port {proxy}\n\
+                 metrics-port {}\nmaxmemory-rss 1gb",
+                free_port()
+            );
             (self.nodes).push(start_node_at(port, &[&lines, &self.founding]));
             self.proxies.push(proxy);
         }
