@@ -162,6 +162,11 @@ impl Operation {
             Self::Retarget => {
                 operator.policy = Policy::draw(draw, cluster.setup.management?.fixed_shards);
                 operator.has_changed_options = true;
+                if !operator.has_tool() && draw.one_in(3) {
+                    cluster.count("apply: under faults");
+                    operator.apply_policy(member, cluster, draw);
+                    return Some(());
+                }
                 let options = operator.policy.options(' ');
                 (member, format!("CLUSTER CONFIG-SET {options}"))
             }

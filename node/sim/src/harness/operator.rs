@@ -10,7 +10,7 @@ use shoal_slots::NodeId;
 
 use super::cluster::Cluster;
 use super::setup::Policy;
-use super::tool::{Command, Tool};
+use super::tool::{Command, Tool, target_of};
 use crate::disk::Loss;
 use crate::draw::Draw;
 use crate::world::{SimError, World};
@@ -34,7 +34,7 @@ pub(super) struct Operator {
     /// The connection that holds the topology lock, and the time at which to close it.
     lock: Option<(Command, Duration)>,
     tool: Option<Tool>,
-    /// The commands that are repeated until they succeed, after all `commands` have ended. One that
+    /// The commands that are repeated until they succeed, after all others have ended. One that
     /// names a node is dropped if that node is not a member.
     duties: VecDeque<(String, Option<NodeId>)>,
     attempt: Option<Command>,
@@ -90,6 +90,15 @@ impl Operator {
     /// Starts a lifecycle command at a member.
     pub(super) fn start_tool(&mut self, member: HostId, goal: Goal) {
         self.tool.get_or_insert_with(|| Tool::new(member, goal));
+    }
+
+    /// Starts `shoal apply` at a member, for a file with the wanted policy.
+    pub(super) fn apply_policy(&mut self, member: HostId, cluster: &Cluster, draw: &mut Draw) {
+        let mut target = target_of(&self.policy.options('\n'));
+        // The checks of the databases' layout would not expect a conversion.
+        target.is_before_restart = cluster.setup.has_unsharded() || draw.one_in(2);
+        let tool = Tool::applying(member, target, cluster.setup.node_timeout() * 6);
+        self.tool = Some(tool.killed_after(draw.pick(&[1, 2, usize::MAX])));
     }
 
     /// Releases the lock, and repeats the last wishes until the cluster accepts them.
@@ -165,7 +174,8 @@ impl Operator {
     }
 
     fn poll_duties(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Option<()> {
-        let (command, node) = self.duties.front().filter(|_| self.commands.is_empty())?;
+        let is_idle = self.commands.is_empty() && !self.has_tool();
+        let (command, node) = self.duties.front().filter(|_| is_idle)?;
         if let Some(attempt) = &mut self.attempt {
             let result = attempt.poll(&mut cluster.world)?;
             self.attempt.take()?.close(&mut cluster.world);

@@ -3,18 +3,30 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use shoal_lifecycle::{Action, Address, Config, Goal, Operation, Request, Response};
+use shoal_lifecycle::{
+    Action, Address, Catalog, Config, ConfigFile, Goal, Operation, Request, Response, Target,
+};
 use shoal_resp::Frame;
 use shoal_simnet::HostId;
 use shoal_slots::Instant;
 
 use crate::node::CLIENT_PORT;
+use crate::node::config::NoFiles;
 use crate::world::{Session, World};
 
 /// The time after which the operator gives up on a command.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time after which a tool gives up on a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The error of a tool that has been [killed](Tool::killed_after).
+pub(super) const KILLED: &str = "killed";
+
+/// Returns the target of a valid part of a configuration file.
+pub(super) fn target_of(text: &str) -> Target {
+    let file = ConfigFile::parse_part(b"file", text.as_bytes(), &mut NoFiles, Catalog::default());
+    Target::new(file.expect("the file is valid"))
+}
 
 /// Sends commands whose arguments are separated by spaces. Returns `None` if the node is down.
 pub(super) fn open_session(world: &mut World, host: HostId, lines: &[String]) -> Option<Session> {
@@ -73,16 +85,41 @@ pub(super) struct Tool {
     requests: Vec<(Request, Response)>,
     /// The time at which the requests time out, or the operation's sleep ends.
     deadline: Instant,
+    /// The number of requests that may still change a setting or a mark.
+    changes_left: usize,
 }
 
 impl Tool {
     pub(super) fn new(member: HostId, goal: Goal) -> Self {
+        Self::start(member, REQUEST_TIMEOUT, |member, config| {
+            Operation::new(member, goal, config)
+        })
+    }
+
+    /// Creates `shoal apply`, which gives up after `timeout` without progress.
+    pub(super) fn applying(member: HostId, target: Target, timeout: Duration) -> Self {
+        Self::start(member, timeout, |member, config| {
+            Operation::apply(member, target, config)
+        })
+    }
+
+    /// Makes the tool end with [`KILLED`] just before a further change of a setting or a mark.
+    pub(super) const fn killed_after(mut self, changes: usize) -> Self {
+        self.changes_left = changes;
+        self
+    }
+
+    fn start(
+        member: HostId,
+        timeout: Duration,
+        operation: impl FnOnce(Address, Config) -> Operation,
+    ) -> Self {
         let mut config = Config::default();
         config.lock = Some("operator".into());
-        (config.timeout, config.transfer_timeout) = (REQUEST_TIMEOUT, REQUEST_TIMEOUT);
-        let member = Address::new(member.to_string(), CLIENT_PORT);
+        (config.timeout, config.transfer_timeout) = (timeout, timeout);
         Self {
-            operation: Operation::new(member, goal, config),
+            operation: operation(Address::new(member.to_string(), CLIENT_PORT), config),
+            changes_left: usize::MAX,
             sessions: BTreeMap::new(),
             requests: Vec::new(),
             deadline: Instant::ORIGIN,
@@ -102,7 +139,19 @@ impl Tool {
             match self.operation.poll(world.now()) {
                 Action::Send(requests) => {
                     self.deadline = world.now() + REQUEST_TIMEOUT;
-                    requests.into_iter().for_each(|it| self.send(world, it));
+                    for request in requests {
+                        let text = String::from_utf8_lossy(request.bytes());
+                        if ["SET\r", "SETUSER", "DRAIN"]
+                            .iter()
+                            .any(|it| text.contains(it))
+                        {
+                            let Some(left) = self.changes_left.checked_sub(1) else {
+                                return Some(Err(KILLED.into()));
+                            };
+                            self.changes_left = left;
+                        }
+                        self.send(world, request);
+                    }
                 }
                 Action::Sleep(until) => self.deadline = until,
                 Action::Begin(step) => world.note(HostId(0), format_args!("> tool: {step}")),

@@ -14,7 +14,7 @@ pub(crate) const MANAGED: &str = "cluster-name simulated\ncluster-auth require\n
 /// The secret in [`MANAGED`].
 pub(crate) const SECRET: &str = "0123456789abcdef0123456789abcdef";
 
-struct NoFiles;
+pub(crate) struct NoFiles;
 
 impl Host for NoFiles {
     fn read(&mut self, _: &[u8]) -> Result<Vec<u8>, String> {

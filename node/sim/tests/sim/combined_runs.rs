@@ -92,6 +92,7 @@ const COVERED: &[&str] = &[
 const DRILL_RUNS: u64 = 500;
 const DRILLS: &[&str] = &[
     "abandon_handover",
+    "apply_files",
     "break_all_links",
     "cancel_migration",
     "convert",

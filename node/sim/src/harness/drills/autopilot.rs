@@ -211,6 +211,6 @@ pub(super) fn hold_autopilot(run: &mut Run, shard: &Shard) -> Performed {
     Ok(true)
 }
 
-fn is_at_target(run: &Run) -> bool {
+pub(super) fn is_at_target(run: &Run) -> bool {
     target::find_problem(&run.cluster, &run.operator).is_none()
 }

@@ -3,6 +3,7 @@
 //! No other fault interferes, so a drill must succeed in time. It must change no data except its
 //! own keys, and must set none aside.
 
+mod apply;
 mod autopilot;
 mod churn;
 mod clients;
@@ -96,6 +97,7 @@ const MANAGED: &[Drill] = drills![
     damage::damage_file,
     damage::damage_file,
 ];
+const APPLY: &[Drill] = drills![apply::apply_files];
 const DATABASES: &[Drill] = drills![databases::convert, databases::open_unsharded_slot];
 const LIVENESS: &[Drill] = drills![liveness::leave_machine_broken];
 /// The drills that take data from the clients, and so come last.
@@ -123,6 +125,9 @@ pub(super) fn perform_some(run: &mut Run) -> Result<(), SimError> {
         None => SLOW,
     };
     perform_harmless(run, drills, 1)?;
+    if run.cluster.setup.management.is_some() && run.draw.one_in(3) {
+        perform_harmless(run, APPLY, 1)?;
+    }
     if run.draw.one_in(3) && perform_one(run, LOSSY)?.is_some() {
         return Ok(());
     }

@@ -1,0 +1,273 @@
+//! The drill of `shoal apply`.
+
+use core::time::Duration;
+
+use shoal_config::options;
+use shoal_lifecycle::{Members, NodeRef};
+use shoal_slots::{NodeId, SyncMode};
+
+use super::autopilot::is_at_target;
+use super::shard::{KEY_PREFIX, Performed, Shard, ask, check_reply, text};
+use crate::harness::cluster::{Cluster, TAGS, TIMEOUT};
+use crate::harness::operator::members;
+use crate::harness::recovery::reach_target;
+use crate::harness::run::Run;
+use crate::harness::setup::Policy;
+use crate::harness::target;
+use crate::harness::tool::{KILLED, Tool, target_of};
+use crate::node::config::SECRET;
+use crate::world::SimError;
+
+const SECRETS: [&str; 2] = [SECRET, "another-secret-of-the-simulated-cluster"];
+/// The time for which one file may take.
+const TIME_LIMIT: Duration = Duration::from_secs(300);
+const WRITE_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The values in a configuration file, and the member that leaves.
+#[derive(Clone, Copy)]
+struct File {
+    policy: Policy,
+    mode: SyncMode,
+    secret: &'static str,
+    /// The value of a shared option, of a local one, and of an administrator's password.
+    number: u32,
+    drained: Option<NodeId>,
+}
+
+/// Random files are applied by operations that are each killed after one change. Some files are
+/// reversed halfway. No write is lost, nobody is locked out, and the last file is in force.
+pub(super) fn apply_files(run: &mut Run, _: &Shard) -> Performed {
+    let (setup, world) = (&run.cluster.setup, &run.cluster.world);
+    let shards = world.newest_record().map_or(0, |it| it.shards().len());
+    if !is_at_target(run) || shards > 2 {
+        return Ok(false);
+    }
+    let policy = Policy {
+        shards: Some(shards),
+        balance: "slots",
+        ..run.operator.policy
+    };
+    let first = File {
+        policy,
+        mode: setup.mode,
+        secret: SECRET,
+        number: 1,
+        drained: None,
+    };
+    let mut file = File {
+        secret: run.draw.pick(&[SECRETS[0], SECRETS[1], SECRETS[1]]),
+        number: 2 + run.draw.below(100),
+        ..first
+    };
+    if policy.replicas > 0 && !setup.is_synchronous() && run.draw.one_in(2) {
+        file.mode = SyncMode::Yes;
+    }
+    file.policy.replicas = run.draw.pick(&[policy.replicas, 1, 2]);
+    let changes_shards = setup.management.is_some_and(|it| it.fixed_shards.is_none());
+    if changes_shards && run.draw.one_in(3) {
+        file.policy.shards = Some(3 - shards);
+    }
+    if run.draw.one_in(3) {
+        let host = run.draw.pick(&run.cluster.hosts());
+        file.drained = run.cluster.world.id_of(host);
+    }
+    let mut drill = Drill { run, written: 0 };
+    drill.apply(&first, None)?;
+    drill.add_nodes(&file)?;
+    let kills = drill.run.draw.one_in(2).then(|| drill.run.draw.below(16));
+    drill.apply(&file, kills)?;
+    // The rest of the run depends on the secret and the mode. A marked member cannot be kept.
+    let last = File {
+        drained: file.drained,
+        ..first
+    };
+    drill.apply(&last, None)?;
+    for index in 0..drill.written {
+        let value = text(&drill.run.cluster.ask_key(&format!("GET {}", key(index)))?);
+        ensure!(value == "1", "the acknowledged write {index} is lost");
+    }
+    reach_target(run).map(|()| true)
+}
+
+fn key(index: usize) -> String {
+    format!("{KEY_PREFIX}applied{index}{{{}}}", TAGS[index % TAGS.len()])
+}
+
+struct Drill<'a> {
+    run: &'a mut Run,
+    /// The number of acknowledged writes.
+    written: usize,
+}
+
+impl Drill<'_> {
+    /// Starts the nodes that both `file` and the present layout need.
+    fn add_nodes(&mut self, file: &File) -> Result<(), SimError> {
+        let Run {
+            cluster, operator, ..
+        } = &mut *self.run;
+        let copies = target::copies(cluster, operator).max(file.policy.replicas + 1);
+        let copies = if file.mode.is_on() {
+            copies.max(3)
+        } else {
+            copies
+        };
+        let shards = file.policy.shards.max(operator.policy.shards).unwrap_or(1);
+        let needed = (shards * copies).max(3) + usize::from(file.drained.is_some());
+        for _ in cluster.hosts().len()..needed {
+            let host = cluster.add_machine();
+            cluster.start(host)?;
+        }
+        reach_target(self.run)
+    }
+
+    /// Applies `file` until an operation succeeds, or until `kills` operations have been killed.
+    fn apply(&mut self, file: &File, kills: Option<u32>) -> Result<(), SimError> {
+        let operator = &mut self.run.operator;
+        operator.policy = file.policy;
+        operator.drains.extend(file.drained.map(|id| (id, true)));
+        let deadline = self.run.cluster.world.now() + TIME_LIMIT;
+        for _ in 0..kills.unwrap_or(u32::MAX) {
+            match self.attempt(file, 1)? {
+                Err(text) if text == KILLED => self.run.cluster.count("apply: killed"),
+                result => {
+                    ensure!(result.is_ok(), "the file is not applied: {result:?}");
+                    return self.check_in_force(file);
+                }
+            }
+            self.check_administrator()?;
+            ensure!(
+                self.run.cluster.world.now() < deadline,
+                "the operations make no progress"
+            );
+        }
+        self.run.cluster.count("apply: reversed");
+        Ok(())
+    }
+
+    /// Runs one operation, which is killed instead of making more than `changes` changes.
+    fn attempt(&mut self, file: &File, changes: usize) -> Result<Result<(), String>, SimError> {
+        let Run { cluster, draw, .. } = &mut *self.run;
+        let stays = |it| cluster.is_member(it) && cluster.world.id_of(it) != file.drained;
+        let member = cluster.pick(draw, stays).ok_or(SimError::TimedOut)?;
+        let (number, mode) = (file.number, file.mode.as_str());
+        // The list keeps a second shard from converting database 0, of which other checks must know.
+        let mut target = target_of(&format!(
+            "{}sync-replication {mode}\ncluster-auth-secret {}\nlatency-monitor-threshold {number}000\n\
+             masterauth {number}\nuser administrator on >{number} ~* &* +@all\n\
+             cluster-databases {}\ncluster-unsharded-databases \"{}\"\n",
+            file.policy.options('\n'),
+            file.secret,
+            cluster.setup.database_count(),
+            cluster.layout.unsharded,
+        ));
+        target.secrets = SECRETS.map(Into::into).into();
+        target.drain.extend(file.drained.map(|id| Members::Named {
+            text: id.to_string(),
+            node: NodeRef::Id(id),
+        }));
+        let mut tool = Tool::applying(member, target, TIMEOUT).killed_after(changes);
+        let mut next_write = cluster.world.now();
+        loop {
+            let cluster = &mut self.run.cluster;
+            if let Some(result) = tool.poll(&mut cluster.world) {
+                tool.close(&mut cluster.world);
+                // Commands that were sent before the kill still take effect.
+                self.run.advance(WRITE_INTERVAL)?;
+                return Ok(result);
+            }
+            if cluster.world.now() >= next_write {
+                cluster.ask_key(&format!("SET {} 1", key(self.written)))?;
+                (self.written, next_write) =
+                    (self.written + 1, cluster.world.now() + WRITE_INTERVAL);
+            }
+            check_secrets(cluster)?;
+            self.run.advance(Duration::from_millis(10))?;
+        }
+    }
+
+    /// Checks that the administrator, once created, has one password and all rights on each member.
+    fn check_administrator(&mut self) -> Result<(), SimError> {
+        let cluster = &mut self.run.cluster;
+        for host in cluster.hosts_where(|it, _| cluster.is_member(it)) {
+            let users = ask(cluster, host, "ACL LIST")?;
+            let rules = users
+                .split("user ")
+                .find(|it| it.starts_with("administrator "));
+            let is_usable =
+                |it: &str| it.contains(" on ") && it.contains('#') && it.contains("+@all");
+            ensure!(
+                rules.is_none_or(is_usable),
+                "{host} has locked out {rules:?}"
+            );
+        }
+        Ok(())
+    }
+
+    fn check_in_force(&mut self, file: &File) -> Result<(), SimError> {
+        let (cluster, number) = (&mut self.run.cluster, file.number);
+        let shards = cluster.world.newest_record().map(|it| it.shards().len());
+        ensure!(
+            shards == file.policy.shards,
+            "the cluster has {shards:?} shards"
+        );
+        let members = members(cluster);
+        ensure!(
+            file.drained.is_none_or(|it| !members.contains(&it)),
+            "the drained node remains"
+        );
+        let is_member = |host| {
+            cluster
+                .world
+                .id_of(host)
+                .is_some_and(|it| members.contains(&it))
+        };
+        for host in cluster.hosts_where(|it, _| is_member(it) && cluster.is_member(it)) {
+            let config = cluster.world.data(host).ok_or(SimError::TimedOut)?.config();
+            let shown = |name: &str| config.get(&[name.as_bytes()]).remove(0).1;
+            for (name, value) in [
+                ("cluster-auth-secret", file.secret.into()),
+                ("cluster-auth-other-secret", String::new()),
+                (
+                    "cluster-autopilot-replicas",
+                    file.policy.replicas.to_string(),
+                ),
+                ("latency-monitor-threshold", format!("{number}000")),
+                ("masterauth", number.to_string()),
+                ("sync-replication", file.mode.as_str().into()),
+            ] {
+                ensure!(
+                    shown(name) == value.as_bytes(),
+                    "{host} lacks the file's {name}"
+                );
+            }
+            check_reply(cluster, host, &format!("AUTH administrator {number}"), "OK")?;
+        }
+        let again = self.attempt(file, 0)?;
+        ensure!(again.is_ok(), "a second operation is not idle: {again:?}");
+        Ok(())
+    }
+}
+
+/// Checks that each member accepts the secret with which each other member signs.
+fn check_secrets(cluster: &Cluster) -> Result<(), SimError> {
+    let hosts = cluster.hosts_where(|it, _| cluster.is_member(it));
+    let configs = Vec::from_iter(
+        hosts
+            .iter()
+            .filter_map(|it| Some((it, cluster.world.data(*it)?.config()))),
+    );
+    for (signer, config) in &configs {
+        let secret = config
+            .read(options::CLUSTER_AUTH_SECRET)
+            .unwrap_or_default();
+        let other = configs
+            .iter()
+            .find(|it| !it.1.cluster_auth_secrets().contains(&secret));
+        ensure!(
+            other.is_none(),
+            "{:?} has locked out {signer}",
+            other.map(|it| it.0)
+        );
+    }
+    Ok(())
+}
