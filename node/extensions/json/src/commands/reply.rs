@@ -69,7 +69,7 @@ impl Format {
 pub(super) fn number(reply: &mut ReplyWriter<'_>, number: Option<Number>) {
     match number {
         Some(Number::Integer(integer)) => reply.integer(integer),
-        Some(Number::Float(float)) => reply.double(float),
+        Some(number) => reply.double(number.to_f64()),
         None => reply.null(),
     }
 }

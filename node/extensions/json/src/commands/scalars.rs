@@ -14,22 +14,22 @@ use crate::text::{self, string};
 use crate::tree::{Change, Kind, Value};
 
 pub(super) fn numincrby(call: &mut Call<'_>) -> Result<(), Error> {
-    calculate(call, "json.numincrby", i64::checked_add, |a, b| a + b)
+    calculate(call, "json.numincrby", i128::checked_add, |a, b| a + b)
 }
 
 pub(super) fn nummultby(call: &mut Call<'_>) -> Result<(), Error> {
-    calculate(call, "json.nummultby", i64::checked_mul, |a, b| a * b)
+    calculate(call, "json.nummultby", i128::checked_mul, |a, b| a * b)
 }
 
 pub(super) fn numpowby(call: &mut Call<'_>) -> Result<(), Error> {
-    let power = |base: i64, exponent: i64| base.checked_pow(exponent.try_into().ok()?);
+    let power = |base: i128, exponent: i128| base.checked_pow(exponent.try_into().ok()?);
     calculate(call, "json.numpowby", power, f64::powf)
 }
 
 fn calculate(
     call: &mut Call<'_>,
     event: &'static str,
-    on_integers: fn(i64, i64) -> Option<i64>,
+    on_integers: fn(i128, i128) -> Option<i128>,
     on_floats: fn(f64, f64) -> f64,
 ) -> Result<(), Error> {
     let (path, source) = (request::path(call, 2)?, request::source(call));
@@ -37,13 +37,20 @@ fn calculate(
     let operand = request::operand(call, 3).and_then(|operand| {
         (Value::Text(&operand.text).number()).ok_or(Error::from_static("bad input number"))
     });
-    let compute = |old: Number| {
+    let compute = |old: Number, target: &Target<'_>| {
         let operand = operand.clone()?;
-        if let (Number::Integer(a), Number::Integer(b)) = (old, operand) {
-            match on_integers(a, b) {
-                Some(result) => return Ok(Number::Integer(result)),
+        if let (Some(a), Some(b)) = (old.to_i128(), operand.to_i128()) {
+            // Redis is exact above `i64::MAX` only in arrays. An exact result elsewhere would make
+            // a Redis replica differ.
+            let is_exact = |result: &Number| {
+                let is_large = |number| matches!(number, Number::Large(_));
+                ![old, operand, *result].into_iter().any(is_large) || is_element(target)
+            };
+            let result = on_integers(a, b).and_then(Number::from_i128);
+            match result.filter(is_exact) {
+                Some(result) => return Ok(result),
                 None if source == Source::Client => return Err(Error::new("ERR numeric overflow")),
-                // A Valkey primary has continued with floats.
+                // A Redis or Valkey primary has continued with floats.
                 None => {}
             }
         }
@@ -56,7 +63,8 @@ fn calculate(
     let mut pending = BTreeMap::new();
     let check = |target: &mut Target<'_>| {
         let old = pending.get(target.location).copied();
-        let new = compute(old.or(target.value.number()).unwrap_or(Number::Integer(0)))?;
+        let old = old.or(target.value.number()).unwrap_or(Number::Integer(0));
+        let new = compute(old, target)?;
         if !path.is_definite() {
             pending.insert(target.location.clone(), new);
         }
@@ -87,6 +95,12 @@ fn calculate(
         call.reply.bulk(&array);
     }
     Ok(())
+}
+
+/// Returns whether the parent of `target` is an array.
+fn is_element(target: &Target<'_>) -> bool {
+    let parent = (target.location.split_last()).and_then(|(_, parent)| target.root.at(parent));
+    parent.is_some_and(|parent| parent.kind() == Kind::Array)
 }
 
 pub(super) fn strappend(call: &mut Call<'_>) -> Result<(), Error> {

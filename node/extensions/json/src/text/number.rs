@@ -2,11 +2,12 @@
 
 use std::cmp::Ordering;
 
-/// A finite number. As in Redis, an integer above `i64::MAX` keeps its digits in a document, but is
-/// a float in arithmetic.
+/// A finite number.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Number {
     Integer(i64),
+    /// An integer above `i64::MAX`. As in Redis, filters and typed replies treat it as a float.
+    Large(u64),
     Float(f64),
 }
 
@@ -16,13 +17,30 @@ impl Number {
         let text = str::from_utf8(text).unwrap_or_default();
         match text.parse() {
             Ok(integer) => Self::Integer(integer),
-            Err(_) => Self::Float(text.parse().unwrap_or_default()),
+            Err(_) => (text.parse().map(Self::Large))
+                .unwrap_or_else(|_| Self::Float(text.parse().unwrap_or_default())),
+        }
+    }
+
+    /// Returns `None` if `integer` fits neither an `i64` nor a `u64`.
+    pub(crate) fn from_i128(integer: i128) -> Option<Self> {
+        let small = integer.try_into().map(Self::Integer);
+        small.or(integer.try_into().map(Self::Large)).ok()
+    }
+
+    /// Returns `None` for a float.
+    pub(crate) fn to_i128(self) -> Option<i128> {
+        match self {
+            Self::Integer(integer) => Some(integer.into()),
+            Self::Large(integer) => Some(integer.into()),
+            Self::Float(_) => None,
         }
     }
 
     pub(crate) fn to_f64(self) -> f64 {
         match self {
             Self::Integer(integer) => integer as f64,
+            Self::Large(integer) => integer as f64,
             Self::Float(float) => float,
         }
     }
@@ -38,6 +56,7 @@ impl Number {
     pub(crate) fn with_text<R>(self, consume: impl FnOnce(&[u8]) -> R) -> R {
         match self {
             Self::Integer(integer) => consume(itoa::Buffer::new().format(integer).as_bytes()),
+            Self::Large(integer) => consume(itoa::Buffer::new().format(integer).as_bytes()),
             Self::Float(float) => consume(ryu::Buffer::new().format_finite(float).as_bytes()),
         }
     }

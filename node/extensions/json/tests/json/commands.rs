@@ -1,4 +1,5 @@
-//! Replies and effects. The expected values were compared with Redis 8.8.
+//! Replies and effects. The expected values were compared with Redis 8.8, except for arithmetic
+//! above `i64`.
 
 use shoal_keyspace::StoreEvent;
 
@@ -125,6 +126,54 @@ fn set_and_merge_replace_or_add() {
         MSET k .a 5 missing .a 1 => -ERR new objects must be created at the root
         "#,
     );
+}
+
+/// Operations on integers outside `i64`: the command, the old value, the operand and the result.
+const LARGE_ARITHMETIC: [(&str, i128, i128, i128); 8] = [
+    ("NUMINCRBY", 1 << 63, 1, (1 << 63) + 1),
+    ("NUMINCRBY", 1 << 63, -1, (1 << 63) - 1),
+    ("NUMINCRBY", (1 << 63) - 1, 1, 1 << 63),
+    ("NUMINCRBY", -1, (1 << 64) - 1, (1 << 64) - 2),
+    ("NUMMULTBY", 1 << 63, -1, -1 << 63),
+    ("NUMMULTBY", (1 << 64) / 3, 3, (1 << 64) - 1),
+    ("NUMPOWBY", (1 << 63) + 1, 1, (1 << 63) + 1),
+    ("NUMPOWBY", 3, 40, 12_157_665_459_056_928_801),
+];
+
+#[test]
+fn arithmetic_above_i64_is_exact_in_arrays() {
+    for (command, old, operand, new) in LARGE_ARITHMETIC {
+        let mut server = Server::new();
+        server.line(&format!(r#"JSON.SET k $ {{"a":[{old}]}}"#));
+        let reply = server.line(&format!("JSON.{command} k $.a[0] {operand}"));
+        assert!(reply.ends_with(&format!(" [{new}]")), "{reply} for {new}");
+        assert_eq!(server.line("JSON.GET k .a"), reply);
+    }
+    let mut client = Client::with("[9223372036854775808]");
+    let reply = client.line("JSON.NUMINCRBY k $[0] 1");
+    assert_eq!(reply, "<Double(9.223372036854776e18)>");
+    assert_eq!(client.document(), "[9223372036854775809]");
+    client.line("JSON.NUMINCRBY k $[0] 1.0");
+    assert_eq!(client.document(), "[9.223372036854776e18]");
+}
+
+#[test]
+fn arithmetic_that_would_round_an_integer_is_refused() {
+    let refused = |document: &str, command: &str| {
+        let mut client = Client::with(document);
+        assert_eq!(client.line(command), "-ERR numeric overflow", "{command}");
+        assert_eq!(client.document(), document);
+    };
+    for (command, old, operand, _) in LARGE_ARITHMETIC {
+        refused(&old.to_string(), &format!("JSON.{command} k $ {operand}"));
+        let member = format!(r#"[{{"a":{old}}}]"#);
+        refused(&member, &format!("JSON.{command} k $[0].a {operand}"));
+    }
+    let largest = format!("[0,{}]", u64::MAX);
+    refused(&largest, "JSON.NUMINCRBY k $[*] 1");
+    refused(&largest, "JSON.NUMMULTBY k $[*] -1");
+    refused(&largest, &format!("JSON.NUMMULTBY k $[*] {}", u64::MAX));
+    refused(&largest, "JSON.NUMPOWBY k $[*] 2");
 }
 
 #[test]

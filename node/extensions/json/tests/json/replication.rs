@@ -60,6 +60,15 @@ fn options_of_a_redis_primary_apply() {
 }
 
 #[test]
+fn large_integer_arithmetic_of_a_redis_primary_rounds_only_outside_arrays() {
+    let document = r#"{"a":9223372036854775808,"b":[9223372036854775808]}"#;
+    assert_eq!(
+        replayed(document, &["JSON.NUMINCRBY k $..* 1"]),
+        r#"{"a":9.223372036854776e18,"b":[9223372036854775809]}"#
+    );
+}
+
+#[test]
 fn syntax_of_a_valkey_primary_applies() {
     let names = [
         "JSON.SET k $.é 1",
