@@ -3,9 +3,10 @@
 
 use shoal_observer::Message;
 
-#[cfg(feature = "harness")]
-use crate::{DiskFaultRun, Fsync, OperatorRun, Regression};
-use crate::{InjectedBug, Options, Report, Scenario, ScenarioEvent, SimError, TimedEvent, World};
+use crate::{
+    DiskFaultRun, Fsync, InjectedBug, OperatorRun, Options, Regression, Report, Scenario,
+    ScenarioEvent, SimError, TimedEvent, World,
+};
 
 #[doc(hidden)]
 #[deprecated = "renamed to `Action`"]
@@ -23,17 +24,14 @@ pub use crate::ScenarioEvent as Happening;
 #[deprecated = "renamed to `SimError`"]
 pub use crate::SimError as Stuck;
 
-#[cfg(feature = "harness")]
 #[doc(hidden)]
 #[deprecated = "renamed to `DiskFaultRun`"]
 pub type DiskDay = DiskFaultRun;
 
-#[cfg(feature = "harness")]
 #[doc(hidden)]
 #[deprecated = "renamed to `OperatorRun`"]
 pub type OperatorDay = OperatorRun;
 
-#[cfg(feature = "harness")]
 #[doc(hidden)]
 #[deprecated = "renamed to `Regression`"]
 pub type Tale = Regression;
@@ -83,7 +81,6 @@ impl Scenario {
     }
 }
 
-#[cfg(feature = "harness")]
 impl DiskFaultRun {
     #[doc(hidden)]
     #[deprecated = "renamed to `with_bug`"]
@@ -99,7 +96,6 @@ impl DiskFaultRun {
     }
 }
 
-#[cfg(feature = "harness")]
 impl OperatorRun {
     #[doc(hidden)]
     #[deprecated = "renamed to `with_bug`"]
@@ -109,7 +105,6 @@ impl OperatorRun {
     }
 }
 
-#[cfg(feature = "harness")]
 impl Regression {
     #[doc(hidden)]
     #[deprecated = "renamed to `run`"]

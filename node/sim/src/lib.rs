@@ -1,13 +1,5 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
-#![cfg_attr(
-    not(feature = "harness"),
-    allow(
-        dead_code,
-        unused_imports,
-        reason = "only the harness uses some faults and queries"
-    )
-)]
 
 // `tests/sim` has the workspace's multi-node tests in virtual time: elections, slot migration,
 // shutdown, and `CLUSTER` replies compared with captures from Redis 7.2. To run the tests of one
@@ -30,7 +22,6 @@
 // bug draw minimize packed wires
 // ```
 
-#[cfg(feature = "harness")]
 mod archive;
 mod bug;
 mod check;
@@ -40,7 +31,6 @@ mod consistency;
 mod contents;
 mod disk;
 mod draw;
-#[cfg(feature = "harness")]
 mod harness;
 mod linearizability;
 mod log;
@@ -48,16 +38,13 @@ mod minimize;
 mod node;
 mod outcome;
 mod packed;
-#[cfg(feature = "harness")]
 mod proxy;
-#[cfg(feature = "harness")]
 pub mod regressions;
 mod scenario;
 mod trace;
 mod wires;
 mod world;
 
-#[cfg(feature = "harness")]
 #[doc(hidden)]
 pub use archive::ArchiveProcess;
 pub use bug::InjectedBug;
@@ -65,7 +52,6 @@ pub use check::Violation;
 #[allow(deprecated, reason = "re-exports the old names")]
 pub use compat::*;
 pub use disk::{DiskFault, Loss};
-#[cfg(feature = "harness")]
 pub use harness::{
     CombinedOutcome, CombinedRun, CommandOutcome, CommandRun, DiskFaultRun, Fsync, GrowthOutcome,
     GrowthRun, ManagedOutcome, ManagedRun, MigrationOutcome, MigrationRun, Minimize, Minimized,
@@ -75,7 +61,6 @@ pub use linearizability::{Anomaly, LogHistory};
 pub use log::{EventLog, Traffic};
 pub use node::Jump;
 pub use outcome::Outcome;
-#[cfg(feature = "harness")]
 pub use regressions::{Prevention, Regression};
 pub use scenario::{
     Action, BuiltInScenario, FileError, Nodes, Report, Scenario, ScenarioEvent, Shrunk, Step,
