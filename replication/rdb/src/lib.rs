@@ -2,7 +2,7 @@
 #![forbid(unsafe_code)]
 #![no_std]
 extern crate alloc;
-#[cfg(test)]
+#[cfg(any(test, feature = "std"))]
 extern crate std;
 
 mod assembly;
@@ -20,6 +20,8 @@ mod header;
 mod input;
 pub mod intset;
 mod item;
+#[cfg(feature = "std")]
+mod item_iter;
 pub mod listpack;
 mod long_string;
 pub mod lzf;
@@ -48,6 +50,8 @@ pub use crc64::Crc64;
 pub use error::{DamagedValue, RdbError, RdbErrorKind, StreamError, VersionTooOld};
 pub use header::{Family, Header, VersionCheck};
 pub use item::{Attributes, Checksum, Item, Limits};
+#[cfg(feature = "std")]
+pub use item_iter::ItemIter;
 pub use module::{ModuleName, ModuleReadError, ModuleReader, ModuleValue, ModuleWriter};
 pub use module_parts::ModuleParts;
 pub use reader::{Reader, SlotImport};

@@ -9,6 +9,7 @@ mod bad_collections;
 mod bad_streams;
 mod captures;
 mod features;
+mod item_iter;
 mod modules;
 mod newer;
 mod real_server;
