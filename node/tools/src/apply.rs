@@ -94,7 +94,14 @@ async fn run(
     let password = target.file.value("requirepass").filter(|it| !it.is_empty());
     let access = (options.login.prepare_with_secrets(&nodes[0], secrets)?)
         .with_other_password(password.and_then(|it| String::from_utf8(it).ok()));
-    let member = find_member(&access, nodes).await?;
+    let member = find_member(&access, nodes).await.map_err(|text| {
+        match text.contains(CLUSTER_SECRET) && target.secrets.is_empty() {
+            true => format!(
+                "{text}\nTo replace the secret, put the one that is in use into that variable"
+            ),
+            false => text,
+        }
+    })?;
     let member = member.inspect_err(|_| code.set(Some(NO_CLUSTER)))?;
 
     let mut config = Config::default();

@@ -84,10 +84,12 @@ fn dry_run_reports_drift_and_the_password_changes_with_the_file() {
     let args = ["apply", path.to_str().unwrap(), &contacts, "--yes"];
     let environment = [
         ("REDISCLI_AUTH", "hidden"),
-        ("SHOAL_PREVIOUS_PASS", "older"),
+        ("SHOAL_PREVIOUS_PASS", "hidden"),
     ];
     expect_success(run_shoal_with(&args, &environment));
-    assert_eq!(["newer", "older"].map(login), ["OK"; 2]);
+    assert_eq!(["newer", "hidden"].map(login), ["OK"; 2]);
+    expect_success(run_shoal_with(&args, &environment[..1]));
+    assert_eq!(login("newer"), "OK");
     assert_contains!(login("hidden"), "WRONGPASS");
 }
 

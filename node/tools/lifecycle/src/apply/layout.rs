@@ -10,7 +10,7 @@ use super::edit::{Edit, short_shard, uncommitted_shard};
 use super::running::Running;
 use super::{Target, limits};
 use crate::cluster::Node;
-use crate::drain::Leaving;
+use crate::drain::{Leaving, Members};
 use crate::error::{Error, refuse};
 use crate::goal::Goal;
 use crate::planner::VOTERS_MIN;
@@ -161,6 +161,15 @@ impl<'a> Layout<'a> {
         let (running, target) = (self.running, self.target);
         let drains = !running.leaving.is_empty();
         let mut kept = self.new.shards.map_or(self.count, |it| it.min(self.count));
+        // A series ends at the count, and further members are not the deployment's own.
+        let has_series = target
+            .drain
+            .iter()
+            .any(|it| matches!(it, Members::Numbered { .. }));
+        let staying = self.usable().filter(|it| it.is_up()).count();
+        if let Some(count) = target.nodes.filter(|it| *it < staying && !has_series) {
+            refuse!("{staying} members would stay, but only {count} nodes. Drain the others");
+        }
         if !self.has_autopilot() {
             if drains || self.new.shards != self.old.shards && self.new.shards != Some(self.count) {
                 refuse!("The autopilot is off, so it cannot remove nodes or change the shards");
@@ -192,8 +201,8 @@ impl<'a> Layout<'a> {
         if nodes < shards * copies {
             refuse!(
                 "{shards} shard(s) of {copies} node(s) need {} nodes, but the cluster would have \
-                 {nodes} that are not draining. Start more nodes first, or lower \
-                 cluster-autopilot-shards",
+                 {nodes} that are not draining. Start more nodes first, or choose fewer shards \
+                 or replicas",
                 shards * copies
             );
         }

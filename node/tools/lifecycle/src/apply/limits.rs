@@ -42,7 +42,8 @@ pub(super) fn check_data(running: &Running<'_>, target: &Target) -> Result<Optio
     // A restarting node must load all its data before it can evict any.
     if !policy.starts_with("allkeys-") || target.is_before_restart {
         refuse!(
-            "{text}. First add shards, or let a cache evict keys with CLUSTER CONFIG-SET maxmemory"
+            "{text}. First add shards, or let a cache evict keys by lowering maxmemory while it runs, \
+             with an allkeys maxmemory-policy"
         );
     }
     Ok(Some(format!("{text}. It will evict keys")))

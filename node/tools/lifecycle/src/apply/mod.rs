@@ -25,7 +25,7 @@ use crate::contacts::Contacts;
 use crate::drain::{Leaving, Members};
 use crate::error::Error;
 use crate::goal::Config;
-use crate::io::{Effect, Io, Wait};
+use crate::io::{Counters, Effect, Io};
 use crate::step::Plan;
 use crate::survey::Surveyor;
 use crate::{planner, usage};
@@ -136,8 +136,9 @@ impl Run<'_> {
     /// may have changed while the plan awaited its confirmation.
     async fn converge(&mut self) -> Result<(), Error> {
         let io = self.contacts.io;
-        let mut wait = Wait::new(io, self.config.timeout);
         let (mut attempts, mut acknowledged) = (0, None);
+        // The fewest edits that have remained so far, and the time of the first error since then.
+        let (mut remaining, mut failed_at) = (usize::MAX, None);
         loop {
             let result = match self.compare_again().await {
                 Ok((edits, plan)) if edits.is_empty() => return conclude(&plan),
@@ -148,27 +149,31 @@ impl Run<'_> {
                     )));
                 }
                 Ok((edits, plan)) => {
+                    if edits.len() < remaining {
+                        (remaining, failed_at) = (edits.len(), None);
+                    }
                     let result = self.execute(&edits).await;
                     let sets_users = edits.iter().any(|it| matches!(it, Edit::SetUser(..)));
                     acknowledged = (sets_users && result.is_ok()).then_some(plan);
                     result
                 }
                 // Every edit was acknowledged, and one of them has revoked this operation's login.
-                Err(error) if error.is_denial() => {
-                    return acknowledged.as_ref().map_or(Err(error), conclude);
-                }
-                Err(error) => Err(error),
+                Err(error) => match acknowledged.as_ref().filter(|_| error.is_denial()) {
+                    Some(plan) => return conclude(plan),
+                    None => Err(error),
+                },
             };
             match result {
                 Ok(()) => attempts += 1,
                 Err(error @ (Error::Refused(_) | Error::Timeout { .. })) => return Err(error),
                 Err(error) => {
                     attempts += u32::from(!is_temporary(&error));
-                    if attempts >= ATTEMPTS {
+                    let failing_for = io.now().since(*failed_at.get_or_insert(io.now()));
+                    if attempts >= ATTEMPTS || failing_for >= self.config.timeout {
                         return Err(error);
                     }
-                    wait.pause(format!("Retrying after an error: {error}"))
-                        .await?;
+                    let text = format!("Retrying after an error: {error}");
+                    io.perform(Effect::Progress(text, Counters::new())).await;
                     io.sleep(RETRY_DELAY).await;
                 }
             }
@@ -217,7 +222,7 @@ impl Run<'_> {
         warnings.extend(options.warnings.into_iter().chain(layout.warnings));
         let mut plan = Plan {
             needs_restart: options.needs_restart,
-            unmet: layout.unmet,
+            unmet: [options.unmet, layout.unmet].concat(),
             warnings,
             ..Plan::default()
         };
@@ -234,8 +239,11 @@ impl Run<'_> {
                 .chain(layout.second),
         );
         edits.extend(secret);
-        edits.extend(users::compare(&running, target)?);
-        edits.extend(layout.last);
+        match users::compare(&running, target, &mut plan.warnings)? {
+            // A shard that stays down must not keep the credentials from changing.
+            users if users.is_empty() => edits.extend(layout.last),
+            users => edits.extend(users),
+        }
         plan.steps = edits.iter().flat_map(Edit::steps).collect();
         Ok((edits, plan))
     }

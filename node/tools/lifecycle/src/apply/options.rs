@@ -1,8 +1,9 @@
 //! Compares the options that concern neither the layout nor a credential.
 
+use core::time::Duration;
 use std::collections::BTreeSet;
 
-use shoal_config::options::{Id, is_local};
+use shoal_config::options::{CLUSTER_NODE_TIMEOUT, Id, is_local};
 use shoal_config::{Flags, memory};
 use shoal_settings::document::can_share;
 use shoal_settings::shoal_acl::Policy;
@@ -15,14 +16,13 @@ use crate::cluster::Node;
 use crate::error::{Error, refuse};
 use crate::io::printable;
 
-/// The options that other modules compare, and two whose values a node derives.
-const SPECIAL: [Id; 6] = [
+/// The options that other modules compare, and one whose value a node derives.
+const SPECIAL: [Id; 5] = [
     Id::CLUSTER_AUTH_OTHER_SECRET,
     Id::CLUSTER_AUTH_SECRET,
     Id::REQUIREPASS,
     Id::STANDBY,
     Id::DATABASES,
-    Id::DIR,
 ];
 /// The parts of the names of the options that say where a node is, and how to connect to it.
 const CONNECTION_PARTS: [&str; 7] = [
@@ -35,6 +35,7 @@ const CONNECTION_PARTS: [&str; 7] = [
     "tls-",
 ];
 
+const NODE_TIMEOUT_MIN: Duration = Duration::from_millis(500);
 /// The values that keep a node from being promoted, or from counting as a copy.
 const EXCLUSIONS: [(Id, &[u8]); 3] = [
     (Id::CLUSTER_REPLICA_NO_FAILOVER, b"yes"),
@@ -42,11 +43,12 @@ const EXCLUSIONS: [(Id, &[u8]); 3] = [
     (Id::SYNC_ELIGIBLE, b"no"),
 ];
 /// The options that name the files from which a node starts.
-const DATA_FILES: [Id; 4] = [
+const DATA_FILES: [Id; 5] = [
     Id::APPENDDIRNAME,
     Id::APPENDFILENAME,
     Id::CLUSTER_CONFIG_FILE,
     Id::DBFILENAME,
+    Id::DIR,
 ];
 
 /// The differences between the file's options and the cluster's.
@@ -56,6 +58,7 @@ pub(super) struct Differences {
     pub(super) shared: Vec<Edit>,
     pub(super) needs_restart: Vec<&'static str>,
     pub(super) warnings: Vec<String>,
+    pub(super) unmet: Vec<String>,
 }
 
 /// `unshared` has the options that this operation has already stopped sharing.
@@ -125,6 +128,11 @@ impl Comparison<'_> {
         }
         // In these cases, `CONFIG GET` shows the same text for different values.
         let may_differ = match self.id {
+            // A node shows the absolute path. Only a coming restart makes a difference dangerous.
+            Id::DIR => {
+                let path = shown.strip_suffix(b"/").unwrap_or(&shown);
+                return self.target.is_before_restart && path.starts_with(b"/") && path != value;
+            }
             Id::MAXMEMORY_RSS => return memory(value) != memory(&shown),
             Id::NOTIFY_KEYSPACE_EVENTS => exact_value(self.id, self.target) != shown,
             Id::REPL_BACKLOG_SIZE => {
@@ -145,6 +153,16 @@ impl Comparison<'_> {
         let others = Vec::from_iter(others.map(|(node, _)| node.name()));
         if others.is_empty() {
             return Ok(());
+        }
+        // A cluster that this value breaks could not commit the correction.
+        if id == Id::CLUSTER_NODE_TIMEOUT
+            && file.config.read(CLUSTER_NODE_TIMEOUT) < NODE_TIMEOUT_MIN
+        {
+            refuse!(
+                "cluster-node-timeout is in milliseconds. Below {}, the nodes would take each other \
+                 for dead",
+                NODE_TIMEOUT_MIN.as_millis()
+            );
         }
         if self.target.is_before_restart {
             found
@@ -174,6 +192,11 @@ impl Comparison<'_> {
         let (kept, others): (Vec<_>, Vec<_>) = (self.values.iter().copied())
             .filter(|(node, value)| self.differs(node, value))
             .partition(|(_, value)| is_excluding(value));
+        if kept.len() == self.values.len() {
+            found.unmet.push(format!(
+                "Every node has a {name} that excludes it from failovers. Change it with CONFIG SET"
+            ));
+        }
         for (node, value) in kept {
             (found.warnings).push(format!(
                 "{} keeps its own {name} {}",
@@ -192,25 +215,27 @@ impl Comparison<'_> {
             );
         }
         check_difference(id, other, self.target)?;
-        // A node that restarts with another `appendonly` loads a file that lacks its data.
-        if is_changeable(id) && (!self.target.is_before_restart || id == Id::APPENDONLY) {
+        // A node that restarts with `appendonly yes` ignores its snapshot, so it needs an AOF first.
+        let is_urgent = id == Id::APPENDONLY && wanted == b"yes";
+        if is_changeable(id) && (is_urgent || !self.target.is_before_restart) {
             let nodes = others.iter().map(|(node, _)| node.name()).collect();
             found.local.push(Edit::SetLocal(id, wanted, nodes));
             return Ok(());
         }
-        let has_own_values = self.values.iter().any(|(_, value)| value != other);
+        let renaming = DATA_FILES.contains(&id).then(|| {
+            format!("With another {name}, a node restarts without its files. Move them while it is stopped")
+        });
+        if let Some(text) = renaming.as_ref().filter(|_| self.target.is_before_restart) {
+            refuse!("{text}");
+        }
+        // Two values usually mean that only some nodes have restarted with the file.
+        let may_have_two = id == Id::AVAILABILITY_ZONE || self.values.len() < 3;
+        let has_own_values = others.iter().any(|(_, value)| value != other)
+            || may_have_two && others.len() < self.values.len();
         if has_own_values && (is_local(name) || id == Id::PORT) {
             return Ok(());
         }
-        if DATA_FILES.contains(&id) {
-            let text = format!(
-                "With another {name}, a node restarts without its files. Rename them while it is stopped"
-            );
-            match self.target.is_before_restart {
-                true => return Err(Error::Refused(text)),
-                false => found.warnings.push(text),
-            }
-        }
+        found.warnings.extend(renaming);
         found.needs_restart.push(name);
         Ok(())
     }

@@ -19,7 +19,11 @@ const DEFAULT: &[u8] = b"default";
 
 /// Returns the edits in an order in which the cluster always has an administrator, and the
 /// operation keeps its own rights until the last.
-pub(super) fn compare(running: &Running<'_>, target: &Target) -> Result<Vec<Edit>, Error> {
+pub(super) fn compare(
+    running: &Running<'_>,
+    target: &Target,
+    warnings: &mut Vec<String>,
+) -> Result<Vec<Edit>, Error> {
     let file = &target.file;
     let policy = Policy {
         open_channels: running.future_text(Id::ACL_PUBSUB_DEFAULT, file) == "allchannels",
@@ -38,6 +42,25 @@ pub(super) fn compare(running: &Running<'_>, target: &Target) -> Result<Vec<Edit
     };
     let had_administrator = users.values().any(is_administrator);
 
+    let sets_password = file.stated.contains(&Id::REQUIREPASS) && !file.users.contains_key(DEFAULT);
+    let default = users.get(DEFAULT);
+    if sets_password && default.is_some_and(|it| it.flags().contains(UserFlags::OFF)) {
+        warnings.push("The user default is disabled, so requirepass lets nobody log in".into());
+    }
+    // A deployment tool may also add a password that the cluster has never had.
+    if let Some(password) =
+        (target.previous_password.as_ref()).filter(|_| !target.is_before_restart)
+    {
+        let hash = PasswordHash::of(password);
+        if !sets_password {
+            refuse!(
+                "A previous password needs a file with requirepass, and without a line for the user default"
+            );
+        } else if default.is_some_and(|it| !it.passwords().contains(&hash)) {
+            refuse!("The previous password is not a password of the user default");
+        }
+    }
+
     let mut edits = Vec::new();
     for (name, rules) in &file.users {
         let user = editor.user(name, rules).map_err(Error::Refused)?;
@@ -53,6 +76,12 @@ pub(super) fn compare(running: &Running<'_>, target: &Target) -> Result<Vec<Edit
                 Step::SetUser(printable(name)),
                 words.map(Vec::from).collect(),
             );
+            if user.accepts_any_password() {
+                warnings.push(format!(
+                    "The user {} will need no password",
+                    printable(name)
+                ));
+            }
             edits.push(((*name == running.own_user, !is_administrator(&user)), edit));
         }
         users.insert(name, user);
@@ -65,7 +94,7 @@ pub(super) fn compare(running: &Running<'_>, target: &Target) -> Result<Vec<Edit
     edits.sort_by_key(|(rank, _)| *rank);
     let mut edits = Vec::from_iter(edits.into_iter().map(|(_, edit)| edit));
     // As on a node, a line for the user `default` overrides `requirepass`.
-    if !file.users.contains_key(DEFAULT) {
+    if sets_password {
         edits.splice(..0, compare_password(running, target));
     }
     Ok(edits)

@@ -250,6 +250,7 @@ fn unsafe_file_changes_nothing() {
             "cluster-autopilot-replicas 0\ncluster-autopilot-shards 2\nsentinel-port 1",
             "must keep one shard",
         ),
+        ("cluster-node-timeout 5", "is in milliseconds"),
         ("maxclients 3", "would disconnect the nodes"),
         ("maxmemory 1kb", "leave room for 1024"),
         ("standby yes", "cannot become a standby"),
@@ -268,9 +269,15 @@ fn unsafe_file_changes_nothing() {
     harness.assert_not_applied(&wanted, "needs 3 members");
     harness.assert_not_applied(&before_restart("tls-cluster yes"), "Stop all nodes");
     harness.assert_not_applied(&before_restart("appenddirname other"), "without its files");
+    harness.assert_not_applied(&before_restart("dir /other"), "without its files");
     let mut wanted = before_restart("maxmemory-policy allkeys-lru");
     wanted.memory_limit = Some(1000);
     harness.assert_not_applied(&wanted, "leave room for");
+    (wanted.memory_limit, wanted.nodes) = (None, Some(2));
+    harness.assert_not_applied(&wanted, "Drain the others");
+    let mut wanted = target("requirepass new");
+    wanted.previous_password = Some("mistyped".into());
+    harness.assert_not_applied(&wanted, "is not a password");
 
     harness.kill(C);
     harness.advance(Duration::from_secs(8));
@@ -475,6 +482,10 @@ fn values_that_belong_to_single_nodes_and_other_spellings_are_no_difference() {
         plan.warnings[1].ends_with("keeps its own replica-priority 0"),
         "{plan:#?}"
     );
+    // One node has restarted with a new port already.
+    harness.command(B, "CONFIG SET metrics-port 9122");
+    let plan = harness.apply(&target("metrics-port 9122")).plan;
+    assert_eq!(plan.needs_restart, ["metrics-port"]);
     // `CONFIG GET` shows this value for `auto` too.
     assert_eq!(
         harness.apply(&target("repl-backlog-size 1mb")).kinds(),
@@ -508,4 +519,27 @@ fn aof_is_written_before_a_restart_that_would_load_it() {
             "{info}"
         );
     }
+    // A node that restarted with its former file would load an AOF that has ended.
+    assert_eq!(harness.apply(&before_restart("appendonly no")).kinds(), "");
+}
+
+#[test]
+fn errors_with_ever_new_texts_end_at_the_timeout() {
+    let mut harness = cluster(&THREE, "");
+    harness.intercept = Some(Box::new(|harness, request| {
+        let error = Frame::error(&format!("TRYAGAIN at {:?}", harness.world.elapsed()));
+        request
+            .bytes()
+            .ends_with(b"17\r\n")
+            .then(|| Ok(vec![error]))
+    }));
+    let trace = harness.apply_killed(&target("hz 17"), usize::MAX);
+    assert!(
+        trace
+            .result
+            .unwrap()
+            .unwrap_err()
+            .to_string()
+            .contains("TRYAGAIN")
+    );
 }
