@@ -198,6 +198,7 @@ targets! {
     }
     "node" {
         acl_rules "../../../fuzz_targets/node/acl_rules.rs"
+        apply "../../../fuzz_targets/node/apply.rs"
         archive "../../../fuzz_targets/node/archive.rs"
         autopilot "../../../fuzz_targets/node/autopilot.rs"
         bloom_chunks "../../../fuzz_targets/node/bloom_chunks.rs"

@@ -1,9 +1,12 @@
-//! Measures the survey and the planning of a rebalance that adds one shard to a cluster.
+//! Measures the survey and the planning of a rebalance that adds one shard to a cluster, and the
+//! validation of a configuration file.
 
 #![allow(missing_docs, reason = "criterion generates an undocumented function")]
 
 use criterion::{Criterion, criterion_group, criterion_main};
-use shoal_lifecycle::{Action, Address, Config, Frame, Goal, Instant, Measure, Operation};
+use shoal_lifecycle::{
+    Action, Address, Catalog, Config, ConfigFile, Frame, Goal, Host, Instant, Measure, Operation,
+};
 
 /// Returns the first replies of node `me` in a cluster whose last primary has no slots.
 fn replies(me: u16, shards: u16) -> Vec<Frame> {
@@ -51,5 +54,28 @@ fn plan(criterion: &mut Criterion) {
     }
 }
 
-criterion_group!(benches, plan);
+struct NoFiles;
+
+impl Host for NoFiles {
+    fn read(&mut self, _: &[u8]) -> Result<Vec<u8>, String> {
+        Err("no such file".into())
+    }
+
+    fn change_dir(&mut self, path: &[u8]) -> Result<Vec<u8>, String> {
+        Ok(path.into())
+    }
+}
+
+fn validate(criterion: &mut Criterion) {
+    for users in [10, 100] {
+        let line = |user| format!("user app{user} on >{user} ~app{user}:* +@read +@write\n");
+        let text = String::from_iter((0..users).map(line));
+        let parse =
+            || ConfigFile::parse_part(b"", text.as_bytes(), &mut NoFiles, Catalog::default());
+        assert!(parse().is_ok());
+        criterion.bench_function(&format!("validate {users} users"), |it| it.iter(parse));
+    }
+}
+
+criterion_group!(benches, plan, validate);
 criterion_main!(benches);
