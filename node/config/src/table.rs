@@ -242,7 +242,7 @@ options! {
     (CLUSTER_AUTH_SECRET: Option<Vec<u8>>, "cluster-auth-secret", "", CREDENTIAL, "", SENSITIVE),
     /// Whether the autopilot runs, which keeps the cluster at its target layout. Needs
     /// `cluster-managed`. The configuration file only seeds this option and the next four; change
-    /// them with `CLUSTER CONFIG-SET`.
+    /// them with `shoal apply` or `CLUSTER CONFIG-SET`.
     (CLUSTER_AUTOPILOT: bool, "cluster-autopilot", "", BOOL, "no", MUTABLE),
     /// The quantity that the autopilot evens out between the shards, if any.
     (CLUSTER_AUTOPILOT_BALANCE: &str, "cluster-autopilot-balance", "", BALANCE_MODES, "slots", MUTABLE),
@@ -369,7 +369,7 @@ options! {
     (CLUSTER_START_UNSHARDED: bool, "cluster-start-unsharded", "", BOOL, "no", IMMUTABLE),
     /// Databases that each live in one slot, such as `0-15`. Needs `cluster-managed`. The
     /// configuration file only seeds this cluster-wide option, and then implies enough
-    /// `cluster-databases`; change it with `CLUSTER CONFIG-SET`.
+    /// `cluster-databases`; change it with `shoal apply` or `CLUSTER CONFIG-SET`.
     (CLUSTER_UNSHARDED_DATABASES: shoal_slots::DatabaseSet, "cluster-unsharded-databases", "", DATABASE_NUMBERS, "", IMMUTABLE),
     /// Number of commands with large replies that `COMMANDLOG` keeps. As in Valkey.
     (COMMANDLOG_LARGE_REPLY_MAX_LEN: usize, "commandlog-large-reply-max-len", "", int(0, LONG_MAX), "128", MUTABLE),
@@ -579,7 +579,7 @@ options! {
     (MIN_STRING_SIZE_AVOID_COPY_REPLY_THREADED: u32, "min-string-size-avoid-copy-reply-threaded", "", int(0, INT_MAX), "65536", HIDDEN | SILENT | LENIENT),
     /// Number of replicas that must store a write before synchronous replication acknowledges it.
     /// The configuration file only seeds this cluster-wide option; change it with
-    /// `CLUSTER CONFIG-SET`.
+    /// `shoal apply` or `CLUSTER CONFIG-SET`.
     (MIN_SYNC_REPLICAS: u16, "min-sync-replicas", "", int(0, 15), "1", IMMUTABLE),
     /// Has no effect. Listeners do not use Multipath TCP.
     (MPTCP: bool, "mptcp", "", BOOL, "no", IMMUTABLE | UNIMPLEMENTED | LENIENT),
@@ -809,14 +809,15 @@ options! {
     (SYNC_PROMOTE_NEWEST_COPY: bool, "sync-promote-newest-copy", "", BOOL, "no", MUTABLE),
     /// Length in milliseconds of the lease with which a primary answers reads without waiting for
     /// its replicas. `0` means that every read waits. The configuration file only seeds this
-    /// cluster-wide option; change it with `CLUSTER CONFIG-SET`.
+    /// cluster-wide option; change it with `shoal apply` or `CLUSTER CONFIG-SET`.
     (SYNC_READ_LEASE: u16, "sync-read-lease", "", int(0, 60_000), "0", IMMUTABLE),
     /// Milliseconds for which a member of the sync set may leave data unacknowledged before the
     /// primary proposes its removal.
     (SYNC_REPLICA_TIMEOUT: Duration, "sync-replica-timeout", "", millis(1, INT_MAX), "1000", MUTABLE),
     /// Whether replies wait until the sync set has stored the data that they reflect. With `optin`,
     /// only connections that send `CLIENT SYNC-REPLICATION ON` wait. Needs voters. The
-    /// configuration file only seeds this cluster-wide option; change it with `CLUSTER CONFIG-SET`.
+    /// configuration file only seeds this cluster-wide option; change it with `shoal apply` or
+    /// `CLUSTER CONFIG-SET`.
     (SYNC_REPLICATION: shoal_slots::SyncMode, "sync-replication", "", SYNC_MODES, "no", IMMUTABLE),
     /// Whether log messages are also sent to syslog.
     (SYSLOG_ENABLED: bool, "syslog-enabled", "", BOOL, "no", IMMUTABLE),

@@ -141,8 +141,8 @@ pub(super) fn overridden_settings(cluster: &ClusterView, _: Instant, findings: &
                 names(cluster, &nodes)
             ),
             "These values of the files are not in force, so a password that was changed only there \
-             has not changed. Set them with CLUSTER CONFIG-SET or ACL SETUSER, or correct the files \
-             and restart the nodes",
+             has not changed. Put them into force with shoal apply, or correct the files and restart \
+             the nodes",
         ));
     }
 }
