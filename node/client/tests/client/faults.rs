@@ -6,7 +6,7 @@ use shoal_client_tokio::{Applied, ErrorKind, Topic, Watch};
 use shoal_sim::HostId;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::network::{TICK, simulate, simulate_standalone};
+use crate::network::{TICK, simulate, simulate_setups, simulate_standalone};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -100,7 +100,7 @@ fn dropped_future_is_not_retried_after_a_failover() {
 
 #[test]
 fn canceled_blocking_command_takes_no_later_element() {
-    simulate(1, 3, async |network| {
+    simulate_setups(3, async |network| {
         let client = network.client().await;
         assert!(
             timeout(SECOND, client.query::<()>(("BLPOP", "a", 0)))
@@ -145,7 +145,7 @@ fn blocking_commands_outlast_the_timeouts_and_follow_a_failover() {
 
 #[test]
 fn watch_starts_again_if_its_connection_is_lost() {
-    simulate(1, 3, async |network| {
+    simulate_setups(3, async |network| {
         let (client, mut attempts) = (network.client().await, 0);
         let attempt = |watch: Watch| {
             attempts += 1;
@@ -228,7 +228,7 @@ fn script_without_keys_finds_the_new_primary() {
 
 #[test]
 fn watch_gives_up_at_the_timeout_and_succeeds_for_many_competing_tasks() {
-    simulate(1, 3, async |network| {
+    simulate_setups(3, async |network| {
         let client = network.client().await;
         let conflict = async |watch: Watch| {
             client.query::<()>(("INCR", "a")).await?;

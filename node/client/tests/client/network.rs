@@ -9,7 +9,7 @@ use std::sync::mpsc::{self, Receiver, Sender};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use shoal_client_tokio::{Address, Builder, Client};
+use shoal_client_tokio::{Address, Applied, Builder, Client, Error, ErrorKind};
 use shoal_proxy::Instant;
 use shoal_sim::{Connection, HostId, Loss, Options, Slot, World};
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf, duplex};
@@ -36,6 +36,19 @@ pub(crate) struct Network {
     names: RefCell<BTreeMap<String, HostId>>,
     proxy: RefCell<Option<SimulatedProxy>>,
     dials: (Sender<Dial>, Receiver<Dial>),
+    pub(crate) setup: Setup,
+}
+
+/// A cluster, and the way in which [`Network::builder`] reaches it.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Setup {
+    /// The nodes' own ports.
+    Direct,
+    /// A proxy in front of three shards.
+    Sharded,
+    /// A proxy in front of three nodes with `recommended.conf`. They form one managed shard, whose
+    /// databases are unsharded.
+    Recommended,
 }
 
 struct Link {
@@ -48,6 +61,54 @@ struct Link {
 
 /// Runs `test` with a cluster of three shards and `nodes` nodes.
 pub(crate) fn simulate<T>(seed: u64, nodes: u32, test: impl AsyncFnOnce(&Network) -> T) -> T {
+    drive(three_shards(seed, nodes), Setup::Direct, test)
+}
+
+/// Runs `test` in each [`Setup`]. The clusters with three shards have `nodes` nodes.
+#[expect(clippy::print_stdout, reason = "a failure must name its setup")]
+pub(crate) fn simulate_setups(nodes: u32, test: impl AsyncFn(&Network)) {
+    for setup in [Setup::Direct, Setup::Sharded, Setup::Recommended] {
+        println!("{setup:?}");
+        match setup {
+            Setup::Recommended => simulate_recommended(&test),
+            _ => drive(three_shards(1, nodes), setup, &test),
+        }
+    }
+}
+
+/// Runs `test` in [`Setup::Recommended`].
+pub(crate) fn simulate_recommended(test: impl AsyncFnOnce(&Network)) {
+    let options = Options {
+        nodes: 3,
+        conf: format!(
+            "{}cluster-name test\ncluster-founders node-0 node-1 node-2\ncluster-seeds nodes\n\
+             cluster-auth-secret 0123456789abcdef0123456789abcdef\n",
+            include_str!("../data/recommended.conf")
+        ),
+        ..Options::default()
+    };
+    let mut world = World::stopped(1, options);
+    let hosts = world.hosts();
+    world.set_dns("nodes", &hosts);
+    for &host in &hosts {
+        world.set_dns(&format!("node-{}", host.0), &[host]);
+    }
+    hosts.iter().for_each(|it| world.restart(*it).unwrap());
+    let is_ready = |world: &mut World, host| {
+        let info = world.command(host, &["CLUSTER", "INFO"]);
+        let info = String::from_utf8(info.unwrap_or_default()).unwrap();
+        info.contains("cluster_membership:member")
+            && !info.contains("cluster_membership_detail")
+            && !info.contains("cluster_refusing_clients")
+    };
+    while !world.is_fully_healthy() || !hosts.iter().all(|it| is_ready(&mut world, *it)) {
+        assert!(world.elapsed() < Duration::from_secs(120));
+        world.run_for(10 * TICK).unwrap();
+    }
+    drive(world, Setup::Recommended, test);
+}
+
+fn three_shards(seed: u64, nodes: u32) -> World {
     let options = Options {
         nodes,
         node_timeout: Duration::from_secs(1),
@@ -57,7 +118,7 @@ pub(crate) fn simulate<T>(seed: u64, nodes: u32, test: impl AsyncFnOnce(&Network
     let mut world = World::preconfigured(seed, options, 3).unwrap();
     let is_ready = |world: &World| world.is_fully_healthy();
     world.run_until(Duration::from_secs(60), is_ready).unwrap();
-    drive(world, test)
+    world
 }
 
 /// Runs `test` with two servers that are not in cluster mode.
@@ -67,10 +128,16 @@ pub(crate) fn simulate_standalone<T>(test: impl AsyncFnOnce(&Network) -> T) -> T
         conf: "cluster-enabled no\nrepl-diskless-sync-delay 0\n".into(),
         ..Options::default()
     };
-    drive(World::new(1, options), test)
+    drive(World::new(1, options), Setup::Direct, test)
 }
 
-fn drive<T>(world: World, test: impl AsyncFnOnce(&Network) -> T) -> T {
+#[track_caller]
+pub(crate) fn failure(result: Result<(), Error>) -> (ErrorKind, Applied) {
+    let error = result.unwrap_err();
+    (error.kind(), error.applied())
+}
+
+fn drive<T>(world: World, setup: Setup, test: impl AsyncFnOnce(&Network) -> T) -> T {
     let seed = world.seed();
     let network = Network {
         world: world.into(),
@@ -79,6 +146,7 @@ fn drive<T>(world: World, test: impl AsyncFnOnce(&Network) -> T) -> T {
         names: RefCell::default(),
         proxy: RefCell::default(),
         dials: mpsc::channel(),
+        setup,
     };
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().start_paused(true).build().unwrap();
@@ -97,7 +165,10 @@ impl Network {
     }
 
     pub(crate) fn builder(&self) -> Builder {
-        self.builder_for(&HostId(0).ip().to_string())
+        match self.setup {
+            Setup::Direct => self.builder_for(&HostId(0).ip().to_string()),
+            Setup::Sharded | Setup::Recommended => self.builder_for(PROXY),
+        }
     }
 
     pub(crate) fn builder_for(&self, host: &str) -> Builder {
@@ -122,6 +193,15 @@ impl Network {
 
     pub(crate) fn owner_of(&self, key: &str) -> HostId {
         self.world().owner_of(key.as_bytes()).unwrap()
+    }
+
+    pub(crate) fn replicas_of(&self, key: &str) -> Vec<HostId> {
+        let (owner, world) = (self.owner_of(key), self.world());
+        let primary = |host| world.gossip(host).and_then(|it| it.myself().primary);
+        let hosts = world.hosts().into_iter();
+        hosts
+            .filter(|it| primary(*it) == world.id_of(owner))
+            .collect()
     }
 
     /// Sends a command to a node over a separate connection, and returns the raw reply.
@@ -202,7 +282,9 @@ impl Network {
             let (near, stream) = duplex(SOCKET_BUFFER);
             if address.host == PROXY {
                 let _ = client.send(near);
-                let proxy = proxy.get_or_insert_with(|| SimulatedProxy::new(now, world.seed()));
+                let splits = self.setup == Setup::Direct;
+                let proxy =
+                    proxy.get_or_insert_with(|| SimulatedProxy::new(now, world.seed(), splits));
                 proxy.accept(now, stream);
             } else if let Some(host) = host.filter(|&host| world.is_running(host))
                 && client.send(near).is_ok()

@@ -19,9 +19,9 @@ pub(crate) struct SimulatedProxy {
 }
 
 impl SimulatedProxy {
-    pub(crate) fn new(now: Instant, seed: u64) -> Self {
+    pub(crate) fn new(now: Instant, seed: u64, splits_transactions: bool) -> Self {
         let mut config = Config::new(Address::new(HostId(0).ip().to_string(), 7000));
-        (config.protected_mode, config.splits_transactions) = (false, true);
+        (config.protected_mode, config.splits_transactions) = (false, splits_transactions);
         Self {
             proxy: Proxy::new(config, now, seed),
             opening: BTreeMap::new(),

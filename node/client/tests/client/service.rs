@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use shoal_client_tokio::{
-    Applied, Builder, Client, ConnectionEvent, Credentials, Error, ErrorKind, Event, Script, Topic,
-    Watch,
+    Applied, Builder, Client, ConnectionEvent, Credentials, ErrorKind, Event, Script, Topic, Watch,
 };
 use shoal_sim::HostId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -16,14 +15,11 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tracing::span::{Attributes, Id, Record};
 
-use crate::network::{Network, PROXY, TICK, simulate, simulate_standalone};
+use crate::network::{
+    Network, PROXY, TICK, failure, simulate, simulate_setups, simulate_standalone,
+};
 
 const SECOND: Duration = Duration::from_secs(1);
-
-fn failure(result: Result<(), Error>) -> (ErrorKind, Applied) {
-    let error = result.unwrap_err();
-    (error.kind(), error.applied())
-}
 
 #[test]
 fn commands_with_two_keys_take_no_more_round_trips_than_those_with_one() {
@@ -320,7 +316,7 @@ async fn error_of_an_extension_is_not_taken_for_an_unknown_command() {
 
 #[test]
 fn code_of_an_error_in_a_pipeline_is_its_first_word() {
-    simulate(1, 3, async |network| {
+    simulate_setups(3, async |network| {
         let script = Script::new("return {err = 'SOLDOUT'}");
         let mut pipeline = network.client().await.pipeline();
         let result = pipeline.add(script.call("a", ())).query::<()>().await;

@@ -6,7 +6,7 @@ use shoal_client_tokio::{Address, Client, ConnectionEvent, Event, Subscriber, To
 use shoal_sim::HostId;
 use tokio::time::{sleep, timeout};
 
-use crate::network::{Network, simulate};
+use crate::network::{Network, simulate, simulate_setups};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -58,7 +58,7 @@ const MESSAGES: [&str; 3] = ["b=3", "news=1", "user.7=2"];
 
 #[test]
 fn each_topic_delivers_once_until_it_is_unsubscribed() {
-    simulate(1, 3, async |network| {
+    simulate_setups(3, async |network| {
         let client = network.client().await;
         let mut subscriber = subscribed(&client).await;
         sleep(SECOND).await;
@@ -78,7 +78,7 @@ fn each_topic_delivers_once_until_it_is_unsubscribed() {
 
 #[test]
 fn subscription_survives_the_cancellation_of_a_concurrent_call() {
-    simulate(1, 3, async |network| {
+    simulate_setups(3, async |network| {
         let client = network.client().await;
         let mut subscriber = client.subscriber();
         subscriber.subscribe(Topic::channel("other")).await.unwrap();
