@@ -6,10 +6,8 @@ use std::time::Duration;
 use shoal_client::{Address, Destination, Frame, Request, SlotMap};
 use tokio::sync::broadcast::Receiver;
 
-use crate::effect::Effect;
 use crate::engine::Handle;
 use crate::route::{Route, Scope};
-use crate::wait::{self, Confirmation};
 use crate::{
     Builder, Command, ConnectionEvent, Error, FromReply, Pipeline, Scan, Script, Subscriber,
     ToArgs, Transaction, Watch, broadcast, mget, transaction,
@@ -50,17 +48,34 @@ impl Client {
     }
 
     /// Returns a clone on which each write waits up to `timeout` until `replicas` replicas have it,
-    /// as with `WAIT`. If fewer do, the error is [`Unconfirmed`](crate::ErrorKind::Unconfirmed), and
-    /// the write has been applied. Unlike in `WAIT`, zero does not mean forever.
+    /// as with `WAIT`. Unlike in `WAIT`, zero does not mean forever.
     ///
-    /// This applies to [`query`](Self::query), [`eval`](Self::eval) and transactions. Each such
-    /// write takes a connection of its own, so it is not ordered with concurrent calls. Writes in a
-    /// pipeline, and those for several nodes or a chosen one, are refused.
+    /// If fewer replicas confirm a write, the error is [`Unconfirmed`](crate::ErrorKind::Unconfirmed).
+    /// The write has been applied, and [`Error::into_reply`] returns its reply:
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # use shoal_client_tokio::{Client, Error};
+    /// async fn next_job(client: &Client) -> Result<Option<String>, Error> {
+    ///     let client = client.with_wait(1, Duration::from_millis(50));
+    ///     // The job has left the list, even if no replica has confirmed that.
+    ///     client.query(("LPOP", "jobs")).await.or_else(Error::into_reply)
+    /// }
+    /// ```
+    ///
+    /// Confirmed writes, including scripts, pipelines and transactions, share a second connection to
+    /// each node, so they are ordered only with each other. One `WAIT` covers the writes in flight,
+    /// with the highest `replicas` and the longest `timeout` among them, and later writes are sent
+    /// when it returns. A blocking command and a [watch](Self::watch) use their own connection.
+    /// Writes for several nodes or a chosen one are refused.
+    ///
+    /// `WAIT` covers the changes that its connection has made. A write that changes nothing, such
+    /// as a repeated `DEL`, therefore confirms an earlier one only if both used the same connection.
+    /// A proxy is one node to the client, so a shard without enough replicas can leave the writes
+    /// to other shards unconfirmed too.
     #[must_use]
     pub fn with_wait(&self, replicas: u32, timeout: Duration) -> Self {
-        let handle = self
-            .handle
-            .with_confirmation(Confirmation { replicas, timeout });
+        let handle = self.handle.with_confirmation(replicas, timeout);
         Self { handle }
     }
 
@@ -83,20 +98,7 @@ impl Client {
         }
         let (request, effect) = (route.request(&self.handle), route.effect);
         drop(command);
-        if self.handle.confirmation(effect).is_some() {
-            return Box::pin(self.query_confirmed(request, effect)).await;
-        }
         effect.convert(self.handle.call(request).await.0)
-    }
-
-    async fn query_confirmed<T: FromReply>(
-        &self,
-        request: Request,
-        effect: Effect,
-    ) -> Result<T, Error> {
-        let (answer, reservation) = wait::call(&self.handle.with_deadline(), request, effect).await;
-        let confirmed = wait::confirm(reservation.as_ref()).await;
-        wait::combine(effect.convert(answer), confirmed)
     }
 
     /// Reads the values of `keys`, which may be in different slots. The keys of one slot are read

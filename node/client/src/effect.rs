@@ -1,8 +1,10 @@
 //! The rules that decide whether a command was applied, given its result.
 
+use shoal_client::Cause;
 use shoal_resp::Frame;
 
 use crate::engine::Answer;
+use crate::error::TIMED_OUT;
 use crate::{Applied, Error, ErrorKind, FromReply};
 
 /// The changes that a command can make.
@@ -68,12 +70,28 @@ pub(crate) struct Tally {
     first_error: Option<Error>,
     /// The number of commands before the first error.
     succeeded: usize,
+    /// The reason why the first unconfirmed write is so.
+    unconfirmed: Option<String>,
 }
 
 impl Tally {
+    /// Records whether a write is unconfirmed. Returns the answer that it would otherwise have.
+    pub(crate) fn note_confirmation(&mut self, answer: Answer) -> Answer {
+        match answer {
+            Err(shoal_client::Error::OutcomeUnknown(Cause::Unconfirmed {
+                reply, reason, ..
+            })) => {
+                let reason = reason.replace(&Cause::Canceled.to_string(), TIMED_OUT);
+                self.unconfirmed.get_or_insert(reason);
+                Ok(*reply)
+            }
+            answer => answer,
+        }
+    }
+
     /// Records the result of one command. Returns its reply, or a null if it has failed.
     pub(crate) fn add(&mut self, effect: Effect, answer: Answer) -> Frame {
-        let result = effect.check(answer);
+        let result = effect.check(self.note_confirmation(answer));
         if effect != Effect::Read {
             let applied = result
                 .as_ref()
@@ -90,22 +108,28 @@ impl Tally {
 
     /// Records the results of a list of commands, and converts the array of their replies.
     pub(crate) fn list<T: FromReply>(
+        mut self,
         results: impl Iterator<Item = (Effect, Answer)>,
     ) -> Result<T, Error> {
-        let mut tally = Self::default();
-        let replies = Frame::array(results.map(|(effect, answer)| tally.add(effect, answer)));
-        let position = tally.succeeded + 1;
+        let replies = Frame::array(results.map(|(effect, answer)| self.add(effect, answer)));
+        let position = self.succeeded + 1;
         let locate = |error: Error| error.with_context(&format!(", in command {position}"));
-        tally.first_error = tally.first_error.map(locate);
-        tally.finish(replies)
+        self.first_error = self.first_error.map(locate);
+        self.finish(replies)
     }
 
     /// Converts `reply` if no command has failed. An error describes the commands as a whole.
     pub(crate) fn finish<T: FromReply>(self, reply: Frame) -> Result<T, Error> {
         let applied = self.applied.unwrap_or(Applied::No);
-        match self.first_error {
-            Some(error) => Err(error.with_applied(applied)),
-            None => T::from_reply(reply)
+        match (self.first_error, self.unconfirmed) {
+            // With this verdict, the error of a read would hide the missing replicas.
+            (Some(error), Some(reason)) if applied == Applied::Yes => {
+                let reason = format!("{reason}; {}", error.without_command(""));
+                Err(Error::unconfirmed(&reason, reply))
+            }
+            (Some(error), _) => Err(error.with_applied(applied)),
+            (None, Some(reason)) => Err(Error::unconfirmed(&reason, reply)),
+            (None, None) => T::from_reply(reply)
                 .map_err(|error| Error::new(ErrorKind::Conversion, applied, error)),
         }
     }

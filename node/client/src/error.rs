@@ -2,9 +2,12 @@
 
 use std::fmt;
 
-use shoal_client::Cause;
+use shoal_client::{Cause, Frame};
 
-use crate::login;
+use crate::{FromReply, login};
+
+/// The text for [`Cause::Canceled`]. Only a timeout cancels a request whose caller is still waiting.
+pub(crate) const TIMED_OUT: &str = "the request timed out";
 
 /// The failure of a command or of a connection attempt. [`applied`](Self::applied) says whether the
 /// command has changed any data.
@@ -18,7 +21,12 @@ pub struct Error {
     code_len: usize,
     /// Whether [`Client::watch`](crate::Client::watch) should start again.
     pub(crate) restarts_watch: bool,
+    reply: Option<Reply>,
 }
+
+/// The reply to an unconfirmed write. The `Debug` output omits it, because errors are logged.
+#[derive(Clone, Eq, PartialEq)]
+struct Reply(Box<Frame>);
 
 /// Whether a failed command has changed data.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
@@ -60,7 +68,8 @@ pub enum ErrorKind {
     Conversion,
     /// A watched key has changed.
     Conflict,
-    /// Too few replicas have [confirmed](crate::Client::with_wait) a write.
+    /// Too few replicas have [confirmed](crate::Client::with_wait) a write. [`Error::into_reply`]
+    /// returns its reply.
     Unconfirmed,
 }
 
@@ -84,6 +93,25 @@ impl Error {
         code.filter(|_| self.kind == ErrorKind::Reply)
     }
 
+    /// Converts the reply to an [unconfirmed](ErrorKind::Unconfirmed) write, as the call would have
+    /// done after a confirmation. In a pipeline or a transaction, a read that has failed is a null.
+    ///
+    /// # Errors
+    /// Returns any other error unchanged. Fails if the reply cannot be converted.
+    pub fn into_reply<T: FromReply>(self) -> Result<T, Self> {
+        let Some(Reply(reply)) = self.reply else {
+            return Err(self);
+        };
+        T::from_reply(*reply).map_err(|error| Self::new(ErrorKind::Conversion, Applied::Yes, error))
+    }
+
+    pub(crate) fn unconfirmed(reason: &str, reply: Frame) -> Self {
+        Self {
+            reply: Some(Reply(Box::new(reply))),
+            ..Self::new(ErrorKind::Unconfirmed, Applied::Yes, reason)
+        }
+    }
+
     pub(crate) fn new(kind: ErrorKind, applied: Applied, message: impl fmt::Display) -> Self {
         let message = message.to_string();
         Self {
@@ -92,6 +120,7 @@ impl Error {
             code_len: message.find(' ').unwrap_or(message.len()),
             message,
             restarts_watch: false,
+            reply: None,
         }
     }
 
@@ -123,8 +152,7 @@ impl Error {
             shoal_client::Error::OutcomeUnknown(_) => Applied::Maybe,
         };
         match failure.cause() {
-            // Only a timeout cancels a request whose caller is still waiting.
-            Cause::Canceled => Self::new(ErrorKind::Timeout, applied, "the request timed out"),
+            Cause::Canceled => Self::new(ErrorKind::Timeout, applied, TIMED_OUT),
             cause => Self::new(kind_of(cause), applied, cause),
         }
     }
@@ -176,3 +204,9 @@ impl fmt::Display for Error {
 }
 
 impl std::error::Error for Error {}
+
+impl fmt::Debug for Reply {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("..")
+    }
+}

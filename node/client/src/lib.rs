@@ -13,6 +13,7 @@ mod error;
 mod login;
 mod mget;
 mod pipeline;
+mod reservation;
 mod route;
 mod scan;
 mod script;
@@ -21,7 +22,6 @@ mod subscriber;
 mod tls;
 mod transaction;
 mod url;
-mod wait;
 
 pub use builder::Builder;
 pub use client::Client;

@@ -54,7 +54,6 @@ impl Pipeline {
         if route.blocks_for().is_some() || (!standalone && route.scope() != Scope::One) {
             return Err(route.refuse("cannot be part of a pipeline; use `Client::query`"));
         }
-        route.check_unconfirmed(&self.handle)?;
         let (request, is_wide) = route.pipelined_request(standalone);
         self.requests.push(request);
         self.needs_sequence |= is_wide;
@@ -67,7 +66,7 @@ impl Pipeline {
     /// # Errors
     /// Returns the first error. [`Error::applied`] describes the pipeline as a whole.
     pub async fn query<T: FromReply>(&mut self) -> Result<T, Error> {
-        Tally::list(self.run().await?)
+        Tally::default().list(self.run().await?)
     }
 
     /// Runs the commands, and returns a separate result for each.
@@ -87,7 +86,11 @@ impl Pipeline {
             false => 0,
         };
         self.refusal.take().map_or(Ok(()), Err)?;
-        let requests = requests.into_iter().map(|it| it.in_sequence(sequence));
+        // To keep their order, the reads must use the connection of any confirmed writes.
+        let write = effects.iter().copied().find(|it| *it != Effect::Read);
+        let (handle, effect) = (&self.handle, write.unwrap_or(Effect::Read));
+        let requests =
+            (requests.into_iter()).map(|it| handle.confirmed(it.in_sequence(sequence), effect));
         let answers = self.handle.call_all(requests).await;
         Ok(effects.into_iter().zip(answers))
     }

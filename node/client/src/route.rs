@@ -107,11 +107,10 @@ impl<'a> Route<'a> {
 
     /// Fails if the command would have to wait for replicas, which the caller cannot arrange.
     pub(crate) fn check_unconfirmed(&self, handle: &Handle) -> Result<(), Error> {
-        let advice = "cannot wait for replicas here; send it alone, in a transaction, or without \
-                      `Client::with_wait`";
-        match handle.confirmation(self.effect) {
-            Some(_) => Err(self.refuse(advice)),
-            None => Ok(()),
+        let advice = "cannot wait for replicas here; send it without `Client::with_wait`";
+        match handle.confirms(self.effect) {
+            true => Err(self.refuse(advice)),
+            false => Ok(()),
         }
     }
 
@@ -140,7 +139,7 @@ impl<'a> Route<'a> {
     /// Returns the request for the node that owns the command's keys.
     pub(crate) fn request(&self, handle: &Handle) -> Request {
         let build = |destination| self.request_to(destination);
-        self.keys().request(self.effect, handle, build)
+        handle.confirmed(self.keys().request(self.effect, handle, build), self.effect)
     }
 
     /// Returns the request for a pipeline, and whether the pipeline needs a sequence of its own.

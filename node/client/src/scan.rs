@@ -5,8 +5,8 @@ use std::fmt;
 use shoal_client::{Address, Bytes, Cause, Destination, Frame, Slot, SlotMap};
 
 use crate::effect::Effect;
+use crate::reservation::Reservation;
 use crate::route::Route;
-use crate::wait::Reservation;
 use crate::{Applied, Client, Command, Error, ErrorKind, FromReply};
 
 /// An iterator over keys, from [`Client::scan`].

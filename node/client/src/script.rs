@@ -5,10 +5,10 @@ use std::fmt::Write;
 use sha1::{Digest, Sha1};
 use shoal_client::{Cause, Frame, Request};
 
-use crate::effect::{Effect, is_partial};
+use crate::effect::{Effect, Tally, is_partial};
 use crate::engine::Handle;
 use crate::route::{Keys, Route};
-use crate::{Applied, Command, Error, FromReply, ToArgs, wait};
+use crate::{Applied, Command, Error, FromReply, ToArgs};
 
 /// A Lua script, for [`Client::eval`](crate::Client::eval).
 #[derive(Clone, Debug)]
@@ -50,30 +50,25 @@ impl Script {
         // A script can write and then return NOSCRIPT itself, so that text does not prove that it
         // has not run. SCRIPT EXISTS in the same transaction does.
         let exists: Vec<&[u8]> = vec![b"SCRIPT", b"EXISTS", self.sha1.as_bytes()];
-        let mut result = None;
         if may_check(&handle, keys, &exists).await? {
             let commands = [exists, call.args().iter().collect()];
             let build = |destination| Request::transaction(destination, commands);
             let request = keys.request(Effect::Partial, &handle, build);
-            result = match wait::call(&handle, request, Effect::Partial).await {
-                (Ok(reply), _) if has_not_run(&reply) => None,
-                (Ok(Frame::Array(replies)), reservation) => {
-                    let reply = replies.into_vec().pop().unwrap_or(Frame::Null);
-                    Some((Ok(reply), reservation))
-                }
+            let request = handle.confirmed(request, Effect::Partial);
+            let mut tally = Tally::default();
+            let answer = match tally.note_confirmation(handle.call(request).await.0) {
+                Ok(reply) if has_not_run(&reply) => None,
+                Ok(Frame::Array(replies)) => replies.into_vec().pop().map(Ok),
                 other => Some(other),
             };
-        }
-        let (answer, reservation) = match result {
-            Some(result) => result,
-            None => {
-                let call = Command::new(("EVAL", &self.source, operands));
-                let request = Route::of(handle.catalog(), &call)?.request(&handle);
-                wait::call(&handle, request, Effect::Partial).await
+            if let Some(answer) = answer {
+                let reply = tally.add(Effect::Partial, answer);
+                return tally.finish(reply);
             }
-        };
-        let confirmed = wait::confirm(reservation.as_ref()).await;
-        wait::combine(Effect::Partial.convert(answer), confirmed)
+        }
+        let call = Command::new(("EVAL", &self.source, operands));
+        let request = Route::of(handle.catalog(), &call)?.request(&handle);
+        Effect::Partial.convert(handle.call(request).await.0)
     }
 }
 

@@ -8,8 +8,8 @@ use tokio::time::Instant;
 
 use crate::effect::{Effect, Tally};
 use crate::engine::{Answer, Handle};
+use crate::reservation::Reservation;
 use crate::route::{Keys, Route, Scope};
-use crate::wait::{self, Reservation};
 use crate::{Applied, Command, Error, ErrorKind, FromReply, ToArgs};
 
 /// The longest delay before the second attempt of a watch. The delay doubles with each attempt.
@@ -47,20 +47,18 @@ impl Transaction {
     /// # Errors
     /// Returns the first error. A server does not roll back, so if one command fails during
     /// execution, the others are still applied.
-    pub async fn query<T: FromReply>(mut self) -> Result<T, Error> {
-        self.handle = self.handle.with_deadline();
+    pub async fn query<T: FromReply>(self) -> Result<T, Error> {
         let routes = self
             .commands
             .iter()
             .map(|it| Route::of(self.handle.catalog(), it));
         let routes = routes.collect::<Result<Vec<_>, _>>()?;
         let request = self.request(&routes)?;
-        let read_only = routes.iter().all(|route| route.effect == Effect::Read);
-        let (answer, reservation) = match &self.watch {
-            Some(watch) => (watch.call(request).await?, None),
-            None if read_only => wait::call(&self.handle, request, Effect::Read).await,
-            None => wait::call(&self.handle, request, Effect::Partial).await,
-        };
+        let mut tally = Tally::default();
+        let answer = tally.note_confirmation(match &self.watch {
+            Some(watch) => watch.call(request).await?,
+            None => self.handle.call(request).await.0,
+        });
         // An error in place of the array means that the node has discarded the transaction.
         let replies = match Effect::Atomic.check(answer)? {
             Frame::Array(replies) if replies.len() == routes.len() => replies.into_vec(),
@@ -75,14 +73,8 @@ impl Transaction {
                 return Err(Error::new(ErrorKind::Conversion, Applied::Maybe, message));
             }
         };
-        let watched = self.watch.as_ref().filter(|_| !read_only);
-        let confirmed =
-            wait::confirm(watched.map(|it| &it.reserved).or(reservation.as_ref())).await;
         let effects = routes.iter().map(|route| route.effect);
-        wait::combine(
-            Tally::list(effects.zip(replies.into_iter().map(Ok))),
-            confirmed,
-        )
+        tally.list(effects.zip(replies.into_iter().map(Ok)))
     }
 
     fn request(&self, routes: &[Route<'_>]) -> Result<Request, Error> {
@@ -107,7 +99,7 @@ impl Transaction {
         Ok(if read_only {
             request.read_only()
         } else {
-            request
+            self.handle.confirmed(request, Effect::Partial)
         })
     }
 }

@@ -21,6 +21,15 @@ pub(crate) enum Outcome {
     TooLong(Cause),
 }
 
+impl Outcome {
+    pub(crate) fn into_result(self) -> Result<Frame, Cause> {
+        match self {
+            Self::Reply(reply) | Self::ScriptReply(reply) => Ok(reply),
+            Self::Unsent(cause) | Self::Lost(cause) | Self::TooLong(cause) => Err(cause),
+        }
+    }
+}
+
 #[derive(Default)]
 pub(crate) struct Assembly {
     frames: usize,
@@ -39,7 +48,7 @@ impl Assembly {
             }
             Shape::BareScript => return Some(Outcome::ScriptReply(frame)),
             Shape::Script => self.frames > 1,
-            Shape::Transaction { commands } => self.frames > commands,
+            Shape::Transaction { commands } => self.frames > commands as usize,
             Shape::Subscription => self.frames > 0 || frame.as_error().is_none(),
         };
         if is_last {

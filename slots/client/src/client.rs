@@ -123,7 +123,8 @@ impl ClusterClient {
     ///
     /// A request that has not been written is never sent, and its result is
     /// [`NotApplied`](crate::Error::NotApplied). A request that has been written may still execute,
-    /// but is not retried. If it has a connection of its own, that connection is closed.
+    /// but is not retried. If it has a connection of its own, that connection is closed. A write that
+    /// waits for its confirmation fails with [`Cause::Unconfirmed`].
     pub fn cancel(&mut self, now: Instant, request: RequestId) {
         self.give_up(now, request, Cause::Canceled);
     }
@@ -272,6 +273,10 @@ impl ClusterClient {
                     let network = &mut self.network;
                     self.scheduler.handle_outcome(now, id, outcome, network);
                 }
+                Ok(Some(Incoming::Outcome(Origin::Wait, outcome))) => {
+                    let (batch, network) = (open.take_batch(), &mut self.network);
+                    (self.scheduler).handle_wait(connection, batch, outcome, network);
+                }
                 Ok(Some(Incoming::Outcome(Origin::RoleCheck, Outcome::Reply(hello)))) => {
                     if self.network.role.update(now, &hello) {
                         self.network.leave_demoted_server(now, connection);
@@ -389,11 +394,7 @@ impl ClusterClient {
         origin: Origin,
         outcome: Outcome,
     ) {
-        let result = match outcome {
-            Outcome::Reply(reply) | Outcome::ScriptReply(reply) => Ok(reply),
-            Outcome::Unsent(cause) | Outcome::Lost(cause) | Outcome::TooLong(cause) => Err(cause),
-        };
-        let network = &mut self.network;
+        let (result, network) = (outcome.into_result(), &mut self.network);
         let (discovery, config) = (&mut network.discovery, &network.config);
         let event = match origin {
             Origin::Refresh => discovery.handle_result(now, node, result, config),
@@ -412,7 +413,7 @@ impl ClusterClient {
 
     /// Closes a connection and fails its exchanges. `cause` receives the address of the node.
     fn abort(&mut self, now: Instant, id: ConnectionId, cause: impl FnOnce(Address) -> Cause) {
-        let Some(connection) = self.network.pool.close(id) else {
+        let Some(mut connection) = self.network.pool.close(id) else {
             return;
         };
         let node = connection.address().clone();
@@ -424,6 +425,8 @@ impl ClusterClient {
         if cause != Cause::Canceled && !(is_idle && matches!(cause, Cause::Timeout(_))) {
             self.failures.push_back((id, cause.clone()));
         }
+        let (batch, failure) = (connection.take_batch(), Outcome::Lost(cause.clone()));
+        (self.scheduler).handle_wait(id, batch, failure, &mut self.network);
         for (origin, outcome) in connection.abort(&cause) {
             match origin {
                 Origin::Request(id) => {

@@ -3,6 +3,7 @@
 use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::string::ToString;
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use bytes::BytesMut;
@@ -10,6 +11,7 @@ use shoal_resp::{Decoder, Frame, Version};
 use shoal_slots::{Address, Instant};
 
 use crate::assembly::{Assembly, Outcome};
+use crate::confirmation::{Batch, Confirmation};
 use crate::outbox::Outbox;
 use crate::rejection::{Rejection, error_text};
 use crate::request::encode;
@@ -41,6 +43,7 @@ pub(crate) struct Connection {
     /// The exchanges that await their replies, oldest first. The oldest is never withdrawn.
     exchanges: VecDeque<Exchange>,
     assembly: Assembly,
+    batch: Batch,
     last_progress: Instant,
     /// The last time at which the connection was reported as late.
     reported_late: Instant,
@@ -55,6 +58,8 @@ pub(crate) struct Connection {
 pub(crate) enum Role {
     /// All ordinary requests for the node.
     Shared,
+    /// All confirmed requests for the node, whose WAIT would delay the ordinary ones.
+    Confirming,
     /// One blocking request or one WATCH. After an ASK redirection of WATCH, `asking` is set and
     /// ASKING precedes every request.
     Reserved { asking: bool },
@@ -73,6 +78,19 @@ struct Exchange {
     blocks_for: Option<Duration>,
 }
 
+impl Exchange {
+    /// Returns the exchange for a command of the client itself.
+    const fn own(origin: Origin, start: u64) -> Self {
+        Self {
+            origin,
+            shape: Shape::Command,
+            asking: false,
+            start,
+            blocks_for: None,
+        }
+    }
+}
+
 /// The sender of a command.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Origin {
@@ -83,6 +101,8 @@ pub(crate) enum Origin {
     StateCheck,
     /// The query for the role of a standalone server.
     RoleCheck,
+    /// The WAIT for the connection's [`Batch`].
+    Wait,
     /// A command whose reply does not matter, such as the UNWATCH that ends a reservation.
     Ignored,
     Request(RequestId),
@@ -115,6 +135,7 @@ impl Connection {
             is_reply_too_long: false,
             exchanges: VecDeque::new(),
             assembly: Assembly::default(),
+            batch: Batch::default(),
             last_progress: now,
             reported_late: now,
             extended_at: now,
@@ -146,15 +167,28 @@ impl Connection {
 
     /// Queues a command of the client itself.
     pub(crate) fn send_command(&mut self, now: Instant, origin: Origin, args: &[&[u8]]) {
-        let exchange = Exchange {
-            origin,
-            shape: Shape::Command,
-            asking: false,
-            start: self.outbox.end(),
-            blocks_for: None,
-        };
-        self.begin(now, exchange);
+        self.begin(now, Exchange::own(origin, self.outbox.end()));
         encode(args, self.outbox.buffer());
+    }
+
+    /// Adds an answered write to the batch, and queues the WAIT if the write is the first.
+    pub(crate) fn confirm(&mut self, now: Instant, id: RequestId) {
+        if self.batch.requests.is_empty() {
+            let wait = core::mem::take(&mut self.batch.next);
+            let exchange = Exchange {
+                blocks_for: Some(wait.timeout()),
+                ..Exchange::own(Origin::Wait, self.outbox.end())
+            };
+            self.begin(now, exchange);
+            encode(&wait.command(), self.outbox.buffer());
+            self.batch.end = self.outbox.end();
+        }
+        self.batch.requests.push(id);
+    }
+
+    /// Returns the requests of the batch, whose WAIT has ended.
+    pub(crate) fn take_batch(&mut self) -> Vec<RequestId> {
+        core::mem::take(&mut self.batch.requests)
     }
 
     /// Queues a request, preceded by ASKING if `asking` is set. Returns the offset of its start.
@@ -165,6 +199,13 @@ impl Connection {
         request: &Request,
         asking: bool,
     ) -> u64 {
+        if let Some(wait) = request.wait() {
+            // Earlier writes may have ended without a WAIT, for example with an error reply.
+            if self.exchanges.is_empty() {
+                self.batch.next = Confirmation::default();
+            }
+            self.batch.next = self.batch.next.max(wait);
+        }
         let start = self.outbox.end();
         let asking = asking || self.role == Role::Reserved { asking: true };
         let exchange = Exchange {
@@ -215,6 +256,7 @@ impl Connection {
     pub(crate) fn output(&self) -> &[u8] {
         self.outbox.unwritten(match self.is_in_handshake() {
             true => self.handshake_end,
+            false if !self.batch.requests.is_empty() => self.batch.end,
             false => u64::MAX,
         })
     }
@@ -302,9 +344,10 @@ impl Connection {
     pub(crate) fn deadline(&self, config: &Config) -> Option<Instant> {
         if !self.is_waiting() {
             return match self.role {
-                Role::Shared | Role::Spare if self.is_retired => Some(self.last_progress),
+                Role::Reserved { .. } => None,
+                _ if self.is_retired => Some(self.last_progress),
                 Role::Spare => Some(self.last_progress + SPARE_TIMEOUT),
-                Role::Shared | Role::Reserved { .. } => None,
+                Role::Shared | Role::Confirming => None,
             };
         }
         let timeout = match self.is_established() {
@@ -340,8 +383,9 @@ impl Connection {
     /// Returns the next time at which to report the connection as late, if it stays silent.
     pub(crate) fn late_at(&self, config: &Config) -> Option<Instant> {
         let interval = config.late_after.max(Duration::from_millis(1));
-        let can_be_late = self.is_waiting() && self.blocks_for().is_none();
-        can_be_late.then(|| self.last_progress.max(self.reported_late) + interval)
+        let due = self.last_progress + self.blocks_for().unwrap_or_default();
+        let can_be_late = self.is_waiting() && !self.is_blocked();
+        can_be_late.then(|| due.max(self.reported_late) + interval)
     }
 
     pub(crate) const fn report_late(&mut self, now: Instant) {
@@ -358,14 +402,13 @@ impl Connection {
         self.requests().take_while(move |_| is_silent)
     }
 
-    /// Returns the requests that await their replies, oldest first.
+    /// Returns the requests that await their confirmations or replies, oldest first.
     pub(crate) fn requests(&self) -> impl Iterator<Item = RequestId> {
-        self.exchanges
-            .iter()
-            .filter_map(|exchange| match exchange.origin {
-                Origin::Request(id) => Some(id),
-                _ => None,
-            })
+        let unanswered = self.exchanges.iter().filter_map(|it| match it.origin {
+            Origin::Request(id) => Some(id),
+            _ => None,
+        });
+        self.batch.requests.iter().copied().chain(unanswered)
     }
 
     /// Records whether the slot map shows that the node has been replaced.
@@ -373,8 +416,13 @@ impl Connection {
         self.replaced_at = is_replaced.then(|| self.replaced_at.unwrap_or(now));
     }
 
+    /// Returns whether the node is executing a blocking request.
+    pub(crate) fn is_blocked(&self) -> bool {
+        self.blocks_for().is_some() && self.role != Role::Confirming
+    }
+
     /// Returns the timeout of the blocking command that the node is executing, if any.
-    pub(crate) fn blocks_for(&self) -> Option<Duration> {
+    fn blocks_for(&self) -> Option<Duration> {
         let oldest = self.exchanges.front().filter(|_| self.has_written)?;
         oldest.blocks_for
     }

@@ -1,14 +1,15 @@
 //! The reasons why a request has no reply.
 
+use alloc::boxed::Box;
 use alloc::string::String;
 
-use shoal_resp::DecodeError;
+use shoal_resp::{DecodeError, Frame};
 use shoal_slots::Address;
 
 use crate::Request;
 
 /// The failure of a request. An ordinary error reply, such as WRONGTYPE, is a
-/// [`Frame`](crate::Frame) instead.
+/// [`Frame`] instead.
 ///
 /// ```
 /// use shoal_client::{Address, ClusterClient, Config, Destination, Error, Event, Instant, Request};
@@ -87,6 +88,15 @@ pub enum Cause {
     /// The request would exceed the limit of the [`Config`](crate::Config) with this name.
     #[error("the limit {0} has been reached")]
     Limit(&'static str),
+    /// The node has executed a [confirmed](Request::confirmed) write, but a failover could undo it.
+    #[error("{reason}")]
+    #[non_exhaustive]
+    Unconfirmed {
+        /// The reply to the write.
+        reply: Box<Frame>,
+        /// The number of replicas that have confirmed the write, or the failure of WAIT, as text.
+        reason: String,
+    },
 }
 
 /// The error of [`submit`](crate::ClusterClient::submit) when the client holds too many requests.

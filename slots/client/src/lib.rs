@@ -6,6 +6,7 @@ extern crate alloc;
 mod assembly;
 mod client;
 mod config;
+mod confirmation;
 mod connection;
 mod discovery;
 mod error;

@@ -43,6 +43,18 @@ pub(crate) enum Verdict {
     Retry(Cause, Option<Box<Redirection>>),
 }
 
+impl Verdict {
+    /// Returns whether the attempt has executed a write that WAIT must follow.
+    pub(crate) fn needs_confirmation(&self, pending: &Pending) -> bool {
+        let (Self::Finish(Ok(reply)), Some(_)) = (self, pending.request.wait()) else {
+            return false;
+        };
+        let is_transaction = matches!(pending.request.shape, Shape::Transaction { .. });
+        let has_failed = reply.as_error().is_some() || (is_transaction && reply.is_null());
+        !has_failed && !pending.is_canceled
+    }
+}
+
 impl Network {
     /// Returns the account whose limits apply to `request`.
     pub(crate) fn account_of(&self, request: &Request) -> u64 {
@@ -71,7 +83,12 @@ impl Network {
         }
         let connection = self.connection_for(now, pending, lane)?;
         let open = self.pool.for_sending(connection).ok_or(Cause::Closed)?;
-        if pending.request.is_exclusive() && !matches!(open.role, Role::Reserved { .. }) {
+        let is_suitable = match open.role {
+            Role::Reserved { .. } => true,
+            Role::Confirming => !pending.request.is_exclusive(),
+            _ => !pending.request.is_exclusive() && pending.request.confirmation.is_none(),
+        };
+        if !is_suitable {
             return Err(Cause::Unsupported);
         }
         if !lane.try_begin(connection, access) {
@@ -133,7 +150,10 @@ impl Network {
             }
         };
         if !request.is_exclusive() {
-            return Ok(self.pool.shared(now, address, &self.config));
+            return Ok(match request.confirmation {
+                Some(_) => self.pool.confirming(now, address, &self.config),
+                None => self.pool.shared(now, address, &self.config),
+            });
         }
         let reserved = match request.quirk {
             Some(Quirk::Interrupts) => self.pool.reserve_bare(now, address, &self.config),
@@ -145,6 +165,7 @@ impl Network {
     fn may_use_replica(&self, request: &Request) -> bool {
         self.config.read_from_replicas
             && request.read_only
+            && request.confirmation.is_none()
             && request.quirk != Some(Quirk::NeedsPrimary)
     }
 
@@ -164,11 +185,17 @@ impl Network {
             self.pool.get_mut(connection)?.role = Role::Reserved { asking };
             return Some(connection);
         }
-        let request = &pending.request;
+        if !verdict.needs_confirmation(pending) {
+            self.end_reservation(&pending.request, connection);
+        }
+        None
+    }
+
+    /// Releases `connection` if it was reserved for `request` alone.
+    pub(crate) fn end_reservation(&mut self, request: &Request, connection: ConnectionId) {
         if request.is_exclusive() && !matches!(request.target, Target::Connection(_)) {
             self.pool.release(connection);
         }
-        None
     }
 
     /// Decides whether the outcome of an attempt is final, and updates the slot map.
@@ -349,10 +376,10 @@ impl Network {
     /// Returns the first time at which a connection needs attention.
     fn scan(&self) -> Option<Instant> {
         let deadlines = self.pool.iter().flat_map(|(_, connection)| {
-            let check = match connection.blocks_for() {
+            let check = match connection.is_blocked() {
                 _ if self.config.standalone => None,
-                Some(_) => self.discovery.old_at(),
-                None => connection.late_at(&self.config),
+                true => self.discovery.old_at(),
+                false => connection.late_at(&self.config),
             };
             let check = check.map(|at| at.max(self.discovery.not_before()));
             [connection.deadline(&self.config), check]
@@ -365,7 +392,7 @@ impl Network {
     pub(crate) fn check_silence(&mut self, now: Instant) -> Vec<ConnectionId> {
         let mut late = Vec::new();
         for (id, connection) in self.pool.iter_mut().filter(|_| !self.config.standalone) {
-            if connection.blocks_for().is_some() {
+            if connection.is_blocked() {
                 self.discovery.refresh_if_old(now);
             } else if connection.late_at(&self.config).is_some_and(|at| at <= now) {
                 connection.report_late(now);

@@ -1,4 +1,4 @@
-//! The open connections: one shared connection per node, and those that requests have reserved.
+//! The open connections: those that the requests for a node share, and reserved ones.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -18,6 +18,7 @@ pub struct ConnectionId(u64);
 pub(crate) struct Pool {
     connections: BTreeMap<ConnectionId, Connection>,
     shared: HashMap<Address, ConnectionId, FixedState>,
+    confirming: HashMap<Address, ConnectionId, FixedState>,
     /// The spare connections. The one that was released last is at the end.
     spare: Vec<ConnectionId>,
     /// The connections that have been given output since the driver last polled them.
@@ -41,6 +42,23 @@ impl Pool {
         self.make_room(config);
         let id = self.open(Connection::new(now, address.clone(), Role::Shared, config));
         self.shared.insert(address.clone(), id);
+        id
+    }
+
+    /// Like [`Self::shared`], for confirmed requests.
+    pub(crate) fn confirming(
+        &mut self,
+        now: Instant,
+        address: &Address,
+        config: &Config,
+    ) -> ConnectionId {
+        if let Some(&id) = self.confirming.get(address) {
+            return id;
+        }
+        self.make_room(config);
+        let role = Role::Confirming;
+        let id = self.open(Connection::new(now, address.clone(), role, config));
+        self.confirming.insert(address.clone(), id);
         id
     }
 
@@ -92,6 +110,7 @@ impl Pool {
     /// Makes later requests use new connections. The old ones close when they are idle.
     pub(crate) fn retire_all(&mut self) {
         self.shared.clear();
+        self.confirming.clear();
         self.spare.clear();
         self.iter_mut().for_each(|(_, it)| it.is_retired = true);
     }
@@ -138,6 +157,7 @@ impl Pool {
         match connection.role {
             _ if connection.is_retired => {}
             Role::Shared => drop(self.shared.remove(connection.address())),
+            Role::Confirming => drop(self.confirming.remove(connection.address())),
             Role::Spare => self.spare.retain(|&spare| spare != id),
             Role::Reserved { .. } => {}
         }
@@ -171,7 +191,7 @@ impl Pool {
 
     /// Returns the number of reserved and spare connections.
     pub(crate) fn unshared(&self) -> usize {
-        self.connections.len() - self.shared.len()
+        self.connections.len() - self.shared.len() - self.confirming.len()
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (ConnectionId, &Connection)> {

@@ -10,6 +10,7 @@ use shoal_resp::{ReplyWriter, Version};
 use shoal_slots::{Address, Slot};
 
 use crate::ConnectionId;
+use crate::confirmation::Confirmation;
 use crate::shape::{Quirk, Shape, classify};
 
 const MULTI: &[u8] = b"*1\r\n$5\r\nMULTI\r\n";
@@ -38,6 +39,7 @@ pub struct Request {
     pub(crate) quirk: Option<Quirk>,
     /// Whether the request's connection stays reserved after a success.
     pub(crate) reserves: bool,
+    pub(crate) confirmation: Option<Confirmation>,
     pub(crate) sequence: u64,
     /// The time for which the node may be silent, if that exceeds the response timeout.
     pub(crate) patience: Duration,
@@ -114,6 +116,7 @@ impl Request {
             blocks_for: None,
             quirk,
             reserves: false,
+            confirmation: None,
             sequence: 0,
             patience: Duration::ZERO,
         }
@@ -128,7 +131,7 @@ impl Request {
         destination: Destination,
         commands: impl IntoIterator<Item = impl AsRef<[A]>>,
     ) -> Self {
-        let (mut bytes, mut count, mut supported) = (MULTI.to_vec(), 0, true);
+        let (mut bytes, mut count, mut supported) = (MULTI.to_vec(), 0_usize, true);
         let mut quirk = None;
         for args in commands {
             encode(args.as_ref(), &mut bytes);
@@ -140,9 +143,9 @@ impl Request {
             count += 1;
         }
         bytes.extend_from_slice(EXEC);
-        let shape = match supported {
-            true => Shape::Transaction { commands: count },
-            false => Shape::Unsupported,
+        let shape = match u32::try_from(count) {
+            Ok(commands) if supported => Shape::Transaction { commands },
+            _ => Shape::Unsupported,
         };
         Self::encoded(destination, bytes, shape, quirk)
     }
@@ -168,11 +171,28 @@ impl Request {
     }
 
     /// Sends the request on a connection of its own, which stays reserved after a success, as it
-    /// does for [`watch`](Self::watch). A [blocking](Self::blocking) WAIT on that connection then
-    /// confirms the request's writes.
+    /// does for [`watch`](Self::watch).
     #[must_use]
     pub const fn reserving(mut self) -> Self {
         self.reserves = true;
+        self
+    }
+
+    /// Withholds the reply until WAIT reports that `replicas` replicas have the write. If fewer do
+    /// after `timeout`, the request fails with [`Cause::Unconfirmed`](crate::Cause::Unconfirmed),
+    /// which contains the reply. An error reply, and the reply to a [read-only](Self::read_only)
+    /// request, are returned without WAIT.
+    ///
+    /// Confirmed requests share a second connection to each primary, and are ordered only with each
+    /// other. One WAIT covers all writes that are in flight on it, with the highest `replicas` and
+    /// the longest `timeout` among them, and the next writes are sent when it returns.
+    ///
+    /// A [blocking](Self::blocking) request is confirmed on its own connection. So is one for
+    /// [`Destination::connection`], which must be reserved. A [reserving](Self::reserving) request
+    /// or a subscription cannot be confirmed.
+    #[must_use]
+    pub fn confirmed(mut self, replicas: u32, timeout: Duration) -> Self {
+        self.confirmation = Some(Confirmation::new(replicas, timeout));
         self
     }
 
@@ -208,11 +228,19 @@ impl Request {
         self.blocks_for.is_some() || self.reserves
     }
 
+    /// Returns the WAIT that must follow the request, if any.
+    pub(crate) fn wait(&self) -> Option<Confirmation> {
+        self.confirmation.filter(|_| !self.read_only)
+    }
+
     pub(crate) fn is_supported(&self, protocol: Version) -> bool {
+        let is_confirmed = self.confirmation.is_some();
         match self.shape {
             Shape::Unsupported => false,
-            Shape::Subscription => protocol == Version::Resp3 && !self.is_exclusive(),
-            _ => !(self.reserves && matches!(self.target, Target::Connection(_))),
+            Shape::Subscription => {
+                protocol == Version::Resp3 && !self.is_exclusive() && !is_confirmed
+            }
+            _ => !(self.reserves && (is_confirmed || matches!(self.target, Target::Connection(_)))),
         }
     }
 

@@ -2,6 +2,8 @@
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
+use alloc::string::ToString;
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use foldhash::fast::FixedState;
@@ -10,9 +12,11 @@ use hashbrown::hash_map::Entry;
 use shoal_slots::{Instant, Slot};
 
 use crate::assembly::Outcome;
+use crate::confirmation::count;
 use crate::lane::{Access, Lane};
 use crate::network::{Network, Verdict};
 use crate::rejection::is_refusal;
+use crate::request::Target;
 use crate::shape::Quirk;
 use crate::window::{Pending, Window};
 use crate::{Cause, Config, ConnectionId, Error, Full, Reply, Request, RequestId};
@@ -38,15 +42,19 @@ pub(crate) struct Scheduler {
 enum LaneKey {
     /// A sequence, and a slot unless the requests have no keys.
     Shared(u64, Option<Slot>),
+    /// The same for confirmed requests, which use other connections.
+    Confirmed(u64, Option<Slot>),
     /// The lane of a request that is not ordered with any other.
     Own(RequestId),
 }
 
 impl LaneKey {
     const fn of(id: RequestId, request: &Request) -> Self {
+        let slot = request.target.slot();
         match request.is_exclusive() || request.target.is_fixed() {
             true => Self::Own(id),
-            false => Self::Shared(request.sequence, request.target.slot()),
+            false if request.confirmation.is_some() => Self::Confirmed(request.sequence, slot),
+            false => Self::Shared(request.sequence, slot),
         }
     }
 }
@@ -101,6 +109,13 @@ impl Scheduler {
     ) -> Option<ConnectionId> {
         let pending = self.window.pending(id).filter(|it| !it.is_canceled)?;
         pending.is_canceled = true;
+        if let Some((_, connection)) = pending.unconfirmed {
+            let is_own = pending.request.is_exclusive()
+                || matches!(pending.request.target, Target::Connection(_));
+            let result = pending.confirm(&Err(cause.to_string()))?;
+            self.window.deliver(Reply::new(id, result));
+            return is_own.then_some(connection);
+        }
         let (attempt, request) = (pending.attempt, &pending.request);
         let (is_exclusive, read_only) = (request.is_exclusive(), request.read_only);
         let is_withdrawn = attempt.is_some_and(|attempt| {
@@ -142,7 +157,16 @@ impl Scheduler {
         let verdict = network.judge(now, pending, outcome, attempt.connection);
         let connection = network.settle_reservation(pending, &verdict, attempt.connection);
         let access = Access::of(&pending.request);
+        let needs_confirmation = verdict.needs_confirmation(pending);
         match verdict {
+            Verdict::Finish(Ok(reply)) if needs_confirmation => {
+                lane.finish(id, access, true);
+                pending.unconfirmed = Some((Box::new(reply), attempt.connection));
+                // The reply has just arrived, so its connection is open.
+                if let Some(open) = network.pool.for_sending(attempt.connection) {
+                    open.confirm(now, id);
+                }
+            }
             Verdict::Finish(Ok(_)) if lane.is_premature_read(access) => {
                 lane.reject(id, access, now);
             }
@@ -205,6 +229,25 @@ impl Scheduler {
         send_waiting(now, lane, &mut self.window, network);
         if lane.is_idle() {
             entry.remove();
+        }
+    }
+
+    /// Finishes the writes of a batch, given the outcome of their WAIT on `connection`.
+    pub(crate) fn handle_wait(
+        &mut self,
+        connection: ConnectionId,
+        batch: Vec<RequestId>,
+        outcome: Outcome,
+        network: &mut Network,
+    ) {
+        let count = count(outcome);
+        for id in batch {
+            if let Some(pending) = self.window.pending(id) {
+                network.end_reservation(&pending.request, connection);
+                let canceled = Err(Error::OutcomeUnknown(Cause::Canceled));
+                let result = pending.confirm(&count).unwrap_or(canceled);
+                self.window.finish(Reply::new(id, result));
+            }
         }
     }
 

@@ -6,7 +6,7 @@ pub(crate) enum Shape {
     /// One reply.
     Command,
     /// One reply for MULTI, one for each command, and one for EXEC.
-    Transaction { commands: usize },
+    Transaction { commands: u32 },
     /// One reply each for MULTI, the script call and EXEC. A script can return any error text, but
     /// its reply is nested in that of EXEC, where it cannot be mistaken for a rejection.
     Script,

@@ -2,6 +2,7 @@
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
+use alloc::string::String;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
@@ -60,6 +61,8 @@ pub(crate) struct Pending {
     pub(crate) last_failure: Option<Box<Cause>>,
     /// The attempt in progress, if any.
     pub(crate) attempt: Option<Attempt>,
+    /// The reply to a write that waits for its confirmation, and the connection of its WAIT.
+    pub(crate) unconfirmed: Option<(Box<Frame>, ConnectionId)>,
     /// Whether the request was canceled. Its reply is then out already, and the request remains
     /// only until its lane and its connection no longer refer to it.
     pub(crate) is_canceled: bool,
@@ -84,6 +87,12 @@ pub(crate) struct Redirection {
 }
 
 impl Pending {
+    /// Returns the result of a write that waits for its confirmation, given that of its WAIT.
+    pub(crate) fn confirm(&mut self, count: &Result<i64, String>) -> Option<Result<Frame, Error>> {
+        let (reply, _) = self.unconfirmed.take()?;
+        Some(self.request.confirmation?.judge(*reply, count))
+    }
+
     /// Returns whether the last attempt ended with an ASK redirection.
     pub(crate) fn is_asking(&self) -> bool {
         self.redirection.as_ref().is_some_and(|it| it.asking)
@@ -126,6 +135,7 @@ impl Window {
             redirection: None,
             last_failure: None,
             attempt: None,
+            unconfirmed: None,
             is_canceled: false,
             account,
             charge,

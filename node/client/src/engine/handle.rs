@@ -18,7 +18,6 @@ use super::subscriptions::Subscriptions;
 use super::{Answer, ConnectionEvent, Engine, Events, TimerTask};
 use crate::connector::Connector;
 use crate::effect::Effect;
-use crate::wait::Confirmation;
 
 /// The most requests and bytes of one caller in a batch. A longer pipeline is sent in parts,
 /// so that it neither exceeds the client's limits nor delays other callers for long.
@@ -32,7 +31,8 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(10 * 365 * 86_400);
 pub(crate) struct Handle {
     owner: Arc<Owner>,
     limit: Limit,
-    confirmation: Option<Confirmation>,
+    /// The number of replicas that must confirm each write, and the time that they may take.
+    confirmation: Option<(u32, Duration)>,
 }
 
 /// Stops the engine when the last handle is dropped. The engine's tasks do not count.
@@ -99,16 +99,24 @@ impl Handle {
         }
     }
 
-    pub(crate) fn with_confirmation(&self, confirmation: Confirmation) -> Self {
+    pub(crate) fn with_confirmation(&self, replicas: u32, timeout: Duration) -> Self {
         Self {
-            confirmation: Some(confirmation),
+            confirmation: Some((replicas, timeout)),
             ..self.clone()
         }
     }
 
-    /// Returns the WAIT that must follow a command with this effect, if any.
-    pub(crate) fn confirmation(&self, effect: Effect) -> Option<Confirmation> {
-        self.confirmation.filter(|_| effect != Effect::Read)
+    /// Returns whether replicas must confirm a command with this effect.
+    pub(crate) fn confirms(&self, effect: Effect) -> bool {
+        self.confirmation.is_some() && effect != Effect::Read
+    }
+
+    /// Adds the wait for replicas that a command with this effect needs, if any.
+    pub(crate) fn confirmed(&self, request: Request, effect: Effect) -> Request {
+        match self.confirmation.filter(|_| effect != Effect::Read) {
+            Some((replicas, timeout)) => request.confirmed(replicas, timeout),
+            None => request,
+        }
     }
 
     /// Returns a value for [`Request::in_sequence`] that no other caller has. It is far from the

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
 
 mod commands;
+mod confirmation;
 mod connecting;
 mod conversion;
 mod faults;

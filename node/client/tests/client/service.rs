@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use shoal_client_tokio::{
-    Applied, Builder, Client, ConnectionEvent, Credentials, ErrorKind, Event, Script, Topic, Watch,
+    Applied, Builder, Client, ConnectionEvent, Credentials, ErrorKind, Event, Script, Topic,
 };
 use shoal_sim::HostId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -173,38 +173,6 @@ fn client_follows_a_standalone_failover_behind_a_name() {
 }
 
 #[test]
-fn writes_wait_for_replicas_and_say_if_too_few_have_confirmed() {
-    simulate(1, 6, async |network| {
-        let script = Script::new("return redis.call('INCR', KEYS[1])");
-        for replicas in [1, 2] {
-            let client = network.client().await.with_wait(replicas, SECOND / 2);
-            let watched = async |watch: Watch| watch.transaction().add(("INCR", "a")).query().await;
-            for result in [
-                client.query::<()>(("INCR", "a")).await,
-                client.eval(&script, "a", ()).await,
-                client.transaction().add(script.call("a", ())).query().await,
-                client.watch("a", watched).await,
-            ] {
-                let failure = result.err().map(|it| (it.kind(), it.applied()));
-                assert_eq!(
-                    failure,
-                    (replicas == 2).then_some((ErrorKind::Unconfirmed, Applied::Yes))
-                );
-            }
-            for refused in [
-                client.pipeline().add(("INCR", "a")).query().await,
-                client.query("FLUSHALL").await,
-            ] {
-                assert_eq!(failure(refused), (ErrorKind::Unsupported, Applied::No));
-            }
-            assert_eq!(client.query(("GET", "a")).await, Ok(4 * replicas));
-            let mistyped = client.query::<Vec<i64>>(("INCR", "b")).await.unwrap_err();
-            assert_eq!(mistyped.kind() == ErrorKind::Unconfirmed, replicas == 2);
-        }
-    });
-}
-
-#[test]
 fn scan_and_mget_cover_all_shards_and_scan_reports_interruptions() {
     simulate(1, 3, async |network| {
         let (client, keys) = (network.client().await, Vec::from_iter(0..100_u32));
@@ -276,18 +244,6 @@ fn scan_misses_no_key_if_the_name_of_its_server_moves() {
             assert_eq!(found.len(), pairs.len());
         });
     }
-}
-
-#[test]
-fn transaction_and_its_wait_share_one_timeout() {
-    simulate(1, 3, async |network| {
-        let client = network.client().await;
-        let client = client.with_timeout(3 * SECOND).with_wait(1, 2 * SECOND);
-        network.command(HostId(0), "CLIENT PAUSE 2000 WRITE");
-        let result = client.transaction().add(("INCR", "b")).query::<()>().await;
-        let text = result.unwrap_err().to_string();
-        assert_eq!(text, "WAIT has failed: the request timed out (applied)");
-    });
 }
 
 #[tokio::test]
