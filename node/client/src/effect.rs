@@ -2,6 +2,7 @@
 
 use shoal_client::Cause;
 use shoal_resp::Frame;
+use shoal_slots::Rejection;
 
 use crate::engine::Answer;
 use crate::error::TIMED_OUT;
@@ -45,7 +46,7 @@ impl Effect {
         let text = reply.as_error()?;
         let applied = match self {
             Self::Read => Applied::No,
-            _ if is_partial(reply) => Applied::Maybe,
+            _ if Rejection::may_follow_effect(text) => Applied::Maybe,
             Self::Atomic => Applied::No,
             Self::Unknown if BEFORE_EXECUTION.iter().any(|it| text.starts_with(it)) => Applied::No,
             Self::Partial | Self::Unknown => Applied::Maybe,
@@ -53,13 +54,6 @@ impl Effect {
         let text = String::from_utf8_lossy(text);
         Some(Error::new(ErrorKind::Reply, applied, text))
     }
-}
-
-/// Returns whether a proxy has split the command, and only some of the parts have succeeded.
-pub(crate) fn is_partial(reply: &Frame) -> bool {
-    reply
-        .as_error()
-        .is_some_and(|it| it.starts_with(b"PARTIAL "))
 }
 
 /// The combined result of several commands.

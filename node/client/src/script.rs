@@ -4,8 +4,9 @@ use std::fmt::Write;
 
 use sha1::{Digest, Sha1};
 use shoal_client::{Cause, Frame, Request};
+use shoal_slots::Rejection;
 
-use crate::effect::{Effect, Tally, is_partial};
+use crate::effect::{Effect, Tally};
 use crate::engine::Handle;
 use crate::route::{Keys, Route};
 use crate::{Applied, Command, Error, FromReply, ToArgs};
@@ -94,6 +95,6 @@ async fn may_check(handle: &Handle, keys: Keys<'_>, exists: &[&[u8]]) -> Result<
 /// Returns whether the node lacks the script, or has discarded the transaction.
 fn has_not_run(reply: &Frame) -> bool {
     let exists = reply.as_items().and_then(<[Frame]>::first);
-    let is_discarded = reply.as_error().is_some() && !is_partial(reply);
+    let is_discarded = (reply.as_error()).is_some_and(|it| !Rejection::may_follow_effect(it));
     is_discarded || exists.and_then(Frame::as_items) == Some(&[Frame::Integer(0)])
 }

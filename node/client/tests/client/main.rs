@@ -6,6 +6,7 @@ mod commands;
 mod confirmation;
 mod connecting;
 mod conversion;
+mod errors;
 mod faults;
 mod network;
 mod proxy;

@@ -7,10 +7,9 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use shoal_client_tokio::{
-    Applied, Builder, Client, ConnectionEvent, Credentials, ErrorKind, Event, Script, Topic,
+    Applied, Client, ConnectionEvent, Credentials, ErrorKind, Event, Script, Topic,
 };
 use shoal_sim::HostId;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tracing::span::{Attributes, Id, Record};
@@ -243,30 +242,6 @@ fn scan_misses_no_key_if_the_name_of_its_server_moves() {
             }
             assert_eq!(found.len(), pairs.len());
         });
-    }
-}
-
-#[tokio::test]
-async fn error_of_an_extension_is_not_taken_for_an_unknown_command() {
-    for (reply, applied) in [
-        ("-ERR unknown command 'CART.ADD'\r\n", Applied::No),
-        ("-ERR unknown product\r\n", Applied::Maybe),
-        ("-ERR wrong number of items\r\n", Applied::Maybe),
-    ] {
-        let connect = move |_| {
-            let (near, mut far) = tokio::io::duplex(1024);
-            tokio::spawn(async move {
-                for reply in ["+PONG\r\n", reply] {
-                    assert_ne!(far.read(&mut [0; 1024]).await.unwrap(), 0);
-                    far.write_all(reply.as_bytes()).await.unwrap();
-                }
-            });
-            std::future::ready(Ok(near))
-        };
-        let builder = Builder::from_url("cache?cluster=no&protocol=2").unwrap();
-        let client = builder.connector(connect).connect().await.unwrap();
-        let result = client.query(("CART.ADD", "a")).await;
-        assert_eq!(failure(result), (ErrorKind::Reply, applied), "{reply}");
     }
 }
 
