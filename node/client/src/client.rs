@@ -189,7 +189,8 @@ impl Client {
         transaction::watch(&self.handle, Command::new(keys), attempt).await
     }
 
-    /// Runs a script by its digest, and sends its source if the node does not have it.
+    /// Runs a script. Each connection sends the source until a call has succeeded, and then the
+    /// digest. If the node has lost the script, the call is retried with the source.
     ///
     /// # Errors
     /// As for [`query`](Self::query). A script that returns an error may have written before.

@@ -4,7 +4,7 @@ use shoal_resp::Frame;
 use shoal_slots::Address;
 
 use crate::Cause;
-use crate::rejection::error_text;
+use crate::rejection::{Rejection, error_text};
 use crate::shape::Shape;
 
 /// The result of one attempt to execute a request.
@@ -13,6 +13,8 @@ pub(crate) enum Outcome {
     Reply(Frame),
     /// A reply that a script may have written, so that its text proves nothing.
     ScriptReply(Frame),
+    /// A call by digest has not run, but a call with the script's source may.
+    NeedsSource(Cause),
     /// The attempt ended before any byte of the request was written.
     Unsent(Cause),
     /// The node may have executed the request, but there is no usable reply.
@@ -25,7 +27,10 @@ impl Outcome {
     pub(crate) fn into_result(self) -> Result<Frame, Cause> {
         match self {
             Self::Reply(reply) | Self::ScriptReply(reply) => Ok(reply),
-            Self::Unsent(cause) | Self::Lost(cause) | Self::TooLong(cause) => Err(cause),
+            Self::NeedsSource(cause)
+            | Self::Unsent(cause)
+            | Self::Lost(cause)
+            | Self::TooLong(cause) => Err(cause),
         }
     }
 }
@@ -48,11 +53,15 @@ impl Assembly {
             }
             Shape::BareScript => return Some(Outcome::ScriptReply(frame)),
             Shape::Script => self.frames > 1,
+            Shape::CheckedScript => self.frames > 2,
             Shape::Transaction { commands } => self.frames > commands as usize,
             Shape::Subscription => self.frames > 0 || frame.as_error().is_none(),
         };
         if is_last {
-            return Some(core::mem::take(self).finish(shape, frame, node));
+            return Some(match core::mem::take(self).finish(shape, frame, node) {
+                Outcome::Reply(reply) if shape == Shape::CheckedScript => checked(reply, node),
+                outcome => outcome,
+            });
         }
         match self.first_error {
             None if frame.as_error().is_some() => self.first_error = Some((self.frames, frame)),
@@ -80,5 +89,28 @@ impl Assembly {
             }
             (_, _, last) => Outcome::Reply(last),
         }
+    }
+}
+
+/// Returns the outcome of a [`Shape::CheckedScript`], given the reply to its transaction.
+fn checked(reply: Frame, node: &Address) -> Outcome {
+    let needs_source =
+        |error| Outcome::NeedsSource(Cause::Rejected(node.clone(), error_text(error)));
+    match (reply.as_items(), reply.as_error()) {
+        (Some([exists, result]), _)
+            if exists.as_items() == Some(&[Frame::Integer(0)])
+                && (result.as_error()).is_some_and(|it| it.starts_with(b"NOSCRIPT ")) =>
+        {
+            needs_source(result)
+        }
+        (_, Some(error))
+            if Rejection::parse(error).is_none() && !Rejection::may_follow_effect(error) =>
+        {
+            needs_source(&reply)
+        }
+        _ => match reply {
+            Frame::Array(all) => Outcome::ScriptReply(all.into_vec().pop().unwrap_or(Frame::Null)),
+            reply => Outcome::Reply(reply),
+        },
     }
 }

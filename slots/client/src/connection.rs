@@ -15,6 +15,7 @@ use crate::confirmation::{Batch, Confirmation};
 use crate::outbox::Outbox;
 use crate::rejection::{Rejection, error_text};
 use crate::request::encode;
+use crate::scripts::{Scripts, encode_check};
 use crate::shape::Shape;
 use crate::{Cause, Config, Request, RequestId};
 
@@ -44,6 +45,7 @@ pub(crate) struct Connection {
     exchanges: VecDeque<Exchange>,
     assembly: Assembly,
     batch: Batch,
+    pub(crate) scripts: Scripts,
     last_progress: Instant,
     /// The last time at which the connection was reported as late.
     reported_late: Instant,
@@ -101,6 +103,8 @@ pub(crate) enum Origin {
     StateCheck,
     /// The query for the role of a standalone server.
     RoleCheck,
+    /// The transaction that shows whether scripts can be called by their digest.
+    ScriptTrial,
     /// The WAIT for the connection's [`Batch`].
     Wait,
     /// A command whose reply does not matter, such as the UNWATCH that ends a reservation.
@@ -136,6 +140,7 @@ impl Connection {
             exchanges: VecDeque::new(),
             assembly: Assembly::default(),
             batch: Batch::default(),
+            scripts: Scripts::default(),
             last_progress: now,
             reported_late: now,
             extended_at: now,
@@ -206,11 +211,24 @@ impl Connection {
             }
             self.batch.next = self.batch.next.max(wait);
         }
+        let (shape, bytes) = match request.by_digest.as_deref() {
+            Some(call) if self.scripts.may_send(call) => (Shape::CheckedScript, &call.bytes),
+            Some(call) if self.scripts.begin_trial() => {
+                let exchange = Exchange {
+                    shape: Shape::Transaction { commands: 1 },
+                    ..Exchange::own(Origin::ScriptTrial, self.outbox.end())
+                };
+                self.begin(now, exchange);
+                encode_check(&call.digest, &[""; 0], self.outbox.buffer());
+                (request.shape, &request.bytes)
+            }
+            _ => (request.shape, &request.bytes),
+        };
         let start = self.outbox.end();
         let asking = asking || self.role == Role::Reserved { asking: true };
         let exchange = Exchange {
             origin: Origin::Request(id),
-            shape: request.shape,
+            shape,
             asking,
             start,
             blocks_for: request.blocks_for,
@@ -219,7 +237,7 @@ impl Connection {
         if asking {
             encode(&["ASKING"], self.outbox.buffer());
         }
-        self.outbox.buffer().extend_from_slice(&request.bytes);
+        self.outbox.buffer().extend_from_slice(bytes);
         start
     }
 
@@ -316,6 +334,11 @@ impl Connection {
                 });
             }
             if let Some(outcome) = self.assembly.add(exchange.shape, frame, &self.address) {
+                match (origin, exchange.shape) {
+                    (Origin::ScriptTrial, _) => self.scripts.end_trial(&outcome),
+                    (_, Shape::CheckedScript) => self.scripts.end_call(&outcome),
+                    _ => {}
+                }
                 self.exchanges.pop_front();
                 self.drop_withdrawn();
                 return Ok(Some(Incoming::Outcome(origin, outcome)));

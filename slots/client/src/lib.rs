@@ -18,6 +18,7 @@ mod rejection;
 mod request;
 mod role;
 mod scheduler;
+mod scripts;
 mod shape;
 mod window;
 

@@ -17,6 +17,7 @@ use crate::pool::Pool;
 use crate::rejection::{Rejection, error_text, refuses_transaction};
 use crate::request::Target;
 use crate::role::ServerRole;
+use crate::scripts::denies_source;
 use crate::shape::{Quirk, Shape};
 use crate::window::{Attempt, Pending, Redirection, Window};
 use crate::{Cause, Config, ConnectionId, Error, Request, RequestId};
@@ -213,7 +214,16 @@ impl Network {
                 return Verdict::Finish(Ok(reply));
             }
             Outcome::Reply(reply) => return self.judge_reply(now, pending, reply, connection),
+            Outcome::NeedsSource(cause) => {
+                if let Some(call) = &mut pending.request.by_digest {
+                    call.has_failed = true;
+                }
+                return Verdict::Retry(cause, pending.redirection.take());
+            }
             Outcome::ScriptReply(reply) => {
+                if reply.as_error().is_none() {
+                    self.note_script(&pending.request, connection);
+                }
                 // If the node is the wrong one, later requests should find the right one.
                 let rejection = reply.as_error().and_then(Rejection::parse);
                 if rejection.is_some_and(|rejection| rejection != Rejection::Busy) {
@@ -239,6 +249,20 @@ impl Network {
         Verdict::Retry(cause, None)
     }
 
+    /// Records that the node of `connection` probably has the script of `request`. Returns whether
+    /// the connection will call it by its digest.
+    fn note_script(&mut self, request: &Request, connection: ConnectionId) -> bool {
+        let Some((call, open)) = request
+            .by_digest
+            .as_ref()
+            .zip(self.pool.get_mut(connection))
+        else {
+            return false;
+        };
+        open.scripts.insert(call.digest);
+        open.scripts.may_send(call)
+    }
+
     fn refresh_after(&mut self, cause: &Cause) {
         if *cause != Cause::Canceled {
             self.discovery.request_refresh();
@@ -262,6 +286,8 @@ impl Network {
         let redirection = if request.shape == Shape::Script && refuses_transaction(error) {
             // The node may still run the script on its own.
             request.remove_transaction();
+            pending.redirection.take()
+        } else if denies_source(error) && self.note_script(request, connection) {
             pending.redirection.take()
         } else if self.config.standalone && error.starts_with(b"READONLY ") {
             // There is no other node to learn of, and more retries would delay the reads.

@@ -11,10 +11,11 @@ use shoal_slots::{Address, Slot};
 
 use crate::ConnectionId;
 use crate::confirmation::Confirmation;
+use crate::scripts::{DigestCall, encode_check};
 use crate::shape::{Quirk, Shape, classify};
 
-const MULTI: &[u8] = b"*1\r\n$5\r\nMULTI\r\n";
-const EXEC: &[u8] = b"*1\r\n$4\r\nEXEC\r\n";
+pub(crate) const MULTI: &[u8] = b"*1\r\n$5\r\nMULTI\r\n";
+pub(crate) const EXEC: &[u8] = b"*1\r\n$4\r\nEXEC\r\n";
 
 /// A command or a transaction, encoded and ready to submit.
 ///
@@ -33,6 +34,8 @@ pub struct Request {
     pub(crate) target: Target,
     pub(crate) bytes: Vec<u8>,
     pub(crate) shape: Shape,
+    /// A shorter form of a [`Shape::Script`], for a connection that has sent the script before.
+    pub(crate) by_digest: Option<Box<DigestCall>>,
     pub(crate) read_only: bool,
     /// The longest time for which the command blocks, if it is a blocking command.
     pub(crate) blocks_for: Option<Duration>,
@@ -112,6 +115,7 @@ impl Request {
             target: destination.0,
             bytes,
             shape,
+            by_digest: None,
             read_only: false,
             blocks_for: None,
             quirk,
@@ -148,6 +152,23 @@ impl Request {
             _ => Shape::Unsupported,
         };
         Self::encoded(destination, bytes, shape, quirk)
+    }
+
+    /// Lets the client send `call`, an EVALSHA with the same effect, in place of this request's EVAL.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn or_by_digest(mut self, call: &[impl AsRef<[u8]>]) -> Self {
+        let digest = call.get(1).and_then(|it| it.as_ref().try_into().ok());
+        if let Some(digest) = digest.filter(|_| self.shape == Shape::Script) {
+            let mut bytes = Vec::with_capacity(256);
+            encode_check(&digest, call, &mut bytes);
+            self.by_digest = Some(Box::new(DigestCall {
+                digest,
+                bytes,
+                has_failed: false,
+            }));
+        }
+        self
     }
 
     /// Declares that the request changes no data. The client then repeats it after a connection
@@ -220,7 +241,10 @@ impl Request {
     /// [`max_request_bytes`](crate::Config::max_request_bytes).
     #[must_use]
     pub const fn encoded_len(&self) -> usize {
-        self.bytes.len()
+        match &self.by_digest {
+            Some(call) => self.bytes.len() + call.bytes.len(),
+            None => self.bytes.len(),
+        }
     }
 
     /// Returns whether the request needs a connection of its own.
@@ -248,7 +272,7 @@ impl Request {
     pub(crate) fn remove_transaction(&mut self) {
         self.bytes.truncate(self.bytes.len() - EXEC.len());
         self.bytes.drain(..MULTI.len());
-        self.shape = Shape::BareScript;
+        (self.shape, self.by_digest) = (Shape::BareScript, None);
     }
 }
 

@@ -10,6 +10,8 @@ pub(crate) enum Shape {
     /// One reply each for MULTI, the script call and EXEC. A script can return any error text, but
     /// its reply is nested in that of EXEC, where it cannot be mistaken for a rejection.
     Script,
+    /// Like `Script`, with SCRIPT EXISTS before the call.
+    CheckedScript,
     /// One reply to a script call. The reply is final, whatever its text.
     BareScript,
     /// An optional error, and then the reply to an appended `HELLO 3`. A successful subscription

@@ -119,7 +119,10 @@ impl Window {
         config: &Config,
     ) -> Result<(RequestId, &mut Pending), Full> {
         let unpolled = self.ready.len() + self.early.as_ref().map_or(0, HashMap::len);
-        let (load, charge) = (self.loads.entry(account).or_default(), request.bytes.len());
+        let (load, charge) = (
+            self.loads.entry(account).or_default(),
+            request.encoded_len(),
+        );
         let (requests, bytes) = (load.requests + unpolled, load.bytes + charge);
         // An empty account accepts any request, so that no limit can block the caller forever.
         if requests > 0 && (requests >= config.max_requests || bytes > config.max_request_bytes) {

@@ -1,7 +1,7 @@
 //! The callers' side of the engine: requests with timeouts and cancellation.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use rand_core::Rng;
@@ -163,11 +163,6 @@ impl Handle {
 
     pub(crate) fn catalog(&self) -> &Catalog {
         &self.engine().catalog
-    }
-
-    /// Returns whether the user may run a transaction with SCRIPT EXISTS, once that is known.
-    pub(crate) fn may_check_scripts(&self) -> &OnceLock<bool> {
-        &self.engine().may_check_scripts
     }
 
     pub(crate) fn slot_map(&self) -> SlotMap {

@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -50,7 +50,6 @@ struct Engine {
     events: Events,
     /// The last sequence that a caller has taken.
     sequence: AtomicU64,
-    may_check_scripts: OnceLock<bool>,
     runtime: runtime::Handle,
     /// The origin of the state machine's clock.
     origin: time::Instant,
@@ -76,7 +75,6 @@ impl Engine {
             seed,
             events,
             sequence: AtomicU64::new(0),
-            may_check_scripts: OnceLock::new(),
             runtime,
             origin: time::Instant::now(),
         }

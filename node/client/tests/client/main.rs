@@ -11,5 +11,6 @@ mod faults;
 mod network;
 mod proxy;
 mod random_runs;
+mod scripts;
 mod service;
 mod subscriptions;
