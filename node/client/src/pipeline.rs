@@ -6,7 +6,7 @@ use shoal_client::Request;
 
 use crate::effect::{Effect, Tally};
 use crate::engine::{Answer, Handle};
-use crate::route::{Route, Scope};
+use crate::route::{Order, Route, Scope};
 use crate::{Command, Error, FromReply, ToArgs};
 
 /// Commands that are sent together, each to the owner of its keys.
@@ -17,8 +17,7 @@ pub struct Pipeline {
     handle: Handle,
     requests: Vec<Request>,
     effects: Vec<Effect>,
-    /// Whether the requests must not be ordered with those of other callers.
-    needs_sequence: bool,
+    order: Order,
     /// The error for the first command that cannot be part of a pipeline.
     refusal: Option<Error>,
     scratch: Command,
@@ -30,7 +29,7 @@ impl Pipeline {
             handle,
             requests: Vec::new(),
             effects: Vec::new(),
-            needs_sequence: false,
+            order: Order::Shared,
             refusal: None,
             scratch: Command::new(()),
         }
@@ -54,9 +53,9 @@ impl Pipeline {
         if route.blocks_for().is_some() || (!standalone && route.scope() != Scope::One) {
             return Err(route.refuse("cannot be part of a pipeline; use `Client::query`"));
         }
-        let (request, is_wide) = route.pipelined_request(standalone);
+        let (request, order) = route.pipelined_request(standalone);
         self.requests.push(request);
-        self.needs_sequence |= is_wide;
+        self.order = self.order.max(order);
         self.effects.push(route.effect);
         Ok(())
     }
@@ -81,16 +80,19 @@ impl Pipeline {
     async fn run(&mut self) -> Result<impl Iterator<Item = (Effect, Answer)> + use<>, Error> {
         let requests = std::mem::take(&mut self.requests);
         let effects = std::mem::take(&mut self.effects);
-        let sequence = match std::mem::take(&mut self.needs_sequence) {
-            true => self.handle.new_sequence(),
-            false => 0,
+        let order = std::mem::take(&mut self.order);
+        let sequence = match order {
+            Order::Shared => 0,
+            Order::Own | Order::AcrossSlots => self.handle.new_sequence(),
         };
         self.refusal.take().map_or(Ok(()), Err)?;
         // To keep their order, the reads must use the connection of any confirmed writes.
         let write = effects.iter().copied().find(|it| *it != Effect::Read);
         let (handle, effect) = (&self.handle, write.unwrap_or(Effect::Read));
-        let requests =
-            (requests.into_iter()).map(|it| handle.confirmed(it.in_sequence(sequence), effect));
+        let requests = requests.into_iter().map(|request| {
+            let request = request.in_sequence(sequence);
+            handle.confirmed(request.across_slots(order == Order::AcrossSlots), effect)
+        });
         let answers = self.handle.call_all(requests).await;
         Ok(effects.into_iter().zip(answers))
     }

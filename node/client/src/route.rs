@@ -29,6 +29,19 @@ pub(crate) enum Keys<'a> {
     CrossSlot(Slot),
 }
 
+/// The requests with which those of a pipeline are ordered.
+#[derive(Clone, Copy, Default, Eq, Ord, PartialEq, PartialOrd)]
+pub(crate) enum Order {
+    /// Those of all callers for the same slot.
+    #[default]
+    Shared,
+    /// Those of the pipeline for the same slot.
+    Own,
+    /// All of the pipeline, because a command links keys whose names have different slots. A node
+    /// executes it in an unsharded database, or with `cluster-allow-cross-slot-keys`.
+    AcrossSlots,
+}
+
 /// The nodes that receive a command in a cluster.
 #[derive(Clone, Copy, Eq, PartialEq)]
 pub(crate) enum Scope {
@@ -142,11 +155,11 @@ impl<'a> Route<'a> {
         handle.confirmed(self.keys().request(self.effect, handle, build), self.effect)
     }
 
-    /// Returns the request for a pipeline, and whether the pipeline needs a sequence of its own.
-    pub(crate) fn pipelined_request(&self, standalone: bool) -> (Request, bool) {
+    /// Returns the request for a pipeline, and the order that the pipeline needs for it.
+    pub(crate) fn pipelined_request(&self, standalone: bool) -> (Request, Order) {
         let keys = if standalone { Keys::None } else { self.keys() };
         let destination = match (keys, self.spec) {
-            (Keys::Slot(slot), Some(spec)) => {
+            (Keys::Slot(slot) | Keys::CrossSlot(slot), Some(spec)) => {
                 Destination::keys(slot, spec.keys(self.args).map(|found| found.key))
             }
             // All commands count as commands for one key, which keeps the order of those with
@@ -154,8 +167,12 @@ impl<'a> Route<'a> {
             _ if standalone => Destination::key(""),
             _ => keys.destination(self.effect, false),
         };
-        let is_wide = standalone || matches!(keys, Keys::Slot(_) | Keys::CrossSlot(_));
-        (self.request_to(destination), is_wide)
+        let order = match keys {
+            Keys::CrossSlot(_) => Order::AcrossSlots,
+            Keys::None | Keys::One(_) if !standalone => Order::Shared,
+            _ => Order::Own,
+        };
+        (self.request_to(destination), order)
     }
 
     pub(crate) fn request_to(&self, destination: Destination) -> Request {

@@ -44,6 +44,8 @@ pub struct Request {
     pub(crate) reserves: bool,
     pub(crate) confirmation: Option<Confirmation>,
     pub(crate) sequence: u64,
+    /// Whether the request is ordered with those of its sequence that have keys in other slots.
+    pub(crate) spans_slots: bool,
     /// The time for which the node may be silent, if that exceeds the response timeout.
     pub(crate) patience: Duration,
 }
@@ -122,6 +124,7 @@ impl Request {
             reserves: false,
             confirmation: None,
             sequence: 0,
+            spans_slots: false,
             patience: Duration::ZERO,
         }
     }
@@ -222,6 +225,15 @@ impl Request {
     #[must_use]
     pub const fn in_sequence(mut self, sequence: u64) -> Self {
         self.sequence = sequence;
+        self
+    }
+
+    /// Orders a request with keys with the other such requests of its sequence, whatever their slots.
+    /// The slot of a key's name does not separate keys in an unsharded database.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn across_slots(mut self, spans_slots: bool) -> Self {
+        self.spans_slots = spans_slots;
         self
     }
 

@@ -49,8 +49,12 @@ enum LaneKey {
 }
 
 impl LaneKey {
-    const fn of(id: RequestId, request: &Request) -> Self {
-        let slot = request.target.slot();
+    fn of(id: RequestId, request: &Request) -> Self {
+        let slot = match request.target.slot() {
+            // Any slot will do, if it is always the same.
+            Some(_) if request.spans_slots => Slot::new(0),
+            slot => slot,
+        };
         match request.is_exclusive() || request.target.is_fixed() {
             true => Self::Own(id),
             false if request.confirmation.is_some() => Self::Confirmed(request.sequence, slot),

@@ -61,7 +61,7 @@ struct Link {
 
 /// Runs `test` with a cluster of three shards and `nodes` nodes.
 pub(crate) fn simulate<T>(seed: u64, nodes: u32, test: impl AsyncFnOnce(&Network) -> T) -> T {
-    drive(three_shards(seed, nodes), Setup::Direct, test)
+    drive(three_shards(seed, nodes, ""), Setup::Direct, test)
 }
 
 /// Runs `test` in each [`Setup`]. The clusters with three shards have `nodes` nodes.
@@ -71,7 +71,7 @@ pub(crate) fn simulate_setups(nodes: u32, test: impl AsyncFn(&Network)) {
         println!("{setup:?}");
         match setup {
             Setup::Recommended => simulate_recommended(&test),
-            _ => drive(three_shards(1, nodes), setup, &test),
+            _ => drive(three_shards(1, nodes, ""), setup, &test),
         }
     }
 }
@@ -108,11 +108,12 @@ pub(crate) fn simulate_recommended(test: impl AsyncFnOnce(&Network)) {
     drive(world, Setup::Recommended, test);
 }
 
-fn three_shards(seed: u64, nodes: u32) -> World {
+/// Returns a healthy cluster whose nodes also have `lines` in their files.
+pub(crate) fn three_shards(seed: u64, nodes: u32, lines: &str) -> World {
     let options = Options {
         nodes,
         node_timeout: Duration::from_secs(1),
-        conf: "cluster-require-full-coverage no\nrepl-diskless-sync-delay 0\n".into(),
+        conf: format!("cluster-require-full-coverage no\nrepl-diskless-sync-delay 0\n{lines}\n"),
         ..Options::default()
     };
     let mut world = World::preconfigured(seed, options, 3).unwrap();
@@ -137,7 +138,7 @@ pub(crate) fn failure(result: Result<(), Error>) -> (ErrorKind, Applied) {
     (error.kind(), error.applied())
 }
 
-fn drive<T>(world: World, setup: Setup, test: impl AsyncFnOnce(&Network) -> T) -> T {
+pub(crate) fn drive<T>(world: World, setup: Setup, test: impl AsyncFnOnce(&Network) -> T) -> T {
     let seed = world.seed();
     let network = Network {
         world: world.into(),

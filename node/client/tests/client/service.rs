@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use shoal_client_tokio::{
-    Applied, Client, ConnectionEvent, Credentials, ErrorKind, Event, Script, Topic,
+    Applied, Builder, Client, ConnectionEvent, Credentials, ErrorKind, Event, Script, Topic,
 };
 use shoal_sim::HostId;
 use tokio::task::JoinSet;
@@ -15,7 +15,8 @@ use tokio::time::{Instant, sleep};
 use tracing::span::{Attributes, Id, Record};
 
 use crate::network::{
-    Network, PROXY, TICK, failure, simulate, simulate_setups, simulate_standalone,
+    Network, PROXY, Setup, TICK, drive, failure, simulate, simulate_recommended, simulate_setups,
+    simulate_standalone, three_shards,
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -45,6 +46,35 @@ fn commands_with_two_keys_take_no_more_round_trips_than_those_with_one() {
             assert!(two <= 2 * one, "{one} and {two} ticks");
         }
         assert_eq!(client.query(("LLEN", "{a}2")).await, Ok(2000));
+    });
+}
+
+#[test]
+fn pipeline_keeps_its_order_in_an_unsharded_database() {
+    const MANAGED: &str = "cluster-managed yes\ncluster-name test\ncluster-databases 2\n\
+        cluster-auth require\ncluster-auth-secret 0123456789abcdef0123456789abcdef";
+    async fn check(connect: impl Fn() -> Builder) {
+        for number in 0..6 {
+            // A new client has seen no redirection.
+            let client = connect().connect().await.unwrap();
+            let (old, new) = (format!("old{number}"), format!("new{number}"));
+            let mut pipeline = client.pipeline();
+            pipeline.add(("SET", &old, 1)).add(("RENAME", &old, &new));
+            pipeline.add("PING").add(("EXPIRE", &new, 500));
+            assert_eq!(pipeline.query().await, Ok(((), (), (), true)));
+        }
+    }
+    simulate_recommended(async |network| {
+        check(|| network.builder()).await;
+        check(|| network.builder_for(&HostId(0).ip().to_string())).await;
+    });
+    let mut world = three_shards(1, 3, MANAGED);
+    world.add_voters(&world.hosts()).unwrap();
+    drive(world, Setup::Direct, async |network| {
+        let client = network.client().await;
+        let change = ["CLUSTER", "CONFIG-SET", "cluster-unsharded-databases", "1"];
+        while client.query::<()>(change).await.is_err() {}
+        check(|| network.builder().configure(|it| it.database = 1)).await;
     });
 }
 
