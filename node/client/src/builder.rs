@@ -106,7 +106,8 @@ impl Builder {
     }
 
     /// Calls `provide` for the login of each new connection, instead of using fixed credentials. A
-    /// password or a token can then change while the client runs.
+    /// password or a token can then change while the client runs. An open connection keeps its
+    /// login until [`Client::reconnect`] or [`Config::max_connection_age`] replaces it.
     ///
     /// If `provide` fails or a node refuses the login, requests are retried as after any failure to
     /// connect, and subscriptions are restored once a login succeeds. Each attempt calls `provide`

@@ -228,6 +228,16 @@ impl Client {
         self.handle.call_all(requests).await
     }
 
+    /// Replaces the connections of this client, its clones and its subscribers, so that they log in
+    /// with the current result of the [credentials provider](Builder::credentials_provider).
+    ///
+    /// Later calls use new connections, and calls in progress finish on the old ones. Each
+    /// subscriber reports a [gap](crate::Event::Gap). To do this periodically, set
+    /// [`max_connection_age`](crate::Config::max_connection_age).
+    pub fn reconnect(&self) {
+        self.handle.reconnect();
+    }
+
     /// Returns a copy of the current slot map. A standalone server owns every slot.
     #[must_use]
     pub fn slot_map(&self) -> SlotMap {

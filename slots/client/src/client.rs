@@ -185,6 +185,12 @@ impl ClusterClient {
         self.query_if_due(now);
     }
 
+    /// Sends all later requests on new connections. Each old connection is closed once its requests
+    /// have finished and its reservation has ended.
+    pub fn reconnect(&mut self) {
+        self.network.pool.retire(|_| true);
+    }
+
     /// Returns whether a refresh has started and not yet ended with an [`Event`]. A call to
     /// [`refresh`](Self::refresh) during that time causes a second one.
     #[must_use]
@@ -328,7 +334,8 @@ impl ClusterClient {
     /// Closes the connections that have timed out, and starts the retries and the refresh that are
     /// due. Calling this early is harmless.
     pub fn handle_timeout(&mut self, now: Instant) {
-        let Network { pool, config, .. } = &self.network;
+        let Network { pool, config, .. } = &mut self.network;
+        pool.retire(|open| open.retires_at(config).is_some_and(|at| at <= now));
         let expired: Vec<_> = pool
             .iter()
             .filter(|(_, open)| open.deadline(config).is_some_and(|at| at <= now))

@@ -84,6 +84,9 @@ pub struct Config {
     /// idle longest. If none is idle, a request that needs a connection of its own fails.
     /// Default: 1024.
     pub max_connections: usize,
+    /// The age from which a connection gets no new requests, and is closed once it is idle. Its
+    /// successor logs in again. An age below one second counts as one second. Default: no limit.
+    pub max_connection_age: Option<Duration>,
     /// The limits of the reply decoder.
     pub limits: Limits,
 }
@@ -116,6 +119,7 @@ impl Config {
             max_reply_bytes: 1 << 30,
             max_pushes: 4096,
             max_connections: 1024,
+            max_connection_age: None,
             limits: Limits::default(),
         }
     }

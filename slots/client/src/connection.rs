@@ -363,6 +363,12 @@ impl Connection {
         }
     }
 
+    /// Returns the time at which the connection must be retired because of its age, if any.
+    pub(crate) fn retires_at(&self, config: &Config) -> Option<Instant> {
+        let age = config.max_connection_age.filter(|_| !self.is_retired)?;
+        Some(self.opened_at + age.max(Duration::from_secs(1)))
+    }
+
     /// Returns the time at which the connection times out, if any.
     pub(crate) fn deadline(&self, config: &Config) -> Option<Instant> {
         if !self.is_waiting() {

@@ -321,7 +321,7 @@ impl Network {
         };
         let is_old = open.opened_at + self.config.min_refresh_interval <= now;
         if !open.is_retired && is_old {
-            self.pool.retire_all();
+            self.pool.retire(|_| true);
             return true;
         }
         open.is_retired
@@ -408,7 +408,8 @@ impl Network {
                 false => connection.late_at(&self.config),
             };
             let check = check.map(|at| at.max(self.discovery.not_before()));
-            [connection.deadline(&self.config), check]
+            let retirement = connection.retires_at(&self.config);
+            [connection.deadline(&self.config), check, retirement]
         });
         deadlines.flatten().min()
     }

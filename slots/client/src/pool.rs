@@ -107,12 +107,19 @@ impl Pool {
         self.make_room(config) || is_within_share
     }
 
-    /// Makes later requests use new connections. The old ones close when they are idle.
-    pub(crate) fn retire_all(&mut self) {
-        self.shared.clear();
-        self.confirming.clear();
-        self.spare.clear();
-        self.iter_mut().for_each(|(_, it)| it.is_retired = true);
+    /// Makes later requests avoid the connections that `is_old` selects, which close when idle.
+    pub(crate) fn retire(&mut self, is_old: impl Fn(&Connection) -> bool) {
+        for (id, open) in &mut self.connections {
+            if !open.is_retired && is_old(open) {
+                open.is_retired = true;
+                match open.role {
+                    Role::Shared => drop(self.shared.remove(open.address())),
+                    Role::Confirming => drop(self.confirming.remove(open.address())),
+                    Role::Spare => self.spare.retain(|spare| spare != id),
+                    Role::Reserved { .. } => {}
+                }
+            }
+        }
     }
 
     /// Makes a reserved connection a spare one. Returns `false` for any other connection.

@@ -15,7 +15,7 @@ use tokio::{runtime, time};
 
 use super::calls::Single;
 use super::subscriptions::Subscriptions;
-use super::{Answer, ConnectionEvent, Engine, Events, TimerTask};
+use super::{Answer, ConnectionEvent, Engine, Family, TimerTask};
 use crate::connector::Connector;
 use crate::effect::Effect;
 
@@ -54,7 +54,8 @@ impl Handle {
         seed: u64,
     ) -> Result<Self, Cause> {
         let runtime = runtime::Handle::current();
-        let engine = Engine::new(config, catalog, connector, seed, Events::new(), runtime);
+        let family = Arc::new(Family::new());
+        let engine = Engine::new(config, catalog, connector, seed, family, runtime);
         let (sender, loaded) = oneshot::channel();
         engine.lock().refreshes.push(sender);
         let handle = Self::start(engine, Limit::None);
@@ -64,6 +65,7 @@ impl Handle {
 
     fn start(engine: Engine, limit: Limit) -> Self {
         let engine = Arc::new(engine);
+        engine.family.add(&engine);
         engine.runtime.spawn(TimerTask(engine.clone()).run());
         Self {
             owner: Arc::new(Owner(engine)),
@@ -86,7 +88,7 @@ impl Handle {
             engine.catalog.clone(),
             connector,
             engine.seed,
-            engine.events.clone(),
+            engine.family.clone(),
             runtime,
         );
         Self::start(engine, self.limit)
@@ -126,7 +128,14 @@ impl Handle {
     }
 
     pub(crate) fn connection_events(&self) -> broadcast::Receiver<ConnectionEvent> {
-        self.engine().events.subscribe()
+        self.engine().family.events.subscribe()
+    }
+
+    /// Replaces the connections of the client and of all its subscribers.
+    pub(crate) fn reconnect(&self) {
+        for engine in self.engine().family.engines() {
+            engine.with(|state, _| state.machine.reconnect());
+        }
     }
 
     /// Returns a handle whose calls share one timeout, which starts now.

@@ -39,7 +39,10 @@ pub(super) async fn run(engine: Arc<Engine>, id: ConnectionId, address: Address)
 
 async fn serve(engine: Arc<Engine>, id: ConnectionId, address: Address) -> io::Result<Infallible> {
     let stream = engine.connector.connect(address.clone()).await?;
-    engine.events.report(ConnectionEvent::Opened(address));
+    engine
+        .family
+        .events
+        .report(ConnectionEvent::Opened(address));
     let mut link = Link {
         stream,
         engine,

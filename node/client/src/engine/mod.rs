@@ -6,6 +6,7 @@
 
 mod calls;
 mod events;
+mod family;
 mod handle;
 mod inbox;
 mod link;
@@ -17,7 +18,7 @@ use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -27,6 +28,7 @@ use tokio::{runtime, time};
 
 pub use events::ConnectionEvent;
 use events::Events;
+use family::Family;
 pub(crate) use handle::Handle;
 pub use inbox::{Event, Message};
 use state::State;
@@ -47,7 +49,7 @@ struct Engine {
     catalog: Catalog,
     connector: Connector,
     seed: u64,
-    events: Events,
+    family: Arc<Family>,
     /// The last sequence that a caller has taken.
     sequence: AtomicU64,
     runtime: runtime::Handle,
@@ -61,19 +63,19 @@ impl Engine {
         catalog: Catalog,
         connector: Connector,
         seed: u64,
-        events: Events,
+        family: Arc<Family>,
         runtime: runtime::Handle,
     ) -> Self {
         (config.ordered_replies, config.limits_per_node) = (false, true);
         // The pushes are drained after each read.
         config.max_pushes = usize::MAX;
         Self {
-            state: Mutex::new(State::new(config.clone(), seed, events.clone())),
+            state: Mutex::new(State::new(config.clone(), seed, family.events.clone())),
             config,
             catalog,
             connector,
             seed,
-            events,
+            family,
             sequence: AtomicU64::new(0),
             runtime,
             origin: time::Instant::now(),
@@ -101,7 +103,7 @@ impl Engine {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        family::lock(&self.state)
     }
 
     fn now(&self) -> Instant {

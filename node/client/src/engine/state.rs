@@ -105,10 +105,15 @@ impl State {
             }
             Event::Close { connection } => {
                 if let Some(link) = self.links.remove(&connection) {
-                    engine.events.report(match self.machine.close_cause() {
-                        Some(cause) => ConnectionEvent::Failed(link.node.clone(), cause.clone()),
-                        None => ConnectionEvent::Closed(link.node.clone()),
-                    });
+                    engine
+                        .family
+                        .events
+                        .report(match self.machine.close_cause() {
+                            Some(cause) => {
+                                ConnectionEvent::Failed(link.node.clone(), cause.clone())
+                            }
+                            None => ConnectionEvent::Closed(link.node.clone()),
+                        });
                 }
                 self.subscriptions
                     .handle_closed(now, connection, &mut self.machine);
@@ -122,6 +127,7 @@ impl State {
                 // is standalone.
                 if self.refreshes.is_empty() {
                     engine
+                        .family
                         .events
                         .report(ConnectionEvent::RefreshFailed(cause.clone()));
                 }

@@ -162,6 +162,55 @@ fn client_and_subscriber_survive_a_password_rotation() {
 }
 
 #[test]
+fn open_connections_change_their_user_on_request_or_with_age() {
+    for age in [None, Some(5 * SECOND)] {
+        simulate_setups(3, async |network| {
+            let admin = network.client().await;
+            let set_user = async |name: &str, rules: &[&str]| {
+                let command = [&["ACL", "SETUSER", name], rules].concat();
+                if network.setup == Setup::Recommended {
+                    return admin.query::<()>(command).await.unwrap();
+                }
+                for host in (0..3).map(HostId) {
+                    network.command(host, &command.join(" "));
+                }
+            };
+            for name in ["blue", "green"] {
+                set_user(name, &["on", ">secret", "~*", "&*", "+@all"]).await;
+            }
+            let current = Arc::new(Mutex::new("blue"));
+            let shared = current.clone();
+            let provide = move || {
+                std::future::ready(Ok(Credentials::user(*shared.lock().unwrap(), "secret")))
+            };
+            let builder = network.builder().credentials_provider(provide);
+            let builder = builder.configure(|it| it.max_connection_age = age);
+            let client = builder.connect().await.unwrap();
+            let confirmed = client.with_wait(0, SECOND);
+            let use_each_connection = async || {
+                client.query::<()>(("INCR", "a")).await.unwrap();
+                confirmed.query::<()>(("INCR", "a")).await.unwrap();
+                client.query::<()>(("BLPOP", "list", 0.01)).await.unwrap();
+            };
+            use_each_connection().await;
+            let mut subscriber = client.subscriber();
+            subscriber.subscribe(Topic::channel("news")).await.unwrap();
+
+            *current.lock().unwrap() = "green";
+            let (in_flight, ()) = tokio::join!(biased; client.query(("INCR", "a")), async {
+                if age.is_none() {
+                    client.reconnect();
+                }
+            });
+            assert_eq!(in_flight, Ok(3));
+            assert_eq!(subscriber.next().await, Ok(Event::Gap));
+            set_user("blue", &["off", "-@all"]).await;
+            use_each_connection().await;
+        });
+    }
+}
+
+#[test]
 fn client_follows_a_standalone_failover_behind_a_name() {
     simulate_standalone(async |network| {
         let [old, new] = [0, 1].map(HostId);
