@@ -205,7 +205,8 @@ impl Client {
         script.run(&self.handle, &operands).await
     }
 
-    /// Returns a subscriber with connections of its own, and without subscriptions.
+    /// Returns a subscriber with connections of its own, and without subscriptions. The subscriber
+    /// stays connected only to the nodes that hold its subscriptions.
     #[must_use]
     pub fn subscriber(&self) -> Subscriber {
         Subscriber::new(self.handle.for_subscriptions())

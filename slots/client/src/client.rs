@@ -232,6 +232,16 @@ impl ClusterClient {
         }
     }
 
+    /// Closes the idle connections that `is_needed` does not select.
+    #[doc(hidden)]
+    pub fn close_idle(&mut self, is_needed: impl Fn(ConnectionId) -> bool) {
+        let pool = &mut self.network.pool;
+        let idle = pool.iter().filter(|(_, open)| open.idle_since().is_some());
+        for id in Vec::from_iter(idle.map(|(id, _)| id).filter(|id| !is_needed(*id))) {
+            pool.close(id);
+        }
+    }
+
     /// Closes a connection, and sends the requests without keys to another node if there is one.
     #[doc(hidden)]
     pub fn avoid(&mut self, now: Instant, connection: ConnectionId, reason: &str) {

@@ -53,8 +53,6 @@ struct Engine {
     /// The last sequence that a caller has taken.
     sequence: AtomicU64,
     runtime: runtime::Handle,
-    /// The origin of the state machine's clock.
-    origin: time::Instant,
 }
 
 impl Engine {
@@ -70,7 +68,7 @@ impl Engine {
         // The pushes are drained after each read.
         config.max_pushes = usize::MAX;
         Self {
-            state: Mutex::new(State::new(config.clone(), seed, family.events.clone())),
+            state: Mutex::new(State::new(config.clone(), seed, family.clone())),
             config,
             catalog,
             connector,
@@ -78,7 +76,6 @@ impl Engine {
             family,
             sequence: AtomicU64::new(0),
             runtime,
-            origin: time::Instant::now(),
         }
     }
 
@@ -107,7 +104,7 @@ impl Engine {
     }
 
     fn now(&self) -> Instant {
-        Instant::ORIGIN + self.origin.elapsed()
+        self.family.now()
     }
 }
 

@@ -12,7 +12,7 @@ use tokio::task::AbortHandle;
 
 use super::calls::Calls;
 use super::subscriptions::Subscriptions;
-use super::{ConnectionEvent, Engine, Events, link};
+use super::{ConnectionEvent, Engine, Family, link};
 
 const NEVER: Instant = Instant::from_micros(u64::MAX);
 
@@ -42,10 +42,11 @@ struct Link {
 }
 
 impl State {
-    pub(super) fn new(config: Config, seed: u64, events: Events) -> Self {
+    pub(super) fn new(config: Config, seed: u64, family: Arc<Family>) -> Self {
+        let now = family.now();
         Self {
-            subscriptions: Subscriptions::new(events, !config.standalone),
-            machine: ClusterClient::new(config, seed, Instant::ORIGIN),
+            subscriptions: Subscriptions::new(family, !config.standalone),
+            machine: ClusterClient::new(config, seed, now),
             calls: Calls::default(),
             refreshes: Vec::new(),
             later_refreshes: Vec::new(),

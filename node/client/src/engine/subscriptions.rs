@@ -6,24 +6,28 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::BuildHasher;
+use std::sync::Arc;
 use std::time::Duration;
 
+use foldhash::quality::FixedState;
 use shoal_client::{
     Address, Cause, ClusterClient, ConnectionId, Destination, Frame, Instant, NodeState, Push,
     Reply, Request, RequestId, SlotMap,
 };
 
+use super::family::LastRefresh;
 use super::inbox::{Inbox, Message};
 use super::topic::{Kind, Topic};
-use super::{ConnectionEvent, Events, members};
+use super::{ConnectionEvent, Family, members};
 use crate::effect::Effect;
 
 /// The interval at which each node is checked, which reveals one that is frozen or cut off, and at
 /// which failed attempts to restore a subscription are repeated.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The interval at which the slot map is refreshed. A node that has left its cluster still
-/// answers, but receives no messages.
+/// The interval at which one of a client's subscribers refreshes the slot map. A node that has left
+/// its cluster still answers, but receives no messages.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(crate) struct Subscriptions {
@@ -39,8 +43,11 @@ pub(crate) struct Subscriptions {
     checks: Option<BTreeMap<RequestId, ConnectionId>>,
     /// The nodes whose last check showed that they consider the cluster down.
     down: BTreeSet<Address>,
-    events: Events,
+    family: Arc<Family>,
+    /// A hash of the slot map from the last refresh.
+    map: u64,
     next_check: Instant,
+    /// The time from which a different map in the family causes a refresh.
     next_refresh: Instant,
     pub(crate) inbox: Inbox,
 }
@@ -83,7 +90,7 @@ impl Role {
 }
 
 impl Subscriptions {
-    pub(super) fn new(events: Events, is_cluster: bool) -> Self {
+    pub(super) fn new(family: Arc<Family>, is_cluster: bool) -> Self {
         Self {
             topics: BTreeMap::new(),
             restoring: BTreeMap::new(),
@@ -91,7 +98,8 @@ impl Subscriptions {
             nodes: BTreeMap::new(),
             checks: is_cluster.then(BTreeMap::new),
             down: BTreeSet::new(),
-            events,
+            family,
+            map: 0,
             next_check: Instant::ORIGIN,
             next_refresh: Instant::ORIGIN,
             inbox: Inbox::default(),
@@ -172,7 +180,9 @@ impl Subscriptions {
             }
             (b"unsubscribe", Some(status), _) if *status == active => {
                 *status = restore(now, &topic, &mut self.restoring, machine);
-                self.events.report(ConnectionEvent::SubscriptionLost(topic));
+                self.family
+                    .events
+                    .report(ConnectionEvent::SubscriptionLost(topic));
             }
             _ => {}
         }
@@ -264,6 +274,12 @@ impl Subscriptions {
     /// may have missed messages, even if it responds again. Also leaves any other node for a
     /// primary, since a node that is known only by the name of a seed can leave unnoticed.
     pub(super) fn handle_refreshed(&mut self, now: Instant, machine: &mut ClusterClient) {
+        let map = machine.slot_map();
+        self.map = FixedState::default().hash_one((Vec::from_iter(map.ranges()), members(map)));
+        *self.family.last_refresh() = LastRefresh {
+            at: now,
+            map: self.map,
+        };
         let has_primary = Role::of(machine.keyless_node(), machine.slot_map()) == Role::Primary;
         for (connection, Node { address, role, .. }) in &mut self.nodes {
             let before = std::mem::replace(role, Role::of(address, machine.slot_map()));
@@ -282,25 +298,40 @@ impl Subscriptions {
             return;
         }
         self.next_check = now + CHECK_INTERVAL;
-        if self.next_refresh <= now {
-            self.next_refresh = now + REFRESH_INTERVAL;
-            machine.refresh(now);
-        }
         self.restore_all(now, Status::Lost, machine);
         let connections = self.topics.values().filter_map(|status| match status {
             Status::Active(connection) => Some(*connection),
             _ => None,
         });
-        for connection in connections.collect::<BTreeSet<_>>() {
+        let connections = BTreeSet::from_iter(connections);
+        // A refresh leaves a connection to whichever node it has asked.
+        machine.close_idle(|it| connections.contains(&it));
+        for connection in connections {
             self.check(now, connection, machine);
         }
+        if self.claim_refresh(now) {
+            self.next_refresh = now + REFRESH_INTERVAL;
+            machine.refresh(now);
+        }
+    }
+
+    /// Returns whether to refresh the slot map, because no engine of the family has done so lately,
+    /// or because one has loaded a different map.
+    fn claim_refresh(&self, now: Instant) -> bool {
+        let mut last = self.family.last_refresh();
+        let is_old = last.at + REFRESH_INTERVAL <= now;
+        if is_old {
+            last.at = now;
+        }
+        is_old || (last.map != self.map && self.next_refresh <= now)
     }
 
     fn restore_all(&mut self, now: Instant, lost: Status, machine: &mut ClusterClient) {
         for (topic, status) in &mut self.topics {
             if *status == lost {
                 if lost != Status::Lost {
-                    self.events
+                    self.family
+                        .events
                         .report(ConnectionEvent::SubscriptionLost(topic.clone()));
                 }
                 *status = restore(now, topic, &mut self.restoring, machine);

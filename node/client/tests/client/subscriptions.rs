@@ -267,6 +267,42 @@ fn refused_subscription_is_reported_and_the_others_continue() {
 }
 
 #[test]
+fn idle_subscribers_keep_one_connection_each_and_share_their_refreshes() {
+    simulate(1, 3, async |network| {
+        let (client, mut subscribers) = (network.client().await, Vec::new());
+        for user in 0..20 {
+            let (subscriber, topic) = (client.subscriber(), Topic::shard_channel([user]));
+            subscriber.subscribe(topic).await.unwrap();
+            subscribers.push(subscriber);
+        }
+        let mut events = client.connection_events();
+        sleep(35 * SECOND).await;
+        assert!(network.connections() <= 22, "{}", network.connections());
+        let events = std::iter::from_fn(|| events.try_recv().ok());
+        let opened = events.filter(|it| matches!(it, ConnectionEvent::Opened(_)));
+        assert!(opened.count() <= 4);
+    });
+}
+
+#[test]
+fn subscribers_learn_from_each_other_that_their_node_has_been_demoted() {
+    simulate(1, 6, async |network| {
+        let client = network.client().await;
+        let mut subscribers = [(); 4].map(|()| client.subscriber());
+        for subscriber in &subscribers {
+            subscriber.subscribe(Topic::channel("news")).await.unwrap();
+        }
+        assert_ne!(network.command(HostId(0), "PUBSUB CHANNELS"), "*0\r\n");
+        network.command(HostId(3), "CLUSTER FAILOVER");
+        sleep(15 * SECOND).await;
+        assert_eq!(network.command(HostId(0), "PUBSUB CHANNELS"), "*0\r\n");
+        for subscriber in &mut subscribers {
+            assert_eq!(subscriber.next().await, Ok(Event::Gap));
+        }
+    });
+}
+
+#[test]
 #[ignore = "slow"]
 fn subscriber_that_does_not_read_keeps_a_bounded_backlog() {
     simulate(1, 3, async |network| {
