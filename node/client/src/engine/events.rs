@@ -1,9 +1,12 @@
 //! The events that report the state of the connections.
 
+use std::sync::Mutex;
+
 use shoal_client::{Address, Cause};
 use tokio::sync::broadcast;
 
 use super::Topic;
+use super::family::lock;
 
 /// The number of events that wait for a receiver.
 const CAPACITY: usize = 256;
@@ -22,19 +25,20 @@ pub enum ConnectionEvent {
     /// No node returned a slot map for a refresh in the background. Contains the last failure.
     RefreshFailed(Cause),
     /// A subscriber receives no messages for this topic until its next [`Gap`](super::Event::Gap).
+    /// One failure can affect many topics, so a receiver that is 128 events behind skips these.
     SubscriptionLost(Topic),
 }
 
-#[derive(Clone)]
-pub(super) struct Events(broadcast::Sender<ConnectionEvent>);
+/// A channel for each receiver, so that a slow one makes no other skip events.
+#[derive(Default)]
+pub(super) struct Events(Mutex<Vec<broadcast::Sender<ConnectionEvent>>>);
 
 impl Events {
-    pub(super) fn new() -> Self {
-        Self(broadcast::Sender::new(CAPACITY))
-    }
-
     pub(super) fn subscribe(&self) -> broadcast::Receiver<ConnectionEvent> {
-        self.0.subscribe()
+        let ((sender, receiver), mut senders) = (broadcast::channel(CAPACITY), lock(&self.0));
+        senders.retain(|it| it.receiver_count() > 0);
+        senders.push(sender);
+        receiver
     }
 
     pub(super) fn report(&self, event: ConnectionEvent) {
@@ -46,7 +50,9 @@ impl Events {
             }
             _ => tracing::warn!(target: "shoal_client", ?event),
         }
-        // There may be no receiver.
-        let _ = self.0.send(event);
+        let is_minor = matches!(event, ConnectionEvent::SubscriptionLost(_));
+        lock(&self.0).retain(|sender| {
+            (is_minor && sender.len() >= CAPACITY / 2) || sender.send(event.clone()).is_ok()
+        });
     }
 }

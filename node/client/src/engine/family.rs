@@ -26,7 +26,7 @@ pub(super) struct LastRefresh {
 impl Family {
     pub(super) fn new() -> Self {
         Self {
-            events: Events::new(),
+            events: Events::default(),
             origin: time::Instant::now(),
             engines: Mutex::default(),
             last_refresh: Mutex::default(),

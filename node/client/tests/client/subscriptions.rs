@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::try_join_all;
 use shoal_client_tokio::{Address, Client, ConnectionEvent, Event, Subscriber, Topic};
 use shoal_sim::HostId;
 use tokio::time::{sleep, timeout};
@@ -298,6 +299,26 @@ fn subscribers_learn_from_each_other_that_their_node_has_been_demoted() {
         assert_eq!(network.command(HostId(0), "PUBSUB CHANNELS"), "*0\r\n");
         for subscriber in &mut subscribers {
             assert_eq!(subscriber.next().await, Ok(Event::Gap));
+        }
+    });
+}
+
+#[test]
+fn events_for_many_lost_topics_do_not_displace_their_cause() {
+    simulate(1, 3, async |network| {
+        let client = network.client().await;
+        let mut subscriber = client.subscriber();
+        let subscribe = |it: u32| subscriber.subscribe(Topic::channel(it.to_string()));
+        try_join_all((0..400).map(subscribe)).await.unwrap();
+        let _stalled = client.connection_events();
+        for _ in 0..2 {
+            let mut events = client.connection_events();
+            (0..3).for_each(|it| network.reset_connections(HostId(it)));
+            assert_eq!(drain(&mut subscriber).await[0], "Gap");
+            // A receiver that has lost events returns an error first.
+            let mut events = std::iter::from_fn(|| events.try_recv().ok());
+            assert!(events.any(|it| matches!(it, ConnectionEvent::Failed(..))));
+            assert!(events.any(|it| matches!(it, ConnectionEvent::SubscriptionLost(_))));
         }
     });
 }
