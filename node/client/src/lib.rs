@@ -32,7 +32,7 @@ pub use error::{Applied, Error, ErrorKind};
 pub use pipeline::Pipeline;
 pub use scan::Scan;
 pub use script::Script;
-pub use subscriber::Subscriber;
+pub use subscriber::{Subscriber, SubscriberHandle};
 pub use transaction::{Transaction, Watch};
 #[doc(hidden)]
 pub use url::UrlParts;

@@ -92,6 +92,25 @@ fn subscription_survives_the_cancellation_of_a_concurrent_call() {
 }
 
 #[test]
+fn handle_subscribes_while_another_task_waits_for_messages() {
+    simulate_setups(3, async |network| {
+        let client = network.client().await;
+        let mut subscriber = client.subscriber();
+        let handle = subscriber.handle();
+        let reader = tokio::spawn(async move { subscriber.next().await });
+        for topic in ["old", "news"].map(Topic::channel) {
+            handle.subscribe(topic).await.unwrap();
+        }
+        handle.unsubscribe(&Topic::channel("old"));
+        for channel in ["old", "news"] {
+            client.query::<()>(["PUBLISH", channel, "1"]).await.unwrap();
+        }
+        let event = reader.await.unwrap();
+        assert!(matches!(event, Ok(Event::Message(it)) if it.channel == "news"));
+    });
+}
+
+#[test]
 fn subscriptions_are_restored_and_report_a_gap() {
     let faults: [fn(&Network); 5] = [
         |network| {
