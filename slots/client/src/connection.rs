@@ -12,7 +12,7 @@ use shoal_slots::{Address, Instant};
 
 use crate::assembly::{Assembly, Outcome};
 use crate::confirmation::{Batch, Confirmation};
-use crate::outbox::Outbox;
+use crate::outbox::{IDLE_CAPACITY, Outbox};
 use crate::rejection::{Rejection, error_text};
 use crate::request::encode;
 use crate::scripts::{Scripts, encode_check};
@@ -37,6 +37,8 @@ pub(crate) struct Connection {
     handshake_end: u64,
     has_written: bool,
     input: BytesMut,
+    /// The most bytes that the allocation of `input` has held. Its capacity omits decoded bytes.
+    input_peak: usize,
     decoder: Decoder,
     /// The number of bytes received since the end of the last complete frame.
     partial_bytes: usize,
@@ -134,6 +136,7 @@ impl Connection {
             handshake_end: 0,
             has_written: false,
             input: BytesMut::new(),
+            input_peak: 0,
             decoder: Decoder::new(config.limits),
             partial_bytes: 0,
             is_reply_too_long: false,
@@ -297,6 +300,7 @@ impl Connection {
     pub(crate) fn receive(&mut self, now: Instant, bytes: &[u8]) {
         if !bytes.is_empty() {
             self.input.extend_from_slice(bytes);
+            self.input_peak = self.input_peak.max(self.input.len());
             self.partial_bytes = self.partial_bytes.saturating_add(bytes.len());
             self.note_progress(now);
         }
@@ -358,7 +362,12 @@ impl Connection {
                 let text = format!("reply exceeds {} bytes", config.max_reply_bytes);
                 Err(Cause::BadReply(self.address.clone(), text))
             }
-            Ok(None) => Ok(None),
+            Ok(None) => {
+                if self.input_peak > IDLE_CAPACITY.max(4 * self.input.len()) {
+                    (self.input, self.input_peak) = (self.input[..].into(), self.input.len());
+                }
+                Ok(None)
+            }
             Err(error) => Err(Cause::Decode(self.address.clone(), error)),
         }
     }

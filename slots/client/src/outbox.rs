@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 /// The capacity in bytes that an empty buffer may keep.
-const IDLE_CAPACITY: usize = 256 << 10;
+pub(crate) const IDLE_CAPACITY: usize = 256 << 10;
 
 /// A queue of bytes, from which unwritten ranges can be withdrawn. An *offset* counts all bytes
 /// that have ever been queued, including withdrawn ones.

@@ -224,3 +224,15 @@ fn idle_connection_is_closed_at_the_connection_limit() {
     h.submit(Request::new(Destination::node(address(3)), &["PING"]));
     assert_eq!(h.open(), [2, 3]);
 }
+
+#[test]
+fn connection_does_not_keep_the_buffer_of_a_large_reply() {
+    let mut h = Harness::new();
+    h.submit(request("GET a"));
+    h.submit(request("INCR a"));
+    let reply = format!("$1000000\r\n{}\r\n:1", "x".repeat(1_000_000));
+    h.exchange(2, &["GET a", "INCR a"], &reply);
+    assert!(matches!(&h.results()[..], [Ok(Frame::Bulk(value))] if value.is_unique()));
+    h.reply(2, "2\r\n");
+    assert_eq!(h.results(), integers([12]));
+}
