@@ -127,7 +127,7 @@ impl Builder {
     /// is the built-in commands.
     ///
     /// An unknown command is sent to the primary that owns its first argument, and counts as a
-    /// write.
+    /// write, unless it is a read of the bundled JSON and Bloom extensions that starts with a key.
     pub fn catalog(mut self, catalog: Catalog) -> Self {
         self.catalog = catalog;
         self

@@ -11,6 +11,26 @@ use crate::effect::Effect;
 use crate::engine::Handle;
 use crate::{Command, Error};
 
+/// The read-only commands of the extensions that come with a node, as far as they start with a key.
+/// Their catalog would make the client depend on the keyspace.
+const BUNDLED_READS: [&str; 15] = [
+    "BF.CARD",
+    "BF.DEBUG",
+    "BF.EXISTS",
+    "BF.INFO",
+    "BF.MEXISTS",
+    "BF.SCANDUMP",
+    "JSON.ARRINDEX",
+    "JSON.ARRLEN",
+    "JSON.GET",
+    "JSON.MGET",
+    "JSON.OBJKEYS",
+    "JSON.OBJLEN",
+    "JSON.RESP",
+    "JSON.STRLEN",
+    "JSON.TYPE",
+];
+
 /// A command, with the facts that decide where and how it is sent.
 pub(crate) struct Route<'a> {
     args: Args<'a>,
@@ -63,7 +83,15 @@ impl<'a> Route<'a> {
         {
             return Err(Error::unsupported(format!("{} {advice}", title(spec))));
         }
-        let effect = spec.map_or(Effect::Unknown, effect_of);
+        let is_named = |name: &&str| {
+            args.first()
+                .is_some_and(|it| it.eq_ignore_ascii_case(name.as_bytes()))
+        };
+        let effect = match spec {
+            Some(spec) => effect_of(spec),
+            None if BUNDLED_READS.iter().any(is_named) => Effect::Read,
+            None => Effect::Unknown,
+        };
         Ok(Self { args, spec, effect })
     }
 

@@ -149,6 +149,11 @@ impl Watch {
     pub async fn query<T: FromReply>(&self, command: impl ToArgs) -> Result<T, Error> {
         let command = Command::new(command);
         let route = Route::of(self.reserved.handle.catalog(), &command)?;
+        if route.effect == Effect::Unknown {
+            let advice = "is not known to be a read; check its arguments, pass its extension to \
+                          `Builder::catalog`, or add it to `Watch::transaction`";
+            return Err(route.refuse(advice));
+        }
         if route.effect != Effect::Read || route.blocks_for().is_some() {
             return Err(route.refuse("may write or block; add it to `Watch::transaction`"));
         }

@@ -6,8 +6,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::StreamExt;
+use shoal_client_tokio::shoal_commands::CommandFlags;
 use shoal_client_tokio::{
-    Applied, Builder, Client, ConnectionEvent, Credentials, ErrorKind, Event, Script, Topic,
+    Applied, Builder, Client, ConnectionEvent, Credentials, ErrorKind, Event, Script, Topic, Watch,
 };
 use shoal_sim::HostId;
 use tokio::task::JoinSet;
@@ -322,6 +323,28 @@ fn scan_misses_no_key_if_the_name_of_its_server_moves() {
             assert_eq!(found.len(), pairs.len());
         });
     }
+}
+
+#[test]
+fn watch_accepts_the_reads_of_the_bundled_extensions_without_their_catalog() {
+    simulate(1, 3, async |network| {
+        let client = network.client().await;
+        let sets = [shoal_json::JSON.commands(), shoal_bloom::BLOOM.commands()];
+        for command in sets.iter().flat_map(|set| set.commands()) {
+            let query = async |watch: Watch| watch.query::<()>((command.name, "a")).await;
+            let error = client.watch("a", query).await.unwrap_err().to_string();
+            // JSON.DEBUG starts with a subcommand.
+            let is_read = command.flags.contains(CommandFlags::READONLY)
+                && !command.name.eq_ignore_ascii_case("JSON.DEBUG");
+            // These nodes have no extensions.
+            let expected = if is_read {
+                "ERR unknown command"
+            } else {
+                "`Builder::catalog`"
+            };
+            assert!(error.contains(expected), "{}: {error}", command.name);
+        }
+    });
 }
 
 #[test]
