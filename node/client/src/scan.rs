@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use shoal_client::{Address, Bytes, Cause, Destination, Frame, Slot, SlotMap};
+use shoal_client::{Address, Bytes, Cause, Destination, Frame, Request, Slot, SlotMap};
 
 use crate::effect::Effect;
 use crate::reservation::Reservation;
@@ -11,29 +11,38 @@ use crate::{Applied, Client, Command, Error, ErrorKind, FromReply};
 
 /// An iterator over keys, from [`Client::scan`].
 ///
-/// As with `SCAN`, a key that exists during the whole scan is returned at least once. The scan ends
-/// with an error if a slot has changed its owner. It cannot notice a slot that has moved and
-/// returned, or a key-by-key migration that is still open.
+/// As with `SCAN`, a key that exists during the whole scan is returned at least once, unless its slot
+/// is in a key-by-key migration. In a cluster, the scan uses `CLUSTERSCAN`, and continues through
+/// failovers and migrations.
 ///
-/// A cursor is valid for only one server process, so a scan in progress keeps one of the
+/// The scan uses `SCAN` on one primary after another if the server is standalone, a slot has no owner,
+/// or a node refuses `CLUSTERSCAN`, as Redis does. It then ends with an error if a slot has changed its
+/// owner, but cannot notice a slot that has moved and returned. A cursor of `SCAN` is valid for only
+/// one server process, so such a scan keeps one of the
 /// [`max_connections`](crate::Config::max_connections) to its node.
 #[must_use = "a scan does nothing until `next` is called"]
 pub struct Scan {
     client: Client,
     options: Command,
-    /// The slot map at the start, or `None` before the first call of `next`.
+    /// The cursor of CLUSTERSCAN, while that command is in use.
+    cluster_cursor: Option<Bytes>,
+    /// The slot map at the start of the use of SCAN.
     map: Option<SlotMap>,
     /// The primaries that remain. The last one is being scanned.
     nodes: Vec<Address>,
     /// The cursor for that node, and the connection on which it is valid.
     cursor: Option<(Bytes, Reservation)>,
     page: std::vec::IntoIter<Frame>,
+    /// Whether all keys are known to have been read.
     is_verified: bool,
 }
 
 impl Scan {
     pub(crate) fn new(client: Client, options: Command) -> Self {
+        let is_covered = || client.slot_map().covered() == Slot::all().count();
+        let is_cluster_wide = !client.handle.config().standalone && is_covered();
         Self {
+            cluster_cursor: is_cluster_wide.then(|| "0".into()),
             client,
             options,
             map: None,
@@ -51,20 +60,46 @@ impl Scan {
     /// with that node's first key. Fails with [`ErrorKind::Unavailable`], at the latest at the end,
     /// if keys may have been missed. Start a new scan then.
     pub async fn next<T: FromReply>(&mut self) -> Result<Option<T>, Error> {
-        if self.map.is_none() {
-            let map = self.current_map().await?;
-            self.nodes = map.primaries().cloned().collect();
-            self.map = Some(map);
-        }
         loop {
             if let Some(key) = self.page.next() {
                 return Effect::Read.convert(Ok(key)).map(Some);
             }
-            match self.nodes.last() {
-                Some(node) => self.read_page(node.clone()).await?,
-                None => return self.verify().await.map(|()| None),
+            if self.is_verified {
+                return Ok(None);
+            } else if let Some(cursor) = self.cluster_cursor.clone() {
+                self.read_cluster_page(cursor).await?;
+            } else if self.map.is_none() {
+                let map = self.current_map().await?;
+                self.nodes = map.primaries().cloned().collect();
+                self.map = Some(map);
+            } else if let Some(node) = self.nodes.last() {
+                self.read_page(node.clone()).await?;
+            } else {
+                self.check_owners(&self.current_map().await?)?;
+                self.is_verified = true;
             }
         }
+    }
+
+    async fn read_cluster_page(&mut self, cursor: Bytes) -> Result<(), Error> {
+        let command = Command::new(("CLUSTERSCAN", &cursor, &self.options));
+        // A cursor contains a hash tag for its slot.
+        let args = Vec::from_iter(command.args().iter());
+        let request = Request::new(Destination::key(&cursor), &args).read_only();
+        let handle = &self.client.handle;
+        let answer = handle
+            .call(request.in_sequence(handle.new_sequence()))
+            .await;
+        match Effect::Read.convert::<(Bytes, Vec<Frame>)>(answer.0) {
+            Ok((next, keys)) => {
+                self.is_verified = next == "0";
+                (self.cluster_cursor, self.page) = (Some(next), keys.into_iter());
+            }
+            // If the options are at fault, SCAN reports that too.
+            Err(error) if error.kind() == ErrorKind::Reply => self.cluster_cursor = None,
+            Err(error) => return Err(error),
+        }
+        Ok(())
     }
 
     async fn read_page(&mut self, node: Address) -> Result<(), Error> {
@@ -94,15 +129,6 @@ impl Scan {
             self.cursor = held.map(|held| (next, held));
         }
         self.page = keys.into_iter();
-        Ok(())
-    }
-
-    async fn verify(&mut self) -> Result<(), Error> {
-        if self.is_verified {
-            return Ok(());
-        }
-        self.check_owners(&self.current_map().await?)?;
-        self.is_verified = true;
         Ok(())
     }
 

@@ -303,8 +303,9 @@ fn pipeline_that_reads_before_it_writes_reports_a_timeout() {
 }
 
 #[test]
-fn scan_is_unavailable_once_its_node_has_been_replaced() {
+fn scan_without_clusterscan_is_unavailable_once_its_node_has_been_replaced() {
     simulate(1, 6, async |network| {
+        network.deny("clusterscan");
         let client = network.client().await;
         let pairs = Vec::from_iter((0..100_u32).map(|it| (format!("{{a}}{it}"), it)));
         client.query::<()>(("MSET", &pairs)).await.unwrap();

@@ -212,6 +212,14 @@ impl Network {
         String::from_utf8(reply).unwrap()
     }
 
+    /// Denies `command` to the default user of every node.
+    pub(crate) fn deny(&self, command: &str) {
+        let hosts = self.world().hosts();
+        for host in hosts {
+            self.command(host, &format!("ACL SETUSER default -{command}"));
+        }
+    }
+
     /// Starts to move the slot of `key` to `target`.
     pub(crate) fn migrate(&self, key: &str, target: HostId) {
         let source = self.world().owner_of(key.as_bytes());

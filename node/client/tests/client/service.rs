@@ -252,8 +252,45 @@ fn client_follows_a_standalone_failover_behind_a_name() {
 }
 
 #[test]
-fn scan_and_mget_cover_all_shards_and_scan_reports_interruptions() {
+fn scan_continues_through_a_migration_and_a_failover() {
+    simulate_setups(6, async |network| {
+        let (client, keys) = (network.client().await, Vec::from_iter(0..300_u32));
+        let mut pipeline = client.with_wait(1, 9 * SECOND).pipeline();
+        for key in &keys {
+            pipeline.add((
+                "SET",
+                format!("{{{}}}{key}", ["a", "b", "c"][*key as usize % 3]),
+                1,
+            ));
+        }
+        pipeline.query::<()>().await.unwrap();
+        let (mut scan, mut found) = (client.scan(()), BTreeSet::new());
+        let mut pending = vec![150, 50];
+        while let Some(key) = scan.next::<String>().await.unwrap() {
+            found.insert(key[3..].parse::<u32>().unwrap());
+            let Some(count) = pending.pop_if(|it| *it == found.len()) else {
+                continue;
+            };
+            let (tag, owner) = (&key[1..2], network.owner_of(&key));
+            let other = if tag == "a" { "b" } else { "a" };
+            match count {
+                50 if network.setup != Setup::Recommended => {
+                    network.migrate(tag, network.owner_of(other))
+                }
+                _ => drop(network.command(network.replicas_of(tag)[0], "CLUSTER FAILOVER")),
+            }
+            while network.owner_of(tag) == owner {
+                sleep(TICK).await;
+            }
+        }
+        assert!(found.iter().eq(&keys));
+    });
+}
+
+#[test]
+fn mget_and_scan_without_clusterscan_cover_all_shards_and_report_interruptions() {
     simulate(1, 3, async |network| {
+        network.deny("clusterscan");
         let (client, keys) = (network.client().await, Vec::from_iter(0..100_u32));
         let mut pipeline = client.pipeline();
         keys.iter()
