@@ -13,6 +13,8 @@ mod error;
 mod login;
 mod mget;
 mod pipeline;
+#[cfg(feature = "redis")]
+mod redis_adapter;
 mod reservation;
 mod route;
 mod scan;
@@ -38,5 +40,7 @@ pub use transaction::{Transaction, Watch};
 pub use url::UrlParts;
 
 // The crates that appear in the public API, and their most used types.
+#[cfg(feature = "redis")]
+pub use redis;
 pub use shoal_client::{self, Address, Bytes, Config, Credentials, Frame};
 pub use shoal_commands::{self, Catalog};

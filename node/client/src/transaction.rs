@@ -48,13 +48,27 @@ impl Transaction {
     /// Returns the first error. A server does not roll back, so if one command fails during
     /// execution, the others are still applied.
     pub async fn query<T: FromReply>(self) -> Result<T, Error> {
+        let mut tally = Tally::default();
+        let (effects, replies) = self.execute(&mut tally).await?;
+        tally.list(effects.into_iter().zip(replies.into_iter().map(Ok)))
+    }
+
+    /// Runs the transaction, and returns the array of the replies, which may contain errors.
+    #[cfg(feature = "redis")]
+    pub(crate) async fn replies(self) -> Result<Frame, Error> {
+        let mut tally = Tally::default();
+        let (_, replies) = self.execute(&mut tally).await?;
+        tally.finish(Frame::array(replies))
+    }
+
+    /// Returns the effect and the reply of each command. Records the confirmation in `tally`.
+    async fn execute(self, tally: &mut Tally) -> Result<(Vec<Effect>, Vec<Frame>), Error> {
         let routes = self
             .commands
             .iter()
             .map(|it| Route::of(self.handle.catalog(), it));
         let routes = routes.collect::<Result<Vec<_>, _>>()?;
         let request = self.request(&routes)?;
-        let mut tally = Tally::default();
         let answer = tally.note_confirmation(match &self.watch {
             Some(watch) => watch.call(request).await?,
             None => self.handle.call(request).await.0,
@@ -73,8 +87,7 @@ impl Transaction {
                 return Err(Error::new(ErrorKind::Conversion, Applied::Maybe, message));
             }
         };
-        let effects = routes.iter().map(|route| route.effect);
-        tally.list(effects.zip(replies.into_iter().map(Ok)))
+        Ok((routes.iter().map(|route| route.effect).collect(), replies))
     }
 
     fn request(&self, routes: &[Route<'_>]) -> Result<Request, Error> {

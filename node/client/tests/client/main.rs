@@ -11,6 +11,7 @@ mod faults;
 mod network;
 mod proxy;
 mod random_runs;
+mod redis_adapter;
 mod scripts;
 mod service;
 mod subscriptions;

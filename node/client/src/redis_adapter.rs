@@ -1,0 +1,106 @@
+//! The client as a connection of the `redis` crate.
+
+use std::io;
+
+use redis::aio::ConnectionLike;
+use redis::{Arg, Cmd, RedisError, RedisFuture, RedisResult, Value};
+use shoal_resp::{BytesMut, Decoder, Frame, Limits, Version};
+
+use crate::{Client, Command, Error, ErrorKind};
+
+/// The depth of arrays up to which a reply is converted without being encoded again.
+const DEPTH_MAX: u32 = 8;
+
+/// Requires the feature `redis`. See the [crate documentation](crate#the-redis-crate).
+impl ConnectionLike for Client {
+    fn req_packed_command<'a>(&'a mut self, cmd: &'a Cmd) -> RedisFuture<'a, Value> {
+        Box::pin(async move { to_result(self.query(to_command(cmd)).await) })
+    }
+
+    fn req_packed_commands<'a>(
+        &'a mut self,
+        pipeline: &'a redis::Pipeline,
+        offset: usize,
+        count: usize,
+    ) -> RedisFuture<'a, Vec<Value>> {
+        Box::pin(async move {
+            let commands = pipeline.cmd_iter().map(to_command);
+            if pipeline.is_transaction() {
+                // The caller wants only the reply to EXEC.
+                let transaction = commands.fold(self.transaction(), |all, it| all.add(it));
+                let replies = to_result(transaction.replies().await)?;
+                return Ok(vec![match replies {
+                    Value::ServerError(error) => return Err(error.into()),
+                    replies => replies,
+                }]);
+            }
+            let mut own = self.pipeline();
+            commands.for_each(|command| _ = own.add(command));
+            let results = own.results().await.map_err(to_error)?.into_iter();
+            results.skip(offset).take(count).map(to_result).collect()
+        })
+    }
+
+    fn get_db(&self) -> i64 {
+        self.handle.config().database.into()
+    }
+}
+
+fn to_command(cmd: &Cmd) -> Command {
+    let mut command = Command::new(());
+    for (index, arg) in cmd.args_iter().enumerate() {
+        match arg {
+            Arg::Simple(bytes) => command.arg(bytes),
+            // Only the encoded command has the value of a cursor.
+            _ => {
+                let mut bytes = BytesMut::from(&cmd.get_packed_command()[..]);
+                let args = Decoder::new(Limits::default()).decode(&mut bytes);
+                let args = args.ok().flatten().unwrap_or(Frame::Null);
+                command.arg(args.as_items().and_then(|it| it.get(index)?.as_bytes()))
+            }
+        };
+    }
+    command
+}
+
+/// Converts a result. To the `redis` crate, an error reply is a value.
+fn to_result(result: Result<Frame, Error>) -> RedisResult<Value> {
+    match result {
+        Ok(reply) => to_value(&reply, DEPTH_MAX),
+        Err(error) if error.kind() == ErrorKind::Reply => {
+            let text = error.without_command("").to_string();
+            redis::parse_redis_value(format!("!{}\r\n{text}\r\n", text.len()).as_bytes())
+        }
+        Err(error) => Err(to_error(error)),
+    }
+}
+
+fn to_value(reply: &Frame, depth: u32) -> RedisResult<Value> {
+    Ok(match reply {
+        Frame::Null | Frame::NullArray => Value::Nil,
+        Frame::Integer(number) => Value::Int(*number),
+        Frame::Bulk(bytes) => Value::BulkString(bytes.to_vec()),
+        Frame::Simple(_) if reply.as_bytes() == Some(b"OK") => Value::Okay,
+        Frame::Array(items) if depth > 0 => {
+            let items = items.iter().map(|item| to_value(item, depth - 1));
+            Value::Array(items.collect::<RedisResult<_>>()?)
+        }
+        // Some variants of `Value` are private, or depend on the features of the crate.
+        _ => {
+            let mut bytes = Vec::new();
+            shoal_resp::encode(reply, Version::Resp3, &mut bytes);
+            redis::parse_redis_value(&bytes)?
+        }
+    })
+}
+
+fn to_error(error: Error) -> RedisError {
+    // The client replaces its connections by itself, so no kind may report a dropped connection.
+    let kind = match error.kind() {
+        ErrorKind::Timeout => io::ErrorKind::TimedOut,
+        ErrorKind::Unsupported => io::ErrorKind::Unsupported,
+        ErrorKind::Login => io::ErrorKind::PermissionDenied,
+        _ => io::ErrorKind::Other,
+    };
+    io::Error::new(kind, error).into()
+}

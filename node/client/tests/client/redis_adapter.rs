@@ -1,0 +1,103 @@
+//! The client as a connection of the `redis` crate, in virtual time.
+
+use std::collections::{BTreeSet, HashMap};
+use std::time::Duration;
+
+use redis::aio::ConnectionLike;
+use redis::{
+    AsyncTypedCommands, ErrorKind, RedisResult, Script, ServerErrorKind, Value, cmd, pipe,
+};
+use shoal_client_tokio::shoal_client::Version;
+use tokio::time::sleep;
+
+use crate::network::{TICK, simulate, simulate_setups};
+
+async fn use_typed_commands(
+    connection: &mut (impl ConnectionLike + Send + Sync),
+) -> RedisResult<()> {
+    connection.set("a", "x").await?;
+    assert_eq!(connection.get("a").await?.as_deref(), Some("x"));
+    assert_eq!(connection.get("missing").await?, None);
+    connection.hset("hash", "field", 1).await?;
+    let fields = HashMap::from([("field".into(), "1".into())]);
+    assert_eq!(connection.hgetall("hash").await?, fields);
+    connection.zadd("scores", "x", 1.5).await?;
+    assert_eq!(connection.zscore("scores", "x").await?, Some(1.5));
+    assert_eq!(connection.blpop("list", 0.01).await?, None);
+
+    let members = BTreeSet::from_iter((0..600).map(|it| format!("member{it}")));
+    connection.sadd("set", &members).await?;
+    let (mut scan, mut found) = (connection.sscan::<_, String>("set").await?, BTreeSet::new());
+    while let Some(member) = scan.next_item().await {
+        found.insert(member?);
+    }
+    assert_eq!(found, members);
+    Ok(())
+}
+
+#[test]
+fn typed_commands_work_in_both_protocols() {
+    simulate_setups(3, async |network| {
+        for protocol in [Version::Resp2, Version::Resp3] {
+            let builder = network.builder().configure(|it| it.protocol = protocol);
+            let mut client = builder.connect().await.unwrap();
+            use_typed_commands(&mut client).await.unwrap();
+            assert_eq!(client.get_db(), 0);
+        }
+    });
+}
+
+#[test]
+fn pipelines_transactions_and_scripts_continue_after_a_failover() {
+    simulate_setups(6, async |network| {
+        let mut client = network.client().await;
+        let script = Script::new("return redis.call('INCR', KEYS[1])");
+        for round in 1..=2_u32 {
+            let mut pipeline = pipe();
+            pipeline.incr("a", 1).set("c", 1).ignore().incr("b", 1);
+            assert_eq!(pipeline.query_async(&mut client).await, Ok((round, round)));
+            let mut transaction = pipe();
+            transaction.atomic().incr("{a}2", 1).get("a");
+            let replies = transaction.query_async(&mut client).await;
+            assert_eq!(replies, Ok((round, round)));
+            assert_eq!(
+                script.key("{a}3").invoke_async(&mut client).await,
+                Ok(round)
+            );
+
+            let replica = network.replicas_of("a")[0];
+            while round == 1 && network.owner_of("a") != replica {
+                network.command(replica, "CLUSTER FAILOVER");
+                sleep(100 * TICK).await;
+            }
+        }
+    });
+}
+
+#[test]
+fn errors_keep_their_codes_and_say_whether_the_command_was_applied() {
+    simulate(1, 3, async |network| {
+        let mut client = network.client().await.with_timeout(Duration::from_secs(1));
+        client.set("a", 1).await.unwrap();
+        let error = client.lpush("a", 1).await.unwrap_err();
+        assert_eq!(error.code(), Some("WRONGTYPE"));
+        let mut pipeline = pipe();
+        pipeline.lpush("a", 1).incr("a", 1).ignore_errors();
+        for expected in [2, 3] {
+            let replies: Vec<RedisResult<i64>> = pipeline.query_async(&mut client).await.unwrap();
+            assert_eq!(replies[0].as_ref().unwrap_err().code(), Some("WRONGTYPE"));
+            assert_eq!(replies[1], Ok(expected));
+            pipeline.atomic();
+        }
+        let discarded = pipeline.cmd("GET").query_async::<Value>(&mut client).await;
+        let kind = ErrorKind::Server(ServerErrorKind::ResponseError);
+        assert_eq!(discarded.unwrap_err().kind(), kind);
+
+        let refused = cmd("WATCH").arg("a").exec_async(&mut client).await;
+        assert!(refused.unwrap_err().to_string().contains("Client::watch"));
+        network.set_reachable(network.owner_of("a"), false);
+        let error = client.incr("a", 1).await.unwrap_err();
+        assert!(error.is_timeout() && !error.is_unrecoverable_error());
+        assert!(error.to_string().ends_with("(may have been applied)"));
+    });
+}
