@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio_rustls::rustls::{self, CertificateError, ClientConfig, RootCertStore};
@@ -48,7 +48,10 @@ impl Tls {
                 "there is no usable root certificate; pass one to `Builder::root_certificates`",
             ));
         }
-        let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        // `ClientConfig::builder` would panic if the program has two providers and no default.
+        let provider = CryptoProvider::get_default().cloned();
+        let provider = provider.unwrap_or_else(|| Arc::new(ring::default_provider()));
+        let builder = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(Error::config)?
             .with_root_certificates(roots);

@@ -1,7 +1,15 @@
 //! URLs, logins and runtimes.
 
+use std::future::ready;
+use std::io;
+use std::sync::Mutex;
+
 use shoal_client_tokio::{Applied, Builder, Client, Config, ErrorKind};
 use shoal_test_cluster::TestCluster;
+use tokio_rustls::LazyConfigAcceptor;
+use tokio_rustls::rustls::CipherSuite;
+use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
+use tokio_rustls::rustls::server::Acceptor;
 
 fn config(url: &str) -> Config {
     let mut parsed = None;
@@ -131,4 +139,34 @@ fn client_whose_runtime_has_shut_down_fails_instead_of_hanging() {
         assert!(client.refresh().await.is_err());
         assert!(client.subscriber().next().await.is_err());
     });
+}
+
+#[tokio::test]
+async fn tls_offers_the_cipher_suites_of_the_applications_provider() {
+    let provider = CryptoProvider {
+        cipher_suites: vec![ring::cipher_suite::TLS13_CHACHA20_POLY1305_SHA256],
+        ..ring::default_provider()
+    };
+    provider.install_default().unwrap();
+    let (near, far) = tokio::io::duplex(16 << 10);
+    let near = Mutex::new(Some(near));
+    let connect = move |_| {
+        ready(
+            near.lock()
+                .unwrap()
+                .take()
+                .ok_or(io::Error::other("closed")),
+        )
+    };
+    let builder = Builder::from_url("rediss://cache")
+        .unwrap()
+        .connector(connect);
+    let builder = builder.root_certificates(include_str!("../data/root.crt"));
+    let server = async {
+        let start = LazyConfigAcceptor::new(Acceptor::default(), far).await;
+        start.unwrap().client_hello().cipher_suites().to_vec()
+    };
+    let (_, mut suites) = tokio::join!(builder.connect(), server);
+    suites.retain(|it| *it != CipherSuite::TLS_EMPTY_RENEGOTIATION_INFO_SCSV);
+    assert_eq!(suites, [CipherSuite::TLS13_CHACHA20_POLY1305_SHA256]);
 }
