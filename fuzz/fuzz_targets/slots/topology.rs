@@ -1,6 +1,15 @@
 //! Fuzzes the parsers for CLUSTER SLOTS, SHARDS and NODES and for redirections, and the slot map
 //! that a client builds from their results.
+//!
+//! Each input also seeds a generated cluster, key and redirection, whose meaning is known.
 #![no_main]
+
+#[path = "../shared/draw.rs"]
+mod draw;
+#[path = "generated/topology.rs"]
+mod generated;
+#[path = "generated/routing.rs"]
+mod routing;
 
 use bytes::BytesMut;
 use libfuzzer_sys::fuzz_target;
@@ -60,6 +69,8 @@ fn topologies(reply: &Frame) -> impl Iterator<Item = Topology> {
 
 // The input is a sequence of replies. A topology replaces the map, and a redirection patches it.
 fuzz_target!(|data: &[u8]| {
+    generated::check(&mut draw::Draw::new(data));
+    routing::check(&mut draw::Draw::new(data));
     let (mut input, mut decoder) = (BytesMut::from(data), Decoder::new(Limits::default()));
     let mut map = SlotMap::new();
     let replies = std::iter::from_fn(|| decoder.decode(&mut input).ok().flatten());
