@@ -1,13 +1,30 @@
 //! Fuzzes the RESP reply decoder. Frames must round-trip and must not depend on the read size.
+//!
+//! Each input also seeds a generated frame, which must be decoded and encoded exactly.
 #![no_main]
+
+#[path = "../shared/draw.rs"]
+mod draw;
+#[path = "generated/reply.rs"]
+mod generated;
+#[cfg(not(test))]
+#[path = "generated/peer.rs"]
+mod peer;
 
 use bytes::BytesMut;
 use libfuzzer_sys::fuzz_target;
 use shoal_resp::{DecodeError, Decoder, Frame, Limits, Version, encode};
 
-/// Decodes `reads` in order. Returns the frames, any error, and whether a partial frame remains.
-fn frames<'a>(reads: impl Iterator<Item = &'a [u8]>) -> (Vec<Frame>, Option<DecodeError>, bool) {
-    let (mut decoder, mut buffer) = (Decoder::new(Limits::default()), BytesMut::new());
+/// The frames, any error, and whether a partial frame remains.
+type Decoded = (Vec<Frame>, Option<DecodeError>, bool);
+
+fn frames<'a>(reads: impl Iterator<Item = &'a [u8]>) -> Decoded {
+    frames_within(Limits::default(), reads)
+}
+
+/// Decodes `reads` in order.
+fn frames_within<'a>(limits: Limits, reads: impl Iterator<Item = &'a [u8]>) -> Decoded {
+    let (mut decoder, mut buffer) = (Decoder::new(limits), BytesMut::new());
     let mut found = Vec::new();
     for read in reads {
         buffer.extend_from_slice(read);
@@ -33,6 +50,7 @@ fn round_trip(frame: &Frame, version: Version) -> (Frame, Vec<u8>) {
 }
 
 fuzz_target!(|data: &[u8]| {
+    generated::check(&mut draw::Draw::new(data));
     let whole = frames(data.chunks(data.len().max(1)));
     assert_eq!(whole, frames(data.chunks(1)));
     assert_eq!(whole, frames(data.chunks(7)));

@@ -2,7 +2,18 @@
 //! return a prefix of the requests, and requests must round-trip.
 //!
 //! The first byte selects the limits and the read size.
+//!
+//! Each input also seeds a generated pipeline, whose arguments must be parsed exactly.
 #![no_main]
+
+#[path = "../shared/draw.rs"]
+mod draw;
+#[path = "generated/request.rs"]
+mod generated;
+#[path = "../shared/inline.rs"]
+mod inline;
+#[path = "../shared/multibulk.rs"]
+mod multibulk;
 
 use libfuzzer_sys::fuzz_target;
 use shoal_resp::{Limits, Progress, RequestBatch, RequestError, RequestParser, write_args};
@@ -51,6 +62,7 @@ fn serve(limits: Limits, input: &[u8], read: usize) -> Parsed {
 }
 
 fuzz_target!(|data: &[u8]| {
+    generated::check(&mut draw::Draw::new(data));
     let Some((&choice, input)) = data.split_first() else {
         return;
     };
