@@ -3,7 +3,14 @@
 //!
 //! A parsed message must round-trip, and the copying and zero-copy parsers must agree. Framing must
 //! not depend on the read size.
+//!
+//! Each input also seeds a generated message, which must be parsed and encoded exactly.
 #![no_main]
+
+#[path = "../shared/draw.rs"]
+mod draw;
+#[path = "generated/bus_packet.rs"]
+mod generated;
 
 use bytes::{Bytes, BytesMut};
 use libfuzzer_sys::fuzz_target;
@@ -58,6 +65,7 @@ fn split_messages(
 }
 
 fuzz_target!(|data: &[u8]| {
+    generated::check(&mut draw::Draw::new(data));
     let shared = Bytes::copy_from_slice(data);
     // Split each message at every byte of the prefix that the framer interprets. The rest of a
     // message is only counted, so longer reads suffice there. Their length varies with the input.
