@@ -2,7 +2,16 @@
 //!
 //! The result must not depend on the read size. The prefix reported as valid must be a complete
 //! AOF, and the parsed commands must round-trip.
+//!
+//! Each input also seeds a generated AOF, whose entries must be read exactly.
 #![no_main]
+
+#[path = "../shared/draw.rs"]
+mod draw;
+#[path = "generated/aof_log.rs"]
+mod generated;
+#[path = "../shared/multibulk.rs"]
+mod multibulk;
 
 use libfuzzer_sys::fuzz_target;
 use shoal_aof::{AofEntry, AofError, AofLimits, AofReader, TruncatedAof};
@@ -58,6 +67,7 @@ fn read(file: &[u8], piece: usize) -> Parsed {
 }
 
 fuzz_target!(|data: &[u8]| {
+    generated::check(&mut draw::Draw::new(data));
     let Some((&choice, file)) = data.split_first() else {
         return;
     };

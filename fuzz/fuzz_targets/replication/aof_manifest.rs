@@ -1,5 +1,14 @@
 //! Fuzzes the AOF manifest parser. A parsed manifest must round-trip, also after an AOF rewrite.
+//!
+//! Each input also seeds a generated manifest, whose files must be parsed exactly.
 #![no_main]
+
+#[path = "../shared/draw.rs"]
+mod draw;
+#[path = "generated/aof_manifest.rs"]
+mod generated;
+#[path = "../shared/inline.rs"]
+mod inline;
 
 use libfuzzer_sys::fuzz_target;
 use shoal_aof::{BaseFormat, Manifest, Names};
@@ -9,6 +18,7 @@ fn reread(manifest: &Manifest) -> Manifest {
 }
 
 fuzz_target!(|text: &[u8]| {
+    generated::check(&mut draw::Draw::new(text));
     let Ok(mut manifest) = Manifest::parse(text) else {
         return;
     };

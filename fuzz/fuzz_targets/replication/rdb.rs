@@ -9,7 +9,20 @@
 //! - 1: as the body of an RDB file, after a generated header.
 //! - 2: as the body of a DUMP payload, before a generated footer.
 //! - 3: as a whole DUMP payload.
+//!
+//! Each input also seeds a generated file or payload, whose content must be read exactly.
 #![no_main]
+
+#[path = "../shared/draw.rs"]
+mod draw;
+#[path = "generated/encodings.rs"]
+mod encodings;
+#[path = "generated/rdb.rs"]
+mod generated;
+#[path = "generated/rdb_output.rs"]
+mod rdb_output;
+#[path = "generated/rdb_value.rs"]
+mod rdb_value;
 
 use libfuzzer_sys::fuzz_target;
 use shoal_rdb::{
@@ -248,6 +261,7 @@ fn payload(body: &[u8], version: u16) {
 }
 
 fuzz_target!(|data: &[u8]| {
+    generated::check(&mut draw::Draw::new(data));
     let Some((&choice, input)) = data.split_first() else {
         return;
     };

@@ -1,10 +1,20 @@
 //! Fuzzes the intset parser, which must accept only strictly increasing integers.
+//!
+//! Each input also seeds a generated intset, whose members must be parsed exactly.
 #![no_main]
+
+#[path = "../shared/draw.rs"]
+mod draw;
+#[path = "generated/encodings.rs"]
+mod encodings;
+#[path = "generated/intset.rs"]
+mod generated;
 
 use libfuzzer_sys::fuzz_target;
 use shoal_rdb::intset::IntsetRef;
 
 fuzz_target!(|data: &[u8]| {
+    generated::check(&mut draw::Draw::new(data));
     let Some((&width, numbers)) = data.split_first() else {
         return;
     };

@@ -1,12 +1,22 @@
 //! Fuzzes listpacks. A valid one must yield the same elements forward, backward and after
 //! re-encoding, and edits must match a `Vec` model. The first byte selects parsing or editing.
+//!
+//! Each input also seeds a generated listpack, which must be parsed and encoded exactly.
 #![no_main]
+
+#[path = "../shared/draw.rs"]
+mod draw;
+#[path = "generated/encodings.rs"]
+mod encodings;
+#[path = "generated/listpack.rs"]
+mod generated;
 
 use libfuzzer_sys::arbitrary::{Result, Unstructured};
 use libfuzzer_sys::fuzz_target;
 use shoal_rdb::listpack::{Listpack, ListpackRef, bare, first_element, framed, last_element};
 
 fuzz_target!(|data: &[u8]| {
+    generated::check(&mut draw::Draw::new(data));
     match data.split_first() {
         Some((0, bytes)) => check_parse(bytes),
         Some((1, elements)) => {

@@ -1,10 +1,20 @@
 //! Fuzzes LZF. Decompression must yield the declared length or fail; compression must round-trip.
+//!
+//! Each input also seeds generated instructions, whose output is known.
 #![no_main]
+
+#[path = "../shared/draw.rs"]
+mod draw;
+#[path = "generated/encodings.rs"]
+mod encodings;
+#[path = "generated/lzf.rs"]
+mod generated;
 
 use libfuzzer_sys::fuzz_target;
 use shoal_rdb::lzf::{compress, decompress};
 
 fuzz_target!(|data: &[u8]| {
+    generated::check(&mut draw::Draw::new(data));
     let Some((len, input)) = data.split_first_chunk::<2>() else {
         return;
     };

@@ -3,7 +3,18 @@
 //!
 //! If the first byte is 0, the rest of the input is parsed as one stream node. Otherwise it is used
 //! to generate a valid stream and then corrupt it.
+//!
+//! Each input also seeds a generated payload, whose entries and groups must be read exactly.
 #![no_main]
+
+#[path = "../shared/draw.rs"]
+mod draw;
+#[path = "generated/encodings.rs"]
+mod encodings;
+#[path = "generated/stream.rs"]
+mod generated;
+#[path = "generated/rdb_output.rs"]
+mod rdb_output;
 
 use std::collections::BTreeMap;
 
@@ -16,6 +27,7 @@ use shoal_rdb::{
 };
 
 fuzz_target!(|data: &[u8]| {
+    generated::check(&mut draw::Draw::new(data));
     match data.split_first() {
         Some((0, bytes)) => node(bytes),
         Some((_, rest)) => drop(check_corrupted(&mut Unstructured::new(rest))),
