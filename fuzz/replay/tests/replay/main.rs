@@ -63,6 +63,23 @@ const STRUCTURED: [&str; 10] = [
 ];
 /// Number of random inputs for each of those targets.
 const RANDOM_INPUTS: usize = 200;
+/// The targets that also generate a value from a hash of each input.
+const GENERATING: &[&str] = &[
+    "aof_log",
+    "aof_manifest",
+    "bus_packet",
+    "nodes_conf",
+    "rdb",
+    "rdb_intset",
+    "rdb_listpack",
+    "rdb_lzf",
+    "rdb_stream",
+    "resp_reply",
+    "resp_request",
+    "topology",
+];
+/// Number of short inputs that serve only as seeds for each of those targets.
+const GENERATED_VALUES: usize = 500;
 
 /// A guard that saves the current input and prints its path if the target panics.
 struct Input<'a> {
@@ -117,6 +134,12 @@ fn replay(target: &str, run: fn(&[u8])) {
             let mut bytes = vec![0; random.next_u32() as usize % 2048];
             random.fill_bytes(&mut bytes);
             run_input(&format!("random-{seed}-{input}"), &bytes);
+        }
+    }
+    if GENERATING.contains(&target) {
+        for value in 0..GENERATED_VALUES {
+            let name = format!("generated-{seed}-{value}");
+            run_input(&name, name.as_bytes());
         }
     }
 }
