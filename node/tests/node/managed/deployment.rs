@@ -3,6 +3,7 @@
 //! upgrades of the chart on a real cluster.
 
 mod container;
+mod hook;
 mod release;
 mod values;
 
@@ -93,6 +94,7 @@ fn chart_passes_lint_and_rejects_values_that_cannot_work() {
         ("config=requirepass secret", "no password"),
         ("auth.clusterSecret=short", "/auth/clusterSecret"),
         ("auth.existingSecret=a,auth.password=b", "only one"),
+        ("resources.limits.memory=1GB", "not a quantity"),
         ("archive.enabled=true", "either archive.url or"),
         ("standby.url=/data", "/standby/url"),
         (
@@ -121,7 +123,7 @@ fn chart_has_restricted_pods_and_keeps_its_secrets_in_the_secret() {
         assert!(secret.len() >= 32 && !all.contains(secret));
     }
     let (node, backup) = (release.node_template(), release.backup_template());
-    let hook = &release.object("Job")["spec"]["template"];
+    let hook = release.hook_template();
     for spec in [&node["spec"], &backup["spec"], &hook["spec"]] {
         let (pod, container) = (&spec["securityContext"], &spec["containers"][0]);
         assert_eq!(pod["runAsNonRoot"], true);
@@ -208,7 +210,8 @@ fn chart_generates_secrets_unless_the_cluster_has_them() {
 fn chart_with_tls_forms_shards_grows_with_new_pods_and_is_backed_up() {
     let values =
         format!("{EVERYTHING},tls.requireClientCertificate=true,backup.keep=1,autopilot.grace=2");
-    let values = values + ",autopilot.shards=auto";
+    // These containers have no memory limit, of which `shoal doctor` would warn.
+    let values = values + ",autopilot.shards=auto,config=maxmemory-rss 1gb";
     let (mut release, network, authority) = (
         Release::render(&values),
         Namespaces::new(10),
@@ -270,6 +273,17 @@ fn chart_with_tls_forms_shards_grows_with_new_pods_and_is_backed_up() {
     assert_contains!(output, "Saved 3 shards");
     let backups = backup.container.path("/backups");
     assert_eq!(backups.read_dir().unwrap().count(), 1);
+
+    let job = release.find("CronJob", "orders-shoal-restore").unwrap();
+    let template = &job["spec"]["jobTemplate"]["spec"]["template"];
+    let mut restore = release.pod(template, "restore", 0, network.host(9));
+    std::fs::rename(backups, restore.container.path("/backups")).unwrap();
+    publish(&pods, &[&restore.container]);
+    assert_eq!(cli("set a 2"), "OK");
+    expect_failure(restore.run(), "--replace");
+    (restore.container.environment).insert("OPTIONS".into(), "--replace".into());
+    expect_success(restore.run());
+    assert_eq!(cli("get a"), "1");
 
     pods.extend((6..8).map(|it| release.node(it, network.host(it))));
     publish(&pods, &[&client]);
@@ -337,53 +351,6 @@ fn chart_with_one_shard_keeps_its_data_when_the_primary_returns_empty() {
     assert_contains!(page, "\nredis_cluster_voters_reachable 3\n");
 }
 
-#[test]
-#[ignore = "needs root, helm, PyYAML and redis-cli"]
-fn chart_starts_unsharded_and_its_hook_keeps_the_clusters_number_of_shards() {
-    let (release, network) = (Release::render("nodes=3"), Namespaces::new(3));
-    let mut pods = Vec::from_iter((0..3).map(|it| release.node(it, network.host(it))));
-    publish(&pods, &[]);
-    pods.iter_mut().for_each(Pod::start);
-    pods.iter().for_each(Pod::wait_until_ready);
-    let node = &pods[0].container;
-    let password = &node.environment["CLIENT_PASSWORD"];
-    let cli =
-        |command: &str| redis_cli(node, &format!("--no-auth-warning -a {password} {command}"));
-    assert_contains!(cli("cluster info"), "cluster_unsharded_databases:0-15");
-
-    let script = include_str!("../../../packaging/helm/shoal/files/change.sh");
-    node.write("/change.sh", script);
-    let hook = format!(
-        "export {{INSTALLED,WANTED}}_{{SECRET=$SHOAL_CLUSTER_SECRET,PASSWORD=same}}; \
-         NAME=orders-shoal DOMAIN={SEEDS} PATIENCE=90 /change.sh"
-    );
-    for (installed, wanted, shards) in [
-        ("nodes=4", "nodes=3", "1"),
-        ("nodes=3", "nodes=3,autopilot.shards=auto", "auto"),
-        // Earlier versions of the chart had `auto` as the default.
-        ("nodes=3,autopilot.shards=auto", "nodes=3", "auto"),
-        ("nodes=4", "nodes=3", "auto"),
-        ("nodes=3", "nodes=4,autopilot.shards=2", "2"),
-        ("nodes=4", "nodes=3", "1"),
-    ] {
-        for (directory, values) in [("installed", installed), ("wanted", wanted)] {
-            let release = Release::render(values);
-            for (name, content) in release.object("ConfigMap")["data"].as_object().unwrap() {
-                node.write(&format!("/{directory}/{name}"), text(content));
-            }
-        }
-        expect_success(node.run(&["bash", "-c", &hook]));
-        let reply = cli("config get cluster-autopilot-shards");
-        assert_eq!(reply.lines().last(), Some(shards), "{installed}: {wanted}");
-    }
-
-    // A pod of an earlier image gets the new files if it restarts during an upgrade.
-    node.write("/old/shoal", "#!/bin/sh\n[ $1 = --help ] || cat $1 -\n");
-    let start = ["sh", "-c", "PATH=/old:$PATH /etc/shoal/start.sh"];
-    let options = expect_success(node.run(&start));
-    assert!(options.contains("requirepass") && !options.contains("cluster-start-unsharded"));
-}
-
 /// Starts three nodes, and returns them with the pod of `role`, which is not started yet.
 fn install_with(role: &str, hosts: [Host; 4]) -> (Vec<Pod>, Pod) {
     let values = format!("nodes=3,{role}.enabled=true,{role}.existingClaim=archive");
@@ -420,6 +387,8 @@ fn chart_standby_follows_the_archive_and_stays_promoted_when_all_pods_restart() 
     archiver.wait_until_ready();
     expect_log(&archiver, "is restorable up to");
     assert_contains!(archiver.get("/metrics").1, "\nshoal_archive_lag_seconds ");
+    let restore = "bash /etc/shoal/follow.sh restore --until latest --keep --yes";
+    expect_success(archiver.container.run(&words(restore)));
     archiver.container.process = None;
     let [from, to] = [&archiver, &follower].map(|it| it.container.path("/volume"));
     std::fs::rename(from, to).unwrap();

@@ -12,8 +12,16 @@ use crate::harness::cluster::run_to_end;
 use crate::harness::netns::Host;
 use crate::harness::{expect_success, tool, words};
 
-const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/packaging/helm/shoal");
+pub(super) const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/packaging/helm/shoal");
 const NAMESPACE: &str = "shop";
+/// Requests the path `$0` from the metrics port, as an `httpGet` probe does.
+const HTTP_PROBE: &str = r#"
+    exec 3<>/dev/tcp/127.0.0.1/9121
+    printf 'GET %s HTTP/1.1\r\nHost: pod\r\nConnection: close\r\n\r\n' "$0" >&3
+    reply=$(cat <&3)
+    echo "$reply"
+    [[ $reply = 'HTTP/1.1 200 '* ]]
+"#;
 
 /// Runs helm on the chart, with `kubeconfig` in place of the user's. Returns whether it succeeded,
 /// and its output.
@@ -72,6 +80,31 @@ impl Release {
         found.unwrap_or_else(|| panic!("the release has no {kind}"))
     }
 
+    pub(super) fn find(&self, kind: &str, name: &str) -> Option<&Value> {
+        let mut objects = self.objects.iter();
+        objects.find(|it| it["kind"] == kind && it["metadata"]["name"] == name)
+    }
+
+    pub(super) fn hook_template(&self) -> &Value {
+        &self.find("Job", "orders-shoal-change").unwrap()["spec"]["template"]
+    }
+
+    /// Returns the pod of the hook, as Helm runs it before it installs this release, or before it
+    /// replaces `installed` with it.
+    pub(super) fn hook(mut self, installed: Option<&Self>, host: Host) -> Pod {
+        let is_hook = |it: &Value| it["metadata"]["annotations"]["helm.sh/hook"].is_string();
+        self.objects.retain(is_hook);
+        self.secrets.remove("orders-shoal");
+        if let Some(installed) = installed {
+            let objects = installed.objects.iter().filter(|it| !is_hook(it));
+            self.objects.extend(objects.cloned());
+            for (name, keys) in &installed.secrets {
+                self.secrets.entry(name.clone()).or_insert(keys.clone());
+            }
+        }
+        self.pod(self.hook_template(), "hook", 0, host)
+    }
+
     pub(super) fn node_template(&self) -> &Value {
         &self.object("StatefulSet")["spec"]["template"]
     }
@@ -110,17 +143,27 @@ impl Release {
                 }
                 Some(other) => panic!("unknown field {other}"),
                 None if source.is_null() => expand(text(&variable["value"]), &container),
-                None => self.secrets[text(&secret["name"])][text(&secret["key"])].clone(),
+                None => {
+                    let keys = self.secrets.get(text(&secret["name"]));
+                    let Some(value) = keys.and_then(|it| it.get(text(&secret["key"]))) else {
+                        assert_eq!(secret["optional"], true, "{secret}");
+                        continue;
+                    };
+                    value.clone()
+                }
             };
             let name = text(&variable["name"]).into();
             container.environment.insert(name, value);
         }
         for mount in main["volumeMounts"].as_array().unwrap() {
-            self.mount(spec, mount, &container);
+            self.mount(template, mount, &container);
         }
         container.names = self.headless_names(&template["metadata"]["labels"]);
         let args = [strings(&main["command"]), strings(&main["args"])].concat();
-        let probe = |name: &str| strings(&main[name]["exec"]["command"]);
+        let probe = |name: &str| match main[name]["httpGet"]["path"].as_str() {
+            Some(path) => ["bash", "-ec", HTTP_PROBE, path].map(String::from).into(),
+            None => strings(&main[name]["exec"]["command"]),
+        };
         Pod {
             args: args.iter().map(|arg| expand(arg, &container)).collect(),
             liveness: probe("livenessProbe"),
@@ -129,24 +172,40 @@ impl Release {
         }
     }
 
-    fn mount(&self, spec: &Value, mount: &Value, container: &Container) {
+    fn mount(&self, template: &Value, mount: &Value, container: &Container) {
         let directory = text(&mount["mountPath"]);
-        let mut volumes = spec["volumes"].as_array().unwrap().iter();
+        let mut volumes = template["spec"]["volumes"].as_array().unwrap().iter();
         let Some(volume) = volumes.find(|it| it["name"] == mount["name"]) else {
             let claim = &self.object("StatefulSet")["spec"]["volumeClaimTemplates"][0];
             assert_eq!(claim["metadata"]["name"], mount["name"]);
             return container.add_volume(directory);
         };
         let write = |key: &str, text: &str| container.write(&format!("{directory}/{key}"), text);
-        if let Some(name) = volume["secret"]["secretName"].as_str() {
-            (self.secrets[name].iter()).for_each(|(key, value)| write(key, value));
-        } else if let Some(name) = volume["configMap"].get("name") {
-            let map = self.object("ConfigMap");
-            assert_eq!(map["metadata"]["name"], *name);
-            let keys = map["data"].as_object().unwrap().iter();
-            keys.for_each(|(key, value)| write(key, text(value)));
-        } else {
-            container.add_volume(directory);
+        let sources = volume["projected"]["sources"].as_array();
+        for source in sources.map_or(std::slice::from_ref(volume), Vec::as_slice) {
+            if let Some(name) = source["secret"]["secretName"].as_str() {
+                (self.secrets[name].iter()).for_each(|(key, value)| write(key, value));
+            } else if let Some(source) = source.get("configMap") {
+                let Some(map) = self.find("ConfigMap", text(&source["name"])) else {
+                    assert_eq!(source["optional"], true, "{source}");
+                    continue;
+                };
+                for (key, value) in map["data"].as_object().unwrap() {
+                    let items = source["items"].as_array();
+                    if items.is_none_or(|items| items.iter().any(|it| it["key"] == *key)) {
+                        write(key, text(value));
+                    }
+                }
+            } else if let Some(items) = source["downwardAPI"]["items"].as_array() {
+                for item in items {
+                    let field = text(&item["fieldRef"]["fieldPath"]);
+                    let name = field.split('\'').nth(1).unwrap();
+                    let value = &template["metadata"]["annotations"][name];
+                    write(text(&item["path"]), text(value));
+                }
+            } else {
+                container.add_volume(directory);
+            }
         }
     }
 
@@ -177,6 +236,11 @@ pub(super) struct Pod {
 impl Pod {
     pub(super) fn start(&mut self) {
         self.container.start(&self.args);
+    }
+
+    /// Runs the main process to its end. Returns whether it succeeded, and its output.
+    pub(super) fn run(&self) -> (bool, String) {
+        self.container.run(&self.args)
     }
 
     /// Returns the status and the body of a page of the metrics port.

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use super::release::{Release, selects};
+use super::release::{CHART, Release, selects};
 use super::{parse_yaml, text};
 use crate::harness::cluster::run_to_end;
 use crate::harness::{expect_success, tool};
@@ -32,6 +32,10 @@ fn chart_restarts_its_pods_only_for_values_that_need_it() {
             false,
         ),
         ("archive=null,standby=null", false),
+        (
+            "userId=null,podSecurityContext=null,commonPodLabels=null",
+            false,
+        ),
         (ARCHIVE, false),
         (STANDBY, false),
         ("auth.password=second", true),
@@ -78,6 +82,64 @@ fn chart_passes_on_the_values_for_kubernetes() {
     assert_contains!(own["from"].to_string(), "orders");
     let has_bus = |rule: &Value| rule["ports"].is_null() || rule.to_string().contains("16379");
     assert!(has_bus(own) && !others.iter().any(has_bus));
+}
+
+#[test]
+#[ignore = "needs helm and PyYAML"]
+fn chart_converts_the_memory_limit_to_bytes() {
+    for (quantity, bytes) in [
+        ("1.5Gi", 3_u64 << 29),
+        ("5e7", 50_000_000),
+        ("300M", 300_000_000),
+        ("200000000000m", 200_000_000),
+        ("8589934592", 8 << 30),
+        ("null", 0),
+    ] {
+        let release = Release::render(&format!("resources.limits.memory={quantity}"));
+        let facts = text(&release.object("ConfigMap")["data"]["release.conf"]);
+        assert_contains!(facts, &format!("\nmemory-limit {bytes}\n"));
+    }
+}
+
+#[test]
+#[ignore = "needs helm and PyYAML"]
+fn chart_passes_common_overrides_to_all_pods() {
+    let release = Release::render(&format!(
+        "{ARCHIVE},backup.enabled=true,userId=,podSecurityContext.fsGroup=7,\
+         commonPodLabels.mesh=no,podLabels.mesh=yes,commonPodAnnotations.team=shop"
+    ));
+    let pods = Vec::from_iter(release.objects.iter().filter_map(|it| {
+        let nested = it.pointer("/spec/jobTemplate/spec/template");
+        nested.or(it.pointer("/spec/template"))
+    }));
+    assert_eq!(pods.len(), 6);
+    for pod in pods {
+        let is_node = pod == release.node_template();
+        let (metadata, context) = (&pod["metadata"], &pod["spec"]["securityContext"]);
+        assert_eq!(
+            metadata["labels"]["mesh"],
+            if is_node { "yes" } else { "no" }
+        );
+        assert_eq!(metadata["annotations"]["team"], "shop");
+        assert!(context["runAsUser"].is_null() && context["fsGroup"] == 7);
+    }
+}
+
+#[test]
+#[ignore = "needs helm"]
+fn chart_is_a_dependency_with_a_condition() {
+    let parent = tempfile::tempdir().unwrap();
+    let chart = "{apiVersion: v2, name: app, version: 1.0.0, \
+                 dependencies: [{name: shoal, version: '*', condition: shoal.enabled}]}";
+    std::fs::write(parent.path().join("Chart.yaml"), chart).unwrap();
+    std::fs::create_dir(parent.path().join("charts")).unwrap();
+    std::os::unix::fs::symlink(CHART, parent.path().join("charts/shoal")).unwrap();
+    let mut helm = Command::new(tool("helm"));
+    helm.env_clear().env("HOME", parent.path());
+    helm.args(["template", "--set", "shoal.enabled=true"]);
+    helm.arg(parent.path());
+    let objects = expect_success(run_to_end(helm));
+    assert_contains!(objects, "kind: StatefulSet");
 }
 
 #[test]
