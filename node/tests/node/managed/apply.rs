@@ -4,6 +4,7 @@ use std::path::Path;
 
 use super::recommended::Recommended;
 use super::{SECRET, founded};
+use crate::harness::cluster::wait_long;
 use crate::harness::load::{ClusterClient, Outcome};
 use crate::harness::{
     Worker, expect_success, free_port, run_shoal_with, shoal_command, text_of, words,
@@ -157,10 +158,11 @@ fn edits_change_the_shards_the_mode_and_the_secret_under_checked_writes() {
 
     let (written, mut client) = (writer.stop(), ClusterClient::new(seeds));
     assert!(written.len() > 100);
-    for keys in written.iter().map(String::as_str) {
-        crate::harness::cluster::wait_long("the key", || match client.ask(keys, &["GET", keys]) {
-            Outcome::Reply(value, _) => Some(assert_eq!(text_of(&value), "1", "{keys}")),
+    for key in &written {
+        let value = wait_long("the key", || match client.ask(key, &["GET", key]) {
+            Outcome::Reply(value, _) => Some(value),
             _ => None,
         });
+        assert_eq!(text_of(&value), "1", "{key}");
     }
 }

@@ -4,7 +4,7 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 
 use shoal_config::options::{CLUSTER_NODE_TIMEOUT, Id, is_local};
-use shoal_config::{Flags, memory};
+use shoal_config::{Flags, SetContext, memory};
 use shoal_settings::document::can_share;
 use shoal_settings::shoal_acl::Policy;
 
@@ -141,7 +141,14 @@ impl Comparison<'_> {
             }
             _ => false,
         };
-        value != shown || may_differ && !self.is_shared && !self.target.is_before_restart
+        // `CONFIG SET` raises some values that a file may have to a minimum.
+        let is_raised = || {
+            let mut config = config.clone();
+            let updated = config.update(&[(self.name().as_bytes(), &shown)], SetContext::default());
+            updated.is_ok() && config.display(self.id) == value
+        };
+        value != shown && !is_raised()
+            || may_differ && !self.is_shared && !self.target.is_before_restart
     }
 
     fn compare_shared(&self, found: &mut Differences) -> Result<(), Error> {
