@@ -59,6 +59,13 @@ changes() {
     for name in nodes maxmemory memory-limit; do
         ! falls $name || echo "$name $(value wanted $name)"
     done
+    # These options choose the files from which a node starts.
+    for name in appendonly appenddirname appendfilename cluster-config-file dbfilename dir; do
+        ! differs $name || echo "$name $(value wanted $name)"
+    done
+    if [ -n "$(value installed certificates)" ] && differs certificates && has_pods; then
+        echo "other certificates, whose CA the nodes must trust"
+    fi
     if differs secret || [ "${INSTALLED_SECRET:-} ${INSTALLED_PASSWORD:-} ${INSTALLED_PREVIOUS_PASS:-}" != \
         "$SHOAL_CLUSTER_SECRET $CLIENT_PASSWORD ${SHOAL_PREVIOUS_PASS:-}" ]; then
         echo "other credentials"
@@ -106,7 +113,7 @@ if differs tls-cluster && has_pods; then
         "run 'kubectl scale statefulset $NAME --replicas 0', wait until they are gone, and try again"
 fi
 if ! has_apply; then
-    refuse_changes "Set hook.image to a newer image, or change the image alone, without these changes:"
+    refuse_changes "Use helm upgrade with a newer image in hook.image, or change the image alone, without these changes:"
     exit
 fi
 
@@ -114,7 +121,7 @@ status=0
 apply || status=$?
 # Status 3 means that the configuration is valid, and that the cluster is down.
 [ $status = 3 ] || exit $status
-if [ -n "$(value installed certificates)" ] && differs certificates && has_pods; then
+if [[ $(changes) = *'other certificates'* ]]; then
     fail "The nodes and the new certificates must trust each other's CA"
 fi
 refuse_changes "These changes need a running cluster:"

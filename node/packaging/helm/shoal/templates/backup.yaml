@@ -103,6 +103,7 @@ spec:
                   ARCHIVE=/backups/${BACKUP:-${newest%/*}} exec bash /etc/shoal/follow.sh restore --yes $OPTIONS
               env:
                 - {name: TMPDIR, value: /scratch}
+                - {name: XDG_STATE_HOME, value: /scratch}
                 {{- include "shoal.addressVariables" . | nindent 16 }}
                 {{- include "shoal.secretVariable" (list . "SHOAL_CLUSTER_SECRET" "cluster-secret") | nindent 16 }}
               resources: {{ toJson .Values.backup.resources }}

@@ -49,6 +49,7 @@ spec:
             timeoutSeconds: 5
           env:
             - {name: TMPDIR, value: /scratch}
+            - {name: XDG_STATE_HOME, value: /scratch}
             {{- include "shoal.addressVariables" $ | nindent 12 }}
             - {name: ARCHIVE, value: {{ $values.url | default "/volume/archive" | quote }}}
             - name: POD_IP

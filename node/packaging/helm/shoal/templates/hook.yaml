@@ -32,11 +32,13 @@ annotations:
 {{- $_ := set $jobs "adopt" "post-install,post-upgrade" }}
 {{- end }}
 {{- end }}
-{{- /* The validation reads the files that `config` names. */}}
+{{- /* The validation reads the files that `config` names. A claim may be attached to another machine. */}}
 {{- $volumes := dict }}
 {{- if regexMatch "(?mi)^\\s*(include|aclfile)\\s" .Values.config }}
 {{- range .Values.extraVolumes }}
+{{- if not .persistentVolumeClaim }}
 {{- $_ := set $volumes .name . }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- $container := include "shoal.container" . | fromYaml }}

@@ -38,6 +38,7 @@ fn hook_without_a_cluster_or_apply_admits_only_changes_that_need_neither() {
         ("maxmemory=1gb", Some("maxmemory 1gb")),
         ("resources.limits.memory=1G", Some("memory-limit")),
         ("auth.password=second", Some("other credentials")),
+        ("config=appendonly no", Some("appendonly no")),
     ] {
         let mut hook = render(&format!("{sync},{values}")).hook(Some(&installed), network.host(0));
         for reason in ["need a running cluster", "hook.image"] {
@@ -110,7 +111,7 @@ fn hook_applies_the_values_to_a_running_cluster() {
     }
 
     // After two changes, the secret with which the pods have started is no longer valid.
-    let [second, third] = ["2", "3"].map(|it| format!("auth.clusterSecret={}", it.repeat(16)));
+    let [second, third] = ["b", "c"].map(|it| format!("auth.clusterSecret={}", it.repeat(16)));
     expect_success(upgrade("nodes=3", &second));
     expect_success(upgrade(&second, &format!("{third},auth.password=second")));
     assert_eq!(cli("second", "ping"), "PONG");
