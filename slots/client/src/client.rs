@@ -130,9 +130,32 @@ impl ClusterClient {
     }
 
     fn give_up(&mut self, now: Instant, request: RequestId, cause: Cause) {
+        let pending = self.scheduler.window.pending(request);
+        let confirming = pending.and_then(|it| it.unconfirmed.as_ref().map(|it| it.1));
         let network = &mut self.network;
         if let Some(connection) = self.scheduler.cancel(now, request, cause, network) {
             self.abort(now, connection, |_| Cause::Canceled);
+        } else if let Some(connection) = confirming {
+            self.end_abandoned_wait(now, connection);
+        }
+    }
+
+    /// Closes a connection that is blocked in a WAIT whose writes have all been canceled. It would
+    /// hold back later confirmed writes for the whole timeout of the WAIT.
+    fn end_abandoned_wait(&mut self, now: Instant, connection: ConnectionId) {
+        let Some(open) = self.network.pool.get(connection) else {
+            return;
+        };
+        let window = &mut self.scheduler.window;
+        let is_canceled = |id: &RequestId| window.pending(*id).is_none_or(|it| it.is_canceled);
+        // The newest is the last to time out, so this usually checks only one request.
+        if open
+            .waiting_batch()
+            .is_some_and(|it| it.iter().rev().all(is_canceled))
+        {
+            // Unlike `Canceled`, this cause lets the withheld writes use another connection.
+            let cause = |node| Cause::Disconnected(node, "its WAIT was canceled".into());
+            self.abort(now, connection, cause);
         }
     }
 
@@ -288,6 +311,7 @@ impl ClusterClient {
                 Ok(Some(Incoming::Outcome(Origin::Request(id), outcome))) => {
                     let network = &mut self.network;
                     self.scheduler.handle_outcome(now, id, outcome, network);
+                    self.end_abandoned_wait(now, connection);
                 }
                 Ok(Some(Incoming::Outcome(Origin::Wait, outcome))) => {
                     let (batch, network) = (open.take_batch(), &mut self.network);

@@ -194,6 +194,12 @@ impl Connection {
         self.batch.requests.push(id);
     }
 
+    /// Returns the requests of the batch, if the node has nothing else to answer before its WAIT.
+    pub(crate) fn waiting_batch(&self) -> Option<&[RequestId]> {
+        let is_next = self.exchanges.front()?.origin == Origin::Wait;
+        is_next.then_some(&self.batch.requests)
+    }
+
     /// Returns the requests of the batch, whose WAIT has ended.
     pub(crate) fn take_batch(&mut self) -> Vec<RequestId> {
         core::mem::take(&mut self.batch.requests)

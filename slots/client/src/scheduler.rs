@@ -158,6 +158,7 @@ impl Scheduler {
         };
         let lane = entry.get_mut();
         let was_sent = !matches!(outcome, Outcome::Unsent(_));
+        let needs_source = matches!(outcome, Outcome::NeedsSource(_));
         let verdict = network.judge(now, pending, outcome, attempt.connection);
         let connection = network.settle_reservation(pending, &verdict, attempt.connection);
         let access = Access::of(&pending.request);
@@ -186,6 +187,13 @@ impl Scheduler {
                     connection,
                     ..Reply::new(id, result)
                 });
+            }
+            // Sending the source is part of the same attempt. It happens at most once.
+            Verdict::Retry(_, redirection)
+                if needs_source && !pending.is_canceled && !pending.request.target.is_fixed() =>
+            {
+                pending.redirection = redirection;
+                lane.reject(id, access, now);
             }
             Verdict::Retry(cause, redirection) => {
                 let config = &network.config;

@@ -72,15 +72,25 @@ fn reply_survives_each_failure_of_its_wait() {
             "ERR replica" => h.reply(2, "-ERR replica\r\n"),
             "host:2: reset" => h.disconnect(2),
             "timed out" => assert_eq!(h.wait(), 11 * SECOND),
-            _ => {
-                h.client.cancel(h.now, id);
-                h.reply(2, ":1\r\n");
-            }
+            _ => h.client.cancel(h.now, id),
         }
         let (reply, text) = unconfirmed(&mut h);
         assert!(text.ends_with(reason), "{text}");
         assert_eq!((reply, h.client.outstanding()), (Frame::Integer(7), 0));
     }
+}
+
+#[test]
+fn wait_whose_writes_are_all_canceled_holds_back_no_later_write() {
+    let mut h = Harness::with(|config| config.ordered_replies = false);
+    let id = h.submit(request("INCR a").confirmed(9, 3600 * SECOND));
+    h.exchange(2, &["INCR a"], ":1\r\n");
+    assert_eq!(h.sent(2), ["WAIT 9 3600000"]);
+    h.submit(confirmed("INCR d"));
+    h.client.cancel(h.now, id);
+    assert_eq!(unconfirmed(&mut h).0, Frame::Integer(1));
+    assert!(h.wait() <= SECOND);
+    assert!(h.sent(2).contains(&"INCR d".into()));
 }
 
 #[test]

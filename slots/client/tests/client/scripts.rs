@@ -79,3 +79,22 @@ fn script_is_sent_without_multi_at_maxmemory_and_then_runs_once() {
         assert_eq!(h.results(), [Ok(Frame::error(text))]);
     }
 }
+
+#[test]
+fn source_of_a_lost_script_is_sent_even_if_only_one_attempt_is_allowed() {
+    let mut h = Harness::with(|config| config.max_attempts = 1);
+    let digest = "0".repeat(40);
+    let call = || script("EVAL").or_by_digest(&["EVALSHA", &digest, "1", "a"]);
+    let (queued, result) = ("+OK\r\n+QUEUED\r\n", "*1\r\n:1\r\n");
+    h.submit(call());
+    h.sent(2);
+    h.reply(2, &format!("{queued}*1\r\n*1\r\n:0\r\n{queued}{result}"));
+    h.submit(call());
+    assert!(h.sent(2)[2].starts_with("EVALSHA"));
+    h.reply(
+        2,
+        &format!("{queued}+QUEUED\r\n*2\r\n*1\r\n:0\r\n-NOSCRIPT x\r\n"),
+    );
+    h.exchange(2, &WRAPPED, &format!("{queued}{result}"));
+    assert_eq!(h.results(), integers([1, 1]));
+}
