@@ -18,7 +18,7 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 
 use shoal_config::options::Id;
-use shoal_slots::{Address, Rejection};
+use shoal_slots::{Address, Instant, Rejection};
 
 use crate::cluster::{Cluster, State};
 use crate::contacts::Contacts;
@@ -103,6 +103,7 @@ pub(crate) async fn run(
         leaving,
         unshared: BTreeSet::new(),
         prepared: Vec::new(),
+        failed_at: None,
     };
     let (edits, plan) = run.compare(&cluster).await?;
     io.perform(Effect::Confirm(plan.clone())).await;
@@ -129,6 +130,8 @@ struct Run<'a> {
     unshared: BTreeSet<Id>,
     /// The options that this run has changed for a merge or a drain, with their former values.
     prepared: Vec<(Id, Vec<u8>)>,
+    /// The time of the first error since the last progress.
+    failed_at: Option<Instant>,
 }
 
 impl Run<'_> {
@@ -137,8 +140,7 @@ impl Run<'_> {
     async fn converge(&mut self) -> Result<(), Error> {
         let io = self.contacts.io;
         let (mut attempts, mut acknowledged) = (0, None);
-        // The fewest edits that have remained so far, and the time of the first error since then.
-        let (mut remaining, mut failed_at) = (usize::MAX, None);
+        let mut remaining = usize::MAX;
         loop {
             let result = match self.compare_again().await {
                 Ok((edits, plan)) if edits.is_empty() => return conclude(&plan),
@@ -150,7 +152,7 @@ impl Run<'_> {
                 }
                 Ok((edits, plan)) => {
                     if edits.len() < remaining {
-                        (remaining, failed_at) = (edits.len(), None);
+                        (remaining, self.failed_at) = (edits.len(), None);
                     }
                     let result = self.execute(&edits).await;
                     let sets_users = edits.iter().any(|it| matches!(it, Edit::SetUser(..)));
@@ -168,7 +170,7 @@ impl Run<'_> {
                 Err(error @ (Error::Refused(_) | Error::Timeout { .. })) => return Err(error),
                 Err(error) => {
                     attempts += u32::from(!is_temporary(&error));
-                    let failing_for = io.now().since(*failed_at.get_or_insert(io.now()));
+                    let failing_for = io.now().since(*self.failed_at.get_or_insert(io.now()));
                     if attempts >= ATTEMPTS || failing_for >= self.config.timeout {
                         return Err(error);
                     }
@@ -242,7 +244,11 @@ impl Run<'_> {
         match users::compare(&running, target, &mut plan.warnings)? {
             // A shard that stays down must not keep the credentials from changing.
             users if users.is_empty() => edits.extend(layout.last),
-            users => edits.extend(users),
+            users => {
+                let text = "A shard does not commit writes yet";
+                plan.unmet.extend(layout.last.map(|_| text.into()));
+                edits.extend(users);
+            }
         }
         plan.steps = edits.iter().flat_map(Edit::steps).collect();
         Ok((edits, plan))
@@ -268,6 +274,7 @@ impl Run<'_> {
                     return Err(Error::Refused(reason + &self.restore().await));
                 }
                 (Edit::Unshare(id), Ok(())) => drop(self.unshared.insert(*id)),
+                (Edit::Merge(_) | Edit::Drain(..) | Edit::Grow(_), Ok(())) => self.failed_at = None,
                 (_, result) => result?,
             }
         }

@@ -130,8 +130,15 @@ impl Comparison<'_> {
         let may_differ = match self.id {
             // A node shows the absolute path. Only a coming restart makes a difference dangerous.
             Id::DIR => {
-                let path = shown.strip_suffix(b"/").unwrap_or(&shown);
-                return self.target.is_before_restart && path.starts_with(b"/") && path != value;
+                let parts = |path: &[u8]| {
+                    let parts = path.split(|it| *it == b'/');
+                    Vec::from_iter(parts.filter(|it| !matches!(*it, b"" | b".")).map(Vec::from))
+                };
+                let is_common = self.values.iter().all(|it| it.1 == value);
+                return self.target.is_before_restart
+                    && is_common
+                    && shown.starts_with(b"/")
+                    && parts(&shown) != parts(value);
             }
             Id::MAXMEMORY_RSS => return memory(value) != memory(&shown),
             Id::NOTIFY_KEYSPACE_EVENTS => exact_value(self.id, self.target) != shown,
