@@ -261,7 +261,7 @@ def mistakes(release: Release) -> None:
         release.wait_for_layout(3, 1)
         assert release.pod_ids() == pods
     with release.writing("correct a valid configuration with which a pod cannot start"):
-        upgrade = f"upgrade shoal {CHART} --reuse-values --set config='dir /missing'"
+        upgrade = f"upgrade shoal {CHART} --reuse-values --set config='logfile /missing/log'"
         release.helm(upgrade, wait="--timeout 15m")
         wait_for("a crash", lambda: "CrashLoopBackOff" in release.kubectl(f"get pods {NODES}"))
         assert "/missing" not in release.kubectl("exec shoal-0 -- cat /etc/shoal/shoal.conf")
