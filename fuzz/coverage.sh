@@ -1,77 +1,101 @@
 #!/usr/bin/env bash
-# Which part of the decoders the committed corpora reach.
+# Reports which code the fuzz targets reach, for each crate and each decoder.
 #
-#   fuzz/coverage.sh                # a line for each decoder, then the files that are reached least
+#   fuzz/coverage.sh [LAYER]...
 #
-# Counted are the lines of all functions that are entered while the corpora are read: what else lies in the same folders makes values
-# or shows them, and no input gets there. Needs llvm-tools (rustup component add llvm-tools). Fails if less than SHOAL_COVERAGE_MIN
-# percent (95) of a decoder is reached.
+# The targets run as in the replay tests, and also on the inputs in fuzz/grown. Without layers, all
+# targets run. The details are written to fuzz/artifacts/coverage.
+#
+# The exit status is 1 if a target fails, or if less than SHOAL_COVERAGE_MIN percent (95) of the
+# lines in a decoder's entered functions are reached. LLVM_TOOLS can name a directory with the
+# llvm-cov and llvm-profdata of the LLVM version that rustc uses.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-export RUSTC_BOOTSTRAP=1 CARGO_TERM_COLOR=never
+export CARGO_TERM_COLOR=never
 
-least=${SHOAL_COVERAGE_MIN:-95}
-# Each decoder: the folder of its code, and the targets that read with it.
-decoders=(
-    "resp/src: resp_request resp_reply"
-    "gossip/src/wire: bus_packet"
-    "gossip/src/nodes_conf: nodes_conf"
-    "replication/aof/src: aof_log aof_manifest"
-    "replication/rdb/src: rdb rdb_restore rdb_intset rdb_listpack rdb_lzf rdb_stream"
-    "node/config/src: redis_conf"
-)
-llvm=$(find "$(rustc --print sysroot)" -path '*/bin/llvm-cov' -printf '%h\n' -quit)
-if [ -z "$llvm" ]; then
-    echo "llvm-tools are missing: rustup component add llvm-tools" >&2
+# Each decoder's layer and directory.
+decoders='resp resp/src
+gossip gossip/src/wire
+gossip gossip/src/nodes_conf
+replication replication/aof/src
+replication replication/rdb/src
+node node/config/src'
+
+[ $# -gt 0 ] || set -- resp slots gossip replication node
+host=$(rustc --print host-tuple)
+llvm=${LLVM_TOOLS:-$(rustc --print sysroot)/lib/rustlib/$host/bin}
+if [ ! -x "$llvm/llvm-cov" ]; then
+    echo "llvm-cov is missing: run 'rustup component add llvm-tools', or set LLVM_TOOLS" >&2
     exit 1
 fi
-host=$(rustc -vV | sed -n 's/^host: //p')
-results=fuzz/artifacts/coverage
-mkdir -p "$results"
+out=$PWD/fuzz/artifacts/coverage
+rm -rf "$out"
+mkdir -p "$out"
 
-# What one target reaches below a folder.
-run() {
-    local target=$1 folder=$2
-    cargo fuzz coverage --sanitizer none "$target" "fuzz/corpus/$target" >"$results/$target.log" 2>&1
-    "$llvm/llvm-cov" export -format=lcov -instr-profile "fuzz/coverage/$target/coverage.profdata" \
-        -object "target/$host/coverage/$host/release/$target" -sources "$folder" >"$results/$target.lcov"
-}
+# With --target, build scripts are not instrumented.
+program=$(RUSTFLAGS=-Cinstrument-coverage cargo test --package shoal-replay --test replay --no-run \
+    --no-default-features --features "$*" --target "$host" --target-dir fuzz/coverage \
+    --message-format json-render-diagnostics | sed -n 's/.*"executable":"\([^"]*\)".*/\1/p')
 
-# Lines, those of them that nobody reaches, and the file, for each file. A closure is a part of the function around it.
-sum_up() {
-    awk -F '[:,]' '
-        /^SF:/ { file = $2 }
-        /^FN:/ && $3 !~ /^_RNC|closure/ { begins[file, $2] = 1; begin[file, $3] = $2 }
-        /^FNDA:/ && $2 > 0 && (file, $3) in begin { entered[file, begin[file, $3]] = 1 }
-        /^DA:/ { known[file, $2] = 1; if ($3 > 0) hit[file, $2] = 1; if ($2 > last[file]) last[file] = $2 }
-        END {
-            for (file in last) {
-                lines = missed = inside = 0
-                for (line = 1; line <= last[file]; line++) {
-                    if ((file, line) in begins) inside = (file, line) in entered
-                    if (!inside || !((file, line) in known)) continue
-                    lines++
-                    if (!((file, line) in hit)) missed++
-                }
-                if (lines > 0) print lines, missed, file
+# The counters are not atomic, so the targets run on one thread.
+status=0
+SHOAL_FUZZ_INPUTS=$PWD/fuzz/grown LLVM_PROFILE_FILE=$out/replay.profraw \
+    "$program" --test-threads 1 --skip :: >&2 || status=1
+
+"$llvm/llvm-profdata" merge --sparse "$out/replay.profraw" --output "$out/replay.profdata"
+report=(--instr-profile "$out/replay.profdata" "$program" --sources)
+for layer in "$@"; do report+=("$PWD/$layer"); done
+"$llvm/llvm-cov" export --format=lcov "${report[@]}" >"$out/lcov.info"
+"$llvm/llvm-cov" show --format=html --show-instantiations=false --output-dir "$out/html" "${report[@]}"
+
+awk -F '[:,]' -v root="$PWD/" -v list="$out/never-entered.txt" -v layers=" $* " \
+    -v decoders="${decoders//$'\n'/ }" -v least="${SHOAL_COVERAGE_MIN:-95}" '
+    BEGIN {
+        words = split(decoders, word, " ")
+        for (i = 1; i < words; i += 2) if (index(layers, " " word[i] " ")) decoder[++count] = word[i + 1]
+        printf "%-28s %7s %8s %10s %14s\n", "crate", "lines", "reached", "functions", "never entered"
+    }
+    /^SF:/ {
+        file = substr($2, length(root) + 1)
+        last = 0
+        delete start; delete entered; delete runs
+    }
+    # A closure counts as a part of the function around it, and a generic function counts once.
+    /^FN:/ && $3 !~ /^_RNC|closure/ { start[$3] = $2; entered[$2] += 0 }
+    /^FNDA:/ && $2 > 0 && $3 in start { entered[start[$3]] = 1 }
+    /^DA:/ { runs[$2] = $3; last = $2 }
+    /^end_of_record/ && match(file, /\/src\//) {
+        crate = substr(file, 1, RSTART - 1)
+        if (!(crate in lines)) order[++crates] = crate
+        is_inside = 0
+        for (line = 1; line <= last; line++) {
+            getline text <file
+            if (line in entered) {
+                is_inside = entered[line]
+                functions[crate]++
+                if (!is_inside) { never[crate]++; sub(/^ +/, "", text); print file ":" line ": " text >list }
             }
-        }' "$@"
-}
-
-failed=0
-printf '%-24s %8s %8s %9s\n' decoder lines missed reached
-for decoder in "${decoders[@]}"; do
-    folder=${decoder%%:*}
-    read -ra targets <<<"${decoder#*:}"
-    for target in "${targets[@]}"; do run "$target" "$folder"; done
-    sum_up $(printf "$results/%s.lcov " "${targets[@]}") >"$results/sum.txt"
-    awk -v folder="$folder" -v least="$least" '
-        { lines += $1; missed += $2 }
-        END {
-            reached = lines ? 100 * (lines - missed) / lines : 0
-            printf "%-24s %8d %8d %8.1f%%\n", folder, lines, missed, reached
-            exit reached < least
-        }' "$results/sum.txt" || failed=1
-    sort -k2,2nr "$results/sum.txt" | awk -v here="$PWD/" '$2 > 0 && NR <= 3 { sub(here, "", $3); printf "    %s: %d of %d missed\n", $3, $2, $1 }'
-done
-exit "$failed"
+            if (!(line in runs)) continue
+            lines[crate]++
+            reached[crate] += runs[line] > 0
+            for (i = 1; is_inside && i <= count; i++)
+                if (index(file, decoder[i]) == 1) { inside[i]++; inside_reached[i] += runs[line] > 0 }
+        }
+        close(file)
+    }
+    END {
+        for (i = 1; i <= crates; i++) {
+            crate = order[i]
+            printf "%-28s %7d %7.1f%% %10d %14d\n", crate, lines[crate], 100 * reached[crate] / lines[crate],
+                functions[crate], never[crate]
+        }
+        printf "\n%-28s %7s %8s\n", "entered functions of decoder", "lines", "reached"
+        for (i = 1; i <= count; i++) {
+            share = inside[i] ? 100 * inside_reached[i] / inside[i] : 0
+            printf "%-28s %7d %7.1f%%\n", decoder[i], inside[i], share
+            if (share < least) failed = 1
+        }
+        exit failed
+    }' "$out/lcov.info" || status=1
+echo "See $out/never-entered.txt and $out/html/index.html."
+exit "$status"

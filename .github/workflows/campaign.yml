@@ -100,7 +100,10 @@ jobs:
               rustup component add rust-src
               ;;
             miri) rustup toolchain install nightly --profile minimal --component miri,rust-src ;;
-            fuzz) cargo install --locked cargo-fuzz@0.13.2 ;;
+            fuzz)
+              cargo install --locked cargo-fuzz@0.13.2
+              rustup component add llvm-tools
+              ;;
           esac
       - id: corpora
         uses: actions/cache/restore@v4
@@ -118,7 +121,7 @@ jobs:
           path: fuzz/grown
           key: ${{ steps.corpora.outputs.cache-primary-key }}
       - uses: actions/upload-artifact@v4
-        if: failure() && matrix.step == 'fuzz'
+        if: always() && matrix.step == 'fuzz'
         with:
           name: fuzz-artifacts
           path: fuzz/artifacts

@@ -40,12 +40,18 @@ pub(crate) fn fuzz_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-/// Returns the committed inputs of a target, sorted by name.
-pub(crate) fn corpus(target: &str) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(fuzz_dir().join("corpus").join(target));
+/// Returns the inputs of a target below `directory`, sorted by name.
+pub(crate) fn inputs(directory: &Path, target: &str) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(directory.join(target));
     let entries = entries.into_iter().flatten();
     let mut paths: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
     paths.sort();
+    paths
+}
+
+/// Returns the committed inputs of a target, sorted by name.
+pub(crate) fn corpus(target: &str) -> Vec<PathBuf> {
+    let paths = inputs(&fuzz_dir().join("corpus"), target);
     assert!(
         !paths.is_empty(),
         "{target} has no corpus; add an input to fuzz/corpus/{target}"

@@ -1,7 +1,8 @@
 //! Runs every fuzz target as a test on its corpus and on a few seeded mutations of each entry.
 //!
 //! This takes seconds and needs neither libFuzzer nor an instrumented build. Set `SHOAL_SEED` for
-//! different mutations, and use `fuzz/campaign.sh` to search for new failures.
+//! different mutations, and use `fuzz/campaign.sh` to search for new failures. `SHOAL_FUZZ_INPUTS`
+//! names a directory with further inputs, which is laid out like `fuzz/grown`.
 //!
 //! Each layer has a feature: `--no-default-features --features gossip` builds and runs one layer.
 
@@ -20,6 +21,8 @@ extern crate self as libfuzzer_sys;
 
 mod campaign;
 mod layout;
+
+use std::path::Path;
 
 pub use arbitrary;
 use rand_core::{Rng, SeedableRng};
@@ -125,6 +128,12 @@ fn replay(target: &str, run: fn(&[u8])) {
                 &format!("{name}-{seed}-{mutation}"),
                 &mutated(&bytes, &mut random),
             );
+        }
+    }
+    if let Some(directory) = std::env::var_os("SHOAL_FUZZ_INPUTS") {
+        for path in &layout::inputs(Path::new(&directory), target) {
+            let name = path.file_name().unwrap().to_string_lossy();
+            run_input(&name, &std::fs::read(path).unwrap());
         }
     }
     if STRUCTURED.contains(&target) {
