@@ -393,12 +393,14 @@ fn aof_load_truncated_no_fails_and_leaves_file_unchanged() {
 
 #[test]
 fn corrupt_aof_is_fatal_and_reports_file_and_offset() {
+    let repair = format!("shoal check-aof --fix {}", aof_path("manifest"));
     for (bad, text) in [
         (
             &b"!!!\r\n"[..],
             "Bad file format reading the append only file appendonly.aof.1.incr.aof",
         ),
         (b"*2\r\n$3\r\nDELxx$1\r\na\r\n", "Bad file format"),
+        (b"!!!\r\n", &*repair),
         (
             b"*1\r\n$3\r\nFOO\r\n",
             "Unknown command 'FOO' reading the append only file",
@@ -467,7 +469,11 @@ fn aof_without_a_manifest_is_fatal_unless_it_has_no_writes() {
         for name in ["1.base.rdb", "1.incr.aof"] {
             disk.put(&aof_path(name), file(&rig, name));
         }
-        assert_eq!(fatal(&start("", disk.clone())), has_writes);
+        let restarted = start("", disk.clone());
+        assert_eq!(fatal(&restarted), has_writes);
+        let line = "'file appendonly.aof.2.base.rdb seq 2 type b'";
+        let shows_format = |event: &DataEvent| matches!(event, DataEvent::Fatal { reason } if reason.contains(line));
+        assert_eq!(restarted.has_event(shows_format), has_writes);
         for step in (0..10).filter(|_| has_writes) {
             let mut disk = disk.clone();
             disk.fail_after(step, full());

@@ -12,9 +12,9 @@ use shoal_aof::{Manifest, ManifestError, TruncatedAof, TruncationKind};
 use shoal_config::read_text;
 use shoal_slots::Now;
 
-use super::AofOutcome;
 use super::chain::{Continuation, Step};
 use super::files::Files;
+use super::{AofLoadError, AofOutcome};
 use crate::data_plane::base::{
     AofPurpose, DiskPurpose, DiskResult, Followup, LoadedPart, LogLevel, Outbox, StartStep,
 };
@@ -296,8 +296,12 @@ impl AofLoad {
             LoadOutcome::Aof(AofOutcome::Torn(torn)) => self.repair(torn, took, files, outbox),
             LoadOutcome::Aof(AofOutcome::Damaged(damage)) => {
                 let is_old = name == files.names().file();
-                let (line, reason) = damage.describe(name, is_old, outbox.redaction);
+                let is_repairable = matches!(damage, AofLoadError::Corrupt(_));
+                let (line, mut reason) = damage.describe(name, is_old, outbox.redaction);
                 outbox.log(LogLevel::Warning, line);
+                if is_repairable {
+                    reason += &format!(". {}", repair_command(files));
+                }
                 Err(reason)
             }
             LoadOutcome::Disk(error) => Err(format!(
@@ -337,7 +341,8 @@ impl AofLoad {
             return Err(format!(
                 "Unexpected end of file reading the append only file {name}. You can: 1) Make a backup of your AOF \
                  file, then use ./redis-check-aof --fix <filename.manifest>. 2) Alternatively you can set the \
-                 'aof-load-truncated' configuration option to yes and restart the server."
+                 'aof-load-truncated' configuration option to yes and restart the server. {}",
+                repair_command(files)
             ));
         }
         let text = format!("!!! Warning: short read while loading the AOF file {name}!!!");
@@ -429,10 +434,19 @@ fn check_unlisted(result: DiskResult, files: &Files, outbox: &mut Outbox) -> Out
         )),
         Ok(_) => Err(format!(
             "Fatal error: the AOF manifest {} is missing, but its directory has AOF files. Restore \
-             or write the manifest, or move the directory away to start empty",
-            files.path(&files.names().manifest())
+             or write the manifest, or move the directory away to start empty. A manifest has one \
+             line per file, such as 'file {name}.2.base.rdb seq 2 type b' and \
+             'file {name}.2.incr.aof seq 2 type i'",
+            files.path(&files.names().manifest()),
+            name = files.names().file()
         )),
     }
+}
+
+/// Returns a sentence with the command that Redis's messages call `redis-check-aof`.
+fn repair_command(files: &Files) -> String {
+    let manifest = files.path(&files.names().manifest());
+    format!("For this node, the command is: shoal check-aof --fix {manifest}")
 }
 
 /// Moves a single-file AOF from before Redis 7.0 into the AOF directory as the base file.
