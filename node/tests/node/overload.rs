@@ -127,6 +127,18 @@ fn restart_loads_a_temporary_file_that_appendfilename_names() {
 }
 
 #[test]
+fn restart_removes_the_aof_reserve_unless_appendfsync_is_always() {
+    for (fsync, is_kept) in [("always", true), ("everysec", false)] {
+        let mut server = Server::start(&["--appendonly", "yes", "--appendfsync", fsync]);
+        let reserve = server.file("appendonlydir/appendonly.aof.reserve");
+        server.kill();
+        std::fs::write(&reserve, "space").unwrap();
+        server.restart();
+        assert_eq!(reserve.exists(), is_kept, "{fsync}");
+    }
+}
+
+#[test]
 fn restart_removes_the_incomplete_temporary_files_of_ended_processes() {
     let mut server = Server::start(&[]);
     server.ok(&["SAVE"]);

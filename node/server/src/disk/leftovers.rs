@@ -1,4 +1,4 @@
-//! Removes the temporary files that a crash during a save has left.
+//! Removes the files that an earlier process has left, and that this one will not use.
 
 use std::fs::File;
 use std::io::ErrorKind;
@@ -7,7 +7,7 @@ use std::path::Path;
 
 use rustix::io::Errno;
 use rustix::process::{Pid, test_kill_process};
-use shoal_config::Config;
+use shoal_config::{AppendFsync, Config};
 
 use crate::working_dir::resolve;
 use crate::{ProcessControl, context, log};
@@ -20,6 +20,7 @@ const RDB_END: u8 = 0xff;
 /// # Errors
 /// Fails if a file that must be kept still has a name that this process would write to.
 pub(crate) fn remove_leftovers(config: &Config) -> Result<(), String> {
+    remove_unused_reserve(config);
     let Ok(entries) = std::fs::read_dir(resolve(".")) else {
         return Ok(());
     };
@@ -48,6 +49,19 @@ pub(crate) fn remove_leftovers(config: &Config) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+/// Removes the file that holds disk space for `appendfsync always`, if the option has another value.
+/// The file has no data, and the node creates it again if the option changes.
+fn remove_unused_reserve(config: &Config) {
+    let aof = config.append_only();
+    if aof.enabled && aof.fsync == AppendFsync::Always {
+        return;
+    }
+    let name = format!("{}/{}.reserve", aof.directory, aof.file);
+    if std::fs::remove_file(resolve(&name)).is_ok() {
+        log::notice(&format!("Removed the unused file {name}"));
+    }
 }
 
 /// Gives a temporary file an unused name that no save writes to. Returns the message for the log.
