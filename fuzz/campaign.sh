@@ -4,7 +4,7 @@
 #   fuzz/campaign.sh [SECONDS [LAYER | TARGET]...]
 #
 # SECONDS applies to each target. The default is 60, and 0 means no limit. Without names, all
-# targets run. Each target builds only the crates that it tests.
+# targets run. Only the crates that the selected targets test are built.
 #
 # SHOAL_FUZZ_SANITIZER=none builds without AddressSanitizer. Crashing inputs and logs go to
 # fuzz/artifacts. New inputs go to fuzz/grown, from which the next campaign continues.
@@ -50,6 +50,8 @@ for name in "$@"; do
 done
 # A target that is named both directly and through its layer runs once.
 selected=$(awk 'NF && !seen[$2]++' <<<"${selected:-$table}")
+# With the same features for all targets, each crate is compiled only once.
+features=$(cut -d ' ' -f 3 <<<"$selected" | tr , '\n' | LC_ALL=C sort -u | paste -sd , -)
 
 cargo fuzz --version >/dev/null 2>&1 ||
     usage_error "cargo-fuzz is not installed; run 'cargo install --locked cargo-fuzz'"
@@ -60,7 +62,7 @@ statistic() {
 }
 
 fuzz() {
-    local target=$1 features=$2
+    local target=$1
     local options=(-max_total_time="$seconds" -timeout=10 -rss_limit_mb=2048 -print_final_stats=1)
     mkdir -p "fuzz/grown/$target" "fuzz/corpus/$target"
     if [ -f "fuzz/dictionaries/$target.dict" ]; then
@@ -84,10 +86,10 @@ fuzz() {
 mkdir -p fuzz/artifacts
 printf '%-18s %12s %10s %8s  %s\n' target executions 'a second' edges result
 failed=0
-while read -r _ target features; do
+while read -r _ target _; do
     log=fuzz/artifacts/$target.log
     result=sound
-    fuzz "$target" "$features" </dev/null >"$log" 2>&1 || { result="FAILED: $log" failed=1; }
+    fuzz "$target" </dev/null >"$log" 2>&1 || { result="FAILED: $log" failed=1; }
     printf '%-18s %12s %10s %8s  %s\n' "$target" "$(statistic number_of_executed_units: "$log")" \
         "$(statistic average_exec_per_sec: "$log")" "$(statistic cov: "$log")" "$result"
 done <<<"$selected"

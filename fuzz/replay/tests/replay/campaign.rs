@@ -1,6 +1,7 @@
 //! Runs a copy of `campaign.sh` with a mock `cargo` that records its arguments.
 #![cfg(unix)]
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 
@@ -40,19 +41,24 @@ fn campaign(args: &str, failing: &str) -> Outcome {
 }
 
 #[test]
-fn campaign_without_names_runs_every_target_with_only_its_features() {
-    let (outcome, targets) = (campaign("", ""), targets());
-    assert_eq!(
-        (outcome.status, outcome.runs.len()),
-        (Some(0), targets.len())
-    );
-    for (run, target) in outcome.runs.iter().zip(targets) {
-        let (features, name) = (target.features.join(","), target.name);
-        let expected = format!(" address --no-default-features --features {features} {name} ");
-        assert!(
-            run.contains(&expected) && run.contains(" -max_total_time=60 "),
-            "{run}"
+fn campaign_builds_the_selected_targets_with_one_set_of_their_features() {
+    for (args, layer) in [("", ""), ("60 gossip", "gossip")] {
+        let (outcome, mut targets) = (campaign(args, ""), targets());
+        targets.retain(|it| it.layer.starts_with(layer));
+        assert_eq!(
+            (outcome.status, outcome.runs.len()),
+            (Some(0), targets.len())
         );
+        let features = BTreeSet::from_iter(targets.iter().flat_map(|it| it.features.clone()));
+        let features = Vec::from_iter(features).join(",");
+        for (run, target) in outcome.runs.iter().zip(&targets) {
+            let name = target.name;
+            let expected = format!(" address --no-default-features --features {features} {name} ");
+            assert!(
+                run.contains(&expected) && run.contains(" -max_total_time=60 "),
+                "{run}"
+            );
+        }
     }
 }
 
