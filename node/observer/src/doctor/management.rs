@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use shoal_slots::{Instant, NodeId};
 
 use super::advice::set_options;
+use super::placement::is_on_one_host;
 use super::settings::differences;
 use super::{Findings, cluster_command, finding, names, plural, responsive};
 use crate::cluster_view::ClusterView;
@@ -49,6 +50,28 @@ pub(super) fn unlimited_memory(cluster: &ClusterView, _: Instant, findings: &mut
                  maxmemory-rss a size in the nodes' file and apply it, or run: {}",
                 set_options(cluster, "maxmemory-rss BYTES")
             ),
+        ));
+    }
+}
+
+/// Reports the nodes that could found a second cluster. A test cluster on one host is exempt.
+pub(super) fn founders(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    let nodes = responsive(cluster).filter(|(_, member)| {
+        let founders = member.settings.get("cluster-founders");
+        founders.is_some_and(|it| !it.is_empty())
+    });
+    let nodes = Vec::from_iter(nodes.map(|(id, _)| id));
+    if !nodes.is_empty() && cluster.shares_settings() && !is_on_one_host(cluster) {
+        findings.push(finding(
+            Level::Note,
+            &nodes,
+            format!(
+                "The cluster has formed, but cluster-founders is still set on {}",
+                names(cluster, &nodes)
+            ),
+            "If all founders lost their disks, they could form a second, empty cluster. Remove the \
+             line from the nodes' files, or with Helm, set founders=false. The change takes effect \
+             when a node restarts",
         ));
     }
 }

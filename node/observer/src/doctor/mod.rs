@@ -80,6 +80,7 @@ const CLUSTER_RULES: &[Rule] = &[
     management::overridden_settings,
     management::lagging_settings,
     management::autopilot,
+    management::founders,
 ];
 
 const STANDALONE_RULES: &[Rule] = &[

@@ -15,8 +15,13 @@ const MEMORY_DIFFERENCE_MIN: u64 = 64 << 20;
 /// Minimum number of keys per shard for an even key count to be more than chance.
 const KEYS_MIN: u64 = 1000;
 
+/// Returns `true` if all nodes share a host, as in a test or with `shoal local`.
+pub(super) fn is_on_one_host(cluster: &ClusterView) -> bool {
+    hosts(cluster).len() < 2
+}
+
 pub(super) fn same_host(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
-    if hosts(cluster).len() < 2 {
+    if is_on_one_host(cluster) {
         if cluster.lines.len() > 1 {
             findings.push(finding(
                 Level::Note,

@@ -8,12 +8,31 @@ const DEFAULTS: &str = "cluster_id:c1\ncluster_settings_version:7\ncluster_autop
 
 /// Returns a managed cluster whose autopilot is idle, its leader, and its seed.
 fn managed() -> (MockCluster, String, String) {
-    let mut servers = MockCluster::new(&SHOAL);
+    managed_with(&SHOAL, &[])
+}
+
+/// Like [`managed`], with these options on every node.
+fn managed_with(
+    replies: &Replies,
+    options: &[(&'static str, &'static str)],
+) -> (MockCluster, String, String) {
+    let mut servers = MockCluster::new(replies);
+    for address in servers.infos.keys() {
+        servers.settings.insert(address.clone(), options.to_vec());
+    }
     servers.state = format!("{MANAGED}{DEFAULTS}").leak();
     servers.limit_memory();
     let (leader, seed) = (servers.at(" slave "), servers.at("myself"));
     servers.report(&leader, "cluster_autopilot:idle");
     (servers, leader, seed)
+}
+
+/// Returns the replies of a cluster in which one replica has a host of its own.
+fn on_two_hosts() -> Replies {
+    let replica = MockCluster::new(&SHOAL).at(" slave ");
+    let moved = replica.replace("127.0.0.1", "10.0.0.2");
+    let nodes = SHOAL.nodes.replace(&replica, &moved).leak();
+    Replies { nodes, ..SHOAL }
 }
 
 impl MockCluster {
@@ -281,4 +300,20 @@ fn overridden_values_are_a_warning_only_if_a_login_was_never_in_force() {
         let finding = findings.iter().find(|it| it.title.ends_with(&title));
         assert_eq!(finding.map(|it| it.level), Some(level), "{findings:#?}");
     }
+}
+
+#[test]
+fn founders_are_a_note_once_a_cluster_on_several_hosts_has_formed() {
+    let (founders, title) = ([("cluster-founders", "a b c")], "cluster-founders is still");
+    let (mut servers, leader, _) = managed_with(&on_two_hosts(), &founders);
+    let advice = servers.expect(Level::Note, title);
+    assert!(advice.contains("founders=false"), "{advice}");
+    servers.state = MANAGED;
+    servers.overrides.remove(&(leader, Query::State));
+    servers.run(Duration::from_secs(2));
+    servers.expect_none(title);
+
+    managed_with(&SHOAL, &founders).0.expect_none(title);
+    let (mut servers, ..) = managed_with(&on_two_hosts(), &[("cluster-founders", "")]);
+    servers.expect_none(title);
 }
