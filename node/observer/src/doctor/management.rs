@@ -231,6 +231,11 @@ pub(super) fn autopilot(cluster: &ClusterView, _: Instant, findings: &mut Findin
             let advice = "The autopilot runs on a voter. Check that the cluster has voters, and \
                           that they are running";
             findings.push(finding(Level::Warning, &[], title, advice));
+        } else if cluster.shares_settings() && !cluster.has_autopilot() {
+            let title = "The autopilot is off, so dead nodes are not replaced".into();
+            let command = set_options(cluster, "cluster-autopilot yes");
+            let advice = format!("Unless that is intended, run: {command}");
+            findings.push(finding(Level::Note, &[], title, advice));
         }
         return;
     };

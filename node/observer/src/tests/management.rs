@@ -317,3 +317,17 @@ fn founders_are_a_note_once_a_cluster_on_several_hosts_has_formed() {
     let (mut servers, ..) = managed_with(&on_two_hosts(), &[("cluster-founders", "")]);
     servers.expect_none(title);
 }
+
+#[test]
+fn autopilot_that_is_off_is_a_note_with_the_command_that_resumes_it() {
+    let (mut servers, ..) = managed();
+    servers.expect_none("autopilot is off");
+    for address in Vec::from_iter(servers.infos.keys().cloned()) {
+        servers.report(&address, "cluster_autopilot:off");
+    }
+    let advice = servers.expect(Level::Note, "autopilot is off");
+    assert!(
+        advice.ends_with("cluster config-set cluster-autopilot yes"),
+        "{advice}"
+    );
+}
