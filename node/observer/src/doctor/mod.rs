@@ -67,6 +67,7 @@ const CLUSTER_RULES: &[Rule] = &[
     recovery::needs_operator,
     sync::no_spare_replica,
     sync::eviction,
+    sync::replica_timeout,
     sync::same_zone,
     sync::open_slots,
     sharding::scripts,

@@ -183,6 +183,35 @@ pub(super) fn eviction(cluster: &ClusterView, _: Instant, findings: &mut Finding
     }
 }
 
+/// Reports the nodes whose replies can wait for a failed replica for most of the node timeout, after
+/// which the primary disconnects the client.
+pub(super) fn replica_timeout(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    let nodes = cluster.sync_nodes().filter_map(|(id, _)| {
+        let settings = &cluster.members.get(&id)?.settings;
+        let millis = |name| settings.get(name)?.parse::<u64>().ok();
+        let node_timeout = millis("cluster-node-timeout")?;
+        (millis("sync-replica-timeout")? > node_timeout / 2).then_some((id, node_timeout))
+    });
+    let (nodes, node_timeouts): (Vec<NodeId>, Vec<u64>) = nodes.unzip();
+    let Some(shortest) = node_timeouts.into_iter().min() else {
+        return;
+    };
+    let option = format!("sync-replica-timeout {}", (shortest / 4).max(1));
+    findings.push(finding(
+        Level::Note,
+        &nodes,
+        format!(
+            "sync-replica-timeout exceeds half of cluster-node-timeout on {}",
+            names(cluster, &nodes)
+        ),
+        format!(
+            "When a replica fails or leaves, replies can wait for so long that the primary \
+             disconnects its clients. Run: {}",
+            set_options(cluster, &option)
+        ),
+    ));
+}
+
 /// Reports a sync set in one zone. `placement::same_zone` reports a whole shard in one zone.
 pub(super) fn same_zone(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
     for (primary, status) in owners(cluster) {

@@ -258,6 +258,24 @@ fn eviction_policy_and_open_slot_are_reported() {
 }
 
 #[test]
+fn replica_timeout_above_half_of_the_node_timeout_is_a_note() {
+    let with_timeout = |millis| {
+        let mut servers = healthy();
+        let options = [
+            ("cluster-node-timeout", "2000"),
+            ("sync-replica-timeout", millis),
+        ];
+        servers
+            .settings
+            .extend(NODES.map(|it| (it.into(), options.to_vec())));
+        servers
+    };
+    with_timeout("1000").expect_none("sync-replica-timeout");
+    let advice = with_timeout("1001").expect(Level::Note, "sync-replica-timeout exceeds half");
+    assert!(advice.contains("SET sync-replica-timeout 500 "), "{advice}");
+}
+
+#[test]
 fn sync_set_in_one_zone_is_a_warning() {
     let in_zones = |mut servers: MockCluster| {
         for (address, zone) in NODES.into_iter().zip(["a", "a", "b"]) {
