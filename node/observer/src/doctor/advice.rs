@@ -8,7 +8,8 @@ use crate::settings::policy;
 /// The command that changes the password. A node needs `masterauth` to replicate afterwards.
 pub(super) const SET_PASSWORD: &str = "CONFIG SET masterauth PASSWORD requirepass PASSWORD";
 
-/// Returns the instruction that sets options on all nodes. `pairs` are names and values.
+/// Returns the instruction that sets options on all nodes. `pairs` are names and values, of
+/// which the last may be in single quotes.
 pub(super) fn set_options(cluster: &ClusterView, pairs: &str) -> String {
     // `appendonly` cannot be shared, and the nodes' files may be read-only.
     let has_aof = |(id, it): (_, &Member)| {
@@ -17,7 +18,8 @@ pub(super) fn set_options(cluster: &ClusterView, pairs: &str) -> String {
     let rest = pairs.strip_prefix("appendonly yes ");
     let rest = rest.filter(|_| cluster.shares_settings() && responsive(cluster).all(has_aof));
     let pairs = rest.unwrap_or(pairs);
-    let can_share = pairs.split(' ').step_by(2).all(policy::can_be_shared);
+    let unquoted = pairs.split_once(" '").map_or(pairs, |(start, _)| start);
+    let can_share = unquoted.split(' ').step_by(2).all(policy::can_be_shared);
     match responsive(cluster).next() {
         Some((id, _)) if can_share && cluster.shares_settings() => {
             cluster_command(cluster, id, &format!("config-set {pairs}"))

@@ -76,6 +76,37 @@ pub(super) fn founders(cluster: &ClusterView, _: Instant, findings: &mut Finding
     }
 }
 
+/// Reports the managed nodes that would exit as a primary without promoting a replica first. A test
+/// cluster on one host is exempt.
+pub(super) fn shutdown_failover(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    let has_replicas = cluster.lines.iter().any(|(_, line)| line.primary.is_some());
+    let nodes = responsive(cluster).filter_map(|(id, member)| {
+        let words = member.settings.get("shutdown-on-sigterm")?;
+        let can_be_primary = member.management.is_some() && !cluster.is_arbiter(id);
+        (can_be_primary && !words.split(' ').any(|it| it == "failover")).then_some((id, words))
+    });
+    let (nodes, values): (Vec<NodeId>, Vec<&str>) = nodes.unzip();
+    let option = match values.first() {
+        Some(_) if !has_replicas || is_on_one_host(cluster) => return,
+        Some(&"default") => "shutdown-on-sigterm failover".into(),
+        Some(words) => format!("shutdown-on-sigterm '{words} failover'"),
+        None => return,
+    };
+    findings.push(finding(
+        Level::Note,
+        &nodes,
+        format!(
+            "Nodes without 'shutdown-on-sigterm failover': {}",
+            names(cluster, &nodes)
+        ),
+        format!(
+            "Stopping such a primary interrupts its shard for the node timeout. To have it promote \
+             a replica first, run: {}",
+            set_options(cluster, &option)
+        ),
+    ));
+}
+
 pub(super) fn cluster_ids(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
     let nodes = cluster.managed_nodes();
     let ids = nodes.filter_map(|(id, node)| Some((node.cluster_id.clone()?, id)));

@@ -82,6 +82,7 @@ const CLUSTER_RULES: &[Rule] = &[
     management::lagging_settings,
     management::autopilot,
     management::founders,
+    management::shutdown_failover,
 ];
 
 const STANDALONE_RULES: &[Rule] = &[

@@ -331,3 +331,17 @@ fn autopilot_that_is_off_is_a_note_with_the_command_that_resumes_it() {
         "{advice}"
     );
 }
+
+#[test]
+fn shutdown_without_a_failover_is_a_note_whose_advice_keeps_the_other_words() {
+    let with =
+        |replies: &Replies, words| managed_with(replies, &[("shutdown-on-sigterm", words)]).0;
+    let title = "without 'shutdown-on-sigterm failover'";
+    for (words, advised) in [("default", "failover"), ("save", "'save failover'")] {
+        let advice = with(&on_two_hosts(), words).expect(Level::Note, title);
+        let command = format!("cluster config-set shutdown-on-sigterm {advised}");
+        assert!(advice.ends_with(&command), "{advice}");
+    }
+    with(&on_two_hosts(), "save failover").expect_none(title);
+    with(&SHOAL, "default").expect_none(title);
+}
