@@ -230,6 +230,9 @@ impl<'a> Layout<'a> {
             self.prepare(SHARDS, value);
             shards = Some(kept);
         }
+        if frees_nodes {
+            self.warn_of_new_shards(kept);
+        }
         for node in running.staying() {
             if self.keeps_draining(node) {
                 let (name, id) = (node.name(), node.id);
@@ -258,6 +261,19 @@ impl<'a> Layout<'a> {
                 .push(Edit::Drain(leaving.ids.clone(), steps));
         }
         Ok(shards)
+    }
+
+    /// Warns if `auto` stays in force, and the autopilot can then form more than `kept` shards.
+    fn warn_of_new_shards(&mut self, kept: usize) {
+        let stays_auto = self.old.shards.is_none() && self.new.shards.is_none();
+        let nodes = self.target.nodes.unwrap_or_else(|| self.usable().count());
+        let shards = nodes / self.new.copies();
+        if shards > kept && stays_auto && self.has_autopilot() && !self.needs_one_shard() {
+            self.changes.warnings.push(format!(
+                "The freed nodes will form shards, so the cluster will have {shards} instead of \
+                 {kept}. To prevent that, add 'cluster-autopilot-shards {kept}' to the file"
+            ));
+        }
     }
 
     /// Returns whether shards will need more replicas than now to accept writes.

@@ -398,6 +398,29 @@ fn smaller_deployment_merges_shards_and_keeps_auto() {
 }
 
 #[test]
+fn fewer_replicas_warn_of_new_shards_unless_the_file_states_their_number() {
+    let mut harness = cluster(&SIX, "cluster-start-unsharded no\n");
+    harness.is_dry_run = true;
+    let mut warnings = |text| harness.apply_killed(&target(text), 0).plan.warnings;
+    let auto = warnings("cluster-autopilot-replicas 0");
+    assert!(
+        matches!(&auto[..], [it] if it.contains("6 instead of 3")),
+        "{auto:?}"
+    );
+    let stated = warnings("cluster-autopilot-replicas 0\ncluster-autopilot-shards 3");
+    assert_eq!(stated, [""; 0]);
+    harness.is_dry_run = false;
+    harness.apply(&target("cluster-autopilot-replicas 0"));
+    harness.advance(Duration::from_secs(3));
+    await_idle(&mut harness, &SIX);
+    assert!(
+        harness
+            .command(A, "CLUSTER INFO")
+            .contains("cluster_size:6")
+    );
+}
+
+#[test]
 fn merge_without_progress_restores_the_number_of_shards() {
     let mut harness = cluster(&SIX, "cluster-autopilot-shards 3\n");
     let lock = harness.world.connect(B).unwrap();
