@@ -229,6 +229,11 @@ impl Planner {
             plan.notes.clone_from(&creation.notes);
         }
         let first_split = cluster.first_split_warning();
+        let removes = matches!(
+            self,
+            Self::RemoveShard { .. } | Self::RemoveReplica(_) | Self::Replace { .. }
+        );
+        let before_removal = removes.then(|| cluster.clone());
         cluster.is_predicted = true;
         loop {
             if plan.steps.len() > STEPS_MAX {
@@ -282,6 +287,10 @@ impl Planner {
                 "{unserved} slots will still have no primary that serves them, so clients can still \
                  get CLUSTERDOWN"
             ));
+        }
+        if let Some(before) = before_removal {
+            plan.warnings
+                .extend(warnings::of_removal(&before, &plan.steps));
         }
         Ok(Prediction::Plan(plan, handovers))
     }

@@ -1,7 +1,7 @@
 //! The consequences of a step that the operator should know before confirming it.
 
 use super::{VOTERS_MIN, failover, has_slots, lost, sync};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Node};
 use crate::step::{Name, Step};
 
 /// Returns the warnings for `step`, which is about to be applied to `cluster`.
@@ -42,6 +42,36 @@ pub(super) fn after_reset(cluster: &Cluster) -> Option<String> {
         _ => return None,
     };
     lost::has_reset_voters(cluster).then(|| text.into())
+}
+
+/// Returns the warnings for a removal in `steps` while members of `cluster` are down.
+pub(super) fn of_removal(cluster: &Cluster, steps: &[Step]) -> Vec<String> {
+    let has_autopilot =
+        (cluster.up()).any(|it| it.status.option("cluster-autopilot") == Some("yes"));
+    let resets_a_node = steps.iter().any(|it| matches!(it, Step::Reset(_)));
+    let warning = |node: &Node| {
+        let name = node.name();
+        if !steps.contains(&Step::Forget(name.clone())) {
+            return resets_a_node.then(|| {
+                format!(
+                    "{name} is down, and can bring the removed nodes back into the cluster. Stop \
+                     them before you restart it"
+                )
+            });
+        }
+        // The advice would otherwise reset the new node at the same address.
+        let is_superseded =
+            (cluster.nodes().iter()).any(|it| !it.is_down() && it.address == node.address);
+        // With the autopilot, a forgotten node joins again by itself.
+        (!is_superseded && !has_autopilot).then(|| {
+            format!(
+                "{name} is down, so it is not reset. Run CLUSTER RESET HARD on it before you \
+                 reuse it"
+            )
+        })
+    };
+    let down = cluster.members().filter(|it| it.is_down());
+    down.filter_map(warning).collect()
 }
 
 fn reset(cluster: &Cluster) -> Vec<String> {

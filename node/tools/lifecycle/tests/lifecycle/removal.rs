@@ -19,6 +19,27 @@ fn removal_of_a_running_or_dead_replica_completes_after_a_kill_at_any_step() {
 }
 
 #[test]
+fn removal_warns_of_a_dead_node_that_leaves_or_that_remembers_a_running_one() {
+    let mut harness = Harness::new(1);
+    harness.kill(E);
+    for (removed, expected) in [
+        (F, "Stop them before you restart it"),
+        (E, "CLUSTER RESET HARD"),
+    ] {
+        let warnings = harness
+            .reach(&Goal::RemoveReplica(member(removed)))
+            .plan
+            .warnings;
+        let start = format!("{E}:7000 is down");
+        let of_dead = Vec::from_iter(warnings.iter().filter(|it| it.starts_with(&start)));
+        assert!(
+            matches!(of_dead[..], [it] if it.contains(expected)),
+            "{warnings:?}"
+        );
+    }
+}
+
+#[test]
 fn removal_of_a_voter_moves_its_vote_after_a_kill_at_any_step() {
     let prepare = |_| Harness::with_voters(1, [A, B, E]);
     let goal = Goal::RemoveReplica(member(E));
