@@ -8,7 +8,9 @@ use crate::step::{Name, Step};
 pub(super) fn of(cluster: &Cluster, step: &Step) -> Vec<String> {
     let warnings = match step {
         Step::AssignSlots { slots, .. } => Some(vec![format!(
-            "The data of {} slots is lost. The slots will be served without their keys",
+            "The data of {} slots is lost. The slots will be served without their keys. To get the \
+             keys back from a backup, run shoal restore with --keep. For an archive, give --until \
+             a time before the loss, not 'latest'",
             slots.len()
         )]),
         Step::Elect(node) | Step::TakeOver(node) | Step::PromoteUnclean(node) => {

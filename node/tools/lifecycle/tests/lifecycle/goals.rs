@@ -202,6 +202,7 @@ fn lost_shard_is_replaced_only_by_force() {
     let trace = harness.run(&replace(B, true), |_, _| true);
     assert_eq!(trace.result, Some(Ok(())));
     assert!(trace.plan.warnings[0].contains("The data of 5461 slots is lost"));
+    assert!(trace.plan.warnings[0].contains("shoal restore with --keep"));
     harness.reach(&Goal::RemoveShard(member(E)));
     assert_eq!(harness.layout(), "A:5461+D C:5462+F X:5461");
     harness.wait_until(|it| it.writer.acknowledged > 64);
