@@ -81,6 +81,59 @@ fn truncate_to_timestamp_removes_later_commands() {
     expect_failure(result, "nothing before timestamp 1");
 }
 
+/// Returns a node's directory with a captured AOF and an incarnation file for each of `nodes`, and
+/// the path of the manifest.
+fn node_directory(name: &str, nodes: &[&str]) -> (TempDir, PathBuf) {
+    let home = tempfile::tempdir().unwrap();
+    let aof = home.path().join("appendonlydir");
+    std::fs::rename(copy(name).path(), &aof).unwrap();
+    for node in nodes {
+        for suffix in ["conf", "conf.incarnation"] {
+            std::fs::write(home.path().join(format!("{node}.{suffix}")), "text").unwrap();
+        }
+    }
+    (home, manifest(&aof))
+}
+
+#[test]
+fn incarnation_file_is_removed_only_with_a_truncation() {
+    for (name, args) in [
+        ("10-truncated-before", &["--fix"][..]),
+        (
+            "06-timestamps",
+            &["--truncate-to-timestamp", "1795158589"][..],
+        ),
+    ] {
+        let (home, path) = node_directory(name, &["nodes"]);
+        let claim = home.path().join("nodes.conf.incarnation");
+        check(&[], &path, "");
+        check(&["--fix"], &path, "n\n");
+        assert!(claim.exists());
+        assert_contains!(expect_success(check(args, &path, "y\n")), "Removed ");
+        assert!(!claim.exists() && home.path().join("nodes.conf").exists());
+    }
+}
+
+#[test]
+fn incarnation_files_of_a_shared_directory_are_only_named() {
+    let (home, path) = node_directory("10-truncated-before", &["a", "b"]);
+    let text = expect_success(check(&["--fix"], &path, "y\n"));
+    for name in ["a.conf.incarnation", "b.conf.incarnation"] {
+        assert_contains!(text, name);
+        assert!(home.path().join(name).exists());
+    }
+}
+
+#[test]
+fn aof_is_not_truncated_if_its_incarnation_file_cannot_be_removed() {
+    let (home, path) = node_directory("10-truncated-before", &["nodes"]);
+    let claim = home.path().join("nodes.conf.incarnation");
+    std::fs::remove_file(&claim).unwrap();
+    std::fs::create_dir(&claim).unwrap();
+    expect_failure(check(&["--fix"], &path, "y\n"), "cannot remove");
+    expect_failure(check(&[], &path, ""), "is not valid");
+}
+
 #[test]
 fn fix_flag_refuses_to_truncate_any_aof_file_but_the_last() {
     let home = copy("09-rewrite-in-progress");

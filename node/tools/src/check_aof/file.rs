@@ -7,7 +7,7 @@ use std::path::Path;
 use shoal_aof::{AofEntry, AofLimits, AofReader, TransactionPosition, TruncationKind};
 use shoal_platform::error_text;
 
-use super::Invalid;
+use super::{Invalid, claim};
 use crate::check_rdb;
 use crate::terminal::{print, print_raw};
 
@@ -75,7 +75,7 @@ pub(super) fn check_file(
     };
     let parsed = read_commands(&mut file, name, start, mode)?;
     if let (Some(offset), Mode::TruncateTo(time)) = (parsed.truncate_at, mode) {
-        return truncate_to_time(&file, name, offset, time, last);
+        return truncate_to_time(&file, path, name, offset, time, last);
     }
     if let Some((offset, text)) = &parsed.error {
         print(&format!("0x{offset:16x}: {text}"));
@@ -99,7 +99,7 @@ pub(super) fn check_file(
             "{name} does not begin with a command, so it is not an AOF or its format is not \
              supported. The file was not changed."
         ))),
-        (_, Mode::Fix) => fix(&file, name, size, ok, last),
+        (_, Mode::Fix) => fix(&file, path, name, size, ok, last),
         _ => Err(Invalid::because(&format!(
             "AOF {name} is not valid. Use the --fix option to try fixing it."
         ))),
@@ -217,6 +217,7 @@ fn take_items(
 
 fn truncate_to_time(
     file: &File,
+    path: &Path,
     name: &str,
     offset: u64,
     time: i64,
@@ -238,7 +239,7 @@ fn truncate_to_time(
              redis-check-aof.",
         ));
     }
-    truncate(file, offset).map_err(|error| {
+    truncate(file, path, offset).map_err(|error| {
         Invalid::because(&format!(
             "Failed to truncate AOF {name} to timestamp {time}: {error}"
         ))
@@ -246,7 +247,14 @@ fn truncate_to_time(
 }
 
 /// Asks the user for confirmation, and then truncates the file to `ok` bytes.
-fn fix(file: &File, name: &str, size: u64, ok: u64, last: bool) -> Result<Checked, Invalid> {
+fn fix(
+    file: &File,
+    path: &Path,
+    name: &str,
+    size: u64,
+    ok: u64,
+    last: bool,
+) -> Result<Checked, Invalid> {
     if !last {
         return Err(Invalid::because(&format!(
             "Failed to truncate AOF {name} because it is not the last file"
@@ -263,11 +271,12 @@ fn fix(file: &File, name: &str, size: u64, ok: u64, last: bool) -> Result<Checke
     if !answered || !answer.starts_with(['y', 'Y']) {
         return Err(Invalid::because("Aborting..."));
     }
-    truncate(file, ok)
+    truncate(file, path, ok)
         .map_err(|error| Invalid::because(&format!("Failed to truncate AOF {name}: {error}")))
 }
 
-fn truncate(file: &File, len: u64) -> io::Result<Checked> {
+fn truncate(file: &File, path: &Path, len: u64) -> io::Result<Checked> {
+    claim::remove(path)?;
     file.set_len(len)?;
     file.sync_all()?;
     Ok(Checked::Truncated)

@@ -1,6 +1,7 @@
 //! `shoal check-aof`, also available as `redis-check-aof`: validates an AOF as the server would at
 //! startup, and optionally truncates an invalid tail.
 
+mod claim;
 mod file;
 
 use std::borrow::Cow;
