@@ -224,8 +224,8 @@ const SCENARIOS = {
   /** Needs a primary, a replica and an arbiter that are all voters. */
   async voters(page) {
     await waitForText(page, "article h3", "Arbiters");
-    await waitForText(page, "article .vote", "leader");
-    assert.strictEqual(await page.locator("article .vote", { hasText: "voter" }).count(), 2);
+    await waitForText(page, "article .vote", "voter");
+    assert.strictEqual(await page.locator("article .vote", { hasText: "voter" }).count(), 3);
     await page.locator("article li", { hasText: "arbiter" }).getByRole("button").click();
     await waitForText(page, "#node dd", "arbiter");
     assert.doesNotMatch(await page.locator("#node menu").innerText(), /Add replica/);

@@ -153,12 +153,11 @@ class Cluster {
 
   /** Sets the properties of a node that come from the latest `voters` and `autopilot` messages. */
   #annotate(node) {
-    const { voters, leader, arbiters } = this.voters;
+    const { voters, arbiters } = this.voters;
     const isVoter = voters.some(({ id }) => id === node.id);
-    const vote = node.id === leader ? "leader" : "voter";
     node.name = this.autopilot?.names?.[node.id] ?? node.address;
     node.isDraining = this.autopilot?.draining?.includes(node.id) ?? false;
-    return Object.assign(node, { vote: isVoter ? vote : undefined, isArbiter: arbiters.includes(node.id) });
+    return Object.assign(node, { vote: isVoter ? "voter" : undefined, isArbiter: arbiters.includes(node.id) });
   }
 
   /** A shard stays the same when another node becomes its primary: whoever reads finds it where it was. */

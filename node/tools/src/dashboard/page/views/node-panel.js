@@ -74,7 +74,7 @@ function nodeDetails(node, cluster) {
   const role = node.isArbiter ? "arbiter" : node.role;
   return Object.entries({
     Role: node.primary ? `replica of ${cluster.nameOf(node.primary)}` : role,
-    Vote: node.vote === "leader" ? "leader of the voters" : (node.vote ?? ""),
+    Vote: node.vote ?? "",
     State: conditionOf(node)[1],
     Version: node.server ?? "",
     Slots: isSharded ? ranges(node.slots, 12) : "",

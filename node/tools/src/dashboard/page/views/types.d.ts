@@ -24,7 +24,7 @@ interface ClusterNode {
   role: "primary" | "replica";
   health: Health;
   slots: SlotRange[];
-  vote?: "voter" | "leader";
+  vote?: "voter";
   isArbiter: boolean;
   isDraining: boolean;
   /** The short hostname, or else the address. */
