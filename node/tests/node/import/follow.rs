@@ -587,6 +587,22 @@ fn cached_scripts_are_not_copied_and_the_closing_message_says_so() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn import_names_the_users_that_the_target_lacks() {
+    let setup = Setup::new(&shoal());
+    for user in ["app", "shared"] {
+        setup.source.ok(&["ACL", "SETUSER", user]);
+    }
+    for node in &setup.cluster.0 {
+        node.ok(&["ACL", "SETUSER", "shared"]);
+    }
+    let plain = setup.cluster.import(&setup.source.port.to_string(), &[]);
+    for output in [output_text(&plain), setup.follow(&[]).cut_over()] {
+        assert_contains!(output, "which are not copied: app. Create them");
+    }
+}
+
+#[test]
 #[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
 fn follow_explains_that_the_source_forbids_psync() {
     let cluster = Cluster::start();

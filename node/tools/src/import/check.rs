@@ -289,6 +289,36 @@ async fn psync_denial(client: &mut Client) -> Option<String> {
     None
 }
 
+/// Returns a warning if the source has ACL users that a primary of the target lacks. A server that
+/// denies the list of its users causes none.
+pub(super) async fn missing_users(
+    source: &Source,
+    target: &mut Target,
+) -> Result<Option<String>, String> {
+    let Source::Servers(servers, access, _) = source else {
+        return Ok(None);
+    };
+    let mut names = match connect(access, servers.first_node()).await {
+        Ok(mut client) => acl_users(&mut client).await.unwrap_or_default(),
+        Err(_) => Vec::new(),
+    };
+    if names.is_empty() {
+        return Ok(None);
+    }
+    let replies = target.broadcast(&[b"ACL", b"USERS"]).await?;
+    names.retain(|name| {
+        let mut lists = replies.iter().filter_map(Frame::as_items);
+        lists.any(|users| users.iter().all(|user| text_of(user) != *name))
+    });
+    Ok((!names.is_empty()).then(|| {
+        format!(
+            "The target lacks these ACL users, which are not copied: {}. Create them before \
+             clients switch",
+            names.join(", ").escape_debug()
+        )
+    }))
+}
+
 /// Returns the names of the ACL users other than `default`.
 async fn acl_users(client: &mut Client) -> Result<Vec<String>, String> {
     let reply = client.query_frame(&["ACL", "USERS"]).await;

@@ -219,6 +219,9 @@ async fn import(
     if options.check {
         return check::run(options, source, target, console).await;
     }
+    if let Some(warning) = check::missing_users(&source, &mut target).await? {
+        console.warn(&warning);
+    }
     if options.follow.enabled {
         let conflicts = &options.conflicts;
         room::check(&mut source, &mut target, conflicts, conflicts.databases).await?;
