@@ -302,6 +302,8 @@ fn backup_with_keep_deletes_only_the_old_backups_of_its_source() {
         dirs.each_ref().map(|dir| dir.exists()),
         [true, false, true, true]
     );
+    let newest = format!(" is {}", dirs[3].display());
+    assert_fails(&["restore", path_of(&home), &other.address()], &newest);
     execute(&["restore", dirs[3].to_str().unwrap(), &other.address()]);
 }
 

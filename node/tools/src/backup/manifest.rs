@@ -170,13 +170,25 @@ impl Manifest {
     }
 
     pub(crate) fn read(store: &Store) -> Result<Self, String> {
+        Self::read_or_suggest(store, || None)
+    }
+
+    /// Like [`Self::read`]. If `store` has no manifest, the error names the backup from `newest`.
+    pub(crate) fn read_or_suggest(
+        store: &Store,
+        newest: impl FnOnce() -> Option<Store>,
+    ) -> Result<Self, String> {
         let bytes = store.get(FILE_NAME, LEN_MAX).map_err(|error| {
             let reason = store.describe(FILE_NAME, &error);
             match error.kind() {
-                ErrorKind::NotFound | ErrorKind::NotADirectory => format!(
-                    "{reason}. Specify a directory that 'shoal backup' has completed, as \
-                     'shoal backup --list' shows it. For an archive, add --until"
-                ),
+                ErrorKind::NotFound | ErrorKind::NotADirectory => {
+                    let newest = newest().map(|it| format!("\nThe newest backup there is {it}"));
+                    format!(
+                        "{reason}. Specify a directory that 'shoal backup' has completed, as \
+                         'shoal backup --list' shows it. For an archive, add --until{}",
+                        newest.unwrap_or_default()
+                    )
+                }
                 _ => reason,
             }
         })?;

@@ -6,7 +6,7 @@ mod destination;
 mod download;
 mod inspect;
 pub(crate) mod manifest;
-mod retention;
+pub(crate) mod retention;
 mod settings;
 
 use std::cell::Cell;

@@ -50,6 +50,12 @@ pub(super) fn names(parent: &Store) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
+/// Returns the newest backup in `parent` that has a valid manifest.
+pub(crate) fn newest(parent: &Store) -> Option<Store> {
+    let mut dirs = names(parent).ok()?.into_iter().map(|it| parent.join(&it));
+    dirs.rfind(|dir| Manifest::read(dir).is_ok())
+}
+
 /// Deletes backups of `origin` in `parent`, so that the complete backup `newest` and `keep - 1`
 /// earlier ones remain. Calls `report` for each deleted backup.
 pub(super) fn prune(

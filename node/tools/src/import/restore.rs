@@ -17,6 +17,7 @@ use super::{Conflicts, Import, STOPPED};
 use crate::archive::{self, MetricsOptions, Session, Until, standby};
 use crate::backup::apply::{Changes, Selection};
 use crate::backup::manifest::Manifest;
+use crate::backup::retention;
 use crate::console::{Console, ConsoleOptions, PlanStep};
 use crate::remote::{Access, Deployment, Endpoint, Login};
 use crate::store::Store;
@@ -119,7 +120,8 @@ async fn restore(options: &Options, console: &Console) -> Result<String, String>
     // `shoal backup --keep` does not delete a locked backup.
     let dir = store.path().and_then(|dir| File::open(dir).ok());
     let _lock = dir.inspect(|handle| drop(handle.try_lock_shared()));
-    let manifest = Manifest::read(store)?;
+    // The newest backup is only named, because it can be of another source, or from after a loss.
+    let manifest = Manifest::read_or_suggest(store, || retention::newest(store))?;
     let settings = options.selection.read(&manifest, store)?;
     let access =
         (options.selection).extend_access(options.login.prepare(&options.node)?, &settings);
