@@ -308,6 +308,17 @@ fn backup_with_keep_deletes_only_the_old_backups_of_its_source() {
 }
 
 #[test]
+fn backup_with_keep_reports_the_remains_of_a_killed_run() {
+    let (node, home) = (single_shard(&CONF), tempfile::tempdir().unwrap());
+    let remains = home.path().join("2020-01-01T00-00-00.000000Z");
+    std::fs::create_dir(&remains).unwrap();
+    std::fs::write(remains.join("shard-1.rdb"), "").unwrap();
+    let output = execute(&["backup", &node.address(), path_of(&home), "--keep", "1"]);
+    assert_contains!(output, &format!("{} has no manifest", remains.display()));
+    assert!(remains.join("shard-1.rdb").exists());
+}
+
+#[test]
 fn backup_that_cannot_be_written_names_the_file_and_prunes_nothing() {
     let (node, home) = (single_shard(&CONF), tempfile::tempdir().unwrap());
     let path = path_of(&home);

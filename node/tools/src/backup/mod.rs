@@ -182,6 +182,12 @@ async fn back_up(options: &Options, console: &Console) -> Result<String, String>
                 &format!("     Deleted {path}"),
             );
         };
+        for dir in retention::interrupted(&parent, &name) {
+            console.warn(&format!(
+                "{dir} has no manifest, and cannot be restored. Delete it, unless a backup is still \
+                 writing to it"
+            ));
+        }
         retention::prune(&parent, &name, &origin, keep, report).map_err(|reason| {
             format!("{summary}, but cannot delete an earlier backup: {reason}")
         })?;

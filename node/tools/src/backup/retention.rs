@@ -16,7 +16,7 @@ use rustix::io::Errno;
 use shoal_platform::error_text;
 
 use super::manifest::{FILE_NAME, LEN_MAX, Manifest, Origin, RECEIPT_NAME, is_plain_name};
-use crate::store::{Prefix, Store};
+use crate::store::{PARTIAL, Prefix, Store};
 
 /// The format of a backup's name, which sorts by time.
 const NAME_FORMAT: &str = "%Y-%m-%dT%H-%M-%S%.6fZ";
@@ -88,6 +88,41 @@ pub(super) fn prune(
         }
     }
     result
+}
+
+/// Returns the remains of the killed runs in `parent` that began before the backup `newest`. On S3,
+/// which has no locks, these include the runs that are still writing.
+///
+/// They are never deleted, because their source is unknown without a manifest.
+pub(super) fn interrupted(parent: &Store, newest: &str) -> Vec<Store> {
+    let is_interrupted = |files: Vec<String>| {
+        let has_data = |it: &String| it.ends_with(".rdb") || it.starts_with(PARTIAL);
+        let was_complete = |it: &String| [FILE_NAME, DELETING, RECEIPT_NAME].contains(&it.as_str());
+        files.iter().any(has_data) && !files.iter().any(was_complete)
+    };
+    let names = names(parent).unwrap_or_default();
+    let earlier = names.iter().filter(|name| name.as_str() < newest);
+    let dirs = earlier.map(|name| parent.join(name));
+    let is_locked = |dir: &Store| {
+        let lock = dir
+            .path()
+            .and_then(|it| Some(File::open(it).ok()?.try_lock_shared()));
+        matches!(lock, Some(Err(TryLockError::WouldBlock)))
+    };
+    // The lock is tested last, because it would hinder a run that begins or deletes that backup.
+    dirs.filter(|dir| file_names(dir).is_ok_and(is_interrupted) && !is_locked(dir))
+        .collect()
+}
+
+/// Returns the names of the files in `dir`, including temporary ones. A link has none.
+fn file_names(dir: &Store) -> io::Result<Vec<String>> {
+    match dir.path() {
+        None => dir.list("", "", usize::MAX),
+        Some(path) if path.is_symlink() => Ok(Vec::new()),
+        Some(path) => (path.read_dir()?)
+            .map(|it| Ok(it?.file_name().display().to_string()))
+            .collect(),
+    }
 }
 
 enum Parent<'a> {
@@ -310,6 +345,33 @@ mod tests {
         ] {
             assert!(dir.join("shard-1.rdb").exists(), "{dir:?}");
         }
+    }
+
+    #[test]
+    fn only_earlier_unlocked_directories_with_data_and_no_manifest_count_as_interrupted() {
+        let home = tempfile::tempdir().unwrap();
+        let parent = home.path();
+        let partial: &str = &format!("{PARTIAL}x");
+        for (second, file) in [
+            (0, "shard-1.rdb"),
+            (1, partial),
+            (2, "notes"),
+            (3, partial),
+            (8, partial),
+        ] {
+            fs::create_dir(path(parent, second)).unwrap();
+            fs::write(path(parent, second).join(file), "").unwrap();
+        }
+        let writer = File::open(path(parent, 3)).unwrap();
+        writer.lock().unwrap();
+        let [damaged, _] = [4, 5].map(|second| write(parent, second, "abc"));
+        fs::remove_file(damaged.join(FILE_NAME)).unwrap();
+        symlink(path(parent, 0), path(parent, 6)).unwrap();
+
+        let newest = name(Timestamp::from_second(7).unwrap());
+        let found = interrupted(&Store::open(parent).unwrap(), &newest);
+        let found = Vec::from_iter(found.iter().filter_map(Store::path));
+        assert_eq!(found, [path(parent, 0), path(parent, 1)]);
     }
 
     #[test]

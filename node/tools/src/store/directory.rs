@@ -9,7 +9,7 @@ use shoal_platform::fs::sync_directory_of;
 use tempfile::NamedTempFile;
 
 /// The start of a temporary file's name. Its writer holds a lock on the file.
-const PARTIAL: &str = ".shoal-partial-";
+pub(crate) const PARTIAL: &str = ".shoal-partial-";
 
 /// A directory that is created on demand. Only their owner can access it and its new files.
 #[derive(Clone)]

@@ -10,6 +10,7 @@ use std::path::Path;
 
 use shoal_platform::error_text;
 
+pub(crate) use directory::PARTIAL;
 use directory::{Directory, NewFile};
 pub(crate) use s3::Prefix;
 
