@@ -9,7 +9,7 @@ use shoal_lifecycle::{Config, Members, Operation};
 use crate::console::{Console, ConsoleOptions};
 use crate::plan::{execute, make_plan, steps_of};
 use crate::remote::{Endpoint, Login, OperationDriver, bypass_proxy, parse_member};
-use crate::terminal::{interruptible, options};
+use crate::terminal::{interruptible, options, plural};
 
 /// Have the autopilot move the data and the votes of members to other nodes, and wait until those
 /// members have left the cluster.
@@ -78,5 +78,14 @@ async fn run(options: &Options, console: &Console) -> Result<String, String> {
     }
     let stopped = "Stopped. The autopilot keeps draining. To wait, run the same command again";
     interruptible(stopped, execute(&mut driver, &plan, console)).await?;
-    Ok("The drained nodes have left the cluster, and can be stopped".into())
+    let done = "The drained nodes have left the cluster. Stop them and disable their services, \
+                because they join again when they restart";
+    // The warnings, one for each such name, have long scrolled out of view.
+    Ok(match plan.warnings.len() as u64 {
+        0 => done.into(),
+        count => format!(
+            "{done}. {} matched no member",
+            plural(count, "name", "names")
+        ),
+    })
 }

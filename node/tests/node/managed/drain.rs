@@ -37,7 +37,10 @@ fn drain_retires_its_own_contact_and_a_dead_pod_and_can_be_repeated() {
     let mut nodes = pods(5);
     nodes[4].kill();
     let args = "pod-0.db.invalid pod-4 pod-9 --yes";
-    assert_contains!(expect_success(drain(&nodes[0], args)), "have left");
+    let output = expect_success(drain(&nodes[0], args));
+    for part in ["have left", "join again", "1 name matched no member"] {
+        assert_contains!(output, part);
+    }
     assert_eq!(nodes[1].view().unwrap().0.len(), 3);
     let again = "pod-0 pod-4 --yes";
     assert_contains!(expect_success(drain(&nodes[1], again)), "Nothing to do");
