@@ -97,6 +97,12 @@ impl ProxyPort {
         *context::lock(&self.stats.0) = Some(handle.clone());
         self.running.replace(Some(handle));
         log::notice(&format!("Serving the whole cluster on proxy port {port}"));
+        if config.tls_port() != 0 && !listeners::prefers_tls(config) {
+            log::warning(&format!(
+                "Proxy port {port} is not encrypted, although tls-port is set. To encrypt it, set \
+                 'tls-replication yes' or 'port 0'"
+            ));
+        }
         Ok(addresses)
     }
 

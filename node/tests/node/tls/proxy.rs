@@ -53,6 +53,21 @@ fn proxy_uses_tls_on_both_sides_and_follows_renewed_certificates() {
 }
 
 #[test]
+fn node_with_a_tls_port_warns_only_of_an_unencrypted_proxy_port() {
+    let authority = Authority::new();
+    for (value, warns) in [("no", true), ("yes", false)] {
+        let port = free_port();
+        let options =
+            format!("--cluster-enabled yes --tls-replication {value} --proxy-port {port}");
+        let (node, _) = authority.start(&shoal(), &words(&options));
+        node.wait_for_log("Serving the whole cluster on proxy port");
+        // The node runs no command between that line and the warning.
+        assert_eq!(node.text(&["PING"]), "PONG");
+        assert_eq!(node.log().contains("is not encrypted"), warns);
+    }
+}
+
+#[test]
 fn tls_client_follows_the_proxy_between_threads() {
     let (authority, port) = (Authority::new(), free_port());
     authority.sign("client");
