@@ -78,6 +78,9 @@ class Release:
     def upgrade(self, values: str) -> None:
         self.helm(f"upgrade shoal {CHART} --reuse-values --set {values}")
 
+    def notes(self) -> str:
+        return run(f"helm --namespace {self.namespace} get notes shoal")
+
     def expect_refusal(self, values: str, reason: str) -> None:
         """Checks that an upgrade fails with the reason, and changes no pod, slot or file."""
 

@@ -105,8 +105,10 @@ def synchronous(release: Release) -> None:
         release.wait_for_layout(6, 2)
 
     with release.writing("upgrade the image"):
+        assert "founders=false" in release.notes()
         release.upgrade("founders=false --set-string image.tag=2")
         release.wait_for_layout(6, 2)
+    assert "founders=false" not in release.notes()
 
 
 def limits(release: Release) -> None:
