@@ -45,7 +45,7 @@ fn entrypoint_runs_shoal_without_protected_mode_unless_a_file_sets_it() {
 #[test]
 fn manual_shows_the_recommended_configuration_unchanged() {
     let file = include_str!("../../packaging/recommended.conf");
-    let page = include_str!("../../docs/recommended.md");
+    let page = include_str!("../../docs/guide/install.md");
     assert!(page.contains(&format!("```text\n{file}```")));
 }
 

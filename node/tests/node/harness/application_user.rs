@@ -8,9 +8,9 @@ pub(crate) const ALL_NAMES: &str = "allkeys allchannels";
 
 /// Returns the text between the first `start` and the next `end` in the manual's section.
 fn excerpt(start: &str, end: &str) -> String {
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/security.md");
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/guide/connect.md");
     let page = std::fs::read_to_string(page).unwrap();
-    let heading = "### Create a user for an application";
+    let heading = "## Create a user for an application";
     let (_, section) = page.split_once(heading).unwrap();
     let (_, rest) = section.split_once(start).unwrap();
     rest.split_once(end).unwrap().0.to_owned()
@@ -23,7 +23,7 @@ pub(crate) fn own_database() -> String {
 
 /// Gives the user `name` the manual's rules, followed by `more`. The password is `app-secret`.
 pub(crate) fn create(admin: &mut Client, name: &str, more: &str) {
-    let rules = excerpt("acl setuser app ", "```").replace(['\'', '\\'], "");
+    let rules = excerpt("\nuser app ", "\n");
     let command = format!("ACL SETUSER {name} {rules} {more}");
     admin.ok(&Vec::from_iter(command.split_whitespace()));
 }

@@ -11,7 +11,7 @@ use crate::metrics::get;
 
 /// Returns the configuration of the manual, with the ports of this test.
 fn configuration(port: u16, proxies: &[u16], metrics: &[u16]) -> String {
-    let mut blocks = include_str!("../../../docs/proxy.md").split("```");
+    let mut blocks = include_str!("../../../docs/guide/connect.md").split("```");
     let block = blocks.find(|it| it.contains("use_backend")).unwrap();
     let mut conf = block.replacen("text", "global\nmaxconn 100", 1);
     for (index, (proxy, metrics)) in proxies.iter().zip(metrics).enumerate() {
