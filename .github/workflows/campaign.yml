@@ -93,7 +93,7 @@ jobs:
               .ci/install
               apt-get install -y -qq containerd containernetworking-plugins debootstrap iptables podman runc
               ;;
-            tests) .ci/install ;;
+            guide | tests) .ci/install ;;
             reach) rustup component add llvm-tools ;;
             races)
               .ci/install
