@@ -19,7 +19,7 @@ fn password_change_of_the_manual_completes_after_nodes_were_down() {
     let (member, old) = (nodes[0].address(), "old-secret");
     let set_password = format!("CONFIG SET masterauth {old} requirepass {old} --save");
     call(&member, &set_password);
-    let page = include_str!("../../../docs/security.md").replace("127.0.0.1:7000", &member);
+    let page = include_str!("../../../docs/unmanaged.md").replace("127.0.0.1:7000", &member);
     let page = page.replace("127.0.0.1:7003", &nodes[3].address());
     let example = |start| {
         page.lines()

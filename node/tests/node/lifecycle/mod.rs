@@ -252,7 +252,7 @@ fn call_reports_differences_and_changes_users_and_the_password_on_all_nodes() {
         "failed on 2 of 4 nodes",
     );
 
-    let security = include_str!("../../../docs/security.md");
+    let page = include_str!("../../../docs/unmanaged.md");
     let output = execute(&[
         "call",
         &member,
@@ -263,8 +263,8 @@ fn call_reports_differences_and_changes_users_and_the_password_on_all_nodes() {
         ">app-secret",
     ]);
     assert!(!output.contains("app-secret"));
-    execute_example_of(security, "SETUSER app", &nodes);
-    execute_example_of(security, "requirepass", &nodes);
+    execute_example_of(page, "SETUSER app", &nodes);
+    execute_example_of(page, "requirepass", &nodes);
     assert_fails(&["call", &member, "PING", "--yes"], "NOAUTH");
     nodes[3].kill();
     let conf = std::fs::read_to_string(nodes[3].file("redis.conf")).unwrap();
@@ -288,7 +288,7 @@ fn password_rotation_of_the_manual_accepts_both_passwords_in_between() {
         &member,
         &format!("CONFIG SET masterauth {old} requirepass {old}"),
     );
-    let page = include_str!("../../../docs/security.md");
+    let page = include_str!("../../../docs/unmanaged.md");
     let page = page.replace("shoal call ", "shoal call -a old-secret ");
     let accepts = |password| nodes.iter().all(|it| it.text(&["AUTH", password]) == "OK");
     execute_example_of(&page, "SETUSER default", &nodes);
