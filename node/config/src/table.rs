@@ -555,7 +555,7 @@ options! {
     /// read. `noeviction` instead rejects commands that need more memory.
     (MAXMEMORY_POLICY: &str, "maxmemory-policy", "", EVICTION_POLICIES, "noeviction", MUTABLE),
     /// Limit on the resident memory of the process: a size, `0` for none, or `auto` for the limit of
-    /// the container, if there is one. Keys may use about 83% of it before `maxmemory-policy` applies.
+    /// the container, if there is one. Keys may use most of it before `maxmemory-policy` applies.
     ///
     /// `auto` is read as `None`.
     (MAXMEMORY_RSS: Option<u64>, "maxmemory-rss", "", MEMORY_OR_AUTO, "auto", MUTABLE),

@@ -159,7 +159,7 @@ serviceAccount:
   name: ""
   annotations: {}
 
-# A node keeps itself within the memory limit, of which keys may use about 83%. Kubernetes reserves
+# A node keeps itself within the memory limit, of which keys may use most. Kubernetes reserves
 # as much memory as the limit.
 resources:
   requests: {cpu: 250m}
