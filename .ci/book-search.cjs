@@ -1,5 +1,6 @@
 // Checks that the search of the built book leads to the entry of each option, error code and INFO
-// field. It runs the book's own search library on its index. Other tests keep those pages complete.
+// field, and that plain queries find the right section. It runs the book's own search library on its
+// index. Other tests keep the reference pages complete.
 //
 //   node .ci/book-search.cjs BOOK
 
@@ -12,6 +13,25 @@ const NAMES = {
   options: /<code>([a-z][\w-]*)<\/code>/g,
   errors: /<code>(?!ERR\b)([A-Z]{3,})\b/g,
   info: /<code>([a-z][\w.-]*)/g,
+};
+
+/** Plain queries, and the start of the URL that must be among their first three results. */
+const QUERIES = {
+  reboot: "guide/change.html#reboot",
+  "lost quorum": "guide/recover.html#lost-quorum",
+  "renew certificate": "guide/secure.html#renew",
+  ElastiCache: "import.html#import-from-elasticache",
+  "disk full": "guide/recover.html#disk-full",
+  "out of memory": "guide/recover.html#out-of-memory",
+  "change password": "guide/secure.html#change",
+  "add node": "guide/change.html#add-a-machine",
+  "remove node": "guide/change.html#remove-a-machine",
+  "rolling upgrade": "guide/upgrade.html",
+  "restore backup": "guide/backup.html#restore-a-backup",
+  "load balancer": "guide/connect.html#set-up-a-load-balancer",
+  "too many connections": "guide/recover.html#too-many-connections",
+  "undo flushall": "guide/recover.html#deleted-data",
+  "high latency": "guide/recover.html#a-slow-node",
 };
 
 const book = process.argv[2];
@@ -43,4 +63,14 @@ for (const [stem, pattern] of Object.entries(NAMES)) {
   console.log(`${page}: the search finds ${names.length - missing.length} of ${names.length} names`);
   missing.forEach((name) => console.error(`${page}: the search does not find ${name}`));
   if (missing.length > 0 || names.length === 0) process.exitCode = 1;
+}
+
+for (const [query, section] of Object.entries(QUERIES)) {
+  /** @type {{ref: string}[]} */
+  const results = index.search(query, settings.search_options);
+  const urls = results.slice(0, 3).map(({ ref }) => settings.doc_urls[ref]);
+  if (!urls.some((url) => url.startsWith(section))) {
+    console.error(`the search for "${query}" finds ${urls.join(", ")} instead of ${section}`);
+    process.exitCode = 1;
+  }
 }
