@@ -241,7 +241,7 @@ options! {
     /// The shared secret for `cluster-auth`, which must be the same on every node.
     (CLUSTER_AUTH_SECRET: Option<Vec<u8>>, "cluster-auth-secret", "", CREDENTIAL, "", SENSITIVE),
     /// Whether the autopilot runs, which keeps the cluster at its target layout. Needs
-    /// `cluster-managed`. The configuration file only seeds this option and the next four; change
+    /// `cluster-managed`. The configuration file only initializes this option and the next four; change
     /// them with `shoal apply` or `CLUSTER CONFIG-SET`.
     (CLUSTER_AUTOPILOT: bool, "cluster-autopilot", "", BOOL, "no", MUTABLE),
     /// The quantity that the autopilot evens out between the shards, if any.
@@ -368,7 +368,7 @@ options! {
     /// cluster, the option raises `cluster-databases` from 1 to 16.
     (CLUSTER_START_UNSHARDED: bool, "cluster-start-unsharded", "", BOOL, "no", IMMUTABLE),
     /// Databases that each live in one slot, such as `0-15`. Needs `cluster-managed`. The
-    /// configuration file only seeds this cluster-wide option, and then implies enough
+    /// configuration file only initializes this cluster-wide option, and then implies enough
     /// `cluster-databases`; change it with `shoal apply` or `CLUSTER CONFIG-SET`.
     (CLUSTER_UNSHARDED_DATABASES: shoal_slots::DatabaseSet, "cluster-unsharded-databases", "", DATABASE_NUMBERS, "", IMMUTABLE),
     /// Number of commands with large replies that `COMMANDLOG` keeps. As in Valkey.
@@ -578,7 +578,7 @@ options! {
     /// Has no effect. Shoal decides by itself which replies it sends without copying.
     (MIN_STRING_SIZE_AVOID_COPY_REPLY_THREADED: u32, "min-string-size-avoid-copy-reply-threaded", "", int(0, INT_MAX), "65536", HIDDEN | SILENT | LENIENT),
     /// Number of replicas that must store a write before synchronous replication acknowledges it.
-    /// The configuration file only seeds this cluster-wide option; change it with
+    /// The configuration file only initializes this cluster-wide option; change it with
     /// `shoal apply` or `CLUSTER CONFIG-SET`.
     (MIN_SYNC_REPLICAS: u16, "min-sync-replicas", "", int(0, 15), "1", IMMUTABLE),
     /// Has no effect. Listeners do not use Multipath TCP.
@@ -808,7 +808,7 @@ options! {
     /// of its sync set has returned. This can lose acknowledged writes. Set it on all nodes.
     (SYNC_PROMOTE_NEWEST_COPY: bool, "sync-promote-newest-copy", "", BOOL, "no", MUTABLE),
     /// Length in milliseconds of the lease with which a primary answers reads without waiting for
-    /// its replicas. `0` means that every read waits. The configuration file only seeds this
+    /// its replicas. `0` means that every read waits. The configuration file only initializes this
     /// cluster-wide option; change it with `shoal apply` or `CLUSTER CONFIG-SET`.
     (SYNC_READ_LEASE: u16, "sync-read-lease", "", int(0, 60_000), "0", IMMUTABLE),
     /// Milliseconds for which a member of the sync set may leave data unacknowledged before the
@@ -816,7 +816,7 @@ options! {
     (SYNC_REPLICA_TIMEOUT: Duration, "sync-replica-timeout", "", millis(1, INT_MAX), "1000", MUTABLE),
     /// Whether replies wait until the sync set has stored the data that they reflect. With `optin`,
     /// only connections that send `CLIENT SYNC-REPLICATION ON` wait. Needs voters. The
-    /// configuration file only seeds this cluster-wide option; change it with `shoal apply` or
+    /// configuration file only initializes this cluster-wide option; change it with `shoal apply` or
     /// `CLUSTER CONFIG-SET`.
     (SYNC_REPLICATION: shoal_slots::SyncMode, "sync-replication", "", SYNC_MODES, "no", IMMUTABLE),
     /// Whether log messages are also sent to syslog.
