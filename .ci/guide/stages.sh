@@ -85,7 +85,13 @@ fill_disk() {
     ssh "$1" 'mount -o remount,size=64m /var/lib/shoal; ! cat /dev/zero >/var/lib/shoal/other'
     head -c 100000 /dev/zero | proxy -x set app:large
 }
-free_disk() { ssh "$1" 'rm /var/lib/shoal/other; mount -o remount,size=1g /var/lib/shoal'; }
+is_replica() { redis-cli -h "$1" info replication | grep role:slave; }
+free_disk() {
+    # The autopilot must have moved the primary away from the full disk.
+    eventually is_replica "$1"
+    ssh "$1" 'rm /var/lib/shoal/other; mount -o remount,size=1g /var/lib/shoal'
+    eventually shoal doctor "$NODE"
+}
 
 fill_memory() {
     set_option maxmemory-rss 128mb
