@@ -24,13 +24,13 @@ const QUERIES = {
   "disk full": "guide/recover.html#disk-full",
   "out of memory": "guide/recover.html#out-of-memory",
   "change password": "guide/secure.html#change",
-  "add node": "guide/change.html#add-a-machine",
-  "remove node": "guide/change.html#remove-a-machine",
+  "add node": "guide/change.html#add-a-node",
+  "remove node": "guide/change.html#remove-a-node",
   "rolling upgrade": "guide/upgrade.html",
   "restore backup": "guide/backup.html#restore-a-backup",
   "load balancer": "guide/connect.html#set-up-a-load-balancer",
   "too many connections": "guide/recover.html#too-many-connections",
-  "undo flushall": "guide/recover.html#deleted-data",
+  "undo flushall": "guide/backup.html#restore-to-a-point-in-time",
   "high latency": "guide/recover.html#a-slow-node",
 };
 
