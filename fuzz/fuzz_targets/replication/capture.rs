@@ -5,7 +5,27 @@
 //! contain a record that servers address to their replicas.
 //!
 //! The first byte selects the read size, the size limit, and whether the capture has a position.
+//!
+//! Each input also seeds a scripted server, whose snapshot and stream must be reported exactly.
 #![no_main]
+
+#[path = "generated/basics.rs"]
+mod basics;
+#[path = "../shared/draw.rs"]
+mod draw;
+#[path = "generated/encodings.rs"]
+mod encodings;
+#[path = "generated/capture/mod.rs"]
+mod generated;
+#[path = "../shared/multibulk.rs"]
+mod multibulk;
+#[path = "generated/rdb_output.rs"]
+mod rdb_output;
+#[path = "generated/rdb_value.rs"]
+mod rdb_value;
+#[allow(dead_code, reason = "`rdb_stream` uses the rest")]
+#[path = "generated/stream.rs"]
+mod stream;
 
 use libfuzzer_sys::fuzz_target;
 use shoal_capture::{
@@ -105,6 +125,7 @@ fn check_resume(stream: &[u8], config: &Config, start: Position) {
 }
 
 fuzz_target!(|data: &[u8]| {
+    generated::check(&mut draw::Draw::new(data));
     let Some((choice, input)) = data.split_first() else {
         return;
     };

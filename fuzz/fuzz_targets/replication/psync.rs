@@ -6,7 +6,18 @@
 //!
 //! The first byte selects the read size, and the replication history that the replica sends in
 //! PSYNC.
+//!
+//! Each input also seeds a scripted primary, to which the replica must react exactly.
 #![no_main]
+
+#[path = "generated/basics.rs"]
+mod basics;
+#[path = "../shared/draw.rs"]
+mod draw;
+#[path = "generated/psync/mod.rs"]
+mod generated;
+#[path = "../shared/multibulk.rs"]
+mod multibulk;
 
 use bytes::BytesMut;
 use libfuzzer_sys::fuzz_target;
@@ -132,6 +143,7 @@ fn check_request(request: PsyncRequest) {
 }
 
 fuzz_target!(|data: &[u8]| {
+    generated::check(&mut draw::Draw::new(data));
     let Some((choice, input)) = data.split_first() else {
         return;
     };

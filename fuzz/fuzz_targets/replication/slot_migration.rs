@@ -6,7 +6,18 @@
 //!
 //! The input consists of steps that are separated by `|`. The first byte of a step selects the
 //! operation, and the remaining bytes are its argument. Unknown operations are ignored.
+//!
+//! Each input also seeds generated messages, a journal, and a scripted peer for each side.
 #![no_main]
+
+#[path = "generated/basics.rs"]
+mod basics;
+#[path = "../shared/draw.rs"]
+mod draw;
+#[path = "generated/slot_migration/mod.rs"]
+mod generated;
+#[path = "../shared/multibulk.rs"]
+mod multibulk;
 
 use std::time::Duration;
 
@@ -181,6 +192,7 @@ fn check_journal(journal: &Journal) {
 }
 
 fuzz_target!(|data: &[u8]| {
+    generated::check(&mut draw::Draw::new(data));
     let (mut now, mut status) = (Now::default(), SourceStatus::default());
     let mut config = MigrationConfig::default();
     // Short timeouts and a small limit let short inputs reach them.

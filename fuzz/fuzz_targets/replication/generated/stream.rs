@@ -17,7 +17,7 @@ const REDIS_7_0: u8 = 19;
 const REDIS_7_2: u8 = 21;
 
 /// An entry's ID, and its alternating fields and values.
-type Entry = (StreamId, Vec<Vec<u8>>);
+pub type Entry = (StreamId, Vec<Vec<u8>>);
 
 pub fn check(draw: &mut Draw) {
     let kind = draw.pick(&[REDIS_5, REDIS_7_0, REDIS_7_2]);
@@ -95,7 +95,7 @@ fn name(output: &mut Output<'_>, index: usize) -> Bytes {
 }
 
 /// Returns the stream and its live entries.
-fn stream(output: &mut Output<'_>, kind: u8) -> (Stream, Vec<Entry>) {
+pub fn stream(output: &mut Output<'_>, kind: u8) -> (Stream, Vec<Entry>) {
     let (mut stream, mut entries, ids) = (Stream::default(), Vec::new(), ids(output.draw, 8));
     let mut nodes: Vec<_> = ids.chunks(1 + output.draw.below(4)).collect();
     if nodes.len() > 1 && damages(output) {

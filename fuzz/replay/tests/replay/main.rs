@@ -71,7 +71,9 @@ const GENERATING: &[&str] = &[
     "aof_log",
     "aof_manifest",
     "bus_packet",
+    "capture",
     "nodes_conf",
+    "psync",
     "rdb",
     "rdb_intset",
     "rdb_listpack",
@@ -79,6 +81,7 @@ const GENERATING: &[&str] = &[
     "rdb_stream",
     "resp_reply",
     "resp_request",
+    "slot_migration",
     "topology",
 ];
 /// Number of short inputs that serve only as seeds for each of those targets.
