@@ -72,6 +72,7 @@ const GENERATING: &[&str] = &[
     "aof_manifest",
     "bus_packet",
     "capture",
+    "failover_rules",
     "nodes_conf",
     "psync",
     "rdb",
@@ -221,6 +222,7 @@ targets! {
         aof_manifest "../../../fuzz_targets/replication/aof_manifest.rs"
         capture "../../../fuzz_targets/replication/capture.rs"
         election "../../../fuzz_targets/replication/election.rs"
+        failover_rules "../../../fuzz_targets/replication/failover_rules/main.rs"
         psync "../../../fuzz_targets/replication/psync.rs"
         psync_primary "../../../fuzz_targets/replication/psync_primary.rs"
         rdb "../../../fuzz_targets/replication/rdb.rs"
