@@ -74,6 +74,7 @@ const GENERATING: &[&str] = &[
     "capture",
     "failover_rules",
     "nodes_conf",
+    "primary_rules",
     "psync",
     "rdb",
     "rdb_intset",
@@ -223,6 +224,7 @@ targets! {
         capture "../../../fuzz_targets/replication/capture.rs"
         election "../../../fuzz_targets/replication/election.rs"
         failover_rules "../../../fuzz_targets/replication/failover_rules/main.rs"
+        primary_rules "../../../fuzz_targets/replication/primary_rules/main.rs"
         psync "../../../fuzz_targets/replication/psync.rs"
         psync_primary "../../../fuzz_targets/replication/psync_primary.rs"
         rdb "../../../fuzz_targets/replication/rdb.rs"
