@@ -84,6 +84,7 @@ const GENERATING: &[&str] = &[
     "resp_reply",
     "resp_request",
     "slot_migration",
+    "sync_rules",
     "topology",
 ];
 /// Number of short inputs that serve only as seeds for each of those targets.
@@ -233,6 +234,7 @@ targets! {
         rdb_lzf "../../../fuzz_targets/replication/rdb_lzf.rs"
         rdb_stream "../../../fuzz_targets/replication/rdb_stream.rs"
         slot_migration "../../../fuzz_targets/replication/slot_migration.rs"
+        sync_rules "../../../fuzz_targets/replication/sync_rules/main.rs"
         sync_set "../../../fuzz_targets/replication/sync_set/main.rs"
     }
     "node" {
