@@ -1,12 +1,11 @@
 //! The endpoint, the credentials and the CA certificates that the `AWS_*` variables select.
 
-use std::collections::BTreeMap;
-
 use rusty_s3::{Bucket, Credentials, UrlStyle};
 use shoal_platform::error_text;
 use ureq::http::Uri;
 use ureq::tls::{PemItem, RootCerts, parse_pem};
 
+use super::profile::Keys;
 use super::service::Service;
 use crate::remote::{environment, system_ca_file};
 
@@ -58,27 +57,12 @@ pub(super) fn credentials() -> Result<Credentials, String> {
         )
     };
     let text = std::fs::read_to_string(&path).map_err(|error| missing(error_text(&error)))?;
-    parse_profile(&text, &profile).ok_or_else(|| missing(format!("no key in [{profile}]")))
-}
-
-fn parse_profile(text: &str, profile: &str) -> Option<Credentials> {
-    let (lines, heading) = (text.lines().map(str::trim), format!("[{profile}]"));
-    let values: BTreeMap<_, _> = (lines.skip_while(|it| !it.starts_with(&heading)).skip(1))
-        .take_while(|line| !line.starts_with('['))
-        .filter_map(|line| line.split_once('='))
-        .map(|(name, value)| (name.trim().to_ascii_lowercase(), unquote(value.trim())))
-        .collect();
-    let key = *values.get("aws_access_key_id")?;
-    let secret = *values.get("aws_secret_access_key")?;
-    Some(match values.get("aws_session_token") {
-        Some(token) => Credentials::new_with_token(key, secret, *token),
-        None => Credentials::new(key, secret),
+    let Keys { id, secret, token } =
+        Keys::parse(&text, &profile).ok_or_else(|| missing(format!("no key in [{profile}]")))?;
+    Ok(match token {
+        Some(token) => Credentials::new_with_token(id, secret, token),
+        None => Credentials::new(id, secret),
     })
-}
-
-fn unquote(value: &str) -> &str {
-    let inner = |quote| value.strip_prefix(quote)?.strip_suffix(quote);
-    inner('"').or_else(|| inner('\'')).unwrap_or(value)
 }
 
 pub(super) fn root_certificates() -> Result<RootCerts, String> {

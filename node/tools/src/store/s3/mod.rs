@@ -3,8 +3,11 @@
 mod client;
 mod download;
 mod environment;
+mod listing;
+mod profile;
 mod response;
 mod service;
+mod status;
 mod upload;
 mod web_identity;
 mod xml;
@@ -134,22 +137,11 @@ impl Prefix {
             query.extend(parameter);
             query.extend(token.as_deref().map(|it| ("continuation-token", it)));
             let response = self.client.send(Method::Get, "", &query, &[], &[])?;
-            let document = xml::parse(response.body())?;
-            let page = document.root_element();
-            for entry in page.children() {
-                let (key, size) = match entry.tag_name().name() {
-                    "Contents" => (xml::text(entry, "Key")?, xml::text(entry, "Size")?),
-                    "CommonPrefixes" => (xml::text(entry, "Prefix")?, "0"),
-                    _ => continue,
-                };
-                let size = size.parse().map_err(|_| xml::missing("valid Size"))?;
-                entries.extend(key.strip_prefix(&self.prefix).map(|it| (it.into(), size)));
-            }
-            if xml::text(page, "IsTruncated")? == "false" {
+            let Some(next) = listing::read_page(response.body(), &self.prefix, &mut entries)?
+            else {
                 break;
-            }
-            let next = xml::text(page, "NextContinuationToken")?;
-            if token.replace(next.into()).is_some_and(|last| last == next) {
+            };
+            if token.replace(next.clone()).is_some_and(|last| last == next) {
                 return Err(xml::missing("new NextContinuationToken"));
             }
         }

@@ -1,4 +1,4 @@
-//! Reads the responses of the store and of the token service, and classifies their errors.
+//! Reads the responses of the store and of the token service.
 
 use std::io::{self, ErrorKind};
 
@@ -6,22 +6,9 @@ use rusty_s3::Method;
 use shoal_platform::error_text;
 use ureq::{Body, http};
 
-use super::xml;
+use super::status;
 
 const RESPONSE_LEN_MAX: u64 = 16 << 20;
-/// The error codes after which a request is retried, although their status is below 500.
-const TRANSIENT: [&str; 10] = [
-    "BadDigest",
-    "ConditionalRequestConflict",
-    "ExpiredToken",
-    "IDPCommunicationError",
-    "IncompleteBody",
-    "KMS.ThrottlingException",
-    "OperationAborted",
-    "RequestTimeout",
-    "Throttling",
-    "TokenRefreshRequired",
-];
 
 pub(super) type Response = http::Response<Vec<u8>>;
 
@@ -49,41 +36,11 @@ pub(super) fn read(
 /// Converts an error response. The kind is [`ErrorKind::Other`] if a retry may succeed.
 pub(super) fn check(method: Method, response: Response) -> io::Result<Response> {
     let status = response.status();
-    // The completion of a multipart upload can fail after its status has been sent.
-    if status.is_success() && method != Method::Post {
-        return Ok(response);
-    }
-    let document = xml::parse(response.body()).ok();
-    let root = document.as_ref().map(|it| it.root_element());
-    if status.is_success() && root.is_some_and(|it| !it.has_tag_name("Error")) {
-        return Ok(response);
-    }
-    let error = root.and_then(|it| it.descendants().find(|it| it.has_tag_name("Error")));
-    let field = |name| error.and_then(|it| xml::text(it, name).ok());
-    let code = field("Code").unwrap_or_default();
-    let (kind, advice) = match status.as_u16() {
-        200..300 | 408 | 429 | 500 | 502.. => (ErrorKind::Other, ""),
-        _ if TRANSIENT.contains(&code) => (ErrorKind::Other, ""),
-        404 if code == "NoSuchKey" => (ErrorKind::NotFound, ""),
-        404 if code == "NoSuchUpload" => (ErrorKind::InvalidInput, ""),
-        412 => (ErrorKind::AlreadyExists, ""),
-        416 => (ErrorKind::UnexpectedEof, ""),
-        401 | 403 => (
-            ErrorKind::PermissionDenied,
-            ". Check the credentials, their permissions and the clock",
-        ),
-        300..=399 | 404 => (
-            ErrorKind::InvalidInput,
-            ". Check the bucket's name, AWS_REGION and AWS_ENDPOINT_URL",
-        ),
-        _ => (ErrorKind::InvalidInput, ""),
-    };
-    let text = match field("Message") {
-        Some(message) => format!("{:.300} ({code:.50})", message.trim_end_matches('.')),
-        None => format!("HTTP status {status}"),
-    };
-    Err(io::Error::new(
-        kind,
-        text.replace(char::is_control, "?") + advice,
-    ))
+    status::check(
+        status.as_u16(),
+        status,
+        method == Method::Post,
+        response.body(),
+    )?;
+    Ok(response)
 }
