@@ -87,7 +87,10 @@ impl CombinedRun {
     }
 
     pub(super) fn plan(&self) -> Plan {
-        let draw = &mut Draw::new(self.seed ^ 0xC0B1_2ED0);
+        self.draw_plan(&mut Draw::new(self.seed ^ 0xC0B1_2ED0))
+    }
+
+    pub(super) fn draw_plan(&self, draw: &mut Draw) -> Plan {
         let mut setup = draw_setup(draw);
         let is_finite = draw.one_in(if setup.management.is_some() { 2 } else { 3 });
         let sizes = is_finite.then(|| draw_sizes(draw));

@@ -101,7 +101,10 @@ impl DiskFaultRun {
     }
 
     pub(super) fn plan(&self) -> Plan {
-        let draw = &mut Draw::new(self.seed ^ 0x1C1D_E275);
+        self.draw_plan(&mut Draw::new(self.seed ^ 0x1C1D_E275))
+    }
+
+    pub(super) fn draw_plan(&self, draw: &mut Draw) -> Plan {
         let is_always = self.fsync == Fsync::Always;
         let mut setup = Setup::with_options(self.options.clone(), 1);
         setup.meets = true;

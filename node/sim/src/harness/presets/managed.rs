@@ -69,7 +69,10 @@ impl ManagedRun {
     }
 
     pub(super) fn plan(&self) -> Plan {
-        let draw = &mut Draw::new(self.seed ^ 0xA070_9170);
+        self.draw_plan(&mut Draw::new(self.seed ^ 0xA070_9170))
+    }
+
+    pub(super) fn draw_plan(&self, draw: &mut Draw) -> Plan {
         let (setup, grace) = draw_setup(draw);
         let is_gentle = !setup.is_synchronous() && draw.one_in(5);
         let faults = incidents![Crash, Crash, StallProcess, Partition, Partition];

@@ -70,7 +70,10 @@ impl MigrationRun {
     }
 
     pub(super) fn plan(&self) -> Plan {
-        let draw = &mut Draw::new(self.seed ^ 0x5107_3167);
+        self.draw_plan(&mut Draw::new(self.seed ^ 0x5107_3167))
+    }
+
+    pub(super) fn draw_plan(&self, draw: &mut Draw) -> Plan {
         let options = Options {
             nodes: 2 + 3 * draw.pick(&[1, 1, 1, 2]),
             node_timeout: Duration::from_secs(1),

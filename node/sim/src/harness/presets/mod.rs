@@ -4,6 +4,7 @@ mod combined;
 mod commands;
 mod conversions;
 mod disks;
+mod fuzzed;
 mod growth;
 mod managed;
 mod migration;

@@ -74,7 +74,10 @@ impl OperatorRun {
     }
 
     pub(super) fn plan(&self) -> Plan {
-        let draw = &mut Draw::new(self.seed ^ 0x1C1D_E275);
+        self.draw_plan(&mut Draw::new(self.seed ^ 0x1C1D_E275))
+    }
+
+    pub(super) fn draw_plan(&self, draw: &mut Draw) -> Plan {
         let mut setup = Setup::with_options(self.options.clone(), self.shards);
         (setup.meets, setup.tick) = (true, Duration::from_millis(5));
         let tasks = incidents! {

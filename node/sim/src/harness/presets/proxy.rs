@@ -108,7 +108,10 @@ impl ProxyRun {
     }
 
     pub(super) fn plan(&self) -> Plan {
-        let draw = &mut Draw::new(self.seed ^ 0x9801_1E50_0000_0000);
+        self.draw_plan(&mut Draw::new(self.seed ^ 0x9801_1E50_0000_0000))
+    }
+
+    pub(super) fn draw_plan(&self, draw: &mut Draw) -> Plan {
         let topology = draw.pick(&[(1, 2), (1, 3), (2, 2), (2, 2), (2, 2), (3, 2)]);
         let mut setup = Setup::draw(draw, topology);
         setup.extensions = self.extensions.clone().unwrap_or_default();

@@ -88,7 +88,10 @@ impl RecommendedRun {
     }
 
     pub(super) fn plan(&self) -> Plan {
-        let draw = &mut Draw::new(self.seed ^ 0x2EC0_33E0);
+        self.draw_plan(&mut Draw::new(self.seed ^ 0x2EC0_33E0))
+    }
+
+    pub(super) fn draw_plan(&self, draw: &mut Draw) -> Plan {
         let (is_synchronous, growth) = (self.seed % 2 == 1, self.growth());
         let mut setup = draw_setup(draw, &self.file(), growth);
         setup.stated_shards = (growth == Growth::Stated).then(|| {

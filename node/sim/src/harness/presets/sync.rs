@@ -82,7 +82,10 @@ impl SyncRun {
     }
 
     pub(super) fn plan(&self) -> Plan {
-        let draw = &mut Draw::new(self.seed ^ 0x5EC5_E700);
+        self.draw_plan(&mut Draw::new(self.seed ^ 0x5EC5_E700))
+    }
+
+    pub(super) fn draw_plan(&self, draw: &mut Draw) -> Plan {
         let setup = self.draw_setup(draw);
         let faults = incidents! {
             Crash, Crash, Crash, Crash, PowerLoss, Shutdown, Shutdown, LoseFiles, TruncateFile,

@@ -33,7 +33,10 @@ impl VoterRun {
     }
 
     pub(super) fn plan(&self) -> Plan {
-        let draw = &mut Draw::new(self.seed ^ 0x707E_4500);
+        self.draw_plan(&mut Draw::new(self.seed ^ 0x707E_4500))
+    }
+
+    pub(super) fn draw_plan(&self, draw: &mut Draw) -> Plan {
         let (shards, copies) = (draw.pick(&[1, 2, 3]), draw.pick(&[2, 3]));
         let mut setup = Setup::draw(draw, (shards, copies));
         if shards > 1 && copies == 2 && draw.one_in(2) {
