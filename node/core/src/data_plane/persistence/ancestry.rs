@@ -57,7 +57,12 @@ impl Ancestry {
                 if other.iter().take(age).any(is_promoted) {
                     return false;
                 }
-                if own.offset < other.settled {
+                // Beyond the end of the common history, equal offsets denote different writes.
+                let common = match age {
+                    0 => own.offset,
+                    _ => own.offset.min(ancestor.offset),
+                };
+                if common < other.settled {
                     return false;
                 }
                 let has_last_write = age == 0 && own.offset >= last_write;
@@ -119,5 +124,26 @@ impl fmt::Display for Ancestry {
             write!(f, " committed={first}-{last}")?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use shoal_replication::PrimaryConfig;
+    use shoal_slots::Now;
+
+    use super::*;
+
+    #[test]
+    fn successor_with_higher_offset_does_not_supersede_writes_settled_after_a_restart() {
+        let mut primary = Primary::new(PrimaryConfig::default(), 1);
+        let (first, restarted) = (primary.replid(), "b".repeat(40));
+        primary.become_successor(Now::default());
+        let successor = Ancestry::parse(&format!("{}:1000 {first}:1000", primary.replid()));
+        for (settled, expected) in [(600, true), (601, false)] {
+            let text = format!("{restarted}:700 {first}:600 settled={settled}");
+            let supersedes = successor.supersedes(&Ancestry::parse(&text), ReplOffset(700));
+            assert_eq!(supersedes, expected, "{text}");
+        }
     }
 }
