@@ -73,6 +73,9 @@ fuzz() {
         coordinator | record | sync_set) options+=(-len_control=0 -max_len=200) ;;
         cluster_auth) options+=(-len_control=0 -max_len=800) ;;
         cluster_commands) options+=(-len_control=0 -max_len=4096 -timeout=120) ;;
+        combined_run) options+=(-len_control=0 -max_len=400 -timeout=600) ;;
+        archive | memory_budget | sentinel | set_aside) options+=(-timeout=120) ;;
+        slot_export) options+=(-len_control=0 -max_len=2048) ;;
     esac
     # These targets keep a Lua state between inputs, so they can be checked for leaks only at exit.
     case $target in

@@ -4,6 +4,9 @@
 //! All checks of [`CommandRun`] must pass.
 #![no_main]
 
+#[path = "../shared/fake_stacks.rs"]
+mod fake_stacks;
+
 use libfuzzer_sys::fuzz_target;
 use shoal_sim::CommandRun;
 
@@ -13,12 +16,3 @@ fuzz_target!(|data: &[u8]| {
         panic!("{}\n{error}", outcome.log);
     }
 });
-
-/// Returns the default options of AddressSanitizer.
-///
-/// To detect a use after return, the sanitizer gives each script's stack a *fake stack*, and never
-/// frees it. Each input starts several nodes, so that would add about 5 MB per input.
-#[unsafe(no_mangle)]
-extern "C" fn __asan_default_options() -> *const core::ffi::c_char {
-    c"detect_stack_use_after_return=0".as_ptr()
-}

@@ -365,7 +365,7 @@ fn check_map(draw: &mut Draw, mut shards: Vec<Shard>) {
         map.covered(),
         ranges
             .map(|(first, last)| usize::from(last - first) + 1)
-            .sum()
+            .sum::<usize>()
     );
     for (first, last) in topology.shards.iter().flat_map(|it| &it.slots).map(ends) {
         for slot in [first.max(1) - 1, first, last, last.min(16382) + 1].map(slot) {

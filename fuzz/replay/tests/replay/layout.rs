@@ -111,7 +111,10 @@ fn default_features_enable_every_target() {
     let required: BTreeSet<_> = targets().into_iter().flat_map(|it| it.features).collect();
     assert_eq!(BTreeSet::from_iter(strings(MANIFEST, "default")), required);
     let crates = dependencies().map(|(name, _)| name);
-    assert_eq!(required, crates.chain(["jemalloc"]).collect());
+    assert_eq!(
+        required,
+        crates.chain(["included-tools", "jemalloc"]).collect()
+    );
 }
 
 #[test]

@@ -25,8 +25,14 @@ mod layout;
 use std::path::Path;
 
 pub use arbitrary;
+// Two targets include files of shoal-tools, which look for these modules in the crate root.
 use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64;
+#[cfg(feature = "node")]
+use {
+    backup_formats::store,
+    import_follow::{extensions, import},
+};
 
 /// Replaces libFuzzer's macro, defining the target as a plain function without a C entry point.
 #[macro_export]
@@ -52,17 +58,19 @@ const MUTATIONS: usize = 3;
 /// The targets that decode their input with `arbitrary`. Any bytes are a valid input for them, and
 /// a corpus entry can lose its meaning when the target changes, so they also run on random inputs.
 /// The script of `proxy` does too, because random bytes contain many of its steps.
-const STRUCTURED: [&str; 10] = [
+const STRUCTURED: [&str; 12] = [
     "client_options",
     "cluster_auth",
     "config_set",
     "election",
     "function_load",
+    "import_follow",
     "jemalloc_slabs",
     "proxy",
     "psync_primary",
     "script_values",
     "slab_allocator",
+    "slot_export",
 ];
 /// Number of random inputs for each of those targets.
 const RANDOM_INPUTS: usize = 200;
@@ -70,6 +78,7 @@ const RANDOM_INPUTS: usize = 200;
 const GENERATING: &[&str] = &[
     "aof_log",
     "aof_manifest",
+    "backup_formats",
     "bus_packet",
     "capture",
     "failover_rules",
@@ -240,16 +249,19 @@ targets! {
     "node" {
         acl_rules "../../../fuzz_targets/node/acl_rules.rs"
         apply "../../../fuzz_targets/node/apply.rs"
-        archive "../../../fuzz_targets/node/archive.rs"
+        archive "../../../fuzz_targets/node/archive/main.rs"
         autopilot "../../../fuzz_targets/node/autopilot.rs"
+        backup_formats "../../../fuzz_targets/node/backup_formats/main.rs"
         bloom_chunks "../../../fuzz_targets/node/bloom_chunks.rs"
         bloom_value "../../../fuzz_targets/node/bloom_value.rs"
         client_options "../../../fuzz_targets/node/client_options/main.rs"
         cluster_commands "../../../fuzz_targets/node/cluster_commands.rs"
+        combined_run "../../../fuzz_targets/node/combined_run.rs"
         commands "../../../fuzz_targets/node/commands/main.rs"
         config_set "../../../fuzz_targets/node/config_set.rs"
         function_load "../../../fuzz_targets/node/function_load.rs"
         hyperloglog "../../../fuzz_targets/node/hyperloglog.rs"
+        import_follow "../../../fuzz_targets/node/import_follow/main.rs"
         jemalloc_slabs "../../../fuzz_targets/node/jemalloc_slabs.rs"
         json_path "../../../fuzz_targets/node/json_path.rs"
         json_stored "../../../fuzz_targets/node/json_stored.rs"
@@ -257,14 +269,18 @@ targets! {
         lifecycle "../../../fuzz_targets/node/lifecycle.rs"
         manager "../../../fuzz_targets/node/manager.rs"
         membership "../../../fuzz_targets/node/membership.rs"
+        memory_budget "../../../fuzz_targets/node/memory_budget/main.rs"
         observer "../../../fuzz_targets/node/observer.rs"
         proxy "../../../fuzz_targets/node/proxy.rs"
         rdb_restore "../../../fuzz_targets/node/rdb_restore.rs"
         redis_conf "../../../fuzz_targets/node/redis_conf.rs"
         script_libraries "../../../fuzz_targets/node/script_libraries.rs"
         script_values "../../../fuzz_targets/node/script_values.rs"
+        sentinel "../../../fuzz_targets/node/sentinel.rs"
+        set_aside "../../../fuzz_targets/node/set_aside/main.rs"
         settings_distribution "../../../fuzz_targets/node/settings_distribution.rs"
         settings_document "../../../fuzz_targets/node/settings_document.rs"
         slab_allocator "../../../fuzz_targets/node/slab_allocator.rs"
+        slot_export "../../../fuzz_targets/node/slot_export.rs"
     }
 }

@@ -9,8 +9,19 @@
 //! An input that starts with `W` has a piece length, a memory limit and `DUMP` payloads instead, each
 //! after its length and without its footer. The writer must produce the same data as `RESTORE`, or
 //! report a lack of memory.
+//!
+//! An input that starts with `F` is a [script](standby) for an archiver and a follower.
 
 #![no_main]
+
+#[path = "../../shared/fake_stacks.rs"]
+mod fake_stacks;
+#[path = "../../../../node/tools/archive/tests/archive/support.rs"]
+#[allow(dead_code, reason = "the target uses only some of the helpers")]
+mod rig;
+#[path = "../../shared/script.rs"]
+mod script;
+mod standby;
 
 use std::time::Duration;
 
@@ -100,6 +111,9 @@ fn write(world: &mut World, piece_len: u8, limit: u8, mut input: &[u8]) {
 }
 
 fuzz_target!(|data: &[u8]| {
+    if let [b'F', script @ ..] = data {
+        return standby::run(script);
+    }
     let conf = "save \"\"\ncluster-databases 3\n".into();
     let options = Options {
         nodes: 1,

@@ -1,0 +1,85 @@
+//! Fuzzes the replay of `shoal import --follow`, with delayed samples, failing writes and a slot that
+//! moves.
+//!
+//! - No command for the target has keys in two slots.
+//! - Whenever the replay claims to be exact, the target equals the source at that offset.
+//! - Unless a write has failed, no comparison finds a difference.
+//! - Once the writes stop, the replay becomes exact.
+//!
+//! | Step | Meaning |
+//! | --- | --- |
+//! | `w` command key key | The source executes a command. |
+//! | `d` | The source selects its other database. |
+//! | `r` n | The replay handles the next n + 1 commands of the stream. |
+//! | `s` | Read samples of the stale keys. |
+//! | `v` key | Read a sample to verify a key. |
+//! | `a` | The target executes the batch. |
+//! | `x` | The next replayed write fails. |
+//! | `m` key | A key's slot leaves the shard and returns, with a wrong value in the target. |
+//! | `c` | Copy the slots that have returned. |
+//!
+//! The target includes the files of the replay, because `shoal-tools` needs a runtime. The modules
+//! below replace the parts of that crate which those files import.
+#![no_main]
+#![allow(dead_code, reason = "the target uses only a part of the included files")]
+
+#[path = "../../../../node/tools/src/extensions.rs"]
+pub(crate) mod extensions;
+#[path = "../../shared/script.rs"]
+mod script;
+
+#[path = "../../../../node/tools/src/import/follow"]
+mod follow {
+    mod batch;
+    mod key;
+    mod ranges;
+    mod replay;
+    #[path = "../../../../../fuzz/fuzz_targets/node/import_follow/session.rs"]
+    pub(super) mod session;
+    mod slots;
+
+    mod spooled {
+        #[derive(Debug)]
+        pub(super) struct Spooled {
+            pub(super) len: usize,
+        }
+    }
+}
+
+pub(crate) mod import {
+    pub(crate) mod compare {
+        pub(crate) const TTL_SLACK_MS: i64 = 1;
+
+        /// Compares two payloads. The values of this target have only one encoding.
+        pub(crate) fn is_same(one: &[u8], other: &[u8]) -> bool {
+            one == other
+        }
+    }
+
+    pub(crate) mod entry {
+        pub(crate) fn explain_rejection(_: &[u8], error: &str) -> String {
+            error.into()
+        }
+    }
+
+    pub(crate) mod source {
+        pub(crate) struct KeyError;
+
+        impl KeyError {
+            #[expect(clippy::new_ret_no_self, reason = "the replay needs only the text")]
+            pub(crate) fn new(db: u32, key: &[u8], reason: &str) -> String {
+                format!("key '{}' in database {db}: {reason}", key.escape_ascii())
+            }
+        }
+    }
+}
+
+use follow::session::Session;
+use libfuzzer_sys::fuzz_target;
+use script::Script;
+
+fuzz_target!(|data: &[u8]| {
+    let mut session = Session::new();
+    Script::run(data, |letter, script| session.step(letter, script));
+    session.finish();
+});
