@@ -146,7 +146,7 @@ impl Sender {
             let half = cluster.cx.config.node_timeout / 2;
             cluster.nodes.schedule(&id, now + half);
         }
-        transmit(cluster, link, kind, Packet { header, body }.encode());
+        transmit(cluster, link, body.kind(), Packet { header, body }.encode());
     }
 
     pub(crate) fn send_first_packet(&self, cluster: &mut Cluster, link: LinkId) {

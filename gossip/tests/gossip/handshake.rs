@@ -380,6 +380,18 @@ fn meet_is_repeated_after_peer_restarts_during_handshake() {
     }
 }
 
+#[test]
+fn meet_that_replaces_a_ping_is_counted_as_meet() {
+    const MEET: usize = 2;
+    let mut cluster = Cluster::unconnected(1, 2, Faults::default());
+    cluster.meet(0, 1);
+    cluster.run_until("one knows the other", |cluster| cluster.knows_all(0));
+    let (id, mut expected) = (cluster.id(1), cluster.gossip(0).stats().sent);
+    expected[MEET] += 1;
+    cluster.call(0, |gossip, now| gossip.ping(now, id));
+    assert_eq!(cluster.gossip(0).stats().sent, expected);
+}
+
 /// The receiver of MEET connects back, but its handshake times out twice because it loses every
 /// PONG. Until the sender repeats the MEET, only the sender knows the other node.
 #[test]
