@@ -394,8 +394,23 @@ impl Cluster {
         })
     }
 
+    /// Returns the number of shards that own slots. The nodes reply at different times, so during a
+    /// failover, both the old and the new primary can claim a shard's slots, or neither.
     pub(crate) fn shard_count(&self) -> usize {
-        self.members().filter(|it| !it.slots.is_empty()).count()
+        let owners = distinct_owners(self.members());
+        let mut count = owners.len();
+        let mut counted = (owners.iter()).fold(SlotSet::new(), |all, it| all.union(&it.slots));
+        if self.is_predicted || counted == SlotSet::full() {
+            return count;
+        }
+        for peer in self.up().flat_map(|it| it.status.view.values()) {
+            let slots = peer.slots();
+            if !slots.is_empty() && slots.difference(&counted) == slots {
+                count += 1;
+                counted = counted.union(&slots);
+            }
+        }
+        count
     }
 
     pub(crate) fn unsharded(&self) -> DatabaseSet {
@@ -594,4 +609,16 @@ impl Cluster {
         }
         None
     }
+}
+
+/// Returns the nodes that claim a slot that none of the preceding `nodes` claims.
+pub(crate) fn distinct_owners<'a>(nodes: impl Iterator<Item = &'a Node>) -> Vec<&'a Node> {
+    let (mut owners, mut claimed) = (Vec::new(), SlotSet::new());
+    for node in nodes {
+        if !node.slots.difference(&claimed).is_empty() {
+            claimed = claimed.union(&node.slots);
+            owners.push(node);
+        }
+    }
+    owners
 }

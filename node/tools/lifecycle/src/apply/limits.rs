@@ -5,7 +5,7 @@ use shoal_config::options::{self, Id};
 
 use super::Target;
 use super::running::Running;
-use crate::cluster::Node;
+use crate::cluster::{Node, distinct_owners};
 use crate::error::{Error, refuse};
 
 /// Returns the memory limit that follows from the target alone, if any does.
@@ -59,7 +59,7 @@ pub(super) fn check_merge(
     if lowered(running, target).is_some() {
         refuse!("Lower the memory and the number of shards in separate steps");
     }
-    let owners = running.cluster.up().filter(|it| !it.slots.is_empty());
+    let owners = distinct_owners(running.cluster.up()).into_iter();
     let data: u64 = owners.clone().map(Node::data_size).sum();
     let mut capacities =
         Vec::from_iter(owners.map(|it| it.memory().room().saturating_add(it.data_size())));

@@ -421,6 +421,40 @@ fn fewer_replicas_warn_of_new_shards_unless_the_file_states_their_number() {
 }
 
 #[test]
+fn shard_whose_slots_several_nodes_or_none_claim_counts_once() {
+    let mut harness = cluster(&THREE, "cluster-autopilot-shards 1\n");
+    harness.is_dry_run = true;
+    let wanted = target("cluster-autopilot-shards 1\nmaxmemory 1gb");
+    let expected = harness.apply_killed(&wanted, 0).plan;
+    assert!(!expected.steps.is_empty());
+    for all_claim in [true, false] {
+        harness.intercept = Some(Box::new(move |harness, request| {
+            if !String::from_utf8_lossy(request.bytes()).contains("NODES") {
+                return None;
+            }
+            let mut frames = harness.exchange(request).unwrap();
+            let text = String::from_utf8_lossy(frames[0].as_bytes().unwrap()).into_owned();
+            let lines = text.lines().map(|line| {
+                let mut fields = Vec::from_iter(line.split(' '));
+                let is_own = line.contains("myself");
+                if is_own || all_claim {
+                    fields.truncate(8);
+                }
+                if is_own && all_claim {
+                    fields[2..4].copy_from_slice(&["myself,master", "-"]);
+                    fields.push("0-16383");
+                }
+                fields.join(" ") + "\n"
+            });
+            frames[0] = Frame::bulk(String::from_iter(lines));
+            Some(Ok(frames))
+        }));
+        let trace = harness.apply_killed(&wanted, 0);
+        assert_eq!((trace.result, &trace.plan), (None, &expected));
+    }
+}
+
+#[test]
 fn merge_without_progress_restores_the_number_of_shards() {
     let mut harness = cluster(&SIX, "cluster-autopilot-shards 3\n");
     let lock = harness.world.connect(B).unwrap();
