@@ -102,7 +102,6 @@ fill_memory() {
 }
 
 corrupt() { ssh "$1" "printf 'not a command\r\n' | tee -a $data/appendonlydir/*.incr.aof"; }
-write_to_all_nodes() { [ "$(printf 'set app:test 1\nwait 2 5000\n' | proxy)" = $'OK\n2' ]; }
 damage_aof() {
     is_ready db-{0,1,2}.example
     ssh "$1" systemctl stop shoal@cluster
@@ -110,9 +109,7 @@ damage_aof() {
     ssh "$1" systemctl start shoal@cluster
 }
 damage_all_aofs() {
-    # `shoal check-aof` repairs only a file that has a command before the damage.
     is_ready db-{0,1,2}.example
-    eventually write_to_all_nodes
     for m in $MACHINES; do ssh "$m" systemctl stop shoal@cluster; done
     for m in $MACHINES; do
         corrupt "$m"

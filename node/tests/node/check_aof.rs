@@ -216,3 +216,19 @@ fn fix_flag_never_truncates_file_that_is_not_an_aof() {
         }
     }
 }
+
+#[test]
+fn fix_flag_empties_an_incremental_file_without_a_command_only_through_its_manifest() {
+    let home = copy("02-writes");
+    let (file, path) = (
+        home.path().join("appendonly.aof.1.incr.aof"),
+        manifest(home.path()),
+    );
+    for text in ["not a command\r\n", "\0\0\0\0"] {
+        std::fs::write(&file, text).unwrap();
+        expect_failure(check(&["--fix"], &file, "y\n"), "it is not an AOF");
+        expect_failure(check(&[], &path, ""), "Use the --fix option");
+        expect_success(check(&["--fix"], &path, "y\n"));
+        assert_eq!(std::fs::read(&file).unwrap(), b"");
+    }
+}

@@ -30,6 +30,17 @@ pub(super) enum Checked {
     Truncated,
 }
 
+/// The format in which a file begins.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum Start {
+    /// An RDB preamble.
+    Preamble,
+    /// Commands, because a manifest lists the file as incremental.
+    Commands,
+    /// Commands, unless the file is not an AOF or has an unsupported format.
+    Unknown,
+}
+
 struct ParseResult {
     /// The number of bytes at the start of the file that are valid. `--fix` truncates the file to
     /// this length.
@@ -48,7 +59,7 @@ struct ParseResult {
 pub(super) fn check_file(
     name: &str,
     path: &Path,
-    preamble: bool,
+    format: Start,
     last: bool,
     mode: Mode,
 ) -> Result<Checked, Invalid> {
@@ -65,7 +76,7 @@ pub(super) fn check_file(
     if size == 0 {
         return Ok(Checked::Empty);
     }
-    let start = if preamble {
+    let start = if format == Start::Preamble {
         let len = check_rdb::check(name, &mut file)
             .map_err(|_| Invalid::because("RDB preamble of AOF file is not sane, aborting."))?;
         print("RDB preamble is OK, proceeding with AOF tail...");
@@ -95,7 +106,7 @@ pub(super) fn check_file(
         (0, _) => Ok(Checked::Valid),
         // Refuse to repair a file that is not an AOF, because `--fix` would delete its entire
         // content.
-        _ if parsed.not_aof && start == 0 => Err(Invalid::because(&format!(
+        _ if parsed.not_aof && format == Start::Unknown => Err(Invalid::because(&format!(
             "{name} does not begin with a command, so it is not an AOF or its format is not \
              supported. The file was not changed."
         ))),

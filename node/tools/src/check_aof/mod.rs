@@ -15,7 +15,7 @@ use shoal_config::read_text;
 use shoal_platform::error_text;
 
 use crate::terminal::print;
-use file::{Checked, Mode, check_file};
+use file::{Checked, Mode, Start, check_file};
 
 /// The advice after a point-in-time recovery.
 const OTHER_COPIES: &str = "In a cluster, a node that still has the removed commands takes over and \
@@ -61,8 +61,11 @@ fn run(program: &str, args: &[String]) -> Result<(), Invalid> {
         check_parts(path, mode)
     } else {
         print("Start checking Old-Style AOF");
-        let preamble = FileFormat::of(&start) == Some(FileFormat::Rdb);
-        let checked = check_file(name, path, preamble, true, mode)?;
+        let format = match FileFormat::of(&start) {
+            Some(FileFormat::Rdb) => Start::Preamble,
+            _ => Start::Unknown,
+        };
+        let checked = check_file(name, path, format, true, mode)?;
         print_result(checked, name, "AOF", mode);
         Ok(())
     }
@@ -95,12 +98,18 @@ fn check_parts(path: &Path, mode: Mode) -> Result<(), Invalid> {
     let check = |info: &FileInfo, kind: &str| {
         let path = directory.join(&info.name);
         let preamble = FileFormat::of(&read_start(&path)?) == Some(FileFormat::Rdb);
-        if kind == "BASE AOF" {
+        let is_base = kind == "BASE AOF";
+        let format = match (preamble, is_base) {
+            (true, _) => Start::Preamble,
+            (false, true) => Start::Unknown,
+            (false, false) => Start::Commands,
+        };
+        if is_base {
             let form = if preamble { "RDB" } else { "RESP" };
             print(&format!("Start to check BASE AOF ({form} format)."));
         }
         let is_last = last.as_ref() == Some(&info.name);
-        let checked = check_file(&info.name, &path, preamble, is_last, mode)?;
+        let checked = check_file(&info.name, &path, format, is_last, mode)?;
         print_result(checked, &info.name, kind, mode);
         Ok(())
     };
