@@ -14,11 +14,12 @@ use shoal_lifecycle::{Action, Config, ConfigFile, Error, Host, Members, Operatio
 use shoal_platform::error_text;
 
 use crate::console::{Console, ConsoleOptions};
-use crate::drain::parse_members;
+use crate::drain::{parse_members, single_names};
 use crate::extensions::extensions;
 use crate::plan::{execute, make_plan, steps_of};
 use crate::remote::{
     Access, Address, CLUSTER_SECRET, Endpoint, Login, OperationDriver, bypass_proxy, environment,
+    resolve_dead_members,
 };
 use crate::terminal::{interruptible, options};
 
@@ -88,7 +89,7 @@ async fn run(
     let Some(Nodes(nodes)) = &options.nodes else {
         return Ok(format!("{} is valid", options.file.display()));
     };
-    let target = target_of(options, file);
+    let mut target = target_of(options, file);
     let own = ["cluster-auth-secret", "cluster-auth-other-secret"].map(|it| target.file.value(it));
     let secrets = target.secrets.iter().chain(own.iter().flatten());
     let password = target.file.value("requirepass").filter(|it| !it.is_empty());
@@ -103,6 +104,7 @@ async fn run(
         }
     })?;
     let member = member.inspect_err(|_| code.set(Some(NO_CLUSTER)))?;
+    resolve_dead_members(&access, &member, single_names(&mut target.drain)).await;
 
     let mut config = Config::default();
     config.timeout = Duration::from_secs(options.timeout.into());

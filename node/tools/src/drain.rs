@@ -4,11 +4,13 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
-use shoal_lifecycle::{Config, Members, Operation};
+use shoal_lifecycle::{Config, Members, NodeRef, Operation};
 
 use crate::console::{Console, ConsoleOptions};
 use crate::plan::{execute, make_plan, steps_of};
-use crate::remote::{Endpoint, Login, OperationDriver, bypass_proxy, parse_member};
+use crate::remote::{
+    Endpoint, Login, OperationDriver, bypass_proxy, parse_member, resolve_dead_members,
+};
 use crate::terminal::{interruptible, options, plural};
 
 /// Have the autopilot move the data and the votes of members to other nodes, and wait until those
@@ -58,11 +60,21 @@ pub(crate) fn parse_members(text: &str) -> Result<Members, String> {
     }
 }
 
+/// Returns the names in `members` that stand for one member each.
+pub(crate) fn single_names(members: &mut [Members]) -> Vec<&mut NodeRef> {
+    let names = members.iter_mut().filter_map(|it| match it {
+        Members::Named { node, .. } => Some(node),
+        _ => None,
+    });
+    names.collect()
+}
+
 async fn run(options: &Options, console: &Console) -> Result<String, String> {
     let members = options.members.iter().map(|it| parse_members(it));
-    let members = members.collect::<Result<_, _>>()?;
+    let mut members = members.collect::<Result<Vec<_>, _>>()?;
     let access = options.login.prepare(&options.node)?;
     let address = bypass_proxy(&access, &options.node.address).await?;
+    resolve_dead_members(&access, &address, single_names(&mut members)).await;
     let mut config = Config::default();
     config.timeout = Duration::from_secs(options.timeout.into());
     config.require_member = options.require_member;

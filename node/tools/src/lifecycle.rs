@@ -13,6 +13,7 @@ use crate::console::{Console, ConsoleOptions};
 use crate::plan::{execute, make_plan, steps_of};
 use crate::remote::{
     Address, Endpoint, Login, LoginOptions, OperationDriver, bypass_proxy, parse_member,
+    resolve_dead_members,
 };
 use crate::terminal::{interruptible, options};
 
@@ -431,6 +432,8 @@ fn reach(
         // A dry run must not interrupt the autopilot.
         config.lock = (!console.is_dry_run()).then(|| format!("shoal {}", command_of(&goal)));
         let seed = bypass_proxy(&access, &node.address).await?;
+        let mut goal = goal;
+        resolve_dead_members(&access, &seed, Vec::from_iter(member_of(&mut goal))).await;
         let operation = Operation::new(seed.into(), goal, config);
         let mut driver = OperationDriver::new(access, operation);
         let plan = make_plan(&mut driver, console).await?;
@@ -451,6 +454,21 @@ fn reach(
     };
     let pasteable = |text: String| login.insert_into(&text);
     (common.console).run(async |console| work(console).await.map(pasteable).map_err(pasteable))
+}
+
+/// Returns the member that the operator has named in `goal`.
+const fn member_of(goal: &mut Goal) -> Option<&mut NodeRef> {
+    match goal {
+        Goal::AddReplica { of: Some(name), .. }
+        | Goal::RemoveShard(name)
+        | Goal::RemoveReplica(name)
+        | Goal::Replace { old: name, .. }
+        | Goal::Failover {
+            shards: Shards::From(name) | Shards::To(name),
+            ..
+        } => Some(name),
+        _ => None,
+    }
 }
 
 /// Returns the subcommand that has `goal`.

@@ -72,3 +72,14 @@ fn drain_that_cannot_finish_removes_only_its_own_marks() {
     node.ok(&words("CLUSTER CONFIG-SET cluster-autopilot no"));
     expect_failure(drain(node, "pod-1 --yes"), "The autopilot is off");
 }
+
+#[test]
+fn host_name_stands_for_the_dead_member_at_its_address() {
+    let mut nodes = founded(3, &["cluster-autopilot yes", "cluster-autopilot-shards 1"]);
+    let index = nodes.iter().position(Node::is_replica).unwrap();
+    let mut dead = nodes.remove(index);
+    let (name, address) = (format!("localhost:{}", dead.port), dead.address());
+    dead.kill();
+    let args = format!("{name} --require-member --dry-run");
+    assert_contains!(expect_success(drain(&nodes[0], &args)), &address);
+}

@@ -26,7 +26,7 @@ pub(crate) use address::Address;
 pub(crate) use client::{Client, Failure, encode};
 pub(crate) use deployment::{Deployment, Role, Server, is_in_cluster};
 pub(crate) use endpoint::Endpoint;
-pub(crate) use member::parse_member;
+pub(crate) use member::{parse_member, resolve_dead_members};
 pub(crate) use operation::{OperationDriver, survey};
 pub(crate) use pasteable::LoginOptions;
 pub(crate) use proxy::bypass_proxy;
