@@ -118,6 +118,8 @@ pub(crate) struct AutopilotWatch {
     timeout: Duration,
     worked_at: Instant,
     roles: Vec<Role>,
+    /// The last progress report.
+    reported: String,
 }
 
 impl AutopilotWatch {
@@ -126,11 +128,12 @@ impl AutopilotWatch {
             timeout,
             worked_at: io.now(),
             roles: Vec::new(),
+            reported: String::new(),
         }
     }
 
     /// Returns `true` if `is_done` accepts the cluster's state. Otherwise reports the autopilot's
-    /// activity with `remark`, and sleeps until the next check is due.
+    /// activity with `remark` if that has changed, and sleeps until the next check is due.
     pub(crate) async fn poll(
         &mut self,
         contacts: &mut Contacts<'_>,
@@ -164,7 +167,10 @@ impl AutopilotWatch {
             let seconds = self.timeout.as_secs();
             refuse!("The autopilot has done no work for {seconds} s: {reason}");
         }
-        io.perform(Effect::Progress(reason, Counters::new())).await;
+        if reason != self.reported {
+            self.reported.clone_from(&reason);
+            io.perform(Effect::Progress(reason, Counters::new())).await;
+        }
         io.sleep(POLL_INTERVAL).await;
         Ok(false)
     }

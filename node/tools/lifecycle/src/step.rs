@@ -295,6 +295,11 @@ pub(crate) fn name_databases(set: &DatabaseSet) -> String {
     format!("database{plural} {set}")
 }
 
+/// Formats a count with the matching form of a noun.
+pub(crate) fn plural(count: usize, one: &str, many: &str) -> String {
+    format!("{count} {}", if count == 1 { one } else { many })
+}
+
 /// Predicts a failover to `replica`.
 fn promote(cluster: &mut Cluster, replica: NodeId) {
     if let Some(sync) = cluster
@@ -389,7 +394,10 @@ impl fmt::Display for Step {
             Self::SetPassword => f.write_str("Change the password of the user default"),
             Self::RemovePassword => f.write_str("Let anyone log in as the user default"),
             Self::RotateSecret => f.write_str("Change the cluster secret"),
-            Self::AwaitShards(count) => write!(f, "Wait until the cluster has {count} shard(s)"),
+            Self::AwaitShards(count) => {
+                let shards = plural(*count, "shard", "shards");
+                write!(f, "Wait until the cluster has {shards}")
+            }
             Self::AwaitCommits => f.write_str("Wait until every shard commits writes"),
             Self::Drain { node, hostname } => {
                 let space = if hostname.is_empty() { "" } else { " " };

@@ -12,7 +12,7 @@ use crate::contacts::{AutopilotStatus, AutopilotWatch, Contacts};
 use crate::error::{Error, refuse};
 use crate::goal::{Config, Goal};
 use crate::io::{Request, Wait, printable};
-use crate::step::{Name, Step};
+use crate::step::{Name, Step, plural};
 use crate::{drain, run};
 
 /// One change. Unlike a [`Step`], it can hold secrets.
@@ -175,8 +175,8 @@ pub(super) fn short_shard(cluster: &Cluster, count: usize) -> Option<String> {
     owners.find_map(|primary| {
         let ready = cluster.replicas_of(primary.id).filter(is_ready).count();
         (ready < count).then(|| {
-            let name = primary.name();
-            format!("The shard of {name} has {ready} of the {count} replica(s) that it needs")
+            let (name, replicas) = (primary.name(), plural(count, "replica", "replicas"));
+            format!("The shard of {name} has {ready} of the {replicas} that it needs")
         })
     })
 }

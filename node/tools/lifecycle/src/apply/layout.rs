@@ -14,7 +14,7 @@ use crate::drain::{Leaving, Members};
 use crate::error::{Error, refuse};
 use crate::goal::Goal;
 use crate::planner::VOTERS_MIN;
-use crate::step::Step;
+use crate::step::{Step, plural};
 
 const SHARDS: Id = Id::CLUSTER_AUTOPILOT_SHARDS;
 const REPLICAS: Id = Id::CLUSTER_AUTOPILOT_REPLICAS;
@@ -200,10 +200,11 @@ impl<'a> Layout<'a> {
         let shards = self.new.shards.filter(|_| adds_shards).unwrap_or(kept);
         if nodes < shards * copies {
             refuse!(
-                "{shards} shard(s) of {copies} node(s) need {} nodes, but the cluster would have \
-                 {nodes} that are not draining. Start more nodes first, or choose fewer shards \
-                 or replicas",
-                shards * copies
+                "For {} of {}, you need {}, but the cluster would have {nodes}, not counting \
+                 draining ones. Start more nodes first, or choose fewer shards or replicas",
+                plural(shards, "shard", "shards"),
+                plural(copies, "node", "nodes"),
+                plural(shards * copies, "node", "nodes")
             );
         }
         Ok(kept)

@@ -7,6 +7,7 @@ use super::Target;
 use super::running::Running;
 use crate::cluster::{Node, distinct_owners};
 use crate::error::{Error, refuse};
+use crate::step::plural;
 
 /// Returns the memory limit that follows from the target alone, if any does.
 fn limit_of(target: &Target) -> Option<u64> {
@@ -67,8 +68,9 @@ pub(super) fn check_merge(
     let capacity = (capacities.into_iter().rev().take(count)).fold(0, u64::saturating_add);
     if data > capacity {
         refuse!(
-            "The cluster cannot shrink to {count} shard(s): its data of {data} bytes does not fit \
-             into their room of {capacity}"
+            "The cluster cannot shrink to {}: its data of {data} bytes does not fit into the \
+             remaining room of {capacity}",
+            plural(count, "shard", "shards")
         );
     }
     Ok(())

@@ -14,6 +14,7 @@ use shoal_slots::{Address, Instant};
 
 use crate::error::{Error, refuse};
 use crate::io::{Io, Request};
+use crate::step::plural;
 use crate::survey::Surveyor;
 pub(crate) use diagnose::BusWatch;
 pub(crate) use planner::Creation;
@@ -103,9 +104,4 @@ async fn await_start(io: &Io, address: &Address, deadline: Instant) -> Result<()
             _ => return Err(error),
         }
     }
-}
-
-/// Formats a count with the matching form of a noun.
-fn plural(count: usize, one: &str, many: &str) -> String {
-    format!("{count} {}", if count == 1 { one } else { many })
 }

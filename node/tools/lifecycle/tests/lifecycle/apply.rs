@@ -455,6 +455,20 @@ fn shard_whose_slots_several_nodes_or_none_claim_counts_once() {
 }
 
 #[test]
+fn wait_for_the_autopilot_reports_only_changes() {
+    let mut harness = cluster(&SIX, "cluster-autopilot-shards 3\n");
+    let lock = harness.world.connect(B).unwrap();
+    harness.world.request(lock, &["CLUSTER", "LOCK", "ACQUIRE"]);
+    harness.advance(Duration::from_secs(1));
+    let trace = harness.apply_killed(&target("cluster-autopilot-shards 1"), usize::MAX);
+    let step = trace.steps.last().unwrap();
+    assert_eq!(step.to_string(), "Wait until the cluster has 1 shard");
+    let texts = Vec::from_iter(trace.reports.iter().map(|it| &it.text));
+    assert!(!texts.is_empty());
+    assert!(texts.windows(2).all(|it| it[0] != it[1]), "{texts:#?}");
+}
+
+#[test]
 fn merge_without_progress_restores_the_number_of_shards() {
     let mut harness = cluster(&SIX, "cluster-autopilot-shards 3\n");
     let lock = harness.world.connect(B).unwrap();
