@@ -113,7 +113,7 @@ damage_all_aofs() {
     for m in $MACHINES; do ssh "$m" systemctl stop shoal@cluster; done
     for m in $MACHINES; do
         corrupt "$m"
-        ssh "$m" ': >/var/log/shoal/cluster.log; systemctl start --no-block shoal@cluster'
+        ssh "$m" ': >/var/log/shoal/cluster.log; systemctl start shoal@cluster'
         eventually grep 'This node has damaged files' "$work/$m/cluster.log"
     done
 }

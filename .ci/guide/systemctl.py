@@ -19,7 +19,7 @@ STATE = Path("/run/units")
 PATIENCE_SECONDS = 300
 
 
-def start(unit: str, *, block: bool = True) -> None:
+def start(unit: str) -> None:
     if (STATE / f"{unit}.pid").exists():
         return
     name, at, instance = unit.partition("@")
@@ -54,7 +54,7 @@ def start(unit: str, *, block: bool = True) -> None:
             start_new_session=True,
         )
         (STATE / f"{unit}.pid").write_text(str(process.pid))
-        block = block and service.get("Type") == "notify"
+        block = service.get("Type") == "notify"
         while block and b"READY=1" not in notifications.recv(4096):
             pass
 
@@ -77,8 +77,6 @@ def stop(unit: str) -> None:
 match sys.argv[1:]:
     case ["start", unit]:
         start(unit)
-    case ["start", "--no-block", unit]:
-        start(unit, block=False)
     case ["stop", unit]:
         stop(unit)
     case ["restart", unit]:

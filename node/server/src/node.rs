@@ -146,6 +146,7 @@ impl Node {
         let _lock = NodesFile::lock(&config.cluster_config_file(), NODES_FILE_LOCK_TIMEOUT)?;
         startup::write_pidfile(config);
         self.wrote_pidfile = true;
+        self.builder.supervisor.awaiting_repair();
         repair::run(manager, config, self.clock)
     }
 

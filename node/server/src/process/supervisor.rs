@@ -74,6 +74,16 @@ impl Supervisor {
         }
     }
 
+    /// Notifies systemd that the node runs, but waits for its cluster because of damaged files.
+    ///
+    /// That wait has no limit, and can depend on nodes that an operator starts after this one, so it
+    /// must not block the start job. upstart is skipped, because it expects only one SIGSTOP.
+    pub(crate) fn awaiting_repair(self) {
+        if self == Self::Systemd {
+            notify_systemd("STATUS=Not serving because of damaged files. See the log\nREADY=1\n");
+        }
+    }
+
     /// Notifies the supervisor that the node is shutting down.
     pub(crate) fn stopping(self) {
         if self == Self::Systemd {

@@ -1,9 +1,26 @@
 //! Members that restart with damaged files.
 
 use std::fs;
+use std::os::unix::net::UnixDatagram;
+use std::process::Command;
+use std::time::Duration;
 
 use super::founded;
 use crate::harness::cluster::{Node, wait_long};
+use crate::harness::{shoal, uninterrupted};
+
+/// Damages the last AOF file of a stopped node. Returns its name and its new content.
+fn damage_aof(node: &Node) -> (String, Vec<u8>) {
+    let manifest = fs::read_to_string(node.file("appendonlydir/appendonly.aof.manifest")).unwrap();
+    let name = manifest
+        .split(' ')
+        .rfind(|it| it.ends_with(".incr.aof"))
+        .unwrap();
+    let path = node.file(&format!("appendonlydir/{name}"));
+    let damaged = [fs::read(&path).unwrap(), vec![0; 512]].concat();
+    fs::write(path, &damaged).unwrap();
+    (name.into(), damaged)
+}
 
 #[test]
 #[ignore = "slow"]
@@ -28,14 +45,7 @@ fn damaged_node_waits_for_its_cluster_and_then_rejoins_in_the_same_process() {
         it.kill();
     }
 
-    let manifest = fs::read_to_string(node.file("appendonlydir/appendonly.aof.manifest")).unwrap();
-    let name = manifest
-        .split(' ')
-        .rfind(|it| it.ends_with(".incr.aof"))
-        .unwrap();
-    let path = node.file(&format!("appendonlydir/{name}"));
-    let damaged = [fs::read(&path).unwrap(), vec![0; 512]].concat();
-    fs::write(path, &damaged).unwrap();
+    let (name, damaged) = damage_aof(node);
     node.restart_without_waiting();
     node.wait_for_log("keeps its damaged files");
     node.signal("TERM");
@@ -63,4 +73,34 @@ fn damaged_node_waits_for_its_cluster_and_then_rejoins_in_the_same_process() {
     node.restart_without_waiting();
     let status = wait_long("the exit", || node.process.try_wait().unwrap());
     assert!(!status.success() && node.file("appendonlydir").is_symlink());
+}
+
+#[test]
+fn node_that_waits_with_damaged_files_completes_its_start_for_systemd() {
+    let mut nodes = founded(3, &["appendonly yes"]);
+    nodes.sort_by_key(Node::is_replica);
+    wait_long("the write", || nodes[0].text(&["SET", "k", "1"]) == "OK");
+    for it in &mut nodes {
+        it.kill();
+    }
+    let node = &nodes[0];
+    damage_aof(node);
+    let socket = node.file("notify");
+    let systemd = UnixDatagram::bind(&socket).unwrap();
+    let timeout = Some(Duration::from_secs(60));
+    systemd.set_read_timeout(timeout).unwrap();
+    let mut child = Command::new(shoal())
+        .env("NOTIFY_SOCKET", &socket)
+        .current_dir(socket.parent().unwrap())
+        .args(["redis.conf", "--supervised", "systemd"])
+        .spawn()
+        .unwrap();
+    let mut bytes = [0; 200];
+    let received = uninterrupted(|| systemd.recv(&mut bytes));
+    child.kill().unwrap();
+    child.wait().unwrap();
+    let text = String::from_utf8_lossy(&bytes[..received.unwrap()]);
+    for part in ["damaged files", "\nREADY=1\n"] {
+        assert_contains!(text, part);
+    }
 }
