@@ -139,6 +139,16 @@ fn restart_removes_the_aof_reserve_unless_appendfsync_is_always() {
 }
 
 #[test]
+fn restart_of_a_managed_node_keeps_the_aof_reserve_for_the_shared_settings() {
+    let mut nodes = crate::managed::founded(3, &["appendonly yes"]);
+    let reserve = nodes[0].file("appendonlydir/appendonly.aof.reserve");
+    nodes[0].kill();
+    std::fs::write(&reserve, "space").unwrap();
+    nodes[0].restart();
+    assert!(reserve.exists());
+}
+
+#[test]
 fn restart_removes_the_incomplete_temporary_files_of_ended_processes() {
     let mut server = Server::start(&[]);
     server.ok(&["SAVE"]);

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use rustix::io::Errno;
 use rustix::process::{Pid, test_kill_process};
-use shoal_config::{AppendFsync, Config};
+use shoal_config::{AppendFsync, Config, options};
 
 use crate::working_dir::resolve;
 use crate::{ProcessControl, context, log};
@@ -55,7 +55,9 @@ pub(crate) fn remove_leftovers(config: &Config) -> Result<(), String> {
 /// The file has no data, and the node creates it again if the option changes.
 fn remove_unused_reserve(config: &Config) {
     let aof = config.append_only();
-    if aof.enabled && aof.fsync == AppendFsync::Always {
+    // The shared settings, which are not loaded yet, can override `appendfsync`.
+    let may_sync_always = aof.fsync == AppendFsync::Always || config.read(options::CLUSTER_MANAGED);
+    if aof.enabled && may_sync_always {
         return;
     }
     let name = format!("{}/{}.reserve", aof.directory, aof.file);
