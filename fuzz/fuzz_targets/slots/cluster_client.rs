@@ -6,7 +6,16 @@
 //!
 //! The first byte of the input selects the settings. The rest is a list of steps, separated by `|`.
 //! [`Driver::step`] defines them.
+//!
+//! Each input also seeds a workload for a model of a cluster, whose right answers are known.
 #![no_main]
+
+#[path = "../shared/draw.rs"]
+mod draw;
+#[path = "model/mod.rs"]
+mod model;
+#[path = "generated/workload.rs"]
+mod workload;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -184,6 +193,7 @@ impl Driver {
 }
 
 fuzz_target!(|data: &[u8]| {
+    workload::check(&mut draw::Draw::new(data));
     let Some((&flags, steps)) = data.split_first() else {
         return;
     };

@@ -81,6 +81,8 @@ const GENERATING: &[&str] = &[
     "backup_formats",
     "bus_packet",
     "capture",
+    "client_rules",
+    "cluster_client",
     "failover_rules",
     "nodes_conf",
     "primary_rules",
@@ -217,6 +219,7 @@ targets! {
         resp_request "../../../fuzz_targets/resp/resp_request.rs"
     }
     "slots" {
+        client_rules "../../../fuzz_targets/slots/client_rules/main.rs"
         cluster_client "../../../fuzz_targets/slots/cluster_client.rs"
         topology "../../../fuzz_targets/slots/topology.rs"
     }
