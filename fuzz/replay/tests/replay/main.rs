@@ -83,6 +83,7 @@ const GENERATING: &[&str] = &[
     "capture",
     "client_rules",
     "cluster_client",
+    "databases",
     "failover_rules",
     "nodes_conf",
     "primary_rules",
@@ -95,6 +96,8 @@ const GENERATING: &[&str] = &[
     "resp_reply",
     "resp_request",
     "slot_migration",
+    "slot_routing",
+    "slot_values",
     "sync_rules",
     "topology",
 ];
@@ -221,6 +224,9 @@ targets! {
     "slots" {
         client_rules "../../../fuzz_targets/slots/client_rules/main.rs"
         cluster_client "../../../fuzz_targets/slots/cluster_client.rs"
+        databases "../../../fuzz_targets/slots/databases.rs"
+        slot_routing "../../../fuzz_targets/slots/slot_routing/main.rs"
+        slot_values "../../../fuzz_targets/slots/slot_values/main.rs"
         topology "../../../fuzz_targets/slots/topology.rs"
     }
     "gossip" {
