@@ -95,6 +95,7 @@ const GENERATING: &[&str] = &[
     "rdb_stream",
     "resp_reply",
     "resp_request",
+    "resp_values",
     "slot_migration",
     "slot_routing",
     "slot_values",
@@ -220,6 +221,7 @@ targets! {
     "resp" {
         resp_reply "../../../fuzz_targets/resp/resp_reply.rs"
         resp_request "../../../fuzz_targets/resp/resp_request.rs"
+        resp_values "../../../fuzz_targets/resp/resp_values/main.rs"
     }
     "slots" {
         client_rules "../../../fuzz_targets/slots/client_rules/main.rs"
