@@ -12,6 +12,8 @@ mod draw;
 mod generated;
 #[path = "../shared/multibulk.rs"]
 mod multibulk;
+#[path = "generated/aof_writer.rs"]
+mod writer;
 
 use libfuzzer_sys::fuzz_target;
 use shoal_aof::{AofEntry, AofError, AofLimits, AofReader, TruncatedAof};
@@ -68,6 +70,7 @@ fn read(file: &[u8], piece: usize) -> Parsed {
 
 fuzz_target!(|data: &[u8]| {
     generated::check(&mut draw::Draw::new(data));
+    writer::check(&mut draw::Draw::new(data));
     let Some((&choice, file)) = data.split_first() else {
         return;
     };

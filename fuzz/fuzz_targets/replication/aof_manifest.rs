@@ -9,6 +9,8 @@ mod draw;
 mod generated;
 #[path = "../shared/inline.rs"]
 mod inline;
+#[path = "generated/aof_rewrite.rs"]
+mod rewrite;
 
 use libfuzzer_sys::fuzz_target;
 use shoal_aof::{BaseFormat, Manifest, Names};
@@ -19,6 +21,7 @@ fn reread(manifest: &Manifest) -> Manifest {
 
 fuzz_target!(|text: &[u8]| {
     generated::check(&mut draw::Draw::new(text));
+    rewrite::check(&mut draw::Draw::new(text));
     let Ok(mut manifest) = Manifest::parse(text) else {
         return;
     };

@@ -15,6 +15,9 @@ mod basics;
 mod draw;
 #[path = "generated/encodings.rs"]
 mod encodings;
+#[allow(dead_code, reason = "`rdb_stream` uses it")]
+#[path = "generated/extended_stream.rs"]
+mod extended;
 #[path = "generated/capture/mod.rs"]
 mod generated;
 #[path = "../shared/multibulk.rs"]

@@ -193,12 +193,7 @@ fn parts(item: &Item) -> Option<(&[u8], &Attributes, &Value)> {
 }
 
 fn with_header(version: u16, body: &[u8]) -> Vec<u8> {
-    let header = if version < 80 {
-        format!("REDIS{version:04}")
-    } else {
-        format!("VALKEY{version:03}")
-    };
-    [header.as_bytes(), body].concat()
+    [&rdb_output::header(version), body].concat()
 }
 
 fn stream(data: &[u8], piece: usize) {

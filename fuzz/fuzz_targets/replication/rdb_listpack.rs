@@ -4,6 +4,8 @@
 //! Each input also seeds a generated listpack, which must be parsed and encoded exactly.
 #![no_main]
 
+#[path = "generated/listpack_access.rs"]
+mod access;
 #[path = "../shared/draw.rs"]
 mod draw;
 #[path = "generated/encodings.rs"]
@@ -17,6 +19,7 @@ use shoal_rdb::listpack::{Listpack, ListpackRef, bare, first_element, framed, la
 
 fuzz_target!(|data: &[u8]| {
     generated::check(&mut draw::Draw::new(data));
+    access::check(&mut draw::Draw::new(data));
     match data.split_first() {
         Some((0, bytes)) => check_parse(bytes),
         Some((1, elements)) => {

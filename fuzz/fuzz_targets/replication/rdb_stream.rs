@@ -11,6 +11,8 @@
 mod draw;
 #[path = "generated/encodings.rs"]
 mod encodings;
+#[path = "generated/extended_stream.rs"]
+mod extended;
 #[path = "generated/stream.rs"]
 mod generated;
 #[path = "generated/rdb_output.rs"]

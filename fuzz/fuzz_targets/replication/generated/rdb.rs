@@ -5,7 +5,7 @@ use shoal_rdb::{Attributes, Checksum, Item, Limits, Reader, Value, dump};
 use super::draw::Draw;
 use super::encodings::element;
 use super::items_of;
-use super::rdb_output::Output;
+use super::rdb_output::{Output, append_checksum, header};
 use super::rdb_value::{Content, value, value_type};
 
 /// An item of a file, with a value reduced to its content.
@@ -16,24 +16,12 @@ enum Expected {
 }
 
 pub fn check(draw: &mut Draw) {
-    let version = draw.pick(&[9, 10, 11, 12, 13, 17, 80, 81]);
+    let version = draw.pick(&[5, 8, 9, 10, 11, 12, 13, 17, 80, 81]);
     let output = Output::new(draw);
     match output.draw.flag() {
         true => check_file(output, version),
         false => check_payload(output, version),
     }
-}
-
-/// Appends the CRC-64 (Jones) of `bytes`, computed bit by bit.
-fn append_checksum(bytes: &mut Vec<u8>) {
-    let mut crc = 0_u64;
-    for &byte in bytes.iter() {
-        crc ^= u64::from(byte);
-        for _ in 0..8 {
-            crc = (crc >> 1) ^ ((crc & 1) * 0x95ac_9329_ac4b_c9b5);
-        }
-    }
-    bytes.extend(crc.to_le_bytes());
 }
 
 /// Truncates `bytes`, or changes one bit.
@@ -73,10 +61,7 @@ fn check_payload(mut output: Output<'_>, version: u16) {
 }
 
 fn check_file(mut output: Output<'_>, version: u16) {
-    output.out = match version {
-        ..80 => format!("REDIS{version:04}").into(),
-        _ => format!("VALKEY{version:03}").into(),
-    };
+    output.out = header(version);
     let mut expected = Vec::new();
     for _ in 0..=output.draw.below(4) {
         expected.push(match output.draw.flag() {

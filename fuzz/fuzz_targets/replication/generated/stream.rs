@@ -1,10 +1,11 @@
-//! Generates a stream together with a DUMP payload in one of the three encodings that Redis and
-//! Valkey share, and compares the entries, the metadata and the consumer groups.
+//! Generates a stream together with a DUMP payload in any encoding, and compares the entries, the
+//! metadata and the consumer groups.
 
 use bytes::Bytes;
 use shoal_rdb::stream_node::StreamNodeRef;
 use shoal_rdb::{
-    Limits, PendingEntry, Stream, StreamConsumer, StreamGroup, StreamId, StreamNode, Value, dump,
+    ExtendedStream, Limits, PendingEntry, Stream, StreamConsumer, StreamGroup, StreamId,
+    StreamNode, dump,
 };
 
 use super::draw::Draw;
@@ -15,22 +16,28 @@ use super::rdb_output::Output;
 const REDIS_5: u8 = 15;
 const REDIS_7_0: u8 = 19;
 const REDIS_7_2: u8 = 21;
+const WITH_IDMP: u8 = 26;
+const WITH_XNACK: u8 = 27;
 
 /// An entry's ID, and its alternating fields and values.
 pub type Entry = (StreamId, Vec<Vec<u8>>);
 
 pub fn check(draw: &mut Draw) {
-    let kind = draw.pick(&[REDIS_5, REDIS_7_0, REDIS_7_2]);
+    let kind = draw.pick(&[REDIS_5, REDIS_7_0, REDIS_7_2, WITH_IDMP, WITH_XNACK]);
     let mut output = Output::new(draw);
     output.out.push(kind);
-    let (expected, entries) = stream(&mut output, kind);
-    let read = dump::read(&dump::append_footer(output.out, 11), &Limits::default());
+    let mut whole = ExtendedStream::default();
+    let (entries, stored_length) = stream(&mut output, kind, &mut whole);
+    if kind >= WITH_IDMP {
+        whole.idempotency = super::extended::idempotency(&mut output);
+    }
     if output.is_damaged {
+        let read = dump::read(&dump::append_footer(output.out, 14), &Limits::default());
         assert!(read.is_err(), "{read:?}");
         return;
     }
     let mut found = Vec::new();
-    for (id, bytes) in &expected.nodes {
+    for (id, bytes) in &whole.stream.nodes {
         for entry in StreamNodeRef::parse(*id, bytes).unwrap().entries() {
             let id = entry.id;
             found.push((
@@ -42,10 +49,13 @@ pub fn check(draw: &mut Draw) {
         }
     }
     assert_eq!(entries, found);
-    let expected = Value::Stream(Box::new(expected));
-    assert_eq!(read.as_ref(), Ok(&expected), "type {kind}");
-    let written = dump::write(11, true, |writer| writer.value(&expected));
-    assert_eq!(dump::read(&written, &Limits::default()), Ok(expected));
+    let id = whole.stream.last_id;
+    assert_eq!(
+        (id.to_string().parse(), id.to_bytes().to_vec()),
+        (Ok(id), raw(id))
+    );
+    assert_eq!(id.to_string(), format!("{}-{}", id.ms, id.seq));
+    super::extended::check(output.draw, &output.out, whole, stored_length);
 }
 
 fn damages(output: &mut Output<'_>) -> bool {
@@ -60,7 +70,7 @@ fn ids(draw: &mut Draw, max: usize) -> Vec<StreamId> {
     ids
 }
 
-fn id(draw: &mut Draw) -> StreamId {
+pub fn id(draw: &mut Draw) -> StreamId {
     StreamId {
         ms: draw.number(u64::MAX),
         seq: draw.number(u64::MAX),
@@ -71,7 +81,7 @@ fn raw(id: StreamId) -> Vec<u8> {
     [id.ms, id.seq].map(u64::to_be_bytes).concat()
 }
 
-fn write_id(output: &mut Output<'_>, id: StreamId) -> StreamId {
+pub fn write_id(output: &mut Output<'_>, id: StreamId) -> StreamId {
     output.length(id.ms);
     output.length(id.seq);
     id
@@ -90,13 +100,14 @@ fn name(output: &mut Output<'_>, index: usize) -> Bytes {
     } else {
         index
     };
-    output.string(index.to_string().as_bytes());
-    index.to_string().into()
+    let name = ["0", "XNACK", "XNACK+"][index];
+    output.string(name.as_bytes());
+    name.into()
 }
 
-/// Returns the stream and its live entries.
-pub fn stream(output: &mut Output<'_>, kind: u8) -> (Stream, Vec<Entry>) {
-    let (mut stream, mut entries, ids) = (Stream::default(), Vec::new(), ids(output.draw, 8));
+/// Fills `whole`. Returns its live entries and its stored length, which may be wrong.
+pub fn stream(output: &mut Output<'_>, kind: u8, whole: &mut ExtendedStream) -> (Vec<Entry>, u64) {
+    let (stream, mut entries, ids) = (&mut whole.stream, Vec::new(), ids(output.draw, 8));
     let mut nodes: Vec<_> = ids.chunks(1 + output.draw.below(4)).collect();
     if nodes.len() > 1 && damages(output) {
         nodes.swap(0, 1);
@@ -106,11 +117,12 @@ pub fn stream(output: &mut Output<'_>, kind: u8) -> (Stream, Vec<Entry>) {
         stream.nodes.extend(node(output, ids, &mut entries));
     }
     stream.length = entries.len() as u64;
-    output.length(stream.length);
-    let last_id = id(output.draw).max(ids.last().copied().unwrap_or_default());
-    stream.last_id = write_id(output, last_id);
+    let stored_length = stream.length + output.draw.pick(&[0, 0, 0, 1]);
+    output.length(stored_length);
+    let last_id = id(output.draw);
+    stream.last_id = write_id(output, last_id).max(ids.last().copied().unwrap_or_default());
     stream.first_id = entries.first().map(|entry| entry.0).unwrap_or_default();
-    stream.entries_added = stream.length;
+    stream.entries_added = stored_length;
     if kind > REDIS_5 {
         write_id(output, stream.first_id);
         let max_deleted_id = id(output.draw);
@@ -120,10 +132,10 @@ pub fn stream(output: &mut Output<'_>, kind: u8) -> (Stream, Vec<Entry>) {
     }
     let groups = output.draw.below(3);
     output.length(groups as u64);
-    stream.groups = (0..groups)
-        .map(|index| group(output, kind, index, &stream))
-        .collect();
-    (stream, entries)
+    (stream.groups, whole.unowned) = (0..groups)
+        .map(|index| group(output, kind, index, stream))
+        .unzip();
+    (entries, stored_length)
 }
 
 /// Appends a node, and adds its live entries to `entries`. Returns the node if it has any.
@@ -187,7 +199,13 @@ fn node(output: &mut Output<'_>, ids: &[StreamId], entries: &mut Vec<Entry>) -> 
     (live > 0).then(|| (base, bytes.into()))
 }
 
-fn group(output: &mut Output<'_>, kind: u8, index: usize, stream: &Stream) -> StreamGroup {
+/// Appends a group. Returns it, and the pending entries that it has released.
+fn group(
+    output: &mut Output<'_>,
+    kind: u8,
+    index: usize,
+    stream: &Stream,
+) -> (StreamGroup, Vec<PendingEntry>) {
     let mut group = StreamGroup {
         name: name(output, index),
         ..StreamGroup::default()
@@ -211,6 +229,7 @@ fn group(output: &mut Output<'_>, kind: u8, index: usize, stream: &Stream) -> St
         vec![Vec::new(); 1 + output.draw.below(3)],
     );
     output.length(pending.len() as u64);
+    let mut released = Vec::new();
     for id in pending {
         output.out.extend(raw(id));
         let (delivery_time_ms, delivery_count) = (time(output), output.draw.number(u64::MAX));
@@ -220,6 +239,10 @@ fn group(output: &mut Output<'_>, kind: u8, index: usize, stream: &Stream) -> St
             delivery_time_ms,
             delivery_count,
         });
+        if kind == WITH_XNACK && output.draw.one_in(3) {
+            released.extend(group.pending.pop());
+            continue;
+        }
         let owners = if damages(output) {
             output.draw.pick(&[0, 2])
         } else {
@@ -233,7 +256,7 @@ fn group(output: &mut Output<'_>, kind: u8, index: usize, stream: &Stream) -> St
     output.length(owned.len() as u64);
     for (index, pending) in owned.into_iter().enumerate() {
         let (name, seen_time_ms) = (name(output, index), time(output));
-        let active = if kind == REDIS_7_2 {
+        let active = if kind >= REDIS_7_2 {
             time(output)
         } else {
             seen_time_ms
@@ -248,5 +271,12 @@ fn group(output: &mut Output<'_>, kind: u8, index: usize, stream: &Stream) -> St
             pending,
         });
     }
-    group
+    if kind == WITH_XNACK {
+        output.draw.shuffle(&mut released);
+        output.length(released.len() as u64);
+        output
+            .out
+            .extend(released.iter().flat_map(|entry| raw(entry.id)));
+    }
+    (group, released)
 }

@@ -92,7 +92,9 @@ const GENERATING: &[&str] = &[
     "rdb_intset",
     "rdb_listpack",
     "rdb_lzf",
+    "rdb_reader",
     "rdb_stream",
+    "rdb_writer",
     "resp_reply",
     "resp_request",
     "resp_values",
@@ -252,7 +254,9 @@ targets! {
         rdb_intset "../../../fuzz_targets/replication/rdb_intset.rs"
         rdb_listpack "../../../fuzz_targets/replication/rdb_listpack.rs"
         rdb_lzf "../../../fuzz_targets/replication/rdb_lzf.rs"
+        rdb_reader "../../../fuzz_targets/replication/rdb_reader/main.rs"
         rdb_stream "../../../fuzz_targets/replication/rdb_stream.rs"
+        rdb_writer "../../../fuzz_targets/replication/rdb_writer/main.rs"
         slot_migration "../../../fuzz_targets/replication/slot_migration.rs"
         sync_rules "../../../fuzz_targets/replication/sync_rules/main.rs"
         sync_set "../../../fuzz_targets/replication/sync_set/main.rs"

@@ -152,7 +152,11 @@ fn key(output: &mut Output<'_>, config: &Config, version: u16, db: u32) -> Seen 
     } else {
         let (mut stream, mut entries) = match output.draw.one_in(8) {
             true => long_stream(output),
-            false => stream(output, kind),
+            false => {
+                let mut whole = shoal_rdb::ExtendedStream::default();
+                let (entries, _) = stream(output, kind, &mut whole);
+                (whole.stream, entries)
+            }
         };
         match form {
             Form::Decoded => (stream.nodes, stream.length, stream.first_id) = Default::default(),
