@@ -1,4 +1,5 @@
-//! Benchmarks for key hashing (compared with `redis-protocol`), routing, slot sets and slot maps.
+//! Benchmarks for key hashing (compared with `redis-protocol`), routing, slot sets,
+//! unsharded databases and slot maps.
 
 use std::hint::black_box;
 
@@ -6,8 +7,8 @@ use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_m
 #[cfg(feature = "client")]
 use shoal_slots::{Address, SlotMap};
 use shoal_slots::{
-    ClusterState, ClusterView, CommandKind, NodeId, RouteRequest, Slot, SlotSet, ViewNode,
-    fast_path_slot, route,
+    ClusterState, ClusterView, CommandKind, DatabaseLayout, NodeId, RouteRequest, Slot, SlotSet,
+    ViewNode, fast_path_slot, route,
 };
 
 fn key(len: usize) -> Vec<u8> {
@@ -105,6 +106,26 @@ fn sets(c: &mut Criterion) {
     group.finish();
 }
 
+fn databases(c: &mut Criterion) {
+    let text = "7/1-7,9,64-200/10-15";
+    let layout: DatabaseLayout = text.parse().expect("valid layout");
+    let mut group = c.benchmark_group("databases");
+    for (name, db) in [("sharded", 0), ("unsharded", 9)] {
+        group.bench_function(BenchmarkId::new("slot_of_key", name), |b| {
+            b.iter(|| {
+                layout
+                    .unsharded
+                    .slot_of_key(black_box(db), black_box(b"user:1000"))
+            });
+        });
+    }
+    group.bench_function("parse", |b| {
+        b.iter(|| black_box(text).parse::<DatabaseLayout>())
+    });
+    group.bench_function("format", |b| b.iter(|| black_box(&layout).to_string()));
+    group.finish();
+}
+
 #[cfg(feature = "client")]
 fn map(c: &mut Criterion) {
     let mut map = SlotMap::new();
@@ -130,5 +151,5 @@ fn map(c: &mut Criterion) {
 #[cfg(not(feature = "client"))]
 fn map(_: &mut Criterion) {}
 
-criterion_group!(benches, of_key, routing, sets, map);
+criterion_group!(benches, of_key, routing, sets, databases, map);
 criterion_main!(benches);
