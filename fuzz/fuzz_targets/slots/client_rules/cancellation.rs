@@ -51,16 +51,18 @@ fn unwritten_requests_are_withdrawn(draw: &mut Draw, config: &mut Config) {
     driver.run(request("GET {a}0"));
     let link = driver.link("{a}0");
     // The client compacts its buffer once 256 KiB are withdrawn.
-    let padding = "x".repeat(draw.pick(&[1, 1, 1, 140_000]));
+    let padding = "x".repeat(draw.pick(&[1, 270_000]));
     let (mut unwritten, mut expected, mut ids) = (Vec::new(), Vec::new(), Vec::new());
     for serial in 0..14 {
         let label = format!("<{serial}>");
-        let args = ["SET", &label, draw.pick(&["", &padding])];
+        let is_large = serial > 0 && draw.one_in(4);
+        let args = ["SET", &label, if is_large { &padding } else { "" }];
         let write = Request::new(Destination::key("{a}1"), &args);
         let len = write.encoded_len();
         unwritten.push((driver.submit(write), label, len));
         while !unwritten.is_empty() && draw.one_in(3) {
-            let (id, ..) = unwritten.remove(draw.below(unwritten.len()));
+            let large = unwritten.iter().rposition(|it| it.2 > 1000);
+            let (id, ..) = unwritten.remove(large.unwrap_or(draw.below(unwritten.len())));
             driver.cancel(id);
             ids.push((id, Some(Error::NotApplied(Cause::Canceled))));
         }

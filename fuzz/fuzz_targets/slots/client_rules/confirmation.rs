@@ -9,6 +9,7 @@ use super::model::{Driver, Fault, any_write, request, transaction};
 use super::{Rule, SECOND};
 
 pub const RULES: &[Rule] = &[
+    abandoned_wait_ends_after_earlier_replies,
     one_wait_covers_batch,
     failed_write_is_not_confirmed,
     wait_withholds_later_writes,
@@ -83,6 +84,8 @@ fn wait_withholds_later_writes(draw: &mut Draw, config: &mut Config) {
         (_, false) => timeout + config.response_timeout,
     };
     driver.wait(end);
+    let link = &driver.links[&driver.link("{a}1")];
+    assert_eq!(link.closed.is_some(), canceled == 2 || !is_answered);
     driver.resume();
     for (index, id) in batch.into_iter().enumerate() {
         let (result, at) = driver.finish(id);
@@ -123,4 +126,18 @@ fn blocking_write_is_confirmed_on_its_connection(draw: &mut Draw, config: &mut C
     driver.wait(SECOND * 60);
     let end = SECOND * if is_canceled { 0 } else { 60 };
     assert_eq!(driver.links[&link].closed, Some((end, None)));
+}
+
+fn abandoned_wait_ends_after_earlier_replies(draw: &mut Draw, config: &mut Config) {
+    let mut driver = Driver::start(draw, config);
+    driver.fault("{a}2", Fault::Hang);
+    driver.refuse("{a}2", "ERR no");
+    let [first, _] =
+        ["SET {a}1", "SET {a}2"].map(|it| driver.submit(request(it).confirmed(1, SECOND)));
+    driver.settle();
+    driver.cancel(first);
+    let link = driver.link("{a}1");
+    assert_eq!(driver.links[&link].closed, None);
+    driver.resume();
+    assert!(driver.links[&link].closed.is_some());
 }

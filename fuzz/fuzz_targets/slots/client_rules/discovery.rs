@@ -76,9 +76,18 @@ fn refreshes_are_spaced_and_rotate(draw: &mut Draw, config: &mut Config) {
 fn unusable_map_is_skipped(draw: &mut Draw, config: &mut Config) {
     let mut driver = Driver::start(draw, config);
     let (before, failed) = (driver.client.slot_map().clone(), 1 + draw.below(5));
+    let all_empty = draw.one_in(3);
     for _ in 0..failed {
         let reply = draw.pick(&[Frame::error("ERR no"), Frame::array([]), Frame::Integer(1)]);
-        driver.fault("CLUSTER", draw.pick(&[Fault::Reply(reply), Fault::Close]));
+        let fault = draw.pick(&[Fault::Reply(reply), Fault::Close]);
+        driver.fault(
+            "CLUSTER",
+            if all_empty {
+                Fault::Reply(Frame::array([]))
+            } else {
+                fault
+            },
+        );
     }
     driver.client.refresh(driver.now);
     driver.settle();

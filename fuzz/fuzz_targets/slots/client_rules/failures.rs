@@ -9,6 +9,7 @@ use super::model::{Driver, Fault, Health, address, any_write, request};
 use super::{Rule, SECOND, TICK};
 
 pub const RULES: &[Rule] = &[
+    slow_write_is_progress,
     only_harmless_requests_survive_disconnection,
     silence_ends_at_response_timeout,
     opening_ends_at_connect_timeout,
@@ -229,4 +230,26 @@ fn invalid_reply_closes_connection(draw: &mut Draw, config: &mut Config) {
         ));
         driver.position(id);
     }
+}
+
+fn slow_write_is_progress(draw: &mut Draw, config: &mut Config) {
+    let mut driver = Driver::start(draw, config);
+    driver.run(request("GET {a}0"));
+    driver.wait(SECOND);
+    driver.forget();
+    driver.cluster.health[0] = Health::Unreachable;
+    let id = driver.submit(Request::new(Destination::node(address(0)), &["SET", "k"]));
+    let written_at = draw.maybe(|_| config.late_after / 2);
+    if let Some(pause) = written_at {
+        driver.wait(pause);
+        driver.cluster.health[0] = Health::Up;
+        for link in driver.open_links() {
+            driver.write(link, 1);
+        }
+        driver.cluster.health[0] = Health::Unreachable;
+    }
+    assert_eq!(
+        driver.finish(id).1,
+        written_at.unwrap_or_default() + config.response_timeout
+    );
 }

@@ -40,6 +40,8 @@ fn watch_reserves_connection(draw: &mut Draw, config: &mut Config) {
     assert_eq!(link == spare, !is_migrating);
     assert_ne!(watch(&mut driver, "{a}1"), Some(link));
 
+    let pop = Request::new(Destination::connection(link), &["BLPOP", "{a}1"]);
+    driver.run(pop.blocking(SECOND));
     driver.wait(SECOND * 100);
     let write = || Request::transaction(Destination::connection(link), [["SET", "{a}1"]]);
     assert_eq!(driver.run(write()), if is_migrating { 5 } else { 0 });

@@ -179,6 +179,7 @@ fn waiting_request_expires_with_predecessor(draw: &mut Draw, config: &mut Config
     let expired = Err(Error::NotApplied(Cause::Timeout(address(0))));
     assert_eq!(driver.call(request("SET {a}1")) == expired, !has_time_left);
     assert_eq!(driver.executions("{a}1"), usize::from(has_time_left));
+    driver.run(request("SET {a}2"));
 }
 
 fn blocked_time_is_not_retry_time(draw: &mut Draw, config: &mut Config) {

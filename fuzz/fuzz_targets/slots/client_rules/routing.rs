@@ -10,6 +10,7 @@ use super::model::{Driver, Fault, Health, address, any_write, request, slot_of, 
 use super::{Rule, SECOND, TICK};
 
 pub const RULES: &[Rule] = &[
+    only_busy_connection_discredits_node,
     only_plain_reads_use_replicas,
     keyless_requests_use_responding_primary,
     moved_updates_map,
@@ -142,4 +143,15 @@ fn unsharded_database_has_one_slot(draw: &mut Draw, config: &mut Config) {
         driver.run(any_write(draw, "{a}2"));
         assert_eq!(driver.nodes("{a}"), [wrong, right, right]);
     }
+}
+
+fn only_busy_connection_discredits_node(draw: &mut Draw, config: &mut Config) {
+    let mut driver = Driver::start(draw, config);
+    let (first, is_busy) = (driver.run(request("PUBLISH c")), draw.flag());
+    assert_eq!(driver.nodes("HELLO"), []);
+    if is_busy {
+        driver.submit(request("TIME"));
+    }
+    driver.disconnect(driver.link("PUBLISH"));
+    assert_eq!(*driver.client.keyless_node() == address(first), !is_busy);
 }

@@ -7,6 +7,7 @@ use super::draw::Draw;
 use super::model::{Driver, address, request, transaction};
 
 pub const RULES: &[Rule] = &[
+    source_follows_ask_of_digest,
     script_result_is_final,
     refused_transaction_is_removed,
     digest_follows_source,
@@ -170,4 +171,14 @@ fn digest_needs_allowed_check(draw: &mut Draw, config: &mut Config) {
     driver.refuse(text, error);
     assert_eq!(names(&mut driver, by_digest()), format!("{trial}{first}"));
     assert_eq!(names(&mut driver, by_digest()), second);
+}
+
+fn source_follows_ask_of_digest(draw: &mut Draw, config: &mut Config) {
+    let mut driver = Driver::start(draw, config);
+    driver.cluster.migration = Some((5, ["{a}1".into()].into()));
+    driver.run(by_digest());
+    driver.cluster.has_script = false;
+    driver.forget();
+    driver.run(by_digest());
+    assert_eq!(driver.nodes("{a}1"), [0, 5, 5]);
 }

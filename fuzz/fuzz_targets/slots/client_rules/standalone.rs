@@ -1,12 +1,16 @@
 //! A server without cluster mode, whose name can move to another server.
 
-use shoal_client::{Config, Version};
+use shoal_client::{Config, Frame, Version};
 
 use super::draw::Draw;
 use super::model::{Driver, Fault, address, request, slot_of, transaction};
 use super::{Rule, TICK};
 
-pub const RULES: &[Rule] = &[readonly_replaces_connection, publisher_checks_role];
+pub const RULES: &[Rule] = &[
+    refused_script_replaces_connection,
+    readonly_replaces_connection,
+    publisher_checks_role,
+];
 
 fn start(draw: &mut Draw, config: &mut Config) -> Driver {
     (config.standalone, config.seed_node) = (true, address(0));
@@ -76,4 +80,15 @@ fn publisher_checks_role(draw: &mut Draw, config: &mut Config) {
     driver.client.check_role(driver.now, link);
     driver.settle();
     assert_eq!(driver.commands(""), ["HELLO"]);
+}
+
+fn refused_script_replaces_connection(draw: &mut Draw, config: &mut Config) {
+    let mut driver = start(draw, config);
+    let (error, is_demoted) = draw.pick(&[("READONLY no", true), ("ERR no", false)]);
+    driver.cluster.script_result = Some(Frame::error(error));
+    driver
+        .call(draw.pick(&[request("EVAL source"), transaction(&["EVAL source"])]))
+        .unwrap();
+    driver.run(request("TIME"));
+    assert_eq!(driver.link("TIME") != driver.link("EVAL"), is_demoted);
 }
