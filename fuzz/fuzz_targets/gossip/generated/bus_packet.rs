@@ -3,9 +3,9 @@
 use bytes::{BufMut, Bytes};
 use shoal_gossip::shoal_slots::{ClusterState, Epoch, NodeId, ReplOffset, ShardId, Slot, SlotSet};
 use shoal_gossip::wire::{
-    Body, Capabilities, ClusterTag, Dialect, Extension, GossipEntry, Header, Heartbeat, IpText,
-    LightMessage, Message, MessageFlags, ModuleMessage, Name, NodeFlags, Packet, Publication,
-    Update,
+    Body, Capabilities, ClusterTag, Dialect, Extension, FailoverRequest, GossipEntry, Header,
+    Heartbeat, IpText, LightMessage, Message, MessageFlags, ModuleMessage, Name, NodeFlags, Packet,
+    Publication, SentinelStatus, Update,
 };
 
 use super::draw::Draw;
@@ -48,7 +48,7 @@ pub fn check(draw: &mut Draw) {
         0 if packet.is_some() => out[SENDER + draw.below(40)] = draw.pick(b"\0 A/:`{"),
         1 if heartbeat.is_some_and(|it| !it.extensions.is_empty()) => out[MESSAGE_FLAGS] &= !4,
         2 if heartbeat.is_some() => out[EXTENSION_COUNT + 1] += 1,
-        3 | 4 => {
+        3 | 4 if !packet.is_some_and(|it| matches!(it.body, Body::Record(_))) => {
             // The header's length is correct, but the body does not fill it exactly.
             let change = draw.pick(&[-8, -1, 1, 8]);
             out.resize(out.len().saturating_add_signed(change), 0);
@@ -135,7 +135,7 @@ impl Encoder<'_> {
         let kind = if self.draw.flag() {
             self.draw.below(3)
         } else {
-            self.draw.below(11)
+            self.draw.pick(&[3, 4, 5, 6, 7, 8, 9, 10, 0x5348])
         };
         self.set(KIND, kind as u16);
         let body = match kind {
@@ -153,7 +153,8 @@ impl Encoder<'_> {
             })),
             8 => Body::MfStart,
             9 => Body::Module(self.module()),
-            _ => Body::PublishShard(self.publication()),
+            10 => Body::PublishShard(self.publication()),
+            _ => Body::Record(self.opaque(1)),
         };
         Message::Full(Box::new(Packet { header, body }))
     }
@@ -166,7 +167,12 @@ impl Encoder<'_> {
         let primary = self.draw.flag().then(|| self.id());
         self.out.resize(2168, 0);
         let ip = self.ip();
-        self.out.resize(2245, 0);
+        self.out.resize(2240, 0);
+        // The tag is the start of the SHA-256 hash of the cluster's name.
+        let (name, tag) =
+            self.draw
+                .pick(&[("", 0), ("a", 0xca_9781_12ca), ("abc", 0xba_7816_bf8f)]);
+        self.out.put_uint(tag, 5);
         let abilities = Capabilities::from_bits_retain(self.number(1) as u8);
         let [pport, cport, flags] = [(); 3].map(|()| self.short());
         let (byte, state) = self
@@ -189,7 +195,7 @@ impl Encoder<'_> {
             flags: NodeFlags::from_bits_retain(flags),
             state,
             mflags,
-            cluster: ClusterTag::default(),
+            cluster: ClusterTag::of_name(name),
             abilities,
         }
     }
@@ -247,11 +253,43 @@ impl Encoder<'_> {
         entry
     }
 
+    /// Generates bytes that this crate does not interpret, in a multiple of `unit`.
+    fn opaque(&mut self, unit: usize) -> Bytes {
+        let mut bytes = self.draw.bytes(300);
+        bytes.resize(bytes.len().next_multiple_of(unit), 0);
+        self.out.extend(&bytes);
+        bytes.into()
+    }
+
+    fn sentinel_status(&mut self) -> SentinelStatus {
+        let (mut status, flags) = (SentinelStatus::default(), self.draw.below(64) as u8);
+        // Only a failover request can have the last flag.
+        let flags = if flags & 16 == 0 { flags & !32 } else { flags };
+        let has = |flag: u8| flags & flag != 0;
+        self.out.put_u64_le(flags.into());
+        (status.is_link_up, status.is_announced, status.is_electable) = (has(1), has(4), has(8));
+        status.priority = self.number(4) as u32;
+        status.link_down_secs = has(2).then(|| self.number(4) as u32);
+        self.out.put_bytes(0, if has(2) { 0 } else { 4 });
+        status.started = self.number(8);
+        status.failover = has(16).then(|| {
+            let (id, epoch) = (self.number(8), Epoch(self.number(8)));
+            let mut request = FailoverRequest::new(id, self.id(), epoch);
+            request.may_force = has(32);
+            request
+        });
+        status
+    }
+
     fn extension(&mut self) -> Extension {
         use Dialect::{Redis8, Redis70, Valkey8, Valkey9};
         let (start, kind) = (
             self.out.len(),
-            self.draw.pick(&[0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0x534a]),
+            if self.draw.one_in(3) {
+                0x5348 + self.draw.below(6)
+            } else {
+                self.draw.below(10)
+            } as u16,
         );
         self.out.put_bytes(0, 8);
         let is_modern = self.dialect != Redis70;
@@ -271,7 +309,10 @@ impl Encoder<'_> {
             (6, Valkey9) => Extension::ClientPort(self.short()),
             (7, Valkey9) => Extension::ClientTlsPort(self.short()),
             (8, Valkey9) => Extension::AvailabilityZone(self.name()),
+            (0x5349, _) => Extension::RecordStatus(self.opaque(8)),
             (0x534a, _) => Extension::ReplicaPriority(self.number(4) as u32),
+            (0x534b, _) => Extension::SentinelStatus(self.sentinel_status()),
+            (0x534c, _) => Extension::DatabaseLayout(self.opaque(8)),
             _ => {
                 // Most of the data is valid for some type of another dialect.
                 let data = self
