@@ -106,6 +106,16 @@ const GENERATING: &[&str] = &[
 ];
 /// Number of short inputs that serve only as seeds for each of those targets.
 const GENERATED_VALUES: usize = 500;
+/// The targets whose input only seeds a scenario, which takes longer than a generated value.
+const SEEDED: &[&str] = &[
+    "bus_detection",
+    "bus_membership",
+    "bus_ownership",
+    "coordinator_api",
+    "record_rules",
+];
+/// Number of scenarios for each of those targets.
+const SCENARIOS: usize = 100;
 
 /// A guard that saves the current input and prints its path if the target panics.
 struct Input<'a> {
@@ -166,6 +176,12 @@ fn replay(target: &str, run: fn(&[u8])) {
             let mut bytes = vec![0; random.next_u32() as usize % 2048];
             random.fill_bytes(&mut bytes);
             run_input(&format!("random-{seed}-{input}"), &bytes);
+        }
+    }
+    if SEEDED.contains(&target) {
+        for scenario in 0..SCENARIOS {
+            let name = format!("scenario-{seed}-{scenario}");
+            run_input(&name, name.as_bytes());
         }
     }
     if GENERATING.contains(&target) {
@@ -234,12 +250,17 @@ targets! {
         topology "../../../fuzz_targets/slots/topology.rs"
     }
     "gossip" {
+        bus_detection "../../../fuzz_targets/gossip/bus_detection/main.rs"
         bus_machine "../../../fuzz_targets/gossip/bus_machine.rs"
+        bus_membership "../../../fuzz_targets/gossip/bus_membership/main.rs"
+        bus_ownership "../../../fuzz_targets/gossip/bus_ownership/main.rs"
         bus_packet "../../../fuzz_targets/gossip/bus_packet.rs"
         cluster_auth "../../../fuzz_targets/gossip/cluster_auth.rs"
         coordinator "../../../fuzz_targets/gossip/coordinator/main.rs"
+        coordinator_api "../../../fuzz_targets/gossip/coordinator_api/main.rs"
         nodes_conf "../../../fuzz_targets/gossip/nodes_conf.rs"
         record "../../../fuzz_targets/gossip/record/main.rs"
+        record_rules "../../../fuzz_targets/gossip/record_rules/main.rs"
     }
     "replication" {
         aof_log "../../../fuzz_targets/replication/aof_log.rs"
