@@ -114,8 +114,9 @@ pub enum Force {
     Takeover,
     /// Like [`Self::Takeover`], but replaces the voters if they have no majority, and forgets the
     /// members that are down. With [`Shards::Stopped`] and `unclean`, the slots of a shard without a
-    /// running node go to another shard, without their keys. Otherwise voter mode stays off while a
-    /// shard has no primary.
+    /// running node go to another shard, without their keys. Without `unclean`, such a shard makes
+    /// the operation fail before any change. If the goal names one shard, voter mode stays off while
+    /// another has no primary.
     ResetVoters,
 }
 

@@ -77,17 +77,11 @@ impl Failover {
                     match candidates(cluster, primary).next() {
                         Some(_) => failover.add_shard(cluster, primary)?,
                         None if failover.recovery.is_some() && unclean => {}
-None if failover.recovery.is_some() => failover.warnings.push(format!("{}. Until then, the cluster has no voters. To give up those keys now, add --unclean", no_candidate(primary))),
+                        None if failover.recovery.is_some() => return refuse_lost_shard(primary),
                         None => failover.warnings.push(no_candidate(primary)),
                     }
                 }
-                let has_steps = |it: &Recovery| {
-                    voters_lack_majority(cluster) || it.next(cluster) != Ok(Next::Done)
-                };
-                if failover.promotions.is_empty()
-                    && !failover.warnings.is_empty()
-                    && !failover.recovery.as_ref().is_some_and(has_steps)
-                {
+                if failover.promotions.is_empty() && !failover.warnings.is_empty() {
                     refuse!("{}", failover.warnings.join("\n"));
                 }
             }
@@ -307,6 +301,17 @@ fn no_candidate(primary: &Node) -> String {
     format!(
         "The primary {} is down and has no running replica. Restart it, or serve its slots without \
          their keys with shoal replace --force",
+        primary.name()
+    )
+}
+
+/// Refuses a recovery that cannot finish, because the shard of `primary` has no survivor.
+fn refuse_lost_shard<T>(primary: &Node) -> Result<T, Error> {
+    refuse!(
+        "The primary {} is down and has no running replica, so no new voters can be appointed. \
+         Restart a node of its shard. To give up the keys of each shard without a survivor, run \
+         this command again and add --unclean. To serve only the other shards for now, without \
+         voters, run it with --to for the current or the new primary of each",
         primary.name()
     )
 }

@@ -187,15 +187,14 @@ fn slots_of_a_shard_without_a_survivor_go_to_another_shard() {
         harness.world.crash(B, Loss::Nothing);
         harness.world.crash(C, Loss::Nothing);
         harness.writer = Writer::new();
+        harness.assert_refused(&RECOVER, "add --unclean");
         if last == usize::MAX {
-            assert!(
-                harness
-                    .reach(&RECOVER)
-                    .plan
-                    .warnings
-                    .concat()
-                    .contains("add --unclean")
-            );
+            harness.reach(&Goal::Failover {
+                shards: Shards::To(member(F)),
+                force: Force::ResetVoters,
+                unclean: false,
+            });
+            harness.assert_refused(&RECOVER, "add --unclean");
             assert!(!harness.layout().contains("10922"));
         }
         let trace = harness.run(&give_up, |_, mutations| mutations < last);
