@@ -51,7 +51,9 @@ fn drain_retires_its_own_contact_and_a_dead_pod_and_can_be_repeated() {
 fn drain_that_cannot_finish_removes_only_its_own_marks() {
     let nodes = pods(3);
     let (node, other) = (&nodes[0], nodes[2].id());
-    expect_failure(drain(node, "pod-9 --require-member"), "not a member");
+    for reason in ["not a member", "may have left already"] {
+        expect_failure(drain(node, "pod-9 --require-member"), reason);
+    }
     expect_failure(drain(node, "pod-0 pod-1 pod-2"), "No running member");
     expect_failure(drain(node, "pod-1"), "add --yes");
     let plan = expect_success(drain(node, &format!("{other:.12} --dry-run --json")));

@@ -86,7 +86,9 @@ impl Leaving {
             match (cluster.nodes(), ids.is_empty()) {
                 ([alone], true) => return Err(in_no_cluster(&alone.address)),
                 ([_, _, ..], false) => leaving.ids.extend(ids),
-                _ if config.require_member => return Err(Error::Refused(absent)),
+                _ if config.require_member => {
+                    refuse!("{absent}. A node that was being drained may have left already")
+                }
                 _ => leaving.warnings.push(absent),
             }
         }
