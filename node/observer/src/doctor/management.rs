@@ -183,20 +183,26 @@ pub(super) fn overridden_settings(cluster: &ClusterView, _: Instant, findings: &
         }
     }
     for ((lines, has_ignored_login), nodes) in groups {
+        let (level, effect) = match has_ignored_login {
+            true => (
+                Level::Warning,
+                "A user or a password that was changed only in the files has not changed. ",
+            ),
+            false => (Level::Note, ""),
+        };
         findings.push(finding(
-            if has_ignored_login {
-                Level::Warning
-            } else {
-                Level::Note
-            },
+            level,
             &nodes,
             format!(
                 "The shared settings override the configuration of {}: {lines}",
                 names(cluster, &nodes)
             ),
-            "These values of the files are not in force, so a password that was changed only there \
-             has not changed. Put them into force with shoal apply, or correct the files and restart \
-             the nodes",
+            format!(
+                "{effect}The cluster's values differ from those that the nodes last read from their \
+                 files. If you have updated the files since, nothing is left to do, and this finding \
+                 ends when the nodes restart. Otherwise correct the files, or put their values into \
+                 force with shoal apply"
+            ),
         ));
     }
 }

@@ -299,6 +299,9 @@ fn overridden_values_are_a_warning_only_if_a_login_was_never_in_force() {
         let title = format!("override the configuration of {seed}: maxmemory, requirepass");
         let finding = findings.iter().find(|it| it.title.ends_with(&title));
         assert_eq!(finding.map(|it| it.level), Some(level), "{findings:#?}");
+        let advice = &finding.unwrap().advice;
+        assert!(advice.contains("nothing is left to do"), "{advice}");
+        assert_eq!(advice.contains("password"), ignored == 1, "{advice}");
     }
 }
 
