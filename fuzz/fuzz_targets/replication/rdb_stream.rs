@@ -13,10 +13,10 @@ mod draw;
 mod encodings;
 #[path = "generated/extended_stream.rs"]
 mod extended;
-#[path = "generated/stream.rs"]
-mod generated;
 #[path = "generated/rdb_output.rs"]
 mod rdb_output;
+#[path = "generated/stream.rs"]
+mod stream;
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ use shoal_rdb::{
 };
 
 fuzz_target!(|data: &[u8]| {
-    generated::check(&mut draw::Draw::new(data));
+    stream::check(&mut draw::Draw::new(data));
     match data.split_first() {
         Some((0, bytes)) => node(bytes),
         Some((_, rest)) => drop(check_corrupted(&mut Unstructured::new(rest))),

@@ -7,8 +7,8 @@ use shoal_rdb::{
 };
 
 use super::draw::Draw;
-use super::generated::{id, write_id};
 use super::rdb_output::{Output, header};
+use super::stream::{id, write_id};
 
 pub fn idempotency(output: &mut Output<'_>) -> StreamIdempotency {
     let mut state = StreamIdempotency::default();
