@@ -79,7 +79,8 @@ impl Migration {
             let filler = input.choose(&FILLERS)?;
             for number in 1..=ELEMENTS {
                 let command = filler.replace('#', &number.to_string());
-                let command = command.replace('$', &format!("{number:ELEMENT_LEN$}").replace(' ', "x"));
+                let command =
+                    command.replace('$', &format!("{number:ELEMENT_LEN$}").replace(' ', "x"));
                 source.execute(&Vec::from_iter(command.split(' ').map(Vec::from)));
             }
         }
@@ -141,7 +142,10 @@ impl Migration {
         }
         for args in commands {
             let mut command = Vec::new();
-            write_command(&mut command, &Vec::from_iter(args.iter().map(Vec::as_slice)));
+            write_command(
+                &mut command,
+                &Vec::from_iter(args.iter().map(Vec::as_slice)),
+            );
             (self.exporter).record(&self.source.keyspace, 0, &command, &mut self.output);
         }
     }

@@ -5,7 +5,10 @@
 //!
 //! The target includes the files of the parsers, because `shoal-tools` needs a runtime.
 #![no_main]
-#![allow(dead_code, reason = "the target uses only a part of the included files")]
+#![allow(
+    dead_code,
+    reason = "the target uses only a part of the included files"
+)]
 
 #[path = "../../shared/draw.rs"]
 mod draw;

@@ -62,7 +62,10 @@ fn check_generated(draw: &mut Draw) {
         3 => end = draw.pick(&[16_382, 16_384]),
         _ => {}
     }
-    let (len, sha256) = (CONTENT.len(), checked::hex(Sha256::new_with_prefix(CONTENT)));
+    let (len, sha256) = (
+        CONTENT.len(),
+        checked::hex(Sha256::new_with_prefix(CONTENT)),
+    );
     let rest = format!(r#""node": "10.0.0.1:7000", "bytes": {len}, "sha256": "{sha256}""#);
     let text = format!(
         r#"{}{{"format": {format}, "created": "2027-01-01T00:00:00Z", "unknown": [1], "shards": [

@@ -59,10 +59,15 @@ fn check_listing(draw: &mut Draw) {
     let (mut body, mut expected) = (String::new(), Vec::new());
     for _ in 0..draw.below(5) {
         let (name, is_own) = (draw.text("ab/ <&>\"'+%", 20), !draw.one_in(5));
-        let key = escape(&format!("{}{name}", if is_own { PREFIX } else { "x/" }), draw);
+        let key = escape(
+            &format!("{}{name}", if is_own { PREFIX } else { "x/" }),
+            draw,
+        );
         let size = draw.maybe(|it| it.number(u64::MAX));
         body += &match size {
-            Some(size) => format!("<Contents><Key>{key}</Key><ETag/><Size>{size}</Size></Contents>"),
+            Some(size) => {
+                format!("<Contents><Key>{key}</Key><ETag/><Size>{size}</Size></Contents>")
+            }
             None => format!("\n<CommonPrefixes><Prefix>{key}</Prefix></CommonPrefixes>"),
         };
         expected.extend(is_own.then_some((name, size.unwrap_or(0))));
@@ -99,7 +104,11 @@ fn check_error(draw: &mut Draw) {
     let is_post = status == 200 || draw.flag();
     let error = status::check(status, status, is_post, body.as_bytes()).unwrap_err();
     assert_eq!(error.kind(), kind, "{body}");
-    assert!(error.to_string().starts_with(&format!("{message} ({code})")));
+    assert!(
+        error
+            .to_string()
+            .starts_with(&format!("{message} ({code})"))
+    );
 }
 
 fn escape(text: &str, draw: &mut Draw) -> String {

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::fmt;
 use std::io::{self, Cursor, ErrorKind, Read};
 use std::rc::Rc;
 
@@ -46,5 +47,11 @@ impl Store {
 
     pub(crate) fn describe(&self, name: &str, error: &io::Error) -> String {
         format!("{name}: {error}")
+    }
+}
+
+impl fmt::Display for Store {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("memory")
     }
 }

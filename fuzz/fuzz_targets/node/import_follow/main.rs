@@ -21,7 +21,10 @@
 //! The target includes the files of the replay, because `shoal-tools` needs a runtime. The modules
 //! below replace the parts of that crate which those files import.
 #![no_main]
-#![allow(dead_code, reason = "the target uses only a part of the included files")]
+#![allow(
+    dead_code,
+    reason = "the target uses only a part of the included files"
+)]
 
 #[path = "../../../../node/tools/src/extensions.rs"]
 pub(crate) mod extensions;

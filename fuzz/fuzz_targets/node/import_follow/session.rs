@@ -132,7 +132,11 @@ impl Session {
             Ok(None) => {}
             Ok(Some(Action::Flush(only))) => {
                 self.execute_batch();
-                call(&mut self.target, db, &[only.map_or("FLUSHALL", |_| "FLUSHDB")]);
+                call(
+                    &mut self.target,
+                    db,
+                    &[only.map_or("FLUSHALL", |_| "FLUSHDB")],
+                );
                 self.replay.handle_flushed(only);
             }
             other => panic!("{other:?}"),
@@ -188,7 +192,10 @@ impl Session {
         self.execute_batch();
         if self.replay.is_exact() {
             let offset = self.handled_offset();
-            assert!(state_of(&mut self.target) == self.states[offset], "at {offset}");
+            assert!(
+                state_of(&mut self.target) == self.states[offset],
+                "at {offset}"
+            );
         }
     }
 

@@ -55,7 +55,12 @@ const TICK: Duration = Duration::from_millis(100);
 /// Covers the five seconds after which a waiting write fails, and the reliefs before them.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 const TIME_MAX: Duration = Duration::from_secs(60);
-const POLICIES: [&str; 4] = ["noeviction", "allkeys-lru", "allkeys-random", "volatile-ttl"];
+const POLICIES: [&str; 4] = [
+    "noeviction",
+    "allkeys-lru",
+    "allkeys-random",
+    "volatile-ttl",
+];
 
 /// The resident memory in bytes.
 #[derive(Clone, Default)]
@@ -179,7 +184,9 @@ impl Server {
 
     fn tick(&mut self) {
         let before = self.used();
-        self.gauge.0.store(before + self.overhead, Ordering::Relaxed);
+        self.gauge
+            .0
+            .store(before + self.overhead, Ordering::Relaxed);
         let stats = self.gauge.release();
         (self.world).with_planes(HOST, |_, data, _| data.set_memory_stats(stats));
         self.world.run_for(TICK).unwrap();

@@ -158,7 +158,7 @@ fn stateful_commands_are_unsupported(draw: &mut Draw, config: &mut Config) {
             Err(Error::NotApplied(Cause::Unsupported))
         );
     }
-    assert_eq!(driver.nodes(""), []);
+    assert_eq!(driver.nodes(""), [0_usize; 0]);
     for command in [
         "CLIENT LIST",
         "SCRIPT LOAD x",

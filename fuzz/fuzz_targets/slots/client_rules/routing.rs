@@ -93,7 +93,7 @@ fn moved_updates_map(draw: &mut Draw, config: &mut Config) {
     driver.resume();
     driver.run(any_write(draw, "{a}2"));
     assert_eq!(driver.nodes("{a}2"), [target]);
-    assert_eq!(driver.nodes("ASKING"), []);
+    assert_eq!(driver.nodes("ASKING"), [0_usize; 0]);
 }
 
 fn ask_keeps_map(draw: &mut Draw, config: &mut Config) {
@@ -131,7 +131,7 @@ fn named_node_is_not_redirected(draw: &mut Draw, config: &mut Config) {
     let moved = format!("MOVED {} {}", slot_of("{a}"), address(0));
     assert_eq!(reply, Ok(Frame::error(&moved)));
     assert_eq!(driver.nodes("{a}1"), [node]);
-    assert_eq!(driver.nodes("MULTI"), []);
+    assert_eq!(driver.nodes("MULTI"), [0_usize; 0]);
 }
 
 fn unsharded_database_has_one_slot(draw: &mut Draw, config: &mut Config) {
@@ -148,7 +148,7 @@ fn unsharded_database_has_one_slot(draw: &mut Draw, config: &mut Config) {
 fn only_busy_connection_discredits_node(draw: &mut Draw, config: &mut Config) {
     let mut driver = Driver::start(draw, config);
     let (first, is_busy) = (driver.run(request("PUBLISH c")), draw.flag());
-    assert_eq!(driver.nodes("HELLO"), []);
+    assert_eq!(driver.nodes("HELLO"), [0_usize; 0]);
     if is_busy {
         driver.submit(request("TIME"));
     }
