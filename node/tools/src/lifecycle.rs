@@ -370,7 +370,8 @@ pub(crate) fn failover() -> ExitCode {
         Force::None if !options.unclean => "The failover is complete".into(),
         _ if plan.steps.iter().any(loses_nodes) => format!(
             "The failover is complete. Never restart the lost nodes: wipe their data and \
-             nodes.conf. For the remaining repairs, run: shoal doctor {node}"
+             nodes.conf, unless their shard still has no primary. For the remaining repairs, run: \
+             shoal doctor {node}"
         ),
         _ => {
             format!("The failover is complete. For the remaining repairs, run: shoal doctor {node}")

@@ -310,8 +310,9 @@ fn refuse_lost_shard<T>(primary: &Node) -> Result<T, Error> {
     refuse!(
         "The primary {} is down and has no running replica, so no new voters can be appointed. \
          Restart a node of its shard. To give up the keys of each shard without a survivor, run \
-         this command again and add --unclean. To serve only the other shards for now, without \
-         voters, run it with --to for the current or the new primary of each",
+         this command again and add --unclean. If more than half of the shards survive and \
+         cluster-require-full-coverage is no, they can serve for now without voters: run it with \
+         --to for the current or the new primary of each",
         primary.name()
     )
 }

@@ -36,7 +36,7 @@ pub(super) fn after_reset(cluster: &Cluster) -> Option<String> {
     let text = match cluster.voters().count() {
         0 => {
             "The cluster will have no voters until every shard has a primary. To finish, run this \
-             command without --from and --to"
+             command without --from and --to, once every shard has a running node, or with --unclean"
         }
         1..VOTERS_MIN => {
             "The cluster will have only one voter. Add nodes, so that it can have three"
