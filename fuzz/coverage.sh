@@ -3,8 +3,8 @@
 #
 #   fuzz/coverage.sh [LAYER]...
 #
-# The targets run as in the replay tests, and also on the inputs in fuzz/grown. Without layers, all
-# targets run. The details are written to fuzz/artifacts/coverage.
+# The targets run as in the replay tests, so SHOAL_FUZZ_INPUTS=$PWD/fuzz/grown adds the inputs of a
+# campaign. Without layers, all targets run. The details are written to fuzz/artifacts/coverage.
 #
 # The exit status is 1 if a target fails, or if less than SHOAL_COVERAGE_MIN percent (95) of the
 # lines in a decoder's entered functions are reached. LLVM_TOOLS can name a directory with the
@@ -39,8 +39,7 @@ program=$(RUSTFLAGS=-Cinstrument-coverage cargo test --package shoal-replay --te
 
 # The counters are not atomic, so the targets run on one thread.
 status=0
-SHOAL_FUZZ_INPUTS=$PWD/fuzz/grown LLVM_PROFILE_FILE=$out/replay.profraw \
-    "$program" --test-threads 1 --skip :: >&2 || status=1
+LLVM_PROFILE_FILE=$out/replay.profraw "$program" --test-threads 1 --skip :: >&2 || status=1
 
 "$llvm/llvm-profdata" merge --sparse "$out/replay.profraw" --output "$out/replay.profdata"
 report=(--instr-profile "$out/replay.profdata" "$program" --sources)

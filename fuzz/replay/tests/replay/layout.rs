@@ -90,7 +90,8 @@ fn every_target_has_corpus_and_every_corpus_has_target() {
     }
     let directories = std::fs::read_dir(fuzz_dir().join("corpus")).unwrap();
     let directories = directories.map(|it| it.unwrap().file_name().into_string().unwrap());
-    for name in directories.chain(crate::STRUCTURED.map(String::from)) {
+    let listed = [&crate::STRUCTURED[..], crate::GENERATING, crate::SEEDED].concat();
+    for name in directories.chain(listed.into_iter().map(String::from)) {
         assert!(names.contains(name.as_str()), "{name} is not a target");
     }
 }
