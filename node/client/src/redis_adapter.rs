@@ -1,12 +1,14 @@
 //! The client as a connection of the `redis` crate.
 
+use std::error::Error as StdError;
 use std::io;
+use std::sync::Arc;
 
 use redis::aio::ConnectionLike;
 use redis::{Arg, Cmd, RedisError, RedisFuture, RedisResult, Value};
 use shoal_resp::{BytesMut, Decoder, Frame, Limits, Version};
 
-use crate::{Client, Command, Error, ErrorKind};
+use crate::{Applied, Client, Command, Error, ErrorKind};
 
 /// The depth of arrays up to which a reply is converted without being encoded again.
 const DEPTH_MAX: u32 = 8;
@@ -43,6 +45,21 @@ impl ConnectionLike for Client {
 
     fn get_db(&self) -> i64 {
         self.handle.config().database.into()
+    }
+}
+
+impl Error {
+    /// Returns the client's own error inside an error of the `redis` crate. Returns `None` for an
+    /// error reply, and for an error of that crate, such as a failed conversion.
+    ///
+    /// Requires the feature `redis`.
+    #[must_use]
+    pub fn from_redis(error: &RedisError) -> Option<&Self> {
+        let source: &Arc<dyn StdError + Send + Sync> = error.source()?.downcast_ref()?;
+        source
+            .downcast_ref::<io::Error>()?
+            .get_ref()?
+            .downcast_ref()
     }
 }
 
@@ -100,6 +117,8 @@ fn to_error(error: Error) -> RedisError {
         ErrorKind::Timeout => io::ErrorKind::TimedOut,
         ErrorKind::Unsupported => io::ErrorKind::Unsupported,
         ErrorKind::Login => io::ErrorKind::PermissionDenied,
+        // For `Other`, `RedisError::retry_method` advises repeating the command.
+        _ if error.applied() != Applied::No => io::ErrorKind::Unsupported,
         _ => io::ErrorKind::Other,
     };
     io::Error::new(kind, error).into()

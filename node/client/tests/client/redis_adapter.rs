@@ -8,6 +8,7 @@ use redis::{
     AsyncTypedCommands, ErrorKind, RedisResult, Script, ServerErrorKind, Value, cmd, pipe,
 };
 use shoal_client_tokio::shoal_client::Version;
+use shoal_client_tokio::{Applied, Error};
 use tokio::time::sleep;
 
 use crate::network::{TICK, simulate, simulate_setups};
@@ -99,5 +100,17 @@ fn errors_keep_their_codes_and_say_whether_the_command_was_applied() {
         let error = client.incr("a", 1).await.unwrap_err();
         assert!(error.is_timeout() && !error.is_unrecoverable_error());
         assert!(error.to_string().ends_with("(may have been applied)"));
+    });
+}
+
+#[test]
+fn write_that_was_applied_gets_no_advice_to_retry() {
+    simulate(1, 3, async |network| {
+        let client = network.client().await;
+        let mut client = client.with_wait(5, Duration::from_millis(50));
+        let error = client.incr("a", 1).await.unwrap_err();
+        assert!(matches!(error.retry_method(), redis::RetryMethod::NoRetry));
+        let applied = Error::from_redis(&error).map(Error::applied);
+        assert_eq!(applied, Some(Applied::Yes));
     });
 }
