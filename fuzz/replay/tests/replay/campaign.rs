@@ -65,8 +65,9 @@ fn campaign_builds_the_selected_targets_with_one_set_of_their_features() {
 #[test]
 fn campaign_with_layer_and_targets_runs_each_target_once() {
     let runs = campaign("5 resp psync resp_reply", "").runs;
-    assert_eq!(runs.len(), 3, "{runs:?}");
-    for (run, name) in runs.iter().zip(["resp_reply", "resp_request", "psync"]) {
+    let names = ["resp_reply", "resp_request", "resp_values", "psync"];
+    assert_eq!(runs.len(), names.len(), "{runs:?}");
+    for (run, name) in runs.iter().zip(names) {
         assert!(
             run.contains(&format!("fuzz/corpus/{name} -- -max_total_time=5 ")),
             "{run}"
@@ -77,7 +78,7 @@ fn campaign_with_layer_and_targets_runs_each_target_once() {
 #[test]
 fn campaign_with_failing_target_continues_and_exits_with_1() {
     let outcome = campaign("5 resp", "run");
-    assert_eq!((outcome.status, outcome.runs.len()), (Some(1), 2));
+    assert_eq!((outcome.status, outcome.runs.len()), (Some(1), 3));
 }
 
 #[test]
@@ -96,7 +97,7 @@ fn campaign_that_cannot_start_explains_why_and_lists_the_names() {
         assert_eq!((status, runs.len()), (Some(2), 0), "{args}");
         assert!(stderr.contains(reason), "{stderr}");
         assert!(
-            stderr.contains("  resp: resp_reply resp_request\n"),
+            stderr.contains("  resp: resp_reply resp_request resp_values\n"),
             "{stderr}"
         );
     }
