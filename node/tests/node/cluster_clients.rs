@@ -5,7 +5,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::harness::cluster::{Cluster, Node, run_to_end};
+use crate::harness::cluster::{Cluster, Node, run_to_end, wait_long};
 use crate::harness::javascript::javascript;
 use crate::harness::load::keys_in;
 use crate::harness::{python, shoal, tool};
@@ -154,12 +154,15 @@ impl Recorder {
     /// Unassigns a slot. Its keys then get a different CLUSTERDOWN error than all other keys.
     fn unassign_slot(&mut self) {
         let slot = self.cluster.nodes[0].text(&["CLUSTER", "KEYSLOT", "user:1"]);
-        for node in 0..3 {
-            self.cluster.nodes[node].text(&["CLUSTER", "DELSLOTS", &slot]);
-        }
-        for node in 0..3 {
-            self.cluster.nodes[node].wait_for_state("fail");
-        }
+        // A heartbeat of the owner can assign the slot again, so repeat until no node has it.
+        wait_long("all primaries have lost the slot", || {
+            let has_lost_slot = |node: &&Node| {
+                let state = node.info_field(&["CLUSTER", "INFO"], "cluster_state");
+                let reply = node.text(&["CLUSTER", "DELSLOTS", &slot]);
+                state.as_deref() == Some("fail") && reply.contains("already unassigned")
+            };
+            self.cluster.nodes[..3].iter().filter(has_lost_slot).count() == 3
+        });
         for node in 0..3 {
             self.ask(node, &["GET", "user:1"]);
             self.ask(node, &["GET", "foo"]);
