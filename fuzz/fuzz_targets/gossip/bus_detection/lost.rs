@@ -10,14 +10,14 @@ use super::harness::packets::with_entry;
 use super::harness::state::{self, ME, State, slot, slot_set};
 use super::harness::{Node, TICK, config};
 
-/// A member at whose address a stranger answers is not dialed again. It is flagged FAIL after a
+/// A member at whose address a non-member answers is not dialed again. It is flagged FAIL after a
 /// node timeout, unless this node lacks a majority, and is dialed once gossip has its address.
 pub fn address(mut draw: Draw) {
-    let (has_majority, stranger) = (!draw.one_in(3), 4);
+    let (has_majority, non_member) = (!draw.one_in(3), 4);
     let mut node = Node::among_primaries(draw, 4, |_| {});
     let (link, start) = (node.outbound(1), node.now.instant);
-    node.receive(link, node.header(stranger), Body::Pong(Heartbeat::new()));
-    assert!(node.state.get(1).address.is_none() && !node.state.knows(stranger));
+    node.receive(link, node.header(non_member), Body::Pong(Heartbeat::new()));
+    assert!(node.state.get(1).address.is_none() && !node.state.knows(non_member));
     assert!(node.events.contains(&Event::Close { link }));
     for _ in 0..3 * node.timeout().as_millis() / 100 {
         node.tick();
@@ -48,7 +48,7 @@ pub fn address(mut draw: Draw) {
 }
 
 /// The names of an unreachable member and of the seeds are resolved at growing intervals. A
-/// handshake with a new address moves a member there, but never adds a stranger.
+/// handshake with a new address moves a member there, but never adds a non-member.
 pub fn hostname(mut draw: Draw) {
     let (mut state, mut config) = (State::of_primaries(2), config(&mut draw));
     let name = |host: &str, port, bus_port| UnresolvedAddress {

@@ -10,7 +10,7 @@ use super::harness::draw::Draw;
 use super::harness::packets::{with_entry, with_extensions};
 use super::harness::state::{self, ME};
 
-/// Gossip adds a usable stranger with its flags, unless it is blacklisted. `CLUSTER FORGET` and its
+/// Gossip adds a usable non-member with its flags, unless it is blacklisted. `CLUSTER FORGET` and its
 /// extension blacklist a member, and heartbeats pass on the time that remains.
 pub fn blacklist(mut draw: Draw) {
     let (ttl, ttl_max, room) = (Duration::from_secs(2), 3, draw.pick(&[4, 5, 9]));

@@ -11,18 +11,18 @@ use super::harness::draw::Draw;
 use super::harness::state::{ME, address};
 use super::harness::{Node, TICK};
 
-const STRANGER: usize = 2;
+const NON_MEMBER: usize = 2;
 
 fn handshakes(node: &Node) -> usize {
     node.gossip.nodes().filter(|it| it.handshake).count()
 }
 
-/// Sends `CLUSTER MEET` for the stranger's address, and returns the connection to it.
+/// Sends `CLUSTER MEET` for the non-member's address, and returns the connection to it.
 fn dial(node: &mut Node) -> LinkId {
-    node.call(|it, now| it.meet(now, &address(STRANGER).ip, 7002, None))
+    node.call(|it, now| it.meet(now, &address(NON_MEMBER).ip, 7002, None))
         .unwrap();
     node.tick();
-    node.dialed(STRANGER).unwrap()
+    node.dialed(NON_MEMBER).unwrap()
 }
 
 /// A handshake lasts for the node timeout but at least a second, and adds the node that answers.
@@ -46,8 +46,8 @@ pub fn meet(mut draw: Draw) {
 
     let who = node
         .draw
-        .pick(&[ME, 1, STRANGER, STRANGER, STRANGER, STRANGER]);
-    let mut header = node.header(STRANGER);
+        .pick(&[ME, 1, NON_MEMBER, NON_MEMBER, NON_MEMBER, NON_MEMBER]);
+    let mut header = node.header(NON_MEMBER);
     let role = node.draw.pick(&[Role::Primary, Role::Replica]);
     header.flags.set(NodeFlags::REPLICA, role == Role::Replica);
     header.sender = node.ids[who];
@@ -58,20 +58,20 @@ pub fn meet(mut draw: Draw) {
         node.receive(link, header, Body::Pong(Heartbeat::new()));
     }
     assert_eq!(
-        (handshakes(&node), node.state.knows(STRANGER)),
-        (0, who == STRANGER)
+        (handshakes(&node), node.state.knows(NON_MEMBER)),
+        (0, who == NON_MEMBER)
     );
     assert_eq!(
         node.events.contains(&Event::Close { link }),
-        who != STRANGER
+        who != NON_MEMBER
     );
     assert_eq!(
         node.peer(1).address,
-        address(if who == 1 { STRANGER } else { 1 })
+        address(if who == 1 { NON_MEMBER } else { 1 })
     );
     node.check_restart();
-    if who == STRANGER {
-        let (peer, now) = (node.peer(STRANGER), Some(node.now.instant));
+    if who == NON_MEMBER {
+        let (peer, now) = (node.peer(NON_MEMBER), Some(node.now.instant));
         assert_eq!(
             (peer.role, peer.ping_sent, peer.pong_received),
             (role, None, now)
@@ -81,11 +81,11 @@ pub fn meet(mut draw: Draw) {
 }
 
 fn connect_back(node: &mut Node, lifetime: Duration) {
-    let id = node.ids[STRANGER];
+    let id = node.ids[NON_MEMBER];
     let heartbeats = node.draw.pick(&[0, 1, 1, 1, 2]);
-    let link = node.inbound(STRANGER);
+    let link = node.inbound(NON_MEMBER);
     (0..heartbeats)
-        .for_each(|_| node.receive(link, node.header(STRANGER), Body::Ping(Heartbeat::new())));
+        .for_each(|_| node.receive(link, node.header(NON_MEMBER), Body::Ping(Heartbeat::new())));
     node.call(|it, now| it.ping(now, id));
     assert_eq!(
         node.receivers(if heartbeats == 0 {
@@ -93,7 +93,7 @@ fn connect_back(node: &mut Node, lifetime: Duration) {
         } else {
             kind::PING
         }),
-        [STRANGER]
+        [NON_MEMBER]
     );
     let (shortest, longest, instant) = (lifetime * 3 / 4, lifetime * 2, Duration::from_micros(1));
     let age = node
@@ -186,7 +186,7 @@ fn tag(node: &mut Node, (name, id): (&str, &str)) -> ClusterTag {
     node.sent[0].packet.header.cluster
 }
 
-/// A stranger joins only with the cluster's name and ID, or none, and with the features in use.
+/// A non-member joins only with the cluster's name and ID, or none, and with the features in use.
 pub fn admission(draw: Draw) {
     let mut node = Node::among_primaries(draw, 2, |_| {});
     let names = [
@@ -199,7 +199,9 @@ pub fn admission(draw: Draw) {
         ("b", "1"),
     ];
     let (theirs, ours) = (node.draw.pick(&names), node.draw.pick(&names));
-    let who = node.draw.pick(&[1, STRANGER, STRANGER, STRANGER, STRANGER]);
+    let who = node
+        .draw
+        .pick(&[1, NON_MEMBER, NON_MEMBER, NON_MEMBER, NON_MEMBER]);
     let mut header = node.header(who);
     header.cluster = tag(&mut node, theirs);
     tag(&mut node, ours);
@@ -216,7 +218,10 @@ pub fn admission(draw: Draw) {
         node.establish(link);
         node.receive(link, header, Body::Pong(Heartbeat::new()));
         assert_eq!(handshakes(&node), 0);
-        return assert_eq!(node.state.knows(STRANGER), is_admitted && who == STRANGER);
+        return assert_eq!(
+            node.state.knows(NON_MEMBER),
+            is_admitted && who == NON_MEMBER
+        );
     }
 
     let (is_meet, announced) = (!node.draw.one_in(4), node.draw.flag());
@@ -233,12 +238,12 @@ pub fn admission(draw: Draw) {
     );
     // A node of another cluster gets an answer, so that it can log the mismatch too.
     assert_eq!(node.sent.len(), usize::from(is_admitted || !is_ours));
-    let meets_back = is_meet && is_admitted && who == STRANGER;
+    let meets_back = is_meet && is_admitted && who == NON_MEMBER;
     assert_eq!(handshakes(&node), usize::from(meets_back));
     if meets_back {
         node.tick();
-        node.establish(node.dialed(STRANGER).unwrap());
+        node.establish(node.dialed(NON_MEMBER).unwrap());
         assert_eq!(node.sent[0].packet.body.kind(), kind::PING);
-        assert!(!node.state.knows(STRANGER));
+        assert!(!node.state.knows(NON_MEMBER));
     }
 }

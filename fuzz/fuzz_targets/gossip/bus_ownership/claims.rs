@@ -86,13 +86,13 @@ impl Model {
             .owners()
             .into_iter()
             .filter(|it| !is_mate && self.share_shard(*it, ME));
-        let heir = mates.min_by_key(|it| self.ids[*it]);
-        let heir = heir.or(self.successor.filter(|it| state.has_slots(*it)));
+        let next_primary = mates.min_by_key(|it| self.ids[*it]);
+        let next_primary = next_primary.or(self.successor.filter(|it| state.has_slots(*it)));
         let may_move = is_mate || self.allows_migration || slots == lost;
         let is_orphan = state.get(head).is_failed && !state.has_slots(head);
         let follows = is_emptied && may_move || is_orphan && is_mate && state.has_slots(who);
         [
-            heir.filter(|_| is_emptied),
+            next_primary.filter(|_| is_emptied),
             follows.then_some(who),
             state.get(head).primary,
         ]

@@ -54,7 +54,7 @@ impl Run {
         }
     }
 
-    /// Returns any node, including this node and strangers.
+    /// Returns any node, including this node and non-members.
     fn anyone(&mut self) -> usize {
         let draw = &mut self.node.draw;
         match draw.below(6) {

@@ -148,11 +148,11 @@ impl Model {
             .for_each(|(from, to)| self.hand_over_migrations(from, to));
 
         let lost = old.slots_of(head) & assigned & !self.state.slots_of(head);
-        let heir = entries
+        let next_primary = entries
             .iter()
             .find(|it| it.shard == old.get(ME).shard && !old.has_slots(it.owner));
         let receiver = indices(lost).next().filter(|_| self.allows_migration);
-        let primary = heir
+        let primary = next_primary
             .map(|it| it.owner)
             .or(receiver.and_then(|it| self.state.owners[it]));
         let follows = !self.state.has_slots(head) && primary.is_some_and(|it| self.follow(it));

@@ -13,7 +13,7 @@ pub const ME: usize = 0;
 /// The slots in use.
 pub const SLOTS: [u16; 8] = [0, 1, 2, 63, 64, 8191, 16382, 16383];
 /// The number of nodes that have an ID but are not members at first.
-const STRANGERS: usize = 2;
+const NON_MEMBERS: usize = 2;
 
 pub type Mask = u8;
 /// A node for each slot, such as its owner.
@@ -94,7 +94,7 @@ impl State {
             nofailover: false,
             client: ClientInfo::default(),
         };
-        let members = (0..size + STRANGERS).map(|who| (who < size).then(|| member(who)));
+        let members = (0..size + NON_MEMBERS).map(|who| (who < size).then(|| member(who)));
         Self {
             members: members.collect(),
             owners: std::array::from_fn(|index| (index < size).then_some(index)),

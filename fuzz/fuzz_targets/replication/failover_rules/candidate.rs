@@ -65,7 +65,7 @@ pub fn check(draw: &mut Draw) {
         now,
     };
     model.election.set_timing(timing);
-    // A calm run has few other inputs, and so reaches the late repeats of a request.
+    // An undisturbed run has few other inputs, and so reaches the late repeats of a request.
     let choices = draw.pick(&[16, 24, 100]);
     for _ in 0..40 {
         let step = draw.below(choices);

@@ -136,8 +136,8 @@ fn new_primaries_are_checked(draw: &mut Draw, config: &mut Config) {
         driver.fault("CLUSTER SLOTS", fault.clone());
     }
     driver.client.refresh(driver.now);
-    let is_doubted = has_new_primary && is_down;
-    if is_doubted && matches!(others, Some(Fault::Hang)) {
+    let is_owner_uncertain = has_new_primary && is_down;
+    if is_owner_uncertain && matches!(others, Some(Fault::Hang)) {
         driver.wait(config.late_after * 4 - TICK);
         assert_eq!(driver.refreshes, []);
     }
@@ -145,7 +145,7 @@ fn new_primaries_are_checked(draw: &mut Draw, config: &mut Config) {
     assert_eq!(driver.refreshes, [Event::Refreshed]);
     let checked = has_new_primary.then(|| driver.nodes("CLUSTER SLOTS")[0]);
     assert_eq!(driver.nodes("CLUSTER INFO"), Vec::from_iter(checked));
-    let owner = if is_doubted && others.is_none() {
+    let owner = if is_owner_uncertain && others.is_none() {
         0
     } else {
         claimed.owners[0]

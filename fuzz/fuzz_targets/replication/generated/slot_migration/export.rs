@@ -62,11 +62,11 @@ pub fn check(draw: &mut Draw) {
         keepalive: Instant::ORIGIN + ms(1000),
         ..Model::default()
     };
-    let (mut export, calm_steps) = (new_export(model.config), draw.below(16));
+    let (mut export, undisturbed_steps) = (new_export(model.config), draw.below(16));
     for step in 0..45 {
-        let (is_calm, mut status) = (step < calm_steps, SourceStatus::default());
+        let (is_undisturbed, mut status) = (step < undisturbed_steps, SourceStatus::default());
         match draw.below(12) {
-            _ if is_calm && model.stage < Stage::Granted => model.follow(draw, &mut export),
+            _ if is_undisturbed && model.stage < Stage::Granted => model.follow(draw, &mut export),
             0 => model.follow(draw, &mut export),
             1 | 2 => model.disturb(draw, &mut export),
             _ => {
@@ -79,7 +79,7 @@ pub fn check(draw: &mut Draw) {
                 );
             }
         }
-        let mut is_likely = || !draw.one_in(if is_calm { 8 } else { 3 });
+        let mut is_likely = || !draw.one_in(if is_undisturbed { 8 } else { 3 });
         (status.all_sent, status.may_pause, status.failing_over) =
             (is_likely(), is_likely(), !is_likely());
         status.cluster_ok = !draw.one_in(12);

@@ -58,10 +58,10 @@ pub fn check(draw: &mut Draw) {
         model.receive(&mut import, Message::Capa { extensions: true });
     }
     // The script follows the protocol up to this stage, and then dwells on time and faults.
-    let mut calm_steps = draw.below(10);
+    let mut undisturbed_steps = draw.below(10);
     for _ in 0..40 {
-        let follows = calm_steps > 0 && !draw.one_in(4) || draw.one_in(12);
-        calm_steps = calm_steps.saturating_sub(follows.into());
+        let follows = undisturbed_steps > 0 && !draw.one_in(4) || draw.one_in(12);
+        undisturbed_steps = undisturbed_steps.saturating_sub(follows.into());
         match draw.below(12) {
             _ if follows => model.follow(draw, &mut import),
             0 => {
@@ -77,8 +77,8 @@ pub fn check(draw: &mut Draw) {
                 import.handle_activity(Instant::ORIGIN);
                 model.received = model.now;
             }
-            2..=4 if calm_steps == 0 => model.disturb(draw, &mut import),
-            _ if calm_steps > 0 => model.now += ms(30),
+            2..=4 if undisturbed_steps == 0 => model.disturb(draw, &mut import),
+            _ if undisturbed_steps > 0 => model.now += ms(30),
             _ => model.now = later(draw, model.now, &model.deadlines()),
         }
         let may_take_over = follows && model.stage == Stage::Permission && !draw.one_in(3);
