@@ -221,19 +221,23 @@ impl DataPlane {
     }
 
     /// Returns the contents that `CONFIG REWRITE` writes, given the file's `old` contents.
+    ///
+    /// Changes that await [`options_applied`](Self::options_applied) are left out, because the
+    /// driver may still refuse them.
     #[must_use]
     pub fn rewritten_config(&self, old: &[u8]) -> Vec<u8> {
+        let config = self.env.applied_config();
         if self.clients.shares_settings() {
             // The file's own lines only seed the shared settings, and stay as they are.
             let is_local = |id| !self.clients.shares_option(id);
-            return self.env.config.rewrite_only(old, is_local);
+            return config.rewrite_only(old, is_local);
         }
         // With an `aclfile`, users are not stored in the configuration file.
         let users = match self.acl_path() {
             Some(_) => Vec::new(),
             None => self.registry.access.lines(),
         };
-        self.env.config.rewrite(old, Some(&users))
+        config.rewrite(old, Some(&users))
     }
 
     /// Returns the path of the ACL file, if one is configured.

@@ -57,4 +57,11 @@ impl Env {
             pending_options: PendingChanges::new(),
         }
     }
+
+    /// Returns the configuration without the changes that the driver has not applied yet.
+    pub(crate) fn applied_config(&self) -> Config {
+        let mut config = self.config.clone();
+        config.revert(self.pending_options.values().flatten().cloned().collect());
+        config
+    }
 }

@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use shoal_core::{DataEvent, MemoryStats, NotApplied, ProcessInfo};
 
-use crate::support::{Rig, encode};
+use crate::support::{Rig, assert_contains, encode};
 
 fn process_info() -> ProcessInfo {
     ProcessInfo {
@@ -66,6 +66,24 @@ fn config_rewrite_replies_only_after_writing_the_file_has_succeeded_or_failed() 
             .rewritten_config(b"# mine\n")
             .starts_with(b"# mine\n")
     );
+}
+
+#[test]
+fn config_rewrite_omits_a_later_config_set_until_the_driver_has_applied_it() {
+    let (mut rig, [rewriter, setter]) = Rig::standalone("maxclients 55").with_clients();
+    rig.plane.set_process_info(process_info());
+    let file = |rig: &Rig| String::from_utf8(rig.plane.rewritten_config(b"")).expect("text");
+    // Both commands run before the driver takes the first event.
+    rig.write(rewriter, &encode("CONFIG REWRITE"));
+    rig.write(setter, &encode("CONFIG SET maxclients 77 timeout 9"));
+    assert_eq!(rig.plane.config().maxclients(), 77);
+    assert_contains(&file(&rig), "maxclients 55\n");
+    assert!(!file(&rig).contains("timeout 9"));
+
+    rig.drain();
+    rig.expect_output(setter, "+OK\r\n");
+    assert_contains(&file(&rig), "maxclients 77\n");
+    assert_contains(&file(&rig), "timeout 9\n");
 }
 
 #[test]
