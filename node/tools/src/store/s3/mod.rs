@@ -1,5 +1,6 @@
 //! A store in Amazon S3, or in another service with the same API.
 
+mod assumed_role;
 mod client;
 mod download;
 mod environment;

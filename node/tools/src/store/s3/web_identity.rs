@@ -9,6 +9,7 @@ use rusty_s3::{Credentials, Method};
 use shoal_platform::error_text;
 use ureq::Agent;
 
+use super::assumed_role::AssumedRole;
 use super::environment::region;
 use super::{response, xml};
 use crate::remote::environment;
@@ -85,22 +86,14 @@ impl WebIdentity {
             ("WebIdentityToken", token.trim()),
         ]);
         let reply = response::check(Method::Post, response::read("the token service", sent)?)?;
-        let document = xml::parse(reply.body())?;
-        let element = document
-            .descendants()
-            .find(|it| it.has_tag_name("Credentials"));
-        let element = element.ok_or_else(|| xml::missing("Credentials"))?;
-        let field = |name| xml::text(element, name).map(str::trim);
-        let expiry = field("Expiration")?
+        let role = AssumedRole::parse(reply.body())?;
+        let expiry = role
+            .expiration
             .parse::<Timestamp>()
             .map_err(|_| xml::missing("valid Expiration"))?;
         let lifetime =
             Duration::try_from(expiry.duration_since(Timestamp::now())).unwrap_or_default();
-        let credentials = Credentials::new_with_token(
-            field("AccessKeyId")?,
-            field("SecretAccessKey")?,
-            field("SessionToken")?,
-        );
+        let credentials = Credentials::new_with_token(role.id, role.secret, role.token);
         Ok((credentials, Instant::now() + lifetime / 2))
     }
 }
