@@ -1,8 +1,10 @@
-//! Checks the parsers of S3 listings, S3 errors and credentials files.
+//! Checks the parsers of S3 listings, S3 errors, temporary credentials and credentials files.
 //!
 //! A listing yields exactly its entries, and a truncated one is an error. An error response never
 //! passes for a success, and its message is short and printable. The keys come from one profile.
 
+#[path = "../../../../node/tools/src/store/s3/assumed_role.rs"]
+mod assumed_role;
 #[path = "../../../../node/tools/src/store/s3/listing.rs"]
 mod listing;
 #[path = "../../../../node/tools/src/store/s3/profile.rs"]
@@ -14,6 +16,7 @@ mod xml;
 
 use std::io::ErrorKind;
 
+use assumed_role::AssumedRole;
 use profile::Keys;
 
 use super::draw::Draw;
@@ -37,6 +40,7 @@ const ERRORS: [(u16, &str, ErrorKind); 12] = [
 
 pub(super) fn check(input: &[u8], draw: &mut Draw) {
     let _ = listing::read_page(input, PREFIX, &mut Vec::new());
+    let _ = AssumedRole::parse(input);
     for status in [200, 404, 300 + draw.below(300) as u16] {
         let Err(error) = status::check(status, status, true, input) else {
             assert_eq!(status, 200);
@@ -52,6 +56,7 @@ pub(super) fn check(input: &[u8], draw: &mut Draw) {
     }
     check_listing(draw);
     check_error(draw);
+    check_assumed_role(draw);
     check_profiles(draw);
 }
 
@@ -109,6 +114,36 @@ fn check_error(draw: &mut Draw) {
             .to_string()
             .starts_with(&format!("{message} ({code})"))
     );
+}
+
+fn check_assumed_role(draw: &mut Draw) {
+    const NAMES: [&str; 4] = [
+        "AccessKeyId",
+        "SecretAccessKey",
+        "SessionToken",
+        "Expiration",
+    ];
+    let values = NAMES.map(|_| format!("A{}", draw.text("aZ09+/=:-&<", 40)));
+    let mut fields = Vec::from_iter(NAMES.iter().zip(&values).map(|(name, value)| {
+        let space = draw.pick(&["", "\n  "]);
+        format!("<{name}>{space}{}{space}</{name}>", escape(value, draw))
+    }));
+    draw.shuffle(&mut fields);
+    let namespace = draw.pick(&["", " xmlns=\"https://sts.amazonaws.com/doc/2011-06-15/\""]);
+    let reply = |fields: &[String]| {
+        format!(
+            "<AssumeRoleWithWebIdentityResponse{namespace}><AssumeRoleWithWebIdentityResult>\
+             <Audience>shoal</Audience><Credentials>{}</Credentials>\
+             </AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>",
+            fields.concat()
+        )
+    };
+    let body = reply(&fields);
+    let role = AssumedRole::parse(body.as_bytes()).unwrap();
+    assert_eq!([role.id, role.secret, role.token, role.expiration], values);
+    let cut = &body.as_bytes()[..draw.number(body.len() as u64 - 1) as usize];
+    assert!(AssumedRole::parse(cut).is_err());
+    assert!(AssumedRole::parse(reply(&fields[1..]).as_bytes()).is_err());
 }
 
 fn escape(text: &str, draw: &mut Draw) -> String {
