@@ -308,6 +308,23 @@ fn backup_with_keep_deletes_only_the_old_backups_of_its_source() {
 }
 
 #[test]
+fn backup_with_keep_of_an_emptied_source_keeps_the_newest_backup_with_keys() {
+    let (node, home) = (single_shard(&CONF), tempfile::tempdir().unwrap());
+    let back_up = |command: &str| {
+        assert_eq!(node.client().text(&words(command)), "OK");
+        let output = execute(&["backup", &node.address(), path_of(&home), "--keep", "1"]);
+        PathBuf::from(output.trim_end().rsplit(" to ").next().unwrap())
+    };
+    let dirs = ["SET a 1", "SET a 2", "FLUSHALL", "FLUSHALL"].map(back_up);
+    assert_eq!(
+        dirs.each_ref().map(|dir| dir.exists()),
+        [false, true, false, true]
+    );
+    back_up("SET a 3");
+    assert_eq!(home.path().read_dir().unwrap().count(), 1);
+}
+
+#[test]
 fn backup_with_keep_reports_the_remains_of_a_killed_run() {
     let (node, home) = (single_shard(&CONF), tempfile::tempdir().unwrap());
     let remains = home.path().join("2020-01-01T00-00-00.000000Z");

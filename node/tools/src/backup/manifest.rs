@@ -33,6 +33,9 @@ pub(crate) struct Manifest {
     pub(super) users: Option<Attachment>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) options: Option<Attachment>,
+    /// Whether the source reported no keys. Backups of earlier releases count as having keys.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) empty: bool,
 }
 
 /// The identity of the cluster or the server that was saved.
@@ -103,6 +106,7 @@ impl Manifest {
             origin: Some(origin),
             users: None,
             options: None,
+            empty: false,
         }
     }
 

@@ -171,7 +171,7 @@ async fn back_up(options: &Options, console: &Console) -> Result<String, String>
         return Ok(ending);
     }
     let stopped = "Stopped. The backup is incomplete; run the same command again";
-    let (summary, origin) =
+    let (summary, saved) =
         interruptible(stopped, save_all(&access, node, options, &dir, console)).await?;
     if let Some((keep, step)) = pruning {
         console.begin(&step);
@@ -188,21 +188,21 @@ async fn back_up(options: &Options, console: &Console) -> Result<String, String>
                  writing to it"
             ));
         }
-        retention::prune(&parent, &name, &origin, keep, report).map_err(|reason| {
+        retention::prune(&parent, &name, &saved, keep, report).map_err(|reason| {
             format!("{summary}, but cannot delete an earlier backup: {reason}")
         })?;
     }
     Ok(summary)
 }
 
-/// Writes a complete backup to `dir`. Returns a summary, and the identity of the source.
+/// Writes a complete backup to `dir`. Returns a summary and the manifest.
 async fn save_all(
     access: &Access,
     node: &Address,
     options: &Options,
     dir: &Store,
     console: &Console,
-) -> Result<(String, Origin), String> {
+) -> Result<(String, Manifest), String> {
     let destination = Destination::open(dir, options.keep.is_some())?;
     let created = Timestamp::now().strftime("%FT%TZ").to_string();
     let before = Deployment::find(access, node).await?;
@@ -232,8 +232,9 @@ async fn save_all(
     {
         return Err("Slots have moved during the backup. Run the command again".into());
     }
-    let origin = origin(&before);
-    let mut manifest = Manifest::new(created, origin.clone(), shards);
+    let mut manifest = Manifest::new(created, origin(&before), shards);
+    let is_empty = |parts: &[Part]| parts.iter().all(|it| it.keys == 0);
+    manifest.empty = is_empty(&parts) || is_empty(&after);
     settings_step.inspect(|step| console.begin(step));
     let primaries = Vec::from_iter(after.into_iter().map(|part| part.primary));
     settings::save(access, &primaries, &destination, &mut manifest, console).await?;
@@ -242,7 +243,7 @@ async fn save_all(
         plural(parts.len() as u64, "shard", "shards"),
         HumanBytes(total()),
     );
-    Ok((format!("Saved {count} ({size}) to {dir}"), origin))
+    Ok((format!("Saved {count} ({size}) to {dir}"), manifest))
 }
 
 fn origin(deployment: &Deployment) -> Origin {

@@ -56,28 +56,37 @@ pub(crate) fn newest(parent: &Store) -> Option<Store> {
     dirs.rfind(|dir| Manifest::read(dir).is_ok())
 }
 
-/// Deletes backups of `origin` in `parent`, so that the complete backup `newest` and `keep - 1`
-/// earlier ones remain. Calls `report` for each deleted backup.
+/// Deletes the backups in `parent` that have the origin of the complete backup `newest`, so that it
+/// and `keep - 1` earlier ones remain. The newest backup with keys also remains, because an empty
+/// source may have lost its data. Calls `report` for each deleted backup.
 pub(super) fn prune(
     parent: &Store,
     newest: &str,
-    origin: &Origin,
+    manifest: &Manifest,
     keep: NonZeroUsize,
     report: impl Fn(&Store),
 ) -> Result<(), String> {
+    let Some(origin) = &manifest.origin else {
+        return Ok(());
+    };
     let listed = Parent::open(parent).and_then(|it| Ok((it, names(parent)?)));
     let (opened, mut names) =
         listed.map_err(|error| format!("{parent}: {}", error_text(&error)))?;
     names.retain(|name| name.as_str() < newest);
-    let (mut kept, mut result) = (1, Ok(()));
-    let mut is_surplus = |is_being_deleted: bool| {
-        kept += usize::from(!is_being_deleted);
-        is_being_deleted || kept > keep.get()
+    let (mut kept, mut are_all_empty, mut result) = (1, manifest.empty, Ok(()));
+    let mut is_surplus = |backup: &Manifest, is_being_deleted: bool| {
+        if is_being_deleted {
+            return true;
+        }
+        let is_newest_with_keys = are_all_empty && !backup.empty;
+        are_all_empty &= backup.empty;
+        kept += 1;
+        kept > keep.get() && !is_newest_with_keys
     };
     for name in names.iter().rev() {
         let deleted = match &opened {
             Parent::Directory(dir) => LocalBackup::open(dir, name, origin)
-                .filter(|backup| is_surplus(backup.is_being_deleted))
+                .filter(|backup| is_surplus(&backup.manifest, backup.is_being_deleted))
                 .map_or(Ok(false), |backup| backup.delete(dir, name)),
             Parent::S3(prefix) => delete_from_s3(prefix.join(name), origin, &mut is_surplus),
         };
@@ -148,7 +157,7 @@ impl<'a> Parent<'a> {
 fn delete_from_s3(
     prefix: Prefix,
     origin: &Origin,
-    is_surplus: impl FnOnce(bool) -> bool,
+    is_surplus: impl FnOnce(&Manifest, bool) -> bool,
 ) -> io::Result<bool> {
     let sizes = BTreeMap::from_iter(prefix.list("", "", usize::MAX)?);
     let (store, is_being_deleted) = (Store::S3(prefix), !sizes.contains_key(FILE_NAME));
@@ -166,7 +175,7 @@ fn delete_from_s3(
     };
     let manifest = Manifest::parse(&mut &text[..])
         .filter(|it| it.origin.as_ref().is_some_and(|it| it.is_same(origin)))
-        .filter(|it| it.files().all(is_intact) && is_surplus(is_being_deleted));
+        .filter(|it| it.files().all(is_intact) && is_surplus(it, is_being_deleted));
     let Some(manifest) = manifest else {
         return Ok(false);
     };
@@ -294,7 +303,8 @@ mod tests {
         let keep = keep.try_into().unwrap();
         let newest = name(Timestamp::from_second(second).unwrap());
         let store = Store::open(parent).unwrap();
-        prune(&store, &newest, &cluster("abc"), keep, |_| {}).unwrap();
+        let manifest = Manifest::new(String::new(), cluster("abc"), Vec::new());
+        prune(&store, &newest, &manifest, keep, |_| {}).unwrap();
         (0..20).filter(|it| path(parent, *it).exists()).collect()
     }
 
