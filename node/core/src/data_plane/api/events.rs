@@ -9,7 +9,7 @@ use crate::data_plane::base::{
     AllocatorAnswer, DataEvent, LogLevel, NotApplied, PrimaryLinkInput, ShutdownRequest,
 };
 use crate::data_plane::clients::Flags;
-use crate::data_plane::commands::config::answer_set;
+use crate::data_plane::commands::config::{answer_set, split_off_password};
 use crate::data_plane::commands::shared_settings;
 use crate::data_plane::gate::Input;
 use crate::data_plane::persistence::shutdown;
@@ -112,12 +112,15 @@ impl DataPlane {
             }
             let mut reply = Vec::new();
             let mut writer = ReplyWriter::new(&mut reply, Version::Resp2);
+            let (others, password) = split_off_password(&changes);
             match result {
-                Ok(()) => writer.ok(),
+                Ok(()) => {
+                    options_changed(plane, &password);
+                    writer.ok();
+                }
                 Err(NotApplied { option, reason }) => {
                     plane.env.config.revert(changes.clone());
-                    options_changed(plane, &changes);
-                    plane.clients.close_revoked(None, &mut plane.outbox);
+                    options_changed(plane, &others);
                     let refused = SetError::Refused {
                         argument: option.to_owned(),
                         reason,
@@ -125,6 +128,7 @@ impl DataPlane {
                     writer.error(&refused.to_string());
                 }
             }
+            plane.clients.close_revoked(None, &mut plane.outbox);
             answer_set(
                 ticket,
                 reply,

@@ -87,6 +87,28 @@ fn config_rewrite_omits_a_later_config_set_until_the_driver_has_applied_it() {
 }
 
 #[test]
+fn config_set_changes_the_password_only_after_the_driver_has_applied_the_other_options() {
+    let (mut rig, [admin]) = Rig::standalone("").with_clients();
+    rig.expect(admin, "ACL SETUSER default >old", "+OK\r\n");
+    rig.expect(admin, "AUTH old", "+OK\r\n");
+    let (users, file) = (rig.ask(admin, "ACL LIST"), rig.plane.rewritten_config(b""));
+    let set = "CONFIG SET requirepass new port 7777";
+    rig.options_refused = Some(NotApplied {
+        option: "port",
+        reason: "busy".into(),
+    });
+    rig.write(admin, &encode(set));
+    assert_eq!(rig.plane.rewritten_config(b""), file);
+    rig.drain();
+    assert_contains(&rig.read(admin), "-ERR CONFIG SET failed");
+    rig.expect(admin, "ACL LIST", &users);
+
+    rig.expect(admin, set, "+OK\r\n");
+    rig.expect_prefix(admin, "AUTH old", "-WRONGPASS");
+    rig.expect(admin, "AUTH new", "+OK\r\n");
+}
+
+#[test]
 fn config_set_rolls_back_all_options_if_the_new_port_cannot_be_bound() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let both = "CONFIG SET maxclients 77 port 7777";
