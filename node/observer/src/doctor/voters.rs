@@ -121,10 +121,10 @@ pub(super) fn after_reset(cluster: &ClusterView, findings: &mut Findings) {
     {
         finding.advice = format!(
             "The voters have been reset. Never restart a node that was down at that time, because \
-             it can revert acknowledged writes: wipe its data and nodes.conf, unless its shard has \
-             no running node, so that it may have the only copy. To finish the recovery, run: shoal \
-             failover {} --reset-voters. That asks for --unclean while a shard has no running node. \
-             Advice to restart applies only to nodes that failed later. {}",
+             it can revert acknowledged writes: wipe its data and nodes.conf. If its shard still has \
+             no primary, it may have the only copy, so keep its files. To finish the recovery, run \
+             this command, and do what it asks: shoal failover {} --reset-voters. Other \
+             advice to restart applies only to nodes that failed later. {}",
             super::member_address(cluster),
             finding.advice
         );

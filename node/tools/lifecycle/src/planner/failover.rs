@@ -86,8 +86,10 @@ impl Failover {
                 }
             }
         }
+        let promoted = (failover.promotions.iter()).filter_map(|it| cluster.node(it.node));
+        let replaced = Vec::from_iter(promoted.map(|it| cluster.primary_of(it).id));
         let recovery = failover.recovery.as_ref();
-        (failover.warnings).extend(recovery.and_then(|it| it.warning(cluster)));
+        (failover.warnings).extend(recovery.and_then(|it| it.warning(cluster, &replaced)));
         Ok(failover)
     }
 

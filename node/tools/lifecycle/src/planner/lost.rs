@@ -35,14 +35,14 @@ impl Recovery {
         })
     }
 
-    pub(super) fn warning(&self, cluster: &Cluster) -> Option<String> {
+    /// Names the lost nodes that are given up if the shards of the primaries `replaced` fail over.
+    pub(super) fn warning(&self, cluster: &Cluster, replaced: &[NodeId]) -> Option<String> {
         let is_given_up = |node: &&Node| {
             let primary = cluster.primary_of(node);
             self.gives_up_shards
                 || primary.slots.is_empty()
-                || cluster
-                    .up()
-                    .any(|it| cluster.primary_of(it).id == primary.id)
+                || !is_stopped(&primary)
+                || replaced.contains(&primary.id)
         };
         let lost = names(self.lost(cluster).filter(is_given_up));
         (!lost.is_empty()).then(|| {

@@ -279,3 +279,27 @@ fn replica_of_a_lost_primary_without_slots_leaves_it() {
     harness.reach(&RECOVER);
     harness.assert_layout("A:5461+D E:5461 F:5462 Y:0");
 }
+
+#[test]
+fn plan_never_advises_wiping_a_shard_that_it_leaves_without_a_primary() {
+    let mut harness = Harness::with_sync(0);
+    harness.kill(E);
+    harness.world.crash(B, Loss::Nothing);
+    harness.world.crash(C, Loss::Nothing);
+    harness.writer = Writer::new();
+    // The only running node in the shard of `B` is empty.
+    harness
+        .world
+        .lose_files(E, |it| !it.starts_with("nodes.conf"));
+    start(&mut harness, [E]);
+    pass(&mut harness, 8);
+    let plan = harness.plan(&Goal::Failover {
+        shards: Shards::To(member(F)),
+        force: Force::ResetVoters,
+        unclean: false,
+    });
+    let mut warnings = plan.warnings.iter();
+    let wipe = warnings.find(|it| it.contains("never return")).unwrap();
+    assert!(wipe.contains(&address(C).to_string()), "{wipe}");
+    assert!(!wipe.contains(&address(B).to_string()), "{wipe}");
+}
