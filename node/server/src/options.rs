@@ -35,8 +35,10 @@ pub(crate) async fn apply_changes(
         if failed {
             // `CONFIG SET` failed, so the data plane has restored the old option values in its
             // configuration. Apply the options again, to roll back those that took effect before
-            // the failure.
-            let _ = apply_all(&data, &mut accepting, &options).await;
+            // the failure. The next `CONFIG SET` may have run already, and its value may fail too.
+            for option in options.chunks(1) {
+                let _ = apply_all(&data, &mut accepting, option).await;
+            }
         }
     }
 }
