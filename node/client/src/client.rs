@@ -67,7 +67,7 @@ impl Client {
     /// each node, so they are ordered only with each other. One `WAIT` covers the writes in flight,
     /// with the highest `replicas` and the longest `timeout` among them, and later writes are sent
     /// when it returns. A blocking command and a [watch](Self::watch) use their own connection.
-    /// Writes for several nodes or a chosen one are refused.
+    /// Writes for several nodes or a chosen one are refused, except for `SCRIPT LOAD`.
     ///
     /// `WAIT` covers the changes that its connection has made. A write that changes nothing, such
     /// as a repeated `DEL`, therefore confirms an earlier one only if both used the same connection.

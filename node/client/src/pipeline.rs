@@ -77,6 +77,17 @@ impl Pipeline {
         Ok(answers.map(|(effect, it)| effect.convert(it)).collect())
     }
 
+    /// Runs the commands, and returns all replies, including error replies. If a reply is missing or
+    /// unconfirmed, the error describes the pipeline as a whole.
+    #[cfg(feature = "redis")]
+    pub(crate) async fn replies(&mut self) -> Result<Vec<shoal_resp::Frame>, Error> {
+        let answers = Vec::from_iter(self.run().await?);
+        if answers.iter().any(|(_, it)| it.is_err()) {
+            return Tally::default().list(answers.into_iter());
+        }
+        Ok(answers.into_iter().filter_map(|(_, it)| it.ok()).collect())
+    }
+
     async fn run(&mut self) -> Result<impl Iterator<Item = (Effect, Answer)> + use<>, Error> {
         let requests = std::mem::take(&mut self.requests);
         let effects = std::mem::take(&mut self.effects);

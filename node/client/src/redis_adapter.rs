@@ -38,8 +38,9 @@ impl ConnectionLike for Client {
             }
             let mut own = self.pipeline();
             commands.for_each(|command| _ = own.add(command));
-            let results = own.results().await.map_err(to_error)?.into_iter();
-            results.skip(offset).take(count).map(to_result).collect()
+            let replies = own.replies().await.map_err(to_error)?;
+            let wanted = replies.iter().skip(offset).take(count);
+            wanted.map(|it| to_value(it, DEPTH_MAX)).collect()
         })
     }
 

@@ -149,7 +149,8 @@ impl<'a> Route<'a> {
     /// Fails if the command would have to wait for replicas, which the caller cannot arrange.
     pub(crate) fn check_unconfirmed(&self, handle: &Handle) -> Result<(), Error> {
         let advice = "cannot wait for replicas here; send it without `Client::with_wait`";
-        match handle.confirms(self.effect) {
+        // The script cache is not data, and a missing script is loaded again.
+        match handle.confirms(self.effect) && !self.is_named("script|load") {
             true => Err(self.refuse(advice)),
             false => Ok(()),
         }

@@ -114,3 +114,29 @@ fn write_that_was_applied_gets_no_advice_to_retry() {
         assert_eq!(applied, Some(Applied::Yes));
     });
 }
+
+#[test]
+fn error_of_a_pipeline_describes_all_its_commands() {
+    simulate(1, 3, async |network| {
+        let mut client = network.client().await.with_timeout(Duration::from_secs(1));
+        network.set_reachable(network.owner_of("a"), false);
+        let result = pipe()
+            .incr("b", 1)
+            .incr("a", 1)
+            .exec_async(&mut client)
+            .await;
+        let error = result.unwrap_err();
+        assert_eq!(client.get("b").await.unwrap().as_deref(), Some("1"));
+        let applied = Error::from_redis(&error).map(Error::applied);
+        assert_eq!(applied, Some(Applied::Maybe));
+    });
+}
+
+#[test]
+fn script_is_loaded_by_a_client_that_waits_for_replicas() {
+    simulate(1, 6, async |network| {
+        let mut client = network.client().await.with_wait(1, Duration::from_secs(1));
+        let script = Script::new("return redis.call('INCR', KEYS[1])");
+        assert_eq!(script.key("a").invoke_async(&mut client).await, Ok(1));
+    });
+}
