@@ -90,7 +90,8 @@ fn move_standalone_server(setup: &Setup, has_field_ttls: bool) {
     fill_field_ttls(&mut client);
     let writer = setup.write();
     writer.wait_for_more_writes();
-    let heading = "Move a standalone server into a cluster";
+    // The manual gives the same command for a standalone server.
+    let heading = "Move in from a Valkey cluster";
     let mut follower = Follower::start_example(heading, setup.source.port, setup.cluster.0[0].port);
     follower.wait_until_ready();
     change(&mut client, "later");
