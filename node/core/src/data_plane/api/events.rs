@@ -1,6 +1,7 @@
 //! The inputs other than those of clients, the results of requests to the driver, and the polls.
 
 use shoal_config::SetError;
+use shoal_config::options::Id;
 use shoal_resp::{ReplyWriter, Version};
 use shoal_slots::{Instant, Now};
 
@@ -9,7 +10,7 @@ use crate::data_plane::base::{
     AllocatorAnswer, DataEvent, LogLevel, NotApplied, PrimaryLinkInput, ShutdownRequest,
 };
 use crate::data_plane::clients::Flags;
-use crate::data_plane::commands::config::{answer_set, split_off_password};
+use crate::data_plane::commands::config::answer_set;
 use crate::data_plane::commands::shared_settings;
 use crate::data_plane::gate::Input;
 use crate::data_plane::persistence::shutdown;
@@ -110,17 +111,17 @@ impl DataPlane {
                 shared_settings::options_applied(plane, ticket, changes, failures, result);
                 return plane.pause.release(&mut plane.clients, &plane.outbox);
             }
+            let access = &mut plane.registry.access;
+            access.finish_password(result.is_err(), &mut plane.clients, &mut plane.outbox);
             let mut reply = Vec::new();
             let mut writer = ReplyWriter::new(&mut reply, Version::Resp2);
-            let (others, password) = split_off_password(&changes);
             match result {
-                Ok(()) => {
-                    options_changed(plane, &password);
-                    writer.ok();
-                }
+                Ok(()) => writer.ok(),
                 Err(NotApplied { option, reason }) => {
                     plane.env.config.revert(changes.clone());
-                    options_changed(plane, &others);
+                    let others = changes.iter().filter(|it| it.id != Id::REQUIREPASS);
+                    options_changed(plane, &Vec::from_iter(others.cloned()));
+                    plane.clients.close_revoked(None, &mut plane.outbox);
                     let refused = SetError::Refused {
                         argument: option.to_owned(),
                         reason,
@@ -128,7 +129,6 @@ impl DataPlane {
                     writer.error(&refused.to_string());
                 }
             }
-            plane.clients.close_revoked(None, &mut plane.outbox);
             answer_set(
                 ticket,
                 reply,

@@ -107,12 +107,9 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     for warning in changes.iter().filter_map(|it| it.warning.as_deref()) {
         plane.outbox.log(LogLevel::Warning, warning);
     }
+    let default_user = plane.registry.access.users().default_user().clone();
+    options_changed(plane, &changes);
     let names = driver_option_names(&changes, &plane.env.config);
-    if names.is_empty() {
-        options_changed(plane, &changes);
-    } else {
-        options_changed(plane, &split_off_password(&changes).0);
-    }
     let issuer = names.is_empty().then_some(call.client);
     if plane.clients.close_revoked(issuer, &mut plane.outbox) {
         return (plane.clients.respond_and_close(call.client, Reply::Ok)).into();
@@ -134,18 +131,15 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
             &mut plane.outbox,
         );
     } else {
+        if changes.iter().any(|it| it.id == Id::REQUIREPASS) {
+            plane.registry.access.await_password(default_user);
+        }
         plane.env.pending_options.insert(ticket, changes);
         plane
             .outbox
             .push(DataEvent::OptionsChanged { ticket, names });
     }
     Flow::Stop.into()
-}
-
-/// Separates the other changes from that of `requirepass`, which takes effect only after the driver
-/// has applied its options. It replaces all passwords of the default user, so it cannot be reverted.
-pub(crate) fn split_off_password(changes: &[Update]) -> (Vec<Update>, Vec<Update>) {
-    (changes.iter().cloned()).partition(|it| it.id != Id::REQUIREPASS)
 }
 
 /// Executes `CLUSTER CONFIG-SET` under the name and the permission of `CONFIG SET`.

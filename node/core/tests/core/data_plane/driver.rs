@@ -87,25 +87,34 @@ fn config_rewrite_omits_a_later_config_set_until_the_driver_has_applied_it() {
 }
 
 #[test]
-fn config_set_changes_the_password_only_after_the_driver_has_applied_the_other_options() {
-    let (mut rig, [admin]) = Rig::standalone("").with_clients();
-    rig.expect(admin, "ACL SETUSER default >old", "+OK\r\n");
-    rig.expect(admin, "AUTH old", "+OK\r\n");
-    let (users, file) = (rig.ask(admin, "ACL LIST"), rig.plane.rewritten_config(b""));
-    let set = "CONFIG SET requirepass new port 7777";
-    rig.options_refused = Some(NotApplied {
-        option: "port",
-        reason: "busy".into(),
-    });
-    rig.write(admin, &encode(set));
-    assert_eq!(rig.plane.rewritten_config(b""), file);
-    rig.drain();
-    assert_contains(&rig.read(admin), "-ERR CONFIG SET failed");
-    rig.expect(admin, "ACL LIST", &users);
+fn config_set_changes_the_password_at_once_and_restores_the_old_ones_if_it_is_refused() {
+    for passwords in [">old >older", "nopass"] {
+        let (mut rig, [admin]) = Rig::standalone("").with_clients();
+        rig.expect(
+            admin,
+            &format!("ACL SETUSER default {passwords}"),
+            "+OK\r\n",
+        );
+        let (users, file) = (rig.ask(admin, "ACL LIST"), rig.plane.rewritten_config(b""));
+        let set = "CONFIG SET requirepass new port 7777";
+        rig.options_refused = Some(NotApplied {
+            option: "port",
+            reason: "busy".into(),
+        });
+        rig.write(admin, &encode(set));
+        assert_eq!(rig.plane.rewritten_config(b""), file);
+        rig.drain();
+        assert_contains(&rig.read(admin), "-ERR CONFIG SET failed");
+        rig.expect(admin, "ACL LIST", &users);
 
-    rig.expect(admin, set, "+OK\r\n");
-    rig.expect_prefix(admin, "AUTH old", "-WRONGPASS");
-    rig.expect(admin, "AUTH new", "+OK\r\n");
+        // This client connects while the driver opens the port.
+        rig.write(admin, &encode(set));
+        let early = rig.client();
+        rig.expect_prefix(early, "GET key", "-NOAUTH");
+        rig.expect_output(admin, "+OK\r\n");
+        rig.expect_prefix(early, "AUTH old", "-WRONGPASS");
+        rig.expect(early, "AUTH new", "+OK\r\n");
+    }
 }
 
 #[test]

@@ -9,6 +9,7 @@ mod effects;
 mod file;
 mod permissions;
 mod reply;
+mod rollback;
 
 use std::sync::Arc;
 
@@ -19,6 +20,7 @@ use shoal_acl::{
 };
 use shoal_config::{Config, options, read_text};
 
+use self::rollback::PasswordRollback;
 use super::pubsub::Topic;
 use super::{Clients, Flags, Session};
 use crate::data_plane::base::{Call, ClientId, LogLevel, Outbox, Redaction, encoded_len, path_of};
@@ -43,6 +45,8 @@ pub(crate) struct Access {
     /// Whether these are the users of the Sentinel port. They are unrelated to the data port's users,
     /// even if they have the same names.
     is_sentinel_port: bool,
+    /// Present while the driver may still refuse a `CONFIG SET` that has changed `requirepass`.
+    rollback: Option<PasswordRollback>,
 }
 
 /// Counts of ACL denials by reason.
@@ -98,6 +102,7 @@ impl Access {
             tokens: PasswordGenerator::new(secret),
             denials: Denials::default(),
             is_sentinel_port: false,
+            rollback: None,
         }
     }
 
@@ -243,13 +248,16 @@ impl Access {
         users_removed(self, &removed, issuer, clients, outbox) || lost_channel
     }
 
-    /// Returns each user as a `user` directive, without the leading keyword.
+    /// Returns each user as a `user` directive, without the leading keyword. A password that the
+    /// driver may still refuse is left out.
     pub(crate) fn lines(&self) -> Vec<Vec<u8>> {
+        let mut users = self.users.clone();
+        if let Some(rollback) = &self.rollback {
+            rollback.apply(&mut users);
+        }
         let line = |line: Vec<u8>| line.strip_prefix(b"user ").map(<[u8]>::to_vec);
-        let users = self.users.iter();
-        users
-            .filter_map(|user| line(user.line(self.users.policy())))
-            .collect()
+        let lines = users.iter().map(|user| user.line(users.policy()));
+        lines.filter_map(line).collect()
     }
 
     /// Applies `CONFIG SET requirepass`.
@@ -261,6 +269,25 @@ impl Access {
     ) {
         let changed = self.users.set_default_password(password);
         self.user_changed(&changed, ClientId::REPLAY, clients, outbox);
+    }
+
+    /// Remembers the `default` user from `before` a password change that the driver may refuse.
+    pub(crate) fn await_password(&mut self, before: Arc<User>) {
+        let after = Arc::clone(self.users.default_user());
+        self.rollback = Some(PasswordRollback { before, after });
+    }
+
+    /// Ends [`Self::await_password`], and restores the earlier passwords if the change `is_refused`.
+    pub(crate) fn finish_password(
+        &mut self,
+        is_refused: bool,
+        clients: &mut Clients,
+        outbox: &mut Outbox,
+    ) {
+        let rollback = self.rollback.take().filter(|_| is_refused);
+        if let Some(changed) = rollback.and_then(|it| it.apply(&mut self.users)) {
+            self.user_changed(&changed, ClientId::REPLAY, clients, outbox);
+        }
     }
 
     /// Applies an ACL user's changed rules to the clients authenticated as that user.
