@@ -36,7 +36,8 @@ pub(crate) async fn apply_changes(
             // `CONFIG SET` failed, so the data plane has restored the old option values in its
             // configuration. Apply the options again, to roll back those that took effect before
             // the failure. The next `CONFIG SET` may have run already, and its value may fail too.
-            for option in options.chunks(1) {
+            // The reverse order frees a port before an earlier option needs it again.
+            for option in options.chunks(1).rev() {
                 let _ = apply_all(&data, &mut accepting, option).await;
             }
         }
