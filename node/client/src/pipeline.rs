@@ -82,10 +82,16 @@ impl Pipeline {
     #[cfg(feature = "redis")]
     pub(crate) async fn replies(&mut self) -> Result<Vec<shoal_resp::Frame>, Error> {
         let answers = Vec::from_iter(self.run().await?);
-        if answers.iter().any(|(_, it)| it.is_err()) {
-            return Tally::default().list(answers.into_iter());
-        }
-        Ok(answers.into_iter().filter_map(|(_, it)| it.ok()).collect())
+        let Some(failure) = answers.iter().find_map(|(_, it)| it.as_ref().err()) else {
+            return Ok(answers.into_iter().filter_map(|(_, it)| it.ok()).collect());
+        };
+        let failure = Error::from_failure(failure);
+        let result = Tally::default().list(answers.into_iter());
+        // An earlier error reply must not hide the failure.
+        result.map_err(|error| match error.kind() {
+            crate::ErrorKind::Reply => failure.with_applied(error.applied()),
+            _ => error,
+        })
     }
 
     async fn run(&mut self) -> Result<impl Iterator<Item = (Effect, Answer)> + use<>, Error> {

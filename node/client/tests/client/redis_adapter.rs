@@ -129,6 +129,12 @@ fn error_of_a_pipeline_describes_all_its_commands() {
         assert_eq!(client.get("b").await.unwrap().as_deref(), Some("1"));
         let applied = Error::from_redis(&error).map(Error::applied);
         assert_eq!(applied, Some(Applied::Maybe));
+
+        let mut with_error_reply = pipe();
+        with_error_reply.lpush("b", 1).incr("a", 1);
+        let later = with_error_reply.exec_async(&mut client).await.unwrap_err();
+        let kind = |error| Error::from_redis(error).map(Error::kind);
+        assert_eq!(kind(&later), kind(&error));
     });
 }
 
