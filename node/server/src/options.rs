@@ -33,14 +33,26 @@ pub(crate) async fn apply_changes(
         let now = data.clock.now();
         data.call(|plane| plane.options_applied(now, ticket, result));
         if failed {
-            // `CONFIG SET` failed, so the data plane has restored the old option values in its
-            // configuration. Apply the options again, to roll back those that took effect before
-            // the failure. The next `CONFIG SET` may have run already, and its value may fail too.
-            // The reverse order frees a port before an earlier option needs it again.
-            for option in options.chunks(1).rev() {
-                let _ = apply_all(&data, &mut accepting, option).await;
-            }
+            roll_back(&data, &mut accepting, options).await;
         }
+    }
+}
+
+/// Applies `options` again after the data plane has restored their old values.
+///
+/// One option can fail until another has been restored, for example because that one holds its
+/// port, so the failed ones are retried as long as any succeeds.
+async fn roll_back(data: &Data, accepting: &mut Accepting, mut options: Vec<DriverOption>) {
+    loop {
+        let (count, mut failed) = (options.len(), Vec::new());
+        for option in options {
+            let result = apply_all(data, accepting, std::slice::from_ref(&option)).await;
+            failed.extend(result.is_err().then_some(option));
+        }
+        if failed.len() == count {
+            return;
+        }
+        options = failed;
     }
 }
 

@@ -140,6 +140,27 @@ fn config_rewrite_during_a_failing_config_set_saves_the_old_value() {
 }
 
 #[test]
+fn failed_config_set_is_rolled_back_even_if_the_next_one_fails_too() {
+    let test = Test::new();
+    let node = test.start("a", "");
+    fs::create_dir(test.path("a/next")).unwrap();
+    let holder = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let busy = holder.local_addr().unwrap().port();
+    let mut client = connect(&node);
+    // Both commands arrive during the sleep, so the second runs before the rollback of the first.
+    let first = format!("CONFIG SET dir next loglevel nothing port {busy}");
+    for command in ["DEBUG SLEEP 0.1", &first, "CONFIG SET dir missing"] {
+        client.send(Vec::from_iter(command.split(' '))).unwrap();
+    }
+    for expected in ["OK", "-ERR CONFIG SET failed", "-ERR CONFIG SET failed"] {
+        let reply = text_of(&client.receive().unwrap());
+        assert!(reply.starts_with(expected), "{reply}");
+    }
+    ok(&node, "DEBUG LOG marker");
+    assert!(test.log("a").contains("DEBUG LOG: marker"));
+}
+
+#[test]
 fn maxmemory_ignores_memory_of_other_nodes_in_same_process() {
     let test = Test::new();
     let (small, large) = (test.start("a", "maxmemory 4mb"), test.start("b", ""));
