@@ -112,6 +112,28 @@ impl Tally {
         self.finish(replies)
     }
 
+    /// Like [`Self::list`], but fails only if a reply is missing or unconfirmed.
+    #[cfg(feature = "redis")]
+    pub(crate) fn list_with_error_replies(
+        mut self,
+        results: impl Iterator<Item = (Effect, Answer)>,
+    ) -> Result<Frame, Error> {
+        let replies =
+            Frame::array(
+                results.map(|(effect, answer)| match self.note_confirmation(answer) {
+                    Ok(reply) if reply.as_error().is_some() => {
+                        let earlier = self.first_error.take();
+                        self.add(effect, Ok(reply.clone()));
+                        self.first_error = earlier;
+                        reply
+                    }
+                    answer => self.add(effect, answer),
+                }),
+            );
+        let applied = self.applied.unwrap_or(Applied::No);
+        self.finish(replies).map_err(|it| it.with_applied(applied))
+    }
+
     /// Converts `reply` if no command has failed. An error describes the commands as a whole.
     pub(crate) fn finish<T: FromReply>(self, reply: Frame) -> Result<T, Error> {
         let applied = self.applied.unwrap_or(Applied::No);

@@ -77,21 +77,10 @@ impl Pipeline {
         Ok(answers.map(|(effect, it)| effect.convert(it)).collect())
     }
 
-    /// Runs the commands, and returns all replies, including error replies. If a reply is missing or
-    /// unconfirmed, the error describes the pipeline as a whole.
+    /// Runs the commands, and returns the array of their replies, which includes error replies.
     #[cfg(feature = "redis")]
-    pub(crate) async fn replies(&mut self) -> Result<Vec<shoal_resp::Frame>, Error> {
-        let answers = Vec::from_iter(self.run().await?);
-        let Some(failure) = answers.iter().find_map(|(_, it)| it.as_ref().err()) else {
-            return Ok(answers.into_iter().filter_map(|(_, it)| it.ok()).collect());
-        };
-        let failure = Error::from_failure(failure);
-        let result = Tally::default().list(answers.into_iter());
-        // An earlier error reply must not hide the failure.
-        result.map_err(|error| match error.kind() {
-            crate::ErrorKind::Reply => failure.with_applied(error.applied()),
-            _ => error,
-        })
+    pub(crate) async fn replies(&mut self) -> Result<shoal_resp::Frame, Error> {
+        Tally::default().list_with_error_replies(self.run().await?)
     }
 
     async fn run(&mut self) -> Result<impl Iterator<Item = (Effect, Answer)> + use<>, Error> {

@@ -39,8 +39,11 @@ impl ConnectionLike for Client {
             let mut own = self.pipeline();
             commands.for_each(|command| _ = own.add(command));
             let replies = own.replies().await.map_err(to_error)?;
-            let wanted = replies.iter().skip(offset).take(count);
-            wanted.map(|it| to_value(it, DEPTH_MAX)).collect()
+            let wanted = replies.as_items().unwrap_or_default().iter().skip(offset);
+            wanted
+                .take(count)
+                .map(|it| to_value(it, DEPTH_MAX))
+                .collect()
         })
     }
 

@@ -146,3 +146,16 @@ fn script_is_loaded_by_a_client_that_waits_for_replicas() {
         assert_eq!(script.key("a").invoke_async(&mut client).await, Ok(1));
     });
 }
+
+#[test]
+fn error_reply_in_a_pipeline_does_not_hide_an_unconfirmed_write() {
+    simulate(1, 3, async |network| {
+        let client = network.client().await;
+        let mut client = client.with_wait(1, Duration::from_millis(50));
+        let mut pipeline = pipe();
+        pipeline.set("a", "x").lpush("a", 1);
+        let error = pipeline.exec_async(&mut client).await.unwrap_err();
+        let kind = Error::from_redis(&error).map(Error::kind);
+        assert_eq!(kind, Some(shoal_client_tokio::ErrorKind::Unconfirmed));
+    });
+}
