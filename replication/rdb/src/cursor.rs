@@ -93,11 +93,13 @@ impl<'a> Cursor<'a> {
         self.position.saturating_add(self.inflated)
     }
 
+    #[inline]
     pub(crate) fn take(&mut self, len: usize) -> Result<&'a [u8], Stop> {
         let range = self.take_range(len)?;
         self.bytes.get(range).ok_or(Stop::Incomplete)
     }
 
+    #[inline]
     fn take_range(&mut self, len: usize) -> Result<Range<usize>, Stop> {
         let end = self
             .position
@@ -112,6 +114,7 @@ impl<'a> Cursor<'a> {
         self.take(N)?.first_chunk().copied().ok_or(Stop::Incomplete)
     }
 
+    #[inline]
     pub(crate) fn byte(&mut self) -> Result<u8, Stop> {
         self.array::<1>().map(|[byte]| byte)
     }
@@ -132,6 +135,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Reads a length-encoded integer, rejecting the special string encodings.
+    #[inline]
     pub(crate) fn number(&mut self) -> Result<u64, Stop> {
         let at = self.position;
         match self.length()? {
@@ -172,6 +176,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
+    #[inline]
     fn within_limit(&self, len: u64, at: usize) -> Result<usize, Stop> {
         let max = self.string_max;
         let too_long = Stop::bad(RdbErrorKind::StringTooLong { len, max }, at);

@@ -101,6 +101,7 @@ impl Input {
         self.front.len() + self.back.len()
     }
 
+    #[inline]
     pub(crate) fn as_slice(&self) -> &[u8] {
         if self.front.is_empty() {
             &self.back
@@ -109,6 +110,7 @@ impl Input {
         }
     }
 
+    #[inline]
     pub(crate) fn cursor(&self) -> Cursor<'_> {
         Cursor::new(self.as_slice(), self.string_max)
     }
@@ -116,14 +118,26 @@ impl Input {
     /// Passes the unconsumed input to `read`, and then marks the first `len` bytes of the input as
     /// consumed.
     pub(crate) fn consume<R>(&mut self, len: usize, read: impl FnOnce(&Bytes) -> R) -> R {
+        let result = read(self.shared());
+        self.advance(len);
+        result
+    }
+
+    /// Returns the unconsumed input in a form that decoded strings can share.
+    #[inline(always)]
+    pub(crate) fn shared(&mut self) -> &Bytes {
         if self.front.is_empty() {
             self.front = self.take_all();
             self.not_checksummed = self.front.clone();
         }
-        let result = read(&self.front);
+        &self.front
+    }
+
+    /// Marks the first `len` bytes of [`Self::shared`] as consumed.
+    #[inline(always)]
+    pub(crate) fn advance(&mut self, len: usize) {
         self.front.advance(len.min(self.front.len()));
         self.offset += len as u64;
-        result
     }
 
     /// Returns the checksum of all consumed bytes.

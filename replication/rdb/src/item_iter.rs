@@ -73,6 +73,7 @@ impl<R: Read> ItemIter<R> {
 impl<R: Read> Iterator for ItemIter<R> {
     type Item = io::Result<Item>;
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         while !self.has_failed {
             let progress = match self.reader.next() {

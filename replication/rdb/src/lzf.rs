@@ -61,7 +61,7 @@ pub fn decompress(input: &[u8], len: usize) -> Result<Vec<u8>, LzfError> {
     if len > input.len().saturating_mul(EXPANSION_MAX) {
         return Err(LzfError::WrongLength);
     }
-    let (mut output, mut written) = (vec![0; len], 0);
+    let (mut output, mut written) = (zeros(len), 0);
     let mut rest = input;
     while let Some((&control, after)) = rest.split_first() {
         rest = after;
@@ -77,6 +77,17 @@ pub fn decompress(input: &[u8], len: usize) -> Result<Vec<u8>, LzfError> {
     } else {
         Err(LzfError::WrongLength)
     }
+}
+
+/// Returns `len` zeros.
+fn zeros(len: usize) -> Vec<u8> {
+    if len > 1024 {
+        return vec![0; len];
+    }
+    // glibc's `calloc` bypasses the thread's cache of small blocks.
+    let mut zeros = Vec::with_capacity(len);
+    zeros.resize(len, 0);
+    zeros
 }
 
 /// Decompresses the start of `input` onto `output`, until that has grown by `goal` bytes or the next

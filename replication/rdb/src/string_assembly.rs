@@ -10,7 +10,7 @@ use crate::input::Input;
 use crate::lzf::{self, LzfError};
 
 /// A string of more bytes is assembled, and one step decodes about this many.
-const STEP: usize = 1024 * 1024;
+pub(crate) const STEP: usize = 1024 * 1024;
 
 /// A long string that is partly decoded.
 #[derive(Debug)]

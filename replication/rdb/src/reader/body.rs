@@ -18,7 +18,7 @@ use crate::item::{Attributes, Item};
 use crate::module::{self, ModuleName};
 use crate::record::text;
 use crate::skip::{Skipper, unsupported};
-use crate::string_assembly::StringAssembly;
+use crate::string_assembly::{self, StringAssembly};
 use crate::types::{VERSION_MAX, ValueType, opcode};
 use crate::value::Value;
 use crate::writer::VERSION_VALKEY;
@@ -35,6 +35,32 @@ pub(super) struct Partial {
 }
 
 impl Reader {
+    /// Returns the next item if it is a complete and valid entry with a short string value.
+    /// Otherwise, consumes nothing.
+    ///
+    /// Such entries are the most common items, and passing one through the results of the general
+    /// steps takes longer than decoding it.
+    #[inline(always)]
+    pub(super) fn short_string(&mut self) -> Option<Item> {
+        let mut cursor = self.cursor();
+        let is_next = matches!(self.state, State::Body) && self.notice.is_none();
+        if !is_next || cursor.byte().ok()? != ValueType::String.id() {
+            return None;
+        }
+        let (key, value) = (cursor.string().ok()?, cursor.string().ok()?);
+        if cursor.decoded_size() > string_assembly::STEP {
+            return None;
+        }
+        let (used, bytes) = (cursor.position(), self.input.shared());
+        let (key, value) = (text(&key, bytes).ok()?, text(&value, bytes).ok()?);
+        self.input.advance(used);
+        Some(Item::Entry {
+            key,
+            value: Value::String(value),
+            attributes: core::mem::take(&mut self.attributes),
+        })
+    }
+
     pub(super) fn body(&mut self) -> Result<Step, Stop> {
         let mut cursor = self.cursor();
         let code = cursor.byte()?;

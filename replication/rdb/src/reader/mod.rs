@@ -223,7 +223,16 @@ impl Reader {
     /// # Errors
     /// Returns [`RdbError`] if the input is invalid. All later calls return the same error.
     #[allow(clippy::should_implement_trait)] // Unlike an iterator, it resumes after `None`.
+    #[inline]
     pub fn next(&mut self) -> Result<Option<Item>, RdbError> {
+        match self.short_string() {
+            Some(entry) => Ok(Some(entry)),
+            None => self.run_steps(),
+        }
+    }
+
+    #[inline(never)]
+    fn run_steps(&mut self) -> Result<Option<Item>, RdbError> {
         if let Some(notice) = self.notice.take() {
             return Ok(Some(notice));
         }
@@ -334,6 +343,7 @@ impl Reader {
         error
     }
 
+    #[inline]
     fn cursor(&self) -> Cursor<'_> {
         self.input.cursor()
     }
