@@ -118,6 +118,21 @@ fn config_set_changes_the_password_at_once_and_restores_the_old_ones_if_it_is_re
 }
 
 #[test]
+fn refused_config_set_keeps_a_password_that_was_added_meanwhile() {
+    let (mut rig, [setter, other]) = Rig::standalone("").with_clients();
+    rig.expect(setter, "ACL SETUSER default >old", "+OK\r\n");
+    rig.options_refused = Some(NotApplied {
+        option: "port",
+        reason: "busy".into(),
+    });
+    rig.write(setter, &encode("CONFIG SET requirepass new port 7777"));
+    rig.expect(other, "ACL SETUSER default >added", "+OK\r\n");
+    rig.expect_prefix(other, "AUTH new", "-WRONGPASS");
+    rig.expect(other, "AUTH old", "+OK\r\n");
+    rig.expect(other, "AUTH added", "+OK\r\n");
+}
+
+#[test]
 fn config_set_rolls_back_all_options_if_the_new_port_cannot_be_bound() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let both = "CONFIG SET maxclients 77 port 7777";

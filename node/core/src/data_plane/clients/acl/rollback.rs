@@ -15,24 +15,28 @@ pub(super) struct PasswordRollback {
 }
 
 impl PasswordRollback {
-    /// Restores the passwords in `users`, unless an ACL command has changed them again.
+    /// Restores the passwords in `users`. Keeps those that an ACL command has added meanwhile, and
+    /// does nothing if such a command has replaced the refused one.
     pub(super) fn apply(&self, users: &mut Users) -> Option<Changed> {
-        if password_rules(users.default_user()) != password_rules(&self.after) {
+        let (current, refused) = (users.default_user(), self.after.passwords());
+        if is_open(current) != is_open(&self.after)
+            || !refused.iter().all(|it| current.passwords().contains(it))
+        {
             return None;
         }
-        let rules = password_rules(&self.before);
-        let rules = Vec::from_iter(rules.iter().map(Vec::as_slice));
+        let added = current.passwords().iter();
+        let added = added.filter(|it| !refused.contains(it));
+        let hashes = self.before.passwords().iter().chain(added);
+        let hashes = Vec::from_iter(hashes.map(|it| [b"#", it.as_bytes()].concat()));
+        let mut rules: Vec<&[u8]> = match is_open(&self.before) {
+            true => vec![b"nopass"],
+            false => vec![b"resetpass"],
+        };
+        rules.extend(hashes.iter().map(Vec::as_slice));
         users.set(b"default", &rules).ok()
     }
 }
 
-/// Returns the rules that give a user exactly the passwords of `user`.
-fn password_rules(user: &User) -> Vec<Vec<u8>> {
-    let first: &[u8] = match user.flags().contains(UserFlags::NOPASS) {
-        true => b"nopass",
-        false => b"resetpass",
-    };
-    let hashes = user.passwords().iter();
-    let hashes = hashes.map(|hash| [b"#", hash.as_bytes()].concat());
-    [first.to_vec()].into_iter().chain(hashes).collect()
+const fn is_open(user: &User) -> bool {
+    user.flags().contains(UserFlags::NOPASS)
 }
