@@ -80,6 +80,7 @@ pub fn decompress(input: &[u8], len: usize) -> Result<Vec<u8>, LzfError> {
 }
 
 /// Returns `len` zeros.
+#[allow(clippy::slow_vector_initialization)] // The suggested form calls `calloc`.
 fn zeros(len: usize) -> Vec<u8> {
     if len > 1024 {
         return vec![0; len];
