@@ -98,9 +98,9 @@ fn through_lua(frame: &Frame, version: Version) -> String {
         }
         Frame::Set(items) => {
             let members = items.iter().map(|item| (item, &Frame::Boolean(true)));
-            format!("~{:?}", table(members, version))
+            format!("~{{{}}}", table(members, version))
         }
-        Frame::Map(pairs) => format!("%{:?}", table(pairs.iter(), version)),
+        Frame::Map(pairs) => format!("%{{{}}}", table(pairs.iter(), version)),
         Frame::Double(number) if number.is_nan() => "nan".to_owned(),
         other => format!("{other:?}"),
     }
@@ -108,10 +108,7 @@ fn through_lua(frame: &Frame, version: Version) -> String {
 
 /// Models a Lua table: keys are unique, a nil key is skipped, and a nil value removes its key. Keys
 /// that are tables compare by identity.
-fn table<'a>(
-    pairs: impl Iterator<Item = (&'a Frame, &'a Frame)>,
-    version: Version,
-) -> Vec<(String, String)> {
+fn table<'a>(pairs: impl Iterator<Item = (&'a Frame, &'a Frame)>, version: Version) -> String {
     let mut table = BTreeMap::new();
     for (index, (key, value)) in pairs.enumerate() {
         let name = match key {
@@ -130,7 +127,9 @@ fn table<'a>(
     }
     let mut pairs: Vec<(String, String)> = table.into_values().collect();
     pairs.sort();
-    pairs
+    // Escaping the texts with `Debug` would double their length at each level of nesting.
+    let pairs = pairs.iter().map(|(key, value)| format!("{key}: {value}"));
+    Vec::from_iter(pairs).join(", ")
 }
 
 fn through_float(number: i64) -> i64 {
