@@ -150,6 +150,9 @@ impl Decoder for RespCodec {
     #[inline]
     fn decode(&mut self, input: &mut BytesMut) -> io::Result<Option<Frame>> {
         let frame = self.decoder.decode(input);
+        if matches!(frame, Ok(None)) {
+            move_to_front(input);
+        }
         frame.map_err(|error| io::Error::new(ErrorKind::InvalidData, error))
     }
 
@@ -171,6 +174,13 @@ impl Encoder<Frame> for RespCodec {
     fn encode(&mut self, frame: Frame, out: &mut BytesMut) -> io::Result<()> {
         self.encode_into(&frame, out)
     }
+}
+
+/// Moves the start of an incomplete frame to the front of its buffer, if no frame shares the buffer
+/// any more. Otherwise the move would happen when the buffer is full, and would copy more.
+fn move_to_front(input: &mut BytesMut) {
+    let spare = input.capacity() - input.len();
+    let _ = input.try_reclaim(spare + 1);
 }
 
 /// Like [`BufMut::put_slice`], but fails instead of panicking.

@@ -154,3 +154,20 @@ fn debug_omits_a_partly_decoded_command() {
     assert!(codec.decode(&mut input).unwrap().is_none());
     assert!(!format!("{codec:?}").contains("secret"));
 }
+
+#[test]
+fn incomplete_frame_moves_to_the_front_of_an_unshared_buffer() {
+    let (mut codec, mut input) = (RespCodec::default(), BytesMut::with_capacity(64));
+    let front = input.as_ptr();
+    input.extend_from_slice(b"$5\r\nfirst\r\n$6\r\nsec");
+    let first = codec.decode(&mut input).unwrap();
+    assert_eq!(codec.decode(&mut input).unwrap(), None);
+    assert_eq!(first, Some(Frame::bulk("first")));
+
+    drop(first);
+    assert_eq!(codec.decode(&mut input).unwrap(), None);
+    assert_eq!((input.as_ptr(), &input[..]), (front, &b"sec"[..]));
+    input.extend_from_slice(b"ond\r\n");
+    let second = codec.decode(&mut input).unwrap();
+    assert_eq!(second, Some(Frame::bulk("second")));
+}
