@@ -21,8 +21,8 @@ const BASE: u64 = 512 * 1024;
 /// The bytes that a save may need beyond its contents, for partial blocks and the directory.
 const SLACK: u64 = 16 * 1024;
 
-/// Locked from the release of space until the reserve has taken it back.
-static RELEASED: Mutex<()> = Mutex::new(());
+/// Locked while the reserve changes its size, and from a release of space until the next refill.
+static RESIZING: Mutex<()> = Mutex::new(());
 
 /// The file that holds the reserved space.
 #[derive(Clone, Debug)]
@@ -38,7 +38,7 @@ impl Reserve {
 
     /// Waits while a save uses released space. A retried AOF write would take that space for good.
     pub(super) fn wait_for_refill() {
-        drop(lock(&RELEASED));
+        drop(lock(&RESIZING));
     }
 
     /// Calls `save`, which writes `len` bytes, and again with more free space while the disk is
@@ -75,7 +75,7 @@ impl Reserve {
     ) -> io::Result<T> {
         Self::wait_for_refill();
         let mut result = save(false);
-        let _released = result.as_ref().is_err_and(is_full).then(|| lock(&RELEASED));
+        let _resizing = lock(&RESIZING);
         while result.as_ref().is_err_and(is_full) && self.release(len + SLACK, kept).is_ok() {
             result = save(true);
         }
@@ -147,12 +147,27 @@ mod tests {
     }
 
     #[test]
+    fn simultaneous_saves_fill_the_reserve_once() {
+        for _ in 0..10 {
+            let directory = tempfile::tempdir().unwrap();
+            let reserve = Reserve::beside(&directory.path().join("nodes.conf"));
+            let barrier = std::sync::Barrier::new(4);
+            std::thread::scope(|scope| {
+                for _ in 0..4 {
+                    scope.spawn(|| reserve.save(0, |_| Ok(barrier.wait())).unwrap());
+                }
+            });
+            assert_eq!(reserve.open().unwrap().1, NODES_CONF_BASE + BASE);
+        }
+    }
+
+    #[test]
     fn only_nodes_conf_gets_the_whole_reserve_and_other_writers_wait() {
         let directory = tempfile::tempdir().unwrap();
         let reserve = Reserve::beside(&directory.path().join("nodes.conf"));
         reserve.save(100, |_| Ok(())).unwrap();
         let needs_most = |was_full: bool| {
-            assert!(!was_full || RELEASED.try_lock().is_err());
+            assert!(!was_full || RESIZING.try_lock().is_err());
             let fits = reserve.open()?.1 < NODES_CONF_BASE;
             fits.then_some(()).ok_or(ErrorKind::StorageFull.into())
         };
