@@ -259,8 +259,10 @@ fn managed_node_with_a_full_disk_saves_shared_settings_and_restarts() {
              --cluster-seeds {founders} --cluster-founders {founders} --cluster-autopilot-replicas 0",
             dir.display()
         );
-        let command = shoal_command(&crate::harness::words(&line));
-        shoal_testkit::Server::spawn(command, port, tempfile::tempdir().unwrap())
+        let home = tempfile::tempdir().unwrap();
+        let mut command = shoal_command(&crate::harness::words(&line));
+        command.arg("--logfile").arg(home.path().join("log.txt"));
+        shoal_testkit::Server::spawn(command, port, home)
     };
     let mut server = start(ports[0], &disk.path);
     let others = [ports[1], ports[2]].map(|port| start(port, Path::new(".")));
@@ -274,8 +276,9 @@ fn managed_node_with_a_full_disk_saves_shared_settings_and_restarts() {
         let reply = Client::try_connect(server.port)?.try_text(&["SET", &key, "value"])?;
         (reply == "OK").then_some(key)
     });
-    disk.fill(256);
     let mut client = server.client();
+    wait_for_fsync(&mut client);
+    disk.fill(256);
     while set_large(&mut client, &format!("{old}large"), 1) == "OK" {}
     for round in 0..20 {
         // Take the last block, and any space that the previous save has left.
@@ -295,11 +298,13 @@ fn managed_node_with_a_full_disk_saves_shared_settings_and_restarts() {
     let reserve = disk.path.join("nodes.conf.reserve");
     let reserved = || fs::metadata(&reserve).unwrap().len() as usize;
     let pattern = format!("~{}", "k".repeat(reserved() - (64 << 10)));
-    crate::harness::wait_for_long("the voters to accept the edit", || {
+    let transient = ["-TRYAGAIN", "-CLUSTERDOWN", "-ERR The voters have not"];
+    let reply = crate::harness::wait_for_long("the voters to accept the edit", || {
         let edit = ["ACL", "SETUSER", "large", &pattern];
         let reply = others[0].client().text(&edit);
-        !reply.starts_with("-TRYAGAIN") && !reply.starts_with("-CLUSTERDOWN")
+        (!transient.iter().any(|it| reply.starts_with(it))).then_some(reply)
     });
+    assert!(reply == "OK" || reply.contains("is committed"), "{reply}");
     wait_for_reply(&server, &["ACL", "USERS"], "large");
     assert!(reserved() > 128 << 10, "{}", reserved());
 }
