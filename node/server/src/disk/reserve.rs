@@ -21,8 +21,11 @@ const BASE: u64 = 512 * 1024;
 /// The bytes that a save may need beyond its contents, for partial blocks and the directory.
 const SLACK: u64 = 16 * 1024;
 
-/// Locked while the reserve changes its size, and from a release of space until the next refill.
+/// Locked while the reserve changes its size.
 static RESIZING: Mutex<()> = Mutex::new(());
+/// Locked from the release of space until the reserve has taken it back. Writers of data files wait
+/// only for this lock, because nodes.conf can be on another disk, which must not delay them.
+static RELEASED: Mutex<()> = Mutex::new(());
 
 /// The file that holds the reserved space.
 #[derive(Clone, Debug)]
@@ -38,7 +41,7 @@ impl Reserve {
 
     /// Waits while a save uses released space. A retried AOF write would take that space for good.
     pub(super) fn wait_for_refill() {
-        drop(lock(&RESIZING));
+        drop(lock(&RELEASED));
     }
 
     /// Calls `save`, which writes `len` bytes, and again with more free space while the disk is
@@ -76,6 +79,7 @@ impl Reserve {
         Self::wait_for_refill();
         let mut result = save(false);
         let _resizing = lock(&RESIZING);
+        let _released = result.as_ref().is_err_and(is_full).then(|| lock(&RELEASED));
         while result.as_ref().is_err_and(is_full) && self.release(len + SLACK, kept).is_ok() {
             result = save(true);
         }
@@ -162,12 +166,28 @@ mod tests {
     }
 
     #[test]
+    fn stalled_refill_delays_no_other_writer_if_no_space_was_released() {
+        let directory = tempfile::tempdir().unwrap();
+        let reserve = Reserve::beside(&directory.path().join("nodes.conf"));
+        // A write to this pipe blocks until its reader is closed.
+        let pipe = directory.path().join("nodes.conf.reserve");
+        let created = std::process::Command::new("mkfifo").arg(&pipe).status();
+        assert!(created.unwrap().success());
+        std::thread::scope(|scope| {
+            scope.spawn(|| reserve.save(0, |_| Ok(())).unwrap());
+            let _reader = File::open(&pipe).unwrap();
+            let writer = scope.spawn(Reserve::wait_for_refill);
+            shoal_testkit::wait_for("the other writer", || writer.is_finished());
+        });
+    }
+
+    #[test]
     fn only_nodes_conf_gets_the_whole_reserve_and_other_writers_wait() {
         let directory = tempfile::tempdir().unwrap();
         let reserve = Reserve::beside(&directory.path().join("nodes.conf"));
         reserve.save(100, |_| Ok(())).unwrap();
         let needs_most = |was_full: bool| {
-            assert!(!was_full || RESIZING.try_lock().is_err());
+            assert!(!was_full || RELEASED.try_lock().is_err());
             let fits = reserve.open()?.1 < NODES_CONF_BASE;
             fits.then_some(()).ok_or(ErrorKind::StorageFull.into())
         };
