@@ -176,8 +176,9 @@ impl Encoder<Frame> for RespCodec {
     }
 }
 
-/// Moves the start of an incomplete frame to the front of its buffer, if no frame shares the buffer
-/// any more. Otherwise the move would happen when the buffer is full, and would copy more.
+/// Moves the start of an incomplete frame to the front of its buffer, if it fits into the consumed
+/// space and no frame shares the buffer any more. Otherwise the move would happen when the buffer is
+/// full, and would copy more.
 fn move_to_front(input: &mut BytesMut) {
     let spare = input.capacity() - input.len();
     let _ = input.try_reclaim(spare + 1);
