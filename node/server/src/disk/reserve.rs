@@ -166,13 +166,15 @@ mod tests {
     }
 
     #[test]
+    #[cfg(target_os = "linux")]
     fn stalled_refill_delays_no_other_writer_if_no_space_was_released() {
+        use rustix::fs::{CWD, Mode, mkfifoat};
+
         let directory = tempfile::tempdir().unwrap();
         let reserve = Reserve::beside(&directory.path().join("nodes.conf"));
         // A write to this pipe blocks until its reader is closed.
         let pipe = directory.path().join("nodes.conf.reserve");
-        let created = std::process::Command::new("mkfifo").arg(&pipe).status();
-        assert!(created.unwrap().success());
+        mkfifoat(CWD, &pipe, Mode::RUSR | Mode::WUSR).unwrap();
         std::thread::scope(|scope| {
             scope.spawn(|| reserve.save(0, |_| Ok(())).unwrap());
             let _reader = File::open(&pipe).unwrap();
