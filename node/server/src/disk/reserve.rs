@@ -178,8 +178,13 @@ mod tests {
         std::thread::scope(|scope| {
             scope.spawn(|| reserve.save(0, |_| Ok(())).unwrap());
             let _reader = File::open(&pipe).unwrap();
-            let writer = scope.spawn(Reserve::wait_for_refill);
-            shoal_testkit::wait_for("the other writer", || writer.is_finished());
+            let (finish, finished) = std::sync::mpsc::channel();
+            scope.spawn(move || {
+                Reserve::wait_for_refill();
+                finish.send(())
+            });
+            let timeout = std::time::Duration::from_secs(20);
+            finished.recv_timeout(timeout).unwrap();
         });
     }
 
