@@ -31,13 +31,21 @@ fn any_node_failed(events: &[TimedEvent]) -> bool {
 }
 
 #[test]
-fn all_built_in_scenarios_pass() {
-    // The autopilot's scenario takes longer than all others together.
-    let skipped = shoal_testkit::by_tier(Some(BuiltInScenario::Autopilot), None);
-    for built_in in BuiltInScenario::all().filter(|it| Some(*it) != skipped) {
-        let (report, _) = run(1, 10, built_in);
-        assert!(report.idle.packets > 0, "{built_in}: no bus traffic");
-    }
+fn built_in_scenarios_without_the_autopilot_pass() {
+    BuiltInScenario::all()
+        .filter(|built_in| *built_in != BuiltInScenario::Autopilot)
+        .for_each(check_passes);
+}
+
+#[test]
+#[ignore = "slow"]
+fn built_in_scenario_of_the_autopilot_passes() {
+    check_passes(BuiltInScenario::Autopilot);
+}
+
+fn check_passes(built_in: BuiltInScenario) {
+    let (report, _) = run(1, 10, built_in);
+    assert!(report.idle.packets > 0, "{built_in}: no bus traffic");
 }
 
 /// Covers code that runs only above 100 nodes: the simulator delivers packets in batches and

@@ -69,18 +69,18 @@ fn run_all(create: fn(u64) -> CommandRun) {
 }
 
 #[test]
-fn random_commands_pass_with_sync_replication() {
+fn random_commands_pass_with_sync_replication_for_all_seeds() {
     run_all(CommandRun::from_seed);
 }
 
 #[test]
-fn random_commands_pass_without_sync_replication() {
+fn random_commands_pass_without_sync_replication_for_all_seeds() {
     run_all(|seed| CommandRun::from_seed(seed).with_mode_off());
 }
 
 /// Even seeds have synchronous replication.
 #[test]
-fn random_commands_pass_with_extensions() {
+fn random_commands_pass_with_extensions_for_all_seeds() {
     run_all(|seed| match seed % 2 {
         0 => CommandRun::from_seed(seed).with_extensions(extensions()),
         _ => CommandRun::from_seed(seed)

@@ -63,18 +63,18 @@ fn run_all(create: fn(u64) -> ProxyRun) {
 }
 
 #[test]
-fn proxy_runs_pass_with_sync_replication() {
+fn proxy_runs_pass_with_sync_replication_for_all_seeds() {
     run_all(ProxyRun::from_seed);
 }
 
 #[test]
-fn proxy_runs_pass_without_sync_replication() {
+fn proxy_runs_pass_without_sync_replication_for_all_seeds() {
     run_all(|seed| ProxyRun::from_seed(seed).with_mode_off());
 }
 
 /// Even seeds have synchronous replication.
 #[test]
-fn proxy_runs_pass_with_extensions() {
+fn proxy_runs_pass_with_extensions_for_all_seeds() {
     run_all(|seed| match seed % 2 {
         0 => ProxyRun::from_seed(seed).with_extensions(extensions()),
         _ => ProxyRun::from_seed(seed)

@@ -1,19 +1,24 @@
 //! Regression scenarios from Redis and Valkey issues. Each passes, and fails without its safeguard.
 
+use std::ops::Range;
+
 use shoal_sim::{Prevention, Regression, regressions};
-use shoal_testkit::by_tier;
 
 const SEEDS: u64 = 5;
 const MUTANTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/mutants");
 
+fn check_seeds(regression: &Regression, seeds: Range<u64>) {
+    for seed in seeds {
+        if let Err(error) = regression.run(seed) {
+            panic!("{} with seed {seed}: {error}", regression.issue);
+        }
+    }
+}
+
 /// Checks that the scenario passes, and that its safeguard is what makes it pass.
 fn check(regression: &Regression) {
     let issue = regression.issue;
-    for seed in 0..by_tier(1, SEEDS) {
-        if let Err(error) = regression.run(seed) {
-            panic!("{issue} with seed {seed}: {error}");
-        }
-    }
+    check_seeds(regression, 0..1);
     match regression.prevention {
         // Only check that the patch exists. `fuzz/mutants/run` applies it to remove the safeguard,
         // and expects the tests that it names to fail.
@@ -189,4 +194,12 @@ fn all_nodes_agree_on_the_new_slot_owner_even_if_setslot_importing_was_skipped()
 #[test]
 fn primary_that_loses_all_slots_stays_a_primary_if_replica_migration_is_disabled() {
     check(&regressions::EMPTIED_PRIMARY);
+}
+
+#[test]
+#[ignore = "slow"]
+fn all_scenarios_pass_with_further_seeds() {
+    for regression in &Regression::ALL {
+        check_seeds(regression, 1..SEEDS);
+    }
 }

@@ -3,10 +3,14 @@
 #![allow(clippy::print_stdout, reason = "a test prints its totals")]
 
 use shoal_sim::{Minimize, Outcome, Scenario, SimError};
-use shoal_testkit::by_tier;
+use shoal_testkit::{by_tier, is_full_tier};
 
 /// The maximum number of seeds of a test in the quick tier.
 const QUICK_SEEDS: u64 = 4;
+
+/// The endings of the names of the quick tests that call [`seeds`]. `.ci/run` selects those tests by
+/// name to run their further seeds.
+const NAME_ENDINGS: [&str; 3] = ["with_even_seeds", "with_odd_seeds", "for_all_seeds"];
 
 /// Totals over several runs.
 #[derive(Debug, Default)]
@@ -25,6 +29,14 @@ fn number(name: &str) -> Option<u64> {
 /// Returns `0..count`, or the first few of those seeds in the quick tier. `SHOAL_SEEDS=<n>`,
 /// `SHOAL_SEEDS=<from>..<to>` and `SHOAL_SEED=<n>` override the range in both tiers.
 pub fn seeds(count: u64) -> std::ops::Range<u64> {
+    let thread = std::thread::current();
+    // With `--test-threads 1`, tests run on the main thread.
+    if let Some(test) = thread.name().filter(|name| *name != "main") {
+        assert!(
+            is_full_tier() || NAME_ENDINGS.iter().any(|ending| test.ends_with(ending)),
+            "end the name of this test with one of {NAME_ENDINGS:?}"
+        );
+    }
     if let Some(seed) = number("SHOAL_SEED") {
         return seed..seed + 1;
     }

@@ -324,7 +324,7 @@ fn sentinel_failover_skips_a_preferred_replica_outside_the_sync_set() {
 
 /// Draws priorities, hidden replicas and failovers. Each round ends with a healthy shard.
 #[test]
-fn random_failovers_respect_priority_zero_and_hidden_replicas_and_lose_no_write() {
+fn random_failovers_respect_priority_zero_and_hidden_replicas_and_lose_no_write_for_all_seeds() {
     let mut promotions = 0;
     for seed in seeds(12) {
         let mut state = seed;

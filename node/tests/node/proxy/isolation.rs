@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::driver::lone_node;
 use super::{Place, Proxied, ProxyProcess, check, connect, expect_closed, send, without_replicas};
 use crate::harness::cluster::wait_long;
-use crate::harness::{request, text_of, words};
+use crate::harness::{request, text_of, tool, words};
 use crate::idle_connections::start_limited;
 
 #[test]
@@ -85,11 +85,11 @@ fn read_above_the_output_limit_closes_only_its_client() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "needs redis-cli"]
 fn pipeline_can_have_ten_times_the_size_of_proxy_maxmemory() {
     let (node, port) = lone_node(&["proxy-maxmemory 4mb"]);
     let commands = request(&["APPEND", "key", &"x".repeat(200)]).repeat(200_000);
-    let mut command = std::process::Command::new("redis-cli");
+    let mut command = std::process::Command::new(tool("redis-cli"));
     command.args(["-p", &port.to_string(), "--pipe"]);
     let output = crate::harness::run_with_input(&mut command, str::from_utf8(&commands).unwrap());
     assert_contains!(

@@ -23,6 +23,7 @@ print(*(tls.session_reused for tls in pool))
 "#;
 
 #[test]
+#[ignore = "needs python3"]
 fn pool_resumes_one_session_on_the_data_port_and_the_proxy_port() {
     let (authority, proxy_port) = (Authority::new(), free_port());
     let options = format!("--cluster-enabled yes --tls-replication yes --proxy-port {proxy_port}");

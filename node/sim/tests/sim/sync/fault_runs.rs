@@ -46,7 +46,7 @@ fn histories_are_linearizable_with_odd_seeds() {
 }
 
 #[test]
-fn histories_with_read_leases_and_tolerated_drift_are_linearizable() {
+fn histories_with_read_leases_and_tolerated_drift_are_linearizable_for_all_seeds() {
     let totals = run_half(0, SEEDS, |seed| {
         minimizing(SyncRun::from_seed(seed).with_read_leases(10), |it| {
             it.run().outcome

@@ -27,7 +27,7 @@ fn shards_serve_again_within_node_timeout_plus_two_seconds_with_odd_seeds() {
 }
 
 #[test]
-fn interrupted_migration_with_voters_preserves_data() {
+fn interrupted_migration_with_voters_preserves_data_for_all_seeds() {
     let run = |seed| {
         minimizing(MigrationRun::from_seed(seed).with_voters(), |it| {
             it.run().outcome
