@@ -10,7 +10,8 @@
 //! From `293feb2c` on, the script `write` beside the list creates the samples. They include a managed
 //! shard of three nodes with read leases and the values of extensions (`managed`), and its `backup`.
 //! From `40ea5f79` on, that shard has an unsharded database and an `archive`, and `set-aside` has the
-//! keys of the RDB file.
+//! keys of the RDB file. From `4e7569d1` on, database 0 is unsharded too, and the archive has a value
+//! in pieces.
 //!
 //! `backup-with-settings` is a backup of a standalone server with ACL users and options.
 //!

@@ -63,6 +63,12 @@ fn check_data(client: &mut Client, release: &str, max_drift_ms: u64) {
         expect("MGET base:a base:b incr:a incr:b", "1 2 1 2");
         expect("SELECT 0", "OK");
     }
+    if releases_from("4e7569d1").contains(&release) {
+        expect("MGET base:string incr:string", "value value");
+        expect("SELECT 1", "OK");
+        expect("GETRANGE large 1100000 -1", "end");
+        expect("SELECT 0", "OK");
+    }
 }
 
 fn check_settings(mut client: Client) {
