@@ -34,10 +34,10 @@ pub use error::{Applied, Error, ErrorKind};
 pub use pipeline::Pipeline;
 pub use scan::Scan;
 pub use script::Script;
+#[doc(hidden)]
+pub use shoal_connect::UrlParts;
 pub use subscriber::{Subscriber, SubscriberHandle};
 pub use transaction::{Transaction, Watch};
-#[doc(hidden)]
-pub use url::UrlParts;
 
 // The crates that appear in the public API, and their most used types.
 #[cfg(feature = "redis")]
