@@ -7,11 +7,8 @@ use shoal_archive::{
     Action, Address, ConnectionId, Error, Event, MemoryStore, Request, RequestId, StoreError, Task,
 };
 use shoal_simnet::HostId;
+use shoal_simworld::{CLIENT_PORT, Connection, Draw, World};
 use shoal_slots::{Instant, Now, UnixMillis};
-
-use crate::draw::Draw;
-use crate::node::CLIENT_PORT;
-use crate::world::{Connection, World};
 
 /// A process that runs one task. Partitions do not affect its connections.
 #[expect(

@@ -4,12 +4,11 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_simnet::HostId;
+use shoal_simworld::{SimError, World, compare};
 use shoal_slots::{ClusterState, Slot};
 
 use super::cluster::{Cluster, Removed, TAGS, TIMEOUT};
 use super::generator;
-use crate::consistency::compare;
-use crate::world::{SimError, World};
 
 /// The memory in bytes that an idle node may keep beyond its baseline, in pools and statistics.
 const MEMORY_SLACK: u64 = 16 * 1024;
@@ -151,7 +150,7 @@ pub(super) fn check_serves_nothing(
         {
             continue;
         }
-        match cluster.world.ask(host, &["DEL", tag]) {
+        match cluster.world.exchange(host, &["DEL", tag]) {
             Ok(reply) => ensure!(
                 reply.as_error().is_some(),
                 "{host} serves as a second primary after the removal of node {id}"
@@ -200,7 +199,7 @@ pub(super) fn check_memory(cluster: &mut Cluster) -> Result<(), SimError> {
     for host in cluster.hosts() {
         cluster.world.close_half_open(host)?;
         loop {
-            cluster.world.ask(host, &["CONFIG", "RESETSTAT"])?;
+            cluster.world.exchange(host, &["CONFIG", "RESETSTAT"])?;
             let sections = ["INFO", "memory", "clients", "stats", "replication"];
             let info = Info::read(cluster, host, &sections)?;
             let nonzero = IDLE_FIELDS.into_iter().find(|name| info.number(name) > 0);
@@ -235,7 +234,7 @@ struct Info(String);
 
 impl Info {
     fn read(cluster: &mut Cluster, host: HostId, command: &[&str]) -> Result<Self, SimError> {
-        let reply = cluster.world.ask(host, command)?;
+        let reply = cluster.world.exchange(host, command)?;
         ensure!(reply.as_error().is_none(), "{host} refuses INFO: {reply:?}");
         Ok(Self(
             String::from_utf8_lossy(reply.as_bytes().unwrap_or_default()).into_owned(),

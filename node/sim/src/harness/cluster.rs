@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_resp::Frame;
 use shoal_simnet::HostId;
+use shoal_simworld::{Draw, Loss, NodeEvent, Outcome, SimError, World};
 use shoal_slots::{DatabaseLayout, DatabaseSet, NodeId, ShardId, Slot, SlotSet, UnixMillis};
 
 use super::known::KnownFailure;
@@ -17,12 +18,7 @@ use super::memory::Memory;
 use super::migration::{Migration, Step};
 use super::setup::{Persistence, SEED_NAME, Setup};
 use super::succession::{Rollback, Succession};
-use crate::disk::Loss;
-use crate::draw::Draw;
-use crate::log::NodeEvent;
-use crate::outcome::Outcome;
 use crate::proxy::ProxyHost;
-use crate::world::{SimError, World};
 
 /// The hash tags of most keys. Their slots are in different shards of a cluster of three.
 pub(super) const TAGS: [&str; 3] = ["a", "b", "c"];
@@ -747,7 +743,7 @@ impl Cluster {
         let deadline = self.world.now() + TIMEOUT;
         loop {
             let owner = self.world.owner_of_slot(slot);
-            match owner.map(|host| self.world.ask_in(host, db, words)) {
+            match owner.map(|host| self.world.exchange_in(host, db, words)) {
                 Some(Ok(reply)) if reply.as_error().is_none_or(is_final) => return Ok(reply),
                 Some(Err(error)) if !matches!(error, SimError::Refused(_)) => return Err(error),
                 last => ensure!(

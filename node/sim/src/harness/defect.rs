@@ -3,13 +3,10 @@
 use core::time::Duration;
 
 use shoal_simnet::HostId;
+use shoal_simworld::{BUS_PORT, CLIENT_PORT, DiskFault, Draw, Loss, SimError};
 
 use super::checks::has_complete_aof;
 use super::cluster::Cluster;
-use crate::disk::{DiskFault, Loss};
-use crate::draw::Draw;
-use crate::node::{BUS_PORT, CLIENT_PORT};
-use crate::world::SimError;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Defect {

@@ -4,14 +4,11 @@ use core::time::Duration;
 
 use shoal_resp::Frame;
 use shoal_simnet::HostId;
+use shoal_simworld::{DiskFault, Draw, EXACT, Jump, Loss, SimError, World};
 
 use super::cluster::{Cluster, INCARNATION_FILE, Removed};
 use super::setup::Caution;
 use super::survival::{may_crash, may_lose_data, may_remove};
-use crate::disk::{DiskFault, Loss};
-use crate::draw::Draw;
-use crate::node::{EXACT, Jump};
-use crate::world::{SimError, World};
 
 /// A number above those of all machines, including the ones that are added later.
 const HOSTS_MAX: u32 = 36;

@@ -1,9 +1,9 @@
 //! The check that full disks affect only their own shard.
 
 use shoal_simnet::HostId;
+use shoal_simworld::{SimError, World};
 
 use super::run::Run;
-use crate::world::{SimError, World};
 
 /// Fills all disks of one shard of a recovered cluster, and makes its nodes save their files. Every
 /// other shard must keep serving.
@@ -60,7 +60,7 @@ pub(super) fn check_full_disks(run: &mut Run) -> Result<(), SimError> {
 /// Returns the error with which `host` refuses a write, or an empty string. A redirection counts as
 /// served, because the autopilot may move slots.
 fn refusal(world: &mut World, host: HostId, (db, key): (usize, &str)) -> Result<String, SimError> {
-    let reply = world.ask_in(host, db, &["DEL", key])?;
+    let reply = world.exchange_in(host, db, &["DEL", key])?;
     let error = reply.as_error().filter(|it| !it.starts_with(b"MOVED"));
     Ok(String::from_utf8_lossy(error.unwrap_or_default()).into())
 }

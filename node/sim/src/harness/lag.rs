@@ -3,9 +3,8 @@
 use core::time::Duration;
 
 use shoal_simnet::HostId;
+use shoal_simworld::{SimError, World};
 use shoal_slots::Instant;
-
-use crate::world::{SimError, World};
 
 /// Holds the messages between a node's planes, and delivers them periodically.
 ///

@@ -3,9 +3,8 @@
 use core::time::Duration;
 
 use shoal_simnet::HostId;
+use shoal_simworld::World;
 use shoal_slots::{DatabaseLayout, DatabaseSet, Slot};
-
-use crate::world::World;
 
 /// The time after which the nodes reopen the databases of an abandoned conversion.
 pub(super) const CLOSED_MAX: Duration = Duration::from_secs(10);

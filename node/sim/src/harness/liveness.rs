@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use shoal_simnet::HostId;
+use shoal_simworld::{BUS_PORT, CLIENT_PORT, Session, SimError};
 
 use super::cluster::{Cluster, TIMEOUT};
 use super::defect::Defect;
@@ -12,8 +13,6 @@ use super::recovery::time_limit;
 use super::run::Run;
 use super::survival::may_lose_nodes;
 use super::target;
-use crate::node::{BUS_PORT, CLIENT_PORT};
-use crate::world::{Session, SimError};
 
 /// The start of the keys that this check and the drills write.
 pub(super) const KEY_PREFIX: &str = "drill-";

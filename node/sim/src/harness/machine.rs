@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 
 use shoal_gossip::Gossip;
 use shoal_simnet::HostId;
+use shoal_simworld::World;
 use shoal_slots::{NodeId, Role, ShardId, Slot, SlotSet};
 
 use super::lag::Lag;
-use crate::world::World;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Machine {

@@ -4,9 +4,9 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use shoal_simnet::HostId;
+use shoal_simworld::{SimError, World};
 
 use super::machine::Machine;
-use crate::world::{SimError, World};
 
 /// The interval at which the real driver samples its allocator.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);

@@ -2,9 +2,8 @@
 
 use shoal_resp::Frame;
 use shoal_simnet::HostId;
+use shoal_simworld::World;
 use shoal_slots::Slot;
-
-use crate::world::World;
 
 #[derive(Clone, Debug)]
 pub(super) struct Migration {

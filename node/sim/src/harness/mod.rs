@@ -34,7 +34,7 @@
 macro_rules! ensure {
     ($condition:expr, $($text:tt)+) => {
         if !$condition {
-            return Err($crate::world::SimError::Wrong(format!($($text)+)));
+            return Err($crate::SimError::Wrong(format!($($text)+)));
         }
     };
 }

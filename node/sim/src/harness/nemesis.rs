@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 
 use shoal_core::PrimaryLinkStatus;
 use shoal_simnet::HostId;
+use shoal_simworld::{Draw, SimError};
 use shoal_slots::Instant;
 
 use super::checks::{check_copies, check_shards};
@@ -14,8 +15,6 @@ use super::layout::{CLOSED_MAX, Stage};
 use super::migration::Step;
 use super::operator::Operator;
 use super::schedule::{Entry, Incident, Procedure, Role, Trigger};
-use crate::draw::Draw;
-use crate::world::SimError;
 
 /// A procedure to perform, its node and its entry.
 pub(super) type DueProcedure = (Procedure, HostId, Entry);

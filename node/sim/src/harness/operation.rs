@@ -2,6 +2,7 @@
 
 use shoal_lifecycle::{Address, Goal, Measure, NodeRef};
 use shoal_simnet::HostId;
+use shoal_simworld::{CLIENT_PORT, Draw};
 use shoal_slots::{DatabaseSet, SLOT_COUNT, Slot, SlotSet};
 
 use super::cluster::{Cluster, UNSYNCHRONIZED};
@@ -9,8 +10,6 @@ use super::machine::{Machine, is_primary, primary_id};
 use super::operator::{Operator, known_to};
 use super::setup::{Caution, Persistence, Policy};
 use super::survival::{may_lose_nodes, shard_survives};
-use crate::draw::Draw;
-use crate::node::CLIENT_PORT;
 
 /// The number of machines beyond which no operation adds one.
 const MACHINES_MAX: usize = 9;

@@ -6,14 +6,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use shoal_core::shoal_coordinator::shoal_record::Record;
 use shoal_lifecycle::Goal;
 use shoal_simnet::HostId;
+use shoal_simworld::{Draw, Loss, SimError, World};
 use shoal_slots::NodeId;
 
 use super::cluster::Cluster;
 use super::setup::Policy;
 use super::tool::{Command, Tool, target_of};
-use crate::disk::Loss;
-use crate::draw::Draw;
-use crate::world::{SimError, World};
 
 /// The pause before a command that has failed is repeated.
 const RETRY_INTERVAL: Duration = Duration::from_millis(300);

@@ -4,6 +4,7 @@ use core::fmt;
 use core::time::Duration;
 
 use shoal_simnet::HostId;
+use shoal_simworld::{Draw, Outcome, SimError, check_convergence, drop_chunks};
 
 use super::cluster::{Cluster, Totals};
 use super::run::Run;
@@ -11,11 +12,6 @@ use super::schedule::Entry;
 use super::setup::Setup;
 use super::workloads::Workloads;
 use super::{checks, liveness, procedures, recovery};
-use crate::consistency::check_convergence;
-use crate::draw::Draw;
-use crate::minimize::drop_chunks;
-use crate::outcome::Outcome;
-use crate::world::SimError;
 
 /// The maximum number of runs that a minimization takes.
 const TRIALS: u32 = 100;

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use shoal_core::shoal_coordinator::shoal_record::{Record, RecordId};
-
-use crate::world::{SimError, World};
+use shoal_simworld::{SimError, World};
 
 /// Every committed record that a node has had, by its version.
 #[derive(Default)]

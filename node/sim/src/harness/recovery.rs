@@ -4,6 +4,7 @@
 use core::time::Duration;
 
 use shoal_simnet::HostId;
+use shoal_simworld::{CLIENT_PORT, EXACT, SimError};
 use shoal_slots::SlotSet;
 
 use super::cluster::{Cluster, TIMEOUT};
@@ -14,8 +15,6 @@ use super::machine::{is_primary, primary_id};
 use super::run::Run;
 use super::setup::Caution;
 use super::{checks, set_aside, target};
-use crate::node::{CLIENT_PORT, EXACT};
-use crate::world::SimError;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The time for which the operator waits before each intervention that can lose data.

@@ -2,14 +2,14 @@
 
 use core::time::Duration;
 
+use shoal_simworld::{Draw, SimError};
+
 use super::cluster::Cluster;
 use super::nemesis::{DueProcedure, Nemesis};
 use super::operator::Operator;
 use super::records::Records;
 use super::safety::Safety;
 use super::workloads::Workloads;
-use crate::draw::Draw;
-use crate::world::SimError;
 
 const SHORT_TICK: Duration = Duration::from_millis(1);
 

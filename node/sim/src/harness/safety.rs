@@ -2,11 +2,10 @@
 
 use shoal_core::shoal_coordinator::shoal_record::{Phase, Record};
 use shoal_simnet::HostId;
+use shoal_simworld::{SentCommand, SimError, World};
 
 use super::cluster::Cluster;
 use super::machine::is_active;
-use crate::node::SentCommand;
-use crate::world::{SimError, World};
 
 /// The words of the commands that can lose data.
 const FORBIDDEN: [&str; 4] = ["FORCE", "TAKEOVER", "UNCLEAN", "RESETVOTERS"];

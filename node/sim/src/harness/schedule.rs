@@ -5,11 +5,12 @@
 
 use core::time::Duration;
 
+use shoal_simworld::Draw;
+
 use super::fault::Fault;
 use super::layout::Stage;
 use super::migration::Step;
 use super::operation::Operation;
-use crate::draw::Draw;
 
 /// Something that a run does to its cluster.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

@@ -3,11 +3,11 @@
 use core::time::Duration;
 
 use shoal_simnet::HostId;
+use shoal_simworld::{Options, SimError, World};
 use shoal_slots::UnixMillis;
 
 use super::cluster::Cluster;
 use super::ledger::Set;
-use crate::world::{Options, SimError, World};
 
 /// Precedes the name of a file that the operator has moved away, and that its node no longer counts.
 pub(super) const MOVED: &str = "moved-";
@@ -63,7 +63,7 @@ pub(super) fn bring_back(cluster: &mut Cluster, missing: Set) -> Result<(), SimE
             let (db, key) = (witness.db, &witness.key);
             let keyspace = server.data(HostId(0)).map(|it| it.keyspace());
             if keyspace.is_some_and(|it| it.contains(db, key.as_bytes(), UnixMillis(0))) {
-                let value = server.ask_in(HostId(0), db, &["GET", key])?;
+                let value = server.exchange_in(HostId(0), db, &["GET", key])?;
                 let value = String::from_utf8_lossy(value.as_bytes().unwrap_or_default());
                 cluster.ask_key_in(db, &format!("SET {key} {value} NX"))?;
                 cluster.count("operator: bring a key back");
@@ -91,8 +91,8 @@ fn load(cluster: &Cluster, host: HostId, path: &str) -> Result<World, SimError> 
     server.set_extensions(HostId(0), cluster.setup.extensions.clone());
     server.put_file(HostId(0), "dump.rdb", bytes.unwrap_or_default());
     server.restart(HostId(0))?;
-    // A node begins to load at its first timeout, and `ask` waits for the end.
+    // A node begins to load at its first timeout, and `exchange` waits for the end.
     server.run_for(Duration::from_millis(100))?;
-    server.ask(HostId(0), &["DBSIZE"])?;
+    server.exchange(HostId(0), &["DBSIZE"])?;
     Ok(server)
 }

@@ -5,11 +5,8 @@ use core::time::Duration;
 
 use shoal_core::Extensions;
 use shoal_simnet::HostId;
+use shoal_simworld::{Draw, MANAGED, Options};
 use shoal_slots::{DatabaseSet, SyncMode};
-
-use crate::draw::Draw;
-use crate::node::config::MANAGED;
-use crate::world::Options;
 
 /// The node timeout of most runs.
 pub(super) const NODE_TIMEOUT: Duration = Duration::from_millis(500);

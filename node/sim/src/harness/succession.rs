@@ -11,11 +11,11 @@
 use core::time::Duration;
 
 use shoal_simnet::HostId;
+use shoal_simworld::World;
 use shoal_slots::{ClusterState, Epoch, ReplOffset, Role, ShardId, SlotSet};
 
 use super::machine::Machine;
 use super::setup::Setup;
-use crate::world::World;
 
 /// The time within which a replica rewrites its AOF after a full resync.
 const REWRITE_TIME: Duration = Duration::from_secs(5);

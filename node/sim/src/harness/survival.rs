@@ -1,11 +1,11 @@
 //! The rules that decide whether a run may inject a fault that destroys data or nodes.
 
 use shoal_simnet::HostId;
+use shoal_simworld::Draw;
 
 use super::cluster::Cluster;
 use super::machine::primary_id;
 use super::setup::{Caution, Persistence};
-use crate::draw::Draw;
 
 /// Returns whether `victims` may crash and restart from their files.
 pub(super) fn may_crash(cluster: &Cluster, victims: &[HostId], draw: &mut Draw) -> bool {

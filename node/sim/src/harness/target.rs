@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use shoal_core::shoal_coordinator::shoal_record::Record;
 use shoal_simnet::HostId;
+use shoal_simworld::World;
 use shoal_slots::SLOT_COUNT;
 
 use super::cluster::Cluster;
 use super::machine::primary_id;
 use super::operator::{Operator, known_to, members};
-use crate::world::World;
 
 /// The number of running machines beyond which none is added.
 const MACHINES_MAX: usize = 24;

@@ -8,11 +8,8 @@ use shoal_lifecycle::{
 };
 use shoal_resp::Frame;
 use shoal_simnet::HostId;
+use shoal_simworld::{CLIENT_PORT, NoFiles, Session, World};
 use shoal_slots::Instant;
-
-use crate::node::CLIENT_PORT;
-use crate::node::config::NoFiles;
-use crate::world::{Session, World};
 
 /// The time after which the operator gives up on a command.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);

@@ -8,11 +8,10 @@ use std::rc::Rc;
 use bytes::Bytes;
 use shoal_proxy::{Address, Config, ConnectionId, Output, Proxy, Stats};
 use shoal_simnet::{Arrival, ConnId, HostId, Transport};
+use shoal_simworld::{Connection, Draw, SimError, World};
 use shoal_slots::Instant;
 
 use super::Pipe;
-use crate::draw::Draw;
-use crate::world::{Connection, SimError, World};
 
 /// The number of timeouts at one instant from which a proxy counts as spinning.
 const TIMEOUTS_MAX: u32 = 100;

@@ -8,10 +8,9 @@ use std::rc::Rc;
 
 use shoal_proxy::{Config, Stats};
 use shoal_simnet::HostId;
+use shoal_simworld::{Draw, SimError, World};
 use shoal_slots::Instant;
 
-use crate::draw::Draw;
-use crate::world::{SimError, World};
 use driver::Driver;
 
 /// A client's connection to a proxy. It does not use the simulated network.

@@ -3,12 +3,12 @@
 
 use core::time::Duration;
 
+use shoal_simworld::{Loss, Options, World};
+
 use super::{
     Prevention, Regression, expect_value, host, is_primary, replicate, reply_text, seconds,
     with_nodes,
 };
-use crate::disk::Loss;
-use crate::world::{Options, World};
 
 /// A restarted replica that has not synced yet is empty, and must not replace its primary.
 pub const EMPTY_REPLICA: Regression = Regression {

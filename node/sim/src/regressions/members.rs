@@ -2,13 +2,12 @@
 
 use core::time::Duration;
 
+use shoal_simworld::{Loss, Options, SimError, World};
 use shoal_slots::NodeId;
 
 use super::{
     Prevention, Regression, check_failed, host, meet, reply_text, running_id, seconds, with_nodes,
 };
-use crate::disk::Loss;
-use crate::world::{Options, SimError, World};
 
 /// `CLUSTER FORGET` is sent to only one node. All nodes must forget the removed node, and gossip
 /// must not add it again after the one-minute blacklist expires.

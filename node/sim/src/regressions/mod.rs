@@ -11,14 +11,13 @@ mod slots;
 use core::time::Duration;
 
 use shoal_simnet::HostId;
+use shoal_simworld::{Options, SimError, World};
 use shoal_slots::{NodeId, Role};
 
 pub use failover::*;
 pub use members::*;
 pub use promotion::*;
 pub use slots::*;
-
-use crate::world::{Options, SimError, World};
 
 /// The safeguard that prevents the failure of a [`Regression`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -148,7 +147,7 @@ fn check_failed(text: impl Into<String>) -> SimError {
 
 /// Sends a command, and returns the text of its string or error reply.
 fn reply_text(world: &mut World, host: HostId, words: &[&str]) -> Result<String, SimError> {
-    let frame = world.ask(host, words)?;
+    let frame = world.exchange(host, words)?;
     let text = frame.as_error().or(frame.as_bytes());
     Ok(String::from_utf8_lossy(text.unwrap_or_default()).into_owned())
 }

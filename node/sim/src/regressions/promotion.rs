@@ -4,13 +4,12 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 
 use shoal_simnet::{Faults, HostId};
+use shoal_simworld::{Loss, Options, SimError, World};
 
 use super::{
     Prevention, Regression, check_failed, expect_ok, host, is_primary, replicate, reply_text,
     seconds, with_nodes,
 };
-use crate::disk::Loss;
-use crate::world::{Options, SimError, World};
 
 /// A primary exits with `SHUTDOWN FAILOVER`. Its replica must take over without waiting for the
 /// node timeout.

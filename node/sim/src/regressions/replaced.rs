@@ -3,11 +3,10 @@
 use core::time::Duration;
 
 use shoal_simnet::HostId;
+use shoal_simworld::{Loss, Options, World};
 use shoal_slots::NodeId;
 
 use super::{expect_ok, is_primary, reply_text, seconds};
-use crate::disk::Loss;
-use crate::world::{Options, World};
 
 const PRIMARY: HostId = HostId(0);
 const REPLICA: HostId = HostId(3);

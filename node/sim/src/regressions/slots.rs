@@ -1,14 +1,13 @@
 //! Regression scenarios for slot migration and conflicting slot claims.
 
 use shoal_simnet::HostId;
+use shoal_simworld::{Loss, Options, SimError, World};
 use shoal_slots::Slot;
 
 use super::{
     Prevention, Regression, check_failed, expect_ok, expect_value, host, is_primary, meet,
     reply_text, running_id, seconds, with_nodes,
 };
-use crate::disk::Loss;
-use crate::world::{Options, SimError, World};
 
 /// The source crashes during a key-by-key migration. Its promoted replica must redirect with `ASK`.
 pub const FAILOVER_DURING_MIGRATION: Regression = Regression {

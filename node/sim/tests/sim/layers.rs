@@ -91,6 +91,11 @@ fn modules_of_the_simulator_import_only_lower_ones() {
 }
 
 #[test]
+fn modules_of_the_world_import_only_lower_ones() {
+    check(&Path::new(ROOT).join("../world/src"), "lib.rs", "crate::");
+}
+
+#[test]
 fn modules_of_the_harness_import_only_lower_ones() {
     check(
         &Path::new(ROOT).join("harness"),

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use shoal_observer::Node;
-use shoal_sim::{BuiltInScenario, Scenario};
+use shoal_simworld::{BuiltInScenario, Scenario};
 use tokio::process::{Child, Command};
 use tokio::sync::Mutex;
 

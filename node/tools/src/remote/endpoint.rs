@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use shoal_client_tokio::UrlParts;
+use shoal_connect::UrlParts;
 
 use super::Address;
 

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
 use shoal_config::Config;
-use shoal_sim::{Report, Scenario, ScenarioEvent, TimedEvent, Traffic};
+use shoal_simworld::{Report, Scenario, ScenarioEvent, TimedEvent, Traffic};
 
 use crate::extensions::extensions;
 use crate::terminal::{self, plural, print};

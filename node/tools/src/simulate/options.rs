@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use clap::Parser;
 use shoal_config::read_text;
-use shoal_sim::shoal_slots::SyncMode;
-use shoal_sim::{Action, BuiltInScenario, HostId, Scenario, Step};
+use shoal_simnet::HostId;
+use shoal_simworld::{Action, BuiltInScenario, Scenario, Step};
+use shoal_slots::SyncMode;
 
 use crate::terminal::milliseconds;
 

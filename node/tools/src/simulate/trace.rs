@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use shoal_sim::TimedEvent;
+use shoal_simworld::TimedEvent;
 
 /// Formats an event as `{"at":22.05,"what":"failed","nodes":["10.0.0.1"],"text":""}`, where `at` is
 /// the virtual time in seconds.
@@ -45,7 +45,8 @@ fn quoted(text: &str) -> String {
 mod tests {
     use std::time::Duration;
 
-    use shoal_sim::{HostId, ScenarioEvent};
+    use shoal_simnet::HostId;
+    use shoal_simworld::ScenarioEvent;
 
     use super::*;
 

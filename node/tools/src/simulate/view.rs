@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 use shoal_observer::{Finding, Findings, Level, Message};
-use shoal_sim::{Report, Scenario};
+use shoal_simworld::{Report, Scenario};
 
 use super::output::Output;
 use crate::dashboard::page::{self, json};

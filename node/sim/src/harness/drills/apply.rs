@@ -4,6 +4,7 @@ use core::time::Duration;
 
 use shoal_config::options;
 use shoal_lifecycle::{Members, NodeRef};
+use shoal_simworld::{SECRET, SimError};
 use shoal_slots::{NodeId, SyncMode};
 
 use super::autopilot::is_at_target;
@@ -15,8 +16,6 @@ use crate::harness::run::Run;
 use crate::harness::setup::Policy;
 use crate::harness::target;
 use crate::harness::tool::{KILLED, Tool, target_of};
-use crate::node::config::SECRET;
-use crate::world::SimError;
 
 const SECRETS: [&str; 2] = [SECRET, "another-secret-of-the-simulated-cluster"];
 /// The time for which one file may take.

@@ -3,9 +3,9 @@
 use core::time::Duration;
 
 use shoal_simnet::HostId;
+use shoal_simworld::{Loss, SimError};
 
 use super::shard::{Performed, Shard, check_reply, replicas_of, stall, stores};
-use crate::disk::Loss;
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::harness::machine::is_primary;
 use crate::harness::operator::members;
@@ -14,7 +14,6 @@ use crate::harness::run::Run;
 use crate::harness::setup::Persistence;
 use crate::harness::survival::may_lose_nodes;
 use crate::harness::{set_aside, target};
-use crate::world::SimError;
 
 /// The time within which the autopilot begins an urgent goal.
 const REACTION_TIME: Duration = Duration::from_secs(4);

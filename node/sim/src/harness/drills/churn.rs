@@ -2,15 +2,14 @@
 
 use core::time::Duration;
 
+use shoal_simworld::{Contents, SimError};
 use shoal_slots::SlotSet;
 
 use super::shard::{KEY_PREFIX, Performed, Shard, ask, check_reply};
 use super::slots::await_sole_owner;
-use crate::contents::Contents;
 use crate::harness::cluster::Cluster;
 use crate::harness::layout::Place;
 use crate::harness::run::Run;
-use crate::world::SimError;
 
 /// The hash tag of the keys that get the same writes, but do not migrate.
 const TWIN_TAG: &str = "twin";

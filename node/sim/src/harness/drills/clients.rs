@@ -1,12 +1,12 @@
 //! Drills of subscribers.
 
 use shoal_simnet::HostId;
+use shoal_simworld::SimError;
 use shoal_slots::Slot;
 
 use super::shard::{Performed, SHORT_STALL, Shard, check_reply, text};
 use crate::harness::run::Run;
 use crate::harness::tool::open_session;
-use crate::world::SimError;
 
 /// A message reaches each node once, and that of a shard channel each node of the shard.
 pub(super) fn publish(run: &mut Run, shard: &Shard) -> Performed {
@@ -53,7 +53,7 @@ pub(super) fn stall_subscriber(run: &mut Run, shard: &Shard) -> Performed {
     ]);
     cluster
         .world
-        .ask(primary, &["CONFIG", "SET", name, limit])?;
+        .exchange(primary, &["CONFIG", "SET", name, limit])?;
     let session = open_session(
         &mut cluster.world,
         primary,
@@ -63,7 +63,7 @@ pub(super) fn stall_subscriber(run: &mut Run, shard: &Shard) -> Performed {
     for _ in 0..20 {
         cluster
             .world
-            .ask(primary, &["SPUBLISH", &channel, &"x".repeat(20_000)])?;
+            .exchange(primary, &["SPUBLISH", &channel, &"x".repeat(20_000)])?;
     }
     run.advance_until(SHORT_STALL * 20, |it| {
         session
@@ -73,7 +73,7 @@ pub(super) fn stall_subscriber(run: &mut Run, shard: &Shard) -> Performed {
     session.disconnect(&mut run.cluster.world);
     run.cluster
         .world
-        .ask(primary, &["CONFIG", "SET", name, usual])?;
+        .exchange(primary, &["CONFIG", "SET", name, usual])?;
     Ok(true)
 }
 

@@ -1,9 +1,9 @@
 //! The drill in which a member of a managed cluster restarts with a damaged file.
 
 use shoal_simnet::HostId;
+use shoal_simworld::Loss;
 
 use super::shard::{Performed, Shard};
-use crate::disk::Loss;
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::harness::recovery::reach_target;
 use crate::harness::run::Run;

@@ -1,12 +1,13 @@
 //! Drills of unsharded databases.
 
+use shoal_simworld::SimError;
+
 use super::shard::{Performed, Shard, ask};
 use crate::harness::checks::check_slots;
 use crate::harness::operation::Operation::{Convert, ShardOrUnshard};
 use crate::harness::recovery::{reach_target, recover};
 use crate::harness::run::Run;
 use crate::harness::target;
-use crate::world::SimError;
 
 /// A cluster with one shard converts databases, and keeps their keys.
 pub(super) fn convert(run: &mut Run, shard: &Shard) -> Performed {

@@ -2,9 +2,9 @@
 
 use core::time::Duration;
 
+use shoal_simworld::{Contents, DiskFault, Loss};
+
 use super::shard::{Performed, SHORT_STALL, Shard, ask, check_reply};
-use crate::contents::Contents;
-use crate::disk::{DiskFault, Loss};
 use crate::harness::checks;
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::harness::recovery::recover;

@@ -4,17 +4,16 @@ use core::time::Duration;
 
 use shoal_lifecycle::{Force, Goal, NodeRef, Shards};
 use shoal_simnet::HostId;
+use shoal_simworld::{Loss, SimError, World};
 use shoal_slots::{ClusterState, Slot};
 
 use super::shard::{
     Blocked, Performed, SHORT_STALL, Shard, check_reply, isolate, stall, stores, text,
 };
-use crate::disk::Loss;
 use crate::harness::cluster::{Cluster, FAILOVER_MARGIN, TIMEOUT};
 use crate::harness::recovery::recover;
 use crate::harness::run::Run;
 use crate::harness::tool::open_session;
-use crate::world::{SimError, World};
 
 /// The replica with the newest data takes over.
 pub(super) fn kill_primary(run: &mut Run, shard: &Shard) -> Performed {

@@ -3,15 +3,15 @@
 
 use core::time::Duration;
 
+use shoal_simworld::{Loss, SimError, World};
+
 use super::shard::{Performed, Shard, check_reply, stall};
 use super::slots::await_sole_owner;
-use crate::disk::Loss;
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::harness::recovery::{STARTUP, recover};
 use crate::harness::run::Run;
 use crate::harness::set_aside;
 use crate::harness::setup::Persistence;
-use crate::world::{SimError, World};
 
 /// Restarts a primary once or twice with older data or none, while no replica may take over.
 pub(super) fn roll_primary_back(run: &mut Run, shard: &Shard) -> Performed {

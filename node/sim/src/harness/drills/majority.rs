@@ -4,15 +4,14 @@ use core::time::Duration;
 
 use shoal_lifecycle::{Force, Goal, Shards};
 use shoal_simnet::HostId;
+use shoal_simworld::{Loss, SimError};
 
 use super::shard::{Performed, Shard};
-use crate::disk::Loss;
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::harness::recovery::reach_target;
 use crate::harness::run::Run;
 use crate::harness::target;
 use crate::harness::tool::Tool;
-use crate::world::SimError;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 

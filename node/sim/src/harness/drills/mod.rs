@@ -21,6 +21,7 @@ mod shard;
 mod slots;
 
 use shoal_simnet::HostId;
+use shoal_simworld::{Contents, SimError, check_convergence};
 
 use super::cluster::Cluster;
 use super::full_disks::check_full_disks;
@@ -29,9 +30,6 @@ use super::recovery::recover;
 use super::run::Run;
 use super::set_aside;
 use super::setup::Persistence;
-use crate::consistency::check_convergence;
-use crate::contents::Contents;
-use crate::world::SimError;
 use shard::{KEY_PREFIX, Performed, Shard};
 
 type Drill = (&'static str, fn(&mut Run, &Shard) -> Performed);

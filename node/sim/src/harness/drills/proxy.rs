@@ -7,16 +7,14 @@ use std::rc::Rc;
 use bytes::BytesMut;
 use shoal_proxy::{Address, Config};
 use shoal_resp::{Decoder, Limits};
+use shoal_simworld::{CLIENT_PORT, Loss, SimError};
 use shoal_slots::SlotSet;
 
 use super::shard::{Performed, SHORT_STALL, Shard, check_reply, stall, text};
 use super::slots::await_sole_owner;
-use crate::disk::Loss;
 use crate::harness::cluster::FAILOVER_MARGIN;
 use crate::harness::run::Run;
-use crate::node::CLIENT_PORT;
 use crate::proxy::{Pipe, ProxyHost};
-use crate::world::SimError;
 
 /// The reply that stands for the end of a connection.
 const CLOSED: &str = "closed";

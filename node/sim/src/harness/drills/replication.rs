@@ -3,13 +3,12 @@
 use core::time::Duration;
 
 use shoal_simnet::HostId;
+use shoal_simworld::{Connection, SimError, World, check_convergence};
 
 use super::shard::{Performed, SHORT_STALL, Shard, check_reply, stall, stores, text};
-use crate::consistency::check_convergence;
 use crate::harness::cluster::{Cluster, FAILOVER_MARGIN, TIMEOUT};
 use crate::harness::run::Run;
 use crate::harness::tool::open_session;
-use crate::world::{Connection, SimError, World};
 
 /// The time within which active expiry finds the few keys of a run.
 const EXPIRY_TIME: Duration = Duration::from_secs(10);
@@ -26,10 +25,10 @@ pub(super) fn reconnect(run: &mut Run, shard: &Shard) -> Performed {
         cluster.setup.database_count() > 1 && cluster.owner_of(1, &key) == Some(shard.primary),
     );
     let write = ["INCR", &key];
-    cluster.world.ask_in(shard.primary, db, &write)?;
+    cluster.world.exchange_in(shard.primary, db, &write)?;
     cluster.run_for(SHORT_STALL)?;
     cluster.world.reset_replication_link(replica)?;
-    cluster.world.ask_in(shard.primary, db, &write)?;
+    cluster.world.exchange_in(shard.primary, db, &write)?;
     check_convergence(&mut cluster.world)?;
     ensure!(
         cluster.world.full_resyncs(replica) == resyncs,
@@ -131,7 +130,9 @@ pub(super) fn read_stream_slowly(run: &mut Run, shard: &Shard) -> Performed {
         "OK",
     )?;
     let limit = |value| ["CONFIG", "SET", "client-output-buffer-limit", value];
-    cluster.world.ask(primary, &limit("replica 128kb 0 0"))?;
+    cluster
+        .world
+        .exchange(primary, &limit("replica 128kb 0 0"))?;
     let reader = follow_stream(&mut cluster.world, primary)?;
     let write = [format!("SET {} {}", shard.key("bulk"), "x".repeat(8000))];
     for is_reading in [true, false] {
@@ -174,7 +175,7 @@ pub(super) fn read_stream_slowly(run: &mut Run, shard: &Shard) -> Performed {
     cluster.world.disconnect(reader);
     cluster
         .world
-        .ask(primary, &limit("replica 256mb 64mb 60"))?;
+        .exchange(primary, &limit("replica 256mb 64mb 60"))?;
     Ok(true)
 }
 

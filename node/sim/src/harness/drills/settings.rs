@@ -2,8 +2,9 @@
 
 use core::time::Duration;
 
+use shoal_simworld::Loss;
+
 use super::shard::{Performed, SHORT_STALL, Shard, check_reply, text};
-use crate::disk::Loss;
 use crate::harness::cluster::TIMEOUT;
 use crate::harness::run::Run;
 use crate::harness::tool::{Command, open_session};

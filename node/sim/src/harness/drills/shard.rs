@@ -4,13 +4,13 @@ use core::time::Duration;
 
 use shoal_resp::Frame;
 use shoal_simnet::HostId;
+use shoal_simworld::{Session, SimError, World};
 use shoal_slots::{Slot, UnixMillis};
 
 use crate::harness::cluster::{Cluster, FAILOVER_MARGIN, TAGS, TIMEOUT};
 use crate::harness::layout::Place;
 pub(super) use crate::harness::liveness::KEY_PREFIX;
 use crate::harness::run::Run;
-use crate::world::{Session, SimError, World};
 
 /// A delay of replication that is shorter than every timeout.
 pub(super) const SHORT_STALL: Duration = Duration::from_millis(80);
@@ -146,7 +146,7 @@ pub(super) fn ask(cluster: &mut Cluster, host: HostId, command: &str) -> Result<
     Ok(text(
         &cluster
             .world
-            .ask(host, &Vec::from_iter(command.split(' ')))?,
+            .exchange(host, &Vec::from_iter(command.split(' ')))?,
     ))
 }
 

@@ -1,6 +1,7 @@
 //! Drills of slot migrations.
 
 use shoal_simnet::HostId;
+use shoal_simworld::{CLIENT_PORT, SimError};
 use shoal_slots::{Slot, SlotSet};
 
 use super::shard::{
@@ -11,8 +12,6 @@ use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::harness::recovery::recover;
 use crate::harness::run::Run;
 use crate::harness::setup::Persistence;
-use crate::node::CLIENT_PORT;
-use crate::world::SimError;
 
 /// The target waits for its replicas and its disk, and the source's shard then deletes the keys.
 pub(super) fn migrate_atomically(run: &mut Run, shard: &Shard) -> Performed {

@@ -2,11 +2,11 @@
 
 use shoal_commands::{ArgFlags, ArgKind, ArgSpec, Catalog, Command};
 use shoal_script::sha1_hex;
+use shoal_simworld::Draw;
 
 use super::key_kind::KeyKind;
 use super::scripts::{self, Script};
 use super::{Learned, Target, templates, values};
-use crate::draw::Draw;
 
 /// The `DUMP` payload of the string `10`: type, value, RDB version and checksum.
 const STRING_DUMP: &[u8] = b"\x00\xc0\x0a\x09\x00\xbe\x6d\x06\x89\x5a\x28\x00\x0a";

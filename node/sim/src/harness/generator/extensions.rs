@@ -3,7 +3,7 @@
 //! They are selected by the name of a command, so the simulator depends on neither crate. The
 //! commands of any other extension get their arguments from their syntax.
 
-use crate::draw::Draw;
+use shoal_simworld::Draw;
 
 /// The commands that create values of all sizes.
 pub(super) const CREATORS: [&str; 2] = ["json.set", "bf.insert"];

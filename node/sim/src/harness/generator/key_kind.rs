@@ -1,8 +1,7 @@
 //! Key names. A name contains the kind of its value, so that commands find the type they need.
 
 use shoal_commands::{Catalog, Command, CommandFlags, Group};
-
-use crate::draw::Draw;
+use shoal_simworld::Draw;
 
 const KEYS_PER_KIND: u32 = 2;
 const KINDS: [&str; 11] = [

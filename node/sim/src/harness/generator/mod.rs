@@ -18,11 +18,11 @@ use std::collections::BTreeMap;
 
 use shoal_commands::{Catalog, Command, Group, TABLE};
 use shoal_resp::Frame;
+use shoal_simworld::Draw;
 
 pub(crate) use class::{Class, Effect, Reply, Scope};
 pub(crate) use exclusions::exclusion;
 
-use crate::draw::Draw;
 use draft::Draft;
 use key_kind::KeyKind;
 

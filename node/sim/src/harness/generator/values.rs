@@ -1,10 +1,10 @@
 //! Plausible values for arguments. The ranges are small, so that requests meet each other's data.
 
 use shoal_commands::{ArgKind, Command, Group};
+use shoal_simworld::Draw;
 use shoal_slots::Slot;
 
 use super::{Target, extensions, scripts};
-use crate::draw::Draw;
 
 /// Lengths beyond the limits of the compact encodings.
 const LONG_LENGTHS: [usize; 5] = [45, 65, 65, 300, 9000];

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use shoal_core::shoal_keyspace::shoal_rdb::{self, Item, Reader, Value};
 use shoal_resp::{Limits, Progress, RequestParser};
 use shoal_simnet::HostId;
+use shoal_simworld::World;
 
 use super::{PREFIX, Set};
-use crate::world::World;
 
 const AOF_DIRECTORY: &str = "appendonlydir";
 

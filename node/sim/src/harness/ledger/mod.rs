@@ -13,10 +13,10 @@ mod files;
 use core::time::Duration;
 
 use shoal_simnet::HostId;
+use shoal_simworld::{SimError, World};
 use shoal_slots::{DatabaseSet, ReplOffset, Slot, SlotSet, UnixMillis};
 
 use super::setup::{Persistence, Setup};
-use crate::world::{SimError, World};
 use files::Files;
 
 /// The start of each witness's key. Its number follows, in three digits.

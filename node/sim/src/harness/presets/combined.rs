@@ -4,10 +4,10 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use shoal_simnet::HostId;
+use shoal_simworld::{Draw, Outcome, SimError};
 use shoal_slots::SyncMode;
 
 use super::conversions::{draw_conversions, draw_convertible};
-use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
 use crate::harness::drills;
 use crate::harness::fault::Fault::*;
@@ -20,8 +20,6 @@ use crate::harness::workloads::{
     self, Archived, Backups, Collections, Edits, Filler, Lists, PROXY_USER, Proxied, Scratch,
     Sizes, Specimens, Tally, Unsharded, Witnesses, Workloads,
 };
-use crate::outcome::Outcome;
-use crate::world::SimError;
 
 const GRACE: Duration = Duration::from_secs(1);
 

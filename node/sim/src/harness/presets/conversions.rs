@@ -2,9 +2,9 @@
 
 use core::time::Duration;
 
+use shoal_simworld::Draw;
 use shoal_slots::DatabaseSet;
 
-use crate::draw::Draw;
 use crate::harness::fault::Fault::*;
 use crate::harness::layout::Stage;
 use crate::harness::migration::Step;

@@ -2,8 +2,9 @@
 
 use core::time::Duration;
 
+use shoal_simworld::InjectedBug;
+
 use super::*;
-use crate::bug::InjectedBug;
 use crate::harness::workloads::{Durability, Writers};
 
 /// The `appendfsync` policy of a [`DiskFaultRun`].

@@ -4,12 +4,12 @@ use core::time::Duration;
 
 use shoal_core::shoal_coordinator::shoal_record::Record;
 use shoal_simnet::HostId;
+use shoal_simworld::World;
 use shoal_slots::SLOT_COUNT;
 
 use super::*;
 use crate::harness::cluster::Cluster;
 use crate::harness::target::{describe, is_even_share};
-use crate::world::World;
 
 const FIRST_NODES: u32 = 6;
 const KEYS: u64 = 4096;
@@ -89,7 +89,7 @@ fn simulate(cluster: &mut Cluster, nodes: u32, totals: &mut GrowthOutcome) -> Re
     grow(cluster, FIRST_NODES, &mut GrowthOutcome::default())?;
     for key in (0..KEYS).map(|number| format!("key:{number}")) {
         let owner = cluster.world.owner_of(key.as_bytes());
-        (cluster.world).ask(owner.ok_or(SimError::TimedOut)?, &["SET", &key, "1"])?;
+        (cluster.world).exchange(owner.ok_or(SimError::TimedOut)?, &["SET", &key, "1"])?;
     }
     let kept = u64::from(SLOT_COUNT) * u64::from(FIRST_NODES / 2) / u64::from(nodes / 2);
     totals.necessary = u64::from(SLOT_COUNT) - kept;

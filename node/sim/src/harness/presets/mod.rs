@@ -27,14 +27,13 @@ pub use sync::{SyncOutcome, SyncRun};
 pub use voters::VoterRun;
 
 // The parts from which the presets build their plans.
+use shoal_simworld::{Draw, Options, Outcome, SimError};
+
 use super::fault::Fault::*;
 use super::operation::Operation::*;
 use super::plan::{Minimize, Minimized, Plan};
 use super::schedule::{Incident, Mix, Procedure::*, Role, Trigger, incidents};
 use super::setup::{Caution, Management, NODE_TIMEOUT, Persistence, Policy, Setup};
-use crate::draw::Draw;
-use crate::outcome::Outcome;
-use crate::world::{Options, SimError};
 
 macro_rules! minimize {
     ($($preset:ty),*) => {$(

@@ -2,8 +2,9 @@
 
 use core::time::Duration;
 
+use shoal_simworld::InjectedBug;
+
 use super::*;
-use crate::bug::InjectedBug;
 use crate::harness::workloads::{Resharded, Writers};
 
 /// The number of writing clients. The operator migrates only the slots that these clients write to.

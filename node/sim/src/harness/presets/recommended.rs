@@ -3,13 +3,13 @@
 use core::time::Duration;
 
 use shoal_config::Config;
+use shoal_simworld::{SECRET, parse};
 
 use super::combined::{combine, draw_schedule, draw_sizes};
 use super::conversions::draw_convertible;
 use super::*;
 use crate::harness::setup::SEED_NAME;
 use crate::harness::workloads::{PROXY_USER, Sizes, Tally, Witnesses};
-use crate::node::config::{SECRET, parse};
 
 const CONF: &str = include_str!("recommended.conf");
 /// The factor by which all [`TIMERS`] are shorter than in production.
@@ -219,7 +219,7 @@ fn value(config: &Config, name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::config::config;
+    use shoal_simworld::config;
 
     #[test]
     fn simulated_nodes_differ_from_the_file_only_in_addresses_sizes_and_timers() {

@@ -2,11 +2,11 @@
 
 use core::time::Duration;
 
+use shoal_simworld::EXACT;
 use shoal_slots::SyncMode;
 
 use super::*;
 use crate::harness::workloads::Lists;
-use crate::node::EXACT;
 
 /// A randomized run of a cluster with synchronous replication. The seed determines the cluster, its
 /// persistence, the clients and all faults.

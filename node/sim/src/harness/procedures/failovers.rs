@@ -4,15 +4,13 @@ use core::time::Duration;
 
 use shoal_gossip::Gossip;
 use shoal_simnet::HostId;
+use shoal_simworld::{EXACT, Loss, SimError, World};
 use shoal_slots::{ClusterState, SLOT_COUNT, SlotSet};
 
 use super::task::Task;
-use crate::disk::Loss;
 use crate::harness::cluster::{Cluster, FAILOVER_MARGIN, TIMEOUT};
 use crate::harness::fault::{Fault, partition};
 use crate::harness::recovery::recover;
-use crate::node::EXACT;
-use crate::world::{SimError, World};
 
 /// The duration of the leader's isolation. A survey of silent nodes takes five seconds, so other
 /// faults end before a leader without a majority could act.

@@ -1,6 +1,7 @@
 //! Commands that interfere with a slot migration or with the AOF.
 
 use shoal_simnet::HostId;
+use shoal_simworld::SimError;
 use shoal_slots::SlotSet;
 
 use super::task::Task;
@@ -9,7 +10,6 @@ use crate::harness::cluster::TIMEOUT;
 use crate::harness::machine::claimed_slots;
 use crate::harness::migration::{is_final, newest_state};
 use crate::harness::setup::Persistence;
-use crate::world::SimError;
 
 /// Sends `FLUSHALL`, which must delete the keys of exactly the slots that the primary of `host`
 /// owns when the command runs.

@@ -3,14 +3,13 @@
 use core::time::Duration;
 
 use shoal_simnet::HostId;
+use shoal_simworld::{Loss, SimError};
 
 use super::task::Task;
-use crate::disk::Loss;
 use crate::harness::cluster::Removed;
 use crate::harness::machine::is_primary;
 use crate::harness::recovery::adopt_outsiders;
 use crate::harness::survival::may_remove;
-use crate::world::SimError;
 
 pub(super) fn reset_replica(task: &mut Task<'_>, host: HostId) -> Result<(), SimError> {
     let replica = task.run.cluster.replica_near(host);

@@ -7,12 +7,11 @@ mod slots;
 mod task;
 
 use shoal_simnet::HostId;
+use shoal_simworld::{Draw, SimError};
 
 use super::recovery;
 use super::run::Run;
 use super::schedule::{Entry, Procedure};
-use crate::draw::Draw;
-use crate::world::SimError;
 use task::Task;
 
 /// Performs a procedure at `host`, while the run continues.

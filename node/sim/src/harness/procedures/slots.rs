@@ -9,14 +9,13 @@ use std::collections::BTreeSet;
 
 use shoal_resp::Frame;
 use shoal_simnet::HostId;
+use shoal_simworld::{CLIENT_PORT, SimError, World};
 use shoal_slots::Slot;
 
 use super::task::Task;
 use crate::harness::cluster::TIMEOUT;
 use crate::harness::machine::{is_primary, moving_slots};
 use crate::harness::recovery;
-use crate::node::CLIENT_PORT;
-use crate::world::{SimError, World};
 
 const KEYS_PER_MIGRATE_MAX: u32 = 4;
 

@@ -4,12 +4,11 @@ use core::time::Duration;
 
 use shoal_resp::Frame;
 use shoal_simnet::HostId;
+use shoal_simworld::{Draw, SimError, World};
 
-use crate::draw::Draw;
 use crate::harness::fault::{Fault, repair_all};
 use crate::harness::run::Run;
 use crate::harness::tool::open_session;
-use crate::world::{SimError, World};
 
 const REPLY_TIMEOUT: Duration = Duration::from_secs(20);
 

@@ -1,11 +1,10 @@
 //! A periodic backup job.
 
+use shoal_simworld::{Draw, SimError};
 use shoal_slots::Instant;
 
 use super::Workload;
-use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
-use crate::world::SimError;
 
 /// Requests snapshots from the node in focus.
 #[derive(Default)]

@@ -8,15 +8,14 @@ use bytes::BytesMut;
 use shoal_core::ClientId;
 use shoal_resp::{Decoder, Frame, Limits};
 use shoal_simnet::HostId;
+use shoal_simworld::{Connection, Draw, SimError, World};
 use shoal_slots::{Instant, Slot};
 
 use super::{Args, decode, encode, split};
-use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
 use crate::harness::layout::Place;
 use crate::harness::losses::Period;
 use crate::proxy::Pipe;
-use crate::world::{Connection, SimError, World};
 
 const REPLY_TIMEOUT: Duration = Duration::from_millis(1500);
 const RECONNECT_DELAY: Duration = Duration::from_millis(60);

@@ -3,13 +3,12 @@
 use core::time::Duration;
 
 use shoal_resp::Frame;
+use shoal_simworld::{Draw, SimError};
 
 use super::client::{Client, Progress};
 use super::{Args, Workload, split, transaction};
-use crate::draw::Draw;
 use crate::harness::cluster::{Cluster, TAGS};
 use crate::harness::losses::Period;
-use crate::world::SimError;
 
 /// The number of elements from which each value is written in parts.
 const INITIAL: usize = 80;

@@ -3,11 +3,10 @@
 use core::time::Duration;
 
 use shoal_simnet::HostId;
+use shoal_simworld::{Draw, Session, SimError};
 
 use super::{encode, split};
-use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
-use crate::world::{Session, SimError};
 
 const CLIENTS: usize = 8;
 const VALUE_LEN: usize = 60_000;

@@ -4,14 +4,11 @@
 use core::time::Duration;
 
 use shoal_simnet::HostId;
+use shoal_simworld::{Draw, Group, SimError, World, number_in};
 use shoal_slots::Instant;
 
 use super::Workload;
-use crate::clients::Group;
-use crate::consistency::number_in;
-use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
-use crate::world::{SimError, World};
 
 const PRIMARY: HostId = HostId(0);
 /// The longest period of acknowledged writes that a power failure may lose with
@@ -54,7 +51,7 @@ impl Durability {
         world.set_wake_delay(WAKE_DELAY);
         for key in (0..100).map(|n| format!("bulk:{n}")) {
             let value = "forty bytes or so, for snapshots to carry";
-            world.ask(PRIMARY, &["SET", &key, value])?;
+            world.exchange(PRIMARY, &["SET", &key, value])?;
         }
         Ok(Self {
             is_always,
@@ -128,7 +125,7 @@ fn check(world: &mut World, until: Option<Instant>) -> Result<Vec<(Group, u64)>,
         let (writer, kind) = group;
         let read = kind.read(writer);
         let read: Vec<&str> = read.iter().map(String::as_str).collect();
-        let reply = world.ask(PRIMARY, &read)?;
+        let reply = world.exchange(PRIMARY, &read)?;
         let number = number_in(PRIMARY, group, &reply)?;
         let allowed = world.clients.history.allowed(group, until);
         ensure!(

@@ -5,12 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_resp::Frame;
 use shoal_simnet::HostId;
+use shoal_simworld::{Draw, SimError, World};
 
 use super::{Workload, number};
-use crate::draw::Draw;
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::harness::tool::Command;
-use crate::world::{SimError, World};
 
 /// Options that can be shared, and that have no effect on a run.
 const OPTIONS: [&str; 2] = ["slowlog-max-len", "acllog-max-len"];

@@ -1,11 +1,11 @@
 //! A client that sends any command, including those whose result no model can predict.
 
+use shoal_simworld::{Draw, SimError};
+
 use super::client::{Client, Progress, is_refusal};
 use super::{Workload, split, transaction};
-use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
 use crate::harness::generator::{Effect, Generator, Scope, Target};
-use crate::world::SimError;
 
 /// The length of a value that a node receives and serializes in several steps.
 const HUGE_LEN: usize = 1_100_000;

@@ -2,12 +2,12 @@
 
 use std::collections::VecDeque;
 
+use shoal_simworld::{Draw, Session, SimError};
+
 use super::client::{Client, Progress};
 use super::crowd::Crowd;
 use super::{Workload, split};
-use crate::draw::Draw;
 use crate::harness::cluster::{Cluster, TAGS};
-use crate::world::{Session, SimError};
 
 const VALUE_LEN: u64 = 40_000;
 /// The bytes by which one write and the growth of a table can take the keys beyond their limit.

@@ -1,11 +1,11 @@
 //! Keys whose short TTLs are renewed, as in a session store.
 
+use shoal_simworld::{Draw, SimError};
+
 use super::client::{Client, Progress};
 use super::{Workload, split};
-use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
 use crate::harness::losses::Period;
-use crate::world::SimError;
 
 /// The TTL of each key in milliseconds. Some keys expire during a failover, and others outlast it.
 const TTLS: [u64; 6] = [60, 250, 500, 800, 1200, 1800];

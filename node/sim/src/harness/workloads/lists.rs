@@ -2,15 +2,13 @@
 
 use core::time::Duration;
 
+use shoal_simworld::{Draw, LOGIN, List, SimError, Workload as Kind};
 use shoal_slots::{Slot, SlotSet, SyncMode};
 
 use super::Workload;
-use crate::clients::{LOGIN, List, Workload as Kind};
-use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
 use crate::harness::layout::Place;
 use crate::harness::losses::ANY_TIME;
-use crate::world::SimError;
 
 /// Checks that the history of each list is linearizable, and that no acknowledged entry is lost.
 pub(crate) struct Lists {

@@ -28,13 +28,12 @@ use core::str::FromStr;
 
 use bytes::BytesMut;
 use shoal_resp::{Decoder, Frame};
+use shoal_simworld::{Draw, SimError};
 use shoal_slots::SlotSet;
 
 use super::cluster::{Cluster, TAGS};
 use super::layout::Place;
 use super::losses::ANY_TIME;
-use crate::draw::Draw;
-use crate::world::SimError;
 pub(super) use archive::Archived;
 pub(super) use backups::Backups;
 pub(super) use collections::Collections;

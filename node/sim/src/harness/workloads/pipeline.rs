@@ -4,12 +4,11 @@ use core::time::Duration;
 use std::collections::VecDeque;
 
 use shoal_resp::Frame;
+use shoal_simworld::{Draw, SimError};
 
 use super::client::{Client, Progress, is_out_of_memory, is_refusal};
 use super::{Workload, split};
-use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
-use crate::world::SimError;
 
 const BATCHES: u32 = 250;
 const VALUE_LEN: usize = 8000;

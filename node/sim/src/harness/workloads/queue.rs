@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 
 use shoal_resp::Frame;
+use shoal_simworld::{Draw, SimError};
 
 use super::client::{Client, Progress};
 use super::{Workload, number, split};
-use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
 use crate::harness::losses::Period;
-use crate::world::SimError;
 
 /// Pushes increasing numbers to one list, from which the workers move them to another.
 ///

@@ -7,16 +7,13 @@
 use std::collections::BTreeMap;
 
 use shoal_resp::Frame;
+use shoal_simworld::{Draw, Kind, SimError, World, number_in, slot_of};
 use shoal_slots::{NodeId, SlotSet};
 
 use super::Workload;
-use crate::clients::{Kind, slot_of};
-use crate::consistency::number_in;
-use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
 use crate::harness::layout::Place;
 use crate::harness::machine::moving_slots;
-use crate::world::{SimError, World};
 
 /// The number of keys that are created once in each client's slot and never modified, so that every
 /// migration has keys to move.
@@ -100,7 +97,7 @@ fn check_group(world: &mut World, group: (usize, Kind)) -> Result<(), SimError> 
     let read: Vec<&str> = read.iter().map(String::as_str).collect();
     let owner = world.owner_of_slot(slot_of(writer));
     let owner = owner.ok_or(SimError::TimedOut)?;
-    let reply = world.ask(owner, &read)?;
+    let reply = world.exchange(owner, &read)?;
     if !world.clients.history.is_certain(group) && matches!(reply, Frame::Array(_)) {
         return Ok(());
     }

@@ -1,10 +1,10 @@
 //! A database that is filled and flushed.
 
+use shoal_simworld::{Draw, SimError};
+
 use super::client::{Client, Progress};
 use super::{Workload, split};
-use crate::draw::Draw;
 use crate::harness::cluster::{Cluster, TAGS};
-use crate::world::SimError;
 
 /// Writes keys in several shards, and sends `FLUSHDB` to one shard at a time. The comparisons of
 /// replicas, files, restores and the standby check the effects.

@@ -1,10 +1,10 @@
 //! Keys that show whether a write has the same effect on every copy.
 
+use shoal_simworld::{Draw, SimError};
+
 use super::client::{Client, Progress};
 use super::{Workload, split};
-use crate::draw::Draw;
 use crate::harness::cluster::{Cluster, TAGS};
-use crate::world::SimError;
 
 /// Writes whose effect depends on the time, on chance or on a TTL. `K` stands for a key.
 const PIPELINES: &[&str] = &[

@@ -3,13 +3,12 @@
 use core::time::Duration;
 
 use shoal_resp::Frame;
+use shoal_simworld::{Draw, SimError};
 
 use super::client::{Client, Progress};
 use super::{Workload, number, split, transaction};
-use crate::draw::Draw;
 use crate::harness::cluster::{Cluster, TAGS};
 use crate::harness::losses::Period;
-use crate::world::SimError;
 
 /// The time for which the client does not pause after a sign of a handover.
 const BURST: Duration = Duration::from_millis(40);

@@ -5,16 +5,15 @@ use std::collections::VecDeque;
 
 use shoal_resp::Frame;
 use shoal_simnet::HostId;
+use shoal_simworld::{Draw, SimError};
 use shoal_slots::{DatabaseLayout, DatabaseSet, Slot, UnixMillis};
 
 use super::client::{Client, Progress};
 use super::{Workload, describe, split, transaction};
-use crate::draw::Draw;
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::harness::layout::Place;
 use crate::harness::losses::{ANY_TIME, Period};
 use crate::harness::tool::Command;
-use crate::world::SimError;
 
 /// A database that starts unsharded. No other workload uses it.
 const DB: usize = 3;

@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 
 use shoal_resp::Frame;
 use shoal_simnet::HostId;
+use shoal_simworld::{Draw, Session, SimError};
 use shoal_slots::Instant;
 
 use super::Workload;
-use crate::draw::Draw;
 use crate::harness::cluster::{Cluster, TIMEOUT, UNSYNCHRONIZED};
 use crate::harness::known::KnownFailure;
 use crate::harness::layout::Place;
@@ -17,7 +17,6 @@ use crate::harness::ledger::{Set, Witness};
 use crate::harness::machine::claims;
 use crate::harness::set_aside;
 use crate::harness::setup::{Caution, Persistence};
-use crate::world::{Session, SimError};
 
 /// The number of witnesses that are written before the first incident.
 const INITIAL: usize = 40;

@@ -2,12 +2,11 @@
 
 use core::time::Duration;
 
+use shoal_simworld::{ClientOptions, Draw, SimError, slot_of};
+
 use super::Workload;
-use crate::clients::{ClientOptions, slot_of};
-use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
 use crate::harness::layout::Place;
-use crate::world::SimError;
 
 /// Starts and stops the clients. Other workloads check their history, and must come after this one.
 pub(crate) struct Writers;

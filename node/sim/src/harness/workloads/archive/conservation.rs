@@ -1,9 +1,9 @@
 //! Checks that a standby never gives up a key that its source has kept.
 
+use shoal_simworld::{SimError, World};
 use shoal_slots::UnixMillis;
 
 use crate::harness::ledger::{Ledger, Set, Witness};
-use crate::world::{SimError, World};
 
 #[derive(Default)]
 pub(super) struct Conservation {

@@ -5,12 +5,10 @@ use core::time::Duration;
 use shoal_archive::piece::STAGING_PREFIX;
 use shoal_archive::{Error, MemoryStore, Task};
 use shoal_simnet::HostId;
+use shoal_simworld::{Draw, Keys, SimError, World, difference};
 
 use super::target::{Target, spawn};
-use crate::contents::{Keys, difference};
-use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
-use crate::world::{SimError, World};
 
 /// The time after the last write at which a fault hits a copy that only waits.
 const IDLE_TIME: Duration = Duration::from_millis(300);

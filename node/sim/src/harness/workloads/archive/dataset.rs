@@ -11,14 +11,12 @@ use shoal_archive::writer::{Demand, Entry, Source, WriteConfig};
 use shoal_archive::{Error, Task};
 use shoal_core::shoal_keyspace::shoal_rdb::{Item, RdbError, VERSION_MAX, Value, dump};
 use shoal_simnet::HostId;
+use shoal_simworld::{Contents, Draw, Keys, Session, SimError, World, first_difference, libraries};
 use shoal_slots::UnixMillis;
 
 use super::target::Target;
 use crate::archive::ArchiveProcess;
-use crate::contents::{Contents, Keys, first_difference, libraries};
-use crate::draw::Draw;
 use crate::harness::workloads::{encode, words};
-use crate::world::{Session, SimError, World};
 
 #[derive(Default)]
 pub(super) struct Dataset {

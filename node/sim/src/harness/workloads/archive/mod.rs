@@ -14,14 +14,12 @@ use shoal_archive::{
     ArchiveConfig, Error, Event, Listing, MemoryStore, PIECE_LEN, RestoreConfig, Task,
 };
 use shoal_simnet::HostId;
+use shoal_simworld::{Draw, SimError, World, libraries};
 use shoal_slots::{Instant, UnixMillis};
 
 use super::Workload;
 use crate::archive::ArchiveProcess;
-use crate::contents::libraries;
-use crate::draw::Draw;
 use crate::harness::cluster::{Cluster, TIMEOUT};
-use crate::world::{SimError, World};
 use dataset::Dataset;
 use standby::Standby;
 use states::States;

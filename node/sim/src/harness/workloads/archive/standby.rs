@@ -4,15 +4,14 @@ use core::time::Duration;
 
 use shoal_archive::{Error, Event, MemoryStore, StandbyConfig, Task};
 use shoal_simnet::HostId;
+use shoal_simworld::{Draw, SimError};
 use shoal_slots::{DatabaseSet, Instant, UnixMillis};
 
 use super::conservation::Conservation;
 use super::states::States;
 use super::target::{Target, spawn};
 use crate::archive::ArchiveProcess;
-use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
-use crate::world::SimError;
 
 /// The time for which a replica misses writes before its takeover, and for which the nodes may
 /// disagree after a change.

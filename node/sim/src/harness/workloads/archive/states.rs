@@ -6,11 +6,12 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use shoal_simnet::HostId;
+use shoal_simworld::{
+    KeyReader, Keys, SimError, World, difference, first_difference, keys_by_slot,
+};
 use shoal_slots::{ClusterState, ClusterView, DatabaseSet, Slot, UnixMillis};
 
 use crate::archive::ArchiveProcess;
-use crate::contents::{self, KeyReader, Keys, keys_by_slot};
-use crate::world::{SimError, World};
 
 #[derive(Default)]
 pub(super) struct States {
@@ -173,7 +174,7 @@ impl States {
                     .count()
                     + own.len().abs_diff(actual.len());
                 if closest.as_ref().is_none_or(|(known, _)| distance < *known) {
-                    closest = contents::difference(&actual, &own).map(|it| (distance, it));
+                    closest = difference(&actual, &own).map(|it| (distance, it));
                 }
                 // A slot that moves key by key also has the keys that its target has by then.
                 let mut importers = samples
@@ -184,7 +185,7 @@ impl States {
                         (it.view.me().id == to.id || it.view.importing(slot).is_some())
                             && Keys::from_iter(keys_of(it).into_iter().chain(own.clone())) == actual
                     }),
-                    None => contents::first_difference(&own, &actual, owner.time).is_none(),
+                    None => first_difference(&own, &actual, owner.time).is_none(),
                 }
             });
             ensure!(

@@ -4,14 +4,11 @@ use core::time::Duration;
 
 use shoal_archive::{Error, MemoryStore, Task};
 use shoal_simnet::HostId;
+use shoal_simworld::{Draw, Keys, MANAGED, Options, SimError, World, keys_by_slot, libraries};
 use shoal_slots::{DatabaseSet, Instant, SyncMode};
 
 use crate::archive::ArchiveProcess;
-use crate::contents::{Keys, keys_by_slot, libraries};
-use crate::draw::Draw;
 use crate::harness::cluster::{Cluster, TIMEOUT};
-use crate::node::config::MANAGED;
-use crate::world::{Options, SimError, World};
 
 const DAY: Duration = Duration::from_secs(86_400);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);

@@ -11,14 +11,13 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 
 use shoal_resp::Frame;
+use shoal_simworld::{Draw, SimError};
 
 use super::client::{Client, Progress};
 use super::{Workload, number, split, words};
-use crate::draw::Draw;
 use crate::harness::cluster::Cluster;
 use crate::harness::generator::Target;
 use crate::harness::losses::{ANY_TIME, Period};
-use crate::world::SimError;
 pub(crate) use model::Model;
 use model::State;
 use operation::{Operation, Operations};

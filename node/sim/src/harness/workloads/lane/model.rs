@@ -6,13 +6,11 @@ use bytes::BytesMut;
 use shoal_core::{ClientId, DataPlane, Extensions, PeerInfo};
 use shoal_resp::Frame::{Bulk, Integer};
 use shoal_resp::{Decoder, Frame, Limits};
+use shoal_simworld::{SimError, Stored, config};
 use shoal_slots::{Instant, Now};
 
-use crate::contents::Stored;
 use crate::harness::setup::NODE_TIMEOUT;
 use crate::harness::workloads::{Args, encode, split, words};
-use crate::node::config::config;
-use crate::world::SimError;
 
 /// The keys of a lane, in a form that does not depend on their encodings.
 pub(super) type State = BTreeSet<Entry>;

@@ -4,12 +4,11 @@ use core::slice;
 
 use shoal_commands::{Catalog, Command, CommandFlags};
 use shoal_resp::Frame;
+use shoal_simworld::{Draw, SimError};
 
 use super::model::Model;
-use crate::draw::Draw;
 use crate::harness::generator::{Effect, Generator, Reply, Request, Scope, Target};
 use crate::harness::workloads::{Args, describe, split, transaction, words};
-use crate::world::SimError;
 
 const BATCH: &str = include_str!("batch.lua");
 

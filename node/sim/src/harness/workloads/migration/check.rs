@@ -4,12 +4,12 @@ use core::time::Duration;
 
 use shoal_resp::Frame;
 use shoal_simnet::HostId;
+use shoal_simworld::{SimError, World};
 use shoal_slots::Slot;
 
 use super::data::{ANCHOR, DATABASES, EXPIRY, Key, Type, migrating_slots};
 use super::{FILLER, pipeline};
 use crate::harness::migration::{is_final, states};
-use crate::world::{SimError, World};
 
 /// The time that a healthy cluster has to end its migrations. It is less than `repl-timeout`, so a
 /// migration must not depend on that timeout.

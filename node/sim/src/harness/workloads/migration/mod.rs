@@ -8,16 +8,14 @@ use core::time::Duration;
 
 use shoal_resp::Frame;
 use shoal_simnet::HostId;
+use shoal_simworld::{Draw, SimError, World, check_convergence};
 use shoal_slots::{Instant, SlotSet};
 
 use super::Workload;
-use crate::consistency::check_convergence;
-use crate::draw::Draw;
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::harness::layout::Place;
 use crate::harness::migration::{is_final, newest_state};
 use crate::harness::tool::open_session;
-use crate::world::{SimError, World};
 use check::{await_cleanup, check_data, owner};
 use data::{Key, migrating_slots};
 use writers::Writers;

@@ -3,14 +3,13 @@
 use core::time::Duration;
 
 use shoal_resp::Frame;
+use shoal_simworld::{Draw, Session, SimError, World};
 use shoal_slots::Instant;
 
 use super::data::{ANCHOR, EXPIRY, Key, LARGE_ELEMENTS, Type, Write};
 use super::{owner, pipeline};
-use crate::draw::Draw;
 use crate::harness::machine::claims;
 use crate::harness::tool::open_session;
-use crate::world::{Session, SimError, World};
 
 /// The time after which a client closes its connection, without knowing the result of its write.
 const TIMEOUT: Duration = Duration::from_millis(2500);

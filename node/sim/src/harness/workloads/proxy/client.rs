@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use shoal_script::sha1_hex;
+use shoal_simworld::{Draw, World};
 use shoal_slots::Instant;
 
 use super::history::{History, static_keys};
@@ -13,10 +14,8 @@ use super::request::{
 };
 use super::session::Session;
 use super::{Rules, SimError, TAGS};
-use crate::draw::Draw;
 use crate::harness::workloads::{Args, words};
 use crate::proxy::ProxyHost;
-use crate::world::World;
 
 /// The number of outstanding replies from which a worker sends nothing more.
 const OUTSTANDING_MAX: usize = 12;

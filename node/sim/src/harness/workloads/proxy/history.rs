@@ -4,6 +4,7 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_resp::Frame;
+use shoal_simworld::World;
 
 use super::request::{COUNTER, LISTS, QUEUE, Request, Stamp, Storage, list_key};
 use super::{Cluster, Rules, SimError, TAGS};
@@ -11,7 +12,6 @@ use crate::LogHistory;
 use crate::harness::layout::Place;
 use crate::harness::losses::{ANY_TIME, Period};
 use crate::harness::workloads::number;
-use crate::world::World;
 
 /// An acknowledged message.
 #[derive(Debug)]

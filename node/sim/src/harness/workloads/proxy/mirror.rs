@@ -2,10 +2,10 @@
 
 use shoal_commands::{Command, Group};
 use shoal_core::Extensions;
+use shoal_simworld::Draw;
 
 use super::request::Request;
 use super::{Phase, Rules, SimError, TAGS};
-use crate::draw::Draw;
 use crate::harness::generator::{Class, Effect, Generator, Reply, Scope, Target};
 use crate::harness::workloads::{Args, Model};
 

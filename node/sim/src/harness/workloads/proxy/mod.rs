@@ -11,15 +11,13 @@ use core::time::Duration;
 use shoal_acl::audit::Selection;
 use shoal_proxy::{Address, Config, Order};
 use shoal_simnet::HostId;
+use shoal_simworld::{CLIENT_PORT, Draw, SimError};
 use shoal_slots::UnixMillis;
 
 use super::{Workload, split};
-use crate::draw::Draw;
 use crate::harness::cluster::{Cluster, TAGS};
 use crate::harness::layout::Place;
-use crate::node::CLIENT_PORT;
 use crate::proxy::ProxyHost;
-use crate::world::SimError;
 use client::{Client, Role};
 use history::History;
 use mirror::Mirror;

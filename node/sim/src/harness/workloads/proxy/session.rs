@@ -9,6 +9,7 @@ use bytes::BytesMut;
 use shoal_proxy::Order;
 use shoal_resp::{Decoder, Frame, Limits};
 use shoal_simnet::HostId;
+use shoal_simworld::World;
 use shoal_slots::UnixMillis;
 
 use super::history::{History, Message, stamps, static_keys};
@@ -18,7 +19,6 @@ use crate::harness::cluster::Cluster;
 use crate::harness::layout::Place;
 use crate::harness::workloads::{Args, decode, describe, encode, number};
 use crate::proxy::{Pipe, ProxyHost};
-use crate::world::World;
 
 /// With `cluster-allow-reads-when-down`, a script starts and fails at its first write. The proxy
 /// cannot hold it, because the error is the script's.
