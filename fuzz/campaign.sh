@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs fuzz targets one after another, each from its corpus, and prints a summary.
+# Builds fuzz targets, runs them one after another, each from its corpus, and prints a summary.
 #
 #   fuzz/campaign.sh [SECONDS [LAYER | TARGET]...]
 #
@@ -9,7 +9,8 @@
 # SHOAL_FUZZ_SANITIZER=none builds without AddressSanitizer. Crashing inputs and logs go to
 # fuzz/artifacts. New inputs go to fuzz/grown, from which the next campaign continues.
 #
-# The exit status is 1 if a target fails, and 2 if the campaign cannot start.
+# The summary goes to standard output, and the progress of the build to standard error. The exit
+# status is 1 if a target fails, and 2 if the campaign cannot start, as after a build error.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export RUSTC_BOOTSTRAP=1 CARGO_TERM_COLOR=never
@@ -56,6 +57,33 @@ features=$(cut -d ' ' -f 3 <<<"$selected" | tr , '\n' | LC_ALL=C sort -u | paste
 cargo fuzz --version >/dev/null 2>&1 ||
     usage_error "cargo-fuzz is not installed; run 'cargo install --locked cargo-fuzz'"
 
+build_options=(--sanitizer "${SHOAL_FUZZ_SANITIZER:-address}" --no-default-features --features "$features")
+count=$(awk 'END { print NR }' <<<"$selected")
+
+print_duration() {
+    local total=$((10#$seconds * count))
+    if [ "$total" -eq 0 ]; then
+        echo "After the build, each target runs until it fails."
+    else
+        printf 'After the build, fuzzing takes %d:%02d:%02d (%d x %d s).\n' \
+            $((total / 3600)) $((total / 60 % 60)) $((total % 60)) "$count" $((10#$seconds))
+    fi
+    if grep -q '^node ' <<<"$selected"; then
+        echo "The first build of the whole node layer takes about half an hour of CPU time."
+    fi
+}
+
+build() {
+    local target number=0
+    while read -r _ target _; do
+        echo "Building $target ($((++number)) of $count)"
+        if ! cargo fuzz build "${build_options[@]}" "$target" </dev/null; then
+            echo "error: cannot build $target, so no target has run; fix the build error above"
+            exit 2
+        fi
+    done <<<"$selected"
+}
+
 # Prints the last value of the statistic $1 in the libFuzzer log $2.
 statistic() {
     grep -oE "$1 *[0-9]+" "$2" | tail -n 1 | grep -oE '[0-9]+$' || echo 0
@@ -81,11 +109,12 @@ fuzz() {
     case $target in
         script_*) options+=(-detect_leaks=0) ;;
     esac
-    cargo fuzz run --sanitizer "${SHOAL_FUZZ_SANITIZER:-address}" \
-        --no-default-features --features "$features" "$target" \
+    cargo fuzz run "${build_options[@]}" "$target" \
         "fuzz/grown/$target" "fuzz/corpus/$target" -- "${options[@]}"
 }
 
+print_duration >&2
+build >&2
 mkdir -p fuzz/artifacts
 printf '%-18s %12s %10s %8s  %s\n' target executions 'a second' edges result
 failed=0

@@ -9,7 +9,10 @@ use crate::layout::{fuzz_dir, targets};
 
 struct Outcome {
     status: Option<i32>,
+    stdout: String,
     stderr: String,
+    /// The arguments of each `cargo fuzz build`.
+    builds: Vec<String>,
     /// The arguments of each `cargo fuzz run`.
     runs: Vec<String>,
 }
@@ -22,7 +25,8 @@ fn campaign(args: &str, failing: &str) -> Outcome {
     for file in ["campaign.sh", "Cargo.toml"] {
         fs::copy(fuzz_dir().join(file), copy.join(file)).unwrap();
     }
-    let mock = format!(r#"cargo() {{ echo "$*" >>calls; [ "$2" != "{failing}" ]; }}"#);
+    let record = r#"echo "$*" >>calls; echo "output of $2" >&2"#;
+    let mock = format!(r#"cargo() {{ {record}; [ "$2" != "{failing}" ]; }}"#);
     let script = format!("{mock}; export -f cargo; bash fuzz/campaign.sh {args}");
     let mut command = Command::new("bash");
     let output = command
@@ -32,11 +36,16 @@ fn campaign(args: &str, failing: &str) -> Outcome {
         .output()
         .unwrap();
     let calls = fs::read_to_string(root.path().join("calls")).unwrap_or_default();
-    let runs = calls.lines().filter(|call| call.starts_with("fuzz run "));
+    let calls_of = |prefix| {
+        let calls = calls.lines().filter_map(|call| call.strip_prefix(prefix));
+        calls.map(String::from).collect()
+    };
     Outcome {
         status: output.status.code(),
+        stdout: String::from_utf8(output.stdout).unwrap(),
         stderr: String::from_utf8(output.stderr).unwrap(),
-        runs: runs.map(String::from).collect(),
+        builds: calls_of("fuzz build "),
+        runs: calls_of("fuzz run "),
     }
 }
 
@@ -79,6 +88,48 @@ fn campaign_with_layer_and_targets_runs_each_target_once() {
 fn campaign_with_failing_target_continues_and_exits_with_1() {
     let outcome = campaign("5 resp", "run");
     assert_eq!((outcome.status, outcome.runs.len()), (Some(1), 3));
+    let row = "FAILED: fuzz/artifacts/resp_request.log\n";
+    assert!(outcome.stdout.contains(row), "{}", outcome.stdout);
+}
+
+#[test]
+fn campaign_shows_each_build_and_runs_with_the_same_options() {
+    let outcome = campaign("5 resp", "");
+    assert_eq!(outcome.builds.len(), 3);
+    for (build, run) in outcome.builds.iter().zip(&outcome.runs) {
+        assert!(run.starts_with(&format!("{build} ")), "{build}\n{run}");
+    }
+    let progress = "Building resp_request (2 of 3)\noutput of build\n";
+    assert!(outcome.stderr.contains(progress), "{}", outcome.stderr);
+    // Standard output has only the table, which scripts read.
+    assert!(outcome.stdout.starts_with("target "), "{}", outcome.stdout);
+    assert_eq!(outcome.stdout.lines().count(), 4);
+}
+
+#[test]
+fn campaign_prints_its_duration_before_the_build() {
+    for (args, duration) in [
+        ("1234 resp", "fuzzing takes 1:01:42 (3 x 1234 s).\nBuilding"),
+        ("08 psync", "fuzzing takes 0:00:08 (1 x 8 s).\nBuilding"),
+        ("0 resp", "each target runs until it fails.\nBuilding"),
+        (
+            "5 proxy",
+            "fuzzing takes 0:00:05 (1 x 5 s).\nThe first build",
+        ),
+    ] {
+        let stderr = campaign(args, "").stderr;
+        let expected = format!("After the build, {duration}");
+        assert!(stderr.starts_with(&expected), "{stderr}");
+    }
+}
+
+#[test]
+fn campaign_with_build_error_runs_nothing_and_exits_with_2() {
+    let outcome = campaign("5 resp", "build");
+    assert_eq!((outcome.status, outcome.runs.len()), (Some(2), 0));
+    assert_eq!(outcome.stdout, "");
+    let error = "output of build\nerror: cannot build resp_reply";
+    assert!(outcome.stderr.contains(error), "{}", outcome.stderr);
 }
 
 #[test]
@@ -93,6 +144,7 @@ fn campaign_that_cannot_start_explains_why_and_lists_the_names() {
             status,
             stderr,
             runs,
+            ..
         } = campaign(args, failing);
         assert_eq!((status, runs.len()), (Some(2), 0), "{args}");
         assert!(stderr.contains(reason), "{stderr}");
