@@ -1,25 +1,32 @@
 //! Checks that the manifest, the README, the corpora and the replay tests agree on the targets and
-//! their layers.
+//! their layers, and generates the manifest of each layer.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 const MANIFEST: &str = include_str!("../../../Cargo.toml");
-const README: &str = include_str!("../../../README.md");
+pub(crate) const README: &str = include_str!("../../../README.md");
+const LAYERS: [&str; 5] = ["resp", "slots", "gossip", "replication", "node"];
+const UPDATE: &str =
+    "SHOAL_UPDATE_DOCS=1 cargo test -p shoal-replay --no-default-features --features resp layout";
 
 /// A `[[bin]]` of the fuzz manifest.
 pub(crate) struct Target {
     pub(crate) name: &'static str,
     pub(crate) layer: &'static str,
+    /// The source file, relative to the layer's directory.
+    path: &'static str,
     pub(crate) features: Vec<&'static str>,
 }
 
 pub(crate) fn targets() -> Vec<Target> {
     let target = |section| {
-        let path = strings(section, "path")[0];
+        let path = strings(section, "path")[0].trim_start_matches("fuzz_targets/");
+        let (layer, path) = path.split_once('/').unwrap();
         Target {
             name: strings(section, "name")[0],
-            layer: path.split('/').nth(1).unwrap(),
+            layer,
+            path,
             features: strings(section, "required-features"),
         }
     };
@@ -73,6 +80,75 @@ fn dependencies() -> impl Iterator<Item = (&'static str, &'static str)> {
             path.trim_start_matches("../"),
         )
     })
+}
+
+/// Returns the manifest of a layer's package: the fuzz manifest without the targets of the other
+/// layers, and without the features and optional dependencies that only those need.
+fn layer_manifest(layer: &str) -> String {
+    let mut lines = vec![
+        "# Generated from fuzz/Cargo.toml by".to_owned(),
+        format!("# `{UPDATE}`."),
+        "bin = [".to_owned(),
+    ];
+    let mut required = BTreeSet::new();
+    for target in targets().iter().filter(|target| target.layer == layer) {
+        lines.push(format!(
+            "    {{ name = {:?}, path = {:?}, required-features = {:?}, {} }},",
+            target.name, target.path, target.features, "test = false, doc = false, bench = false"
+        ));
+        required.extend(target.features.iter().copied());
+    }
+    lines.push("]".to_owned());
+
+    let mut optional = required.clone();
+    let (_, tables) = MANIFEST.split_once("\n[package]\n").unwrap();
+    let (package, _) = tables.split_once("\n\n").unwrap();
+    let package = package.replace("shoal-fuzz", &format!("shoal-fuzz-{layer}"));
+    lines.push(format!("\n[package]\n{package}\n\n[features]"));
+    lines.push(format!("default = {:?}", Vec::from_iter(&required)));
+    for &feature in required.iter().filter(|name| !name.starts_with("shoal-")) {
+        let enabled = strings(MANIFEST, feature);
+        lines.push(format!("{feature} = {enabled:?}"));
+        optional.extend(enabled.iter().filter_map(|name| name.strip_prefix("dep:")));
+    }
+
+    let (_, dependencies) = tables.split_once("\n[dependencies]\n").unwrap();
+    let (dependencies, _) = dependencies.split_once("\n[[bin]]").unwrap();
+    lines.push("\n[dependencies]".to_owned());
+    for line in dependencies.lines().filter(|line| !line.starts_with('#')) {
+        let name = line.split(' ').next().unwrap();
+        if optional.contains(name) || !line.contains("optional = true") {
+            lines.push(line.replace("path = \"", "path = \"../../"));
+        }
+    }
+    lines.join("\n") + "\n"
+}
+
+#[test]
+fn layer_manifests_match_the_fuzz_manifest() {
+    for layer in LAYERS {
+        let path = fuzz_dir().join(format!("fuzz_targets/{layer}/Cargo.toml"));
+        let expected = layer_manifest(layer);
+        if std::env::var_os("SHOAL_UPDATE_DOCS").is_some() {
+            std::fs::write(&path, &expected).unwrap();
+        }
+        let found = std::fs::read_to_string(&path).unwrap();
+        assert!(
+            found == expected,
+            "the manifest of the layer {layer} is outdated; run `{UPDATE}`"
+        );
+    }
+}
+
+#[test]
+fn plain_cargo_fuzz_builds_no_node_crate_for_the_other_layers() {
+    // As a default member, the root package would build every crate for each target.
+    let packages = LAYERS.map(|layer| format!("fuzz_targets/{layer}"));
+    assert_eq!(strings(MANIFEST, "default-members"), packages);
+    for layer in LAYERS {
+        let has_node_crate = layer_manifest(layer).contains("../node/");
+        assert_eq!(has_node_crate, layer == "node", "{layer}");
+    }
 }
 
 #[test]
