@@ -20,6 +20,7 @@
 extern crate self as libfuzzer_sys;
 
 mod campaign;
+mod cargo_fuzz;
 mod layout;
 
 use std::path::Path;
