@@ -1,4 +1,8 @@
 //! `const` replacements for `str` methods that are not yet available at compile time.
+//!
+//! The compiler interprets const code without inlining, so each call costs several microseconds,
+//! even one of `len` or `as_bytes`. The loops over bytes here and in the parser of the command table
+//! therefore use indices and slice patterns, and call nothing.
 
 /// A `const` iterator over the space-separated words of a string.
 pub(crate) struct Words {
@@ -13,11 +17,12 @@ impl Words {
 
     pub(crate) const fn next(&mut self) -> Option<&'static str> {
         let bytes = self.text.as_bytes();
-        while self.at < bytes.len() && bytes[self.at] == b' ' {
+        let len = bytes.len();
+        while self.at < len && bytes[self.at] == b' ' {
             self.at += 1;
         }
         let start = self.at;
-        while self.at < bytes.len() && bytes[self.at] != b' ' {
+        while self.at < len && bytes[self.at] != b' ' {
             self.at += 1;
         }
         if start == self.at {
@@ -34,20 +39,27 @@ pub(crate) const fn substring(text: &'static str, start: usize, end: usize) -> &
 }
 
 pub(crate) const fn str_eq(one: &str, other: &str) -> bool {
-    let (one, other) = (one.as_bytes(), other.as_bytes());
-    let mut at = 0;
-    while at < one.len() && at < other.len() && one[at] == other[at] {
-        at += 1;
+    bytes_eq(one.as_bytes(), other.as_bytes())
+}
+
+pub(crate) const fn bytes_eq(mut one: &[u8], mut other: &[u8]) -> bool {
+    while let [left, one_rest @ ..] = one
+        && let [right, other_rest @ ..] = other
+        && *left == *right
+    {
+        one = one_rest;
+        other = other_rest;
     }
-    at == one.len() && at == other.len()
+    matches!((one, other), ([], []))
 }
 
 /// Returns the number of fields in `text`, like `text.split(separator).count()`.
 pub(crate) const fn count_fields(text: &str, separator: u8) -> usize {
-    let (mut parts, mut at) = (1, 0);
-    while at < text.len() {
-        parts += (text.as_bytes()[at] == separator) as usize;
-        at += 1;
+    let mut parts = 1;
+    let mut bytes = text.as_bytes();
+    while let [byte, rest @ ..] = bytes {
+        parts += (*byte == separator) as usize;
+        bytes = rest;
     }
     parts
 }

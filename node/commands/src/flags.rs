@@ -2,7 +2,7 @@
 
 use bitflags::bitflags;
 
-use crate::const_str::{Words, str_eq};
+use crate::const_str::{Words, bytes_eq};
 
 bitflags! {
     /// Flags that describe a command's effects and when it may run.
@@ -151,12 +151,14 @@ macro_rules! names {
             /// Parses a list of flag names such as `"write denyoom"`, as written in the command
             /// table. Panics on an unknown name.
             pub(crate) const fn named(names: &'static str) -> Self {
+                const TEXTS: &[&[u8]] = &[$(concat!($prefix, $name).as_bytes()),+];
                 let (mut flags, mut words) = (Self::empty(), Words::of(names));
                 while let Some(word) = words.next() {
+                    let wanted = word.as_bytes();
                     let mut at = 0;
-                    while !str_eq(Self::NAMES[at].1, word) {
+                    while !bytes_eq(TEXTS[at], wanted) {
                         at += 1;
-                        assert!(at < Self::NAMES.len(), "{}", word);
+                        assert!(at < const { TEXTS.len() }, "{}", word);
                     }
                     flags = flags.union(Self::NAMES[at].0);
                 }

@@ -112,13 +112,20 @@ pub const BLANK: Entry = Entry {
 };
 
 impl Entry {
-    /// Returns the first word of the syntax: `GET` for `GET key`, and `CONFIG` for `CONFIG SET`.
-    const fn first_word(&self) -> &'static str {
-        let mut end = 0;
-        while end < self.syntax.len() && self.syntax.as_bytes()[end] != b' ' {
-            end += 1;
+    /// Returns whether both syntax strings start with the same word, such as `CONFIG`.
+    const fn shares_first_word(&self, other: &Self) -> bool {
+        let mut own = self.syntax.as_bytes();
+        let mut other = other.syntax.as_bytes();
+        loop {
+            match (own, other) {
+                ([] | [b' ', ..], [] | [b' ', ..]) => return true,
+                ([left, own_rest @ ..], [right, other_rest @ ..]) if *left == *right => {
+                    own = own_rest;
+                    other = other_rest;
+                }
+                _ => return false,
+            }
         }
-        substring(self.syntax, 0, end)
     }
 
     const fn key_spec_count(&self) -> usize {
@@ -180,7 +187,7 @@ impl<const N: usize, const COUNT: usize> AllArguments<N, COUNT> {
 #[derive(Clone, Copy, Debug)]
 pub struct Rows {
     entries: &'static [Entry],
-    lowercase: &'static [u8],
+    lowercase: &'static str,
     arguments: &'static [ArgSpec],
     ranges: &'static [(usize, usize)],
     key_specs: &'static [KeySpec],
@@ -192,7 +199,7 @@ impl Rows {
     pub const fn new(entries: &'static [Entry]) -> Self {
         Self {
             entries,
-            lowercase: &[],
+            lowercase: "",
             arguments: &[],
             ranges: &[],
             key_specs: &[],
@@ -202,7 +209,10 @@ impl Rows {
     /// Adds the result of [`Self::lowercase_text`].
     #[must_use]
     pub const fn with_lowercase(self, lowercase: &'static [u8]) -> Self {
-        Self { lowercase, ..self }
+        match core::str::from_utf8(lowercase) {
+            Ok(lowercase) => Self { lowercase, ..self },
+            Err(_) => self,
+        }
     }
 
     /// Adds the result of [`Self::parse_arguments`].
@@ -228,11 +238,7 @@ impl Rows {
     /// follow their container, so an entry is a subcommand if it starts with the same word as the
     /// previous entry.
     pub(crate) const fn is_subcommand(&self, number: usize) -> bool {
-        number > 0
-            && str_eq(
-                self.entries[number].first_word(),
-                self.entries[number - 1].first_word(),
-            )
+        number > 0 && self.entries[number].shares_first_word(&self.entries[number - 1])
     }
 
     /// Returns the number of arguments that form the command name: 2 for a subcommand, otherwise 1.
@@ -272,13 +278,19 @@ impl Rows {
         let mut text = [0; N];
         let (mut number, mut at) = (0, 0);
         while number < self.entries.len() {
-            let (syntax, start) = (self.entries[number].syntax.as_bytes(), at);
-            while at - start < syntax.len() {
-                text[at] = syntax[at - start].to_ascii_lowercase();
+            let mut syntax = self.entries[number].syntax.as_bytes();
+            let mut is_in_container_name = self.is_subcommand(number);
+            while let [byte, rest @ ..] = syntax {
+                text[at] = match *byte {
+                    b'A'..=b'Z' => *byte - b'A' + b'a',
+                    b' ' if is_in_container_name => {
+                        is_in_container_name = false;
+                        b'|'
+                    }
+                    other => other,
+                };
                 at += 1;
-            }
-            if self.is_subcommand(number) {
-                text[start + self.entries[number].first_word().len()] = b'|';
+                syntax = rest;
             }
             number += 1;
         }
@@ -304,7 +316,8 @@ impl Rows {
                     None => None,
                 },
                 entry,
-                lowercase: self.lowercase(at, at + end),
+                text: entry.syntax.as_bytes(),
+                lowercase: substring(self.lowercase, at, at + end),
                 key_spec_count: entry.key_spec_count(),
                 next_key_spec: 0,
             };
@@ -315,22 +328,16 @@ impl Rows {
         AllArguments { arguments, ranges }
     }
 
-    const fn lowercase(&self, start: usize, end: usize) -> &'static str {
-        let bytes: &'static [u8] = self.lowercase;
-        match core::str::from_utf8(bytes.split_at(end).0.split_at(start).1) {
-            Ok(text) => text,
-            Err(_) => "",
-        }
-    }
-
     /// Returns the lowercase name of the command at index `number`, such as `config|get`. `at` is the
     /// offset of the command's syntax string in the lowercase text.
     const fn name(&self, number: usize, at: usize) -> &'static str {
+        let text = self.lowercase.as_bytes();
+        let syntax_end = at + self.entries[number].syntax.len();
         let mut end = at;
-        while end < at + self.entries[number].syntax.len() && self.lowercase[end] != b' ' {
+        while end < syntax_end && text[end] != b' ' {
             end += 1;
         }
-        self.lowercase(at, end)
+        substring(self.lowercase, at, end)
     }
 
     /// Returns the key specifications of all commands that have no explicit ones, derived from their

@@ -53,6 +53,8 @@ pub(crate) struct SyntaxParser<'a, const N: usize> {
     /// into this static, because the buffer `into` is temporary.
     pub(crate) destination: Option<&'static Arguments<N>>,
     pub(crate) entry: &'static Entry,
+    /// The bytes of the entry's syntax string.
+    pub(crate) text: &'static [u8],
     /// The command's syntax string in lowercase. Argument names are slices of this string, such as
     /// `nx` for the keyword `NX`.
     pub(crate) lowercase: &'static str,
@@ -96,7 +98,7 @@ impl<const N: usize> SyntaxParser<'_, N> {
             at = word_end + 1;
         }
         let body = self.after_name(at, end);
-        let text = self.entry.syntax.as_bytes();
+        let text = self.text;
         let repeated = end > body + 3 && text[end - 1] == b'.';
         let end = if repeated { end - 3 } else { end };
         if matches!(text[body], b'[' | b'(') {
@@ -128,7 +130,7 @@ impl<const N: usize> SyntaxParser<'_, N> {
             if let Some(destination) = self.destination {
                 arg.arguments = destination.slice(first, count);
             }
-        } else {
+        } else if self.destination.is_some() {
             self.value(&mut arg, at, body, end);
         }
         if repeated {
@@ -144,7 +146,7 @@ impl<const N: usize> SyntaxParser<'_, N> {
         arg.kind = ArgKind::String;
         let mut colon = body;
         while colon < end {
-            if self.entry.syntax.as_bytes()[colon] == b':'
+            if self.text[colon] == b':'
                 && let Some(kind) = parse_kind(substring(self.entry.syntax, colon + 1, end))
             {
                 arg.kind = kind;
@@ -185,6 +187,9 @@ impl<const N: usize> SyntaxParser<'_, N> {
 
     /// Sets the versions that added and deprecated the argument.
     const fn with_versions(&self, mut arg: ArgSpec) -> ArgSpec {
+        if self.entry.added.is_empty() && self.entry.dropped.is_empty() {
+            return arg;
+        }
         let word = match arg.token {
             Some(token) => token,
             None => arg.name,
@@ -207,7 +212,7 @@ impl<const N: usize> SyntaxParser<'_, N> {
     }
 
     const fn skip(&self, mut at: usize, end: usize) -> usize {
-        while at < end && matches!(self.entry.syntax.as_bytes()[at], b' ' | b'|') {
+        while at < end && matches!(self.text[at], b' ' | b'|') {
             at += 1;
         }
         at
@@ -224,7 +229,7 @@ impl<const N: usize> SyntaxParser<'_, N> {
             return element_end;
         }
         let next_end = self.end_of_element(next, end);
-        let body = self.entry.syntax.as_bytes()[self.after_name(next, next_end)];
+        let body = self.text[self.after_name(next, next_end)];
         if self.is_token(next, next_end) || matches!(body, b'[' | b'|') {
             element_end
         } else {
@@ -237,7 +242,7 @@ impl<const N: usize> SyntaxParser<'_, N> {
     const fn end_of_element(&self, mut at: usize, end: usize) -> usize {
         let mut open = 0;
         while at < end {
-            match self.entry.syntax.as_bytes()[at] {
+            match self.text[at] {
                 b'[' | b'(' => open += 1,
                 b']' | b')' => open -= 1,
                 b' ' if open == 0 => return at,
@@ -251,7 +256,7 @@ impl<const N: usize> SyntaxParser<'_, N> {
 
     const fn is_choice(&self, mut at: usize, end: usize) -> bool {
         while at < end {
-            if self.entry.syntax.as_bytes()[at] == b'|' {
+            if self.text[at] == b'|' {
                 return true;
             }
             at = self.end_of_element(at, end) + 1;
@@ -261,7 +266,7 @@ impl<const N: usize> SyntaxParser<'_, N> {
 
     /// Returns whether the text in `at..end` is a literal token, which has no lowercase letters.
     const fn is_token(&self, at: usize, end: usize) -> bool {
-        let text = self.entry.syntax.as_bytes();
+        let text = self.text;
         let mut at = self.after_name(at, end);
         if matches!(text[at], b'[' | b'(' | b'|') {
             return false;
@@ -277,7 +282,7 @@ impl<const N: usize> SyntaxParser<'_, N> {
 
     /// Returns the offset after the `name=` prefix at `start`, or `start` if there is none.
     const fn after_name(&self, start: usize, end: usize) -> usize {
-        let (text, mut at) = (self.entry.syntax.as_bytes(), start);
+        let (text, mut at) = (self.text, start);
         while at < end && matches!(text[at], b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_') {
             at += 1;
         }
@@ -299,7 +304,7 @@ impl<const N: usize> SyntaxParser<'_, N> {
 
     const fn token_before(&self, at: usize) -> usize {
         let mut start = at - 1;
-        while start > 0 && !matches!(self.entry.syntax.as_bytes()[start - 1], b' ' | b'[' | b'(') {
+        while start > 0 && !matches!(self.text[start - 1], b' ' | b'[' | b'(') {
             start -= 1;
         }
         start
@@ -308,7 +313,7 @@ impl<const N: usize> SyntaxParser<'_, N> {
     /// Returns the first keyword or placeholder of a bracketed group in the syntax string, skipping
     /// any nested opening brackets.
     const fn first_word(&self, mut at: usize, end: usize) -> &'static str {
-        let text = self.entry.syntax.as_bytes();
+        let text = self.text;
         while matches!(text[at], b'[' | b'(') {
             at += 1;
         }
