@@ -159,7 +159,11 @@ impl Command {
 }
 
 fn append(out: &mut Vec<u8>, args: &[impl AsRef<[u8]>]) {
-    let args = Vec::from_iter(args.iter().map(AsRef::as_ref));
-    out.reserve(args.iter().map(|it| it.len() + 16).sum());
-    write_command(out, &args);
+    append_slices(out, &Vec::from_iter(args.iter().map(AsRef::as_ref)));
+}
+
+/// The part of [`append`] that is not generic, and is therefore compiled in this crate.
+fn append_slices(out: &mut Vec<u8>, args: &[&[u8]]) {
+    out.reserve(args.iter().map(|arg| arg.len() + 16).sum());
+    write_command(out, args);
 }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{Command, Conflict, Entry, Writer};
+use super::{Boxed, Command, Conflict, Entry, Writer};
 use crate::error::{Error, Result};
 
 /// The length at which the name of a key is cut off in a message.
@@ -45,6 +45,15 @@ pub struct Copied {
 impl Writer {
     /// Writes keys, and overwrites existing ones if `replace` is set.
     pub async fn put(&mut self, entries: &[Entry], replace: bool) -> Result<Vec<Outcome>> {
+        self.put_boxed(entries, replace).await
+    }
+
+    #[inline(never)]
+    fn put_boxed<'a>(&'a mut self, entries: &'a [Entry], replace: bool) -> Boxed<'a, Vec<Outcome>> {
+        Box::pin(self.put_by_size(entries, replace))
+    }
+
+    async fn put_by_size(&mut self, entries: &[Entry], replace: bool) -> Result<Vec<Outcome>> {
         if !entries.iter().any(|it| self.is_large(it)) {
             return self.restore(entries, replace).await;
         }

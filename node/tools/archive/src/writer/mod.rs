@@ -53,6 +53,12 @@ pub use room::Demand;
 use staging::Staging;
 pub(crate) use watch::Watch;
 
+/// The future of an operation that works on many keys.
+///
+/// The body of an `async fn` is compiled in the crate that awaits it, at that crate's optimization
+/// level. A function that returns this type, and is never inlined, keeps the body in this crate.
+type Boxed<'a, T> = core::pin::Pin<Box<dyn Future<Output = Result<T>> + 'a>>;
+
 /// The longest time between two checks for evictions while commands are sent.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 

@@ -6,7 +6,7 @@ use shoal_rdb::VERSION_WITH_FIELD_TTLS;
 use shoal_resp::{Frame, write_command};
 use shoal_slots::{Address, DatabaseSet, RedirectKind, Slot};
 
-use super::{Command, Refusal, Writer};
+use super::{Boxed, Command, Refusal, Writer};
 use crate::error::{Error, Result};
 use crate::libraries::PORTABLE_VERSION;
 use crate::target::Target;
@@ -79,12 +79,21 @@ impl Writer {
     /// # Errors
     /// Returns [`Error::Lost`] if an outcome is unknown. The next [`Self::check`] does so too.
     pub async fn execute(&mut self, commands: &[Command]) -> Result<Vec<Frame>> {
-        self.send(commands, false).await
+        self.send_boxed(commands, false).await
     }
 
     /// Like [`Self::execute`], for commands that may be repeated and reordered.
     pub async fn query(&mut self, commands: &[Command]) -> Result<Vec<Frame>> {
-        self.send(commands, true).await
+        self.send_boxed(commands, true).await
+    }
+
+    #[inline(never)]
+    fn send_boxed<'a>(
+        &'a mut self,
+        commands: &'a [Command],
+        is_repeatable: bool,
+    ) -> Boxed<'a, Vec<Frame>> {
+        Box::pin(self.send(commands, is_repeatable))
     }
 
     async fn send(&mut self, commands: &[Command], is_repeatable: bool) -> Result<Vec<Frame>> {
