@@ -224,6 +224,12 @@ pub(super) fn is_same(one: &[u8], other: &[u8]) -> bool {
     if one == other {
         return true;
     }
+    // Servers with different RDB versions write different footers after the same encoding.
+    if let (Ok(one), Ok(other)) = (dump::strip_footer(one), dump::strip_footer(other))
+        && one == other
+    {
+        return true;
+    }
     let until = now_ms() + TTL_SLACK_MS;
     let (Ok(one), Ok(other)) = (read_payload(one), read_payload(other)) else {
         return false;
@@ -304,6 +310,15 @@ mod tests {
     fn same(one: &Value, other: &Value) -> bool {
         let payload = |value| dump::write(11, false, |writer| writer.value(value));
         is_same(&payload(one), &payload(other))
+    }
+
+    #[test]
+    fn payloads_of_different_versions_are_the_same_unless_a_checksum_is_wrong() {
+        let [old, mut new] = [9, 11].map(|version| dump::string(b"value", version, false));
+        assert!(is_same(&old, &new));
+        assert!(!is_same(&old, &dump::string(b"other", 11, false)));
+        *new.last_mut().unwrap() ^= 1;
+        assert!(!is_same(&old, &new));
     }
 
     #[test]

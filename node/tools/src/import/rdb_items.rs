@@ -44,6 +44,10 @@ impl Items {
         }
     }
 
+    pub(super) fn has_other_items(&self) -> bool {
+        !(self.functions.is_empty() && self.unsupported.is_empty() && self.auxiliary.is_empty())
+    }
+
     pub(super) fn next(&mut self) -> Result<Option<(FileKey, Content)>, String> {
         loop {
             let item = match if self.ended { None } else { self.item()? } {

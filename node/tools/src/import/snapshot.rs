@@ -114,26 +114,14 @@ impl Snapshot {
     /// Returns the next key or piece in any of the files.
     fn next_key(&mut self) -> Result<Option<(FileKey, Content)>, String> {
         loop {
-            let (file, slots) = &self.files[self.current];
             let next = self.items.next();
+            if self.items.has_other_items() {
+                self.take_other_items();
+            }
+            let (file, slots) = &self.files[self.current];
             let next = next.map_err(|why| format!("{file}: {why}"))?;
-            self.unsupported.append(&mut self.items.unsupported);
-            for name in self.items.auxiliary.drain(..) {
-                let warning = format!(
-                    "Data of the module type {name} that belongs to no key, such as the definition \
-                     of an index, is not copied"
-                );
-                if self.warnings.len() < AUXILIARY_MAX && !self.warnings.contains(&warning) {
-                    self.warnings.push(warning);
-                }
-            }
-            for code in self.items.functions.drain(..) {
-                if !self.functions.contains(&code) {
-                    self.functions.push(code);
-                }
-            }
             // A replica can have a key of a closed database before it knows the key's slot.
-            let layout = self.items.layout;
+            let layout = &self.items.layout;
             let is_own = |db, key: &[u8]| {
                 layout.closed.contains(db) || slots.contains(layout.unsharded.slot_of_key(db, key))
             };
@@ -146,6 +134,25 @@ impl Snapshot {
                     (self.items, self.current) = (file.items()?, self.current + 1)
                 }
                 (None, None) => return Ok(None),
+            }
+        }
+    }
+
+    /// Takes the items that the reader has collected on its way to the last key.
+    fn take_other_items(&mut self) {
+        self.unsupported.append(&mut self.items.unsupported);
+        for name in self.items.auxiliary.drain(..) {
+            let warning = format!(
+                "Data of the module type {name} that belongs to no key, such as the definition \
+                     of an index, is not copied"
+            );
+            if self.warnings.len() < AUXILIARY_MAX && !self.warnings.contains(&warning) {
+                self.warnings.push(warning);
+            }
+        }
+        for code in self.items.functions.drain(..) {
+            if !self.functions.contains(&code) {
+                self.functions.push(code);
             }
         }
     }

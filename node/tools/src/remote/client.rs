@@ -26,6 +26,9 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 /// each read of the replies, must complete within [`CHUNK_TIMEOUT`].
 const CHUNK_LEN: usize = 1 << 20;
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(60);
+/// The buffer space for each outstanding reply, so that one read can return many of them.
+const REPLY_LEN: usize = 64;
+const READ_AHEAD_MAX: usize = 16 << 10;
 
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum Failure {
@@ -274,6 +277,9 @@ impl Client {
                 self.has_replied = true;
                 frames.push(frame);
             } else {
+                let missing = count - frames.len();
+                self.input
+                    .reserve(missing.saturating_mul(REPLY_LEN).min(READ_AHEAD_MAX));
                 self.fill().await?;
             }
         }

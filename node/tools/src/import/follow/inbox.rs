@@ -33,7 +33,8 @@ pub(super) enum Event {
 
 #[derive(Debug)]
 pub(super) struct Inbox {
-    events: VecDeque<Event>,
+    /// Each event with its size.
+    events: VecDeque<(Event, usize)>,
     size: usize,
     splitter: Splitter,
     /// The offset up to which the shard's slots are known.
@@ -88,8 +89,9 @@ impl Inbox {
     }
 
     pub(super) fn push(&mut self, event: Event) {
-        self.size += event.size();
-        self.events.push_back(event);
+        let size = event.size();
+        self.size += size;
+        self.events.push_back((event, size));
     }
 
     pub(super) const fn is_full(&self) -> bool {
@@ -97,7 +99,7 @@ impl Inbox {
     }
 
     pub(super) fn peek(&self) -> Option<&Event> {
-        self.events.front()
+        self.events.front().map(|(event, _)| event)
     }
 
     /// Returns whether the next event must wait for a mark. A full inbox cannot receive that mark,
@@ -110,11 +112,13 @@ impl Inbox {
     }
 
     pub(super) fn pop(&mut self) -> Option<Event> {
-        self.events.pop_front().inspect(|it| self.size -= it.size())
+        let (event, size) = self.events.pop_front()?;
+        self.size -= size;
+        Some(event)
     }
 
     pub(super) fn has_client_write(&self) -> bool {
-        self.events.iter().any(|event| match event {
+        self.events.iter().any(|(event, _)| match event {
             Event::Transaction(commands, _) => commands.iter().any(|it| is_client_write(&it.args)),
             _ => false,
         })
@@ -127,8 +131,13 @@ impl Event {
         let contents = match self {
             Self::SnapshotKey(key, content) => key.name.len() + content.size(),
             Self::Transaction(commands, _) => {
-                let args = commands.iter().flat_map(|it| &it.args);
-                args.map(|arg| size_of::<Bytes>() + arg.len()).sum()
+                let mut size = 0;
+                for command in commands {
+                    for arg in &command.args {
+                        size += size_of::<Bytes>() + arg.len();
+                    }
+                }
+                size
             }
             Self::Change(_) | Self::Mark(_) => size_of::<shoal_slots::SlotSet>(),
             Self::Offset(_) => 0,
