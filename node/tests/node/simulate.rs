@@ -1,5 +1,7 @@
 //! `shoal simulate --view`: the HTML page matches the text output and plays in a browser.
 
+mod setups;
+
 use std::path::PathBuf;
 
 use serde_json::Value;

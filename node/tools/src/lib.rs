@@ -21,6 +21,7 @@ mod man;
 mod ping;
 mod plan;
 mod proxy;
+mod recommended;
 mod remote;
 mod simulate;
 mod store;

@@ -66,6 +66,7 @@ impl ScenarioEvent {
             | Self::Voted(_)
             | Self::Served(_)
             | Self::Autopilot(..)
+            | Self::NoFailover(_)
             | Self::WritesChecked { .. } => "",
         }
     }

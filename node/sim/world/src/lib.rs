@@ -52,7 +52,7 @@ pub use scenario::{
 pub use trace::{Trace, TraceEvent};
 pub use world::{Connection, Options, SimError, World};
 
-// Only the harness in `shoal-sim` uses these items.
+// Only `shoal-sim` and `shoal simulate` use these items.
 #[doc(hidden)]
 pub use clients::{ClientOptions, Group, Kind, LOGIN, List, Workload, slot_of};
 #[doc(hidden)]

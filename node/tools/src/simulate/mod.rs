@@ -3,6 +3,7 @@
 
 mod options;
 mod output;
+mod recommended;
 mod trace;
 mod view;
 
@@ -53,7 +54,10 @@ fn use_huge_pages() {
 pub fn main() -> ExitCode {
     use_huge_pages();
     let options: Options = terminal::options();
-    let scenario = options.scenario();
+    let scenario = match options.scenario() {
+        Ok(scenario) => scenario,
+        Err(error) => return terminal::print_error(&error),
+    };
     if options.print {
         print(scenario.to_string().trim_end());
         return ExitCode::SUCCESS;

@@ -9,6 +9,7 @@ use shoal_simnet::HostId;
 use shoal_simworld::{Action, BuiltInScenario, Scenario, Step};
 use shoal_slots::SyncMode;
 
+use super::recommended::{self, FOUNDERS};
 use crate::terminal::milliseconds;
 
 /// Simulate a failure scenario on a whole cluster in virtual time, and print the events.
@@ -17,7 +18,10 @@ use crate::terminal::milliseconds;
 #[derive(Clone, Debug, Parser)]
 #[command(name = "shoal simulate", bin_name = "shoal simulate", version)]
 pub(crate) struct Options {
-    /// Total number of nodes [default: 6].
+    /// Simulate the recommended setup: a managed cluster of one shard, from recommended.conf.
+    #[arg(long, conflicts_with_all = ["replicas", "voters"])]
+    recommended: bool,
+    /// Total number of nodes [default: 6, or 3 with --recommended].
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=5000))]
     nodes: Option<u32>,
     /// Number of replicas per primary [default: 1].
@@ -35,7 +39,7 @@ pub(crate) struct Options {
     #[arg(long)]
     seed: Option<u64>,
     /// Node timeout, in milliseconds or with a unit (4s), after which an unreachable node is
-    /// suspected down [default: 2000].
+    /// suspected down [default: 2000, or that of recommended.conf].
     #[arg(long, value_parser = node_timeout)]
     node_timeout: Option<u64>,
     /// Packet loss, in percent.
@@ -94,9 +98,14 @@ fn read(text: &str) -> Result<Source, String> {
 
 impl Options {
     /// Returns the selected scenario with the command-line overrides applied.
-    pub(super) fn scenario(&self) -> Scenario {
+    pub(super) fn scenario(&self) -> Result<Scenario, String> {
         let mut scenario = match &self.scenario {
             Source::File(scenario) => (**scenario).clone(),
+            Source::Named(_) if self.recommended => {
+                let mut smallest = Scenario::default();
+                smallest.options.nodes = FOUNDERS;
+                smallest
+            }
             Source::Named(_) => {
                 let mut usual = Scenario::default();
                 // Run the nodes' periodic tasks only once per second (`hz 1`). That is enough,
@@ -105,7 +114,35 @@ impl Options {
                 usual
             }
         };
+        if self.recommended {
+            recommended::configure(&mut scenario, self.sync_replication)?;
+        }
         self.adjust(&mut scenario);
+        if self.recommended {
+            self.check_recommended(&scenario)?;
+        } else {
+            self.add_voters(&mut scenario);
+        }
+        Ok(match self.scenario {
+            Source::Named(fault) => scenario.with(fault),
+            Source::File(_) => scenario,
+        })
+    }
+
+    fn check_recommended(&self, scenario: &Scenario) -> Result<(), String> {
+        if scenario.options.nodes < FOUNDERS {
+            return Err(format!("--recommended needs at least {FOUNDERS} nodes"));
+        }
+        match self.scenario {
+            Source::Named(named @ (BuiltInScenario::Reshard | BuiltInScenario::Autopilot)) => Err(
+                format!("the scenario {named} is about shards, but --recommended has only one"),
+            ),
+            _ => Ok(()),
+        }
+    }
+
+    /// Starts the scenario with the steps for `--voters` and `--sync-replication`.
+    fn add_voters(&self, scenario: &mut Scenario) {
         let adds_voters = |step: &Step| matches!(step, Step::Act(Action::Voters(_)));
         let needs_voters = self.sync_replication && !scenario.steps.iter().any(adds_voters);
         if let Some(count) = self.voters.or(needs_voters.then_some(3)) {
@@ -119,16 +156,12 @@ impl Options {
             let step = Step::Act(Action::SyncReplication(SyncMode::Yes));
             scenario.steps.insert(voters + 1, step);
         }
-        match self.scenario {
-            Source::Named(fault) => scenario.with(fault),
-            Source::File(_) => scenario,
-        }
     }
 
     fn adjust(&self, scenario: &mut Scenario) {
         let options = &mut scenario.options;
-        if self.nodes.is_some() || self.replicas.is_some() {
-            options.nodes = self.nodes.unwrap_or(options.nodes);
+        options.nodes = self.nodes.unwrap_or(options.nodes);
+        if !self.recommended && (self.nodes.is_some() || self.replicas.is_some()) {
             let shards = options.nodes / (1 + self.replicas.unwrap_or(1));
             scenario.shards = u16::try_from(shards.max(1)).unwrap_or(u16::MAX);
         }

@@ -21,7 +21,7 @@ pub struct NoFiles;
 
 impl Host for NoFiles {
     fn read(&mut self, _: &[u8]) -> Result<Vec<u8>, String> {
-        Err("no such file".into())
+        Err("a simulated node reads no files; give the lines themselves".into())
     }
 
     fn change_dir(&mut self, path: &[u8]) -> Result<Vec<u8>, String> {

@@ -93,7 +93,8 @@ impl BuiltInScenario {
 impl Scenario {
     /// Replaces the steps with those of a built-in scenario. A first step that adds voters is kept,
     /// and the scenario then selects its victims by the voters instead of the primaries. A
-    /// second step that sets `sync-replication` is kept as well.
+    /// second step that sets `sync-replication` is kept as well. A cluster with `cluster-founders`
+    /// is taken to have three voters.
     #[must_use]
     pub fn with(mut self, built_in: BuiltInScenario) -> Self {
         let timeout = self.options.node_timeout;
@@ -105,13 +106,14 @@ impl Scenario {
         let mode = mode.filter(|step| matches!(step, Step::Act(Action::SyncReplication(_))));
         let mode = mode.cloned();
         let count = |voters: &Nodes| self.hosts().filter(|host| voters.names(*host)).count();
-        let count = voters.as_ref().map_or(self.shards.into(), count);
+        let voter_count = (voters.as_ref().map(count)).or(self.has_founders().then_some(3));
+        let count = voter_count.unwrap_or(self.shards.into());
         // Select just under half of the voters, so that a majority survives the fault.
         let minority = Self::first((count.saturating_sub(1) / 2).min(self.shards.into()));
         self.steps = match built_in {
             BuiltInScenario::Autopilot => return self.autopilot(mode.is_some()),
             BuiltInScenario::KillOne => kill(Self::first(1)),
-            BuiltInScenario::KillHalf if voters.is_some() => kill(minority),
+            BuiltInScenario::KillHalf if voter_count.is_some() => kill(minority),
             BuiltInScenario::KillHalf => kill(self.half(minority)),
             BuiltInScenario::Partition => vec![
                 Step::Act(Action::Isolate(minority)),

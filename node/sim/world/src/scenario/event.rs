@@ -58,6 +58,8 @@ pub enum ScenarioEvent {
     /// The autopilot on this node has a new goal, or a new reason to wait. The text has the form
     /// `working: GOAL`.
     Autopilot(HostId, String),
+    /// The scenario has waited in vain, and a lost primary cannot be replaced for this reason.
+    NoFailover(String),
 }
 
 impl fmt::Display for TimedEvent {
@@ -111,7 +113,7 @@ impl ScenarioEvent {
 
     pub(super) const fn kind(&self) -> Kind {
         match self {
-            Self::Done(_) | Self::WritesChecked { .. } => Kind::Done,
+            Self::Done(_) | Self::WritesChecked { .. } | Self::NoFailover(_) => Kind::Done,
             Self::Autopilot(..) => Kind::Autopilot,
             Self::Refused(..) => Kind::Refused,
             Self::Noted(..) => Kind::Noted,
@@ -146,6 +148,7 @@ impl ScenarioEvent {
             Self::Well => "well",
             Self::WritesChecked { .. } => "checked",
             Self::Autopilot(..) => "autopilot",
+            Self::NoFailover(_) => "nofailover",
         }
     }
 
@@ -155,6 +158,7 @@ impl ScenarioEvent {
     /// - The message, for `Refused`, `Noted` and `Autopilot`.
     /// - The number of slots, for `Served`.
     /// - A sentence with both numbers, for `WritesChecked`.
+    /// - A sentence with the reason, for `NoFailover`.
     /// - An empty string, for all other events.
     #[must_use]
     pub fn text(&self) -> String {
@@ -167,6 +171,7 @@ impl ScenarioEvent {
             Self::WritesChecked { acknowledged, lost } => {
                 format!("check: {lost} of {acknowledged} acknowledged writes were lost")
             }
+            Self::NoFailover(reason) => format!("no failover: {reason}"),
             _ => String::new(),
         }
     }
@@ -185,7 +190,11 @@ impl ScenarioEvent {
             | Self::Recovered(hosts)
             | Self::Promoted(hosts)
             | Self::Replaced(hosts) => hosts.as_slice(),
-            Self::Done(_) | Self::Served(_) | Self::Well | Self::WritesChecked { .. } => &[],
+            Self::Done(_)
+            | Self::Served(_)
+            | Self::Well
+            | Self::WritesChecked { .. }
+            | Self::NoFailover(_) => &[],
         }
     }
 }

@@ -8,6 +8,7 @@ mod event;
 mod feed;
 mod file;
 mod nodes;
+mod obstacle;
 mod random;
 mod report;
 mod shrink;
@@ -196,6 +197,9 @@ impl Scenario {
         }
         let mut watch = Watch::new(world, on_event, feed, progress);
         let result = self.take_steps(world, &mut watch, report);
+        if result == Err(SimError::TimedOut) {
+            watch.explain_missing_failover(world);
+        }
         report.outage = watch.outage();
         result
     }

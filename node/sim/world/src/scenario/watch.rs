@@ -13,6 +13,7 @@ use shoal_slots::{ClusterState, NodeId, SLOT_COUNT, SlotSet};
 
 use super::confirmed_writes::ConfirmedWrites;
 use super::feed::{Feed, Probe};
+use super::obstacle::failover_obstacle;
 use super::{Action, ScenarioEvent, TimedEvent};
 use crate::world::{SimError, World};
 
@@ -116,6 +117,18 @@ impl<'a> Watch<'a> {
         let confirmed_writes = self.confirmed_writes.get_or_insert_default();
         confirmed_writes.check(world)?;
         Ok(confirmed_writes.promoted)
+    }
+
+    /// Reports why a primary that the clients cannot reach is not replaced, if there is one.
+    pub(super) fn explain_missing_failover(&mut self, world: &World) {
+        let is_reachable = |host: &HostId| {
+            (self.client_side).is_none_or(|side| world.network().can_communicate(side, *host))
+        };
+        let reachable = Vec::from_iter(world.running_hosts().filter(is_reachable));
+        let name = |id: &NodeId| (self.names.get(id)).map_or(id.to_string(), HostId::to_string);
+        if let Some(reason) = failover_obstacle(world, &reachable, name) {
+            self.emit(world, ScenarioEvent::NoFailover(reason));
+        }
     }
 
     /// Returns the total time with unserved slots since [`Self::forget_outage`].
