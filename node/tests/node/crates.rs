@@ -115,6 +115,8 @@ fn dependencies_follow_the_layering_rules() {
         while let Some(used) = pending.pop() {
             let is_allowed = match (directory.as_str(), used.as_str()) {
                 ("gossip", "replication") | ("replication", "gossip") => false,
+                // The linker would discard these crates, after they have lengthened the first build.
+                ("node", "node/sim" | "node/client" | "slots/client") => false,
                 ("node/acl", used) if used.starts_with("node") => used == "node/commands",
                 _ => !member.is_sans_io || crates[&used].is_sans_io,
             };
