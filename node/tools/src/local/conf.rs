@@ -8,7 +8,10 @@ use std::path::{Path, PathBuf};
 
 use shoal_config::{quote, split_args};
 
-/// The initial content of a new file. `CONFIG REWRITE` may add to it.
+use super::managed::{Setup, Shared};
+
+/// The initial content of a new file, except in the recommended setup. `CONFIG REWRITE` may add to
+/// it.
 const INITIAL_CONF: &[u8] = b"\
 # Start a full resync immediately instead of waiting for more replicas.
 repl-diskless-sync-delay 0
@@ -18,7 +21,7 @@ cluster-node-timeout 2000
 /// Creates or updates the redis.conf in the node directory `home`, and returns the path of the
 /// file. Required options that are missing are appended, and existing lines are kept. One of them
 /// includes the file `shared`, if there is one.
-pub(super) fn complete(home: &Path, port: u16, shared: Option<&Path>) -> io::Result<PathBuf> {
+pub(super) fn complete(home: &Path, port: u16, shared: Option<&Shared>) -> io::Result<PathBuf> {
     // `CONFIG REWRITE` saves `dir` as a canonical path. Write the same form here, so that the next
     // start finds the option unchanged and does not append it again.
     let home = home.canonicalize()?;
@@ -26,7 +29,10 @@ pub(super) fn complete(home: &Path, port: u16, shared: Option<&Path>) -> io::Res
     let (old, mut more) = match std::fs::read(&path) {
         Ok(old) => (old, Vec::new()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            (Vec::new(), INITIAL_CONF.to_vec())
+            match shared.map(|shared| shared.setup) {
+                Some(Setup::Recommended) => (Vec::new(), Vec::new()),
+                _ => (Vec::new(), INITIAL_CONF.to_vec()),
+            }
         }
         Err(error) => return Err(error),
     };
@@ -44,7 +50,10 @@ pub(super) fn complete(home: &Path, port: u16, shared: Option<&Path>) -> io::Res
 
 /// Returns the lines to append to the redis.conf content `old`: one for each required option that
 /// is absent or whose last occurrence has a different value.
-fn missing(old: &[u8], port: u16, home: &Path, shared: Option<&Path>) -> Vec<u8> {
+fn missing(old: &[u8], port: u16, home: &Path, shared: Option<&Shared>) -> Vec<u8> {
+    let overrides = shared.into_iter();
+    let overrides = overrides.flat_map(|shared| shared.setup.port_options(port));
+    let overrides = Vec::from_iter(overrides.map(|(name, port)| (name, port.to_string())));
     let port = port.to_string();
     let wanted: [(&str, &[u8]); 6] = [
         ("port", port.as_bytes()),
@@ -59,14 +68,18 @@ fn missing(old: &[u8], port: u16, home: &Path, shared: Option<&Path>) -> Vec<u8>
         .filter_map(split_args)
         .collect();
     let mut more = Vec::new();
-    let include = shared.map(|path| ("include", path.as_os_str().as_bytes()));
-    for (name, value) in wanted.into_iter().chain(include) {
+    let include = shared.map(|shared| ("include", shared.path.as_os_str().as_bytes()));
+    // The overrides take effect only after the last `include`.
+    let overrides = (overrides.iter()).map(|(name, value)| (*name, value.as_bytes()));
+    let mut has_new_include = false;
+    for (name, value) in wanted.into_iter().chain(include).chain(overrides) {
         let is_about = |line: &&Vec<Vec<u8>>| {
             let first = line.first();
             first.is_some_and(|word| word.eq_ignore_ascii_case(name.as_bytes()))
         };
         let last = lines.iter().rfind(is_about).map(|line| &line[1..]);
-        if last != Some(&[value.to_vec()]) {
+        if has_new_include || last != Some(&[value.to_vec()]) {
+            has_new_include |= name == "include";
             more.extend([name.as_bytes(), b" "].concat());
             match name {
                 "dir" | "include" => quote(value, &mut more),

@@ -4,6 +4,8 @@ use std::path::{Path, PathBuf};
 
 use shoal_slots::NodeId;
 
+use super::managed::Setup;
+
 /// The properties of a local cluster that are stored in its nodes' files.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Shape {
@@ -11,7 +13,7 @@ pub(super) struct Shape {
     /// The number of replicas per primary.
     pub(super) replicas: u16,
     pub(super) is_sync: bool,
-    pub(super) has_autopilot: bool,
+    pub(super) setup: Option<Setup>,
 }
 
 impl Shape {
@@ -22,9 +24,12 @@ impl Shape {
     pub(super) fn directory(self, parent: &Path, first_port: u16) -> PathBuf {
         let (primaries, replicas) = (usize::from(self.primaries), usize::from(self.replicas));
         let suffix = if self.is_sync { "-sync" } else { "" };
-        if self.has_autopilot {
-            let name = format!("shoal-local-{first_port}-{primaries}x{replicas}{suffix}-autopilot");
-            return parent.join(name);
+        if let Some(setup) = self.setup {
+            let kind = match setup {
+                Setup::Autopilot => format!("{primaries}x{replicas}{suffix}-autopilot"),
+                Setup::Recommended => format!("recommended{suffix}"),
+            };
+            return parent.join(format!("shoal-local-{first_port}-{kind}"));
         }
         let plain = parent.join(format!("shoal-local-{first_port}{suffix}"));
         let own = parent.join(format!(
@@ -68,7 +73,7 @@ mod tests {
             primaries,
             replicas,
             is_sync,
-            has_autopilot: false,
+            setup: None,
         };
         let path = shape.directory(parent, 7000);
         path.file_name().unwrap().to_str().unwrap().to_owned()

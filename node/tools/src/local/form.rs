@@ -14,7 +14,7 @@ const START_MAX: Duration = Duration::from_secs(30);
 /// Forms a new cluster from `nodes`, unless they were restarted from an existing one. In both
 /// cases, waits until the cluster serves clients.
 pub(crate) async fn form(options: &Options, nodes: &mut Nodes) -> Result<(), String> {
-    if options.autopilot {
+    if options.setup().is_some() {
         return wait_until_ready(nodes).await;
     }
     wait_for_processes(nodes).await?;

@@ -7,7 +7,7 @@ pub(super) const HELP: &str = "  k [port]   kill a node to simulate a crash (def
   r [port]   restart or resume a node (default: all stopped and paused nodes)
   Enter      show all nodes
   q          stop all nodes, like Ctrl-C";
-/// The commands that need `--autopilot`.
+/// The commands that need `--autopilot` or `--recommended`.
 pub(super) const AUTOPILOT_HELP: &str = "  a [count]  add empty nodes (default: one)
   w [port]   wipe a node: kill it, delete its files, and start it again (default: a primary)
   d [port]   drain a node, so that it leaves the cluster (default: the one with the highest port)";

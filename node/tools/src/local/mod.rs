@@ -1,8 +1,8 @@
 //! `shoal local`: starts and forms a cluster on this machine, and runs it until Ctrl-C.
 //!
 //! Each node is a child process of this binary with its own directory. The cluster is formed with
-//! ordinary commands, or by the nodes themselves with `--autopilot`. Every step polls for a
-//! condition with a deadline instead of sleeping.
+//! ordinary commands, or by the nodes themselves with `--autopilot` or `--recommended`. Every
+//! step polls for a condition with a deadline instead of sleeping.
 
 mod changes;
 mod conf;
@@ -14,6 +14,7 @@ mod managed;
 mod nodes;
 mod ports;
 mod proxy;
+mod recommended;
 mod table;
 mod watch;
 
@@ -26,6 +27,7 @@ use clap::builder::ArgPredicate::IsPresent;
 use shoal_lifecycle::Blueprint;
 
 use directory::Shape;
+use managed::Setup;
 use nodes::{Launcher, Nodes};
 
 use crate::create::SyncOptions;
@@ -37,11 +39,19 @@ use crate::terminal::{self, print};
 #[derive(Clone, Debug, Parser)]
 #[command(name = "shoal local", bin_name = "shoal local", version)]
 pub(crate) struct Options {
+    /// Run the recommended setup for production: three managed nodes with the shipped
+    /// recommended.conf, which any client can use like one server.
+    #[arg(
+        long,
+        conflicts_with_all = ["primaries", "replicas", "voters", "autopilot", "sentinel_port"]
+    )]
+    recommended: bool,
     /// Number of primaries.
     #[arg(
         long,
         default_value_t = 3,
-        default_value_if("sentinel_port", IsPresent, "1")
+        default_value_if("sentinel_port", IsPresent, "1"),
+        default_value_if("recommended", "true", "1")
     )]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=1000))]
     primaries: u16,
@@ -50,6 +60,7 @@ pub(crate) struct Options {
         long,
         default_value_t = 1,
         default_value_if("sentinel_port", IsPresent, "2"),
+        default_value_if("recommended", "true", "2"),
         default_value_if("sync_replication", "true", "2")
     )]
     #[arg(value_parser = clap::value_parser!(u16).range(0..=100))]
@@ -81,7 +92,8 @@ pub(crate) struct Options {
     #[arg(long)]
     base_port: Option<u16>,
     /// Node timeout, in milliseconds or with a unit (4s), after which an unreachable node is
-    /// suspected down [default: 2000, or the value saved by CONFIG REWRITE].
+    /// suspected down [default: 2000, that of the file with --recommended, or the value saved by
+    /// CONFIG REWRITE].
     #[arg(long, value_parser = terminal::milliseconds)]
     node_timeout: Option<u32>,
     /// Directory for the nodes' files. An existing cluster in it is restarted.
@@ -110,10 +122,17 @@ impl Options {
         if self.sentinel_port.is_some() && self.primaries > 1 {
             return Err("--sentinel-port supports only one primary".into());
         }
+        if self.recommended && self.proxy_port == Some(0) {
+            return Err(
+                "--recommended cannot be used with --proxy-port 0, because its URL needs that port"
+                    .into(),
+            );
+        }
         if let Some(base) = self.base_port {
             return ports::range(base, count);
         }
-        let base = ports::choose_base(count, self.dir.as_deref(), ports::is_free)?;
+        let are_free = |port| ports::are_free(port, self.setup());
+        let base = ports::choose_base(count, self.dir.as_deref(), are_free)?;
         if base != ports::DEFAULT_BASE {
             print(&format!(
                 "Using base port {base} instead of {}.",
@@ -121,6 +140,15 @@ impl Options {
             ));
         }
         ports::range(base, count)
+    }
+
+    /// Returns the setup of the nodes, if they are managed.
+    const fn setup(&self) -> Option<Setup> {
+        match (self.recommended, self.autopilot) {
+            (true, _) => Some(Setup::Recommended),
+            (false, true) => Some(Setup::Autopilot),
+            (false, false) => None,
+        }
     }
 
     fn blueprint(&self) -> Blueprint {
@@ -132,7 +160,7 @@ impl Options {
             primaries: self.primaries,
             replicas: self.replicas,
             is_sync: self.sync.sync_replication,
-            has_autopilot: self.autopilot,
+            setup: self.setup(),
         };
         let default = || shape.directory(&std::env::temp_dir(), first_port);
         self.dir.clone().unwrap_or_else(default)
@@ -149,7 +177,7 @@ async fn run(options: &Options) -> Result<(), String> {
     let stopped = terminal::stop_signal()?;
     let mut ports = options.ports()?;
     let launcher = Launcher::new(options, &ports)?;
-    if options.autopilot {
+    if launcher.has_autopilot() {
         ports.extend(managed::added_ports(launcher.directory(), &ports));
     }
     let mut nodes = Nodes::start(&launcher, &ports)?;

@@ -11,7 +11,8 @@ use shoal_observer::reply::Topology;
 use shoal_platform::fs::make_directories;
 use tokio::time::Instant;
 
-use super::{Options, conf, managed, print};
+use super::managed::{self, Setup, Shared};
+use super::{Options, conf, ports, print, recommended};
 use crate::remote::{Access, Address, Client, may_retry};
 
 /// The interval between checks while waiting for a node.
@@ -45,7 +46,7 @@ pub(super) struct Launcher {
     node_timeout: Option<u32>,
     first_sentinel_port: Option<u16>,
     /// The file that all nodes include, if they are managed.
-    shared: Option<PathBuf>,
+    shared: Option<Shared>,
 }
 
 impl Launcher {
@@ -70,12 +71,26 @@ impl Launcher {
         self.shared.is_some()
     }
 
+    /// Returns the client port for a node that is added after the one at `last`.
+    pub(super) fn port_after(&self, last: u16) -> Result<u16, String> {
+        let setup = self.shared.as_ref().map(|shared| shared.setup);
+        let port = ports::next_after(last, setup)?;
+        if setup == Some(Setup::Recommended) && port - self.first_port >= recommended::NODES_MAX {
+            return Err(format!(
+                "Cannot add a node: --recommended has ports for only {} nodes. For more, use \
+                 --autopilot",
+                recommended::NODES_MAX
+            ));
+        }
+        Ok(port)
+    }
+
     /// Starts the node at `port`, with its existing files if it has some.
     pub(super) fn start(&self, port: u16) -> Result<Node, String> {
         let home = self.directory.join(port.to_string());
         make_directories(&home, true)
             .map_err(|error| format!("Cannot create directory {}: {error}", home.display()))?;
-        let conf = conf::complete(&home, port, self.shared.as_deref())
+        let conf = conf::complete(&home, port, self.shared.as_ref())
             .map_err(|error| format!("Cannot write redis.conf for node {port}: {error}"))?;
         let mut args = vec![conf.to_string_lossy().into_owned()];
         if let Some(timeout) = self.node_timeout {
@@ -147,12 +162,14 @@ impl Nodes {
         Topology::default()
     }
 
-    /// Sends SIGTERM to all nodes, and kills those that are still running after `grace`.
+    /// Sends SIGINT to all nodes, and kills those that are still running after `grace`.
     pub(crate) async fn stop(mut self, grace: Duration) {
         for node in &mut self.0 {
             if let Ok(None) = node.child.try_wait() {
-                node.signal(Signal::TERM);
-                // A paused process handles SIGTERM only after it resumes.
+                // With `shutdown-on-sigterm failover`, SIGTERM would make a primary wait for a
+                // replica that is stopping too.
+                node.signal(Signal::INT);
+                // A paused process handles the signal only after it resumes.
                 node.signal(Signal::CONT);
             }
         }

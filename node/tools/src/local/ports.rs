@@ -5,6 +5,8 @@ use std::path::Path;
 
 use socket2::{Domain, Socket, Type};
 
+use super::managed::Setup;
+
 /// The default port of the first node. A higher base port is chosen if this one is in use, for
 /// example by the AirPlay receiver on macOS.
 pub(super) const DEFAULT_BASE: u16 = 7000;
@@ -31,7 +33,7 @@ pub(super) fn range(base: u16, count: u32) -> Result<Vec<u16>, String> {
 }
 
 /// Chooses the client port of the first node, called the base port. Tries 7000, 7100 and so on,
-/// until `count` consecutive client ports and their cluster bus ports are free.
+/// until `are_free` accepts `count` consecutive client ports.
 ///
 /// If `dir` already holds a cluster, returns that cluster's base port even if it is in use. Node
 /// directories are named after their ports, so a different base port would start a new, empty
@@ -42,7 +44,7 @@ pub(super) fn range(base: u16, count: u32) -> Result<Vec<u16>, String> {
 pub(super) fn choose_base(
     count: u32,
     dir: Option<&Path>,
-    is_free: impl Fn(u16) -> bool,
+    are_free: impl Fn(u16) -> bool,
 ) -> Result<u16, String> {
     let mut bases = (0..CANDIDATES).map(|index| DEFAULT_BASE + index * STEP);
     let has_cluster = |base: &u16| dir.is_some_and(|dir| dir.join(base.to_string()).is_dir());
@@ -52,8 +54,8 @@ pub(super) fn choose_base(
     // Fail now if `count` nodes would need port numbers above 65535. The search below would
     // misreport that case as a lack of free ports.
     range(DEFAULT_BASE, count)?;
-    let is_pair_free = |port: &u16| is_free(*port) && is_free(port + BUS_OFFSET);
-    let found = bases.find(|base| range(*base, count).is_ok_and(|it| it.iter().all(is_pair_free)));
+    let found =
+        bases.find(|base| range(*base, count).is_ok_and(|ports| ports.into_iter().all(&are_free)));
     found.ok_or_else(|| {
         format!(
             "Cannot find {count} consecutive free ports from {DEFAULT_BASE} upward. Set the first \
@@ -62,11 +64,23 @@ pub(super) fn choose_base(
     })
 }
 
-/// Returns the first port after `last` that is free, and whose bus port is free.
-pub(super) fn next_after(last: u16) -> Result<u16, String> {
+/// Returns the first client port after `last` at which a node with `setup` can start.
+pub(super) fn next_after(last: u16, setup: Option<Setup>) -> Result<u16, String> {
     let mut candidates = (last + 1..=u16::MAX - BUS_OFFSET).take(STEP.into());
-    let found = candidates.find(|port| is_free(*port) && is_free(port + BUS_OFFSET));
+    let found = candidates.find(|port| are_free(*port, setup));
     found.ok_or_else(|| format!("Cannot find a free port after {last}"))
+}
+
+/// Returns all ports of the node with `setup` whose client port is `port`.
+fn of_node(port: u16, setup: Option<Setup>) -> impl Iterator<Item = u16> {
+    let options = setup.map(|setup| setup.port_options(port));
+    let others = options.into_iter().flatten().map(|(_, port)| port);
+    [port, port + BUS_OFFSET].into_iter().chain(others)
+}
+
+/// Returns `true` if all ports of the node with `setup` whose client port is `port` are free.
+pub(super) fn are_free(port: u16, setup: Option<Setup>) -> bool {
+    of_node(port, setup).all(is_free)
 }
 
 /// Returns `true` if no socket listens on `port` of the loopback interface.
@@ -91,14 +105,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn choose_base_skips_ranges_with_a_client_or_bus_port_in_use() {
-        for (taken, base) in [
-            (&[][..], 7000),
-            (&[7006], 7000),
-            (&[7000], 7100),
-            (&[7005, 17_103], 7200),
+    fn choose_base_skips_ranges_in_which_a_port_of_a_node_is_in_use() {
+        for (taken, setup, base) in [
+            (&[][..], None, 7000),
+            (&[7006, 7020], None, 7000),
+            (&[7000], None, 7100),
+            (&[7005, 17_103], None, 7200),
+            (&[7020, 7141], Some(Setup::Recommended), 7200),
         ] {
-            let chosen = choose_base(6, None, |port| !taken.contains(&port));
+            let are_free = |port| of_node(port, setup).all(|port| !taken.contains(&port));
+            let chosen = choose_base(6, None, are_free);
             assert_eq!(chosen, Ok(base), "{taken:?}");
         }
     }

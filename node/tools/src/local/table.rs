@@ -7,7 +7,7 @@ use shoal_gossip::nodes_conf::NodeLine;
 use shoal_observer::Info;
 
 use super::nodes::Nodes;
-use super::{Options, managed, print};
+use super::{Options, managed, print, recommended};
 
 /// Prints the nodes, their roles and slots, and how to connect.
 pub(crate) async fn show(
@@ -29,6 +29,9 @@ pub(crate) async fn show(
     print("  port   role     slots or primary   id");
     for line in &view {
         print(&format!("{} {}", first_columns(line, &view), line.id));
+    }
+    if let Some(proxy_port) = proxy_port.filter(|_| options.recommended) {
+        return show_recommended(&view, proxy_port, page);
     }
     print(&format!("\nConnect with:  redis-cli -c -p {port}"));
     print(&format!(
@@ -58,6 +61,26 @@ pub(crate) async fn show(
         "Ctrl-C stops all nodes. Type k to kill a node, r to restart it, c to cut the network \
          or h for help, then press Enter.",
     );
+}
+
+/// Prints how to connect to the recommended setup. The URL is that of this process's proxy, which
+/// takes the place of a load balancer, because a node's own proxy ends with the node.
+fn show_recommended(view: &[NodeLine], proxy_port: u16, page: &str) {
+    let list = |offset: u16| {
+        let ports = view.iter().filter(|line| line.port != 0);
+        Vec::from_iter(ports.map(|line| line.port.saturating_add(offset).to_string())).join(", ")
+    };
+    print(&format!(
+        "\nURL:           redis://127.0.0.1:{proxy_port}\n\
+         Connect with:  redis-cli -p {proxy_port}\n\
+         Node proxies:  ports {}\n\
+         Metrics:       ports {}\n\
+         Dashboard:     {page}\n\
+         Ctrl-C stops all nodes. Type k to kill the primary, r to restart it or h for help, then \
+         press Enter.",
+        list(recommended::PROXY_OFFSET),
+        list(recommended::METRICS_OFFSET),
+    ));
 }
 
 /// Prints the current role, key count, throughput, memory use and replication lag of every node.

@@ -13,7 +13,7 @@ use super::changes::Changes;
 use super::cut::Cut;
 use super::input::{AUTOPILOT_HELP, HELP, UserCommand};
 use super::nodes::{Launcher, Node, Nodes, POLL, State};
-use super::{ports, print, table};
+use super::{print, table};
 use crate::remote::{Access, Address, Watcher};
 
 /// The polling interval while all slots are served.
@@ -200,7 +200,7 @@ impl Watch<'_> {
             UserCommand::Add(_) | UserCommand::Wipe(_) | UserCommand::Drain(_)
                 if !self.launcher.has_autopilot() =>
             {
-                return print("This command needs: shoal local --autopilot");
+                return print("This command needs: shoal local --autopilot, or --recommended");
             }
             UserCommand::Add(count) => return print_failure(self.add(count, nodes)),
             UserCommand::Wipe(port) => return print_failure(self.wipe(port, nodes)),
@@ -235,7 +235,7 @@ impl Watch<'_> {
     fn add(&self, count: u16, nodes: &mut Nodes) -> Result<(), String> {
         for _ in 0..count {
             let last = nodes.0.iter().map(|node| node.port).max();
-            let port = ports::next_after(last.unwrap_or_default())?;
+            let port = self.launcher.port_after(last.unwrap_or_default())?;
             nodes.0.push(self.launcher.start(port)?);
             self.report(&format!(
                 "{port} was started, with the options of all other nodes"
