@@ -1,10 +1,13 @@
 //! The interactive commands of `shoal local`, read from standard input.
 
+use shoal_config::split_args;
+
 pub(super) const HELP: &str = "  k [port]   kill a node to simulate a crash (default: a primary)
   e [port]   shut down a node gracefully, failing over to a replica first
   p [port]   pause a node, so that it stays alive but does not respond
   c [port]   cut a primary off while a client writes to it, and count the lost writes
   r [port]   restart or resume a node (default: all stopped and paused nodes)
+  set, get   write or read a key through the proxy, as in: set user:1 Alice
   Enter      show all nodes
   q          stop all nodes, like Ctrl-C";
 /// The commands that need `--autopilot` or `--recommended`.
@@ -15,7 +18,7 @@ pub(super) const AUTOPILOT_HELP: &str = "  a [count]  add empty nodes (default: 
 const ADDED_MAX: u16 = 100;
 
 /// An interactive command, with the port of the node that it applies to, if given.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[derive(Clone, Debug, Eq, PartialEq)]
 pub(super) enum UserCommand {
     Show,
     Help,
@@ -29,6 +32,8 @@ pub(super) enum UserCommand {
     Add(u16),
     Wipe(Option<u16>),
     Drain(Option<u16>),
+    /// A `SET` or `GET` command, with all its words.
+    Request(Vec<Vec<u8>>),
 }
 
 impl UserCommand {
@@ -36,6 +41,9 @@ impl UserCommand {
     pub(super) fn parse(line: &str) -> Option<Self> {
         let mut tokens = line.split_whitespace();
         let (first, second) = (tokens.next(), tokens.next());
+        if first.is_some_and(|name| matches!(&*name.to_lowercase(), "set" | "get")) {
+            return split_args(line.trim().as_bytes()).map(Self::Request);
+        }
         let port = second.map(str::parse).transpose().ok()?;
         let command = match (first, port) {
             (None, _) => Self::Show,
@@ -63,6 +71,7 @@ mod tests {
 
     #[test]
     fn console_input_parser_accepts_valid_commands_and_rejects_other_lines() {
+        let request = |words: [&str; 2]| Some(UserCommand::Request(words.map(Vec::from).into()));
         for (line, command) in [
             ("\n", Some(UserCommand::Show)),
             ("k\n", Some(UserCommand::Kill(None))),
@@ -82,7 +91,10 @@ mod tests {
             ("k 70000", None),
             ("k seven", None),
             ("k 7000 7001", None),
-            ("set user:1 Alice", None),
+            ("GET user:1\n", request(["GET", "user:1"])),
+            ("get 'a b'", request(["get", "a b"])),
+            ("get 'a", None),
+            ("flushall", None),
         ] {
             assert_eq!(UserCommand::parse(line), command, "{line}");
         }

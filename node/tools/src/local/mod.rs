@@ -15,6 +15,7 @@ mod nodes;
 mod ports;
 mod proxy;
 mod recommended;
+mod requests;
 mod table;
 mod watch;
 
@@ -201,7 +202,7 @@ async fn serve(
     let page = open_dashboard(nodes).await;
     let proxy_port = proxy::open(options.proxy_port, nodes)?;
     table::show(options, nodes, started.elapsed(), proxy_port, &page).await;
-    watch::watch(launcher, nodes).await
+    watch::watch(launcher, nodes, proxy_port).await
 }
 
 /// Starts the dashboard, and returns its URL. A failure is not fatal for the cluster, so in that

@@ -76,8 +76,8 @@ fn show_recommended(view: &[NodeLine], proxy_port: u16, page: &str) {
          Node proxies:  ports {}\n\
          Metrics:       ports {}\n\
          Dashboard:     {page}\n\
-         Ctrl-C stops all nodes. Type k to kill the primary, r to restart it or h for help, then \
-         press Enter.",
+         Ctrl-C stops all nodes. Type set KEY VALUE, get KEY, k to kill the primary or h for help, \
+         then press Enter.",
         list(recommended::PROXY_OFFSET),
         list(recommended::METRICS_OFFSET),
     ));

@@ -13,6 +13,7 @@ use super::changes::Changes;
 use super::cut::Cut;
 use super::input::{AUTOPILOT_HELP, HELP, UserCommand};
 use super::nodes::{Launcher, Node, Nodes, POLL, State};
+use super::requests::Requests;
 use super::{print, table};
 use crate::remote::{Access, Address, Watcher};
 
@@ -37,6 +38,8 @@ struct Outage {
 
 struct Watch<'a> {
     launcher: &'a Launcher,
+    /// The queue for `set` and `get`, if the cluster has a proxy.
+    requests: Option<Requests>,
     /// The time at which the cluster came up. Printed times are relative to it.
     began: Instant,
     /// The latest reply to `CLUSTER NODES`.
@@ -48,7 +51,11 @@ struct Watch<'a> {
 }
 
 /// Prints cluster events and executes interactive commands until the user quits.
-pub(super) async fn watch(launcher: &Launcher, nodes: &mut Nodes) -> Result<(), String> {
+pub(super) async fn watch(
+    launcher: &Launcher,
+    nodes: &mut Nodes,
+    proxy_port: Option<u16>,
+) -> Result<(), String> {
     let mut child_exits = signal(SignalKind::child()).map_err(|error| error.to_string())?;
     let mut lines = crate::terminal::lines();
     let view = nodes.view().await;
@@ -56,6 +63,7 @@ pub(super) async fn watch(launcher: &Launcher, nodes: &mut Nodes) -> Result<(), 
     let mut watcher = Watcher::new(Access::default(), &addresses);
     let mut watch = Watch {
         launcher,
+        requests: proxy_port.map(Requests::new),
         began: Instant::now(),
         view,
         changes: Changes::default(),
@@ -197,6 +205,12 @@ impl Watch<'_> {
             UserCommand::Help => return print(&self.help()),
             UserCommand::Show => return table::show_state(nodes).await,
             UserCommand::Revive(port) => return self.revive(port, nodes),
+            UserCommand::Request(args) => {
+                return match &self.requests {
+                    Some(requests) => requests.send(&args),
+                    None => print("This command needs the proxy. Start without --proxy-port 0"),
+                };
+            }
             UserCommand::Add(_) | UserCommand::Wipe(_) | UserCommand::Drain(_)
                 if !self.launcher.has_autopilot() =>
             {
