@@ -2,6 +2,8 @@
 
 #![allow(clippy::print_stdout, reason = "prints measurements")]
 
+mod recommended;
+
 use std::time::{Duration, Instant};
 
 use crate::harness::load::ClusterClient;
