@@ -39,8 +39,8 @@ RUN cd /usr/local/bin && ln -s shoal redis-server && ln -s shoal redis-check-aof
 USER 999:999
 WORKDIR /data
 VOLUME /data
-# The client port and the cluster bus port.
-EXPOSE 6379 16379
+# The client port, the cluster bus port, and the recommended file's proxy and metrics ports.
+EXPOSE 6379 16379 6380 9121
 STOPSIGNAL SIGTERM
 # With --alive, a node that is still loading its dataset counts as healthy. If the node uses another
 # port, pass `--health-cmd 'shoal ping --alive :7000'`.

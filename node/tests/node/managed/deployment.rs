@@ -1,6 +1,6 @@
-//! The Helm chart and the Compose file with the autopilot. Their configurations, commands and probes
-//! run as real processes, but without Kubernetes or a container engine. `.ci/kubernetes` tests
-//! upgrades of the chart on a real cluster.
+//! The Helm chart and the Compose file of the recommended setup. Their configurations, commands and
+//! probes run as real processes, but without Kubernetes or a container engine. `.ci/kubernetes`
+//! tests upgrades of the chart on a real cluster.
 
 mod container;
 mod hook;
@@ -14,7 +14,6 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::harness::cluster::wait_long;
 use crate::harness::netns::{Host, Namespaces};
 use crate::harness::{
     expect_failure, expect_success, poll_until, python, run_with_input, succeeded, tool, wait_for,
@@ -417,12 +416,19 @@ fn chart_standby_follows_the_archive_and_stays_promoted_when_all_pods_restart() 
     assert_eq!(cli(&nodes, "incr k"), "3");
 }
 
+/// The image's directory for recommended.conf, and its substitute in a [`Container`], whose /usr is
+/// that of the machine.
+const IMAGE_SHARE: &str = "/usr/share/shoal/";
+const TEST_SHARE: &str = "/opt/share/";
+
 /// Returns a container of a service in the Compose file.
 fn compose_container(service: &Value, name: &str, number: usize, host: Host) -> Container {
     let id = format!("c0ffee{number:06}");
     let hostname = service["hostname"].as_str().unwrap_or(&id);
     let mut container = Container::new(host, hostname);
     container.add_volume("/data");
+    let recommended = include_str!("../../../packaging/recommended.conf");
+    container.write(&format!("{TEST_SHARE}recommended.conf"), recommended);
     container.names = vec![hostname.into(), name.into()];
     (container.names).extend(strings(&service["networks"]["shoal"]["aliases"]));
     for (name, value) in service["environment"].as_object().unwrap() {
@@ -436,11 +442,13 @@ fn compose_container(service: &Value, name: &str, number: usize, host: Host) -> 
 
 #[test]
 #[ignore = "needs root, PyYAML and redis-cli"]
-fn compose_file_forms_a_cluster_that_takes_in_scaled_containers() {
+fn compose_file_forms_the_recommended_setup_and_shards_it_over_scaled_containers() {
+    let copy = format!("node/packaging/recommended.conf {IMAGE_SHARE}\n");
+    assert_contains!(include_str!("../../../../Dockerfile"), &copy);
     let file = include_str!("../../../packaging/container/compose.autopilot.yaml");
     let (file, network) = (parse_yaml(file).remove(0), Namespaces::new(8));
     let client = application(network.host(7), "value of SHOAL_PASSWORD");
-    let cli = |command: &str| redis_cli(&client, &format!("-c -h shoal-nodes {command}"));
+    let cli = |command: &str| redis_cli(&client, &format!("-h shoal-nodes {command}"));
     let mut nodes: Vec<(&str, Container)> = Vec::new();
     let mut up = |scale: Option<u64>| {
         for (name, service) in file["services"].as_object().unwrap() {
@@ -457,7 +465,8 @@ fn compose_file_forms_a_cluster_that_takes_in_scaled_containers() {
         publish_names(nodes.iter().map(|it| &it.1).chain([&client]));
         for (name, container) in nodes.iter_mut().filter(|it| it.1.process.is_none()) {
             let command = strings(&file["services"][*name]["command"]).into_iter();
-            let command = command.map(|arg| arg.replace("$$", "$"));
+            let command =
+                command.map(|arg| arg.replace("$$", "$").replace(IMAGE_SHARE, TEST_SHARE));
             container.start(&Vec::from_iter(
                 ["entrypoint.sh".into()].into_iter().chain(command),
             ));
@@ -469,16 +478,18 @@ fn compose_file_forms_a_cluster_that_takes_in_scaled_containers() {
     };
 
     up(None);
-    assert_contains!(cli("cluster info"), "cluster_size:3");
-    for key in KEYS {
-        assert_eq!(cli(&format!("set {key} 1")), "OK");
-    }
-    // A single new node would otherwise wait a minute for another, with which to form a shard.
-    wait_long("all nodes to confirm the option", || {
-        cli("cluster config-set cluster-autopilot-grace 2") == "OK"
-    });
-    up(Some(4));
-    wait_for("the new replica", || {
-        cli("cluster nodes").matches("slave").count() == 4
-    });
+    assert_contains!(cli("cluster info"), "cluster_known_nodes:3");
+    assert_eq!(cli("-p 6380 mset a 1 b 2"), "OK");
+    assert_eq!(cli("-p 6380 -n 15 msetnx a 1 b 2"), "1");
+
+    up(Some(3));
+    // The autopilot would otherwise wait a minute before it adds a shard.
+    let edit = "cluster-autopilot-grace 2\ncluster-autopilot-shards 3\n";
+    let founder = &nodes[0].1;
+    founder.write("/edit.conf", edit);
+    founder.wait_for_success(&words("shoal apply /edit.conf 6379 --yes"));
+    let has_three_shards = || cli("cluster info").contains("cluster_size:3");
+    let grown = poll_until(READY_MAX, PROBE_INTERVAL, has_three_shards);
+    assert!(grown.is_some(), "{}", cli("cluster autopilot status"));
+    assert_eq!(cli("-p 6380 mget a b"), "1\n2");
 }
