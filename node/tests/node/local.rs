@@ -2,6 +2,7 @@
 
 #![allow(clippy::print_stdout, reason = "prints measurements")]
 
+mod readme;
 mod recommended;
 
 use std::time::{Duration, Instant};
