@@ -93,6 +93,7 @@ jobs:
               .ci/install
               apt-get install -y -qq containerd containernetworking-plugins debootstrap iptables podman runc
               ;;
+            readme) cargo install --locked cargo-fuzz ;;
             guide | tests) .ci/install ;;
             reach) rustup component add llvm-tools ;;
             races)
