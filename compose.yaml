@@ -1,5 +1,5 @@
 # A cluster of six nodes in containers: three primaries, and a replica for each. For the
-# recommended setup, see node/packaging/container/compose.autopilot.yaml.
+# recommended setup, see node/packaging/container/compose.recommended.yaml.
 #
 #   podman build -t shoal .          or docker build
 #   podman-compose up -d             or docker compose up -d

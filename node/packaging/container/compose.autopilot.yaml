@@ -1,34 +1,25 @@
-# The recommended setup: three nodes that form and repair a cluster by themselves, and act as one
-# server. From the root of the repository:
+# A cluster that forms, repairs and grows by itself. From the root of the repository:
 #
 #   docker build -t shoal .
 #   export SHOAL_CLUSTER_SECRET=$(openssl rand -hex 32) SHOAL_PASSWORD=$(openssl rand -hex 16)
 #   export COMPOSE_FILE=node/packaging/container/compose.autopilot.yaml
-#   docker compose up -d
-#   REDISCLI_AUTH=$SHOAL_PASSWORD redis-cli -p 6380 set user:1 Alice
+#   docker compose up -d                     six nodes: three shards with a replica each
+#   docker compose up -d --scale node=7      four more nodes, which become two more shards
 #   docker compose exec founder-1 shoal doctor
 #
 # Keep both variables, for example in a .env file, and use no quote or backslash in them. Clients in
-# containers on this network connect to shoal-nodes:6380 with the password. Clients on the host use
-# port 6380, 6381 or 6382, each of which leads to one node. SHOAL_MEMORY sets the memory of a node.
+# containers on this network connect to shoal-nodes:6379 with the password. No port is published,
+# because scaled containers cannot have fixed ones.
 #
-# Further nodes are spares until you ask for more shards:
-#
-#   docker compose up -d --scale node=3
-#   echo cluster-autopilot-shards 3 | docker compose exec -T founder-1 shoal apply /dev/stdin 6379 --yes
-#
-# Repeat --scale in every later `docker compose up`, which otherwise removes those containers. They
-# have anonymous volumes, which are not reused after `docker compose down`. Use `stop` and `start`
-# instead, or the shards on those nodes lose their data. Before you lower the scale, retire the last
-# containers with `shoal drain`.
-name: shoal-recommended
+# Scaled containers have anonymous volumes, which `docker compose up` does not reuse after
+# `docker compose down`. Use `stop` and `start` instead, or the shards on those nodes lose their data.
+# Before you lower the scale, retire the last containers with CLUSTER AUTOPILOT DRAIN.
+name: shoal-autopilot
 
 x-node: &node
   image: shoal
   restart: unless-stopped
   stop_grace_period: 60s
-  # The recommended file takes its memory budget from this limit.
-  mem_limit: ${SHOAL_MEMORY:-1g}
   # The shared alias resolves to all nodes, whereas each founder's name resolves to one.
   networks: {shoal: {aliases: [shoal-nodes]}}
   environment:
@@ -41,21 +32,27 @@ x-node: &node
     - -c
     - |
       exec shoal - <<END
-      include /usr/share/shoal/recommended.conf
       protected-mode no
       requirepass "$$SHOAL_PASSWORD"
+      appendonly yes
+      shutdown-on-sigterm failover
+      cluster-enabled yes
+      cluster-node-timeout 5000
       cluster-announce-hostname $$(hostname)
       cluster-name shoal
+      cluster-auth require
       cluster-auth-secret "$$SHOAL_CLUSTER_SECRET"
+      cluster-managed yes
       cluster-seeds shoal-nodes
       cluster-founders founder-1 founder-2 founder-3
+      cluster-autopilot yes
       END
 
 services:
-  founder-1: {<<: *node, hostname: founder-1, ports: ["127.0.0.1:6380:6380"], volumes: ["founder-1:/data"]}
-  founder-2: {<<: *node, hostname: founder-2, ports: ["127.0.0.1:6381:6380"], volumes: ["founder-2:/data"]}
-  founder-3: {<<: *node, hostname: founder-3, ports: ["127.0.0.1:6382:6380"], volumes: ["founder-3:/data"]}
-  node: {<<: *node, deploy: {replicas: 0}}
+  founder-1: {<<: *node, hostname: founder-1, volumes: ["founder-1:/data"]}
+  founder-2: {<<: *node, hostname: founder-2, volumes: ["founder-2:/data"]}
+  founder-3: {<<: *node, hostname: founder-3, volumes: ["founder-3:/data"]}
+  node: {<<: *node, deploy: {replicas: 3}}
 
 networks:
   shoal:

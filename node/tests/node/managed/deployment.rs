@@ -1,4 +1,4 @@
-//! The Helm chart and the Compose file of the recommended setup. Their configurations, commands and
+//! The Helm chart and the Compose files of managed clusters. Their configurations, commands and
 //! probes run as real processes, but without Kubernetes or a container engine. `.ci/kubernetes`
 //! tests upgrades of the chart on a real cluster.
 
@@ -11,9 +11,11 @@ use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::process::Command;
+use std::rc::Rc;
 
 use serde_json::{Value, json};
 
+use crate::harness::cluster::wait_long;
 use crate::harness::netns::{Host, Namespaces};
 use crate::harness::{
     expect_failure, expect_success, poll_until, python, run_with_input, succeeded, tool, wait_for,
@@ -440,56 +442,105 @@ fn compose_container(service: &Value, name: &str, number: usize, host: Host) -> 
     container
 }
 
-#[test]
-#[ignore = "needs root, PyYAML and redis-cli"]
-fn compose_file_forms_the_recommended_setup_and_shards_it_over_scaled_containers() {
-    let copy = format!("node/packaging/recommended.conf {IMAGE_SHARE}\n");
-    assert_contains!(include_str!("../../../../Dockerfile"), &copy);
-    let file = include_str!("../../../packaging/container/compose.autopilot.yaml");
-    let (file, network) = (parse_yaml(file).remove(0), Namespaces::new(8));
-    let client = application(network.host(7), "value of SHOAL_PASSWORD");
-    let cli = |command: &str| redis_cli(&client, &format!("-h shoal-nodes {command}"));
-    let mut nodes: Vec<(&str, Container)> = Vec::new();
-    let mut up = |scale: Option<u64>| {
-        for (name, service) in file["services"].as_object().unwrap() {
+/// The containers of a Compose file, and one for a client.
+struct Project {
+    file: Value,
+    /// Each container with the name of its service.
+    nodes: Vec<(String, Container)>,
+    client: Container,
+    network: Rc<Namespaces>,
+}
+
+impl Project {
+    fn new(file: &str) -> Self {
+        let network = Namespaces::new(8);
+        Self {
+            file: parse_yaml(file).remove(0),
+            nodes: Vec::new(),
+            client: application(network.host(7), "value of SHOAL_PASSWORD"),
+            network,
+        }
+    }
+
+    /// Starts the missing containers, like `docker compose up --wait`.
+    fn up(&mut self, scale: Option<u64>) {
+        let services = &self.file["services"];
+        let nodes = &mut self.nodes;
+        for (name, service) in services.as_object().unwrap() {
             let count = service["deploy"]["replicas"].as_u64();
             let count = count.map_or(1, |count| scale.unwrap_or(count));
-            while (nodes.iter().filter(|it| it.0 == name).count() as u64) < count {
+            while (nodes.iter().filter(|it| it.0 == *name).count() as u64) < count {
                 let number = nodes.len();
-                nodes.push((
-                    name,
-                    compose_container(service, name, number, network.host(number)),
-                ));
+                let container = compose_container(service, name, number, self.network.host(number));
+                nodes.push((name.clone(), container));
             }
         }
-        publish_names(nodes.iter().map(|it| &it.1).chain([&client]));
+        publish_names(nodes.iter().map(|it| &it.1).chain([&self.client]));
         for (name, container) in nodes.iter_mut().filter(|it| it.1.process.is_none()) {
-            let command = strings(&file["services"][*name]["command"]).into_iter();
+            let command = strings(&services[&*name]["command"]).into_iter();
             let command =
                 command.map(|arg| arg.replace("$$", "$").replace(IMAGE_SHARE, TEST_SHARE));
             container.start(&Vec::from_iter(
                 ["entrypoint.sh".into()].into_iter().chain(command),
             ));
         }
-        for (name, container) in &nodes {
-            let check = strings(&file["services"][*name]["healthcheck"]["test"]);
+        for (name, container) in &*nodes {
+            let check = strings(&services[name]["healthcheck"]["test"]);
             container.wait_for_success(&check[1..]);
         }
-    };
+    }
 
-    up(None);
-    assert_contains!(cli("cluster info"), "cluster_known_nodes:3");
-    assert_eq!(cli("-p 6380 mset a 1 b 2"), "OK");
-    assert_eq!(cli("-p 6380 -n 15 msetnx a 1 b 2"), "1");
+    fn cli(&self, command: &str) -> String {
+        redis_cli(&self.client, &format!("-c -h shoal-nodes {command}"))
+    }
+}
 
-    up(Some(3));
+#[test]
+#[ignore = "needs root, PyYAML and redis-cli"]
+fn compose_file_forms_a_cluster_that_takes_in_scaled_containers() {
+    let mut project = Project::new(include_str!(
+        "../../../packaging/container/compose.autopilot.yaml"
+    ));
+    project.up(None);
+    assert_contains!(project.cli("cluster info"), "cluster_size:3");
+    for key in KEYS {
+        assert_eq!(project.cli(&format!("set {key} 1")), "OK");
+    }
+    // A single new node would otherwise wait a minute for another, with which to form a shard.
+    wait_long("all nodes to confirm the option", || {
+        project.cli("cluster config-set cluster-autopilot-grace 2") == "OK"
+    });
+    project.up(Some(4));
+    wait_for("the new replica", || {
+        project.cli("cluster nodes").matches("slave").count() == 4
+    });
+}
+
+#[test]
+#[ignore = "needs root, PyYAML and redis-cli"]
+fn compose_file_forms_the_recommended_setup_and_shards_it_over_scaled_containers() {
+    let copy = format!("node/packaging/recommended.conf {IMAGE_SHARE}\n");
+    assert_contains!(include_str!("../../../../Dockerfile"), &copy);
+    let mut project = Project::new(include_str!(
+        "../../../packaging/container/compose.recommended.yaml"
+    ));
+    project.up(None);
+    assert_contains!(project.cli("cluster info"), "cluster_known_nodes:3");
+    assert_eq!(project.cli("-p 6380 mset a 1 b 2"), "OK");
+    assert_eq!(project.cli("-p 6380 -n 15 msetnx a 1 b 2"), "1");
+
+    project.up(Some(3));
     // The autopilot would otherwise wait a minute before it adds a shard.
     let edit = "cluster-autopilot-grace 2\ncluster-autopilot-shards 3\n";
-    let founder = &nodes[0].1;
+    let founder = &project.nodes[0].1;
     founder.write("/edit.conf", edit);
     founder.wait_for_success(&words("shoal apply /edit.conf 6379 --yes"));
-    let has_three_shards = || cli("cluster info").contains("cluster_size:3");
+    let has_three_shards = || project.cli("cluster info").contains("cluster_size:3");
     let grown = poll_until(READY_MAX, PROBE_INTERVAL, has_three_shards);
-    assert!(grown.is_some(), "{}", cli("cluster autopilot status"));
-    assert_eq!(cli("-p 6380 mget a b"), "1\n2");
+    assert!(
+        grown.is_some(),
+        "{}",
+        project.cli("cluster autopilot status")
+    );
+    assert_eq!(project.cli("-p 6380 mget a b"), "1\n2");
 }
