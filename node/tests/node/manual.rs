@@ -344,7 +344,12 @@ fn documented_cargo_targets_exist() {
 /// Returns the name, manifest and README of each library that programs are meant to depend on.
 fn front_pages() -> Vec<(String, String, String)> {
     // These crates are published only as parts of other crates.
-    let internal = ["shoal-connect", "shoal-platform", "shoal-tools"];
+    let internal = [
+        "shoal-connect",
+        "shoal-platform",
+        "shoal-simworld",
+        "shoal-tools",
+    ];
     let mut found = Vec::new();
     for manifest in files(&root(), "Cargo.toml") {
         let read = |name| std::fs::read_to_string(manifest.with_file_name(name));
