@@ -4,6 +4,7 @@
 
 mod readme;
 mod recommended;
+mod stopping;
 
 use std::time::{Duration, Instant};
 

@@ -76,7 +76,12 @@ impl Cut {
     }
 
     /// Reads and deletes the counter on the shard's current primary, and describes the loss.
-    pub(super) async fn verdict(&self, primary: &mut Node) -> Result<String, String> {
+    pub(super) async fn verdict(
+        &self,
+        primary: &mut Node,
+        is_recommended: bool,
+    ) -> Result<String, String> {
+        let setup = if is_recommended { " --recommended" } else { "" };
         let value = primary.query(&["GETDEL", &self.key]).await?;
         let total = self.acknowledged;
         // The counter can also include the last write, which got no reply.
@@ -86,7 +91,7 @@ impl Cut {
                 primary.port
             ),
             lost => format!(
-                "{lost} of {total} acknowledged writes were lost. To compare, run: shoal local \
+                "{lost} of {total} acknowledged writes were lost. To compare, run: shoal local{setup} \
                  --sync-replication"
             ),
         })

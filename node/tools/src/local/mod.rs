@@ -139,6 +139,14 @@ impl Options {
                 "Using base port {base} instead of {}.",
                 ports::DEFAULT_BASE
             ));
+            let usual = self.directory(ports::DEFAULT_BASE);
+            if self.dir.is_none() && usual.is_dir() {
+                print(&format!(
+                    "This is not the cluster in {}, which keeps its data. Some of that cluster's \
+                     ports are in use, perhaps by its own nodes.",
+                    usual.display()
+                ));
+            }
         }
         ports::range(base, count)
     }
@@ -176,6 +184,7 @@ pub fn main() -> ExitCode {
 async fn run(options: &Options) -> Result<(), String> {
     let started = Instant::now();
     let stopped = terminal::stop_signal()?;
+    let hung_up = terminal::hang_up_signal()?;
     let mut ports = options.ports()?;
     let launcher = Launcher::new(options, &ports)?;
     if launcher.has_autopilot() {
@@ -185,6 +194,7 @@ async fn run(options: &Options) -> Result<(), String> {
     let outcome = tokio::select! {
         ended = serve(options, &launcher, &mut nodes, started) => ended,
         () = stopped => Ok(()),
+        () = hung_up => Ok(()),
     };
     print("\nStopping all nodes ...");
     nodes.stop(Duration::from_secs(5)).await;

@@ -28,6 +28,10 @@ pub(crate) struct Node {
     log: PathBuf,
     client: Option<Client>,
     state: State,
+    /// Whether the node's file makes SIGTERM hand its role to a replica.
+    fails_over_on_sigterm: bool,
+    /// Whether the current process has received SIGTERM.
+    is_shutting_down: bool,
 }
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -71,11 +75,15 @@ impl Launcher {
         self.shared.is_some()
     }
 
+    pub(super) fn is_recommended(&self) -> bool {
+        (self.shared.as_ref()).is_some_and(|shared| shared.setup == Setup::Recommended)
+    }
+
     /// Returns the client port for a node that is added after the one at `last`.
     pub(super) fn port_after(&self, last: u16) -> Result<u16, String> {
         let setup = self.shared.as_ref().map(|shared| shared.setup);
         let port = ports::next_after(last, setup)?;
-        if setup == Some(Setup::Recommended) && port - self.first_port >= recommended::NODES_MAX {
+        if self.is_recommended() && port - self.first_port >= recommended::NODES_MAX {
             return Err(format!(
                 "Cannot add a node: --recommended has ports for only {} nodes. For more, use \
                  --autopilot",
@@ -107,6 +115,8 @@ impl Launcher {
             log: home.join("node.log"),
             client: None,
             state: State::Running,
+            fails_over_on_sigterm: self.is_recommended(),
+            is_shutting_down: false,
         })
     }
 
@@ -162,13 +172,11 @@ impl Nodes {
         Topology::default()
     }
 
-    /// Sends SIGINT to all nodes, and kills those that are still running after `grace`.
+    /// Shuts all nodes down, and kills those that are still running after `grace`.
     pub(crate) async fn stop(mut self, grace: Duration) {
         for node in &mut self.0 {
             if let Ok(None) = node.child.try_wait() {
-                // With `shutdown-on-sigterm failover`, SIGTERM would make a primary wait for a
-                // replica that is stopping too.
-                node.signal(Signal::INT);
+                node.signal(node.stop_signal());
                 // A paused process handles the signal only after it resumes.
                 node.signal(Signal::CONT);
             }
@@ -251,6 +259,16 @@ impl Node {
         let _ = kill_process(Pid::from_child(&self.child), signal);
     }
 
+    /// Returns the signal that stops this node together with all others.
+    const fn stop_signal(&self) -> Signal {
+        // A failover would wait for a replica that is stopping too, so SIGINT avoids it. During a
+        // shutdown, however, SIGINT makes a node exit without saving.
+        match self.fails_over_on_sigterm && !self.is_shutting_down {
+            true => Signal::INT,
+            false => Signal::TERM,
+        }
+    }
+
     /// Sends SIGKILL to simulate a crash.
     pub(super) fn kill(&self) {
         self.signal(Signal::KILL);
@@ -269,6 +287,7 @@ impl Node {
         self.query(&["CONFIG", "SET", "shutdown-on-sigterm", "failover"])
             .await?;
         self.signal(Signal::TERM);
+        self.is_shutting_down = true;
         Ok(())
     }
 
@@ -284,7 +303,10 @@ impl Node {
         match self.state {
             State::Running => {}
             State::Paused => self.signal(Signal::CONT),
-            State::Exited => self.child = spawn(&self.args)?,
+            State::Exited => {
+                self.child = spawn(&self.args)?;
+                self.is_shutting_down = false;
+            }
         }
         self.state = State::Running;
         Ok(())

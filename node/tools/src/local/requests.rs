@@ -2,6 +2,8 @@
 
 use std::io;
 use std::net::Ipv4Addr;
+use std::pin::pin;
+use std::time::Duration;
 
 use bytes::BytesMut;
 use shoal_config::quote;
@@ -10,36 +12,36 @@ use shoal_platform::error_text;
 use shoal_resp::{Decoder, Frame, Limits};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
 
 use super::print;
 use crate::remote::encode;
 
-/// A queue of commands. A task of its own executes them in order, because the proxy holds a command
-/// during a failover, whose events must be printed meanwhile.
-pub(super) struct Requests(UnboundedSender<Vec<u8>>);
+/// The time after which the user is told that the reply is outstanding.
+const NOTICE_DELAY: Duration = Duration::from_secs(2);
 
-impl Requests {
-    pub(super) fn new(proxy_port: u16) -> Self {
-        let (sender, mut receiver) = unbounded_channel();
-        tokio::spawn(async move {
-            while let Some(request) = receiver.recv().await {
-                print(&match exchange(proxy_port, request).await {
-                    Ok(reply) => describe(&reply),
-                    Err(error) => format!(
-                        "No reply from the proxy: {}. The command may have run",
-                        error_text(&error)
-                    ),
-                });
+/// Executes a command and prints its reply. A task of its own does so, because the proxy holds a
+/// command during a failover, whose events must be printed meanwhile.
+pub(super) fn spawn(proxy_port: u16, args: &[Vec<u8>]) -> JoinHandle<()> {
+    let request = encode(args);
+    tokio::spawn(async move {
+        let mut reply = pin!(exchange(proxy_port, request));
+        let result = match timeout(NOTICE_DELAY, &mut reply).await {
+            Ok(result) => result,
+            Err(_) => {
+                print("Waiting for a primary. Further commands run after the reply ...");
+                reply.await
             }
+        };
+        print(&match result {
+            Ok(reply) => describe(&reply),
+            Err(error) => format!(
+                "No reply from the proxy: {}. The command may have run",
+                error_text(&error)
+            ),
         });
-        Self(sender)
-    }
-
-    pub(super) fn send(&self, args: &[Vec<u8>]) {
-        // The task runs for as long as the sender exists.
-        let _ = self.0.send(encode(args));
-    }
+    })
 }
 
 /// Returns the reply to one request. The proxy limits the wait with `proxy-hold-timeout`.

@@ -2,19 +2,20 @@
 
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
 use shoal_gossip::nodes_conf::NodeLine;
 use shoal_observer::reply::Topology;
 use shoal_observer::{Event, Kind, Message, SyncStatus};
 use shoal_slots::Slot;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
 use super::changes::Changes;
 use super::cut::Cut;
 use super::input::{AUTOPILOT_HELP, HELP, UserCommand};
 use super::nodes::{Launcher, Node, Nodes, POLL, State};
-use super::requests::Requests;
-use super::{print, table};
+use super::{print, requests, table};
 use crate::remote::{Access, Address, Watcher};
 
 /// The polling interval while all slots are served.
@@ -38,8 +39,10 @@ struct Outage {
 
 struct Watch<'a> {
     launcher: &'a Launcher,
-    /// The queue for `set` and `get`, if the cluster has a proxy.
-    requests: Option<Requests>,
+    proxy_port: Option<u16>,
+    /// The `set` or `get` that awaits its reply. No further line is read meanwhile, so that pasted
+    /// commands take effect in order.
+    request: Option<JoinHandle<()>>,
     /// The time at which the cluster came up. Printed times are relative to it.
     began: Instant,
     /// The latest reply to `CLUSTER NODES`.
@@ -63,7 +66,8 @@ pub(super) async fn watch(
     let mut watcher = Watcher::new(Access::default(), &addresses);
     let mut watch = Watch {
         launcher,
-        requests: proxy_port.map(Requests::new),
+        proxy_port,
+        request: None,
         began: Instant::now(),
         view,
         changes: Changes::default(),
@@ -72,6 +76,7 @@ pub(super) async fn watch(
     };
     loop {
         let pause = if watch.lost.is_empty() { IDLE } else { POLL };
+        let accepts_input = watch.request.is_none();
         // Wake up immediately when a node's process exits. Also wake up periodically, to observe
         // how the remaining nodes react.
         tokio::select! {
@@ -80,7 +85,8 @@ pub(super) async fn watch(
             event = autopilot_event(&mut watcher), if launcher.has_autopilot() => {
                 watch.report(&event.to_string());
             }
-            Some(line) = lines.recv() => match UserCommand::parse(&line) {
+            Some(_) = OptionFuture::from(watch.request.as_mut()) => watch.request = None,
+            Some(line) = lines.recv(), if accepts_input => match UserCommand::parse(&line) {
                 Some(UserCommand::Quit) => return Ok(()),
                 Some(command) => watch.execute(command, nodes).await,
                 None => print(&format!("Unknown command '{}'. Available commands:\n{}", line.trim(), watch.help())),
@@ -185,7 +191,8 @@ impl Watch<'_> {
             {
                 self.report(&lost.recovery_message());
                 if let Some(cut) = &lost.cut {
-                    self.report(&cut.verdict(node).await.unwrap_or_else(|why| why));
+                    let verdict = cut.verdict(node, self.launcher.is_recommended()).await;
+                    self.report(&verdict.unwrap_or_else(|why| why));
                 }
             } else if took > TAKEOVER_MAX {
                 let Outage { port, slots, .. } = &lost;
@@ -206,8 +213,8 @@ impl Watch<'_> {
             UserCommand::Show => return table::show_state(nodes).await,
             UserCommand::Revive(port) => return self.revive(port, nodes),
             UserCommand::Request(args) => {
-                return match &self.requests {
-                    Some(requests) => requests.send(&args),
+                return match self.proxy_port {
+                    Some(port) => self.request = Some(requests::spawn(port, &args)),
                     None => print("This command needs the proxy. Start without --proxy-port 0"),
                 };
             }

@@ -1,0 +1,72 @@
+//! The ways in which `shoal local` and its nodes stop.
+
+use std::path::Path;
+
+use crate::harness::local::Local;
+use crate::harness::{Client, free_ports, words};
+
+const ONE_NODE: &str = "--primaries 1 --replicas 0";
+
+fn start(port: u16, home: &Path) -> (Local, Client) {
+    let local = Local::start(port, home, &words(ONE_NODE));
+    local.wait_for("Ctrl-C");
+    (local, Client::try_connect(port).unwrap())
+}
+
+/// Starts one node from a process whose disposition of SIGHUP is set by `option` of `env`.
+#[cfg(target_os = "linux")]
+fn start_with_sighup(option: &str, port: u16, home: &Path) -> Local {
+    use crate::harness::{Process, shoal};
+
+    let mut command = std::process::Command::new("env");
+    command.arg(format!("{option}=HUP")).arg(shoal());
+    command.args(words(&format!("local --base-port {port} {ONE_NODE} --dir")));
+    let mut process = Process::piped(command.arg(home));
+    let output = process.lines();
+    let local = Local { process, output };
+    local.wait_for("Ctrl-C");
+    local
+}
+
+#[test]
+fn node_stops_as_its_option_for_sigterm_says() {
+    let (port, home) = (free_ports(1), tempfile::tempdir().unwrap());
+    let (local, mut client) = start(port, home.path());
+    client.ok(&["CONFIG", "SET", "save", "", "shutdown-on-sigterm", "save"]);
+    client.ok(&["SET", "key", "value"]);
+    local.interrupt();
+    let (_local, mut client) = start(port, home.path());
+    assert_eq!(client.text(&["GET", "key"]), "value");
+}
+
+#[test]
+fn pasted_commands_finish_before_the_next_one_stops_the_nodes() {
+    let (port, home) = (free_ports(1), tempfile::tempdir().unwrap());
+    let (mut local, mut client) = start(port, home.path());
+    // The reply stays outstanding until the test ends the pause.
+    client.ok(&["CLIENT", "PAUSE", "600000", "WRITE"]);
+    local.process.enter("set key value\nq");
+    local.wait_for("Waiting for a primary");
+    client.ok(&["CLIENT", "UNPAUSE"]);
+    assert!(local.lines_until("Stopping").contains(&"OK".into()));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn closed_terminal_stops_the_nodes() {
+    let (port, home) = (free_ports(1), tempfile::tempdir().unwrap());
+    let mut local = start_with_sighup("--default-signal", port, home.path());
+    local.process.signal("HUP");
+    assert!(local.process.wait_for_exit().success());
+    assert!(Client::try_connect(port).is_none());
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn closed_terminal_stops_nothing_under_nohup() {
+    let (port, home) = (free_ports(1), tempfile::tempdir().unwrap());
+    let mut local = start_with_sighup("--ignore-signal", port, home.path());
+    local.process.signal("HUP");
+    local.process.enter("set key value\nget key");
+    local.wait_for("\"value\"");
+}
