@@ -106,6 +106,23 @@ fn missing_failover_is_explained() {
 }
 
 #[test]
+fn voters_are_suggested_only_where_they_help() {
+    assert_contains!(simulate("--nodes 3", false), "--voters 3");
+    simulate("--nodes 3 --voters 3", true);
+    assert!(!simulate("--nodes 2", false).contains("--voters"));
+}
+
+#[test]
+fn missing_failover_without_a_known_reason_points_to_the_logs() {
+    let scenario = "config cluster-replica-no-failover yes\nkill 1\nuntil served\n";
+    let output = simulate_file(scenario, "", false);
+    assert_contains!(
+        output,
+        "no replica of 10.0.0.1 has won an election. --trace"
+    );
+}
+
+#[test]
 fn included_file_is_refused_with_the_reason() {
     let output = simulate_file("config include recommended.conf\n", "", false);
     assert_contains!(output, "a simulated node reads no files");
