@@ -50,7 +50,9 @@ fn manual_shows_the_recommended_configuration_unchanged() {
 }
 
 #[test]
+#[ignore = "needs gzip"]
 fn debian_package_has_its_generated_files_and_a_changelog_of_this_version() {
+    tool("gzip");
     let (dir, root) = (tempfile::tempdir().unwrap(), env!("CARGO_MANIFEST_DIR"));
     std::os::unix::fs::symlink(shoal(), dir.path().join("shoal")).unwrap();
     let mut command = Command::new(format!("{root}/packaging/debian/generate"));
