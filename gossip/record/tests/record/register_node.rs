@@ -364,7 +364,7 @@ impl History {
 #[allow(clippy::print_stdout, reason = "a failure must name its seed")]
 fn counter_is_linearizable_with_loss_duplication_and_crashes() {
     let seeds = std::env::var("SHOAL_SEEDS").ok();
-    let seeds = seeds.and_then(|it| it.parse().ok()).unwrap_or(12);
+    let seeds = seeds.and_then(|it| it.parse().ok()).unwrap_or(20);
     let mut outcomes = Vec::new();
     for seed in 0..seeds {
         println!("seed {seed}");
