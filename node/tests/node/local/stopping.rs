@@ -16,9 +16,9 @@ fn start(port: u16, home: &Path) -> (Local, Client) {
 /// Starts one node from a process whose disposition of SIGHUP is set by `option` of `env`.
 #[cfg(target_os = "linux")]
 fn start_with_sighup(option: &str, port: u16, home: &Path) -> Local {
-    use crate::harness::{Process, shoal};
+    use crate::harness::{Process, shoal, tool};
 
-    let mut command = std::process::Command::new("env");
+    let mut command = std::process::Command::new(tool("env"));
     command.arg(format!("{option}=HUP")).arg(shoal());
     command.args(words(&format!("local --base-port {port} {ONE_NODE} --dir")));
     let mut process = Process::piped(command.arg(home));
@@ -52,7 +52,41 @@ fn pasted_commands_finish_before_the_next_one_stops_the_nodes() {
 }
 
 #[test]
+fn request_to_a_dead_node_does_not_delay_its_restart() {
+    let (port, home) = (free_ports(1), tempfile::tempdir().unwrap());
+    let (mut local, _) = start(port, home.path());
+    local.process.enter("p\nget key");
+    local.wait_for("Waiting for a primary");
+    local.process.enter("r");
+    let output = local.lines_until("is running again");
+    assert!(
+        !output.iter().any(|line| line.contains("(error)")),
+        "{output:#?}"
+    );
+    local.wait_for("(nil)");
+}
+
+#[test]
+#[ignore = "slow"]
+fn primary_that_waits_for_a_paused_replica_still_saves() {
+    let (first, home) = (free_ports(2), tempfile::tempdir().unwrap());
+    let mut local = Local::start(first, home.path(), &words("--primaries 1 --replicas 1"));
+    local.wait_for("Ctrl-C");
+    // Each key delays the save, so that a kill would interrupt it.
+    let mut primary = Client::try_connect(first).unwrap();
+    primary.ok(&["CONFIG", "SET", "rdb-key-save-delay", "1000000"]);
+    let replica = first + 1;
+    local
+        .process
+        .enter(&format!("p {replica}\nset key value\ne {first}\nq"));
+    assert!(local.process.wait_for_exit().success());
+    let log = std::fs::read_to_string(home.path().join(format!("{first}/node.log")));
+    assert_contains!(log.as_ref().unwrap(), "ready to exit");
+}
+
+#[test]
 #[cfg(target_os = "linux")]
+#[ignore = "needs GNU env"]
 fn closed_terminal_stops_the_nodes() {
     let (port, home) = (free_ports(1), tempfile::tempdir().unwrap());
     let mut local = start_with_sighup("--default-signal", port, home.path());
@@ -63,6 +97,7 @@ fn closed_terminal_stops_the_nodes() {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "needs GNU env"]
 fn closed_terminal_stops_nothing_under_nohup() {
     let (port, home) = (free_ports(1), tempfile::tempdir().unwrap());
     let mut local = start_with_sighup("--ignore-signal", port, home.path());

@@ -37,6 +37,11 @@ pub(super) enum UserCommand {
 }
 
 impl UserCommand {
+    /// Returns whether the command can only help a `set` or `get` that awaits its reply.
+    pub(super) const fn may_overtake_request(&self) -> bool {
+        matches!(self, Self::Show | Self::Help | Self::Revive(_))
+    }
+
     /// Parses a line of input. Returns `None` if it is not a valid command.
     pub(super) fn parse(line: &str) -> Option<Self> {
         let mut tokens = line.split_whitespace();

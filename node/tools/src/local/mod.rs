@@ -21,7 +21,7 @@ mod watch;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use clap::Parser;
 use clap::builder::ArgPredicate::IsPresent;
@@ -197,7 +197,7 @@ async fn run(options: &Options) -> Result<(), String> {
         () = hung_up => Ok(()),
     };
     print("\nStopping all nodes ...");
-    nodes.stop(Duration::from_secs(5)).await;
+    nodes.stop(&launcher).await;
     outcome
 }
 

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use rustix::process::{Pid, Signal, kill_process};
 use shoal_observer::Info;
 use shoal_observer::reply::Topology;
@@ -17,6 +18,9 @@ use crate::remote::{Access, Address, Client, may_retry};
 
 /// The interval between checks while waiting for a node.
 pub(crate) const POLL: Duration = Duration::from_millis(20);
+/// The longest wait for the nodes to stop. A node can first wait 10 seconds for its replicas and 5 for
+/// an election, and must then have time to save.
+const STOP_GRACE: Duration = Duration::from_secs(30);
 /// The number of log lines printed when a node fails to start.
 const LOG_LINES: usize = 5;
 
@@ -28,10 +32,6 @@ pub(crate) struct Node {
     log: PathBuf,
     client: Option<Client>,
     state: State,
-    /// Whether the node's file makes SIGTERM hand its role to a replica.
-    fails_over_on_sigterm: bool,
-    /// Whether the current process has received SIGTERM.
-    is_shutting_down: bool,
 }
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -115,8 +115,6 @@ impl Launcher {
             log: home.join("node.log"),
             client: None,
             state: State::Running,
-            fails_over_on_sigterm: self.is_recommended(),
-            is_shutting_down: false,
         })
     }
 
@@ -172,18 +170,31 @@ impl Nodes {
         Topology::default()
     }
 
-    /// Shuts all nodes down, and kills those that are still running after `grace`.
-    pub(crate) async fn stop(mut self, grace: Duration) {
-        for node in &mut self.0 {
-            if let Ok(None) = node.child.try_wait() {
-                node.signal(node.stop_signal());
-                // A paused process handles the signal only after it resumes.
-                node.signal(Signal::CONT);
-            }
+    /// Shuts all nodes down, and kills those that are still running after [`STOP_GRACE`].
+    pub(super) async fn stop(mut self, launcher: &Launcher) {
+        self.0
+            .retain_mut(|node| matches!(node.child.try_wait(), Ok(None)));
+        // A paused process handles commands and signals only after it resumes.
+        self.0.iter().for_each(|node| node.signal(Signal::CONT));
+        if launcher.is_recommended() {
+            // With that file, SIGTERM would make a primary wait for a replica that is stopping too.
+            // The command gets no reply if it succeeds.
+            join_all(self.0.iter_mut().map(|node| node.query(&["SHUTDOWN"]))).await;
         }
-        let deadline = Instant::now() + grace;
+        // No process has been reaped since the check above, so its ID is still its own.
+        self.0.iter().for_each(|node| node.signal(Signal::TERM));
+        let deadline = Instant::now() + STOP_GRACE;
         for node in &mut self.0 {
-            while matches!(node.child.try_wait(), Ok(None)) && may_retry(deadline, POLL).await {}
+            while matches!(node.child.try_wait(), Ok(None)) {
+                if !may_retry(deadline, POLL).await {
+                    print(&format!(
+                        "Killing {}, which has not stopped within {STOP_GRACE:?}. See {}",
+                        node.port,
+                        node.log.display()
+                    ));
+                    break;
+                }
+            }
         }
         drop(self);
     }
@@ -259,16 +270,6 @@ impl Node {
         let _ = kill_process(Pid::from_child(&self.child), signal);
     }
 
-    /// Returns the signal that stops this node together with all others.
-    const fn stop_signal(&self) -> Signal {
-        // A failover would wait for a replica that is stopping too, so SIGINT avoids it. During a
-        // shutdown, however, SIGINT makes a node exit without saving.
-        match self.fails_over_on_sigterm && !self.is_shutting_down {
-            true => Signal::INT,
-            false => Signal::TERM,
-        }
-    }
-
     /// Sends SIGKILL to simulate a crash.
     pub(super) fn kill(&self) {
         self.signal(Signal::KILL);
@@ -287,7 +288,6 @@ impl Node {
         self.query(&["CONFIG", "SET", "shutdown-on-sigterm", "failover"])
             .await?;
         self.signal(Signal::TERM);
-        self.is_shutting_down = true;
         Ok(())
     }
 
@@ -303,10 +303,7 @@ impl Node {
         match self.state {
             State::Running => {}
             State::Paused => self.signal(Signal::CONT),
-            State::Exited => {
-                self.child = spawn(&self.args)?;
-                self.is_shutting_down = false;
-            }
+            State::Exited => self.child = spawn(&self.args)?,
         }
         self.state = State::Running;
         Ok(())

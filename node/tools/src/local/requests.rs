@@ -30,7 +30,7 @@ pub(super) fn spawn(proxy_port: u16, args: &[Vec<u8>]) -> JoinHandle<()> {
         let result = match timeout(NOTICE_DELAY, &mut reply).await {
             Ok(result) => result,
             Err(_) => {
-                print("Waiting for a primary. Further commands run after the reply ...");
+                print("Waiting for a primary. Type r to restart nodes, or press Ctrl-C to stop");
                 reply.await
             }
         };

@@ -40,8 +40,7 @@ struct Outage {
 struct Watch<'a> {
     launcher: &'a Launcher,
     proxy_port: Option<u16>,
-    /// The `set` or `get` that awaits its reply. No further line is read meanwhile, so that pasted
-    /// commands take effect in order.
+    /// The `set` or `get` that awaits its reply.
     request: Option<JoinHandle<()>>,
     /// The time at which the cluster came up. Printed times are relative to it.
     began: Instant,
@@ -74,9 +73,10 @@ pub(super) async fn watch(
         lost: Vec::new(),
         degraded: false,
     };
+    // A command waits here for the reply to a request, so that pasted lines take effect in order.
+    let mut next: Option<UserCommand> = None;
     loop {
         let pause = if watch.lost.is_empty() { IDLE } else { POLL };
-        let accepts_input = watch.request.is_none();
         // Wake up immediately when a node's process exits. Also wake up periodically, to observe
         // how the remaining nodes react.
         tokio::select! {
@@ -86,11 +86,18 @@ pub(super) async fn watch(
                 watch.report(&event.to_string());
             }
             Some(_) = OptionFuture::from(watch.request.as_mut()) => watch.request = None,
-            Some(line) = lines.recv(), if accepts_input => match UserCommand::parse(&line) {
-                Some(UserCommand::Quit) => return Ok(()),
-                Some(command) => watch.execute(command, nodes).await,
-                None => print(&format!("Unknown command '{}'. Available commands:\n{}", line.trim(), watch.help())),
-            },
+            Some(line) = lines.recv(), if next.is_none() => {
+                next = UserCommand::parse(&line);
+                if next.is_none() {
+                    let help = watch.help();
+                    print(&format!("Unknown command '{}'. Available commands:\n{help}", line.trim()));
+                }
+            }
+        }
+        match next.take_if(|command| watch.request.is_none() || command.may_overtake_request()) {
+            Some(UserCommand::Quit) => return Ok(()),
+            Some(command) => watch.execute(command, nodes).await,
+            None => {}
         }
         watch.poll(nodes).await;
     }
