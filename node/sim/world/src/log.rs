@@ -16,7 +16,7 @@ pub struct EventLog {
     events: u64,
     fingerprint: u64,
     tail: VecDeque<Entry>,
-    /// The number of entries that are kept in addition to [`KEPT`].
+    /// The number of entries that are kept in addition to `KEPT`.
     #[doc(hidden)]
     pub extra_entries: usize,
     /// The events since the last [`Self::take_recorded`]. `None` unless recording is enabled.

@@ -20,7 +20,9 @@ pub(super) fn failover_obstacle(
 ) -> Option<String> {
     let views = Vec::from_iter(reachable.iter().filter_map(|host| world.gossip(*host)));
     let Some(view) = views.first() else {
-        return Some(format!("every node was killed or has exited. {TRACE}"));
+        return Some(format!(
+            "the clients cannot reach any running node. {TRACE}"
+        ));
     };
     let ids = BTreeSet::from_iter(views.iter().map(|view| view.my_id()));
     let members = view.nodes().map(|node| node.id);

@@ -76,7 +76,7 @@ pub struct World {
     checker: Checker,
     /// Whether a node with a working disk may exit with a fatal error without failing the run.
     allows_fatal_errors: bool,
-    /// Whether nodes start with [`Node::shorten_turns`].
+    /// Whether nodes start with `Node::shorten_turns`.
     #[doc(hidden)]
     pub has_short_turns: bool,
     log: EventLog,
