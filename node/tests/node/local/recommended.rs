@@ -96,6 +96,20 @@ fn nodes_run_the_shipped_file_and_act_as_one_server_across_a_restart() {
 }
 
 #[test]
+fn interrupted_start_leaves_other_servers_on_its_ports_running() {
+    let (first, home) = (free_base_port(), tempfile::tempdir().unwrap());
+    let (_running, _) = start(first, home.path(), "");
+    let other_home = tempfile::tempdir().unwrap();
+    let mut second = Local::start(first, other_home.path(), &["--recommended"]);
+    second.wait_for("Starting 3 nodes");
+    second.process.signal("INT");
+    second.process.wait_for_exit();
+    for port in first..first + 3 {
+        assert_eq!(Client::try_connect(port).unwrap().text(&["PING"]), "PONG");
+    }
+}
+
+#[test]
 fn flags_that_contradict_the_setup_are_refused() {
     let home = tempfile::tempdir().unwrap();
     for args in [

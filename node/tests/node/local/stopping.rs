@@ -52,10 +52,10 @@ fn pasted_commands_finish_before_the_next_one_stops_the_nodes() {
 }
 
 #[test]
-fn request_to_a_dead_node_does_not_delay_its_restart() {
+fn requests_to_a_paused_node_do_not_keep_it_from_resuming() {
     let (port, home) = (free_ports(1), tempfile::tempdir().unwrap());
     let (mut local, _) = start(port, home.path());
-    local.process.enter("p\nget key");
+    local.process.enter("p\nget key\nget other");
     local.wait_for("Waiting for a primary");
     local.process.enter("r");
     let output = local.lines_until("is running again");
@@ -64,6 +64,20 @@ fn request_to_a_dead_node_does_not_delay_its_restart() {
         "{output:#?}"
     );
     local.wait_for("(nil)");
+}
+
+#[test]
+fn node_that_refuses_to_stop_is_named_and_killed_by_another_interrupt() {
+    let (port, home) = (free_ports(1), tempfile::tempdir().unwrap());
+    let (mut local, _) = start(port, home.path());
+    // The final save cannot replace a directory.
+    std::fs::create_dir(home.path().join(format!("{port}/dump.rdb"))).unwrap();
+    local.process.enter("q");
+    local.wait_for(&format!("Waiting for {port}"));
+    local.process.signal("INT");
+    local.wait_for(&format!("Killing {port}"));
+    local.process.wait_for_exit();
+    assert!(Client::try_connect(port).is_none());
 }
 
 #[test]

@@ -10,17 +10,20 @@ use rustix::process::{Pid, Signal, kill_process};
 use shoal_observer::Info;
 use shoal_observer::reply::Topology;
 use shoal_platform::fs::make_directories;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::managed::{self, Setup, Shared};
 use super::{Options, conf, ports, print, recommended};
-use crate::remote::{Access, Address, Client, may_retry};
+use crate::remote::{Access, Address, Client, Failure, may_retry};
+use crate::terminal::interruptible;
 
 /// The interval between checks while waiting for a node.
 pub(crate) const POLL: Duration = Duration::from_millis(20);
 /// The longest wait for the nodes to stop. A node can first wait 10 seconds for its replicas and 5 for
 /// an election, and must then have time to save.
 const STOP_GRACE: Duration = Duration::from_secs(30);
+/// The time between two requests to stop.
+const STOP_INTERVAL: Duration = Duration::from_secs(2);
 /// The number of log lines printed when a node fails to start.
 const LOG_LINES: usize = 5;
 
@@ -170,33 +173,50 @@ impl Nodes {
         Topology::default()
     }
 
-    /// Shuts all nodes down, and kills those that are still running after [`STOP_GRACE`].
+    /// Shuts all nodes down. Kills those that still run after [`STOP_GRACE`], or when the user
+    /// presses Ctrl-C again.
     pub(super) async fn stop(mut self, launcher: &Launcher) {
-        self.0
-            .retain_mut(|node| matches!(node.child.try_wait(), Ok(None)));
+        self.ask_to_stop(launcher).await;
+        if self.0.is_empty() {
+            return;
+        }
+        let persist = async {
+            for Node { port, log, .. } in &self.0 {
+                let log = log.display();
+                print(&format!("Waiting for {port} (log: {log}). Ctrl-C kills it"));
+            }
+            // A node can refuse for a while, for example until it has written its first AOF.
+            while !self.0.is_empty() {
+                self.ask_to_stop(launcher).await;
+            }
+            Ok(())
+        };
+        let _ = timeout(STOP_GRACE, interruptible("", persist)).await;
+        for node in &self.0 {
+            print(&format!("Killing {}, which has not stopped", node.port));
+        }
+    }
+
+    /// Asks all nodes to shut down, and forgets those that exit within [`STOP_INTERVAL`].
+    async fn ask_to_stop(&mut self, launcher: &Launcher) {
+        // The ID of a process is its own only until it is reaped.
+        self.forget_exited();
         // A paused process handles commands and signals only after it resumes.
         self.0.iter().for_each(|node| node.signal(Signal::CONT));
         if launcher.is_recommended() {
             // With that file, SIGTERM would make a primary wait for a replica that is stopping too.
-            // The command gets no reply if it succeeds.
-            join_all(self.0.iter_mut().map(|node| node.query(&["SHUTDOWN"]))).await;
+            join_all(self.0.iter().map(Node::send_shutdown)).await;
         }
-        // No process has been reaped since the check above, so its ID is still its own.
         self.0.iter().for_each(|node| node.signal(Signal::TERM));
-        let deadline = Instant::now() + STOP_GRACE;
-        for node in &mut self.0 {
-            while matches!(node.child.try_wait(), Ok(None)) {
-                if !may_retry(deadline, POLL).await {
-                    print(&format!(
-                        "Killing {}, which has not stopped within {STOP_GRACE:?}. See {}",
-                        node.port,
-                        node.log.display()
-                    ));
-                    break;
-                }
-            }
+        let deadline = Instant::now() + STOP_INTERVAL;
+        while !self.0.is_empty() && may_retry(deadline, POLL).await {
+            self.forget_exited();
         }
-        drop(self);
+    }
+
+    fn forget_exited(&mut self) {
+        self.0
+            .retain_mut(|node| matches!(node.child.try_wait(), Ok(None)));
     }
 }
 
@@ -268,6 +288,17 @@ impl Node {
     fn signal(&self, signal: Signal) {
         // The process may already have exited.
         let _ = kill_process(Pid::from_child(&self.child), signal);
+    }
+
+    /// Sends `SHUTDOWN`, unless the port belongs to another process, as it does while this one is
+    /// about to fail at its start.
+    async fn send_shutdown(&self) -> Result<(), Failure> {
+        let mut client = Client::connect(&Access::default(), &Address::local(self.port)).await?;
+        let info = client.info(&["INFO", "server"]).await?;
+        if info.number("process_id") == Some(self.pid()) {
+            client.query(&["SHUTDOWN"]).await?;
+        }
+        Ok(())
     }
 
     /// Sends SIGKILL to simulate a crash.

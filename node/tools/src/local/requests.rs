@@ -19,7 +19,7 @@ use super::print;
 use crate::remote::encode;
 
 /// The time after which the user is told that the reply is outstanding.
-const NOTICE_DELAY: Duration = Duration::from_secs(2);
+pub(super) const NOTICE_DELAY: Duration = Duration::from_secs(2);
 
 /// Executes a command and prints its reply. A task of its own does so, because the proxy holds a
 /// command during a failover, whose events must be printed meanwhile.
@@ -30,7 +30,9 @@ pub(super) fn spawn(proxy_port: u16, args: &[Vec<u8>]) -> JoinHandle<()> {
         let result = match timeout(NOTICE_DELAY, &mut reply).await {
             Ok(result) => result,
             Err(_) => {
-                print("Waiting for a primary. Type r to restart nodes, or press Ctrl-C to stop");
+                print(
+                    "Waiting for a primary. Until the reply, only r, Enter and Ctrl-C take effect",
+                );
                 reply.await
             }
         };

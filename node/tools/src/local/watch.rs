@@ -1,5 +1,7 @@
 //! Prints the events of the running cluster, and executes the commands that the user types.
 
+use std::collections::VecDeque;
+use std::future::ready;
 use std::time::Duration;
 
 use futures_util::future::OptionFuture;
@@ -40,8 +42,10 @@ struct Outage {
 struct Watch<'a> {
     launcher: &'a Launcher,
     proxy_port: Option<u16>,
-    /// The `set` or `get` that awaits its reply.
-    request: Option<JoinHandle<()>>,
+    /// The `set` or `get` that awaits its reply, and the time at which it was sent.
+    request: Option<(JoinHandle<()>, Instant)>,
+    /// The commands that have yet to run.
+    commands: VecDeque<UserCommand>,
     /// The time at which the cluster came up. Printed times are relative to it.
     began: Instant,
     /// The latest reply to `CLUSTER NODES`.
@@ -67,14 +71,13 @@ pub(super) async fn watch(
         launcher,
         proxy_port,
         request: None,
+        commands: VecDeque::new(),
         began: Instant::now(),
         view,
         changes: Changes::default(),
         lost: Vec::new(),
         degraded: false,
     };
-    // A command waits here for the reply to a request, so that pasted lines take effect in order.
-    let mut next: Option<UserCommand> = None;
     loop {
         let pause = if watch.lost.is_empty() { IDLE } else { POLL };
         // Wake up immediately when a node's process exits. Also wake up periodically, to observe
@@ -85,16 +88,16 @@ pub(super) async fn watch(
             event = autopilot_event(&mut watcher), if launcher.has_autopilot() => {
                 watch.report(&event.to_string());
             }
-            Some(_) = OptionFuture::from(watch.request.as_mut()) => watch.request = None,
-            Some(line) = lines.recv(), if next.is_none() => {
-                next = UserCommand::parse(&line);
-                if next.is_none() {
-                    let help = watch.help();
-                    print(&format!("Unknown command '{}'. Available commands:\n{help}", line.trim()));
-                }
+            Some(_) = OptionFuture::from(watch.request.as_mut().map(|(task, _)| task)) => {
+                watch.request = None;
             }
+            Some(line) = lines.recv() => match UserCommand::parse(&line) {
+                Some(command) => watch.commands.push_back(command),
+                None => print(&format!("Unknown command '{}'. Available commands:\n{}", line.trim(), watch.help())),
+            },
+            () = ready(()), if watch.request.is_none() && !watch.commands.is_empty() => {}
         }
-        match next.take_if(|command| watch.request.is_none() || command.may_overtake_request()) {
+        match watch.next_command() {
             Some(UserCommand::Quit) => return Ok(()),
             Some(command) => watch.execute(command, nodes).await,
             None => {}
@@ -107,6 +110,17 @@ impl Watch<'_> {
     fn report(&self, text: &str) {
         let since = self.began.elapsed().as_secs_f64();
         print(&format!("{since:>10.3} s  {text}"));
+    }
+
+    /// Takes the command that is due. Commands wait for the reply to a request, so that pasted lines
+    /// take effect in order. Once the reply is late, those that may help it go first.
+    fn next_command(&mut self) -> Option<UserCommand> {
+        let index = match &self.request {
+            None => 0,
+            Some((_, sent)) if sent.elapsed() < requests::NOTICE_DELAY => return None,
+            Some(_) => (self.commands.iter()).position(UserCommand::may_overtake_request)?,
+        };
+        self.commands.remove(index)
     }
 
     fn help(&self) -> String {
@@ -221,7 +235,9 @@ impl Watch<'_> {
             UserCommand::Revive(port) => return self.revive(port, nodes),
             UserCommand::Request(args) => {
                 return match self.proxy_port {
-                    Some(port) => self.request = Some(requests::spawn(port, &args)),
+                    Some(port) => {
+                        self.request = Some((requests::spawn(port, &args), Instant::now()))
+                    }
                     None => print("This command needs the proxy. Start without --proxy-port 0"),
                 };
             }
