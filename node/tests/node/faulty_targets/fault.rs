@@ -1,6 +1,7 @@
 //! The faults of a target, and the evidence that each has affected a copy.
 
-use shoal_sim::{HostId, Slot};
+use shoal_simnet::HostId;
+use shoal_slots::Slot;
 
 use super::target::{KEYS, OTHER, PRIMARY, REPLICA, Target};
 

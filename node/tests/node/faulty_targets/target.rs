@@ -6,7 +6,8 @@ use std::time::{Duration, Instant, SystemTime};
 use mio::net::{TcpListener, TcpStream};
 use mio::{Events, Interest, Poll, Token};
 use shoal_keyspace::Keyspace;
-use shoal_sim::{Connection, HostId, Options, World};
+use shoal_simnet::HostId;
+use shoal_simworld::{Connection, Options, World};
 use shoal_slots::UnixMillis;
 
 /// The number of keys in a complete copy.

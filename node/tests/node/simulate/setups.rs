@@ -1,6 +1,6 @@
 //! `shoal simulate` on the recommended setup, and on clusters that cannot fail over.
 
-use shoal_sim::BuiltInScenario;
+use shoal_simworld::BuiltInScenario;
 
 use crate::harness::{run_shoal, words};
 

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use shoal_sim::{Anomaly, LogHistory};
+use shoal_simworld::{Anomaly, LogHistory};
 
 use crate::harness::cluster::{Node, wait_long};
 use crate::harness::netns::connect;
