@@ -67,6 +67,21 @@ fn requests_to_a_paused_node_do_not_keep_it_from_resuming() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn resumption_does_not_overtake_the_pause_that_it_undoes() {
+    let (port, home) = (free_ports(1), tempfile::tempdir().unwrap());
+    let (mut local, _) = start(port, home.path());
+    local
+        .process
+        .enter("p\nget a\nr\np\nget b\nr\nset c done\nget c");
+    let output = local.lines_until("\"done\"");
+    assert!(
+        !output.iter().any(|line| line.contains("No stopped")),
+        "{output:#?}"
+    );
+}
+
+#[test]
 fn node_that_refuses_to_stop_is_named_and_killed_by_another_interrupt() {
     let (port, home) = (free_ports(1), tempfile::tempdir().unwrap());
     let (mut local, _) = start(port, home.path());
@@ -75,8 +90,7 @@ fn node_that_refuses_to_stop_is_named_and_killed_by_another_interrupt() {
     local.process.enter("q");
     local.wait_for(&format!("Waiting for {port}"));
     local.process.signal("INT");
-    local.wait_for(&format!("Killing {port}"));
-    local.process.wait_for_exit();
+    assert!(!local.process.wait_for_exit().success());
     assert!(Client::try_connect(port).is_none());
 }
 

@@ -197,8 +197,8 @@ async fn run(options: &Options) -> Result<(), String> {
         () = hung_up => Ok(()),
     };
     print("\nStopping all nodes ...");
-    nodes.stop(&launcher).await;
-    outcome
+    let stopped = nodes.stop(&launcher).await;
+    outcome.and(stopped)
 }
 
 /// Forms the cluster, prints its layout, and monitors it until the user quits.

@@ -10,12 +10,12 @@ use rustix::process::{Pid, Signal, kill_process};
 use shoal_observer::Info;
 use shoal_observer::reply::Topology;
 use shoal_platform::fs::make_directories;
+use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, timeout};
 
 use super::managed::{self, Setup, Shared};
 use super::{Options, conf, ports, print, recommended};
 use crate::remote::{Access, Address, Client, Failure, may_retry};
-use crate::terminal::interruptible;
 
 /// The interval between checks while waiting for a node.
 pub(crate) const POLL: Duration = Duration::from_millis(20);
@@ -173,28 +173,38 @@ impl Nodes {
         Topology::default()
     }
 
-    /// Shuts all nodes down. Kills those that still run after [`STOP_GRACE`], or when the user
-    /// presses Ctrl-C again.
-    pub(super) async fn stop(mut self, launcher: &Launcher) {
+    /// Shuts all nodes down.
+    ///
+    /// # Errors
+    /// Fails if nodes had to be killed: after [`STOP_GRACE`], or on another Ctrl-C.
+    pub(super) async fn stop(mut self, launcher: &Launcher) -> Result<(), String> {
         self.ask_to_stop(launcher).await;
-        if self.0.is_empty() {
-            return;
+        // A hasty second Ctrl-C, before this point, does not interrupt a save.
+        let mut interrupt = signal(SignalKind::interrupt()).map_err(|error| error.to_string())?;
+        for Node { port, log, .. } in &self.0 {
+            let log = log.display();
+            print(&format!(
+                "Waiting for {port} (log: {log}). Ctrl-C kills it, which loses unsaved data"
+            ));
         }
+        // A node can refuse for a while, for example until it has written its first AOF.
         let persist = async {
-            for Node { port, log, .. } in &self.0 {
-                let log = log.display();
-                print(&format!("Waiting for {port} (log: {log}). Ctrl-C kills it"));
-            }
-            // A node can refuse for a while, for example until it has written its first AOF.
             while !self.0.is_empty() {
                 self.ask_to_stop(launcher).await;
             }
-            Ok(())
         };
-        let _ = timeout(STOP_GRACE, interruptible("", persist)).await;
-        for node in &self.0 {
-            print(&format!("Killing {}, which has not stopped", node.port));
+        tokio::select! {
+            _ = timeout(STOP_GRACE, persist) => {}
+            _ = interrupt.recv() => {}
         }
+        self.forget_exited();
+        if self.0.is_empty() {
+            return Ok(());
+        }
+        let ports = Vec::from_iter(self.0.iter().map(|node| node.port.to_string())).join(", ");
+        Err(format!(
+            "Killed {ports}, which had not stopped. Unsaved data is lost"
+        ))
     }
 
     /// Asks all nodes to shut down, and forgets those that exit within [`STOP_INTERVAL`].
@@ -205,7 +215,7 @@ impl Nodes {
         self.0.iter().for_each(|node| node.signal(Signal::CONT));
         if launcher.is_recommended() {
             // With that file, SIGTERM would make a primary wait for a replica that is stopping too.
-            join_all(self.0.iter().map(Node::send_shutdown)).await;
+            join_all(self.0.iter_mut().map(Node::send_shutdown)).await;
         }
         self.0.iter().for_each(|node| node.signal(Signal::TERM));
         let deadline = Instant::now() + STOP_INTERVAL;
@@ -292,13 +302,23 @@ impl Node {
 
     /// Sends `SHUTDOWN`, unless the port belongs to another process, as it does while this one is
     /// about to fail at its start.
-    async fn send_shutdown(&self) -> Result<(), Failure> {
-        let mut client = Client::connect(&Access::default(), &Address::local(self.port)).await?;
-        let info = client.info(&["INFO", "server"]).await?;
-        if info.number("process_id") == Some(self.pid()) {
-            client.query(&["SHUTDOWN"]).await?;
+    async fn send_shutdown(&mut self) -> Result<(), Failure> {
+        let pid = self.pid();
+        let send = async |mut client: Client| {
+            let info = client.info(&["INFO", "server"]).await?;
+            if info.number("process_id") == Some(pid) {
+                // The command gets no reply if it succeeds.
+                let _ = client.query(&["SHUTDOWN"]).await;
+            }
+            Ok(())
+        };
+        // An open connection still works if the user has set a password since.
+        if let Some(client) = self.client.take()
+            && send(client).await.is_ok()
+        {
+            return Ok(());
         }
-        Ok(())
+        send(Client::connect(&Access::default(), &Address::local(self.port)).await?).await
     }
 
     /// Sends SIGKILL to simulate a crash.

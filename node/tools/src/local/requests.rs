@@ -31,7 +31,8 @@ pub(super) fn spawn(proxy_port: u16, args: &[Vec<u8>]) -> JoinHandle<()> {
             Ok(result) => result,
             Err(_) => {
                 print(
-                    "Waiting for a primary. Until the reply, only r, Enter and Ctrl-C take effect",
+                    "Waiting for a primary. Type r to restart nodes, or press Ctrl-C to stop. Other \
+                     commands run after the reply",
                 );
                 reply.await
             }

@@ -113,12 +113,21 @@ impl Watch<'_> {
     }
 
     /// Takes the command that is due. Commands wait for the reply to a request, so that pasted lines
-    /// take effect in order. Once the reply is late, those that may help it go first.
+    /// take effect in order. Once the reply is late, those that may help it pass other requests.
     fn next_command(&mut self) -> Option<UserCommand> {
         let index = match &self.request {
             None => 0,
             Some((_, sent)) if sent.elapsed() < requests::NOTICE_DELAY => return None,
-            Some(_) => (self.commands.iter()).position(UserCommand::may_overtake_request)?,
+            Some(_) => {
+                let is_request = |command| matches!(command, &UserCommand::Request(_));
+                let index = self
+                    .commands
+                    .iter()
+                    .position(|command| !is_request(command))?;
+                self.commands[index]
+                    .may_overtake_request()
+                    .then_some(index)?
+            }
         };
         self.commands.remove(index)
     }
