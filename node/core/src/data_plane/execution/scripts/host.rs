@@ -18,6 +18,7 @@ use shoal_slots::{RouteRequest, Slot};
 
 use super::meter;
 use super::reach::Reach;
+use super::slice::Slice;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, MAY_WRITE, Request, SlowPath};
 use crate::data_plane::clients::acl::Permissions;
@@ -36,12 +37,10 @@ use crate::data_plane::services::{
     Placed, Router, StateChecks, apply_import_mode, kind_of, reconcile_clients,
 };
 
-/// The length of a script's time slice, in ticks of 100,000 Lua instructions each.
-const TICKS_PER_SLICE: u32 = 10;
 const NO_ROOM_FOR_REPLY: &str =
     "OOM The reply is too large for the memory that 'maxmemory-rss' leaves";
 /// The error that ends an abandoned run of a script. No client receives it.
-const RESTARTING: &str = "The script will be restarted";
+pub(super) const RESTARTING: &str = "The script will be restarted";
 const ONE_SHARD: &str = "Inside a script, this command would cover only one shard. Send it on its \
     own, or return to one shard and run 'shoal unshard'";
 pub(super) const KILLED: &str = "Script killed by user with SCRIPT KILL...";
@@ -99,8 +98,7 @@ pub(crate) struct State {
     /// Whether the script has called a write command. Later writes skip checks such as `maxmemory`,
     /// so that the script does not fail halfway through its changes.
     pub(super) wrote: bool,
-    /// The number of ticks (100,000 Lua instructions each) that the script has run so far.
-    ticks: u32,
+    pub(super) slice: Slice,
     pub(super) restart: Restart,
     pub(super) reach: Reach,
 }
@@ -112,7 +110,7 @@ impl State {
             restrictions,
             db,
             wrote: false,
-            ticks: 0,
+            slice: Slice::default(),
             restart: Restart::Impossible,
             reach: Reach::default(),
         }
@@ -596,35 +594,10 @@ impl ScriptHost for Host<'_> {
     }
 
     fn clock(&mut self) -> Duration {
-        if let Some(nanos) = self.plane.telemetry.timing.read() {
-            return Duration::from_nanos(nanos);
-        }
-        // The driver has not provided a real-time clock. Use the event loop's time from the
-        // script's previous time slice (or its start), which does not advance while Lua code runs.
-        let running = self.plane.executor.scripts.running.as_ref();
-        Duration::from_micros(running.map_or(0, |running| running.last_checked.as_micros()))
+        self.read_clock()
     }
 
     fn tick(&mut self) -> Tick {
-        self.state.ticks += 1;
-        meter::measure(self.plane, 0);
-        if self.state.restart == Restart::Required {
-            return Tick::Kill(RESTARTING);
-        }
-        let Some(running) = &self.plane.executor.scripts.running else {
-            return Tick::Continue;
-        };
-        if running.killed {
-            let text = "Lua script killed by user with SCRIPT KILL.";
-            self.plane.outbox.log(LogLevel::Notice, text);
-            return Tick::Kill(KILLED);
-        }
-        let never_yields = self.plane.env.settings.busy_reply_threshold.is_zero()
-            || self.state.client.is_replay() && !self.plane.is_loading();
-        if !never_yields && self.state.ticks.is_multiple_of(TICKS_PER_SLICE) {
-            Tick::Pause
-        } else {
-            Tick::Continue
-        }
+        self.check_slice()
     }
 }

@@ -16,6 +16,7 @@ mod overdraft;
 mod reach;
 pub(crate) mod replay;
 mod setbacks;
+mod slice;
 
 use shoal_config::{Config, REDIS_VERSION, options};
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
