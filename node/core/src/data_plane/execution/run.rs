@@ -14,11 +14,11 @@ use crate::data_plane::clients::node_logins::is_management_traffic;
 use crate::data_plane::clients::room::{NEVER_WAITS, SMALL};
 use crate::data_plane::clients::{Flags, Notifier};
 use crate::data_plane::replication::sync::reads_hash_fields;
-use crate::data_plane::services::command_room::{
-    Retry, begin_retry, end_retry, reserve_reply, reserved_len, retry_read, retry_with_room,
-    retry_without_copies, wait_for_calm,
-};
+use crate::data_plane::services::command_room::{Retry, end_retry, retry_with_room, wait_for_calm};
 use crate::data_plane::services::headroom::stretch;
+use crate::data_plane::services::read_retry::{
+    begin_retry, reserve_reply, reserved_len, retry_read, retry_without_copies,
+};
 use crate::data_plane::services::{
     apply_import_mode, delete_expired_fields_read, propagate_effects, update_slow_path,
 };

@@ -3,8 +3,9 @@
 use shoal_keyspace::command::{Attributes, CommandSpec, attributes};
 use shoal_keyspace::{Forecast, Shortage};
 
-use super::command_room::{Retry, reserve_reply, seek_room, unit_copies};
+use super::command_room::{Retry, seek_room, unit_copies};
 use super::headroom::{self, begin_using_keys, stretch};
+use super::read_retry::reserve_reply;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, MAY_WRITE};
 use crate::data_plane::clients::Flags;

@@ -17,6 +17,7 @@ mod maxmemory;
 mod placement;
 mod propagation;
 mod publisher;
+pub(crate) mod read_retry;
 mod reconcile;
 mod relief;
 pub(crate) mod resync;
