@@ -9,10 +9,13 @@
 //! - A huge command can be trimmed one chunk at a time. Redis stored such a command in a single
 //!   buffer. A value larger than every limit then made its replicas resync in an endless loop
 //!   (Redis issue 11666).
+//!
+//! A full chunk can be a slice of a buffer that the caller shares, for example with its AOF.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
+use bytes::Bytes;
 use shoal_slots::ReplOffset;
 
 use crate::config::BACKLOG_SIZE_MIN;
@@ -43,7 +46,7 @@ pub struct Backlog {
     start: u64,
     end: u64,
     /// Every chunk except the last is full. The first chunk begins at `start`.
-    chunks: VecDeque<Vec<u8>>,
+    chunks: VecDeque<Chunk>,
     spare: Option<Vec<u8>>,
 }
 
@@ -101,7 +104,7 @@ impl Backlog {
     #[must_use]
     pub fn memory(&self) -> usize {
         let chunks = self.chunks.len() + usize::from(self.spare.is_some());
-        chunks * CHUNK_LEN + self.chunks.capacity() * size_of::<Vec<u8>>()
+        chunks * CHUNK_LEN + self.chunks.capacity() * size_of::<Chunk>()
     }
 
     /// Returns `true` if a replica at `offset` can resume from this backlog.
@@ -117,15 +120,15 @@ impl Backlog {
             if self
                 .chunks
                 .back()
-                .is_none_or(|chunk| chunk.len() == CHUNK_LEN)
+                .is_none_or(|chunk| chunk.bytes().len() == CHUNK_LEN)
             {
                 let fresh = self
                     .spare
                     .take()
                     .unwrap_or_else(|| Vec::with_capacity(CHUNK_LEN));
-                self.chunks.push_back(fresh);
+                self.chunks.push_back(Chunk::Owned(fresh));
             }
-            let Some(chunk) = self.chunks.back_mut() else {
+            let Some(Chunk::Owned(chunk)) = self.chunks.back_mut() else {
                 return;
             };
             let (now, later) = bytes.split_at(bytes.len().min(CHUNK_LEN - chunk.len()));
@@ -134,13 +137,29 @@ impl Backlog {
         }
     }
 
+    /// Like [`Backlog::append`], but copies only the bytes that do not fill a chunk. The whole
+    /// allocation of `bytes` stays alive until its last chunk is trimmed.
+    #[doc(hidden)]
+    pub fn append_shared(&mut self, bytes: &Bytes) {
+        let room = self.len().next_multiple_of(CHUNK_LEN as u64) - self.len();
+        let mut start = bytes.len().min(room as usize);
+        self.append(&bytes[..start]);
+        while bytes.len() - start >= CHUNK_LEN {
+            let chunk = bytes.slice(start..start + CHUNK_LEN);
+            self.chunks.push_back(Chunk::Shared(chunk));
+            self.end = self.end.saturating_add(CHUNK_LEN as u64);
+            start += CHUNK_LEN;
+        }
+        self.append(&bytes[start..]);
+    }
+
     /// Drops the oldest chunks, as long as at least [`Backlog::size`] bytes remain.
     ///
     /// `slowest` is the offset of the slowest replica. Bytes after that offset are never dropped,
     /// because the replica still needs them.
     pub fn trim(&mut self, slowest: Option<ReplOffset>) {
         let mut dropped = false;
-        while let Some(first) = self.chunks.front() {
+        while let Some(first) = self.chunks.front().map(Chunk::bytes) {
             let first_end = self.start + first.len() as u64;
             let spare_len = self.end - first_end;
             let held = slowest.is_some_and(|offset| offset.0 < first_end);
@@ -152,14 +171,13 @@ impl Backlog {
             // call drops several chunks after a slow replica has made the backlog grow. Free all of
             // them in that case.
             let dropped_several = core::mem::replace(&mut dropped, true);
-            self.spare = self
-                .chunks
-                .pop_front()
-                .filter(|_| !dropped_several)
-                .map(|mut chunk| {
+            self.spare = match self.chunks.pop_front() {
+                Some(Chunk::Owned(mut chunk)) if !dropped_several => {
                     chunk.clear();
-                    chunk
-                });
+                    Some(chunk)
+                }
+                _ => None,
+            };
             if self.chunks.capacity() > SHRINK_FROM
                 && self.chunks.len() < self.chunks.capacity() / 4
             {
@@ -180,8 +198,25 @@ impl Backlog {
         }
         let distance = usize::try_from(offset.0 - self.start).ok()?;
         match self.chunks.get(distance / CHUNK_LEN) {
-            Some(chunk) => chunk.get(distance % CHUNK_LEN..),
+            Some(chunk) => chunk.bytes().get(distance % CHUNK_LEN..),
             None => Some(&[]),
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+enum Chunk {
+    Owned(Vec<u8>),
+    /// Always full.
+    Shared(Bytes),
+}
+
+impl Chunk {
+    #[inline]
+    fn bytes(&self) -> &[u8] {
+        match self {
+            Self::Owned(bytes) => bytes,
+            Self::Shared(bytes) => bytes,
         }
     }
 }

@@ -47,6 +47,8 @@ pub use primary::{
 };
 pub use psync::{EofMark, PayloadHeader, PsyncReply, PsyncRequest};
 pub use replconf::{ReplconfOption, SnapshotFilter};
+#[doc(hidden)]
+pub use replica::{CommandContext, StreamPart};
 pub use replica::{LinkState, Received, Replica, StreamCommand};
 #[doc(hidden)]
 pub use sync::{ClaimKeeper, LoadedData};

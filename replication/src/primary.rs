@@ -337,6 +337,17 @@ impl Primary {
         self.append(command);
     }
 
+    /// Like [`Primary::feed`], for a piece of a large transaction, which the backlog shares. The
+    /// piece can begin and end inside a command. `command_len` is the length of the transaction's
+    /// longest command, by which a replica may exceed its lag limit.
+    #[doc(hidden)]
+    pub fn feed_shared(&mut self, db: u32, piece: &Bytes, command_len: usize) {
+        if !self.following && self.has_backlog() {
+            self.select(db);
+            self.append_shared(piece, command_len);
+        }
+    }
+
     /// Appends a command to the replication stream without first selecting a database. Use this for
     /// commands such as the MULTI and EXEC around a transaction.
     pub fn feed_without_select(&mut self, command: &[u8]) {
@@ -361,6 +372,14 @@ impl Primary {
     pub fn feed_stream(&mut self, raw: &[u8]) {
         if self.following {
             self.append(raw);
+        }
+    }
+
+    /// Like [`Primary::feed_stream`], for bytes that the backlog shares.
+    #[doc(hidden)]
+    pub fn feed_stream_shared(&mut self, raw: &Bytes) {
+        if self.following {
+            self.append_shared(raw, raw.len());
         }
     }
 
@@ -456,6 +475,12 @@ impl Primary {
 
     fn append(&mut self, bytes: &[u8]) {
         if self.stream.append(bytes) {
+            self.trim();
+        }
+    }
+
+    fn append_shared(&mut self, piece: &Bytes, command_len: usize) {
+        if self.stream.append_shared(piece, command_len) {
             self.trim();
         }
     }

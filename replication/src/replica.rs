@@ -7,10 +7,11 @@
 //! *payload* is the RDB snapshot that the primary sends in a full resync.
 //!
 //! `handshake` covers the exchange up to the PSYNC reply, `payload` finds the end of a snapshot,
-//! and `stream` parses the commands that follow.
+//! `input` buffers the commands that follow, and `stream` parses them.
 
 mod backoff;
 mod handshake;
+mod input;
 mod payload;
 mod stream;
 mod sync;
@@ -30,9 +31,10 @@ use crate::psync::PayloadHeader;
 use crate::replconf::write_ack;
 use backoff::Backoff;
 use handshake::Reply;
+pub use input::StreamPart;
 use payload::Payload;
-pub use stream::StreamCommand;
 use stream::{Advance, Scope, Stream};
+pub use stream::{CommandContext, StreamCommand};
 use sync::SyncLink;
 
 /// The state of the replication link, for INFO, ROLE and elections.
@@ -94,7 +96,7 @@ impl Received {
         Some(self.next_with_input(link, now)?.0)
     }
 
-    /// Like [`Self::next_command`], and also returns all input from the start of the command, in
+    /// Like [`Self::next_command`], and also returns contiguous input from the start of the command, in
     /// which the caller can look for keys to prefetch.
     #[inline]
     #[doc(hidden)]
@@ -103,10 +105,17 @@ impl Received {
         link: &mut Replica,
         now: Now,
     ) -> Option<(StreamCommand<'_>, &[u8])> {
+        let context = self.next_in_context(link, now)?;
+        Some((context.command, context.input))
+    }
+
+    /// Like [`Self::next_command`], and also describes the input around the command.
+    #[inline]
+    pub fn next_in_context(&mut self, link: &mut Replica, now: Now) -> Option<CommandContext<'_>> {
         if !link.find_command(now, &mut self.0, Scope::Input) {
             return None;
         }
-        Some((self.0.current()?, self.0.unapplied()))
+        self.0.current()
     }
 
     /// Calls `f` with the database and the arguments of the command from [`Self::next_command`],
@@ -611,7 +620,7 @@ impl Replica {
         let mut received = self.lend_received()?;
         let found = self.find_command(now, &mut received.0, scope);
         self.take_back(received);
-        found.then(|| self.stream.current())?
+        Some(found.then(|| self.stream.current())??.command)
     }
 
     /// Marks the command from [`Replica::next_command`] as applied.
@@ -651,7 +660,7 @@ impl Replica {
     /// Advances `stream` to the next command to apply. Returns `false` if there is none.
     fn find_command(&mut self, now: Now, stream: &mut Stream, scope: Scope) -> bool {
         while matches!(self.phase, Phase::Streaming) {
-            match stream.advance(scope) {
+            match stream.advance(scope, self.config.buffer_len_max) {
                 Ok(Advance::Command) => {
                     // Advance the replication offset past any PING or SELECT that preceded this
                     // command. Do not leave that to `applied`, which the caller may call much
@@ -698,6 +707,22 @@ impl Replica {
     /// Call this after applying commands, and after each call to a `handle_*` method.
     #[must_use]
     pub fn poll_stream(&mut self) -> Option<Bytes> {
+        let first = self.poll_stream_part()?.bytes;
+        let Some(second) = self.poll_stream_part() else {
+            return Some(first);
+        };
+        let mut all = [first, second.bytes].concat();
+        while let Some(part) = self.poll_stream_part() {
+            all.extend_from_slice(&part.bytes);
+        }
+        Some(all.into())
+    }
+
+    /// Like [`Replica::poll_stream`], but returns a long transaction in parts instead of copying it.
+    /// Call this until it returns `None`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn poll_stream_part(&mut self) -> Option<StreamPart> {
         self.stream.take_processed()
     }
 

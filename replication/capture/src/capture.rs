@@ -249,7 +249,7 @@ impl Capture {
             next = self.replica.next_in_transaction(now);
         }
         // The replica keeps the processed bytes for its own replicas, which a capture has none of.
-        drop(self.replica.poll_stream());
+        while self.replica.poll_stream_part().is_some() {}
         if let Some(ReplicaEvent::Disconnect(reason)) = self.replica.poll_event() {
             return Err(CaptureError::of_disconnect(reason));
         }

@@ -1,5 +1,6 @@
 //! The outgoing replication stream: its replication IDs, offset and backlog.
 
+use bytes::Bytes;
 use shoal_slots::{ReplId, ReplOffset};
 
 use crate::backlog::Backlog;
@@ -141,15 +142,35 @@ impl Stream {
     /// Appends bytes to the backlog. Returns `true` if it is time to check the replicas' lag
     /// against the output buffer limit.
     pub(super) fn append(&mut self, bytes: &[u8]) -> bool {
+        self.append_with(bytes.len(), bytes.len(), |backlog| backlog.append(bytes))
+    }
+
+    /// Like [`Self::append`], with [`Backlog::append_shared`]. `command_len` is the length of the
+    /// longest command that `piece` can belong to.
+    pub(super) fn append_shared(&mut self, piece: &Bytes, command_len: usize) -> bool {
+        self.append_with(piece.len(), command_len, |backlog| {
+            backlog.append_shared(piece)
+        })
+    }
+
+    #[inline]
+    fn append_with(
+        &mut self,
+        len: usize,
+        command_len: usize,
+        append: impl FnOnce(&mut Backlog),
+    ) -> bool {
         let Some(backlog) = &mut self.backlog else {
             return false;
         };
-        backlog.append(bytes);
-        let (len, end) = (bytes.len() as u64, backlog.end().0);
-        if len >= self.longest.len {
-            self.longest = Longest { len, end };
+        append(backlog);
+        if command_len as u64 >= self.longest.len {
+            self.longest = Longest {
+                len: command_len as u64,
+                end: backlog.end().0,
+            };
         }
-        self.unchecked += len;
+        self.unchecked += len as u64;
         let check_due = self.unchecked >= LAG_CHECK_EVERY;
         if check_due {
             self.unchecked = 0;

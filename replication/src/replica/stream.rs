@@ -4,15 +4,15 @@
 //! to sub-replicas, the current command or transaction, and unparsed bytes. The offset advances
 //! only past a whole command or transaction, so a partial resync always resumes at a valid
 //! boundary.
+//!
+//! A part of the [`Input`] holds whole commands, which are either all processed or all unprocessed.
 
 use bytes::{Bytes, BytesMut};
 use shoal_resp::{Args, Limits, Progress, RequestParser};
 use shoal_slots::{Epoch, ReplOffset, ShardId};
 
+use super::input::{Input, StreamPart};
 use crate::error::StreamError;
-
-/// The input buffer is reused for the next read only if it has never held more than this many bytes.
-const REUSED_LEN_MAX: usize = 256 * 1024;
 
 /// A command from the primary, to be applied unchanged.
 #[derive(Clone, Copy, Debug)]
@@ -26,6 +26,21 @@ pub struct StreamCommand<'a> {
     /// Whether the command is part of a transaction, whose partial effects clients should not see.
     /// This is also `true` for the last command; see [`crate::Replica::next_in_transaction`].
     pub in_transaction: bool,
+}
+
+/// A command from the primary with its surroundings, from [`crate::Received::next_in_context`].
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct CommandContext<'a> {
+    /// The command.
+    pub command: StreamCommand<'a>,
+    /// The input from the start of the command, up to the end of `part` if there is one.
+    pub input: &'a [u8],
+    /// In a long transaction, the shareable buffer that contains the command.
+    pub part: Option<&'a Bytes>,
+    /// The bytes from the start of the command to the end of its transaction, or else its length.
+    pub remaining_len: usize,
 }
 
 /// How far [`Stream::advance`] searches for the next command.
@@ -85,9 +100,7 @@ enum CommandKind {
 #[derive(Debug)]
 pub(super) struct Stream {
     parser: RequestParser,
-    input: BytesMut,
-    /// Whether the allocation of `input` is known to be small.
-    is_reusable: bool,
+    input: Input,
     /// Number of processed bytes at the front of `input`.
     processed: usize,
     /// Position of the next command in `input`.
@@ -112,8 +125,7 @@ impl Default for Stream {
     fn default() -> Self {
         Self {
             parser: RequestParser::new(Limits::primary_link()),
-            input: BytesMut::new(),
-            is_reusable: true,
+            input: Input::default(),
             processed: 0,
             next: 0,
             current: None,
@@ -160,26 +172,19 @@ impl Stream {
 
     /// Moves all of `bytes` into the input buffer. No data is copied if that buffer is empty.
     pub(super) fn push(&mut self, bytes: &mut BytesMut) {
-        if self.input.is_empty() {
-            (self.input, self.is_reusable, self.starved) = (bytes.split(), false, false);
-        } else {
-            self.extend(bytes);
-            bytes.clear();
-        }
+        self.starved = false;
+        self.input.push(bytes);
     }
 
     /// Copies `bytes` to the end of the input buffer.
     pub(super) fn extend(&mut self, bytes: &[u8]) {
         self.starved = false;
-        self.input.extend_from_slice(bytes);
-        self.is_reusable &= self.input.len() <= REUSED_LEN_MAX;
+        self.input.extend(bytes);
     }
 
     /// Frees the input buffer if it is empty.
     pub(super) fn shrink(&mut self) {
-        if self.input.is_empty() {
-            (self.input, self.is_reusable) = (BytesMut::new(), true);
-        }
+        self.input.shrink();
     }
 
     /// Sets the replication offset after a resync. Bytes that are already buffered are kept, and
@@ -207,7 +212,13 @@ impl Stream {
 
     /// Parses input until it reaches a command that the caller must handle, or runs out of bytes.
     /// Repeated calls stop at the same command until [`Stream::applied`] is called.
-    pub(super) fn advance(&mut self, scope: Scope) -> Result<Advance, StreamError> {
+    ///
+    /// The commands of a transaction move into a part once they are `part_len` bytes long.
+    pub(super) fn advance(
+        &mut self,
+        scope: Scope,
+        part_len: usize,
+    ) -> Result<Advance, StreamError> {
         loop {
             if self.current.is_some() {
                 return Ok(Advance::Command);
@@ -218,13 +229,14 @@ impl Stream {
                 return Ok(Advance::Nothing);
             }
             let at = self.position();
-            let rest = self.input.get(at..).unwrap_or_default();
+            let rest = self.input.contiguous(at);
             let (len, request) = match self
                 .parser
                 .parse(rest)
                 .map_err(|_| StreamError::NotACommand)?
             {
                 Progress::Incomplete => {
+                    self.seal_scanned(part_len);
                     self.starved = true;
                     return Ok(Advance::Nothing);
                 }
@@ -244,42 +256,60 @@ impl Stream {
             } else {
                 CommandKind::Nothing
             };
+            if matches!(kind, CommandKind::Exec) {
+                self.seal_scanned(part_len);
+            }
             if let Some(stop) = self.step(at, len, kind) {
                 return Ok(stop);
             }
         }
     }
 
-    /// Returns the command for which [`Stream::advance`] returned [`Advance::Command`].
+    /// Moves the scanned commands of an open transaction into a part, if they fill one.
     #[inline]
-    pub(super) fn current(&self) -> Option<StreamCommand<'_>> {
-        let len = self.current?;
-        let rest = self.input.get(self.next..)?;
-        let in_transaction = matches!(self.transaction, Transaction::Complete { .. });
-        Some(StreamCommand {
-            args: self.parser.args(rest),
-            raw: rest.get(..len)?,
-            db: self.db,
-            in_transaction,
-        })
+    fn seal_scanned(&mut self, part_len: usize) {
+        if let Transaction::Open { scanned, .. } = self.transaction
+            && scanned - self.processed.max(self.input.parts_len()) >= part_len
+        {
+            // The processed bytes are forwarded without waiting for the transaction.
+            self.input.seal(self.processed);
+            self.input.seal(scanned);
+        }
     }
 
-    /// Returns the input from the start of the current command.
+    /// Returns the command for which [`Stream::advance`] returned [`Advance::Command`].
     #[inline]
-    pub(super) fn unapplied(&self) -> &[u8] {
-        self.input.get(self.next..).unwrap_or_default()
+    pub(super) fn current(&self) -> Option<CommandContext<'_>> {
+        let len = self.current?;
+        let input = self.input.contiguous(self.next);
+        let end = match self.transaction {
+            Transaction::Complete { end } => Some(end),
+            _ => None,
+        };
+        Some(CommandContext {
+            command: StreamCommand {
+                args: self.parser.args(input),
+                raw: input.get(..len)?,
+                db: self.db,
+                in_transaction: end.is_some(),
+            },
+            input,
+            part: self.input.part(self.next).map(|(part, _)| part),
+            remaining_len: end.map_or(len, |end| end - self.next),
+        })
     }
 
     /// Calls `f` with the database and the arguments of the current command and of the rest of its
     /// transaction, until `f` returns `Some`.
     pub(super) fn find_ahead<T>(&self, mut f: impl FnMut(u32, Args<'_>) -> Option<T>) -> Option<T> {
-        let current = self.current()?;
+        let current = self.current()?.command;
         let Transaction::Complete { end } = self.transaction else {
             return f(current.db, current.args);
         };
         let mut parser = RequestParser::new(Limits::primary_link());
-        let (mut rest, mut db) = (self.input.get(self.next..end)?, self.db);
-        loop {
+        let (mut at, mut db) = (self.next, self.db);
+        while at < end {
+            let rest = self.input.contiguous(at);
             let len = match parser.parse(rest).ok()? {
                 Progress::Incomplete => return None,
                 Progress::Skipped { consumed } => consumed,
@@ -297,8 +327,9 @@ impl Stream {
                     consumed
                 }
             };
-            rest = rest.get(len..)?;
+            at += len;
         }
+        None
     }
 
     pub(super) fn applied(&mut self) {
@@ -312,11 +343,14 @@ impl Stream {
         }
     }
 
-    pub(super) fn take_processed(&mut self) -> Option<Bytes> {
+    /// Removes the oldest processed bytes that are contiguous.
+    pub(super) fn take_processed(&mut self) -> Option<StreamPart> {
         if self.processed == 0 {
             return None;
         }
-        let taken = core::mem::take(&mut self.processed);
+        let part = self.input.take(self.processed);
+        let taken = part.bytes.len();
+        self.processed -= taken;
         self.next -= taken;
         match &mut self.transaction {
             Transaction::None => {}
@@ -326,14 +360,7 @@ impl Stream {
             }
             Transaction::Complete { end } => *end -= taken,
         }
-        let processed = self.input.split_to(taken).freeze();
-        if !self.is_reusable && self.input.len() < taken / 2 {
-            // The few bytes left in `input` share one large allocation with `processed`. Copy them
-            // to a new buffer, so that the large allocation is freed when `processed` is dropped.
-            self.input = BytesMut::from(&self.input[..]);
-            self.is_reusable = self.input.len() <= REUSED_LEN_MAX;
-        }
-        Some(processed)
+        Some(part)
     }
 
     fn position(&self) -> usize {

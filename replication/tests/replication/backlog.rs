@@ -1,12 +1,13 @@
 //! A property test that compares the backlog with a `Vec` of all appended bytes.
 
 use proptest::prelude::*;
-use shoal_replication::{BACKLOG_SIZE_MIN, Backlog};
+use shoal_replication::{BACKLOG_SIZE_MIN, Backlog, Bytes};
 use shoal_slots::ReplOffset;
 
 #[derive(Clone, Debug)]
 enum Step {
-    Append(usize),
+    /// Append this many bytes, which the backlog shares if the flag is set.
+    Append(usize, bool),
     /// Trim the backlog. `Some(n)` simulates a replica that lags `n` bytes behind the end of the
     /// backlog.
     Trim(Option<u64>),
@@ -17,7 +18,8 @@ enum Step {
 
 fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
-        4 => prop_oneof![0usize..200, 16_000usize..17_000, 0usize..100_000].prop_map(Step::Append),
+        4 => (prop_oneof![0usize..200, 16_000usize..17_000, 0usize..100_000], any::<bool>())
+            .prop_map(|(len, is_shared)| Step::Append(len, is_shared)),
         2 => prop::option::of(0u64..300_000).prop_map(Step::Trim),
         1 => (0u64..200_000).prop_map(Step::Resize),
         3 => (0u64..400_000).prop_map(Step::Read),
@@ -33,10 +35,13 @@ proptest! {
         let mut all: Vec<u8> = Vec::new();
         for step in steps {
             match step {
-                Step::Append(len) => {
+                Step::Append(len, is_shared) => {
                     let bytes: Vec<u8> = (0..len).map(|i| (all.len() + i) as u8 ^ (i >> 8) as u8).collect();
                     all.extend_from_slice(&bytes);
-                    backlog.append(&bytes);
+                    match is_shared {
+                        true => backlog.append_shared(&Bytes::from(bytes)),
+                        false => backlog.append(&bytes),
+                    }
                 }
                 Step::Trim(behind) => {
                     let reader = behind.map(|behind| backlog.end().0.saturating_sub(behind).max(backlog.start().0));

@@ -26,9 +26,13 @@ fn chunks(draw: &mut Draw, max: usize) -> u64 {
 pub fn check(draw: &mut Draw) {
     let (base, mut size, stream) = (draw.number(1 << 62), chunks(draw, 2), pattern(9 * CHUNK));
     let (mut backlog, mut start, mut end) = (Backlog::new(size, ReplOffset(base)), 0, 0);
-    for _ in 0..8 {
+    for round in 0..8 {
         let new_end = chunks(draw, 8).clamp(end, end + 3 * CHUNK);
-        backlog.append(&stream[end as usize..new_end as usize]);
+        let bytes = &stream[end as usize..new_end as usize];
+        match round % 2 {
+            0 => backlog.append(bytes),
+            _ => backlog.append_shared(&bytes.to_vec().into()),
+        }
         end = new_end;
         if draw.one_in(4) {
             size = chunks(draw, 3);

@@ -91,7 +91,7 @@ fn process(link: &mut Link<'_>, stream: &mut Stream) -> Result<(), Closed> {
     assert!(link.replica.next_command(at(link.now)).is_none());
     forwarded.extend(link.replica.poll_stream().unwrap_or_default());
     assert_eq!(forwarded, stream.bytes[start..stream.processed]);
-    // An incomplete unit may be larger than the limit.
+    // An incomplete unit may be larger than the limit. Later transactions are stored in parts.
     link.replica.config_mut().buffer_len_max = 0;
     assert!(link.replica.wants_bytes());
     Ok(())
