@@ -11,5 +11,6 @@ mod replies;
 mod snapshots;
 #[path = "../core/support/mod.rs"]
 mod support;
+mod units;
 
 const MIB: usize = 1024 * 1024;

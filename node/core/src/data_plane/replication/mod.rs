@@ -11,6 +11,7 @@ mod status;
 pub(crate) mod stream;
 pub(crate) mod sync;
 pub(crate) mod unapplied;
+mod unit;
 
 use shoal_keyspace::Keyspace;
 use shoal_keyspace::command::CommandSpec;

@@ -4,19 +4,23 @@
 //! result from one client command, transaction or script form an atomic *unit*. A unit is buffered
 //! until it is complete, and is wrapped in `MULTI` and `EXEC` if it has more than one command.
 
+use core::ops::Range;
+
+use bytes::Bytes;
 use shoal_keyspace::command::{Attributes, CommandSpec, attributes};
 use shoal_keyspace::{Effects, Keyspace, Propagation};
 use shoal_replication::Primary;
 use shoal_resp::{Args, write_args, write_command};
-use shoal_slots::UnixMillis;
+use shoal_slots::Now;
 
+use super::unit::{Portion, Route, Unit, encode_in_parts, encoded_len_max};
 use crate::data_plane::base::Request;
 use crate::data_plane::persistence::aof::Aof;
 use crate::data_plane::stats::slot_stats::SlotStats;
 
 const MULTI: &[u8] = b"*1\r\n$5\r\nMULTI\r\n";
 const EXEC: &[u8] = b"*1\r\n$4\r\nEXEC\r\n";
-/// The capacity that the buffer keeps after a unit, when the pool no longer counts it.
+/// The capacity that a buffer keeps after a unit, when the pool no longer counts it.
 const UNIT_KEPT_MAX: usize = 1 << 20;
 /// The length from which an argument is not copied on its way to the replicas and the AOF. The
 /// memory budget reserves only their own copies.
@@ -41,7 +45,7 @@ impl Default for Destinations {
 /// The slot migrations that forward this node's writes to their targets.
 pub(crate) trait Exports {
     /// Passes a propagated command to the exports.
-    fn record(&mut self, keyspace: &Keyspace, db: usize, command: &[u8]);
+    fn record(&mut self, now: Now, keyspace: &Keyspace, db: usize, command: &[u8]);
 }
 
 /// The receivers of propagated commands, borrowed for one call.
@@ -54,7 +58,7 @@ pub(crate) struct Listeners<'a> {
     /// The running slot exports, if any. They receive each command as soon as it has run.
     pub(crate) exports: Option<&'a mut dyn Exports>,
     pub(crate) keyspace: &'a Keyspace,
-    pub(crate) now: UnixMillis,
+    pub(crate) now: Now,
 }
 
 impl Listeners<'_> {
@@ -62,35 +66,46 @@ impl Listeners<'_> {
     fn send(&mut self, db: u32, command: &[u8], destinations: Destinations) {
         if destinations.replicas {
             self.primary.feed(db, command);
-            if let Some(slot_stats) = &mut self.slot_stats {
-                let copies = self.primary.count_attached() as u64;
-                slot_stats.count_sent(None, command.len() as u64 * copies);
-            }
+            self.count_sent(command.len());
         }
         if destinations.log {
-            self.aof.command(self.now, db, command);
+            self.aof.command(self.now.unix(), db, command);
+        }
+    }
+
+    /// Like [`Self::send`], for a piece of a large unit whose longest command has `command_len`
+    /// bytes. The backlog and the AOF share the piece.
+    #[cold]
+    fn send_piece(&mut self, route: Route, piece: Bytes, command_len: usize) {
+        if route.destinations.replicas {
+            self.primary.feed_shared(route.db, &piece, command_len);
+            self.count_sent(piece.len());
+        }
+        if route.destinations.log {
+            self.aof.piece(self.now.unix(), route.db, piece);
+        }
+    }
+
+    #[inline]
+    fn count_sent(&mut self, len: usize) {
+        if let Some(slot_stats) = &mut self.slot_stats {
+            let copies = self.primary.count_attached() as u64;
+            slot_stats.count_sent(None, len as u64 * copies);
         }
     }
 
     /// Like [`Self::send`], without encoding the whole command first.
     #[cold]
     fn send_in_parts(&mut self, db: u32, args: Args<'_>) {
-        const FRAMING_MAX: usize = 16;
-        (self.aof).reserve(args.iter().map(|it| it.len() + FRAMING_MAX).sum());
-        let mut send = |part: &[u8]| self.send(db, part, Destinations::default());
-        send(format!("*{}\r\n", args.len()).as_bytes());
-        for arg in args {
-            send(format!("${}\r\n", arg.len()).as_bytes());
-            send(arg);
-            send(b"\r\n");
-        }
+        self.aof.reserve(encoded_len_max(args));
+        encode_in_parts(args, |part| self.send(db, part, Destinations::default()));
     }
 
     /// Passes a command that the server has generated to the running slot exports.
     #[inline]
     fn export(&mut self, db: usize, command: &[u8]) {
         if let Some(exports) = &mut self.exports {
-            exports.record(self.keyspace, db, command);
+            exports.record(self.now, self.keyspace, db, command);
         }
     }
 
@@ -113,7 +128,7 @@ impl Listeners<'_> {
 
     fn feed_frame(&mut self, command: &[u8]) {
         self.primary.feed_without_select(command);
-        self.aof.frame(self.now, command);
+        self.aof.frame(self.now.unix(), command);
     }
 }
 
@@ -124,14 +139,13 @@ pub(crate) struct Stream {
     /// Whether commands are being buffered so that they can be propagated atomically. `begin_unit`
     /// sets this, and `end_unit` clears it.
     is_open: bool,
-    /// The buffered commands, encoded as RESP. A command that needs no buffering is also encoded
-    /// here, and removed as soon as it has been sent.
-    bytes: Vec<u8>,
-    /// For each buffered command: its database, the offset in `bytes` at which it ends, and whether
-    /// it goes to the replicas and the AOF.
-    commands: Vec<(u32, usize, Destinations)>,
-    /// The number of `commands` that are Pub/Sub messages instead of writes.
+    unit: Unit,
+    /// The number of commands in `unit` that are Pub/Sub messages instead of writes.
     messages: usize,
+    /// The buffer in which a command is encoded before it is sent or exported.
+    scratch: Vec<u8>,
+    /// Whether `unit` has a write that goes to the replicas but not to the AOF.
+    skips_aof: bool,
     /// The destinations of newly buffered commands: the replicas, the AOF or both. Scripts change
     /// this with `redis.set_repl`.
     destinations: Destinations,
@@ -148,12 +162,12 @@ impl Stream {
     /// Returns whether an unfinished transaction or script has made writes that are not in the
     /// replication stream yet.
     pub(crate) const fn has_buffered_writes(&self) -> bool {
-        self.commands.len() > self.messages
+        self.unit.count() > self.messages
     }
 
     /// Returns the bytes of the buffered commands.
     pub(crate) const fn buffered_len(&self) -> usize {
-        self.bytes.len() + size_of_val(self.commands.as_slice())
+        self.unit.size()
     }
 
     /// Starts buffering commands that must be propagated atomically.
@@ -169,13 +183,12 @@ impl Stream {
     /// Propagates the buffered commands, within `MULTI` and `EXEC` if there are several.
     pub(crate) fn end_unit(&mut self, to: &mut Listeners<'_>) {
         self.is_open = false;
-        self.has_grown |= !self.commands.is_empty();
-        let skips_aof = |(.., to): &&(_, _, Destinations)| to.replicas && !to.log;
-        if self.commands.iter().filter(skips_aof).count() > self.messages {
+        self.has_grown |= self.unit.count() > 0;
+        if self.skips_aof {
             to.aof.mark_skipped();
         }
-        let framed = self.commands.len() > 1 && self.has_buffered_writes();
-        if let Some(&(db, ..)) = self.commands.first().filter(|_| framed) {
+        let framed = self.unit.count() > 1 && self.has_buffered_writes();
+        if let Some(db) = self.unit.first_db().filter(|_| framed) {
             // Redis 7.0 sends `SELECT` before `MULTI`, and later versions send it after.
             if to.keyspace.options().encodings_of_7_0 {
                 to.send(db, MULTI, Destinations::default());
@@ -183,18 +196,11 @@ impl Stream {
                 to.feed_frame(MULTI);
             }
         }
-        if self.bytes.len() >= UNCOPIED_MIN {
-            to.aof.reserve(self.bytes.len());
-        }
-        let mut start = 0;
-        for &(db, end, destinations) in &self.commands {
-            to.send(
-                db,
-                self.bytes.get(start..end).unwrap_or_default(),
-                destinations,
-            );
-            start = end;
-        }
+        let longest = self.unit.longest();
+        self.unit.drain(|route, portion| match portion {
+            Portion::Commands(commands) => to.send(route.db, commands, route.destinations),
+            Portion::Piece(piece) => to.send_piece(route, piece, longest),
+        });
         if framed {
             to.feed_frame(EXEC);
         }
@@ -206,8 +212,8 @@ impl Stream {
     pub(crate) fn discard_unit(&mut self) {
         self.is_open = false;
         self.messages = 0;
-        self.commands.clear();
-        self.bytes.clear();
+        self.skips_aof = false;
+        self.unit.clear();
         self.shrink_buffer(UNIT_KEPT_MAX);
     }
 
@@ -273,15 +279,7 @@ impl Stream {
     pub(crate) fn feed_request(&mut self, db: usize, request: Request<'_>, to: &mut Listeners<'_>) {
         match request.raw {
             Some(raw) => self.feed(db_number(db), raw, to),
-            None if self.sends_in_parts(request.args) => {
-                self.has_grown = true;
-                to.send_in_parts(db_number(db), request.args);
-            }
-            None => {
-                let start = self.bytes.len();
-                write_args(&mut self.bytes, request.args);
-                self.written(db_number(db), start, to);
-            }
+            None => self.feed_unexported(db_number(db), request.args, to),
         }
     }
 
@@ -291,44 +289,55 @@ impl Stream {
     pub(crate) fn feed(&mut self, db: u32, command: &[u8], to: &mut Listeners<'_>) {
         self.has_grown = true;
         if self.is_open {
-            self.bytes.extend_from_slice(command);
-            self.commands
-                .push((db, self.bytes.len(), self.destinations));
+            let route = self.route_write(db);
+            self.unit.push(route, command);
         } else {
             to.send(db, command, Destinations::default());
         }
+    }
+
+    /// Buffers the command at `range` of `part`, which belongs to a transaction from the primary.
+    pub(crate) fn feed_shared(&mut self, db: u32, part: &Bytes, range: Range<usize>) {
+        debug_assert!(self.is_open);
+        let route = self.route_write(db);
+        self.unit.push_shared(route, part, range);
     }
 
     /// Encodes a command from its arguments and propagates it. Within a transaction or script,
     /// buffers it until `end_unit`.
     pub(crate) fn feed_args(&mut self, db: usize, args: &[&[u8]], to: &mut Listeners<'_>) {
-        if to.exports.is_none() && self.sends_in_parts(Args::from_slices(args)) {
-            self.has_grown = true;
-            return to.send_in_parts(db_number(db), Args::from_slices(args));
+        if to.exports.is_none() {
+            return self.feed_unexported(db_number(db), Args::from_slices(args), to);
         }
-        let start = self.bytes.len();
-        write_command(&mut self.bytes, args);
-        to.export(db, self.bytes.get(start..).unwrap_or_default());
-        self.written(db_number(db), start, to);
+        let mut command = core::mem::take(&mut self.scratch);
+        command.clear();
+        write_command(&mut command, args);
+        to.export(db, &command);
+        self.feed(db_number(db), &command, to);
+        self.scratch = command;
     }
 
-    #[inline]
-    fn sends_in_parts(&self, args: Args<'_>) -> bool {
-        !self.is_open && args.iter().any(|it| it.len() >= UNCOPIED_MIN)
-    }
-
-    /// Propagates the command that the caller has just encoded at `self.bytes[start..]`. Within a
-    /// transaction or script, leaves it buffered until `end_unit`.
-    fn written(&mut self, db: u32, start: usize, to: &mut Listeners<'_>) {
+    /// Like [`Self::feed_args`], but does not pass the command to the slot exports.
+    fn feed_unexported(&mut self, db: u32, args: Args<'_>, to: &mut Listeners<'_>) {
         self.has_grown = true;
         if self.is_open {
-            self.commands
-                .push((db, self.bytes.len(), self.destinations));
+            let route = self.route_write(db);
+            self.unit.push_args(route, args);
+        } else if args.iter().any(|arg| arg.len() >= UNCOPIED_MIN) {
+            to.send_in_parts(db, args);
         } else {
-            let command = self.bytes.get(start..).unwrap_or_default();
-            to.send(db, command, Destinations::default());
-            self.bytes.truncate(start);
+            self.scratch.clear();
+            write_args(&mut self.scratch, args);
+            to.send(db, &self.scratch, Destinations::default());
         }
+    }
+
+    /// Returns the route of a write that is about to be buffered, and notes if it skips the AOF.
+    #[inline]
+    const fn route_write(&mut self, db: u32) -> Route {
+        let destinations = self.destinations;
+        self.skips_aof |= destinations.replicas && !destinations.log;
+        Route { db, destinations }
     }
 
     /// Sends a Pub/Sub message to the replicas. Within a transaction or script, buffers it with the
@@ -337,13 +346,15 @@ impl Stream {
         if !self.is_open || !primary.has_backlog() {
             return self.feed_replicas(db, args, primary);
         }
-        write_command(&mut self.bytes, args);
         let destinations = Destinations {
             replicas: true,
             log: false,
         };
-        self.commands
-            .push((db_number(db), self.bytes.len(), destinations));
+        let route = Route {
+            db: db_number(db),
+            destinations,
+        };
+        self.unit.push_args(route, Args::from_slices(args));
         self.messages += 1;
     }
 
@@ -354,11 +365,9 @@ impl Stream {
             return;
         }
         self.has_grown = true;
-        let start = self.bytes.len();
-        write_command(&mut self.bytes, args);
-        let command = self.bytes.get(start..).unwrap_or_default();
-        primary.feed(db_number(db), command);
-        self.bytes.truncate(start);
+        self.scratch.clear();
+        write_command(&mut self.scratch, args);
+        primary.feed(db_number(db), &self.scratch);
     }
 
     /// Like [`Self::feed_replicas`], for a RESP-encoded command.
@@ -391,11 +400,14 @@ impl Stream {
         core::mem::replace(&mut self.has_grown, false)
     }
 
-    /// Frees the command buffer if its capacity exceeds `kept_max` bytes. Does nothing during a
-    /// transaction or script, whose commands are still in the buffer.
+    /// Frees each buffer whose capacity exceeds `kept_max` bytes, except that of a transaction or
+    /// script in progress.
     pub(crate) fn shrink_buffer(&mut self, kept_max: usize) {
-        if !self.is_open && self.bytes.capacity() > kept_max {
-            (self.bytes, self.commands) = (Vec::new(), Vec::new());
+        if self.scratch.capacity() > kept_max {
+            self.scratch = Vec::new();
+        }
+        if !self.is_open && self.unit.memory() > kept_max {
+            self.unit = Unit::default();
         }
     }
 }

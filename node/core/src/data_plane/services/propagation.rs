@@ -127,7 +127,7 @@ impl<'a> Propagator<'a> {
             slot_stats: self.settings.slot_stats.then_some(self.slot_stats),
             exports: has_exports.then_some(self.slot_migrations),
             keyspace: self.keyspace,
-            now: self.outbox.now.unix(),
+            now: self.outbox.now,
         };
         (self.effects, &mut self.replication.stream, to)
     }

@@ -1,8 +1,8 @@
 //! The replica's side of replication: drives [`shoal_replication::Replica`] and applies its stream.
 
 use bytes::Bytes;
-use shoal_replication::{DisconnectReason, History, Received, ReplicaEventHandler};
-use shoal_resp::{Args, Limits, Progress, RequestParser};
+use shoal_replication::{CommandContext, DisconnectReason, History, Received, ReplicaEventHandler};
+use shoal_resp::Args;
 use shoal_slots::{ReplId, ReplOffset};
 
 use super::follow_up;
@@ -246,10 +246,15 @@ fn apply_stream(plane: &mut DataPlane, is_ending: bool) -> bool {
         }
     }
     if let Some(upstream) = &mut plane.replication.upstream {
-        while let Some(raw) = upstream.link.poll_stream() {
-            // The backlog is trimmed after each part, and so never holds all of a large command.
-            for part in raw.chunks(LARGE_ARGUMENT) {
-                plane.replication.primary.feed_stream(part);
+        while let Some(part) = upstream.link.poll_stream_part() {
+            let primary = &mut plane.replication.primary;
+            if part.is_shareable {
+                primary.feed_stream_shared(&part.bytes);
+            } else {
+                // The backlog is trimmed after each chunk, and so never holds all of a large command.
+                for chunk in part.bytes.chunks(LARGE_ARGUMENT) {
+                    primary.feed_stream(chunk);
+                }
             }
             plane.replication.stream.note_growth();
         }
@@ -318,33 +323,27 @@ fn distrust_data(plane: &mut DataPlane, args: Args<'_>) {
     }
 }
 
-/// Returns the length of the commands at the start of `input` that precede the first `EXEC`.
-#[cold]
-fn transaction_len(input: &[u8]) -> usize {
-    let (mut parser, mut rest) = (RequestParser::new(Limits::primary_link()), input);
-    let is_exec = |args: Args<'_>| {
-        args.first()
-            .is_some_and(|it| it.eq_ignore_ascii_case(b"exec"))
-    };
-    loop {
-        rest = match parser.parse(rest) {
-            Ok(Progress::Request { consumed }) if !is_exec(parser.args(rest)) => &rest[consumed..],
-            Ok(Progress::Skipped { consumed }) => &rest[consumed..],
-            _ => return input.len() - rest.len(),
-        };
-    }
-}
-
 fn apply_received(plane: &mut DataPlane, received: &mut Received, is_ending: bool) -> bool {
     let (mut any, mut in_unit, mut last_offset) = (false, false, None);
     let follows_valkey = plane.replication.follows_valkey();
+    let mut last_part = None;
     plane.executor.lookahead.clear();
     while !plane.pause.for_client()
         && !stream_waits_for_snapshot(plane, received, last_offset, is_ending)
         && let Some(upstream) = &mut plane.replication.upstream
-        && let Some((command, input)) =
-            received.next_with_input(&mut upstream.link, plane.outbox.now)
+        && let Some(context) = received.next_in_context(&mut upstream.link, plane.outbox.now)
     {
+        let CommandContext {
+            command,
+            input,
+            part,
+            ..
+        } = context;
+        // The lookahead identifies a command by its distance to the end of `input`.
+        let part_address = part.map(|part| part.as_ptr());
+        if core::mem::replace(&mut last_part, part_address) != part_address {
+            plane.executor.lookahead.clear();
+        }
         // Stop applying the replication stream if memory is short, or a running snapshot has
         // buffered too much data. Never stop in the middle of a transaction: there, enforce only the
         // hard limit, which aborts the snapshot instead.
@@ -356,13 +355,14 @@ fn apply_received(plane: &mut DataPlane, received: &mut Received, is_ending: boo
         if core::mem::replace(&mut last_offset, offset) == offset && command.in_transaction {
             CowLimiter::of(plane).enforce_hard_limit();
         } else {
-            // The AOF copies a transaction twice, because it takes only complete units.
-            let (len, aof_copies) = match command.in_transaction && input.len() >= LARGE_INPUT {
-                true => (transaction_len(input), 2),
-                false => (command.raw.len(), 1),
+            let len = match context.remaining_len >= LARGE_INPUT {
+                true => context.remaining_len,
+                false => command.raw.len(),
             };
             if len >= LARGE_ARGUMENT {
-                let copies = 1 + aof_copies * usize::from(plane.persistence.aof.is_appending());
+                // The AOF shares the parts of a long transaction, and copies everything else.
+                let copies =
+                    1 + usize::from(plane.persistence.aof.is_appending() && part.is_none());
                 budget::expect_replicated(plane, upstream_offset, len * copies);
             }
             budget::check_budget_after_write(plane, command.db as usize);
@@ -454,7 +454,13 @@ fn apply_received(plane: &mut DataPlane, received: &mut Received, is_ending: boo
             plane.telemetry.slot_stats.count_applied(slot, len, nanos);
         }
         if plane.persistence.dirty > dirty && plane.persistence.aof.is_appending() {
-            Propagator::of(plane).raw(command.db, command.raw);
+            if let Some(part) = part.filter(|_| plane.replication.stream.is_open()) {
+                let start = part.len() - input.len();
+                let range = start..start + command.raw.len();
+                (plane.replication.stream).feed_shared(command.db, part, range);
+            } else {
+                Propagator::of(plane).raw(command.db, command.raw);
+            }
         }
         if let Some(upstream) = &mut plane.replication.upstream {
             received.applied(&mut upstream.link);

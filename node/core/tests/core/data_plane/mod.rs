@@ -38,6 +38,7 @@ mod inline;
 mod large_arguments;
 mod large_commands;
 mod large_replies;
+mod large_units;
 mod large_values;
 mod limits;
 mod loading;

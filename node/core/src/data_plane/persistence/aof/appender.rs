@@ -174,6 +174,14 @@ impl Appender {
         }
     }
 
+    pub(super) fn piece(&mut self, now: UnixMillis, db: u32, piece: Bytes) {
+        if self.is_appending() {
+            // An empty command adds only the `SELECT` and the timestamp that are due.
+            self.writer.command(self.output.buffer(), now, db, &[]);
+            self.output.push(piece);
+        }
+    }
+
     pub(super) fn reserve_buffer(&mut self, len: usize) {
         if self.is_appending() {
             self.output.reserve(len);
@@ -421,7 +429,7 @@ impl Appender {
         waits.then_some(deadline)
     }
 
-    /// Submits one disk write with all buffered bytes that can be written now.
+    /// Starts one write of all buffered bytes that can be written now.
     pub(super) fn write(&mut self, outbox: &mut Outbox) {
         let Some(file) = self.output.file().filter(|_| self.output.ready() > 0) else {
             return;
@@ -429,13 +437,21 @@ impl Appender {
         if self.flush_sleep > 0 {
             outbox.push(DataEvent::Stall(Duration::from_micros(self.flush_sleep)));
         }
-        let bytes = self.output.take_ready();
-        let lane = if self.output.syncing().is_some() || bytes.len() > INLINE_MAX {
+        self.output.begin_write();
+        self.write_piece(file.key, outbox);
+    }
+
+    /// Submits the current piece of the write in progress, if there is one.
+    fn write_piece(&self, file: FileKey, outbox: &mut Outbox) {
+        let Some(bytes) = self.output.piece() else {
+            return;
+        };
+        let lane = if self.output.syncing().is_some() || self.output.write_len() > INLINE_MAX {
             Lane::Append
         } else {
             Lane::Now
         };
-        write_to(file.key, lane, bytes, outbox);
+        write_to(file, lane, bytes, outbox);
     }
 
     /// Pauses client writes while the disk is too slow, and resumes them once it has caught up.
@@ -571,7 +587,9 @@ impl Appender {
     ) -> bool {
         let current = self.output.is_current(file);
         let Err(error) = result else {
-            if current {
+            if current && self.output.next_piece() {
+                self.write_piece(file, outbox);
+            } else if current {
                 self.current_size += self.output.note_written();
                 if self.take_write_error().is_some() && self.reserve.shortage().is_none() {
                     let text = "AOF write error looks solved, Redis can write again.";
@@ -831,8 +849,8 @@ impl Appender {
             return;
         };
         let file = file.key;
-        if !rest.is_empty() {
-            write_to(file, Lane::Append, rest, outbox);
+        for piece in rest {
+            write_to(file, Lane::Append, piece, outbox);
         }
         let target = self.output.submitted();
         // Queue the fsync and the close behind the AOF writes, so that they run after any write

@@ -9,7 +9,7 @@ use shoal_aof::{
 use shoal_resp::{Args, Limits, Progress, RequestParser};
 
 use super::annotations::PositionReader;
-use crate::data_plane::base::{LogLevel, Outbox, Redaction};
+use crate::data_plane::base::{LogLevel, Outbox, Pieces, Redaction};
 use crate::data_plane::persistence::loading::{Accepted, Duplicates, LoadError, RdbLoader};
 
 /// The result of loading an AOF file.
@@ -157,9 +157,9 @@ enum Stage {
 /// A buffered transaction, which is replayed once its `EXEC` has been read.
 #[derive(Debug)]
 struct Transaction {
-    commands: Vec<u8>,
+    commands: Pieces,
     parser: RequestParser,
-    /// The number of bytes of `commands` already replayed.
+    /// The number of bytes at the front of `commands` already replayed.
     done: usize,
     /// The byte offset of `EXEC`, once it has been read.
     complete: Option<u64>,
@@ -168,7 +168,7 @@ struct Transaction {
 impl Default for Transaction {
     fn default() -> Self {
         Self {
-            commands: Vec::new(),
+            commands: Pieces::default(),
             parser: RequestParser::new(Limits::primary_link()),
             done: 0,
             complete: None,
@@ -310,14 +310,27 @@ impl AofLoader {
         };
         let transaction = &mut self.transaction;
         let (args, offset) = if let Some(offset) = transaction.complete {
+            if transaction.done == transaction.commands.front().len()
+                && transaction.commands.pop(usize::MAX).is_some()
+            {
+                transaction.done = 0;
+            }
             let begin = transaction.done;
-            let rest = transaction.commands.get(begin..).unwrap_or_default();
+            let rest = transaction
+                .commands
+                .front()
+                .get(begin..)
+                .unwrap_or_default();
             let Ok(Progress::Request { consumed }) = transaction.parser.parse(rest) else {
                 *transaction = Transaction::default();
                 return Ok(AofItem::Nothing);
             };
             transaction.done += consumed;
-            let rest = transaction.commands.get(begin..).unwrap_or_default();
+            let rest = transaction
+                .commands
+                .front()
+                .get(begin..)
+                .unwrap_or_default();
             (transaction.parser.args(rest), offset)
         } else {
             let (args, raw, offset, place) = match reader.next().map_err(AofLoadError::Corrupt)? {
@@ -338,7 +351,7 @@ impl AofLoader {
                 .handle_command(args.first().unwrap_or_default(), raw.len());
             match place {
                 TransactionPosition::Alone => {}
-                TransactionPosition::Within => transaction.commands.extend_from_slice(raw),
+                TransactionPosition::Within => transaction.commands.extend_unsplit(raw),
                 TransactionPosition::End => transaction.complete = Some(offset),
                 TransactionPosition::Begin
                 | TransactionPosition::NestedBegin

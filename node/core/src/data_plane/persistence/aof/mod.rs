@@ -23,6 +23,7 @@ mod unsynced;
 
 use core::time::Duration;
 
+use bytes::Bytes;
 use shoal_aof::{BaseFormat, write_timestamp};
 use shoal_config::AppendOnly;
 use shoal_resp::{ReplyWriter, Version};
@@ -133,6 +134,11 @@ impl Aof {
     #[inline]
     pub(crate) fn command(&mut self, now: UnixMillis, db: u32, command: &[u8]) {
         self.appender.command(now, db, command);
+    }
+
+    /// Appends a piece of a large unit, which can begin and end inside a command, without copying it.
+    pub(crate) fn piece(&mut self, now: UnixMillis, db: u32, piece: Bytes) {
+        self.appender.piece(now, db, piece);
     }
 
     /// Prepares for a large write of `len` bytes that is appended in parts.

@@ -2,9 +2,13 @@
 //!
 //! At most one write is in progress, and commands appended meanwhile are batched into the next. A
 //! *position* counts the bytes appended since the process started, across all files.
+//!
+//! A write that contains a large unit has several [`Pieces`], which go to the disk one after the
+//! other. It still succeeds or fails as a whole, so no position and no truncation is inside a unit.
 
 use bytes::Bytes;
 
+use crate::data_plane::base::Pieces;
 use crate::disk::FileKey;
 
 /// The AOF file that commands are appended to.
@@ -21,7 +25,6 @@ const SPARE_MAX: usize = 256 * 1024;
 /// A failed write that will be retried.
 #[derive(Debug)]
 struct Failed {
-    bytes: Bytes,
     /// Whether any partial data has been truncated, so that the write can be retried.
     truncated: bool,
     /// Whether the truncation is in progress.
@@ -33,7 +36,7 @@ struct Failed {
 pub(super) enum Retry {
     /// Truncate the file to remove the partial data of the failed write.
     Truncate(File),
-    /// Repeat the write.
+    /// Repeat the write, starting with this piece.
     Write(File, Bytes),
 }
 
@@ -42,14 +45,16 @@ pub(super) enum Retry {
 pub(super) struct Output {
     file: Option<File>,
     /// Bytes not yet submitted to the disk.
-    buffer: Vec<u8>,
+    buffer: Pieces,
     /// An empty buffer kept for reuse, which avoids growing a new one for every write.
     spare: Vec<u8>,
     /// During a rewrite, the index in `buffer` at which the snapshot started (the cut point). The
     /// bytes from this index on belong to the next incremental file.
     cut: Option<usize>,
-    /// The write in progress.
-    writing: Option<Bytes>,
+    /// The pieces of the write that is in progress or has failed.
+    write: Vec<Bytes>,
+    /// The index in `write` of the piece that the disk is writing.
+    writing: Option<usize>,
     /// The allocated size of the write that is in progress or has failed, in bytes.
     submitted_memory: usize,
     failed: Option<Failed>,
@@ -72,37 +77,45 @@ impl Output {
 
     #[inline]
     pub(super) const fn buffer(&mut self) -> &mut Vec<u8> {
-        &mut self.buffer
+        self.buffer.tail()
+    }
+
+    /// Appends a piece of a large unit.
+    pub(super) fn push(&mut self, piece: Bytes) {
+        self.buffer.push(piece);
     }
 
     /// Makes room for a large write of `len` bytes and some more. The next few bytes would otherwise
     /// double the buffer, and copy it.
     #[cold]
     pub(super) fn reserve(&mut self, len: usize) {
-        if self.buffer.capacity() - self.buffer.len() < len {
-            self.buffer.reserve(len + (len / 16).min(SPARE_MAX));
+        let tail = self.buffer.tail();
+        if tail.capacity() - tail.len() < len {
+            tail.reserve(len + (len / 16).min(SPARE_MAX));
         }
     }
 
     /// Returns the number of bytes that are not written yet.
-    pub(super) fn buffered(&self) -> usize {
-        let bytes = |bytes: &Bytes| bytes.len();
-        self.buffer.len()
-            + self.writing.as_ref().map_or(0, bytes)
-            + self.failed.as_ref().map_or(0, |failed| failed.bytes.len())
+    pub(super) const fn buffered(&self) -> usize {
+        self.buffer.len() + self.write_len()
+    }
+
+    /// Returns the length of the write that is in progress or has failed.
+    pub(super) const fn write_len(&self) -> usize {
+        (self.submitted - self.written) as usize
     }
 
     /// Frees the buffers that are only kept for reuse.
     pub(super) fn free_empty_buffers(&mut self) {
         self.spare = Vec::new();
-        if self.buffer.is_empty() {
-            self.buffer = Vec::new();
+        if self.buffer.len() == 0 {
+            self.buffer = Pieces::default();
         }
     }
 
     /// Returns the memory allocated for buffers, in bytes.
     pub(super) const fn memory(&self) -> usize {
-        let kept = self.buffer.capacity() + self.spare.capacity();
+        let kept = self.buffer.memory() + self.spare.capacity();
         if self.writing.is_some() || self.failed.is_some() {
             kept + self.submitted_memory
         } else {
@@ -173,27 +186,52 @@ impl Output {
 
     /// Removes the bytes that can be written now from the buffer, and records them as the write in
     /// progress.
-    pub(super) fn take_ready(&mut self) -> Bytes {
-        let (ready, mut rest) = (self.ready(), core::mem::take(&mut self.spare));
-        rest.extend(self.buffer.drain(ready..));
-        self.submitted_memory = self.buffer.capacity();
-        let bytes = Bytes::from(core::mem::replace(&mut self.buffer, rest));
+    pub(super) fn begin_write(&mut self) {
+        let mut ready = self.ready();
+        self.submitted += ready as u64;
+        self.submitted_memory = 0;
+        while let Some(piece) = self.buffer.pop(ready) {
+            ready -= piece.len();
+            self.submitted_memory += piece.len();
+            self.write.push(piece);
+        }
+        if ready > 0 {
+            let (tail, mut rest) = (self.buffer.tail(), core::mem::take(&mut self.spare));
+            rest.extend(tail.drain(ready..));
+            self.submitted_memory += tail.capacity();
+            self.write.push(core::mem::replace(tail, rest).into());
+        }
         self.cut = self.cut.map(|_| 0);
-        self.submitted += bytes.len() as u64;
-        self.writing = Some(bytes.clone());
-        bytes
+        self.writing = Some(0);
+    }
+
+    /// Returns the current piece of the write in progress.
+    pub(super) fn piece(&self) -> Option<Bytes> {
+        self.write.get(self.writing?).cloned()
+    }
+
+    /// Moves on from a piece that has been written. Returns `false` if it was the last one.
+    pub(super) fn next_piece(&mut self) -> bool {
+        self.writing = self.writing.map(|index| index + 1);
+        self.writing.is_some_and(|index| index < self.write.len())
     }
 
     /// Records that the write in progress has succeeded, and returns its length in bytes.
     pub(super) fn note_written(&mut self) -> u64 {
-        let Some(bytes) = self.writing.take() else {
+        if self.writing.take().is_none() {
             return 0;
-        };
-        let len = bytes.len() as u64;
-        if bytes.len() <= SPARE_MAX && self.spare.capacity() == 0 && bytes.is_unique() {
+        }
+        let len = self.write_len() as u64;
+        if let Some(bytes) = self.write.pop()
+            && self.write.is_empty()
+            && bytes.len() <= SPARE_MAX
+            && self.spare.capacity() == 0
+            && bytes.is_unique()
+        {
             self.spare = bytes.into();
             self.spare.clear();
         }
+        self.write.clear();
         self.written += len;
         if let Some(file) = &mut self.file {
             file.len += len;
@@ -202,8 +240,7 @@ impl Output {
     }
 
     pub(super) fn note_failed(&mut self) {
-        self.failed = self.writing.take().map(|bytes| Failed {
-            bytes,
+        self.failed = self.writing.take().map(|_| Failed {
             truncated: false,
             truncating: false,
         });
@@ -215,9 +252,9 @@ impl Output {
     pub(super) fn retry(&mut self) -> Option<Retry> {
         let (file, failed) = (self.file?, self.failed.as_mut()?);
         if failed.truncated {
-            let bytes = self.failed.take()?.bytes;
-            self.writing = Some(bytes.clone());
-            return Some(Retry::Write(file, bytes));
+            self.failed = None;
+            self.writing = Some(0);
+            return Some(Retry::Write(file, self.piece()?));
         }
         let truncating = core::mem::replace(&mut failed.truncating, true);
         (!truncating).then_some(Retry::Truncate(file))
@@ -280,19 +317,22 @@ impl Output {
     ///
     /// If a failed write has left partial data in the file, the unwritten bytes are dropped
     /// instead. Appending them would corrupt the file.
-    pub(super) fn end(&mut self) -> Option<(File, Bytes)> {
+    pub(super) fn end(&mut self) -> Option<(File, Vec<Bytes>)> {
         let file = self.file.take()?;
-        let buffer = core::mem::take(&mut self.buffer);
+        let mut buffer = core::mem::take(&mut self.buffer);
         self.submitted += buffer.len() as u64;
         self.written = self.submitted;
         self.cut = None;
-        self.writing = None;
         self.syncing = None;
-        let rest = match self.failed.take() {
-            None => Bytes::from(buffer),
-            Some(failed) if failed.truncated => [&failed.bytes[..], &buffer].concat().into(),
-            Some(_) => Bytes::new(),
-        };
+        let mut rest = core::mem::take(&mut self.write);
+        if let Some(index) = self.writing.take() {
+            rest.drain(..=index);
+        }
+        buffer.seal();
+        rest.extend(core::iter::from_fn(|| buffer.pop(usize::MAX)));
+        if self.failed.take().is_some_and(|failed| !failed.truncated) {
+            rest.clear();
+        }
         Some((file, rest))
     }
 
