@@ -47,19 +47,24 @@ struct Node {
 }
 
 impl Node {
-    fn full(options: &str) -> Self {
-        let text = format!("cluster-enabled yes\n{OPTIONS}{options}");
+    fn empty(options: &str) -> Self {
+        let text = format!("cluster-enabled yes\n{options}");
         let mut rig = Rig::boot(&text, shoal_core::MemoryDisk::default());
         rig.set_view(half_a_cluster());
         let admin = rig.client();
-        let mut node = Self {
+        Self {
             baseline: used() - rig.plane.keyspace().memory_used(),
             rig,
             admin,
             senders: BTreeMap::new(),
             paused: BTreeSet::new(),
             link_output: Vec::new(),
-        };
+        }
+    }
+
+    fn full(options: &str) -> Self {
+        let mut node = Self::empty(&format!("{OPTIONS}{options}"));
+        let admin = node.admin;
         let push = encode(&format!("RPUSH {{b}}list {}", "v".repeat(VALUE_LEN)));
         for nth in 0..4200 {
             node.rig
@@ -302,6 +307,30 @@ fn stalled_migration_stays_in_the_account() {
     )]);
     node.add_client(OFFER / VALUE_LEN, true, set);
     node.check("migration");
+}
+
+#[test]
+fn export_fails_instead_of_copying_all_writes_of_a_large_script() {
+    let mut node = Node::empty("client-output-buffer-limit replica 1mb 0 0\nrepl-backlog-size 1mb");
+    let admin = node.admin;
+    let target = node_id(b'b');
+    node.start(&[&format!(
+        "CLUSTER MIGRATESLOTS SLOTSRANGE 0 8000 NODE {target}"
+    )]);
+    (0..1000).for_each(|_| node.step());
+    let script = "local v = string.rep('v', 8192) \
+                  for i = 1, 1100 do redis.call('SET', KEYS[1], v) end";
+    let request = encode_args(["EVAL", script, "1", "{b}k"]);
+    assert_growth_below(14 * MIB, "script", || {
+        node.rig.write(admin, &request);
+        node.await_scripts();
+    });
+    node.rig.expect(admin, "STRLEN {b}k", ":8192\r\n");
+    (node.rig).expect_contains(
+        admin,
+        "CLUSTER GETSLOTMIGRATIONS",
+        "client-output-buffer-limit",
+    );
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use shoal_keyspace::{ExportEncoding, Keyspace, SlotExporter};
-use shoal_migration::{Export, MigrationConfig};
+use shoal_migration::{Export, Failure, MigrationConfig};
 use shoal_slots::{ClusterState, ClusterView, Instant, NodeId, Now, Role};
 
 use super::ExportRequest;
@@ -168,10 +168,25 @@ impl ExportJob {
         }
     }
 
-    pub(super) fn record(&mut self, keyspace: &Keyspace, db: usize, command: &[u8]) {
-        if self.machine.wants_changes() {
-            self.exporter
-                .record(keyspace, db, command, &mut self.changes);
+    /// Collects the changes that `command` makes to the exported keys. Fails the export once they
+    /// exceed `backlog_max` bytes, because a script or transaction cannot pause for the target.
+    pub(super) fn record(
+        &mut self,
+        now: Now,
+        keyspace: &Keyspace,
+        db: usize,
+        command: &[u8],
+        backlog_max: Option<u64>,
+    ) {
+        if !self.machine.wants_changes() {
+            return;
+        }
+        self.exporter
+            .record(keyspace, db, command, &mut self.changes);
+        let len = self.changes.len() as u64;
+        if backlog_max.is_some_and(|max| len > max) {
+            self.machine.fail(now, Failure::Backlog(len));
+            self.changes = Vec::new();
         }
     }
 

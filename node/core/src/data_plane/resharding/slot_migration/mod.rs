@@ -473,10 +473,10 @@ impl SlotMigrations {
 
 impl Exports for SlotMigrations {
     #[cold]
-    fn record(&mut self, _: Now, keyspace: &Keyspace, db: usize, command: &[u8]) {
+    fn record(&mut self, now: Now, keyspace: &Keyspace, db: usize, command: &[u8]) {
         self.recorded += command.len() as u64;
         for job in &mut self.exports {
-            job.record(keyspace, db, command);
+            job.record(now, keyspace, db, command, self.config.backlog_max);
         }
     }
 }
