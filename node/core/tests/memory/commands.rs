@@ -10,7 +10,7 @@ const BUDGET: usize = 32 * MIB;
 const DATA: usize = 19 * MIB;
 
 /// Reports the heap, and this many bytes for the program.
-struct Heap(usize);
+pub(crate) struct Heap(pub(crate) usize);
 
 impl MemoryGauge for Heap {
     fn resident(&mut self) -> u64 {

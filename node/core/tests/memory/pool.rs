@@ -5,15 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use shoal_core::{
-    ClientId, DataEvent, DiskAnswer, DiskOperation, DiskRequest, Lane, LinkInput, ToControl, ToData,
+    ClientId, DataEvent, DiskAnswer, DiskOperation, DiskRequest, Lane, LinkInput, MemoryGauge,
+    ToControl, ToData,
 };
 
 use crate::MIB;
 use crate::allocator::{assert_growth_below, used};
+use crate::commands::Heap;
 use crate::support::{Rig, encode, encode_args, half_a_cluster, info_field, node_id};
 
 const OPTIONS: &str = "maxmemory-rss 64mb\nmaxmemory-policy volatile-lru\nsave \"\"\n\
                        repl-diskless-sync-delay 0\nrdbcompression no\nauto-aof-rewrite-percentage 0\n";
+const BUDGET: usize = 64 * MIB;
 /// The budget, less the part that is left to the program.
 const HEAP_MAX: usize = 48 * MIB;
 /// The memory that the account may miss, such as idle connections and statistics.
@@ -74,6 +77,15 @@ impl Node {
         }
         assert!(node.rig.stat(admin, "evicted_keys") > 0);
         node
+    }
+
+    /// Lets the node measure its memory. A command may use all that is free, and only a measurement
+    /// shows the part that the program takes.
+    fn measured(mut self) -> Self {
+        let program = BUDGET - HEAP_MAX - self.baseline;
+        self.rig.plane.set_memory_gauge(Box::new(Heap(program)));
+        self.rig.plane.set_memory_stats(Heap(program).release());
+        self
     }
 
     fn add_client(&mut self, count: usize, is_reading: bool, requests: Requests) {
@@ -241,7 +253,7 @@ fn unfinished_requests_stay_in_the_account() {
 
 #[test]
 fn transactions_stay_in_the_account() {
-    let mut node = Node::full("appendonly yes");
+    let mut node = Node::full("appendonly yes").measured();
     for _ in 0..8 {
         node.add_client(301, true, |nth| match nth {
             0 => encode("MULTI"),
@@ -370,7 +382,7 @@ fn cached_scripts_stay_in_the_account() {
 
 #[test]
 fn temporary_results_stay_within_the_budget() {
-    let mut node = Node::full("");
+    let mut node = Node::full("").measured();
     node.add_client(6, true, |nth| match nth {
         0 => encode("LRANGE {b}list 0 -1"),
         1 => encode("SORT {b}list ALPHA LIMIT 0 1"),

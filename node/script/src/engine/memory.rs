@@ -181,16 +181,18 @@ impl Memory {
 
     /// Limits the memory of the Lua state, in bytes. Zero means no limit.
     pub(crate) fn limit(&self, bytes: usize) {
-        self.uninstall();
-        // Ignore the result. `set_memory_limit` fails only if mlua's own allocator is not
-        // installed, and `uninstall` has just restored that allocator.
-        let _ = self.lua.set_memory_limit(bytes);
-        self.accounting.limit.set(bytes);
+        // mlua needs to know only whether allocations can fail.
+        if (self.accounting.limit.replace(bytes) == 0) != (bytes == 0) {
+            self.uninstall();
+            // Ignore the result. `set_memory_limit` fails only if mlua's own allocator is not
+            // installed, and `uninstall` has just restored that allocator.
+            let _ = self.lua.set_memory_limit(bytes.min(isize::MAX as usize));
+            self.install();
+        }
         // A running script can get more room.
         if LIMIT.get() > 0 {
             LIMIT.set(LIMIT.get().max(bytes));
         }
-        self.install();
     }
 
     /// Applies this state's limit to [`is_oversized`], and forgets any earlier lack of memory.

@@ -63,6 +63,7 @@ const COVERED: &[&str] = &[
     "memory: client of a burst waits",
     "memory: keys evicted",
     "memory: stalled reader closed",
+    "memory: unit checked",
     "memory: write refused",
     "operation: Drain",
     "operation: MergeShard",

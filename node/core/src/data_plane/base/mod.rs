@@ -27,6 +27,7 @@ mod request;
 pub(crate) mod settings;
 mod slots;
 mod slow_path;
+mod unit_state;
 
 pub(crate) use call::{Call, Flow, INVALID_SLOT, NO_CLUSTER, NOT_AN_INTEGER, READ_ONLY, SYNTAX};
 pub(crate) use call::{is_word, parse_database, parse_i64, printable};
@@ -59,3 +60,4 @@ pub(crate) use request::{MAY_WRITE, OwnedRequest, Request, encoded_len};
 pub(crate) use settings::{OnError, PersistenceSettings, Settings};
 pub(crate) use slots::slot_in;
 pub(crate) use slow_path::SlowPath;
+pub(crate) use unit_state::UnitState;

@@ -153,6 +153,16 @@ impl Pool {
         self.capacity.map_or(0, |it| it.unused)
     }
 
+    /// Returns the bytes by which commands may grow the dataset: the unused part of the data limit
+    /// that no other consumer has claimed, and a consumer's share of a full node's pool.
+    pub(crate) fn data_room(&self) -> u64 {
+        let others = (self.loans.iter()).filter(|(consumer, _)| *consumer != Consumer::Command);
+        let claimed = others.map(|(_, loan)| loan).sum();
+        self.capacity.map_or(0, |capacity| {
+            capacity.unused.saturating_sub(claimed) + share(capacity.shared(0), 0)
+        })
+    }
+
     /// Returns the part of a consumer's ceiling that its claim has got from the keys.
     pub(crate) fn granted(&self, consumer: Consumer) -> u64 {
         let unused = self.capacity.map_or(0, |it| it.unused);

@@ -19,7 +19,7 @@ use shoal_config::budget::{DATA_PERCENT, data_share, extra_backlog};
 use shoal_config::{Config, options};
 use shoal_slots::{Instant, ReplOffset};
 
-use super::command_room::{DEFRAG_PATIENCE, GROWTH_MIN};
+use super::command_room::GROWTH_MIN;
 use super::defrag::Urgency;
 use crate::data_plane::base::{Capacity, Consumer, MemoryGauge, MemoryStats, Pacer, Pool};
 
@@ -47,6 +47,11 @@ const RELIEF_INTERVAL: Duration = Duration::from_secs(1);
 const SETTLING_TIME: Duration = Duration::from_millis(100);
 /// Pressure that lasts this long has outlasted two reliefs, and may not end soon.
 const LASTING_TIME: Duration = Duration::from_secs(3);
+/// The time without progress after which a wait for memory fails.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(3);
+/// The further time for a write that awaits defragmentation, which frees few pages before the end
+/// of its pass. Failing earlier would waste the evictions.
+pub(crate) const DEFRAG_PATIENCE: Duration = Duration::from_secs(27);
 /// The time for which the writes of an exhausted primary wait, before they fail.
 const EXHAUSTED_WAIT: Duration = Duration::from_secs(5);
 /// The longest time for which pressure delays the next write.
@@ -472,9 +477,18 @@ impl Budget {
             .max(1 << 20)
     }
 
-    /// Returns the most that a command's estimate may be, because the pool can promise more than is free.
-    pub(crate) const fn spare(&self) -> u64 {
-        self.headroom() / 4 * 3
+    /// Returns the part of the headroom that a command may use. Resident memory can have grown by an
+    /// eighth of the free memory since its last measurement.
+    pub(crate) fn command_headroom(&self) -> u64 {
+        let free = self.size.saturating_sub(self.resident);
+        self.headroom().min(free / 8 * 7)
+    }
+
+    /// Returns the part of the headroom that new data may take. The rest is for the replicas, which
+    /// must store the same data, but may have more overhead.
+    pub(crate) fn data_headroom(&self) -> u64 {
+        let without_pressure = self.share(PRESSURE_PERCENT).saturating_sub(self.resident);
+        without_pressure.max(self.headroom() / 4 * 3)
     }
 
     /// Returns the bytes by which the keyspace is too large.

@@ -1,30 +1,34 @@
-//! The part of the pool that the running command may use, and the wait for a larger part.
+//! The memory that the running command may use, and the wait for more.
 //!
-//! [`Consumer::Command`] holds the buffered writes of a transaction or script with their future
-//! copies, the growth of Lua's heap, and the *overshoot*: the bytes by which writes have taken the
-//! keys beyond the data limit. The last bounds the dataset, so that a node can load it again.
+//! Only one command runs at a time, so it may use the whole *headroom*: the memory that the budget
+//! still has. The data that it adds outlasts it, and has a lower limit. That limit bounds the
+//! *overshoot*, the bytes by which the keys exceed the data limit, so that a node can load them again.
 
 use core::time::Duration;
 
 use shoal_keyspace::Shortage;
 use shoal_slots::Instant;
 
-use super::budget::Budget;
+pub(crate) use super::budget::DEFRAG_PATIENCE;
+use super::budget::{Budget, PATIENCE};
 use super::used_keys::UsedKeys;
-use crate::data_plane::base::{Consumer, Pool};
+use crate::data_plane::base::{Consumer, Pool, UnitState};
 
 /// The error for a command that has no room. The handlers of the keyspace use the same text.
 pub(crate) const NO_ROOM: &str = "OOM The command needs more memory than 'maxmemory-rss' leaves";
-/// The bytes that a command, transaction or script may add even if the pool is empty, so that a
-/// small one never fails halfway.
+/// The bytes that a command may add to the dataset in any state of the budget.
 pub(crate) const GROWTH_MIN: u64 = 128 * 1024;
-/// The time without progress after which a wait fails.
-const PATIENCE: Duration = Duration::from_secs(3);
-/// The further time for a write that awaits defragmentation, which frees few pages before the end
-/// of its pass. Failing earlier would waste the evictions.
-pub(crate) const DEFRAG_PATIENCE: Duration = Duration::from_secs(27);
-/// The time that the waiting commands get to run again, before the result of their wait is dropped.
+/// The time for which the commands of a failed wait do not wait again.
 const RETRY_TIME: Duration = Duration::from_millis(250);
+
+/// The memory of an open unit, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct UnitMemory {
+    /// The buffered writes.
+    pub(crate) buffered: u64,
+    /// The memory that propagating them is going to need.
+    pub(crate) copies: u64,
+}
 
 /// The memory of the running command, in bytes.
 #[derive(Debug, Default)]
@@ -32,22 +36,22 @@ pub(crate) struct CommandRoom {
     /// The size of the keyspace at the last budget check.
     pub(crate) keyspace: u64,
     pub(crate) overshoot: u64,
-    /// The memory for the growth of Lua's heap during the running script.
-    pub(crate) lua: u64,
-    /// The size of the keyspace before the running transaction or script.
+    /// The growth of Lua's heap during the running script, and the reply that it is about to read.
+    pub(crate) script: u64,
+    pub(crate) unit: UnitState,
+    /// The size of the keyspace before the running unit.
     before_unit: u64,
-    /// Whether the last update has counted a transaction or script.
+    /// Whether the last update has counted a unit.
     is_in_unit: bool,
+    /// The part of the headroom for which the running unit has no use yet.
+    headroom: u64,
     data: u64,
     total: u64,
     wait: Option<Wait>,
-    outcome: Option<WaitOutcome>,
+    /// The need of the last wait if that has failed, and the end of its [`RETRY_TIME`].
+    failed_wait: Option<(u64, Instant)>,
     /// Whether the command that has just failed is to run again after the wait.
     pub(crate) is_retrying: bool,
-    /// The room beyond the pool for the running command, and the part of it that data may take.
-    stretch: Option<(Grant, u64)>,
-    /// The memory for buffered writes and for Lua at the last update.
-    temporary: u64,
     /// The need of the `EXEC` that has just been admitted, unless it is certain to be small.
     pub(crate) forecast: Option<Shortage>,
     /// The length of the buffer that was allocated for the second attempt of a read.
@@ -56,58 +60,24 @@ pub(crate) struct CommandRoom {
     /// as elements.
     pub(crate) shared_reply: Option<(usize, usize)>,
     pub(crate) used_keys: UsedKeys,
-    /// The nanoseconds that the running transaction or script has spent on freeing memory.
-    pub(crate) freeing_nanos: u64,
-    /// Whether a command has failed for lack of room since the last `EXEC` began.
-    pub(crate) has_refused: bool,
 }
 
 /// The common wait of all commands that lack room.
 #[derive(Debug)]
 struct Wait {
     /// The largest need.
-    bytes: u64,
+    need: Shortage,
     /// The largest need for which keys may be evicted.
     claimed: u64,
-    /// The room before the claim. Commands get no more until the wait ends, because the memory of
-    /// evicted keys is not free at once.
-    room: u64,
     least_missing: u64,
     deadline: Instant,
 }
 
-#[derive(Clone, Copy, Debug)]
-struct WaitOutcome {
-    grant: Grant,
-    is_granted: bool,
-    until: Instant,
-}
-
-/// Room that commands may use whatever the pool has left.
-#[derive(Clone, Copy, Debug)]
-struct Grant {
-    bytes: u64,
-    /// The sizes of the keyspace and of the clients' output when it was granted.
-    keyspace: u64,
-    output: u64,
-}
-
-impl Grant {
-    const fn new(bytes: u64, keyspace: u64, pool: &Pool) -> Self {
-        Self {
-            bytes,
-            keyspace,
-            output: pool.held(Consumer::Output),
-        }
-    }
-
-    const fn left(self, keyspace: u64, temporary: u64, pool: &Pool) -> u64 {
-        let replies = pool.held(Consumer::Output).saturating_sub(self.output);
-        (self.bytes).saturating_sub(keyspace.saturating_sub(self.keyspace) + replies + temporary)
-    }
-}
-
 impl CommandRoom {
+    pub(crate) const fn headroom(&self) -> u64 {
+        self.headroom
+    }
+
     /// Returns the bytes by which the running command may grow the dataset.
     pub(crate) const fn data(&self) -> u64 {
         self.data
@@ -118,114 +88,124 @@ impl CommandRoom {
         self.total
     }
 
-    /// Returns the bytes by which the running transaction or script has grown the dataset.
+    /// Returns the bytes by which the running unit has grown the dataset.
     pub(crate) const fn growth(&self) -> u64 {
         self.keyspace.saturating_sub(self.before_unit)
     }
 
-    /// Keeps the eviction of `bytes` during a transaction or script from hiding its growth.
+    /// Keeps the eviction of `bytes` during a unit from hiding its growth.
     pub(crate) const fn note_eviction(&mut self, bytes: u64) {
         self.before_unit = self.before_unit.saturating_sub(bytes);
     }
 
-    pub(crate) const fn temporary(&self) -> u64 {
-        self.temporary
+    /// Records that the running unit has changed data.
+    #[inline]
+    pub(crate) fn note_write(&mut self) {
+        self.unit = self.unit.max(UnitState::Written);
+    }
+
+    #[inline]
+    pub(crate) fn has_written(&self) -> bool {
+        self.unit >= UnitState::Written
     }
 
     #[inline]
     pub(crate) const fn fits(&self, need: Shortage) -> bool {
-        need.stored as u64 <= self.data && need.total() as u64 <= self.total
+        self.missing(need) == 0
     }
 
-    /// Grants `total` further bytes from the next update on, of which data may take `data`.
-    pub(crate) const fn stretch(&mut self, total: u64, data: u64, pool: &Pool) {
-        self.stretch = Some((
-            Grant::new(self.temporary + total, self.keyspace, pool),
-            data,
-        ));
-    }
-
-    /// Ends the effect of [`Self::stretch`] at the next update.
+    /// Returns the bytes by which the room must grow for `need`.
     #[inline]
-    pub(crate) const fn end_stretch(&mut self) {
-        (self.stretch, self.freeing_nanos) = (None, 0);
-        self.used_keys.end();
+    pub(crate) const fn missing(&self, need: Shortage) -> u64 {
+        let data = (need.stored as u64).saturating_sub(self.data);
+        let total = (need.total() as u64).saturating_sub(self.total);
+        if data > total { data } else { total }
     }
 
-    /// Returns whether no command holds, awaits or has been granted any room.
+    /// Returns whether no command holds or awaits any room.
     #[inline]
     pub(crate) const fn is_unused(&self) -> bool {
-        self.wait.is_none() && self.outcome.is_none() && self.stretch.is_none() && !self.is_in_unit
+        self.wait.is_none() && self.failed_wait.is_none() && !self.is_in_unit
+    }
+
+    pub(crate) const fn is_waiting(&self) -> bool {
+        self.wait.is_some()
     }
 
     pub(crate) const fn is_in_unit(&self) -> bool {
         self.is_in_unit
     }
 
-    /// Recomputes the room. `unit` is the memory for the buffered writes of the running transaction
-    /// or script.
-    pub(crate) fn update(&mut self, budget: &mut Budget, unit: Option<u64>) {
-        let (spare, temporary_min, pool) =
-            (budget.spare(), budget.temporary_min(), &mut budget.pool);
+    /// Returns the growth of the dataset that the node can keep without evictions.
+    pub(crate) fn data_max(&self, pool: &Pool) -> u64 {
+        pool.data_room().saturating_sub(self.overshoot)
+    }
+
+    /// Recomputes the room. `unit` is `None` between units.
+    pub(crate) fn update(&mut self, budget: &mut Budget, unit: Option<UnitMemory>) {
         self.is_in_unit = unit.is_some();
         if !self.is_in_unit {
             self.before_unit = self.keyspace;
+            self.unit = UnitState::Unwritten;
         }
-        let temporary = unit.unwrap_or(0) + self.lua;
+        let copies = unit.map_or(0, |unit| unit.copies);
+        let temporary = unit.map_or(0, |unit| unit.buffered) + copies + self.script;
         // A loaded dataset or a lowered budget must not leave the other consumers without room.
-        let overshoot = self
-            .overshoot
-            .min(pool.ceiling(Consumer::Command).unwrap_or(0));
-        pool.set(Consumer::Command, overshoot + temporary);
-        let granted = self.outcome.filter(|it| it.is_granted);
-        let granted = granted.map_or(0, |it| it.grant.left(self.keyspace, temporary, pool));
-        let left_of = |bytes: u64| (bytes + self.before_unit).saturating_sub(self.keyspace);
-        let unclaimed = self.wait.as_ref().map_or(u64::MAX, |it| it.room);
-        let usable = spare.min(unclaimed).saturating_sub(temporary);
-        let room = pool.room(Consumer::Command).min(usable).max(granted);
-        self.data = room.max(left_of(GROWTH_MIN));
-        self.total = room.max(left_of(temporary_min).saturating_sub(temporary));
-        self.temporary = temporary;
-        if let Some((grant, data)) = self.stretch {
-            let total = grant.left(self.keyspace, temporary, pool);
-            let data = (data + grant.keyspace).saturating_sub(self.keyspace);
-            (self.data, self.total) = (self.data.max(data.min(total)), self.total.max(total));
+        let ceiling = budget.pool.ceiling(Consumer::Command).unwrap_or(0);
+        let held = self.overshoot.min(ceiling) + temporary;
+        budget.pool.set(Consumer::Command, held);
+
+        // Untouched pages are not resident, and a driver need not measure at all.
+        let unaccounted = budget.size().saturating_sub(self.keyspace + temporary);
+        let measured = budget.command_headroom().saturating_sub(copies);
+        self.headroom = measured.min(unaccounted);
+        // Unread replies count twice, so that more of them wait before they cause pressure.
+        let unread = match self.is_in_unit {
+            true => 0,
+            false => budget.pool.held(Consumer::Output),
+        };
+        let least = (budget.temporary_min()).saturating_sub(self.growth() + temporary);
+        self.total = self.headroom.saturating_sub(unread).max(least);
+        match self.unit {
+            UnitState::Unwritten | UnitState::Refused => {
+                let data = self.data_max(&budget.pool).min(budget.data_headroom());
+                self.data = data.min(self.total).max(GROWTH_MIN);
+            }
+            UnitState::Written => self.data = self.total,
+            UnitState::Unlimited => (self.data, self.total) = (u64::MAX, u64::MAX),
         }
     }
 
-    /// Starts or joins the wait, and returns `true`, if `bytes` can become available. Keys are evicted
-    /// for them only with `may_claim`.
+    /// Starts or joins the wait, and returns `true`, unless a wait for as much has just failed. With
+    /// `may_claim`, keys are evicted for `need`, and the result is `false` if they cannot give enough.
     pub(crate) fn wait_for(
         &mut self,
         pool: &mut Pool,
-        bytes: u64,
+        need: Shortage,
         may_claim: bool,
         now: Instant,
     ) -> bool {
-        // The margin is for the writes that run between the end of the wait and the retry.
-        let bytes = bytes + bytes / 16;
-        if self
-            .outcome
-            .is_some_and(|it| !it.is_granted && bytes >= it.grant.bytes)
-        {
+        let bytes = need.total() as u64;
+        if self.failed_wait.is_some_and(|(failed, _)| bytes >= failed) {
             return false;
         }
-        let mut claimed = self.wait.as_ref().map_or(0, |it| it.claimed);
-        if may_claim && pool.claim(Consumer::Command, bytes.max(claimed)) {
-            claimed = bytes.max(claimed);
-        } else if pool.ceiling(Consumer::Command) < Some(bytes + self.overshoot) {
-            return false;
+        let mut claimed = self.wait.as_ref().map_or(0, |wait| wait.claimed);
+        if may_claim {
+            // The margin is for other writers, which keep a cache slightly above its limit.
+            claimed = claimed.max(bytes + bytes / 16);
+            if !pool.claim(Consumer::Command, claimed) {
+                return false;
+            }
         }
         match &mut self.wait {
-            Some(wait) if wait.bytes >= bytes => wait.claimed = claimed,
+            Some(wait) if wait.need.total() >= need.total() => wait.claimed = claimed,
             wait => {
                 *wait = Some(Wait {
-                    bytes,
+                    need,
                     claimed,
-                    room: self.data,
                     least_missing: u64::MAX,
                     deadline: now + PATIENCE,
-                })
+                });
             }
         }
         true
@@ -240,30 +220,27 @@ impl CommandRoom {
         fragmentation: Option<u64>,
         now: Instant,
     ) -> bool {
-        self.outcome.take_if(|it| it.until <= now);
+        self.failed_wait.take_if(|(_, until)| *until <= now);
+        let missing = self.wait.as_ref().map_or(0, |wait| self.missing(wait.need));
         let Some(wait) = &mut self.wait else {
             return false;
         };
         pool.claim(Consumer::Command, wait.claimed);
-        // Other writers keep a cache slightly above its limit, so part of the margin may be missing.
-        let missing = (wait.bytes - wait.bytes / 32).saturating_sub(pool.room(Consumer::Command));
-        let is_granted = missing == 0 && fragmentation.is_none();
-        let missing = 2 * missing + fragmentation.unwrap_or(0);
-        if missing < wait.least_missing {
-            (wait.least_missing, wait.deadline) = (missing, now + PATIENCE);
+        if missing > 0 || fragmentation.is_some() {
+            let distance = 2 * missing + fragmentation.unwrap_or(0);
+            if distance < wait.least_missing {
+                wait.least_missing = distance;
+                wait.deadline = now + PATIENCE;
+            }
+            let deadline = match wait.claimed > 0 && fragmentation > Some(0) {
+                true => wait.deadline + DEFRAG_PATIENCE,
+                false => wait.deadline,
+            };
+            if now < deadline {
+                return false;
+            }
+            self.failed_wait = Some((wait.need.total() as u64, now + RETRY_TIME));
         }
-        let deadline = match wait.claimed > 0 && fragmentation > Some(0) {
-            true => wait.deadline + DEFRAG_PATIENCE,
-            false => wait.deadline,
-        };
-        if !is_granted && now < deadline {
-            return false;
-        }
-        self.outcome = Some(WaitOutcome {
-            grant: Grant::new(wait.bytes, self.keyspace, pool),
-            is_granted,
-            until: now + RETRY_TIME,
-        });
         // With the claim still in force, the new data would evict as many keys again.
         self.end_wait(pool)
     }

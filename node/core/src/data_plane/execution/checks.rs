@@ -282,7 +282,8 @@ pub(super) fn check_and_run(
     };
     // A command that passes the closed gate must not evict keys.
     if !is_gated
-        && is_out_of_memory(plane, client, spec, flags)
+        && (is_out_of_memory(plane, client, spec, flags)
+            || exec_room::could_stop_halfway(plane, client, spec))
         && !standby_room::is_exempt(plane, client, spec, args)
     {
         return Admission::of(plane).reject(client, spec, OUT_OF_MEMORY);

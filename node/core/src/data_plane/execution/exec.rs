@@ -21,14 +21,14 @@ use super::operation::suspend_operation;
 use super::run::{run_nested_server_command, run_on_keyspace};
 use super::{KnownKeys, Recorder, serve_ready, sharding};
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{Call, ClientId, Flow, MAY_WRITE};
+use crate::data_plane::base::{Call, ClientId, Flow, MAY_WRITE, UnitState};
 use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::transactions::{Queued, Transaction};
 use crate::data_plane::clients::{Blocked, Flags, Notifier};
 use crate::data_plane::gate::RunningTransaction;
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::services::back_pressure::input::end_claim;
-use crate::data_plane::services::command_room::release_room;
+use crate::data_plane::services::command_room::{is_refusal, note_refusal, release_room};
 use crate::data_plane::services::{Propagator, Router, exec_room, note_offset, reconcile_clients};
 
 const TOO_LARGE: &str = "EXECABORT Transaction discarded because of: OOM The transaction does not \
@@ -81,9 +81,8 @@ pub(crate) fn exec(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let writes =
         (transaction.queue.iter()).any(|it| it.request.spec.flags.contains(CommandFlags::WRITE));
     plane.clients.set_flag(client, Flags::EXEC_WRITES, writes);
-    plane.dataset.command_room.has_refused = false;
     plane.replication.stream.begin_unit();
-    exec_room::enter(plane, client, transaction.len());
+    exec_room::reserve_replies(plane, client, transaction.len());
     let running = begin(plane, transaction, false);
     execute_queued(plane, client, running)
 }
@@ -98,10 +97,9 @@ fn execute_queued(
     let asking = running.transaction.asking;
     while let Some(queued) = running.transaction.queue.pop_front() {
         let spec = queued.request.spec;
+        let is_refused = plane.dataset.command_room.unit == UnitState::Refused;
         let may_run = match running.is_split {
-            _ if plane.dataset.command_room.has_refused && spec.flags.intersects(MAY_WRITE) => {
-                Err(SKIPPED_WRITE.into())
-            }
+            _ if is_refused && spec.flags.intersects(MAY_WRITE) => Err(SKIPPED_WRITE.into()),
             true => recheck_queued(plane, client, &queued.request, asking),
             false => Ok(true),
         };
@@ -133,7 +131,7 @@ fn execute_queued(
                 plane.gate.keep(running);
             }
             _ => {
-                running.transaction.lacked_room = plane.dataset.command_room.has_refused;
+                running.transaction.state = plane.dataset.command_room.unit;
                 end_writes(plane, client, &running);
                 if let Some(session) = plane.clients.get_mut(client) {
                     session.transaction = Some(running.transaction);
@@ -232,6 +230,14 @@ fn execute_one(plane: &mut DataPlane, client: ClientId, queued: &Queued, asking:
             run_nested_server_command(plane, client, spec, args);
         }
     }
+    let reply = (plane.clients.get(client)).and_then(|session| session.output.get(start..));
+    if reply.is_some_and(is_refusal) {
+        note_refusal(plane);
+    } else if spec.flags.contains(CommandFlags::WRITE)
+        && !matches!(spec.handler, Handler::Keyspace(_))
+    {
+        plane.dataset.command_room.note_write();
+    }
     feed_monitors(plane, CommandSource::Client(client), true, spec, args);
     plane.clients.count_error_at(client, start);
     let output = plane.clients.output_len(client);
@@ -249,7 +255,8 @@ pub(super) fn resume_split_transaction(plane: &mut DataPlane, client: ClientId) 
     }
     let session = plane.clients.get_mut(client);
     if let Some(transaction) = session.and_then(|it| it.transaction.take()) {
-        plane.dataset.command_room.has_refused = transaction.lacked_room;
+        // The room of an unlimited unit has ended with its first part.
+        plane.dataset.command_room.unit = transaction.state.min(UnitState::Written);
         plane.dataset.command_room.used_keys.end();
         let running = begin(plane, transaction, true);
         resume_transaction(plane, client, running);

@@ -15,7 +15,7 @@ use crate::data_plane::clients::room::{NEVER_WAITS, SMALL};
 use crate::data_plane::clients::{Flags, Notifier};
 use crate::data_plane::replication::sync::reads_hash_fields;
 use crate::data_plane::services::command_room::{Retry, end_retry, retry_with_room, wait_for_calm};
-use crate::data_plane::services::headroom::stretch;
+use crate::data_plane::services::headroom::make_room;
 use crate::data_plane::services::read_retry::{
     begin_retry, reserve_reply, reserved_len, retry_read, retry_without_copies,
 };
@@ -225,8 +225,7 @@ fn withdraw_read(
         return Next::Close;
     }
     let next = if flags.is_in_writing_transaction() {
-        if !stretch(plane, Shortage::new(0, 2 * len), true) {
-            plane.dataset.command_room.has_refused = true;
+        if !make_room(plane, Shortage::new(0, 2 * len), true) {
             return Next::Finish;
         }
         reserve_reply(plane, client, 2 * len - start);

@@ -108,9 +108,11 @@ fn count_consumers(plane: &mut DataPlane, usage: &MemoryUsage) {
 fn account(plane: &DataPlane, usage: &MemoryUsage) -> Account {
     let stats = &plane.telemetry.stats;
     let (backlog, clients) = (plane.replication.primary.backlog(), &plane.clients.memory);
+    let command =
+        plane.replication.stream.buffered_len() as u64 + plane.dataset.command_room.script;
     Account {
         keyspace: usage.keyspace,
-        total: usage.sum() - usage.clients + clients.buffers() + clients.uploads(),
+        total: usage.sum() - usage.clients + clients.buffers() + clients.uploads() + command,
         backlog: backlog.map_or(0, |it| it.size().min(usage.stream)),
         input: stats.net_input + stats.repl_input,
         // A claim must outlast a short pause, such as one for the disk.
@@ -159,11 +161,11 @@ pub(crate) fn limit_bus_and_tracking(plane: &mut DataPlane) {
 }
 
 /// Returns whether the node can free memory by evicting keys.
-pub(super) fn can_evict(plane: &DataPlane) -> bool {
+pub(crate) fn can_evict(plane: &DataPlane) -> bool {
     has_evictable_keys(plane) && may_evict(plane)
 }
 
-fn has_evictable_keys(plane: &DataPlane) -> bool {
+pub(super) fn has_evictable_keys(plane: &DataPlane) -> bool {
     plane.keyspace.options().policy != EvictionPolicy::NoEviction
         && !plane.is_replica()
         && !plane.dataset.evictor.has_nothing_to_evict()

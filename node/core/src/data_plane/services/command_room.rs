@@ -5,12 +5,15 @@ use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes}
 use shoal_keyspace::extension::Room;
 use shoal_keyspace::{EvictionPolicy, Shortage};
 
-use super::budget::{can_evict, check_budget};
-use super::headroom::{has_headroom, stretch};
+use super::budget::{can_evict, check_budget, copies};
+use super::headroom::make_room;
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{ClientId, Consumer, Followup};
+use crate::data_plane::base::{ClientId, Consumer, Followup, UnitState};
 use crate::data_plane::dataset::budget::Account;
-use crate::data_plane::dataset::command_room::GROWTH_MIN;
+use crate::data_plane::dataset::command_room::{GROWTH_MIN, UnitMemory};
+
+/// The bytes of a unit that the replication backlog and the AOF copy. They share the rest.
+const COPIED_MAX: u64 = 1 << 20;
 
 /// The time at which a command that lacks room can run.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -46,9 +49,7 @@ pub(super) fn check_room(plane: &mut DataPlane, account: Account) {
 /// Recomputes the room, and passes it to the keyspace.
 pub(crate) fn update_room(plane: &mut DataPlane) {
     let stream = &plane.replication.stream;
-    let unit = stream
-        .is_open()
-        .then(|| stream.buffered_len() as u64 * unit_copies(plane));
+    let unit = (stream.is_open()).then(|| unit_memory(plane, stream.buffered_len() as u64));
     let (budget, room) = (&mut plane.dataset.budget, &mut plane.dataset.command_room);
     if budget.size() == 0 {
         if room.end_wait(&mut budget.pool) {
@@ -59,9 +60,10 @@ pub(crate) fn update_room(plane: &mut DataPlane) {
     }
     budget.checked = None;
     room.update(budget, unit);
-    let value = match plane.keyspace.options().policy {
-        EvictionPolicy::NoEviction => u64::MAX,
-        _ => budget.value_max(),
+    let is_cache = plane.keyspace.options().policy != EvictionPolicy::NoEviction;
+    let value = match is_cache && !room.has_written() {
+        true => budget.value_max(),
+        false => u64::MAX,
     };
     let (data, total) = (room.data(), room.total().max(GROWTH_MIN));
     let [data, total, value] =
@@ -69,34 +71,57 @@ pub(crate) fn update_room(plane: &mut DataPlane) {
     plane.keyspace.set_room(Room::new(data, total, value));
 }
 
-/// Frees the room of a transaction or script that has propagated `len` bytes.
+fn unit_memory(plane: &DataPlane, buffered: u64) -> UnitMemory {
+    // The margin is for the replicas, which hold the unit too, but may have more overhead.
+    let copies = buffered.min(COPIED_MAX) * copies(plane) + buffered / 4;
+    UnitMemory { buffered, copies }
+}
+
+/// Returns the temporary memory for propagating `len` bytes of writes within a unit.
+#[inline]
+pub(crate) fn propagation_memory(plane: &DataPlane, len: usize) -> usize {
+    if !plane.dataset.effects.enabled {
+        return 0;
+    }
+    let unit = unit_memory(plane, len as u64);
+    (unit.buffered + unit.copies) as usize
+}
+
+/// Records that a command of the running unit has had no room.
+#[cold]
+pub(crate) fn note_refusal(plane: &mut DataPlane) {
+    if plane.dataset.budget.size() > 0 {
+        let unit = &mut plane.dataset.command_room.unit;
+        *unit = UnitState::Refused.max(*unit);
+    }
+}
+
+/// Returns whether `reply` reports that the node or Lua had no memory for a command.
+#[inline]
+pub(crate) fn is_refusal(reply: &[u8]) -> bool {
+    const LUA_ERROR: &[u8] = b"not enough memory";
+    reply.strip_prefix(b"-").is_some_and(|error| {
+        error.starts_with(b"OOM ") || error.windows(LUA_ERROR.len()).any(|text| text == LUA_ERROR)
+    })
+}
+
+/// Frees the room of a unit that has propagated `len` bytes.
 #[inline]
 pub(crate) fn release_room(plane: &mut DataPlane, len: usize) {
-    plane.dataset.command_room.end_stretch();
+    let room = &mut plane.dataset.command_room;
+    room.unit = UnitState::Unwritten;
+    room.used_keys.end();
     if len as u64 > GROWTH_MIN {
         check_budget(plane, false);
-    } else if plane.dataset.command_room.is_in_unit() {
+    } else if room.is_in_unit() {
         update_room(plane);
     }
 }
 
-/// Returns the number of copies of a write within a transaction or script: one for the replication
-/// stream, one for the AOF, and one until the end of the unit.
-pub(crate) fn unit_copies(plane: &DataPlane) -> u64 {
-    u64::from(plane.replication.primary.has_backlog())
-        + u64::from(plane.persistence.aof.is_appending())
-        + u64::from(plane.dataset.effects.enabled)
-}
-
-/// Returns `true` if a command that needs `bytes` must be postponed until they are available, or
-/// `false` if they cannot be found. Keys are evicted only for a command that `writes`.
+/// Returns `true` if a command must be postponed until it has `bytes` of temporary memory.
 #[cold]
 pub(crate) fn wait_for_room(plane: &mut DataPlane, bytes: u64, writes: bool) -> bool {
-    let may_claim = writes && (can_evict(plane) || plane.dataset.command_room.overshoot == 0);
-    let (dataset, now) = (&mut plane.dataset, plane.outbox.now.instant);
-    bytes < dataset.budget.size()
-        && !plane.replication.stream.is_open()
-        && (dataset.command_room).wait_for(&mut dataset.budget.pool, bytes, may_claim, now)
+    !plane.replication.stream.is_open() && wait_for(plane, Shortage::new(0, bytes as usize), writes)
 }
 
 /// Returns `true` if a command must be postponed until the pressure has ended.
@@ -105,25 +130,53 @@ pub(crate) fn wait_for_calm(plane: &mut DataPlane) -> bool {
     plane.dataset.budget.is_under_pressure() && wait_for_room(plane, GROWTH_MIN, false)
 }
 
-/// Decides about a command or transaction that has not started, and whose `need` exceeds its room.
-///
-/// A reply may take the [headroom](super::headroom), because the pool of a full node can be smaller
-/// than an element that the node has accepted, and that would block its queue forever.
+/// Returns `true` if a command must be postponed until `need` fits, or `false` if waiting cannot
+/// help. Keys are evicted only for a command that `writes`.
 #[cold]
-pub(super) fn seek_room(plane: &mut DataPlane, need: Shortage, writes: bool) -> Retry {
-    let (pool, total) = (&plane.dataset.budget.pool, need.total() as u64);
-    let ceiling = pool.ceiling(Consumer::Command).unwrap_or(0);
-    let has_unread_replies = pool.held(Consumer::Output) > ceiling / 2;
-    let is_reply = need.reply > need.stored;
-    // No key is evicted for a reply that fits without that.
-    if is_reply && has_unread_replies && wait_for_room(plane, total, false) {
-        Retry::AfterWait
-    } else if is_reply && has_headroom(plane, need) {
+pub(crate) fn wait_for(plane: &mut DataPlane, need: Shortage, writes: bool) -> bool {
+    if need.total() as u64 >= plane.dataset.budget.size() {
+        return false;
+    }
+    let evicts = writes && can_evict(plane);
+    let may_fit = may_fit_later(plane, need);
+    let now = plane.outbox.now.instant;
+    let room = &mut plane.dataset.command_room;
+    let pool = &mut plane.dataset.budget.pool;
+    (evicts && room.wait_for(pool, need, true, now))
+        || (may_fit && room.wait_for(pool, need, false, now))
+}
+
+/// Returns whether `need` can fit without evictions, once the other memory has been freed.
+fn may_fit_later(plane: &DataPlane, need: Shortage) -> bool {
+    let budget = &plane.dataset.budget;
+    let room = &plane.dataset.command_room;
+    let pool = &budget.pool;
+    let returning = match budget.is_under_pressure() {
+        // Relief can free any memory but the keys.
+        true => budget.size().saturating_sub(room.keyspace),
+        false => {
+            let buffers =
+                pool.total() - pool.held(Consumer::Command) - pool.held(Consumer::Scripts);
+            let freed = plane.keyspace.lazy_free_queue().pending_bytes();
+            buffers + freed + plane.dataset.defrag.avoidable()
+        }
+    };
+    // Ordinary eviction removes the overshoot of a cache.
+    let data_max = match can_evict(plane) {
+        true => pool.data_room(),
+        false => room.data_max(pool),
+    };
+    need.total() as u64 <= room.headroom() + returning
+        && need.stored as u64 <= data_max.max(GROWTH_MIN)
+}
+
+/// Decides about a command, script or transaction whose `need` exceeds its room. It can wait only
+/// if no unit is open.
+#[cold]
+pub(crate) fn seek_room(plane: &mut DataPlane, need: Shortage, writes: bool) -> Retry {
+    if make_room(plane, need, writes) {
         Retry::Now
-    } else if (is_reply && has_unread_replies && wait_for_room(plane, ceiling / 4 * 3, false))
-        || wait_for_room(plane, total, writes)
-        || (is_reply && wait_for_calm(plane))
-    {
+    } else if !plane.replication.stream.is_open() && wait_for(plane, need, writes) {
         Retry::AfterWait
     } else {
         Retry::Never
@@ -139,47 +192,36 @@ pub(crate) fn retry_with_room(
     spec: &CommandSpec,
     start: usize,
 ) -> Retry {
-    let Some(need) = plane.keyspace.needed_room() else {
+    let Some(need) = needed_room(plane) else {
         return Retry::Never;
     };
     // Without evictions for `DUMP`, no tool could copy the large keys of a full cache.
     let writes = spec.flags.contains(CommandFlags::WRITE)
         || attributes(spec).contains(Attributes::RETURNS_PAYLOAD);
-    let (is_in_unit, can_help) = (
-        plane.replication.stream.is_open(),
-        !plane.dataset.command_room.fits(need),
-    );
-    let mut retry = match is_in_unit {
-        true => Retry::Now,
-        false => seek_room(plane, need, writes),
-    };
-    if retry == Retry::Now && !(can_help && stretch(plane, need, is_in_unit)) {
-        end_retry(plane);
-        retry = Retry::Never;
-    }
+    let retry = seek_room(plane, need, writes);
     if retry != Retry::Never
         && let Some(session) = plane.clients.get_mut(client)
     {
         session.output.truncate(start);
     }
-    plane.dataset.command_room.has_refused |= retry == Retry::Never;
     retry
 }
 
-/// Takes back the room that a single command has got for that run.
+/// Returns the need of a handler that has just failed for lack of room, if more room can help.
+#[inline]
+pub(crate) fn needed_room(plane: &DataPlane) -> Option<Shortage> {
+    let need = plane.keyspace.needed_room()?;
+    let room = &plane.dataset.command_room;
+    match room.fits(need) {
+        false => Some(need),
+        // The handler has had that much, so its real need is unknown.
+        true => (room.unit == UnitState::Written).then(|| Shortage::new(usize::MAX, 0)),
+    }
+}
+
+/// Takes back the room that a read has got for its second run.
 pub(crate) fn end_retry(plane: &mut DataPlane) {
     plane.dataset.command_room.reserved_reply = None;
     plane.dataset.command_room.shared_reply = None;
-    if !plane.replication.stream.is_open() {
-        plane.dataset.command_room.end_stretch();
-    }
     check_budget(plane, true);
-}
-
-/// Returns whether the keys exceed the data limit by more than the remaining room, because eviction
-/// has fallen behind.
-#[inline]
-pub(crate) fn is_eviction_behind(plane: &DataPlane) -> bool {
-    let room = &plane.dataset.command_room;
-    room.overshoot > room.data() && can_evict(plane)
 }

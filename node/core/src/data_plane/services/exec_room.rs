@@ -3,8 +3,8 @@
 use shoal_keyspace::command::{Attributes, CommandSpec, attributes};
 use shoal_keyspace::{Forecast, Shortage};
 
-use super::command_room::{Retry, seek_room, unit_copies};
-use super::headroom::{self, begin_using_keys, stretch};
+use super::command_room::{Retry, propagation_memory, seek_room};
+use super::headroom::{self, begin_using_keys};
 use super::read_retry::reserve_reply;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, MAY_WRITE};
@@ -12,6 +12,20 @@ use crate::data_plane::clients::Flags;
 use crate::data_plane::clients::transactions::Transaction;
 use crate::data_plane::dataset::command_room::GROWTH_MIN;
 use crate::data_plane::replication::sync::RUNS_SCRIPT;
+
+/// Returns whether a command is an `EXEC` that a full node must refuse. The node could otherwise
+/// refuse the writes of a script in it, and apply the other writes.
+#[inline]
+pub(crate) fn could_stop_halfway(plane: &DataPlane, client: ClientId, spec: &CommandSpec) -> bool {
+    if !plane.dataset.evictor.has_failed {
+        return false;
+    }
+    let transaction = plane.clients.transaction_to_execute(client, spec);
+    let commands = transaction.into_iter().flat_map(Transaction::commands);
+    let mut writers = commands.filter(|request| request.spec.flags.intersects(MAY_WRITE));
+    writers.clone().count() > 1
+        && writers.any(|request| attributes(request.spec).intersects(RUNS_SCRIPT))
+}
 
 /// Returns when a command may run, which is at once unless it is an `EXEC` without room.
 #[inline]
@@ -29,8 +43,8 @@ pub(crate) fn admit(plane: &mut DataPlane, client: ClientId, spec: &CommandSpec)
         return Retry::Now;
     }
     // The new values take the place of the queue, but not always its pages.
-    let copies = 1 + unit_copies(plane) as usize;
-    let (mut bound, mut is_opaque) = (transaction.memory() * copies, false);
+    let mut bound = transaction.memory() + propagation_memory(plane, transaction.memory());
+    let mut is_opaque = false;
     for (db, it) in transaction.commands_with_db() {
         match Forecast::bound(&plane.keyspace, db, it.spec, it.args()) {
             Some(bytes) => bound = bound.saturating_add(bytes),
@@ -43,17 +57,18 @@ pub(crate) fn admit(plane: &mut DataPlane, client: ClientId, spec: &CommandSpec)
         plane.dataset.command_room.forecast = is_opaque.then(Shortage::default);
         return Retry::Now;
     }
-    admit_large(plane, client, copies)
+    admit_large(plane, client)
 }
 
 #[cold]
-fn admit_large(plane: &mut DataPlane, client: ClientId, copies: usize) -> Retry {
+fn admit_large(plane: &mut DataPlane, client: ClientId) -> Retry {
     let reply_max = plane.dataset.command_room.total() / 2;
-    let mut need = forecast(plane, client, copies, reply_max).unwrap_or_default();
+    let mut need = forecast(plane, client, reply_max).unwrap_or_default();
     if need.reply == usize::MAX {
         // The buffers of shorter attempts may still be resident.
-        let reply_max = headroom::measure_for(plane, u64::MAX) / 4 * 3;
-        need = forecast(plane, client, copies, reply_max).unwrap_or_default();
+        headroom::measure_for(plane, u64::MAX);
+        let reply_max = plane.dataset.budget.headroom() / 4 * 3;
+        need = forecast(plane, client, reply_max).unwrap_or_default();
     }
     plane.dataset.command_room.forecast = Some(need);
     match plane.dataset.command_room.fits(need) {
@@ -62,12 +77,7 @@ fn admit_large(plane: &mut DataPlane, client: ClientId, copies: usize) -> Retry 
     }
 }
 
-fn forecast(
-    plane: &mut DataPlane,
-    client: ClientId,
-    copies: usize,
-    reply_max: u64,
-) -> Option<Shortage> {
+fn forecast(plane: &mut DataPlane, client: ClientId, reply_max: u64) -> Option<Shortage> {
     let session = plane.clients.get(client)?;
     let commands = session.transaction.as_ref()?.commands_with_db();
     let (now, is_propagated) = (plane.outbox.now.unix(), plane.dataset.effects.enabled);
@@ -92,8 +102,9 @@ fn forecast(
     }
     let mut need = forecast.finish();
     plane.keyspace.end_command();
-    // The unit's buffer moves when another write follows a long one.
-    need.temporary = need.temporary.saturating_add(written * copies + longest);
+    // The unit copies a long write once more.
+    let writes = written + propagation_memory(plane, written) + longest;
+    need.temporary = need.temporary.saturating_add(writes);
     Some(need)
 }
 
@@ -114,17 +125,14 @@ pub(crate) fn note_keys(plane: &mut DataPlane, transaction: &Transaction) {
     }
 }
 
-/// Gives a transaction of `len` commands the room with which it was admitted, once its unit is open.
+/// Allocates the buffer for the replies of a transaction of `len` commands, if they are long.
 #[inline]
-pub(crate) fn enter(plane: &mut DataPlane, client: ClientId, len: usize) {
+pub(crate) fn reserve_replies(plane: &mut DataPlane, client: ClientId, len: usize) {
     /// The bytes for a reply that was not measured.
     const SHORT_REPLY: usize = 32;
     let Some(need) = plane.dataset.command_room.forecast.take() else {
         return;
     };
-    if !plane.dataset.command_room.fits(need) {
-        stretch(plane, need, false);
-    }
     if need.reply as u64 > GROWTH_MIN / 2 {
         reserve_reply(plane, client, need.reply + len * SHORT_REPLY);
     }

@@ -1,25 +1,22 @@
-//! Finds room beyond the pool for work that cannot wait, or whose refusal would strand data.
+//! Frees memory at once, for a command that does not fit into the headroom.
 //!
-//! Only one command runs at a time, so it can have the *headroom*: all memory that the budget still
-//! has. In a cache, a running script or transaction also evicts keys that it has not used. Before
-//! one stops halfway, any node gives up its snapshot and defragments.
-
-use core::ops::Range;
+//! Any command gets the allocator's free pages. A running script or transaction cannot wait, so a
+//! cache also evicts keys that it has not used. Once it has written, the node defragments and gives
+//! up its snapshot for it, and finally lets it exceed the budget.
 
 use shoal_keyspace::{Eviction, Shortage};
 
-use super::budget::{can_evict, check_budget, copies};
+use super::budget::{check_budget, has_evictable_keys};
 use super::command_room::update_room;
 use super::import_mode::is_in_import_mode;
 use super::{Propagator, propagate_background_effects};
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::Consumer;
+use crate::data_plane::base::UnitState;
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::stats::limits::Limit;
 
-/// The time that one script or transaction may spend on freeing memory. The data thread sends no
-/// heartbeat meanwhile.
-const FREEING_NANOS_MAX: u64 = 2_000_000_000;
+/// The longest round of eviction and defragmentation. The data thread sends no heartbeat meanwhile.
+const ROUND_NANOS_MAX: u64 = 1_000_000_000;
 /// The number of consecutive searches without a victim that end the eviction.
 const MISSES_MAX: usize = 256;
 
@@ -33,159 +30,110 @@ pub(crate) fn begin_using_keys(plane: &mut DataPlane) {
     }
 }
 
-/// Measures the headroom, without the copies that the buffered writes are going to need.
-fn measure(plane: &mut DataPlane) -> u64 {
-    check_budget(plane, true);
-    usable(plane)
-}
-
-/// Returns the part of the headroom that the running command has no use for yet.
-fn usable(plane: &DataPlane) -> u64 {
-    let (budget, room) = (&plane.dataset.budget, &plane.dataset.command_room);
-    // The margin is for the replicas, which need as many copies, but may have more overhead.
-    let copied = plane.replication.stream.buffered_len() as u64 * copies(plane);
-    let copied = copied + copied / 4;
-    // A third of Lua's part is not allocated, but would count as freed after a garbage collection.
-    let pending = copied + room.lua / 3;
-    // Untouched pages are not resident, and a driver need not measure at all.
-    let unaccounted = budget
-        .size()
-        .saturating_sub(room.keyspace + room.temporary());
-    budget.headroom().saturating_sub(pending).min(unaccounted)
-}
-
-/// Like [`measure`], but first releases free pages if the result is below `wanted`.
+/// Measures the headroom, and first releases free pages if it is below `wanted` bytes.
 pub(super) fn measure_for(plane: &mut DataPlane, wanted: u64) -> u64 {
-    let headroom = measure(plane);
-    if headroom >= wanted {
-        return headroom;
+    check_budget(plane, true);
+    if plane.dataset.command_room.headroom() < wanted {
+        plane.dataset.budget.release_pages();
+        check_budget(plane, true);
     }
-    plane.dataset.budget.release_pages();
-    measure(plane)
+    plane.dataset.command_room.headroom()
 }
 
-/// Returns the bytes of the keys that may give way to the running command.
-fn evictable(plane: &DataPlane) -> u64 {
-    (plane.dataset.budget.pool.evictable()).saturating_sub(plane.dataset.command_room.growth())
-}
-
-/// Returns the growth of the dataset that the node can keep, and load again.
-fn data_max(plane: &DataPlane) -> u64 {
-    let (pool, room) = (&plane.dataset.budget.pool, &plane.dataset.command_room);
-    let ceiling = pool.ceiling(Consumer::Command).unwrap_or(0);
-    (ceiling.saturating_sub(room.overshoot) + evictable(plane)).max(room.data())
-}
-
-/// Returns whether [`stretch`] would succeed without evictions.
+/// Enlarges the room of the running command as far as necessary and possible. Returns whether `need`
+/// then fits, as it always does in a unit that has written. Before that, keys are evicted only for a
+/// command that `writes`.
 #[cold]
-pub(crate) fn has_headroom(plane: &mut DataPlane, need: Shortage) -> bool {
+pub(crate) fn make_room(plane: &mut DataPlane, need: Shortage, writes: bool) -> bool {
+    let has_written = plane.dataset.command_room.has_written();
     let total = need.total() as u64;
-    total < plane.dataset.budget.size()
-        && total <= measure_for(plane, total)
-        && need.stored as u64 <= data_max(plane)
-}
-
-/// Enlarges the room of the running command, script or transaction as far as necessary and possible.
-/// Returns whether `need` then fits.
-#[cold]
-pub(crate) fn stretch(plane: &mut DataPlane, need: Shortage, may_evict: bool) -> bool {
-    let (budget, total) = (&plane.dataset.budget, need.total() as u64);
-    if total >= budget.size() {
-        return false;
+    measure_for(plane, total.saturating_add(margin(plane)));
+    if plane.replication.stream.is_open() && (writes || has_written) {
+        evict_for(plane, need);
     }
-    // Evicting a little early keeps the node out of pressure, but is not worth a snapshot.
-    let wanted = total + 2 * budget.tolerance();
-    let least = if plane.persistence.snapshots.is_writing() {
-        total
-    } else {
-        wanted
-    };
-    let mut headroom = measure_for(plane, wanted);
-    while may_evict
-        && headroom < least
-        && total <= headroom + evictable(plane)
-        && free(plane, wanted - headroom)
-    {
-        let before = core::mem::replace(&mut headroom, measure(plane));
-        if headroom <= before {
-            plane.dataset.command_room.used_keys.end();
-        }
+    if has_written && !plane.dataset.command_room.fits(need) {
+        reclaim(plane, need);
     }
-    let has_written =
-        plane.replication.stream.has_buffered_writes() || plane.dataset.command_room.growth() > 0;
-    if may_evict && has_written && headroom < total {
-        headroom = reclaim(plane, total);
+    if has_written && !plane.dataset.command_room.fits(need) {
+        plane.dataset.command_room.unit = UnitState::Unlimited;
+        update_room(plane);
+        let text = "A script or transaction that has written may exceed maxmemory-rss to finish";
+        plane.clients.warn_rate_limited(text, &mut plane.outbox);
     }
-    // Estimates are rough, so the rest is granted only after another measurement.
-    let (granted, data) = (
-        (total + total / 4).clamp(headroom / 2, headroom),
-        data_max(plane),
-    );
-    (plane.dataset.command_room).stretch(granted, data, &plane.dataset.budget.pool);
-    update_room(plane);
     plane.dataset.command_room.fits(need)
 }
 
-/// Frees memory other than keys, if that can yield `wanted` bytes. Returns the headroom.
-fn reclaim(plane: &mut DataPlane, wanted: u64) -> u64 {
-    let waste = plane.dataset.defrag.avoidable() + plane.keyspace.lazy_free_queue().pending_bytes();
-    let (missing, snapshot) = (
-        wanted.saturating_sub(usable(plane)),
-        plane.keyspace.snapshot_memory() as u64,
-    );
-    let time_left = FREEING_NANOS_MAX.saturating_sub(plane.dataset.command_room.freeing_nanos);
-    if time_left > 0 && (1..=waste + snapshot).contains(&missing) {
-        if missing > waste && plane.persistence.snapshots.is_writing() {
-            CowLimiter::of(plane).give_way();
+/// Returns the bytes to free beyond a need, which keep the node out of pressure.
+const fn margin(plane: &DataPlane) -> u64 {
+    2 * plane.dataset.budget.tolerance()
+}
+
+/// Evicts keys that the running unit has not used, if that can make `need` fit.
+fn evict_for(plane: &mut DataPlane, need: Shortage) {
+    loop {
+        let room = &plane.dataset.command_room;
+        let missing = room.missing(need);
+        let evictable = (plane.dataset.budget.pool.evictable()).saturating_sub(room.growth());
+        if missing == 0 || missing > evictable || !may_evict_unused(plane) {
+            return;
         }
-        let began = plane.telemetry.timing.read().unwrap_or(0);
-        release(plane, wanted, began..began + time_left);
-        check_budget(plane, true);
+        // Each round costs a pass over all keys, so the rounds grow with the unit.
+        let taken = room.growth() + room.script + plane.replication.stream.buffered_len() as u64;
+        let bytes = (missing + margin(plane) + margin(plane).max(taken / 2)).min(evictable);
+        let wanted = room.headroom() + bytes / 4 * 3;
+        let deadline = round_deadline(plane);
+        let size = plane.keyspace.memory_used();
+        evict_unused(plane, bytes, deadline);
+        let evicted = size.saturating_sub(plane.keyspace.memory_used());
+        plane.dataset.command_room.note_eviction(evicted as u64);
+        release(plane, wanted, deadline);
+        if plane.dataset.command_room.missing(need) >= missing {
+            // Further evictions would not help either.
+            return plane.dataset.command_room.used_keys.end();
+        }
     }
-    usable(plane)
 }
 
-/// Evicts keys for at least `bytes`, and releases their pages. Returns `false` if that is not allowed.
-fn free(plane: &mut DataPlane, bytes: u64) -> bool {
-    let (budget, room) = (&plane.dataset.budget, &plane.dataset.command_room);
-    // Each round costs a pass over all keys, so the rounds grow with the script.
-    let step = (2 * budget.tolerance()).max((room.growth() + room.temporary()) / 2);
-    let bytes = (bytes + step).min(evictable(plane));
-    let time_left = FREEING_NANOS_MAX.saturating_sub(room.freeing_nanos);
-    if bytes < budget.tolerance()
-        || time_left == 0
-        || !room.used_keys.is_complete()
-        || !can_evict(plane)
-        || is_in_import_mode(plane)
-        || plane.gate.holds_demotion()
-        || plane.resharding.slot_migrations.is_running()
-    {
-        return false;
-    }
-    let began = plane.telemetry.timing.read().unwrap_or(0);
-    let (before, size) = (measure(plane), plane.keyspace.memory_used());
-    evict_unused(plane, bytes, began + time_left);
-    let evicted = size.saturating_sub(plane.keyspace.memory_used());
-    plane.dataset.command_room.note_eviction(evicted as u64);
-    release(plane, before + bytes / 4 * 3, began..began + time_left);
-    true
+/// Returns whether the running unit may evict keys. A pause for a full buffer does not prevent that,
+/// because the unit goes on writing anyway.
+fn may_evict_unused(plane: &DataPlane) -> bool {
+    plane.dataset.command_room.used_keys.is_complete()
+        && has_evictable_keys(plane)
+        && !is_in_import_mode(plane)
+        && !plane.pause.is_deliberate()
+        && !plane.pause.for_thaw()
+        && !plane.gate.holds_demotion()
 }
 
-/// Releases freed memory, and defragments unless the headroom is then `wanted` bytes. `time` is the
-/// span of the stopwatch for this round of freeing.
-fn release(plane: &mut DataPlane, wanted: u64, time: Range<u64>) {
+/// Frees memory other than keys, if that can make `need` fit.
+fn reclaim(plane: &mut DataPlane, need: Shortage) {
+    let waste = plane.dataset.defrag.avoidable() + plane.keyspace.lazy_free_queue().pending_bytes();
+    let missing = plane.dataset.command_room.missing(need);
+    if missing > waste + plane.keyspace.snapshot_memory() as u64 {
+        return;
+    }
+    if missing > waste && plane.persistence.snapshots.is_writing() {
+        CowLimiter::of(plane).give_way();
+    }
+    let deadline = round_deadline(plane);
+    release(plane, need.total() as u64 + margin(plane), deadline);
+}
+
+/// Returns the reading of the stopwatch at which a round that starts now must end.
+fn round_deadline(plane: &mut DataPlane) -> u64 {
+    plane.telemetry.timing.read().unwrap_or(0) + ROUND_NANOS_MAX
+}
+
+/// Releases freed memory. Unless the headroom is then `wanted` bytes, also defragments until the
+/// stopwatch reaches `deadline`.
+fn release(plane: &mut DataPlane, wanted: u64, deadline: u64) {
     while plane.keyspace.free_some(1024) {}
     if measure_for(plane, u64::MAX) < wanted {
         let timing = &mut plane.telemetry.timing;
-        let has_time = || timing.read() < Some(time.end);
-        plane
-            .dataset
-            .defrag
-            .compact_now(&mut plane.keyspace, has_time);
-        plane.dataset.budget.release_pages();
+        let has_time = || timing.read() < Some(deadline);
+        (plane.dataset.defrag).compact_now(&mut plane.keyspace, has_time);
+        measure_for(plane, u64::MAX);
     }
-    let ended = plane.telemetry.timing.read().unwrap_or(0);
-    plane.dataset.command_room.freeing_nanos += ended.saturating_sub(time.start);
 }
 
 /// Evicts `bytes` of keys, unless the stopwatch reaches `deadline` first.

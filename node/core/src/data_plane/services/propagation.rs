@@ -153,6 +153,9 @@ pub(crate) fn propagate_effects(
 ) {
     let changed = plane.dataset.effects.dirty > 0;
     plane.persistence.dirty += plane.dataset.effects.dirty;
+    if changed && plane.replication.stream.is_open() {
+        plane.dataset.command_room.note_write();
+    }
     check_maxmemory(plane);
     check_budget_after_write(plane, db);
     if plane.keyspace.options().tracks_modification && changed {

@@ -21,6 +21,14 @@ const NO_ROOM: &str = "-OOM The reply does not fit into 'maxmemory-rss'\r\n";
 pub(super) struct Process(Arc<[AtomicU64; 2]>);
 
 impl Process {
+    /// Makes a node measure `resident` percent of 20 MiB.
+    pub(super) fn install(rig: &mut Rig, resident: u64) -> Self {
+        let process = Self::default();
+        rig.plane.set_memory_gauge(Box::new(process.clone()));
+        process.set(rig, resident, 0);
+        process
+    }
+
     /// Sets both as percentages of 20 MiB, and passes a sample to the node.
     pub(super) fn set(&self, rig: &mut Rig, resident: u64, waste: u64) {
         self.0[0].store(20 * MB / 100 * resident + 1, Ordering::Relaxed);
@@ -537,11 +545,6 @@ fn script_has_memory_for_what_it_pops_but_not_for_what_it_repeats() {
     };
     assert_contains(&run("redis.call('exists', unpack(t))"), "not enough memory");
     assert_contains(&run("redis.call('lrange', 'list', 0, -1)"), "too large");
-    let keep = "(function() for i = 1, 30 do t[i] = redis.call('getex', 'a') .. i end end)()";
-    assert_contains(
-        &run(&format!("redis.call('set', 'a', s) and {keep}")),
-        "OOM The command needs more memory",
-    );
     assert_contains(&run("redis.call('lpop', 'list', 23)"), "OOM");
     let pops = "#{redis.call('lpop', 'list', 7), redis.call('lpop', 'list', 7), s:rep(20)}";
     assert_eq!(run(pops), ":3\r\n");

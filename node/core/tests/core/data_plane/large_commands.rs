@@ -2,31 +2,31 @@
 
 use shoal_core::ClientId;
 
-use super::budget::measured;
+use super::budget::{Process, measured};
 use crate::support::net::Net;
 use crate::support::{Rig, assert_contains, bulk, encode, encode_args};
 
-const MB: usize = 1 << 20;
-const STORE: &str = "maxmemory-rss 20mb\n";
-const CACHE: &str = "maxmemory-rss 20mb\nmaxmemory-policy allkeys-lru\n";
-const DATA_LIMIT: usize = 12 * MB;
-const OK: &str = "+OK\r\n";
-const NO_ROOM: &str = "OOM The command needs more memory than 'maxmemory-rss' leaves";
+pub(super) const MB: usize = 1 << 20;
+pub(super) const STORE: &str = "maxmemory-rss 20mb\n";
+pub(super) const CACHE: &str = "maxmemory-rss 20mb\nmaxmemory-policy allkeys-lru\n";
+pub(super) const DATA_LIMIT: usize = 12 * MB;
+pub(super) const OK: &str = "+OK\r\n";
+pub(super) const NO_ROOM: &str = "OOM The command needs more memory than 'maxmemory-rss' leaves";
 
-struct Node {
-    rig: Rig,
-    client: ClientId,
+pub(super) struct Node {
+    pub(super) rig: Rig,
+    pub(super) client: ClientId,
 }
 
 impl Node {
-    fn new(text: &str) -> Self {
+    pub(super) fn new(text: &str) -> Self {
         let (mut rig, [client]) = Rig::standalone(text).with_clients();
         rig.advance_ms(200);
         Self { rig, client }
     }
 
     /// Returns a node just below its data limit, whose first keys `script` has created.
-    fn full(text: &str, script: &str) -> Self {
+    pub(super) fn full(text: &str, script: &str) -> Self {
         let mut node = Self::new(&format!("{text}maxmemory-rss 0\n"));
         assert_eq!(node.eval(script), "$-1\r\n");
         while node.data() < DATA_LIMIT - 50_000 {
@@ -37,16 +37,23 @@ impl Node {
         node
     }
 
-    fn data(&self) -> usize {
+    /// Like [`Self::full`], for a process whose overhead leaves it 5% of the budget as headroom.
+    fn crowded(text: &str, script: &str) -> Self {
+        let mut node = Self::full(text, script);
+        Process::install(&mut node.rig, 93);
+        node
+    }
+
+    pub(super) fn data(&self) -> usize {
         self.rig.plane.keyspace().memory_used()
     }
 
-    fn stat(&mut self, name: &str) -> usize {
+    pub(super) fn stat(&mut self, name: &str) -> usize {
         self.rig.stat(self.client, name) as usize
     }
 
     /// Sends a request, and lets time pass until it has a reply.
-    fn send(&mut self, request: &[u8]) -> String {
+    pub(super) fn send(&mut self, request: &[u8]) -> String {
         let mut reply = self.rig.send(self.client, request);
         for _ in 0..1000 {
             if !reply.is_empty() {
@@ -58,11 +65,11 @@ impl Node {
         reply
     }
 
-    fn ask(&mut self, command: &str) -> String {
+    pub(super) fn ask(&mut self, command: &str) -> String {
         self.send(&encode(command))
     }
 
-    fn eval(&mut self, script: &str) -> String {
+    pub(super) fn eval(&mut self, script: &str) -> String {
         self.send(&encode_args(["EVAL", script, "0"]))
     }
 }
@@ -145,7 +152,7 @@ const VALUES: &str = "redis.call('setrange', 'text', 2e6, 'v') for i = 1, 4e4 do
 
 #[test]
 fn large_results_fail_on_a_full_node_and_small_ones_of_the_same_keys_succeed() {
-    let mut node = Node::full(STORE, VALUES);
+    let mut node = Node::crowded(STORE, VALUES);
     let before = node.data();
     for command in [
         "COPY text to",
@@ -182,8 +189,14 @@ fn large_results_fail_on_a_full_node_and_small_ones_of_the_same_keys_succeed() {
 }
 
 #[test]
+fn read_of_a_full_node_may_use_the_headroom() {
+    let mut node = Node::full(STORE, VALUES);
+    assert!(node.ask("ZUNION 2 a z").starts_with("*40000\r"));
+}
+
+#[test]
 fn read_evicts_no_key_for_its_result() {
-    let mut node = Node::full(CACHE, VALUES);
+    let mut node = Node::crowded(CACHE, VALUES);
     assert_contains(&node.ask("ZUNION 2 a z"), NO_ROOM);
     assert_eq!(node.stat("evicted_keys"), 0);
 }
@@ -221,9 +234,10 @@ fn replica_applies_what_it_has_no_room_for_but_limits_its_own_scripts() {
 }
 
 #[test]
-fn transaction_without_room_for_its_copies_waits_or_has_no_effect() {
-    for (text, reply, len) in [(STORE, NO_ROOM, ":0\r\n"), (CACHE, "*70\r\n", ":70\r\n")] {
-        let mut node = Node::full(&format!("{text}appendonly yes\n"), "");
+fn transaction_without_room_for_its_copies_has_no_effect() {
+    for (resident, reply, len) in [(93, NO_ROOM, ":0\r\n"), (80, "*70\r\n", ":70\r\n")] {
+        let mut node = Node::full(&format!("{STORE}appendonly yes\n"), "");
+        Process::install(&mut node.rig, resident);
         let push = format!("RPUSH list {}", "v".repeat(10_000));
         node.rig.multi(node.client, &[push.as_str(); 70]);
         assert_contains(&node.ask("EXEC"), reply);
@@ -286,28 +300,6 @@ fn small_commands_of_one_transaction_share_its_room() {
     );
     assert_contains(&node.ask("EXEC"), NO_ROOM);
     assert!(node.data() < DATA_LIMIT + 2 * MB, "{}", node.data());
-}
-
-#[test]
-fn runaway_script_stops_within_the_budget() {
-    for (body, error) in [
-        ("t[i] = {i}", "not enough memory"),
-        ("redis.call('set', i, s)", NO_ROOM),
-        ("redis.call('set', 'same', s)", NO_ROOM),
-        ("redis.call('pexpire', 'list', 1e9 + i)", NO_ROOM),
-        ("do return #redis.call('keys', '*') end", "too large"),
-        (
-            "redis.call('lpop', 'list') redis.call('rpush', 'list', s:rep(70), s:rep(70))",
-            NO_ROOM,
-        ),
-    ] {
-        let keys = "redis.call('rpush', 'list', 1) for i = 1, 1e4 do redis.call('set', ('k'):rep(200) .. i, 1) end";
-        let mut node = Node::full(&format!("{STORE}appendonly yes\n"), keys);
-        let script = format!("local t, s = {{}}, ('v'):rep(1000) for i = 1, 2e5 do {body} end");
-        assert_contains(&node.eval(&script), error);
-        assert!(node.data() < DATA_LIMIT + 2 * MB, "{body}");
-        assert_eq!(node.eval("return redis.call('del', 'list')"), ":1\r\n");
-    }
 }
 
 #[test]
@@ -402,13 +394,17 @@ fn loading_fails_at_the_limit_of_the_cache_even_on_an_empty_node() {
 #[test]
 fn variables_of_a_library_cannot_grow_forever() {
     let mut node = Node::full(STORE, "");
-    let library = "#!lua name=l\nlocal t = {} redis.register_function('f', function() t[#t + 1] = ('v'):rep(5e4) .. #t end)";
-    assert_eq!(
-        node.send(&encode_args(["FUNCTION", "LOAD", library])),
-        "$1\r\nl\r\n"
-    );
-    (0..200).for_each(|_| drop(node.ask("FCALL f 0")));
-    assert!(node.stat("used_memory_vm_functions") < 2 * MB);
+    for write in ["", "redis.call('incr', 'runs')"] {
+        let library = format!(
+            "#!lua name=l\nlocal t = {{}} redis.register_function('f', function() {write} \
+             t[#t + 1] = ('v'):rep(5e4) .. #t end)"
+        );
+        let load = encode_args(["FUNCTION", "LOAD", &library]);
+        assert_eq!(node.send(&load), "$1\r\nl\r\n");
+        (0..200).for_each(|_| drop(node.ask("FCALL f 0")));
+        assert!(node.stat("used_memory_vm_functions") < 2 * MB, "{write}");
+        assert_eq!(node.ask("FUNCTION FLUSH"), OK);
+    }
 }
 
 #[test]
@@ -484,7 +480,7 @@ fn long_replies_wait_for_the_end_of_the_pressure() {
 #[test]
 fn consumer_drains_a_large_stream_in_batches_that_fit() {
     let entries = "for i = 1, 9e3 do redis.call('xadd', 'k', i, 'f', ('v'):rep(1e3)) end redis.call('xgroup', 'create', 'k', 'g', 0)";
-    let mut node = Node::full(STORE, entries);
+    let mut node = Node::crowded(STORE, entries);
     let mut count = |command| node.ask(command).matches("\nf\r").count();
     let batches = [(); 40].map(|()| count("XREADGROUP GROUP g c STREAMS k >"));
     assert!(batches[0] < 2000 && batches.iter().sum::<usize>() == 9000);
@@ -577,28 +573,6 @@ fn script_on_a_full_cache_evicts_only_keys_that_it_has_not_used() {
         net.advance_ms(1000);
         assert_eq!(net.ask(0, "DBSIZE"), net.ask(1, "DBSIZE"));
     }
-}
-
-#[test]
-fn script_that_has_written_may_exceed_the_pool() {
-    let mut node = Node::full(&format!("{STORE}appendonly yes\n"), "");
-    let script =
-        "local s = ('v'):rep(1e4) for i = 1, 200 do redis.call('set', i % 100, s) end return 1";
-    assert_eq!(node.eval(script), ":1\r\n");
-}
-
-#[test]
-fn repetition_of_a_script_that_has_run_out_of_room_is_refused_whole() {
-    let mut node = Node::full(STORE, "");
-    let script =
-        "redis.call('incr', 'runs') for i = 1, 500 do redis.call('rpush', 'k', ('v'):rep(1e4)) end";
-    for _ in 0..2 {
-        assert_contains(&node.eval(script), NO_ROOM);
-        node.ask("DEL k");
-        assert_eq!(node.ask("GET runs"), "$1\r\n1\r\n");
-    }
-    node.ask("FLUSHALL");
-    assert_eq!(node.eval(script), "$-1\r\n");
 }
 
 #[test]

@@ -84,3 +84,4 @@ mod valkey_dialect;
 mod waitaof;
 mod wall_clock;
 mod watch;
+mod whole_units;

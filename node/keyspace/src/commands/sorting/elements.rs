@@ -64,7 +64,8 @@ pub(super) fn collect(
     let (access, key) = (ctx.access(), ctx.arg(1));
     let deterministic = request.store.is_some() || ctx.is_scripted();
     let mut elements = Elements {
-        room: ctx.room().total(),
+        // The buffer exists twice while it grows.
+        room: ctx.room().total() / 2,
         ..Elements::default()
     };
     let Some(entry) = ctx.keyspace.read(access, key, ctx.effects) else {
@@ -93,7 +94,7 @@ pub(super) fn collect(
     };
     let stored = request.store.map_or(0, |_| result);
     ctx.room()
-        .admit(stored, elements.extent.memory() + result - stored)?;
+        .admit(stored, 2 * elements.extent.memory() + result - stored)?;
     Ok(elements)
 }
 

@@ -18,7 +18,7 @@ use crate::harness::schedule::{Entry, Incident, Mix, Role, Trigger, consequence,
 use crate::harness::setup::{Caution, Management, Persistence, Policy, Setup};
 use crate::harness::workloads::{
     self, Archived, Backups, Collections, Edits, Filler, Lists, PROXY_USER, Proxied, Scratch,
-    Sizes, Specimens, Tally, Unsharded, Witnesses, Workloads,
+    Sizes, Specimens, Tally, Units, Unsharded, Witnesses, Workloads,
 };
 
 const GRACE: Duration = Duration::from_secs(1);
@@ -40,6 +40,7 @@ const GRACE: Duration = Duration::from_secs(1);
 /// - Every acknowledged write is served, unless [an event excuses its loss](crate#lost-writes).
 /// - With persistence, such a write always has a file once it has had one.
 /// - Without a fault, no node sets data aside.
+/// - A full node applies every script and transaction whole, or not at all.
 /// - No plan of the autopilot or of a lifecycle command fills a primary, or makes it evict keys.
 /// - Every key is in the slot that the last layout of the databases gives it.
 /// - Each slot that is restored from a continuous archive has a state of the second before the
@@ -330,6 +331,7 @@ fn start_workloads(
     }
     if is_full {
         all.push(Box::new(Filler::new(draw)));
+        all.push(Box::new(Units::new(draw)));
     }
     if let Some(db) = cluster.setup.scratch_db.filter(|_| is_busy) {
         all.push(Box::new(Scratch::new(db)));

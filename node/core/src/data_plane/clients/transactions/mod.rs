@@ -13,7 +13,7 @@ use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes}
 use shoal_slots::{Slot, UnixMillis};
 
 use super::{Clients, Flags, Session};
-use crate::data_plane::base::{Call, Flow, OwnedRequest};
+use crate::data_plane::base::{Call, Flow, OwnedRequest, UnitState};
 use watch::WatchedKey;
 
 pub(crate) use watch::{WatchedKeys, unwatch};
@@ -46,8 +46,8 @@ pub(crate) struct Transaction {
     missing: CommandFlags,
     /// Whether a command could not be queued, which makes `EXEC` fail.
     pub(crate) failed: bool,
-    /// Whether a command had no room in the memory budget before the transaction was split.
-    pub(crate) lacked_room: bool,
+    /// The state in which the transaction was split.
+    pub(crate) state: UnitState,
     /// Whether the failure is that `maxmemory-rss` had no room for the queue.
     pub(crate) is_abandoned: bool,
     /// Whether a watched key was modified, which makes `EXEC` return null.

@@ -6,16 +6,18 @@ use shoal_script::{Run, ScriptFlags, sha1_hex};
 use smallvec::SmallVec;
 
 use super::busy::{Suspended, begin_script};
-use super::host::{Restrictions, State};
+use super::host::{Restart, Restrictions, State};
 use super::meter::{self, Vm};
 use super::reach::Reach;
 use super::{NO_SCRIPTING, Running, Sha, sha_of, trim_cache};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, ClientId, Flow, parse_i64};
 use crate::data_plane::clients::Flags;
+use crate::data_plane::dataset::command_room::NO_ROOM;
 use crate::data_plane::dataset::evict::EvictResult;
 use crate::data_plane::execution::Admission;
 use crate::data_plane::replication::sync::RUNS_SCRIPT;
+use crate::data_plane::services::command_room::Retry;
 use crate::data_plane::services::{StateChecks, evict_keys};
 
 const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
@@ -163,7 +165,7 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
     if !call.client.is_replay() {
         // No key may be evicted in the middle of a transaction.
         out_of_memory = match plane.replication.stream.is_open() {
-            true => plane.dataset.evictor.has_failed,
+            true => plane.dataset.evictor.has_failed && !plane.dataset.command_room.has_written(),
             false => plane.dataset.evictor.is_over() && evict_keys(plane) == EvictResult::Failed,
         };
         let caller = plane.clients.flags_of(call.client);
@@ -206,10 +208,19 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
         Code::Function(name, _) => (Vm::Functions, name),
     };
     let is_replay = call.client.is_replay();
-    if !is_replay && meter::must_wait(plane, name, &args, !restrictions.may_only_read()) {
-        return Admission::of(plane).postpone(call.client, call.spec);
+    if !is_replay {
+        match meter::admit(plane, &args, !restrictions.may_only_read()) {
+            Retry::Now => {}
+            Retry::AfterWait => return Admission::of(plane).postpone(call.client, call.spec),
+            Retry::Never => return plane.clients.error(call.client, NO_ROOM),
+        }
     }
+    let opens_unit = !is_replay && !plane.replication.stream.is_open();
     let mut state = State::new(call.client, restrictions, saved_db);
+    // A function may have changed its library's variables, and so cannot run again after a wait.
+    if vm == Vm::Eval && opens_unit && !plane.dataset.budget.is_relaxed() {
+        state.restart = Restart::Possible;
+    }
     state.reach = Reach::begin(plane, call, (saved_flags, saved_db), &restrictions, keys);
     let run = Run {
         keys,
@@ -238,13 +249,15 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
             state,
             saved_flags,
             saved_db,
-            opens_unit: !call.client.is_replay() && !plane.replication.stream.is_open(),
+            opens_unit,
             offset: plane.replication.primary.offset(),
             now: call.now,
             reply_limit: usize::MAX,
         },
     );
-    meter::note_call(plane, name, &args);
+    if flow == Flow::Hold && plane.dataset.command_room.is_waiting() {
+        return Admission::of(plane).postpone(call.client, call.spec);
+    }
     if let Some(running) = &mut plane.executor.scripts.running {
         let libraries = &plane.dataset.functions.libraries;
         let name = match code {

@@ -22,7 +22,6 @@ use super::slice::Slice;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, MAY_WRITE, Request, SlowPath};
 use crate::data_plane::clients::acl::Permissions;
-use crate::data_plane::clients::eviction::LONG_REPLY;
 use crate::data_plane::clients::replies::reply_limit::REPLY_TOO_LARGE;
 use crate::data_plane::clients::{Blocked, Flags, Notifier};
 use crate::data_plane::dataset::command_room::NO_ROOM;
@@ -33,6 +32,8 @@ use crate::data_plane::execution::run::{after_handler, reads_all_keys, run_neste
 use crate::data_plane::execution::{Recorder, only_key};
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::replication::stream::Destinations;
+use crate::data_plane::services::command_room::{needed_room, wait_for};
+use crate::data_plane::services::headroom::make_room;
 use crate::data_plane::services::{
     Placed, Router, StateChecks, apply_import_mode, kind_of, reconcile_clients,
 };
@@ -79,7 +80,8 @@ impl Restrictions {
 /// Whether a script can be abandoned and run again later, because it has had no effects yet.
 ///
 /// A running script cannot wait, since no other command may run meanwhile. Restarting lets other
-/// clients run while a snapshot saves a large value that the script modifies but did not declare.
+/// clients run while a snapshot saves a large value that the script modifies but did not declare,
+/// or until the script has the memory for a reply.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Restart {
     Impossible,
@@ -192,7 +194,6 @@ impl<'a> Host<'a> {
         }
         (self.plane.dataset.command_room.used_keys).add_command(&self.plane.keyspace, spec, args);
         if !meter::admits(self.plane, spec, call.encoded.len(), self.state.wrote) {
-            self.plane.dataset.command_room.has_refused = true;
             return Err(format!("-{NO_ROOM}").into());
         }
         if spec.flags.contains(CommandFlags::WRITE) {
@@ -320,7 +321,6 @@ impl<'a> Host<'a> {
         run: KeyspaceHandler,
         call: &HostCall<'_>,
         slot: Option<Slot>,
-        had_written: bool,
         reply: &mut Vec<u8>,
     ) {
         let plane = &mut *self.plane;
@@ -359,14 +359,14 @@ impl<'a> Host<'a> {
         plane.keyspace.set_no_touch(untouched);
         apply_import_mode(plane, self.state.client, spec);
         let is_write = spec.flags.contains(CommandFlags::WRITE);
-        let limit = (plane.clients.reply_limits).of_script_call(flags, &plane.keyspace);
+        let limit = self.reply_limit(flags);
+        let plane = &mut *self.plane;
         let room = if is_write {
             usize::MAX
         } else {
             meter::reply_max(plane)
         };
         let limit = limit.min(room);
-        let size = plane.keyspace.database_memory(self.state.db);
         run(&mut Ctx {
             keyspace: &mut plane.keyspace,
             args: call.args,
@@ -382,17 +382,9 @@ impl<'a> Host<'a> {
             blocking: Blocking::Scripted,
             effects: &mut plane.dataset.effects,
         });
-        // The length of an incomplete reply is unknown, so each attempt doubles the limit.
-        let longer = (limit == room && reply.len() > limit).then(|| Shortage::new(0, 4 * limit));
-        if let Some(need) = plane.keyspace.needed_room().or(longer) {
-            if meter::find_room(plane, spec, need, had_written) {
-                plane.keyspace.end_command();
-                *reply = Vec::new();
-                return self.run_on_keyspace(spec, run, call, slot, had_written, reply);
-            }
-            plane.dataset.command_room.has_refused = true;
-        }
-        let mut removed = 0;
+        // The length of an incomplete reply is unknown, so each attempt raises the limit by half.
+        let longer = (limit == room && reply.len() > limit).then(|| Shortage::new(0, 3 * limit));
+        let mut shortage = needed_room(plane).or(longer);
         if reply.len() > limit {
             *reply = Vec::new();
             let text = if limit == room {
@@ -401,12 +393,24 @@ impl<'a> Host<'a> {
                 REPLY_TOO_LARGE
             };
             ReplyWriter::new(reply, call.version).error(text);
-        } else if is_write && reply.len() > LONG_REPLY {
-            let freed = size.saturating_sub(plane.keyspace.database_memory(self.state.db));
-            // Numbers take much less memory in the keyspace than in a reply.
-            removed = reply.len().clamp(freed, 4 * freed);
         }
-        meter::note_reply(plane, reply.len(), removed);
+        if let Some(need) = shortage
+            && make_room(plane, need, is_write)
+        {
+            plane.keyspace.end_command();
+            reply.clear();
+            return self.run_on_keyspace(spec, run, call, slot, reply);
+        }
+        if plane.dataset.effects.dirty > 0 {
+            plane.dataset.command_room.note_write();
+        }
+        shortage = shortage.or(meter::note_reply(plane, reply));
+        if let Some(need) = shortage
+            && self.state.restart == Restart::Possible
+            && wait_for(plane, need, false)
+        {
+            self.state.restart = Restart::Required;
+        }
         // An export must see every change to a value that it is sending.
         if !call.to_replicas && !call.to_log && !plane.resharding.slot_migrations.has_exports() {
             plane.dataset.effects.propagation = Propagation::Nothing;
@@ -442,6 +446,19 @@ impl<'a> Host<'a> {
         } else if let Some(nanos) = estimate {
             plane.telemetry.timing.count_estimated(spec, nanos, failed);
         }
+    }
+
+    /// Returns the length above which the reply of a call fails, whatever memory is free.
+    fn reply_limit(&self, flags: Flags) -> usize {
+        let plane = &*self.plane;
+        let limits = &plane.clients.reply_limits;
+        if plane.dataset.command_room.has_written()
+            && let Some(caller) = plane.clients.get(self.state.client)
+        {
+            let dataset = plane.keyspace.memory_used().saturating_mul(2);
+            return limits.without_budget(caller).saturating_add(dataset);
+        }
+        limits.of_script_call(flags, &plane.keyspace)
     }
 
     #[inline(never)]
@@ -549,7 +566,6 @@ impl ScriptHost for Host<'_> {
                 return Err(self.refuse(None, text));
             }
         };
-        let had_written = self.state.wrote;
         let slot = match self.check(spec, call) {
             Ok(slot) => slot,
             Err(text) => return Err(self.refuse(Some(spec), &text)),
@@ -565,10 +581,12 @@ impl ScriptHost for Host<'_> {
         feed_monitors(self.plane, source, true, spec, call.args);
         let start = reply.len();
         match spec.handler {
-            Handler::Keyspace(run) => {
-                self.run_on_keyspace(spec, run, call, slot, had_written, reply)
-            }
+            Handler::Keyspace(run) => self.run_on_keyspace(spec, run, call, slot, reply),
             _ => self.run_server_command(spec, call, reply),
+        }
+        if self.state.restart == Restart::Required {
+            reply.truncate(start);
+            return Err(Refused::new(RESTARTING));
         }
         self.plane.telemetry.stats.commands += 1;
         if let Some([b'-', text @ ..]) = reply.get(start..) {

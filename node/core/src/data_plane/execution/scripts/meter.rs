@@ -1,43 +1,41 @@
 //! Keeps a running script within the [room](crate::data_plane::dataset::command_room) of a command.
 //!
 //! Lua's heap, the reply of the current call, the buffered writes and the new data share that room.
-//! A script that has written must not stop, so it then takes the
-//! [headroom](crate::data_plane::services::headroom) as well.
+//! A script fails for lack of it only until it has changed data. From then on, its measurements only
+//! make the node [free memory](crate::data_plane::services::headroom).
 
 use shoal_keyspace::Shortage;
 use shoal_keyspace::command::{CommandFlags, CommandSpec};
 
 use super::overdraft::Overdraft;
-use super::setbacks::{Setbacks, fingerprint};
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{Consumer, MAY_WRITE};
+use crate::data_plane::base::{Consumer, MAY_WRITE, parse_i64};
 use crate::data_plane::dataset::command_room::GROWTH_MIN;
-use crate::data_plane::services::budget::check_budget;
+use crate::data_plane::services::budget::{can_evict, check_budget};
 use crate::data_plane::services::command_room::{
-    is_eviction_behind, unit_copies, update_room, wait_for_room,
+    Retry, is_refusal, note_refusal, propagation_memory, seek_room, update_room, wait_for,
 };
-use crate::data_plane::services::headroom::{begin_using_keys, has_headroom, stretch};
+use crate::data_plane::services::headroom::{begin_using_keys, make_room};
 
 /// The bytes of requests and replies after which a script's memory is measured again.
 const MEASURING_STEP: usize = 16 * 1024;
 /// The bytes by which Lua's heap may grow in any budget.
 const HEAP_MIN: u64 = 1 << 20;
 /// Lua's limit is a multiple of this, so that it seldom changes between runs.
-const LIMIT_STEP: u64 = 256 * 1024;
-/// The memory that data may take as Lua values, relative to its memory in the keyspace or a source.
+const LIMIT_STEP: usize = 256 * 1024;
+/// The memory that a library may take in Lua's heap, relative to its source.
 const LUA_BYTES_PER_BYTE: u64 = 8;
+/// The memory of a string in a Lua table, besides its text.
+const LUA_ELEMENT_BYTES: usize = 64;
 
 /// The memory of the running script, in bytes.
 #[derive(Debug, Default)]
 pub(super) struct Meter {
-    /// `None` if no script runs, or it has no limit.
+    /// `None` if no script runs, or it has no budget.
     run: Option<Run>,
     /// The limit of the Lua state of `EVAL`, which stays in place between runs. Zero is no limit.
     eval_limit: usize,
     overdraft: Overdraft,
-    setbacks: Setbacks,
-    /// Whether the script is expected to run out of room, and so must not begin to write.
-    is_doomed: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -45,14 +43,10 @@ struct Run {
     vm: Vm,
     /// The size of Lua's heap at the start.
     heap: u64,
+    /// A bound on Lua's heap besides the room, or `None` once its allocations must not fail.
+    heap_max: Option<u64>,
     /// The requests and replies since the last measurement.
     traffic: usize,
-    /// The data that large replies have removed from the keyspace.
-    removed: u64,
-    /// Whether the last measurement has left Lua too little room.
-    is_starved: bool,
-    /// The length of the longest write so far, or zero before the first.
-    longest_write: usize,
 }
 
 /// One of the two Lua states.
@@ -82,7 +76,9 @@ impl Vm {
     }
 
     fn limit(self, plane: &mut DataPlane, bytes: u64) {
-        let bytes = usize::try_from(bytes.next_multiple_of(LIMIT_STEP)).unwrap_or(0);
+        let bytes = usize::try_from(bytes).ok();
+        let bytes = bytes.and_then(|bytes| bytes.checked_next_multiple_of(LIMIT_STEP));
+        let bytes = bytes.unwrap_or(usize::MAX);
         let scripting = &mut plane.executor.scripts;
         if self == Self::Functions {
             plane.dataset.functions.libraries.limit_memory(bytes);
@@ -100,41 +96,36 @@ fn heap_for(room: u64) -> u64 {
 
 /// Returns the bytes by which Lua's heap may grow, unless there is no limit.
 pub(super) fn heap_room(plane: &DataPlane, is_replay: bool) -> Option<u64> {
-    (plane.dataset.budget.size() > 0 && !is_replay)
-        .then(|| heap_for(plane.dataset.command_room.total()))
+    let room = &plane.dataset.command_room;
+    (plane.dataset.budget.size() > 0 && !is_replay && !room.has_written())
+        .then(|| heap_for(room.total()))
 }
 
-/// Returns `true` if the script `name` must be postponed until it has room to store its arguments, or
-/// more room than at its last failure. It could not wait once it runs.
+/// Returns when a script with these arguments may start. It could not wait once it has written.
 #[inline]
-pub(super) fn must_wait(plane: &mut DataPlane, name: &[u8], args: &[&[u8]], writes: bool) -> bool {
+pub(super) fn admit(plane: &mut DataPlane, args: &[&[u8]], writes: bool) -> Retry {
     if plane.dataset.budget.size() == 0 {
-        return false;
+        return Retry::Now;
     }
-    let (meter, now) = (&mut plane.executor.scripts.meter, plane.outbox.now.instant);
-    let known = meter
-        .setbacks
-        .begin(now, || fingerprint(&plane.keyspace, name, args));
-    meter.is_doomed = false;
-    let (len, copies) = (
-        args.iter().map(|it| it.len()).sum::<usize>(),
-        unit_copies(plane) as usize,
-    );
-    // An argument is copied for Lua, into its heap, into a command, and into the keyspace.
-    let need = known.unwrap_or(Shortage::new(0, len * (5 + copies)));
-    if !plane.dataset.command_room.fits(need) {
-        if wait_for_room(plane, need.total() as u64, writes) {
-            return true;
+    // An argument is copied into Lua's heap, and maybe into a command and into the keyspace.
+    let len: usize = args.iter().map(|arg| arg.len()).sum();
+    let need = match writes {
+        true => Shortage::new(0, 3 * len + propagation_memory(plane, len)),
+        false => Shortage::new(0, len / 2 * 3),
+    };
+    let room = &plane.dataset.command_room;
+    if !room.fits(need) {
+        return seek_room(plane, need, writes);
+    }
+    // Scripts must not outrun the eviction of a cache.
+    if writes && room.overshoot > room.data() && !plane.replication.stream.is_open() {
+        let half = plane.dataset.budget.pool.data_room() / 2;
+        let need = Shortage::new(half as usize, 0);
+        if can_evict(plane) && !room.fits(need) && wait_for(plane, need, false) {
+            return Retry::AfterWait;
         }
-        let least = known.unwrap_or(Shortage::new(0, len * (3 + copies)));
-        plane.executor.scripts.meter.is_doomed =
-            !plane.replication.stream.is_open() && !has_headroom(plane, least);
-        return false;
     }
-    writes && is_eviction_behind(plane) && {
-        let limit = plane.dataset.budget.pool.limit(Consumer::Command);
-        wait_for_room(plane, limit.unwrap_or(0) / 4 * 3, false)
-    }
+    Retry::Now
 }
 
 /// Records the declared keys of a script that is about to start.
@@ -146,93 +137,33 @@ pub(super) fn note_keys(plane: &mut DataPlane, keys: &[&[u8]]) {
     }
 }
 
-/// Identifies a call after its first time slice, if it has run out of room or still may.
-#[inline]
-pub(super) fn note_call(plane: &mut DataPlane, name: &[u8], args: &[&[u8]]) {
-    let meter = &mut plane.executor.scripts.meter;
-    if meter.run.is_some() || meter.setbacks.has_failed() {
-        let call = fingerprint(&plane.keyspace, name, args);
-        meter.setbacks.identify(call, plane.outbox.now.instant);
-    }
-}
-
-/// Tries to enlarge the room for a command of the script. `has_written` excludes that command.
-#[cold]
-pub(super) fn find_room(
-    plane: &mut DataPlane,
-    spec: &CommandSpec,
-    need: Shortage,
-    has_written: bool,
-) -> bool {
-    let room = &plane.dataset.command_room;
-    let has_written = has_written || plane.replication.stream.has_buffered_writes();
-    // Before any write, a refusal does no harm, and is better than a start with little room left.
-    let is_promising = spec.flags.contains(CommandFlags::WRITE)
-        && (room.used_keys.is_complete() || need.reply > 0);
-    if !(has_written || is_promising) || room.fits(need) {
-        return false;
-    }
-    if stretch(plane, need, true) {
-        return true;
-    }
-    note_setback(plane, need.stored);
-    false
-}
-
-/// Notices that a script has ended with `reply`, which may be an error of Lua's allocator.
+/// Notices that a script has ended with `reply`, so that its transaction stops after a refusal.
 #[inline]
 pub(super) fn note_result(plane: &mut DataPlane, reply: &[u8]) {
-    if reply.first() == Some(&b'-')
-        && plane
-            .executor
-            .scripts
-            .meter
-            .run
-            .is_some_and(|it| it.is_starved)
-    {
-        note_setback(plane, 0);
-    }
-}
-
-/// Assumes that a script which has added data needs twice what it has got, and `stored` more bytes.
-#[cold]
-fn note_setback(plane: &mut DataPlane, stored: usize) {
-    let room = &plane.dataset.command_room;
-    if room.growth() > GROWTH_MIN {
-        let [growth, temporary] = [room.growth(), room.temporary()].map(|it| 2 * it as usize);
-        let need = Shortage::new(growth.saturating_add(stored), temporary);
-        (plane.executor.scripts.meter.setbacks).fail(need, plane.outbox.now.instant);
+    if is_refusal(reply) {
+        note_refusal(plane);
     }
 }
 
 /// Limits the script `name`, which is about to start. `is_full` is whether eviction has failed.
 #[inline]
 pub(super) fn begin(plane: &mut DataPlane, vm: Vm, name: &[u8], is_replay: bool, is_full: bool) {
-    let Some(room) = heap_room(plane, is_replay) else {
+    if plane.dataset.budget.size() == 0 || is_replay {
         return Vm::Eval.limit(plane, 0);
-    };
-    let mut heap = vm.heap(plane);
-    if vm == Vm::Functions
-        && let Some(max) = plane
-            .dataset
-            .budget
-            .pool
-            .lasting_limit()
-            .filter(|it| heap > *it)
-    {
-        // A function can keep data in its library's variables, which must not add up forever.
-        let sources = plane.dataset.functions.libraries.cache_memory() as u64;
-        heap = heap.min(max + sources * LUA_BYTES_PER_BYTE);
     }
-    vm.limit(plane, heap + room);
+    let heap = vm.heap(plane);
+    let heap_max = match vm {
+        Vm::Eval => u64::MAX,
+        Vm::Functions => functions_heap_max(plane, heap),
+    };
+    let limit = heap_room(plane, is_replay).map(|room| heap_max.min(heap + room));
+    vm.limit(plane, limit.unwrap_or(u64::MAX));
     let meter = &mut plane.executor.scripts.meter;
     meter.run = Some(Run {
         vm,
         heap,
+        heap_max: limit.and(Some(heap_max)),
         traffic: 0,
-        removed: 0,
-        is_starved: false,
-        longest_write: 0,
     });
     if is_full {
         // Overhead can fill the budget, or lower the data limit, before the keys reach its usual value.
@@ -249,6 +180,18 @@ pub(super) fn begin(plane: &mut DataPlane, vm: Vm, name: &[u8], is_replay: bool,
     }
 }
 
+/// Returns the size that the heap of the functions may reach, given its size `heap` before a call. A
+/// function can keep data in its library's variables, which must not add up forever.
+fn functions_heap_max(plane: &DataPlane, heap: u64) -> u64 {
+    let pool = &plane.dataset.budget.pool;
+    let sources = plane.dataset.functions.libraries.cache_memory() as u64;
+    let kept_max = pool.lasting_limit().unwrap_or(0) + sources * LUA_BYTES_PER_BYTE;
+    match heap > kept_max {
+        true => kept_max + heap_for(pool.room(Consumer::Command)),
+        false => u64::MAX,
+    }
+}
+
 #[inline]
 pub(super) fn end(plane: &mut DataPlane) {
     let meter = &mut plane.executor.scripts.meter;
@@ -259,34 +202,34 @@ pub(super) fn end(plane: &mut DataPlane) {
     if run.vm == Vm::Functions {
         run.vm.limit(plane, 0);
     }
-    if core::mem::take(&mut plane.dataset.command_room.lua) > 0 {
+    if core::mem::take(&mut plane.dataset.command_room.script) > 0 {
         update_room(plane);
     }
 }
 
-/// Returns whether the script has room for a command of `len` bytes.
+/// Returns whether the script may call a command of `len` bytes. `has_called_write` is whether it
+/// has called a write before, even one that has changed nothing.
 #[inline]
 pub(super) fn admits(
     plane: &mut DataPlane,
     spec: &'static CommandSpec,
     len: usize,
-    has_written: bool,
+    has_called_write: bool,
 ) -> bool {
     let Some(run) = &mut plane.executor.scripts.meter.run else {
         return true;
     };
     run.traffic += len;
-    let removed = run.removed;
     if run.traffic >= MEASURING_STEP {
         measure(plane, 0);
     }
     if !spec.flags.intersects(MAY_WRITE) {
         return true;
     }
-    let (room, len) = (&plane.dataset.command_room, len as u64);
-    let is_first = !has_written && spec.flags.contains(CommandFlags::WRITE);
-    let meter = &mut plane.executor.scripts.meter;
-    if is_first && (meter.is_doomed || !meter.overdraft.admits(spec.name, room.data())) {
+    let room = &plane.dataset.command_room;
+    let is_first = !has_called_write && spec.flags.contains(CommandFlags::WRITE);
+    let overdraft = &mut plane.executor.scripts.meter.overdraft;
+    if is_first && !room.has_written() && !overdraft.admits(spec.name, room.data()) {
         return false;
     }
     let stored = if spec.flags.contains(CommandFlags::DENYOOM) {
@@ -294,18 +237,8 @@ pub(super) fn admits(
     } else {
         0
     };
-    let is_small = plane.replication.stream.buffered_len() as u64 + len <= GROWTH_MIN + removed;
-    let need = Shortage::new(stored as usize, (len * (1 + unit_copies(plane))) as usize);
-    let has_room = (is_small && stored <= room.data())
-        || room.fits(need)
-        || find_room(plane, spec, need, has_written);
-    if let Some(run) = &mut plane.executor.scripts.meter.run
-        && has_room
-        && spec.flags.contains(CommandFlags::WRITE)
-    {
-        run.longest_write = run.longest_write.max(len as usize);
-    }
-    has_room
+    let need = Shortage::new(stored, len + propagation_memory(plane, len));
+    room.fits(need) || make_room(plane, need, true)
 }
 
 /// Returns the length of the longest reply that fits beside its copy in Lua's heap.
@@ -316,63 +249,67 @@ pub(super) fn reply_max(plane: &DataPlane) -> usize {
     run.and(usize::try_from(max).ok()).unwrap_or(usize::MAX)
 }
 
-/// Accounts for a reply of `len` bytes, which holds `removed` bytes of data that no key has anymore.
-/// The script must not fail for lack of memory for those.
+/// Accounts for a command that has returned `reply`. The result is the memory that Lua lacks to
+/// read that reply, if any.
 #[inline]
-pub(super) fn note_reply(plane: &mut DataPlane, len: usize, removed: usize) {
-    if let Some(run) = &mut plane.executor.scripts.meter.run {
-        run.removed = (run.removed + removed as u64).min(plane.dataset.budget.size());
-        run.traffic += len;
-        let is_large = len.max(run.longest_write) >= MEASURING_STEP;
-        if removed > 0 {
-            // The script may store as much again.
-            check_budget(plane, false);
-        }
-        if is_large {
-            measure(plane, len);
-        }
+pub(super) fn note_reply(plane: &mut DataPlane, reply: &[u8]) -> Option<Shortage> {
+    let run = plane.executor.scripts.meter.run.as_mut()?;
+    run.traffic += reply.len();
+    if plane.dataset.command_room.has_written() && run.heap_max.take().is_some() {
+        let vm = run.vm;
+        vm.limit(plane, u64::MAX);
+    }
+    if reply.len() < MEASURING_STEP {
+        return None;
+    }
+    let values = reply.len() + LUA_ELEMENT_BYTES * element_count(reply);
+    let need = Shortage::new(0, values / 2 * 3);
+    let fits = measure_with(plane, reply.len(), need);
+    (!fits).then(|| Shortage::new(0, need.total() + reply.len()))
+}
+
+/// Returns the number of values at the top level of a reply.
+fn element_count(reply: &[u8]) -> usize {
+    let header = reply
+        .split(|byte| *byte == b'\r')
+        .next()
+        .unwrap_or_default();
+    let count = header.get(1..).and_then(parse_i64).unwrap_or(0);
+    let count = usize::try_from(count).unwrap_or(0);
+    match header.first() {
+        Some(b'*' | b'~') => count,
+        Some(b'%') => 2 * count,
+        _ => 0,
     }
 }
 
-/// Updates the room, and lets Lua have what a pending reply of `reply_len` bytes leaves of it.
+/// Updates the room and Lua's limit. `reply_len` is the length of a reply that Lua has yet to read.
 #[cold]
 pub(super) fn measure(plane: &mut DataPlane, reply_len: usize) {
-    let Some(run) = &mut plane.executor.scripts.meter.run else {
-        return;
-    };
-    run.traffic = reply_len;
-    let longest_write = run.longest_write;
-    let (vm, exempt) = (run.vm, run.heap + run.removed * LUA_BYTES_PER_BYTE);
-    let lua = vm.heap(plane).saturating_sub(exempt) / 2 * 3;
-    if longest_write > 0 {
-        // Building a string leaves several times its length as garbage.
-        let next = (longest_write * LUA_BYTES_PER_BYTE as usize)
-            .min(4 * plane.dataset.budget.tolerance() as usize);
-        keep_room_for_lua(plane, lua, 3 * reply_len + next);
-    }
-    plane.dataset.command_room.lua = 0;
-    update_room(plane);
-    let room = plane
-        .dataset
-        .command_room
-        .total()
-        .saturating_sub(reply_len as u64);
-    vm.limit(plane, exempt + heap_for(room));
-    plane.dataset.command_room.lua = lua;
-    update_room(plane);
+    measure_with(plane, reply_len, Shortage::default());
 }
 
-/// Keeps room for a heap of `lua` bytes to double, as it does between two garbage collections, and for
-/// the `next` bytes. An allocation that fails in Lua cannot be repeated.
-fn keep_room_for_lua(plane: &mut DataPlane, lua: u64, next: usize) {
-    plane.dataset.command_room.lua = lua;
-    update_room(plane);
-    let room = &plane.dataset.command_room;
-    let need = Shortage::new(0, (lua + HEAP_MIN / 2) as usize + next);
-    // Keys pay for the writes of a script, but not for a table that grows without end.
-    let may_evict = room.growth() + room.temporary() + 2 * next as u64 > 2 * lua;
-    let is_starved = !room.fits(need) && !stretch(plane, need, may_evict);
-    if let Some(run) = &mut plane.executor.scripts.meter.run {
-        run.is_starved = is_starved;
+/// Like [`measure`], and returns whether `next` more bytes fit.
+#[cold]
+fn measure_with(plane: &mut DataPlane, reply_len: usize, next: Shortage) -> bool {
+    let Some(run) = &mut plane.executor.scripts.meter.run else {
+        return true;
+    };
+    run.traffic = reply_len;
+    let run = *run;
+    let growth = run.vm.heap(plane).saturating_sub(run.heap);
+    plane.dataset.command_room.script = growth + reply_len as u64;
+    check_budget(plane, false);
+    // The heap doubles between two garbage collections.
+    let need = Shortage::new(0, next.total() + (growth + GROWTH_MIN) as usize);
+    if !plane.dataset.command_room.fits(need) {
+        make_room(plane, need, false);
     }
+    let room = &plane.dataset.command_room;
+    let fits = room.fits(next);
+    if let Some(heap_max) = run.heap_max {
+        let limit = run.heap + heap_for(room.total().saturating_add(growth));
+        run.vm.limit(plane, limit.min(heap_max));
+    }
+    fits
 }

@@ -15,7 +15,6 @@ mod meter;
 mod overdraft;
 mod reach;
 pub(crate) mod replay;
-mod setbacks;
 mod slice;
 
 use shoal_config::{Config, REDIS_VERSION, options};

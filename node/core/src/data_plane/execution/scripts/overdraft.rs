@@ -4,6 +4,8 @@
 //! that begins with a deletion could thus grow the dataset forever. Its next command cannot tell it
 //! from a consumer of a queue, which pops a job and then records it, but its past runs can.
 
+use crate::data_plane::dataset::command_room::GROWTH_MIN;
+
 /// The number of scripts with an account of their own. Further ones share an account per command.
 const NAMED_MAX: usize = 32;
 /// The bytes that a script may always owe.
@@ -46,7 +48,9 @@ impl Overdraft {
         };
         debtor.1 = command;
         let debt_of = |debtor: &Debtor| self.debts.iter().find(|(it, _)| it == debtor);
-        if self.debts.len() >= NAMED_MAX && debt_of(debtor).is_none() {
+        // Otherwise each of many different scripts could add the data of one run.
+        let is_shared = self.debts.len() >= NAMED_MAX || room <= GROWTH_MIN;
+        if is_shared && debt_of(debtor).is_none() {
             debtor.0.clear();
         }
         debt_of(debtor).is_none_or(|(_, debt)| *debt <= DEBT_MIN.max(room / 4))
