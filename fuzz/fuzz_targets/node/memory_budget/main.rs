@@ -52,7 +52,7 @@ const VALUE_LEN: u64 = BUDGET / 64;
 const SLACK: u64 = VALUE_LEN * 5 / 2;
 /// The interval at which a server samples its allocator.
 const TICK: Duration = Duration::from_millis(100);
-/// Covers the five seconds after which a waiting write fails, and the reliefs before them.
+/// Covers the three seconds after which a waiting write fails, and the reliefs before them.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 const TIME_MAX: Duration = Duration::from_secs(60);
 const POLICIES: [&str; 4] = [

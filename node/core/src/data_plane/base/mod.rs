@@ -53,7 +53,7 @@ pub(crate) use outbox::Outbox;
 pub(crate) use pacer::Pacer;
 pub(crate) use paths::{path_in, path_of, rdb_path};
 pub(crate) use pieces::Pieces;
-pub(crate) use pool::{Capacity, Consumer, Pool, share};
+pub(crate) use pool::{Capacity, Consumer, Pool, pool_min, share};
 pub(crate) use redaction::Redaction;
 pub(crate) use reply::{Outcome, Reply, ReplyWriterExt};
 pub(crate) use request::{MAY_WRITE, OwnedRequest, Request, encoded_len};

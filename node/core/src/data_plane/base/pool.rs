@@ -62,10 +62,20 @@ impl Capacity {
     }
 
     /// Returns the part of a consumer's `share` of the pool that overhead leaves. It stays above
-    /// 4/9 of `base`, so that a small node's varying overhead does not move it.
+    /// [`pool_min`], so that a small node's varying overhead does not move it.
     fn backed(self, share: u64, unused: u64) -> u64 {
-        share.min(self.shared(unused).max(self.base / 9 * 4))
+        share.min(self.shared(unused).max(pool_min(self.base)))
     }
+}
+
+/// A consumer's request to hold more than its share.
+#[derive(Clone, Copy, Debug)]
+struct Claim {
+    consumer: Consumer,
+    /// The part of the data limit that is set aside for it.
+    from_keys: u64,
+    /// The rest, which the consumer's share provides.
+    from_pool: u64,
 }
 
 /// The memory that each [`Consumer`] holds and may hold, in bytes.
@@ -75,10 +85,8 @@ pub(crate) struct Pool {
     capacity: Option<Capacity>,
     held: [u64; Consumer::ALL.len()],
     total: u64,
-    /// The parts of the data limit that are set aside for claims, oldest first.
-    loans: Vec<(Consumer, u64)>,
-    /// The part of each consumer's claim that needs no loan.
-    unborrowed: [u64; Consumer::ALL.len()],
+    /// The claims for which the keys must give memory, oldest first.
+    claims: Vec<Claim>,
 }
 
 impl Pool {
@@ -156,8 +164,7 @@ impl Pool {
     /// Returns the bytes by which commands may grow the dataset: the unused part of the data limit
     /// that no other consumer has claimed, and a consumer's share of a full node's pool.
     pub(crate) fn data_room(&self) -> u64 {
-        let others = (self.loans.iter()).filter(|(consumer, _)| *consumer != Consumer::Command);
-        let claimed = others.map(|(_, loan)| loan).sum();
+        let claimed = self.claimed() - self.claimed_by(Consumer::Command);
         self.capacity.map_or(0, |capacity| {
             capacity.unused.saturating_sub(claimed) + share(capacity.shared(0), 0)
         })
@@ -166,20 +173,24 @@ impl Pool {
     /// Returns the part of a consumer's ceiling that its claim has got from the keys.
     pub(crate) fn granted(&self, consumer: Consumer) -> u64 {
         let unused = self.capacity.map_or(0, |it| it.unused);
-        let loan = self.loans.iter().find(|(it, _)| *it == consumer);
-        loan.map_or(0, |(_, loan)| unused.min(*loan))
+        unused.min(self.claimed_by(consumer))
+    }
+
+    fn claimed_by(&self, consumer: Consumer) -> u64 {
+        let claim = self.claims.iter().find(|claim| claim.consumer == consumer);
+        claim.map_or(0, |claim| claim.from_keys)
     }
 
     #[inline]
     fn limit_beside(&self, consumer: Consumer, mut others: u64) -> Option<u64> {
         let capacity = self.capacity?;
         let (mut unused, mut own) = (capacity.unused, 0);
-        for (borrower, loan) in &self.loans {
-            let granted = unused.min(*loan);
+        for claim in &self.claims {
+            let granted = unused.min(claim.from_keys);
             unused -= granted;
-            match *borrower == consumer {
+            match claim.consumer == consumer {
                 true => own = granted,
-                false => others = others.saturating_sub(granted.min(self.held(*borrower))),
+                false => others = others.saturating_sub(granted.min(self.held(claim.consumer))),
             }
         }
         Some(own + share(capacity.shared(unused), others))
@@ -211,16 +222,20 @@ impl Pool {
     /// The next budget check starts the eviction, and [`Self::limit`] rises as it proceeds. No other
     /// consumer gets that room. The claim lasts until the next one, so claim zero to end it.
     pub(crate) fn claim(&mut self, consumer: Consumer, bytes: u64) -> bool {
-        let Some(loan) = self.loan_for(consumer, bytes) else {
+        let Some(from_keys) = self.needed_from_keys(consumer, bytes) else {
             return false;
         };
-        self.unborrowed[consumer as usize] = bytes - loan;
-        match self.loans.iter_mut().find(|(it, _)| *it == consumer) {
-            Some((_, earlier)) => *earlier = loan,
-            None if loan > 0 => self.loans.push((consumer, loan)),
+        let claim = Claim {
+            consumer,
+            from_keys,
+            from_pool: bytes - from_keys,
+        };
+        match self.claims.iter_mut().find(|old| old.consumer == consumer) {
+            Some(old) => *old = claim,
+            None if from_keys > 0 => self.claims.push(claim),
             None => {}
         }
-        self.loans.retain(|(_, loan)| *loan > 0);
+        self.claims.retain(|claim| claim.from_keys > 0);
         true
     }
 
@@ -228,7 +243,7 @@ impl Pool {
     /// consumer should ask for, which leaves half of the evictable keys for other claims.
     pub(crate) fn raise_ceiling(&mut self, consumer: Consumer, bytes: u64) -> Option<u64> {
         let (capacity, ceiling) = (self.capacity?, self.backed_ceiling(consumer)?);
-        let without_claim = match self.loans.iter().any(|(it, _)| *it == consumer) {
+        let without_claim = match self.claimed_by(consumer) > 0 {
             true => capacity.backed(share(capacity.base, 0), 0),
             false => ceiling,
         };
@@ -237,15 +252,19 @@ impl Pool {
     }
 
     /// Returns what the keys must give for a claim, or `None` if they cannot.
-    fn loan_for(&self, consumer: Consumer, bytes: u64) -> Option<u64> {
+    fn needed_from_keys(&self, consumer: Consumer, bytes: u64) -> Option<u64> {
         let Some(capacity) = self.capacity else {
             return Some(0);
         };
         let mut others = self.total - self.held(consumer);
         let mut available = capacity.unused + capacity.evictable;
-        for (borrower, loan) in self.loans.iter().filter(|(it, _)| *it != consumer) {
-            others -= self.held(*borrower).min(*loan);
-            available = available.saturating_sub(*loan);
+        for claim in self
+            .claims
+            .iter()
+            .filter(|claim| claim.consumer != consumer)
+        {
+            others -= self.held(claim.consumer).min(claim.from_keys);
+            available = available.saturating_sub(claim.from_keys);
         }
         Some(bytes.saturating_sub(share(capacity.shared(0), others))).filter(|it| *it <= available)
     }
@@ -253,18 +272,23 @@ impl Pool {
     /// Returns the room that claims have got, and do not use yet.
     pub(crate) fn earmarked(&self) -> u64 {
         let mut unused = self.capacity.map_or(0, |it| it.unused);
-        let parts = self.loans.iter().map(|(borrower, loan)| {
-            let granted = unused.min(*loan);
+        let parts = self.claims.iter().map(|claim| {
+            let granted = unused.min(claim.from_keys);
             unused -= granted;
-            (granted + self.unborrowed[*borrower as usize]).saturating_sub(self.held(*borrower))
+            (granted + claim.from_pool).saturating_sub(self.held(claim.consumer))
         });
         parts.sum()
     }
 
     /// Returns the part of the data limit that claims take from the keys.
     pub(crate) fn claimed(&self) -> u64 {
-        self.loans.iter().map(|(_, loan)| loan).sum()
+        self.claims.iter().map(|claim| claim.from_keys).sum()
     }
+}
+
+/// Returns the part of a full node's pool of `base` bytes that overhead does not take.
+pub(crate) const fn pool_min(base: u64) -> u64 {
+    base / 9 * 4
 }
 
 /// Returns the part of `capacity` that a consumer may hold beside `others`.

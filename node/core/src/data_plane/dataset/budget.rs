@@ -6,12 +6,12 @@
 //!
 //! | Share | Step |
 //! | --- | --- |
-//! | 88% | Defragment harder, and release free pages. |
-//! | 96% | Slow the writers. The node is now *under pressure*. |
-//! | 97%, or after a second of pressure | *Relief*: shrink the largest consumers, or else lower the data limit. |
-//! | 98% | Stop the writers, and after five seconds refuse the writes that need memory. |
+//! | 88% | Release free pages, and defragment with a rising effort. |
+//! | 96% | Slow the writers. The node is now *under pressure*. After a second, begin *relief*: shrink the largest consumers, or else lower the data limit. |
+//! | 98% | Begin relief at once. Stop the writers, and after [`PATIENCE`] refuse those that need memory. |
 //!
-//! `services/budget.rs` applies the decisions of [`Budget`] to the other components.
+//! `services/budget.rs` applies the decisions of [`Budget`] to the other components. The manual's
+//! page `internals/memory.md` specifies the whole account.
 
 use core::time::Duration;
 
@@ -21,39 +21,32 @@ use shoal_slots::{Instant, ReplOffset};
 
 use super::command_room::GROWTH_MIN;
 use super::defrag::Urgency;
-use crate::data_plane::base::{Capacity, Consumer, MemoryGauge, MemoryStats, Pacer, Pool};
+use crate::data_plane::base::{
+    Capacity, Consumer, MemoryGauge, MemoryStats, Pacer, Pool, pool_min,
+};
 
 /// The pool of a full node with little overhead.
 const POOL_PERCENT: u64 = 9;
-/// The share below which small changes cannot call for any step.
-const RELAXED_PERCENT: u64 = 75;
-/// The share from which free pages are released, so that the pool's room is not resident already.
-const RELEASE_PERCENT: u64 = 88;
-/// The shares from which defragmentation gets more CPU time, each with its percentage of a core.
-const DEFRAG_EFFORTS: [(u64, u64); 3] = [(94, 75), (91, 50), (88, 25)];
-/// The share that relief aims for.
-const RELIEVED_PERCENT: u64 = 92;
-/// The share up to which a lowered data limit rises again. A small full node rests just below it.
-const RECOVERED_PERCENT: u64 = 95;
+/// The share from which the node releases free pages, so that the pool's room is not resident
+/// already, and defragments.
+const HIGH_PERCENT: u64 = 88;
+/// The share to which relief lowers resident memory, and up to which the data limit rises again.
+const TARGET_PERCENT: u64 = 94;
 const PRESSURE_PERCENT: u64 = 96;
-const URGENT_PERCENT: u64 = 97;
 const EXHAUSTED_PERCENT: u64 = 98;
-const OVERRUN_PERCENT: u64 = 99;
+/// The percentage of a core for defragmentation at [`HIGH_PERCENT`], and from [`TARGET_PERCENT`].
+const DEFRAG_EFFORT: (u64, u64) = (25, 75);
 
 /// The interval at which a node under pressure releases free pages and measures its memory.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const RELIEF_INTERVAL: Duration = Duration::from_secs(1);
 /// The time that the allocator gets to return the memory of one relief, before keys pay for more.
 const SETTLING_TIME: Duration = Duration::from_millis(100);
-/// Pressure that lasts this long has outlasted two reliefs, and may not end soon.
-const LASTING_TIME: Duration = Duration::from_secs(3);
-/// The time without progress after which a wait for memory fails.
+/// The time without progress after which any wait for memory ends. It outlasts two reliefs.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(3);
 /// The further time for a write that awaits defragmentation, which frees few pages before the end
 /// of its pass. Failing earlier would waste the evictions.
 pub(crate) const DEFRAG_PATIENCE: Duration = Duration::from_secs(27);
-/// The time for which the writes of an exhausted primary wait, before they fail.
-const EXHAUSTED_WAIT: Duration = Duration::from_secs(5);
 /// The longest time for which pressure delays the next write.
 const WAIT_MAX: Duration = Duration::from_millis(250);
 
@@ -294,7 +287,7 @@ impl Budget {
         let evictable = (data.min(limit)).saturating_sub(self.floor().max(self.pinned));
         let base = self.share(POOL_PERCENT);
         let needed = data.max(limit) + self.overhead + base;
-        let min = self.share(PRESSURE_PERCENT - RELIEVED_PERCENT);
+        let min = pool_min(self.share(POOL_PERCENT));
         let free = (self.share(EXHAUSTED_PERCENT)).saturating_sub(data + self.overhead);
         Capacity {
             base,
@@ -338,8 +331,8 @@ impl Budget {
         let has_grown = uncounted > self.overhead + self.tolerance();
         // A large allocation cannot reuse free pages, so the pool's room must fit beside them.
         let reach = (self.resident).saturating_add(self.pool.room(Consumer::Command));
-        let is_tight = self.room() == 0 || reach > self.share(URGENT_PERCENT);
-        let is_high = self.committed() >= self.share(RELEASE_PERCENT);
+        let is_tight = self.room() == 0 || reach > self.share(PRESSURE_PERCENT);
+        let is_high = self.committed() >= self.share(HIGH_PERCENT);
         let has_compacted = self.waste.0 + self.tolerance() < self.waste.1;
         let is_due = self.released.is_none_or(|at| at + POLL_INTERVAL <= now);
         let mut stats = None;
@@ -359,7 +352,7 @@ impl Budget {
             self.pressed = now;
         }
         self.relieved = (self.room() == 0).then(|| self.relieved.unwrap_or(now));
-        if let Some(spare) = self.share(RECOVERED_PERCENT).checked_sub(self.committed()) {
+        if let Some(spare) = self.share(TARGET_PERCENT).checked_sub(self.committed()) {
             let raised = account.keyspace + account.backlog + spare;
             let lowered = self.lowered.map(|it| it.max(raised));
             self.lowered = lowered.filter(|it| *it < self.share(DATA_PERCENT) + self.extra_backlog);
@@ -416,7 +409,7 @@ impl Budget {
                 offset,
                 bytes: bytes.min(self.size),
                 since: now,
-                until: now + LASTING_TIME,
+                until: now + PATIENCE,
             });
         }
     }
@@ -431,7 +424,7 @@ impl Budget {
         let is_decisive = self.is_exhausted() && self.resident < self.size + waste;
         let is_worthwhile = is_decisive && waste > self.tolerance();
         if let Some(it) = self.expected.as_mut().filter(|_| is_worthwhile) {
-            it.until = now.min(it.since + DEFRAG_PATIENCE) + LASTING_TIME;
+            it.until = now.min(it.since + DEFRAG_PATIENCE) + PATIENCE;
         }
     }
 
@@ -510,7 +503,7 @@ impl Budget {
     #[inline]
     pub(crate) fn is_relaxed(&self) -> bool {
         self.size == 0
-            || (self.resident < self.share(RELAXED_PERCENT)
+            || (self.resident < self.share(HIGH_PERCENT)
                 && self.pool.total() <= self.tolerance()
                 && self.pool.claimed() == 0
                 && !self.is_under_pressure())
@@ -547,7 +540,7 @@ impl Budget {
     pub(crate) fn is_cramped_by(&self, waste: u64) -> bool {
         let full = self.resident + self.pool.unused();
         waste > 2 * self.tolerance()
-            && (self.share(RELIEVED_PERCENT)..self.share(PRESSURE_PERCENT) + waste).contains(&full)
+            && (self.share(TARGET_PERCENT)..self.share(PRESSURE_PERCENT) + waste).contains(&full)
             && self.size > 0
     }
 
@@ -558,23 +551,18 @@ impl Budget {
 
     /// Returns whether the current pressure has lasted for long.
     pub(crate) fn is_lasting(&self, now: Instant) -> bool {
-        self.pressure_time(now) >= LASTING_TIME
+        self.pressure_time(now) >= PATIENCE
     }
 
     /// Returns whether the writes that need memory must be refused under any policy.
     pub(crate) fn refuses_writes(&self, now: Instant) -> bool {
-        (self.exhausted).is_some_and(|since| now.since(since) >= EXHAUSTED_WAIT)
+        (self.exhausted).is_some_and(|since| now.since(since) >= PATIENCE)
     }
 
     /// Returns whether waiting no longer bounds the memory, of which clients hold `buffers`.
     pub(crate) fn is_overrun(&self, buffers: u64, now: Instant) -> bool {
-        let max = if self.refuses_writes(now) {
-            EXHAUSTED_PERCENT
-        } else {
-            OVERRUN_PERCENT
-        };
-        let min = self.share(PRESSURE_PERCENT - RELIEVED_PERCENT);
-        self.resident > self.share(max) + self.expected(now)
+        let min = pool_min(self.share(POOL_PERCENT));
+        self.resident > self.share(EXHAUSTED_PERCENT) + self.expected(now)
             || (buffers > min && self.pool.capacity().is_some_and(|it| buffers > it))
     }
 
@@ -591,8 +579,10 @@ impl Budget {
         if replays && self.waste.0 > 2 * self.tolerance() {
             occupied += self.pool.unused();
         }
-        let applies = |(share, _): &(u64, u64)| self.size > 0 && occupied >= self.share(*share);
-        let (_, effort) = DEFRAG_EFFORTS.into_iter().find(applies)?;
+        let above = (occupied.checked_sub(self.share(HIGH_PERCENT))).filter(|_| self.size > 0)?;
+        let span = self.share(TARGET_PERCENT - HIGH_PERCENT).max(1);
+        let (least, most) = DEFRAG_EFFORT;
+        let effort = least + (most - least) * above.min(span) / span;
         let waste_min = self.size / 128;
         Some(Urgency { effort, waste_min })
     }
@@ -600,8 +590,8 @@ impl Budget {
     /// Returns whether writes must wait now. `can_help` is whether waiting can free any memory.
     pub(crate) fn pace_writers(&mut self, can_help: bool, now: Instant) -> bool {
         if self.is_under_pressure() && can_help {
-            let has_no_room = self.resident > self.share(URGENT_PERCENT) && self.expected(now) > 0;
-            return self.pacer.pace(self.resident, self.size, WAIT_MAX, now) || has_no_room;
+            let awaits_room = self.expected(now) > 0;
+            return self.pacer.pace(self.resident, self.size, WAIT_MAX, now) || awaits_room;
         }
         self.pacer.skip(self.resident);
         false
@@ -609,10 +599,9 @@ impl Budget {
 
     /// Returns the bytes that relief must free, if it is due.
     pub(crate) fn relief(&self, now: Instant) -> Option<u64> {
-        let is_urgent = self.resident >= self.share(URGENT_PERCENT);
         let is_due = now.since(self.relieved?) >= RELIEF_INTERVAL;
-        let excess = self.committed().checked_sub(self.share(RELIEVED_PERCENT));
-        excess.filter(|_| is_due || is_urgent)
+        let excess = self.committed().checked_sub(self.share(TARGET_PERCENT));
+        excess.filter(|_| is_due || self.is_exhausted())
     }
 
     /// Returns whether resident memory has had the time to show the effect of the last relief.

@@ -326,7 +326,7 @@ fn other_memory_lowers_the_data_limit_until_it_is_freed() {
     assert_eq!(data(&rig), before);
     rig.advance_ms(200);
     let evicted = before - data(&rig);
-    assert!(evicted.abs_diff(20 * MB / 100 * 4) < 30_000, "{evicted}");
+    assert!(evicted.abs_diff(20 * MB / 100 * 2) < 30_000, "{evicted}");
     assert!(rig.logged("Lowering the data limit"));
 
     // The evicted keys are fragmentation now, and cause no further evictions.
@@ -342,14 +342,14 @@ fn exhausted_node_holds_writes_and_then_refuses_them_under_any_policy() {
     let (mut rig, client, process) = measured(CACHE);
     process.set(&mut rig, 99, 30);
     rig.expect(client, "SET a 1", "");
-    rig.advance_ms(4500);
+    rig.advance_ms(2500);
     rig.expect_output(client, "");
     process.set(&mut rig, 80, 0);
     rig.expect_output(client, OK);
 
     process.set(&mut rig, 99, 30);
     rig.expect(client, "SET a 1", "");
-    rig.advance_ms(5100);
+    rig.advance_ms(3100);
     assert!(rig.read(client).starts_with("-OOM"));
     rig.expect_prefix(client, "SET a 1", "-OOM");
     rig.advance_ms(300);
@@ -661,7 +661,7 @@ fn relief_closes_a_slowed_writer_after_the_clients_that_do_not_read() {
     rig.ask(writer, &format!("PUBLISH news {}", "m".repeat(150_000)));
     process.set(&mut rig, 96, 20);
     rig.send(writer, &encode(&set(1)).repeat(20));
-    process.set(&mut rig, 97, 20);
+    process.set(&mut rig, 98, 20);
     assert!(rig.closed.contains(&subscribers[0]) && !rig.closed.contains(&writer));
 }
 
@@ -684,13 +684,13 @@ fn long_request_is_read_under_lasting_pressure() {
 fn memory_that_is_slow_to_return_is_not_paid_for_twice() {
     let (mut rig, client, process) = measured(CACHE);
     let before = data(&rig);
-    process.set(&mut rig, 97, 0);
+    process.set(&mut rig, 98, 0);
     for _ in 0..16 {
         rig.advance_ms(10);
         rig.expect(client, "PING", "+PONG\r\n");
     }
     let evicted = before - data(&rig);
-    assert!(evicted.abs_diff(20 * MB / 100 * 5) < 30_000, "{evicted}");
+    assert!(evicted.abs_diff(20 * MB / 100 * 4) < 30_000, "{evicted}");
 }
 
 #[test]
@@ -760,7 +760,7 @@ fn stalled_replica_is_dropped_within_the_budget_without_evicting_keys() {
 #[test]
 fn node_near_its_budget_wants_every_allocator_sample() {
     let (mut rig, _, process) = measured(CACHE);
-    for (resident, is_wanted) in [(70, false), (80, true), (70, false)] {
+    for (resident, is_wanted) in [(70, false), (89, true), (70, false)] {
         process.set(&mut rig, resident, 0);
         assert_eq!(rig.plane.wants_memory_stats(), is_wanted, "{resident}%");
     }
@@ -771,7 +771,7 @@ fn small_reads_add_up_to_a_measurement_of_resident_memory() {
     let (mut rig, client, process) = measured(CACHE);
     let read = format!("GET {}", "k".repeat(500));
     rig.ask(client, &read);
-    process.0[0].store(16 * MB, Ordering::Relaxed);
+    process.0[0].store(18 * MB, Ordering::Relaxed);
     assert!(!rig.plane.wants_memory_stats());
     for _ in 0..2000 {
         rig.ask(client, &read);

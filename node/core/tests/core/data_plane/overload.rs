@@ -104,7 +104,7 @@ fn relief_lowers_the_data_limit_although_a_write_has_just_exceeded_it() {
     rig.advance_ms(600);
     assert_eq!(rig.stat(client, "maxmemory_effective"), DATA_LIMIT);
     // The next measurement follows the write, and precedes the evictions for it.
-    resident.0.store(97, Ordering::Relaxed);
+    resident.0.store(99, Ordering::Relaxed);
     rig.expect(client, "SETRANGE new 200000 x", ":200001\r\n");
     let limit = rig.stat(client, "maxmemory_effective");
     let expected = DATA_LIMIT + 200_000 - BUDGET / 100 * 5;
@@ -249,7 +249,7 @@ fn stalled_subscribers_are_closed_before_a_publisher_that_holds_more() {
     let publish = |len| encode_args([&b"PUBLISH"[..], b"news", &vec![b'm'; len]]);
     rig.send(client, &publish(20_000));
     rig.send(client, &publish(50_000)[..45_000]);
-    Resident::install(&mut rig, 98);
+    Resident::install(&mut rig, 99);
     rig.drain();
     assert!(!rig.closed.is_empty() && !rig.closed.contains(&client));
 }
