@@ -9,11 +9,17 @@
  */
 #define MINSTRTABSIZE 1024
 
-#if defined(lstring_c) || defined(ltablib_c) || defined(lvm_c)
+#define INLINE __attribute__((always_inline)) inline
+#define LIKELY(condition) __builtin_expect(!!(condition), 1)
+#define UNLIKELY(condition) __builtin_expect(!!(condition), 0)
+
+#if defined(lapi_c) || defined(lbaselib_c) || defined(ldebug_c) || defined(lstring_c) ||           \
+    defined(lstrlib_c) || defined(ltable_c) || defined(ltablib_c) || defined(lvm_c)
 /* Lua's internal headers need these types, which lua.h defines only after this point. */
 typedef LUA_NUMBER lua_Number;
 typedef struct lua_Debug lua_Debug;
 typedef void (*lua_Hook)(lua_State *, lua_Debug *);
+#include "shoal_steps.h"
 #endif
 
 #ifdef lstring_c
@@ -21,8 +27,6 @@ typedef void (*lua_Hook)(lua_State *, lua_Debug *);
 #endif
 
 #ifdef lvm_c
-#define INLINE __attribute__((always_inline)) inline
-#define LIKELY(condition) __builtin_expect(!!(condition), 1)
 #include "shoal_calls.h"
 #include "shoal_tables.h"
 /* Keeps the code that calls hooks out of the path of each instruction. */
@@ -41,11 +45,8 @@ __attribute__((cold, noinline)) static void traceexec(lua_State *, const Instruc
 #endif
 
 #ifdef lstrlib_c
+#include "shoal_patterns.h"
 #include "shoal_repeat.h"
-#endif
-
-#ifdef ltablib_c
-#include "shoal_steps.h"
 #endif
 
 /* Keeps `pcall` and `xpcall` from failing Lua's API checks, which debug builds enable.

@@ -45,7 +45,14 @@ static unsigned int hash_long(const char *text, size_t len) {
 }
 
 TString *luaS_newlstr(lua_State *state, const char *text, size_t len) {
-    unsigned int hash = len < LONG_STRING_MIN ? hash_short(text, len) : hash_long(text, len);
+    unsigned int hash;
+    if (len < LONG_STRING_MIN) {
+        hash = hash_short(text, len);
+    } else {
+        /* This covers every operation whose work is proportional to the string that it returns. */
+        add_bytes(state, len);
+        hash = hash_long(text, len);
+    }
     stringtable *strings = &G(state)->strt;
     for (GCObject *it = strings->hash[lmod(hash, strings->size)]; it; it = it->gch.next) {
         TString *known = rawgco2ts(it);

@@ -17,7 +17,8 @@ pub trait ScriptHost {
     ///
     /// On `true`, the script pauses and [`Execution::resume`](crate::Execution::resume) returns.
     /// Supply the reply later with [`Execution::answer`](crate::Execution::answer), then resume the
-    /// script.
+    /// script. A host that has already appended the reply may also return `true`, only to pause
+    /// the script.
     fn waits(&mut self) -> bool {
         false
     }
@@ -28,8 +29,18 @@ pub trait ScriptHost {
     /// Returns whether the ACL user may run the command, or `None` if the command does not exist.
     fn is_allowed(&mut self, args: Args<'_>) -> Option<bool>;
 
-    /// Decides whether the script continues. Called periodically while a script runs.
+    /// Decides whether the script continues. Called after about 100,000 Lua instructions or similar
+    /// work, and whenever [`is_overdue`](Self::is_overdue) returns `true`.
     fn tick(&mut self) -> Tick;
+
+    /// Returns `true` to have [`tick`](Self::tick) called at once. A host that limits scripts by
+    /// time reads its clock here. The default implementation always returns `false`.
+    ///
+    /// Called after about 5,000 Lua instructions or similar work. That includes the end of every
+    /// operation on a large value, and the inside of the functions that could run without end.
+    fn is_overdue(&mut self) -> bool {
+        false
+    }
 
     /// Returns the value of `os.clock()`: the time since an arbitrary, fixed moment. The default
     /// implementation always returns zero.

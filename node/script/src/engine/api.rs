@@ -14,7 +14,7 @@ use crate::engine::raise::{
 use crate::engine::random::Random;
 use crate::engine::register;
 use crate::engine::return_value::truncate_to_i64;
-use crate::engine::stack::{Item, Outcome, Stack, library_function};
+use crate::engine::stack::{Item, Outcome, Stack, add_bytes, counted_function, library_function};
 use crate::engine::vm::{Purpose, RunState, Shared};
 
 /// Maximum size in bytes of the source that a script may pass to `load` or `loadstring`. A larger
@@ -34,20 +34,12 @@ pub(crate) enum Operation {
     Log,
     /// Checks whether the ACL user may run a command.
     Allowed,
-    /// Lets the server pause or kill a long-running script.
-    Tick,
     /// Returns the value of `os.clock()`.
     Clock,
 }
 
 impl Operation {
-    const ALL: [Self; 5] = [
-        Self::Pcall,
-        Self::Log,
-        Self::Allowed,
-        Self::Tick,
-        Self::Clock,
-    ];
+    const ALL: [Self; 4] = [Self::Pcall, Self::Log, Self::Allowed, Self::Clock];
 
     pub(crate) const fn tag(self) -> LightUserData {
         LightUserData(core::ptr::without_provenance_mut(self as usize))
@@ -81,9 +73,7 @@ pub(crate) fn natives(
     let own = Rc::clone(shared);
     native.set(
         "register_function",
-        function(lua, move |lua, args: MultiValue| {
-            register::register(lua, &own, &args)
-        })?,
+        counted_function(lua, move |lua, args| register::register(lua, &own, &args))?,
     )?;
     Ok(native)
 }
@@ -182,6 +172,7 @@ fn add_replies(lua: &Lua, native: &Table) -> Result<()> {
         function(lua, |lua, args: MultiValue| match args.len() {
             1 => {
                 let text = args.front().and_then(text_of).unwrap_or_default();
+                add_bytes(lua, text.len())?;
                 lua.create_string(sha1_hex(&text))
             }
             _ => Err(fail_reply(b"wrong number of arguments")),
@@ -191,6 +182,7 @@ fn add_replies(lua: &Lua, native: &Table) -> Result<()> {
         "error_reply",
         function(lua, |lua, args: MultiValue| match only_string(&args) {
             Some(text) => {
+                add_bytes(lua, text.len())?;
                 let dash: &[u8] = if text.starts_with(b"-") { b"" } else { b"-" };
                 error_table(lua, &with_code(&[dash, &text].concat()))
             }
@@ -214,7 +206,7 @@ fn add_settings(lua: &Lua, native: &Table, shared: &Rc<Shared>) -> Result<()> {
     let own = Rc::clone(shared);
     native.set(
         "setresp",
-        function(lua, move |_, args: MultiValue| {
+        counted_function(lua, move |_, args| {
             let version = match (args.len(), args.front().and_then(number_of)) {
                 (1, Some(number)) if truncate_to_i64(number) == 2 => Version::Resp2,
                 (1, Some(number)) if truncate_to_i64(number) == 3 => Version::Resp3,
@@ -231,7 +223,7 @@ fn add_settings(lua: &Lua, native: &Table, shared: &Rc<Shared>) -> Result<()> {
     let own = Rc::clone(shared);
     native.set(
         "set_repl",
-        function(lua, move |_, args: MultiValue| {
+        counted_function(lua, move |_, args| {
             if args.len() != 1 {
                 return Err(fail_reply(b"redis.set_repl() requires one argument."));
             }
@@ -251,7 +243,7 @@ fn add_settings(lua: &Lua, native: &Table, shared: &Rc<Shared>) -> Result<()> {
     )?;
     native.set(
         "log_line",
-        function(lua, |lua, args: MultiValue| log_line(lua, &args))?,
+        counted_function(lua, |lua, args| log_line(lua, &args))?,
     )
 }
 
@@ -277,7 +269,7 @@ fn add_random(lua: &Lua, native: &Table) -> Result<()> {
     let own = Rc::clone(&generator);
     native.set(
         "random",
-        function(lua, move |lua, args: MultiValue| {
+        counted_function(lua, move |lua, args| {
             let mut random = own.get();
             let drawn = random.fraction();
             own.set(random);
@@ -303,7 +295,7 @@ fn add_random(lua: &Lua, native: &Table) -> Result<()> {
     )?;
     native.set(
         "randomseed",
-        function(lua, move |lua, args: MultiValue| {
+        counted_function(lua, move |lua, args| {
             let seed = integer(lua, &args, 0)?;
             generator.set(Random::from_seed(seed as i32));
             Ok(())

@@ -7,7 +7,7 @@ use mlua::{RegistryKey, Result, Table};
 
 use crate::engine::memory::is_over_limit;
 use crate::engine::script_args::ScriptArgs;
-use crate::engine::stack::{Item, Stack};
+use crate::engine::stack::{Item, ScopedFunction, Stack};
 use crate::engine::vm::Purpose;
 
 /// The Lua tables and helper functions that Rust needs to call a script or function without a Lua
@@ -21,7 +21,7 @@ pub(crate) struct Entry {
     report: RegistryKey,
     /// A Lua helper that takes a function and makes it the sandbox's `redis.call`.
     attach: RegistryKey,
-    attached: RefCell<Weak<RegistryKey>>,
+    attached: RefCell<Weak<ScopedFunction>>,
     /// A Lua helper that runs a library, and returns a success flag and the result.
     load: RegistryKey,
 }
@@ -45,13 +45,13 @@ impl Entry {
     pub(crate) fn call(
         &self,
         stack: &mut Stack,
-        host_fn: &Rc<RegistryKey>,
+        host_fn: &Rc<ScopedFunction>,
         callee: &RegistryKey,
         args: &mut ScriptArgs,
     ) -> Ended {
         if self.attached.borrow().as_ptr() != Rc::as_ptr(host_fn) {
             stack.push_registry(&self.attach);
-            stack.push_registry(host_fn);
+            stack.push_registry(&host_fn.key);
             if is_over_limit() || !stack.call(0) {
                 args.clear();
                 return Ended::NoMemory;

@@ -17,7 +17,13 @@ pub(crate) fn finish(vm: &Vm, job: &mut Job, ended: mlua::Result<Completion>) {
         Completion::Replied => Ok(false),
         Completion::Returned(value) => {
             let limit = vm.shared().reply_limit.get().unwrap_or(usize::MAX);
-            ReplyEncoder::new(version, vm.run_state().version, vm.next()).write(value, limit, out)
+            let encoder = ReplyEncoder::new(version, vm.run_state().version, vm.next());
+            encoder.write(value, limit, out, |steps| {
+                match vm.stack.take_steps(steps) {
+                    Ok(()) => Ok(()),
+                    Err(_) => vm.shared().check_not_killed(),
+                }
+            })
         }
         Completion::Failed(Value::Table(table)) => write_script_error(name, &table, version, out),
         Completion::Failed(other) => {
@@ -27,6 +33,8 @@ pub(crate) fn finish(vm: &Vm, job: &mut Job, ended: mlua::Result<Completion>) {
     });
     job.outcome.error_counted = written.unwrap_or_else(|error| {
         out.clear();
+        // A kill inside a metamethod reaches mlua as a table, whose text is lost.
+        let error = vm.shared().check_not_killed().err().unwrap_or(error);
         write_internal_error(name, error.to_string().as_bytes(), version, out)
     });
 }

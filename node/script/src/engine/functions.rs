@@ -102,7 +102,7 @@ fn register(
     match ended {
         Ok(Completion::Replied | Completion::Returned(_)) => {}
         Ok(Completion::Failed(Value::Table(error))) => {
-            let text: Value = error.get("err").unwrap_or(Value::Nil);
+            let text: Value = error.raw_get("err").unwrap_or(Value::Nil);
             return failed(&text_of(&text).unwrap_or_default());
         }
         Ok(Completion::Failed(other)) => {

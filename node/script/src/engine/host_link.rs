@@ -20,6 +20,7 @@ pub(crate) enum Service {
     Call,
     IsAllowed,
     Log(LogLevel),
+    IsOverdue,
     Tick,
     Clock,
 }
@@ -34,6 +35,7 @@ pub(crate) struct Exchange {
     pub(crate) text: Vec<u8>,
     pub(crate) refused: Option<Refused>,
     pub(crate) is_allowed: Option<bool>,
+    pub(crate) is_overdue: bool,
     pub(crate) tick: Option<Tick>,
     pub(crate) clock: Duration,
 }
@@ -57,6 +59,7 @@ impl Exchange {
             }
             Service::IsAllowed => self.is_allowed = host.is_allowed(self.request.args()),
             Service::Log(level) => host.log(level, &self.text),
+            Service::IsOverdue => self.is_overdue = host.is_overdue(),
             Service::Tick => self.tick = Some(host.tick()),
             Service::Clock => self.clock = host.clock(),
         }

@@ -2,41 +2,59 @@
 
 use std::rc::Rc;
 
-use mlua::{Lua, RegistryKey};
+use mlua::Lua;
 
 use crate::engine::api::Operation;
 use crate::engine::host_link::{HostLink, Service};
 use crate::engine::memory::is_oversized;
 use crate::engine::raise::with_code;
 use crate::engine::reply::{NoMemory, ReplyDecoder, push_error};
-use crate::engine::stack::{Item, Raise, Stack, scoped_function};
+use crate::engine::stack::{
+    Item, Raise, STEPS_PER_CHECK, Scoped, ScopedFunction, Stack, scoped_function,
+};
 use crate::engine::vm::Shared;
 use crate::host::{LogLevel, Tick};
 
-/// Creates the Lua function through which a script sends commands to `host`, and passes its
-/// registry key to `run`. The Lua function is valid only until `run` returns.
+/// The number of checks after which the host gets a tick, even if it is not overdue.
+const CHECKS_PER_TICK: usize = 100_000 / STEPS_PER_CHECK;
+
+/// Creates the Lua function through which a script sends commands to `host`, and passes it to
+/// `run`. The Lua function is valid only until `run` returns.
 pub(crate) fn with_host<'a, R>(
     lua: &Lua,
     shared: &'a Shared,
     host: HostLink<'a>,
-    run: impl FnOnce(&Rc<RegistryKey>) -> R,
+    run: impl FnOnce(&Rc<ScopedFunction>) -> R,
 ) -> mlua::Result<R> {
-    let mut invocation = Invocation { host, shared };
-    let mut perform = |stack: &mut Stack| {
-        let result = invocation.perform(stack);
-        // The buffers outlive the script, and the next command may never come.
-        invocation.host.exchange.borrow_mut().clear();
-        result
-    };
-    scoped_function(lua, &mut perform, |host_fn| {
-        Ok(run(&Rc::new(lua.create_registry_value(host_fn)?)))
-    })?
+    scoped_function(lua, &mut Invocation { host, shared }, run)
 }
 
 /// The state of the Lua function through which a script calls the server.
 struct Invocation<'a> {
     host: HostLink<'a>,
     shared: &'a Shared,
+}
+
+impl Scoped for Invocation<'_> {
+    fn call(&mut self, stack: &mut Stack) -> Result<(), Raise> {
+        let result = self.perform(stack);
+        // The buffers outlive the script, and the next command may never come.
+        let exchange = &mut *self.host.exchange.borrow_mut();
+        stack.add_bytes(exchange.request.encoded().len() + exchange.text.len());
+        exchange.clear();
+        result
+    }
+
+    fn check(&mut self) {
+        let checks = &self.shared.checks;
+        checks.update(|count| count + 1);
+        if checks.get() >= CHECKS_PER_TICK || self.host.request(Service::IsOverdue).is_overdue {
+            checks.set(0);
+            if let Some(Tick::Kill(text)) = self.host.request(Service::Tick).tick {
+                self.shared.kill(text);
+            }
+        }
+    }
 }
 
 impl Invocation<'_> {
@@ -46,8 +64,8 @@ impl Invocation<'_> {
     fn perform(&mut self, stack: &mut Stack) -> Result<(), Raise> {
         let operation = stack.get(0).and_then(Operation::of);
         match operation {
-            None => return self.call(stack, 0, true),
-            Some(Operation::Pcall) => return self.call(stack, 1, false),
+            None => return self.command(stack, 0, true),
+            Some(Operation::Pcall) => return self.command(stack, 1, false),
             Some(Operation::Allowed) => return self.is_allowed(stack),
             Some(Operation::Clock) => {
                 stack.clear();
@@ -55,11 +73,6 @@ impl Invocation<'_> {
                 return Ok(());
             }
             Some(Operation::Log) => self.log(stack),
-            Some(Operation::Tick) => {
-                if let Some(Tick::Kill(text)) = self.host.request(Service::Tick).tick {
-                    self.shared.kill(text);
-                }
-            }
         }
         stack.clear();
         stack.push_nil();
@@ -71,7 +84,7 @@ impl Invocation<'_> {
     ///
     /// If `raises` is set, an error is raised, as in `redis.call`. If not, the error is returned to
     /// the script, as in `redis.pcall`.
-    fn call(&mut self, stack: &mut Stack, skip: usize, raises: bool) -> Result<(), Raise> {
+    fn command(&mut self, stack: &mut Stack, skip: usize, raises: bool) -> Result<(), Raise> {
         let failed = if raises { Err(Raise) } else { Ok(()) };
         if self.take_arguments(stack, skip).is_err() {
             return failed;

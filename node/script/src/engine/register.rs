@@ -6,6 +6,7 @@ use mlua::{Lua, MultiValue, RegistryKey, Result, Table, Value};
 
 use crate::engine::api::text_of;
 use crate::engine::raise::fail_reply;
+use crate::engine::stack::{STEPS_PER_CHECK, add_steps};
 use crate::engine::vm::Shared;
 use crate::shebang::{BAD_NAME, ScriptFlags, is_valid_name};
 
@@ -76,6 +77,8 @@ fn named(lua: &Lua, argument: Option<&Value>) -> Result<(Vec<u8>, Registered)> {
               named arguments).",
         ));
     };
+    // The table may hold any amount of data.
+    add_steps(lua, STEPS_PER_CHECK)?;
     let (mut name, mut description, mut callback) = (None, None, None);
     let mut flags = ScriptFlags::empty();
     for pair in table.pairs::<Value, Value>() {

@@ -7,7 +7,7 @@ use mlua::{Function, Result, Table, Value};
 use shoal_resp::{ReplyWriter, Version};
 
 use crate::engine::api::plain_number;
-use crate::engine::stack::{Item, Outcome, Stack};
+use crate::engine::stack::{Item, Stack};
 
 /// Maximum nesting depth of tables, close to the depth at which Redis runs out of Lua stack.
 const DEPTH_MAX: usize = 7_900;
@@ -65,15 +65,27 @@ impl<'a> ReplyEncoder<'a> {
     }
 
     /// Appends the RESP encoding of `value` to `out`. Stops early if the encoding exceeds `limit`
-    /// bytes.
+    /// bytes. Passes the number of encoded values to `take_steps`, whose error ends the encoding.
     ///
     /// Returns `true` if `value` is an error reply that `INFO errorstats` has already counted.
-    pub(crate) fn write(mut self, value: Value, limit: usize, out: &mut Vec<u8>) -> Result<bool> {
+    pub(crate) fn write(
+        mut self,
+        value: Value,
+        limit: usize,
+        out: &mut Vec<u8>,
+        take_steps: impl Fn(usize) -> Result<()>,
+    ) -> Result<bool> {
+        const BATCH: usize = 64;
         let counted = self.put(value)?;
+        let mut values = 0usize;
         while self.body.len() + self.headers.len() * HEADER_LEN_MIN <= limit
             && let Some(value) = self.advance()?
         {
             self.put(value)?;
+            values += 1;
+            if values.is_multiple_of(BATCH) {
+                take_steps(BATCH)?;
+            }
         }
         self.join(out);
         Ok(counted)
@@ -236,7 +248,7 @@ impl PlainEncoder {
 
     fn push(&self, stack: &mut Stack, depth_max: usize, out: &mut Vec<u8>) -> bool {
         let (start, mut len, mut is_plain, mut is_status) = (out.len(), 0, depth_max > 0, false);
-        let _: Outcome = stack.for_each_pair(|key, stack| {
+        let visited = stack.for_each_pair(|key, stack| {
             len += 1;
             let mut reply = ReplyWriter::new(out, self.client);
             match stack.last() {
@@ -254,6 +266,7 @@ impl PlainEncoder {
             is_plain &= out.len() <= self.limit;
             Ok(is_plain)
         });
+        is_plain &= visited.is_ok();
         if is_plain && !is_status {
             let body_len = out.len() - start;
             ReplyWriter::new(out, self.client).array(len);

@@ -5,9 +5,7 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use mlua::state::{GcIncParams, GcMode};
-use mlua::{
-    Function, HookTriggers, Lua, LuaOptions, RegistryKey, Result, StdLib, Table, Value, VmState,
-};
+use mlua::{Function, Lua, LuaOptions, RegistryKey, Result, StdLib, Table, Value};
 use shoal_resp::Version;
 
 use crate::engine::api;
@@ -21,12 +19,10 @@ use crate::engine::memory::{Memory, Running};
 use crate::engine::raise::fail_reply;
 use crate::engine::register::Registering;
 use crate::engine::return_value::PlainEncoder;
-use crate::engine::stack::{MainStack, Stack};
+use crate::engine::stack::{MainStack, ScopedFunction, Stack, install_hook};
 use crate::engine::thread_bound::ThreadBound;
 use crate::host::ScriptHost;
 
-/// Number of Lua instructions between calls to the host's `tick`.
-const INSTRUCTIONS_PER_TICK: u32 = 100_000;
 /// The Lua garbage collector's `pause` setting. A new cycle starts when the heap reaches this
 /// percentage of its size after the previous cycle. Frequent cycles would gain little: scripts
 /// produce little garbage, so a cycle mostly traverses long-lived library objects.
@@ -68,7 +64,9 @@ impl Default for RunState {
 pub(crate) struct Shared {
     pub(crate) run: Cell<RunState>,
     /// The Lua function through which the script calls the server. Set only while a script runs.
-    pub(crate) host: RefCell<Option<Rc<RegistryKey>>>,
+    host: RefCell<Option<Rc<ScopedFunction>>>,
+    /// The number of calls of [`Self::check`] since the host's last tick.
+    pub(crate) checks: Cell<usize>,
     /// The error message of a killed script, raised again whenever the script catches it.
     killed: Cell<Option<&'static str>>,
     /// The functions registered so far, while a library is loading.
@@ -82,12 +80,23 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    /// Runs `call` with [`Self::depth`], the number of unfinished calls into Lua, increased by one.
-    fn nested<R>(&self, call: impl FnOnce() -> R) -> R {
+    /// Runs `call` as one more unfinished call into Lua, which the host of `host_fn` can interrupt.
+    fn nested<R>(&self, host_fn: &Rc<ScopedFunction>, call: impl FnOnce() -> R) -> R {
         self.depth.update(|depth| depth + 1);
+        let outer = self.host.replace(Some(Rc::clone(host_fn)));
         let result = call();
+        self.host.replace(outer);
         self.depth.update(|depth| depth - 1);
         result
+    }
+
+    /// Lets the host pause or kill the script. Returns the error message if it has been killed.
+    pub(crate) fn check(&self) -> Option<&'static str> {
+        let host = self.host.borrow().clone();
+        if let Some(host) = host.filter(|_| self.killed.get().is_none()) {
+            host.check();
+        }
+        self.killed.get()
     }
 
     /// Marks the current script as killed, with the error message `text`.
@@ -232,7 +241,7 @@ pub(crate) struct Vm {
     /// A registry slot that temporarily holds the script's return value, so that mlua can read a
     /// value that was left on the Lua stack.
     result: RegistryKey,
-    stack: MainStack,
+    pub(super) stack: MainStack,
     pub(super) workers: Rc<Workers>,
 }
 
@@ -270,7 +279,7 @@ impl Vm {
         let entries: Table = prelude.call((native, lua.globals()))?;
         let environment: Table = entries.get("environment")?;
         lua.set_globals(environment.clone())?;
-        install_tick_hook(&lua, &shared)?;
+        install_hook(&lua, &shared)?;
         // Collect the garbage from setup, so that it does not inflate the memory baseline.
         lua.gc_collect()?;
         let memory = Memory::of(&lua)?;
@@ -355,18 +364,23 @@ impl Vm {
             HostLink { exchange, serve },
             |host_fn| {
                 let load = |stack: &mut Stack| {
-                    let ended = self.entry.load(stack, host_fn, &library);
+                    let ended = self.entry.load(stack, &host_fn.key, &library);
                     self.completion(stack, ended)
                 };
-                self.shared.nested(|| self.run(host_fn, load))
+                self.shared.nested(host_fn, || self.run(load))
             },
         )?
     }
 
     /// Runs a script or function to its end. `host_fn` implements `redis.call`.
-    pub(crate) fn run_job(&self, host_fn: &Rc<RegistryKey>, callee: &RegistryKey, job: &mut Job) {
-        self.shared.nested(|| {
-            let completion = self.run(host_fn, |stack| {
+    pub(crate) fn run_job(
+        &self,
+        host_fn: &Rc<ScopedFunction>,
+        callee: &RegistryKey,
+        job: &mut Job,
+    ) {
+        self.shared.nested(host_fn, || {
+            let completion = self.run(|stack| {
                 let ended = self.entry.call(stack, host_fn, callee, &mut job.args);
                 let encoder = PlainEncoder {
                     client: job.version,
@@ -396,17 +410,11 @@ impl Vm {
 
     /// Resets the state of a run, and passes the Lua stack to `call`.
     #[inline]
-    fn run(
-        &self,
-        host_fn: &Rc<RegistryKey>,
-        call: impl FnOnce(&mut Stack) -> Result<Completion>,
-    ) -> Result<Completion> {
+    fn run(&self, call: impl FnOnce(&mut Stack) -> Result<Completion>) -> Result<Completion> {
         self.shared.run.set(RunState::default());
         self.shared.killed.set(None);
-        self.shared.host.replace(Some(Rc::clone(host_fn)));
         self.memory.begin_run();
         let completion = self.stack.with(call);
-        self.shared.host.replace(None);
         if self.memory.take_exhausted() {
             self.collect()?;
         }
@@ -438,7 +446,7 @@ impl Vm {
         stack.keep(&self.result);
         match (ended, value?) {
             (Ended::Returned, value) => Ok(Completion::Returned(value)),
-            (Ended::Raised, error) => Ok(Completion::Failed(error)),
+            (Ended::Raised, error) | (_, error @ Value::Table(_)) => Ok(Completion::Failed(error)),
             (_, Value::Error(error)) => Err(*error),
             (_, error) => match error.to_string()? {
                 text if text == "not enough memory" => Err(mlua::Error::MemoryError(text)),
@@ -446,22 +454,4 @@ impl Vm {
             },
         }
     }
-}
-
-/// Installs the instruction-count hook that lets the host pause or kill a script.
-fn install_tick_hook(lua: &Lua, shared: &Rc<Shared>) -> Result<()> {
-    let shared = Rc::clone(shared);
-    let triggers = HookTriggers::new().every_nth_instruction(INSTRUCTIONS_PER_TICK);
-    lua.set_global_hook(triggers, move |lua, _| {
-        let _running = Running::callback();
-        let host = shared.host.borrow().clone();
-        if let Some(host) = host
-            && shared.killed.get().is_none()
-        {
-            lua.registry_value::<Function>(&host)?
-                .call::<()>(api::Operation::Tick.tag())?;
-        }
-        shared.check_not_killed()?;
-        Ok(VmState::Continue)
-    })
 }

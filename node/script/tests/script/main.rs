@@ -12,3 +12,4 @@ mod long_strings;
 mod numbers;
 mod overflows;
 mod sandbox;
+mod time_checks;

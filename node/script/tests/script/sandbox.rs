@@ -588,11 +588,21 @@ fn returned_status_and_booleans_do_not_depend_on_other_keys_of_the_table() {
     }
 }
 
+/// Returns the smallest padding, in instructions, with which `is_killed` reaches the first tick.
+fn padding_of_first_kill(is_killed: impl Fn(u32) -> bool) -> u32 {
+    let paddings = Vec::from_iter(0..100_000);
+    paddings[paddings.partition_point(|&padding| !is_killed(padding))]
+}
+
 /// A table that outlived its script could hold on to `ARGV`, which later scripts reuse.
 #[test]
 fn script_killed_inside_setfenv_leaves_shared_functions_unchanged() {
+    let last = padding_of_first_kill(|padding| {
+        let text = format!("for i = 1, {padding} do end");
+        run_as(&mut Host::killing_after(0), Version::Resp2, &text, &[]).contains("killed")
+    });
     // The padding moves the kill through each instruction of the call.
-    for padding in 99_950..100_000 {
+    for padding in last - 50..last {
         let (mut scripts, mut host) = (Scripts::new("7.2.4"), Host::killing_after(0));
         let text = format!("for i = 1, {padding} do end setfenv(pcall, {{ARGV}})");
         assert!(run_with(&mut scripts, &mut host, &text).starts_with('-'));
@@ -611,15 +621,15 @@ fn function_reaches_the_host_after_a_load_was_killed_at_its_end() {
         assert_eq!(String::from_utf8_lossy(&reply), "+OK\r\n");
         libraries.recycle(execution);
     };
-    let mut kills = 0;
-    for padding in 99_900..100_000 {
+    let is_killed = |padding| {
         let (mut libraries, mut host) = (Libraries::new("7.2.4"), Host::killing_after(0));
         libraries.load(&mut host, library, false).unwrap();
         call(&libraries);
         let slow = format!("#!lua name=b\nfor i = 1, {padding} do end");
         let loaded = libraries.load(&mut host, slow.as_bytes(), false);
-        kills += u32::from(loaded.unwrap_err().to_string().contains("killed"));
         call(&libraries);
-    }
-    assert!((1..100).contains(&kills), "{kills}");
+        loaded.unwrap_err().to_string().contains("killed")
+    };
+    let first = padding_of_first_kill(is_killed);
+    assert!((first..first + 50).all(is_killed));
 }

@@ -6,7 +6,7 @@ use crate::engine::api::parse_number;
 use crate::engine::memory::is_over_limit;
 use crate::engine::numbers::push_general;
 use crate::engine::return_value::truncate_to_i64;
-use crate::engine::stack::{Failure, Item, Outcome, Stack, TABLE_LEN_MAX};
+use crate::engine::stack::{Failure, Item, Outcome, STEPS_PER_CHECK, Stack, TABLE_LEN_MAX};
 
 pub(super) fn fail(text: &str) -> Failure {
     Failure::Located(text.to_owned())
@@ -54,7 +54,10 @@ pub(super) fn to_number(item: Item<'_>) -> Option<f64> {
 #[inline(always)]
 pub(super) fn string(args: &Stack, index: usize) -> Outcome<Cow<'_, [u8]>> {
     match args.get(index) {
-        Some(Item::Text(text)) => Ok(text.into()),
+        Some(Item::Text(text)) => {
+            args.add_bytes(text.len());
+            Ok(text.into())
+        }
         given => given
             .and_then(to_string)
             .ok_or_else(|| wrong_type(index, "string", given)),
@@ -73,6 +76,9 @@ pub(super) fn number(args: &Stack, index: usize) -> Outcome<f64> {
 #[cold]
 fn coerced_number(args: &Stack, index: usize) -> Outcome<f64> {
     let given = args.get(index);
+    if let Some(Item::Text(text)) = given {
+        args.add_bytes(text.len());
+    }
     given
         .and_then(to_number)
         .ok_or_else(|| wrong_type(index, "number", given))
@@ -100,6 +106,17 @@ pub(super) fn return_text(stack: &mut Stack, text: &[u8]) -> Outcome {
     stack.clear();
     stack.push_text(text);
     Ok(())
+}
+
+/// Replaces the arguments with the string that `encode` makes of them.
+#[inline]
+pub(super) fn return_encoded(
+    stack: &mut Stack,
+    encode: impl FnOnce(&mut Stack) -> Outcome<Vec<u8>>,
+) -> Outcome {
+    // The work is counted by the length of the result, which is unknown after a failure.
+    let text = encode(stack).inspect_err(|_| stack.add_steps(STEPS_PER_CHECK))?;
+    return_text(stack, &text)
 }
 
 /// Fails if Lua's memory limit is exceeded, or if a table cannot have `len` entries.

@@ -4,8 +4,8 @@ use mlua::{Lua, Result, Table};
 use smallvec::SmallVec;
 
 use super::arguments::{
-    bad_argument, check_growth, fail, integer_or, return_number, return_text, string, to_number,
-    to_string, wrong_type,
+    self, bad_argument, check_growth, fail, integer_or, return_encoded, return_number, string,
+    to_number, to_string, wrong_type,
 };
 use crate::engine::return_value::truncate_to_i64;
 use crate::engine::stack::{Failure, Item, Outcome, Stack, library_function};
@@ -17,7 +17,10 @@ const ALIGN_DEFAULT: usize = 8;
 
 pub(super) fn library(lua: &Lua) -> Result<Table> {
     let table = lua.create_table()?;
-    table.set("pack", library_function(lua, pack)?)?;
+    table.set(
+        "pack",
+        library_function(lua, |args| return_encoded(args, pack))?,
+    )?;
     table.set("unpack", library_function(lua, unpack)?)?;
     table.set("size", library_function(lua, size)?)?;
     Ok(table)
@@ -121,7 +124,7 @@ impl<'a> Format<'a> {
     }
 }
 
-fn pack(args: &mut Stack) -> Outcome {
+fn pack(args: &mut Stack) -> Outcome<Vec<u8>> {
     let text = string(args, 0)?;
     // If the script passed too few values, the error message ends in "got nil" instead of "got no
     // value".
@@ -129,7 +132,7 @@ fn pack(args: &mut Stack) -> Outcome {
     let wrong = |index, wanted| wrong_type(index, wanted, Some(value(index)));
     let number = |index| match value(index) {
         Item::Number(number) => Ok(number),
-        other => to_number(other).ok_or_else(|| wrong(index, "number")),
+        _ => arguments::number(args, index).map_err(|_| wrong(index, "number")),
     };
     let mut format = Format::new(&text);
     let mut out = Vec::with_capacity(64);
@@ -168,7 +171,7 @@ fn pack(args: &mut Stack) -> Outcome {
             other => format.control(other)?,
         }
     }
-    return_text(args, &out)
+    Ok(out)
 }
 
 fn push_integer(out: &mut Vec<u8>, number: f64, size: usize, big_endian: bool) {

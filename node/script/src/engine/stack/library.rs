@@ -104,7 +104,7 @@ impl Stack {
 
     /// Calls `visit` for each entry of the table on top of the stack, until it returns `false` or
     /// an error. `visit` receives the key and a `Stack` that holds only the value. It must not
-    /// modify the table.
+    /// modify the table. Each entry is a step, so this also fails if the script is killed.
     pub(crate) fn for_each_pair(
         &mut self,
         mut visit: impl FnMut(Item<'_>, &mut Self) -> Outcome<bool>,
@@ -115,6 +115,7 @@ impl Stack {
         // The table and the key are below the new base, so `visit` cannot remove them.
         let base = mem::replace(&mut self.base, table + 1);
         let mut outcome = Ok(true);
+        let mut visited = 0;
         while matches!(outcome, Ok(true)) {
             // SAFETY: the top value is nil or a key of the table, and there is room for a value.
             if unsafe { ffi::lua_next(state, table) } == 0 {
@@ -122,13 +123,15 @@ impl Stack {
                 break;
             }
             self.top += 1;
+            visited += 1;
             // SAFETY: the key stays on the stack during the call.
             outcome = visit(unsafe { read(state, table + 1) }, self);
             self.clear();
         }
         self.base = base;
         self.truncate(table);
-        outcome.map(drop)
+        outcome?;
+        self.take_steps(visited + 1)
     }
 
     /// Pushes the key of the entry that [`Self::for_each_pair`] passed with this `Stack`.

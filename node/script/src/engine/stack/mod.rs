@@ -13,10 +13,12 @@
 
 mod library;
 mod slots;
+mod steps;
 
 use core::cell::RefCell;
 use core::ffi::c_int;
 use core::ptr;
+use std::rc::Rc;
 
 use mlua::ffi::{self, lua_State};
 use mlua::{Function, Lua, RegistryKey, Result};
@@ -24,6 +26,7 @@ use mlua::{Function, Lua, RegistryKey, Result};
 use crate::engine::memory::Running;
 pub(crate) use library::{Failure, Outcome, library_function};
 use slots::read;
+pub(crate) use steps::{STEPS_PER_CHECK, add_bytes, add_steps, counted_function, install_hook};
 
 /// Lua raises an error when a table has more entries than this.
 pub(crate) const TABLE_LEN_MAX: usize = 1 << 26;
@@ -380,14 +383,43 @@ impl MainStack {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Raise;
 
-/// A Rust callback that reads its arguments from the stack and leaves its result on top.
-type Callback<'a> = RefCell<&'a mut dyn FnMut(&mut Stack) -> core::result::Result<(), Raise>>;
+/// The Rust side of a [`ScopedFunction`].
+pub(crate) trait Scoped {
+    /// Handles a call from Lua. Reads the arguments from the stack, and leaves the result on top.
+    fn call(&mut self, stack: &mut Stack) -> core::result::Result<(), Raise>;
+
+    /// Handles [`ScopedFunction::check`].
+    fn check(&mut self);
+}
+
+type Callback<'a> = RefCell<&'a mut dyn Scoped>;
+
+/// A Lua function created by [`scoped_function`].
+#[derive(Debug)]
+pub(crate) struct ScopedFunction {
+    pub(crate) key: RegistryKey,
+    /// The userdata block with the pointer to the callback, which `key` keeps alive.
+    block: *mut *mut (),
+    /// Keeps the registry alive.
+    _lua: Lua,
+}
+
+impl ScopedFunction {
+    /// Calls [`Scoped::check`] without using Lua, unless the callback is running or out of scope.
+    pub(crate) fn check(&self) {
+        // SAFETY: the block is alive, and holds either null or a pointer to a live callback.
+        let callback = unsafe { self.block.cast::<*const Callback<'_>>().read().as_ref() };
+        if let Some(mut callback) = callback.and_then(|callback| callback.try_borrow_mut().ok()) {
+            callback.check();
+        }
+    }
+}
 
 /// Exposes `callback` as a Lua function until `run` returns. Later calls raise a Lua error.
 pub(crate) fn scoped_function<R>(
     lua: &Lua,
-    callback: &mut dyn FnMut(&mut Stack) -> core::result::Result<(), Raise>,
-    run: impl FnOnce(&Function) -> R,
+    callback: &mut dyn Scoped,
+    run: impl FnOnce(&Rc<ScopedFunction>) -> R,
 ) -> Result<R> {
     let callback: Callback<'_> = RefCell::new(callback);
     let address = ptr::from_ref(&callback).cast_mut().cast();
@@ -404,6 +436,11 @@ pub(crate) fn scoped_function<R>(
             ffi::lua_pushcclosure(state, enter, 1);
         })?
     };
+    let function = Rc::new(ScopedFunction {
+        key: lua.create_registry_value(function)?,
+        block,
+        _lua: lua.clone(),
+    });
     let _guard = RevokeGuard(block);
     Ok(run(&function))
 }
@@ -442,7 +479,7 @@ unsafe extern "C-unwind" fn enter(state: *mut lua_State) -> c_int {
             stack.push_text(b"redis.call can only be called inside a script invocation");
             return false;
         };
-        let result = callback(stack);
+        let result = callback.call(stack);
         assert!(stack.len() > 0);
         result.is_ok()
     }

@@ -13,7 +13,7 @@ use mlua::ffi::{self, lua_State};
 
 use super::Item;
 
-/// The start of a `lua_State`.
+/// A `lua_State`, up to the count of its hook.
 #[repr(C)]
 struct Thread {
     _next: *mut c_void,
@@ -22,6 +22,13 @@ struct Thread {
     top: *mut Slot,
     /// The slot with index 1.
     base: *mut Slot,
+    _pointers: [*mut c_void; 7],
+    _sizes: [c_int; 2],
+    _nested_calls: [u16; 2],
+    _hook_flags: [u8; 2],
+    hook_interval: c_int,
+    /// The number of steps until the count hook is called.
+    hook_count: c_int,
 }
 
 /// A `TValue`.
@@ -73,6 +80,17 @@ pub(super) unsafe fn top(state: *mut lua_State) -> c_int {
         let top = (*thread).top.offset_from((*thread).base) as c_int;
         debug_assert_eq!(top, ffi::lua_gettop(state));
         top
+    }
+}
+
+/// Returns the location of the number of steps until the count hook is called.
+#[inline(always)]
+pub(super) unsafe fn hook_count(state: *mut lua_State) -> *mut c_int {
+    let thread = state.cast::<Thread>();
+    // SAFETY: both fields belong to the state.
+    unsafe {
+        debug_assert_eq!((*thread).hook_interval, ffi::lua_gethookcount(state));
+        &raw mut (*thread).hook_count
     }
 }
 

@@ -13,9 +13,9 @@ use std::rc::Rc;
 
 use mlua::{Lua, Result, Table, Value};
 
-use super::arguments::{bad_argument, return_text, string};
+use super::arguments::{bad_argument, return_encoded, string};
 use crate::engine::memory::function;
-use crate::engine::stack::{Outcome, Stack, library_function};
+use crate::engine::stack::{Outcome, STEPS_PER_CHECK, Stack, add_steps, library_function};
 use settings::Settings;
 
 /// The metatable field that makes `cjson.encode` write a table as an array, even if it is empty.
@@ -30,8 +30,7 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
         "encode",
         library_function(lua, move |stack| {
             check_one_argument(stack)?;
-            let text = encode::encode(stack, own.get())?;
-            return_text(stack, &text)
+            return_encoded(stack, |stack| encode::encode(stack, own.get()))
         })?,
     )?;
     let own = Rc::clone(&settings);
@@ -45,7 +44,11 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
         })?,
     )?;
     settings::add_functions(lua, &table, &settings)?;
-    table.set("new", function(lua, |lua, ()| library(lua))?)?;
+    let new = |lua: &Lua, ()| {
+        add_steps(lua, STEPS_PER_CHECK)?;
+        library(lua)
+    };
+    table.set("new", function(lua, new)?)?;
     table.set("null", Value::NULL)?;
     table.set("_NAME", "cjson")?;
     table.set("_VERSION", "2.1.0")?;

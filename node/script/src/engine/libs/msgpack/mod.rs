@@ -5,7 +5,7 @@ mod unpack;
 
 use mlua::{Lua, Result, Table};
 
-use super::arguments::{bad_argument, fail, integer_or, number, return_text, string};
+use super::arguments::{bad_argument, fail, integer_or, number, return_encoded, string};
 use crate::engine::return_value::truncate_to_i64;
 use crate::engine::stack::{Outcome, Stack, library_function};
 
@@ -18,8 +18,7 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
         if args.len() == 0 {
             return Err(bad_argument(0, "MessagePack pack needs input."));
         }
-        let text = pack::pack(args)?;
-        return_text(args, &text)
+        return_encoded(args, pack::pack)
     })?;
     add("unpack", |args| unpack(args, 0, 0))?;
     add("unpack_one", |args| {
