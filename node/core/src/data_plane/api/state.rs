@@ -71,6 +71,9 @@ impl DataPlane {
     }
 
     /// Sets the clock that times commands. Without one, all durations are zero.
+    ///
+    /// The clock also limits the time for which Lua runs, so it must follow real time or stand still.
+    /// If it is missing or stands still, 100,000 Lua instructions are taken as one millisecond.
     pub fn set_stopwatch(&mut self, stopwatch: Stopwatch) {
         self.telemetry.timing.set_stopwatch(stopwatch);
     }

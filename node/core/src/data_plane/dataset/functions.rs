@@ -1,5 +1,7 @@
 //! The function libraries, which are stored and replicated like keys.
 
+use core::time::Duration;
+
 use bytes::Bytes;
 use shoal_config::REDIS_VERSION;
 use shoal_resp::Args;
@@ -7,9 +9,10 @@ use shoal_script::{HostCall, Libraries, LogLevel, Refused, ScriptHost, Tick};
 use shoal_settings::document;
 
 use crate::data_plane::base::{Outbox, printable};
+use crate::data_plane::stats::timing::{TimeLimit, Timing};
 
-/// The time limit for loading a library, in ticks of 100,000 Lua instructions. Redis allows 500 ms.
-const TICKS_MAX: u32 = 500;
+/// The time for which the new libraries of one command may run while they load, as in Redis.
+const LOAD_TIME_MAX: Duration = Duration::from_millis(500);
 
 /// The function libraries.
 #[derive(Debug)]
@@ -47,7 +50,7 @@ impl Functions {
         replace: bool,
         outbox: &mut Outbox,
     ) -> Result<(), String> {
-        let mut host = LoadHost::new(outbox, true);
+        let mut host = LoadHost::for_replay(outbox);
         let loaded = self.libraries.load(&mut host, source, replace);
         loaded.map(|_| ()).map_err(|error| printable(&error.0))
     }
@@ -59,7 +62,7 @@ impl Functions {
     pub(crate) fn try_all(&mut self, sources: &[Bytes], outbox: &mut Outbox) -> Result<(), String> {
         let mut beside = self.libraries.empty_with_same_state();
         for source in sources {
-            let loaded = beside.load(&mut LoadHost::new(outbox, true), source, false);
+            let loaded = beside.load(&mut LoadHost::for_replay(outbox), source, false);
             loaded.map_err(|error| printable(&error.0))?;
         }
         Ok(())
@@ -75,19 +78,38 @@ impl Functions {
 /// register functions and log, but not call commands.
 pub(crate) struct LoadHost<'a> {
     outbox: &'a mut Outbox,
-    /// Whether the library comes from a snapshot, the AOF or the primary. Such a library has been
-    /// validated before, and is exempt from the time limit [`TICKS_MAX`].
+    /// Whether the library comes from a snapshot, the AOF, the primary or the shared settings.
     pub(crate) is_replay: bool,
-    ticks: u32,
+    /// The stopwatch, unless the library is exempt from [`LOAD_TIME_MAX`].
+    timing: Option<&'a mut Timing>,
+    /// Starts at Lua's first check, so that compiling a large source does not count.
+    limit: Option<TimeLimit>,
 }
 
 impl<'a> LoadHost<'a> {
-    pub(crate) const fn new(outbox: &'a mut Outbox, is_replay: bool) -> Self {
+    /// Creates the host for a client's library, which has a time limit if `timing` is given.
+    pub(crate) const fn for_client(outbox: &'a mut Outbox, timing: Option<&'a mut Timing>) -> Self {
         Self {
             outbox,
-            is_replay,
-            ticks: 0,
+            is_replay: false,
+            timing,
+            limit: None,
         }
+    }
+
+    /// Creates the host for a library that has been accepted before. Such a library has no time
+    /// limit, because it must also load on a slower or busier machine.
+    pub(crate) const fn for_replay(outbox: &'a mut Outbox) -> Self {
+        let mut host = Self::for_client(outbox, None);
+        host.is_replay = true;
+        host
+    }
+
+    /// Returns the time limit, if there is one, and a new reading of the stopwatch.
+    fn read_limit(&mut self) -> Option<(&mut TimeLimit, Option<u64>)> {
+        let reading = self.timing.as_mut()?.read();
+        let limit = TimeLimit::new(reading, LOAD_TIME_MAX);
+        Some((self.limit.get_or_insert(limit), reading))
     }
 }
 
@@ -108,11 +130,14 @@ impl ScriptHost for LoadHost<'_> {
     }
 
     fn tick(&mut self) -> Tick {
-        self.ticks += 1;
-        if !self.is_replay && self.ticks > TICKS_MAX {
+        if (self.read_limit()).is_some_and(|(limit, reading)| limit.tick(reading)) {
             Tick::Kill("FUNCTION LOAD timeout")
         } else {
             Tick::Continue
         }
+    }
+
+    fn is_overdue(&mut self) -> bool {
+        (self.read_limit()).is_some_and(|(limit, reading)| limit.has_expired_at(reading))
     }
 }

@@ -237,9 +237,10 @@ pub(super) fn check_and_run(
     if is_gated {
         let scripts = &plane.executor.scripts;
         let busy_text = scripts.slow_script().map(|it| it.busy_text());
+        let is_overdue = scripts.overdue_script().is_some();
         match plane
             .gate
-            .check_command(checked, caller, busy_text, plane.is_loading())
+            .check_command(checked, caller, busy_text, is_overdue, plane.is_loading())
         {
             Some(Busy::Hold) => return Flow::Hold,
             Some(Busy::Refuse(text)) => return Admission::of(plane).reject(client, spec, text),

@@ -197,12 +197,14 @@ impl Gate {
     }
 
     /// Returns the handling of a client's command while the gate is closed, or `None` if it may
-    /// proceed to the other checks. `busy_text` is the error of a script that has become slow.
+    /// proceed to the other checks. `busy_text` is the error of a script that has become slow, and
+    /// `is_overdue` is set once a script can be killed.
     pub(crate) fn check_command(
         &self,
         spec: &CommandSpec,
         caller: Flags,
         busy_text: Option<&'static str>,
+        is_overdue: bool,
         is_loading: bool,
     ) -> Option<Busy> {
         let needs_data = !spec.flags.contains(CommandFlags::LOADING);
@@ -217,7 +219,7 @@ impl Gate {
         match busy_text {
             // A postponed acknowledgment would make a healthy replica time out.
             _ if is_harmless && caller.contains(Flags::REPLICA) => None,
-            Some(_) if is_harmless => None,
+            _ if is_harmless && is_overdue => None,
             Some(text) => Some(Busy::Refuse(text)),
             None => Some(Busy::Hold),
         }

@@ -12,6 +12,7 @@ use super::load::{advance_load, load_due};
 use super::options::share_budget;
 use super::pending_work::control_flow;
 use super::set_aside::poll_set_aside;
+use super::shutdown::shut_down_despite_script;
 use super::{advance_key_migrations, begin_shutdown, follow_up, pause_changed, poll_shutdown};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::Settings;
@@ -124,7 +125,10 @@ timers! { |plane, now|
             serve_link(plane);
         }
     },
-    Always: plane.executor.scripts.due() => if advance_script(plane) { abort_obstructing_script(plane) },
+    Always: plane.executor.scripts.due() => if advance_script(plane) {
+        abort_obstructing_script(plane);
+        shut_down_despite_script(plane);
+    },
     Gated: plane.dataset.large_payloads.due() => if plane.dataset.large_payloads.advance(&mut plane.keyspace, now) {
         plane.pause.release(&mut plane.clients, &plane.outbox);
     },

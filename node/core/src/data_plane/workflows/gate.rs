@@ -83,11 +83,11 @@ pub(super) fn open_gate(plane: &mut DataPlane) {
     }
 }
 
-/// Gives up a script that has exceeded `busy-reply-threshold` if it delays a role change, or too
-/// many other inputs. Such a script may never end.
+/// Gives up an overdue script if it delays a role change, or too many other inputs.
+/// Such a script may never end.
 pub(super) fn abort_obstructing_script(plane: &mut DataPlane) {
     let scripts = &plane.executor.scripts;
-    let Some(script) = scripts.slow_script().filter(|it| !it.from_replication) else {
+    let Some(script) = scripts.overdue_script().filter(|it| !it.from_replication) else {
         return;
     };
     let (wrote, is_full) = (script.wrote, plane.gate.is_full());

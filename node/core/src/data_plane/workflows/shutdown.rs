@@ -7,6 +7,7 @@ use super::{follow_up, pause_changed};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{DataEvent, LogLevel, Outbox};
 use crate::data_plane::clients::{Blocked, client_of, replica_address, replica_name};
+use crate::data_plane::execution::scripts::busy::kill_script;
 use crate::data_plane::persistence::aof::AofShutdown;
 use crate::data_plane::persistence::shutdown::{ShutdownOptions, ShutdownStep};
 use crate::data_plane::persistence::snapshots::Purpose;
@@ -26,7 +27,7 @@ pub(crate) fn begin_shutdown(plane: &mut DataPlane, mut options: ShutdownOptions
         request.save = Some(false);
     }
     let saves = (request.save).unwrap_or(!plane.env.settings.saving.points.is_empty());
-    let may_end_soon = plane.executor.scripts.slow_script().is_none();
+    let may_end_soon = plane.executor.scripts.overdue_script().is_none();
     if plane.replication.stream.is_open() && (saves || may_end_soon) {
         // Postpone the shutdown, because the final files must not contain half of a script or
         // transaction.
@@ -65,6 +66,42 @@ pub(crate) fn begin_shutdown(plane: &mut DataPlane, mut options: ShutdownOptions
         let text = "Waiting for replicas before shutting down.";
         plane.outbox.log(LogLevel::Notice, text);
     }
+}
+
+/// Keeps an overdue script, which may never end, from postponing a shutdown forever.
+///
+/// A script that has not written is killed. After a write, no snapshot can be saved until the script
+/// ends. Unless the request demands one, the node therefore does without after `shutdown-timeout`.
+pub(super) fn shut_down_despite_script(plane: &mut DataPlane) {
+    let (scripts, settings) = (&mut plane.executor.scripts, &plane.env.settings);
+    let Some(script) = scripts.overdue_script() else {
+        return;
+    };
+    let wanted = plane.persistence.shutdown.wanted();
+    let Some(mut options) = wanted.filter(|_| !plane.schedule.cron_paused) else {
+        return;
+    };
+    if !script.wrote && !script.from_replication {
+        let text = "Killing a slow script that delays the shutdown";
+        plane.outbox.log(LogLevel::Warning, text);
+        return kill_script(plane);
+    }
+    let (now, timeout) = (plane.outbox.now.instant, settings.saving.shutdown_timeout);
+    match options.request.save {
+        Some(true) => return,
+        None if !settings.saving.points.is_empty() => {
+            if !scripts.has_delayed_shutdown(now, timeout) {
+                return;
+            }
+            let text = "Shutting down without a final RDB snapshot, because a slow script that has \
+                written is still running";
+            plane.outbox.log(LogLevel::Warning, text);
+            options.request.save = Some(false);
+        }
+        _ => {}
+    }
+    plane.persistence.shutdown.take_wanted();
+    begin_shutdown(plane, options);
 }
 
 /// Returns whether this node is a cluster primary that owns at least one slot.

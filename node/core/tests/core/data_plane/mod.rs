@@ -66,6 +66,7 @@ mod reserve;
 mod resync_errors;
 mod saving;
 mod script_snapshots;
+mod script_time;
 mod scripts;
 mod sentinel;
 mod sentinel_access;

@@ -370,11 +370,11 @@ fn os_clock_in_a_lua_script_uses_the_clock_that_the_application_provides() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let mut nanos = 0;
     rig.plane.set_stopwatch(Box::new(move || {
-        nanos += 250_000_000;
+        nanos += 250_000;
         nanos
     }));
     let body = "local start, n = os.clock(), 1 \
-                while os.clock() - start < 1 do n = n + 1 end return n";
+                while os.clock() - start < 0.0009 do n = n + 1 end return n";
     assert_eq!(eval_and_fcall(&mut rig, client, body), [":4\r\n"; 2]);
 }
 

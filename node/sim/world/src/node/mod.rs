@@ -231,14 +231,9 @@ impl Node {
         }
     }
 
-    /// Makes every timed command end its client's turn, with a stopwatch that counts its readings.
+    /// Makes every timed command end its client's turn.
     pub(crate) fn shorten_turns(&mut self) {
         if let Some(process) = &mut self.process {
-            let mut nanos = 0;
-            process.data.set_stopwatch(Box::new(move || {
-                nanos += 1;
-                nanos
-            }));
             process.data.set_turn_budget(Duration::ZERO);
         }
     }

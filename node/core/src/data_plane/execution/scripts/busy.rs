@@ -6,22 +6,26 @@
 
 use core::time::Duration;
 
+use shoal_resp::Args;
 use shoal_script::{Execution, Finished, Outcome};
 use shoal_slots::{Instant, Now, ReplOffset};
 
 use super::host::{Host, KILLED, Restart, State};
 use super::replay::log_replay_error;
+use super::slice::Slice;
 use super::{BUSY_FUNCTION, BUSY_SCRIPT, Running, Scripting, meter};
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{Flow, LogLevel, Outbox, Settings, printable};
+use crate::data_plane::base::{ClientId, Flow, LogLevel, Outbox, Settings, printable};
 use crate::data_plane::clients::{Blocked, Flags};
 use crate::data_plane::execution::blocked::execute_for;
 use crate::data_plane::execution::operation::suspend_operation;
 use crate::data_plane::execution::{continue_operation, end_unit_of};
 
-/// The delay between two time slices of a long-running script, during which the event loop runs. It
-/// is several times shorter than a time slice.
+/// The least time from the start of one time slice to that of the next. Real time has passed this
+/// when a slice ends, but a simulated clock advances only between calls.
 const BETWEEN_SLICES: Duration = Duration::from_millis(1);
+/// The time after which a script is overdue if `busy-reply-threshold` is 0: that option's default.
+const OVERDUE_WITHOUT_THRESHOLD: Duration = Duration::from_secs(5);
 /// Session flags that a script may change, and that are restored when it ends.
 const RESTORED_FLAGS: Flags = Flags::READONLY.union(Flags::ASKING);
 /// The error for a long-running script if the data plane moves to another thread between two of the
@@ -55,19 +59,21 @@ impl Scripting {
         running.map(|running| running.last_checked + BETWEEN_SLICES)
     }
 
-    /// Returns `true` once, when the running script first exceeds `busy-reply-threshold`. The
-    /// caller must then retry the commands that were waiting for the script, so that they fail with
-    /// `BUSY`.
+    /// Returns `true` once, when the running script becomes overdue. The caller must then retry the
+    /// commands that were waiting for the script, so that they fail with `BUSY` or kill it.
     fn update_running_time(&mut self, settings: &Settings, outbox: &mut Outbox) -> bool {
         let now = outbox.now.instant;
         let Some(running) = &mut self.running else {
             return false;
         };
         running.last_checked = now;
-        if running.is_slow || now.since(running.started) < settings.busy_reply_threshold {
+        let threshold = Some(settings.busy_reply_threshold).filter(|time| !time.is_zero());
+        let limit = threshold.unwrap_or(OVERDUE_WITHOUT_THRESHOLD);
+        if running.is_overdue || now.since(running.started) < limit {
             return false;
         }
-        running.is_slow = true;
+        running.is_overdue = true;
+        running.is_slow = threshold.is_some();
         let text = format!(
             "Slow script detected: still in execution after {} milliseconds. You can try killing the script using the \
              {} command. Script name is: {}.",
@@ -86,6 +92,18 @@ impl Scripting {
     /// Returns the running script if it has exceeded `busy-reply-threshold`.
     pub(crate) fn slow_script(&self) -> Option<&Running> {
         self.running.as_ref().filter(|running| running.is_slow)
+    }
+
+    /// Returns the running script if it is [overdue](Running::is_overdue).
+    pub(crate) fn overdue_script(&self) -> Option<&Running> {
+        self.running.as_ref().filter(|running| running.is_overdue)
+    }
+
+    /// Returns whether a shutdown has waited `timeout` for the running script, from the first call.
+    pub(crate) fn has_delayed_shutdown(&mut self, now: Instant, timeout: Duration) -> bool {
+        let running = self.running.as_mut();
+        running
+            .is_some_and(|running| *running.shutdown_deadline.get_or_insert(now + timeout) <= now)
     }
 
     /// Kills the running script. `is_eval` is set for `SCRIPT KILL` and clear for `FUNCTION KILL`.
@@ -153,6 +171,9 @@ pub(super) fn begin_script(
     if (is_overtaking || plane.persistence.snapshots.is_writing()) && is_eval && script.opens_unit {
         script.state.restart = Restart::Possible;
     }
+    // The timing of the command has just read the stopwatch.
+    let start = plane.telemetry.timing.last_reading();
+    script.state.slice = Slice::new(start, Duration::ZERO, &plane.env.settings);
     let finished = execution.resume(&mut Host::new(plane, &mut script.state));
     // A later time slice could write.
     if is_overtaking && finished.is_none() && script.state.restart == Restart::Possible {
@@ -182,6 +203,9 @@ pub(super) fn begin_script(
         None => {
             plane.executor.scripts.suspended = Some((execution.park(), script));
             plane.clients.block(client, Blocked::Script);
+            if !client.is_replay() {
+                plane.telemetry.timing.defer();
+            }
             suspend_operation(plane, client, plane.executor.scripts.awaited.map(|it| it.0));
             Flow::Stop
         }
@@ -194,22 +218,18 @@ pub(crate) fn advance_script(plane: &mut DataPlane) -> bool {
     if plane.executor.scripts.due().is_none_or(|due| due > now) {
         return false;
     }
-    if plane.executor.scripts.awaited.is_none() {
+    let scripts = &mut plane.executor.scripts;
+    if scripts.update_running_time(&plane.env.settings, &mut plane.outbox) {
+        // The waiting commands come before the next slice, which would delay their `BUSY` errors.
+        plane.pause.release(&mut plane.clients, &plane.outbox);
+    } else if scripts.awaited.is_none() {
         resume_script(plane, None);
-    } else if plane
-        .executor
-        .scripts
+    } else if scripts
         .running
         .as_ref()
-        .is_some_and(|it| it.killed)
+        .is_some_and(|running| running.killed)
     {
         kill_script(plane);
-    } else if plane
-        .executor
-        .scripts
-        .update_running_time(&plane.env.settings, &mut plane.outbox)
-    {
-        plane.pause.release(&mut plane.clients, &plane.outbox);
     }
     true
 }
@@ -237,6 +257,10 @@ pub(crate) fn resume_script(plane: &mut DataPlane, answer: Option<&[u8]>) {
         return;
     };
     plane.gate.resume();
+    let running = plane.executor.scripts.running.as_ref();
+    let elapsed = running.map(|running| plane.outbox.now.instant.since(running.started));
+    let start = plane.telemetry.timing.read();
+    script.state.slice = Slice::new(start, elapsed.unwrap_or_default(), &plane.env.settings);
     let client = script.state.client;
     let mut execution = parked.unpark();
     let now = core::mem::replace(&mut plane.outbox.now, script.now);
@@ -251,6 +275,7 @@ pub(crate) fn resume_script(plane: &mut DataPlane, answer: Option<&[u8]>) {
         execution.resume(&mut Host::new(plane, &mut script.state))
     });
     plane.outbox.now = now;
+    plane.telemetry.timing.deferred_nanos += plane.telemetry.timing.since(start);
     let Some(finished) = finished else {
         plane.executor.scripts.suspended = execution.map(|execution| (execution.park(), script));
         suspend_operation(plane, client, plane.executor.scripts.awaited.map(|it| it.0));
@@ -260,6 +285,9 @@ pub(crate) fn resume_script(plane: &mut DataPlane, answer: Option<&[u8]>) {
         }
         return;
     };
+    if !client.is_replay() {
+        record_duration(plane, client, finished.reply.starts_with(b"-"));
+    }
     meter::note_result(plane, &finished.reply);
     let (limit, wrote) = (script.reply_limit, script.state.wrote);
     end_script(plane, execution, script, finished.outcome.error_counted);
@@ -275,6 +303,24 @@ pub(crate) fn resume_script(plane: &mut DataPlane, answer: Option<&[u8]>) {
         plane.clients.unblock(client, plane.outbox.now.instant);
     }
     continue_operation(plane);
+}
+
+/// Adds a script that has taken several time slices to the statistics and the slow log.
+fn record_duration(plane: &mut DataPlane, client: ClientId, failed: bool) {
+    let command = plane
+        .executor
+        .scripts
+        .running
+        .iter()
+        .flat_map(|running| &running.command);
+    let words = Vec::from_iter(command.map(Vec::as_slice));
+    let args = Args::from_slices(&words);
+    let (timing, now) = (&mut plane.telemetry.timing, plane.outbox.now);
+    if let Ok(spec) = plane.env.names.resolve(args)
+        && let Some(slow) = timing.count(now, spec, timing.deferred_nanos, failed)
+    {
+        timing.log_slow(now, plane.clients.get(client), spec, args, slow);
+    }
 }
 
 /// Propagates the writes of a finished script, and restores its caller's session.

@@ -12,6 +12,7 @@ use super::meter::Vm;
 use super::{NO_SCRIPTING, ScriptsContext};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, ClientId, Flow, is_word};
+use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::dataset::functions::LoadHost;
 use crate::data_plane::services::{Propagator, note_offset};
 
@@ -33,6 +34,13 @@ pub(crate) fn change(
     apply: fn(&mut Libraries, Args<'_>, &mut LoadHost<'_>) -> Changed,
 ) -> Flow {
     let replayed = call.client.is_replay();
+    let is_restore = attributes(call.spec).contains(Attributes::RESTORES_FUNCTIONS);
+    let mut args: Vec<&[u8]> = call.args.iter().collect();
+    let is_unlimited = is_restore && take_no_timeout(&mut args);
+    if is_unlimited && !replayed && !may_configure(plane, call.client) {
+        let text = "NOPERM FUNCTION RESTORE with NOTIMEOUT needs the permission to run CONFIG SET";
+        return plane.clients.error(call.client, text);
+    }
     if !replayed
         && plane
             .clients
@@ -47,15 +55,17 @@ pub(crate) fn change(
             Err(text) => return plane.clients.error(call.client, text),
         }
     }
-    let mut args: Vec<&[u8]> = call.args.iter().collect();
     let portable;
-    if attributes(call.spec).contains(Attributes::RESTORES_FUNCTIONS)
-        && let Some(payload) = args.get_mut(2)
-    {
+    if is_restore && let Some(payload) = args.get_mut(2) {
         portable = portable_payload(plane, payload);
         *payload = &portable;
     }
-    let mut host = LoadHost::new(&mut plane.outbox, replayed);
+    let mut host = if replayed {
+        LoadHost::for_replay(&mut plane.outbox)
+    } else {
+        let timing = (!is_unlimited).then_some(&mut plane.telemetry.timing);
+        LoadHost::for_client(&mut plane.outbox, timing)
+    };
     let libraries = &mut plane.dataset.functions.libraries;
     let changed = apply(libraries, Args::from_slices(&args), &mut host);
     Vm::Functions.limit_growth(plane, None);
@@ -69,6 +79,20 @@ pub(crate) fn change(
         Err(text) => reply.error_bytes(&text),
     }
     Flow::Next
+}
+
+/// Removes `NOTIMEOUT` from the arguments of `FUNCTION RESTORE payload policy`, and returns whether
+/// it was there. The word is not propagated, because a replica may not know it.
+fn take_no_timeout(args: &mut Vec<&[u8]>) -> bool {
+    args.len() == 5 && args.pop_if(|word| is_word(word, "NOTIMEOUT")).is_some()
+}
+
+/// Returns whether a client may run `CONFIG SET`, and could thus stop the node's service anyway.
+fn may_configure(plane: &mut DataPlane, client: ClientId) -> bool {
+    let args = Args::from_slices(&[b"CONFIG", b"SET"]);
+    let spec = plane.keyspace.extensions().commands().find(args);
+    let db = plane.clients.db_of(client);
+    spec.is_some_and(|spec| Permissions::of(plane).permits(client, db, spec, args))
 }
 
 /// Rewrites the footer of a valid payload with an older RDB version, so that older replicas accept
@@ -106,6 +130,8 @@ pub(crate) fn change_copy(
     // The copy shares the Lua state of the node's libraries.
     Vm::Functions.limit_growth(plane, room);
     let mut args = [&[b"FUNCTION".as_slice(), b""], args].concat();
+    // The node that received the command has checked the client's permission.
+    let is_unlimited = matches!(edit, LibraryEdit::Restore) && take_no_timeout(&mut args);
     let portable;
     let apply = match edit {
         LibraryEdit::Load => load,
@@ -117,7 +143,8 @@ pub(crate) fn change_copy(
             restore
         }
     };
-    let mut host = LoadHost::new(&mut plane.outbox, false);
+    let timing = (!is_unlimited).then_some(&mut plane.telemetry.timing);
+    let mut host = LoadHost::for_client(&mut plane.outbox, timing);
     let name = apply(&mut libraries, Args::from_slices(&args), &mut host);
     Vm::Functions.limit_growth(plane, None);
     name.inspect(|_| *sources = sources_by_name(&libraries))
@@ -145,7 +172,7 @@ fn compile_shared(
 ) -> Result<Libraries, String> {
     let mut libraries = plane.dataset.functions.libraries.empty_with_same_state();
     for (name, source) in sources {
-        let loaded = libraries.load(&mut LoadHost::new(&mut plane.outbox, true), source, false);
+        let loaded = libraries.load(&mut LoadHost::for_replay(&mut plane.outbox), source, false);
         loaded.map_err(|error| {
             format!(
                 "ERR The shared library '{}' does not load on this node. Remove it with FUNCTION \

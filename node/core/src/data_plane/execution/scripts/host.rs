@@ -479,6 +479,7 @@ impl<'a> Host<'a> {
         session.version = call.version;
         session.db = self.state.db;
         run_nested_server_command(self.plane, self.state.client, spec, call.args);
+        self.note_server_command(spec);
         if let Some(session) = self.plane.clients.get_mut(self.state.client) {
             session.version = version;
             self.state.db = session.db;
@@ -596,7 +597,7 @@ impl ScriptHost for Host<'_> {
     }
 
     fn waits(&mut self) -> bool {
-        self.plane.executor.scripts.awaited.is_some()
+        self.plane.executor.scripts.awaited.is_some() || self.pauses_after_command()
     }
 
     fn log(&mut self, level: LogLevel, text: &[u8]) {
@@ -617,5 +618,9 @@ impl ScriptHost for Host<'_> {
 
     fn tick(&mut self) -> Tick {
         self.check_slice()
+    }
+
+    fn is_overdue(&mut self) -> bool {
+        self.is_slice_over()
     }
 }

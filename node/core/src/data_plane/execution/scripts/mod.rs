@@ -116,6 +116,11 @@ pub(crate) struct Running {
     pub(crate) last_checked: Instant,
     /// Whether the script has exceeded `busy-reply-threshold`.
     pub(crate) is_slow: bool,
+    /// Whether the script may be endless, so that it can be killed, and a role change or a shutdown
+    /// no longer waits for it. Unlike `is_slow`, this is also set if `busy-reply-threshold` is 0.
+    pub(crate) is_overdue: bool,
+    /// The time at which a shutdown stops waiting for the script.
+    pub(crate) shutdown_deadline: Option<Instant>,
     /// Whether a client has requested that the script be killed.
     pub(crate) killed: bool,
     /// Whether the script has called a write command.
@@ -145,6 +150,8 @@ impl Running {
             started: call.now.instant,
             last_checked: call.now.instant,
             is_slow: false,
+            is_overdue: false,
+            shutdown_deadline: None,
             killed: false,
             wrote: false,
             from_replication: call.client.is_replay() || caller.contains(Flags::REPLICA),

@@ -107,6 +107,10 @@ impl Shutdown {
         self.wanted = Some(options);
     }
 
+    pub(crate) const fn wanted(&self) -> Option<ShutdownOptions> {
+        self.wanted
+    }
+
     pub(crate) const fn take_wanted(&mut self) -> Option<ShutdownOptions> {
         self.wanted.take()
     }

@@ -18,6 +18,7 @@ mod events;
 mod graph;
 mod histogram;
 pub(crate) mod latency;
+mod time_limit;
 
 use core::time::Duration;
 
@@ -34,6 +35,7 @@ use commands::CommandStats;
 
 pub(crate) use command_log::LogKind;
 pub(crate) use latency::percentiles;
+pub(crate) use time_limit::TimeLimit;
 
 /// The state that `LATENCY`, `SLOWLOG` and `COMMANDLOG` report.
 pub(crate) struct TimingContext<'a> {
@@ -59,12 +61,18 @@ const DETAILED_TIMING_PERIOD: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub(crate) struct Timing {
     stopwatch: Option<Stopwatch>,
+    /// The last result of [`Self::read`].
+    last_reading: Option<u64>,
     pub(crate) thresholds: Thresholds,
     /// Whether every command is timed individually.
     time_each: bool,
     /// The duration of the last individually timed command.
     last_nanos: u64,
     turn_nanos: u64,
+    /// Whether the command that is being timed continues later; see [`Self::defer`].
+    is_deferred: bool,
+    /// The time for which the last deferred command has run so far.
+    pub(crate) deferred_nanos: u64,
     /// The duration of a `DEBUG SLEEP` that the driver has not performed yet. It is added to
     /// stopwatch readings, so that the command appears to take that long.
     slept: Duration,
@@ -261,7 +269,19 @@ impl Timing {
         // measurement. Finish that measurement now, and divide it among them.
         self.end_fast_group(at.instant, now);
         let nanos = now.unwrap_or(began).saturating_sub(began);
+        if self.is_deferred {
+            self.is_deferred = false;
+            self.deferred_nanos = nanos;
+            self.last_nanos = nanos;
+            return None;
+        }
         self.count(at, spec, nanos, failed)
+    }
+
+    /// Keeps the command that is being timed from being recorded, because it continues in later
+    /// calls. The caller adds their time to `deferred_nanos`, and passes the sum to [`Self::count`].
+    pub(crate) const fn defer(&mut self) {
+        self.is_deferred = true;
     }
 
     /// Records a command that took `nanos`. Returns the duration if it belongs in the slow log.
@@ -274,7 +294,8 @@ impl Timing {
     ) -> Option<Slow> {
         self.last_nanos = nanos;
         if !spec.flags.contains(CommandFlags::ADMIN) {
-            self.turn_nanos = self.turn_nanos.saturating_add(nanos);
+            // A budget of zero thus ends a turn even without a stopwatch.
+            self.turn_nanos = self.turn_nanos.saturating_add(nanos.max(1));
         }
         self.iterations.command_nanos += nanos;
         self.commands
@@ -393,7 +414,14 @@ impl Timing {
     pub(crate) fn read(&mut self) -> Option<u64> {
         let slept = u64::try_from(self.slept.as_nanos()).unwrap_or(u64::MAX);
         let now = self.stopwatch.as_mut().map(|read| read());
-        now.map(|now| now.saturating_add(slept))
+        self.last_reading = now.map(|now| now.saturating_add(slept));
+        self.last_reading
+    }
+
+    /// Returns the last result of [`Self::read`], without the cost of a reading.
+    #[inline]
+    pub(crate) const fn last_reading(&self) -> Option<u64> {
+        self.last_reading
     }
 
     /// Adds `pause` to the duration of the current command, for `DEBUG SLEEP`.
