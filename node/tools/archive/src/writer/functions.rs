@@ -113,7 +113,11 @@ async fn load<'a>(
     // With one command, clients never miss a function.
     let payload = dump_functions::write(PORTABLE_VERSION, false, missing.iter().map(|it| &it[..]));
     let restore: [&[u8]; 4] = [b"FUNCTION", b"RESTORE", &payload, policy];
-    if connection.final_call(&restore).await?.as_error().is_none() {
+    let mut reply = connection.final_call(&restore).await?;
+    if is_timeout(&reply) {
+        reply = restore_slowly(connection, &payload, policy, reply).await?;
+    }
+    if reply.as_error().is_none() {
         return Ok(Vec::new());
     }
     if flushes {
@@ -128,7 +132,16 @@ async fn load<'a>(
                 Conflict::Replace => &[b"FUNCTION", b"LOAD", b"REPLACE", code],
                 _ => &[b"FUNCTION", b"LOAD", code],
             };
-            if let Some(error) = connection.final_call(args).await?.as_error() {
+            let mut reply = connection.final_call(args).await?;
+            if is_timeout(&reply) {
+                let payload = dump_functions::write(PORTABLE_VERSION, false, [&code[..]]);
+                let policy = match conflict {
+                    Conflict::Replace => b"REPLACE".as_slice(),
+                    _ => b"APPEND",
+                };
+                reply = restore_slowly(connection, &payload, policy, reply).await?;
+            }
+            if let Some(error) = reply.as_error() {
                 let error = String::from_utf8_lossy(error).replace(char::is_control, " ");
                 failed.push((code, error));
             }
@@ -141,6 +154,24 @@ async fn load<'a>(
         }
         missing = failed.into_iter().map(|it| it.0).collect();
     }
+}
+
+fn is_timeout(reply: &Frame) -> bool {
+    (reply.as_error()).is_some_and(|error| error.ends_with(b"FUNCTION LOAD timeout"))
+}
+
+/// Loads libraries without a time limit, after the target has replied with `timeout`. The source has
+/// loaded them, so their code ends. Returns `timeout` if the target does not know the option.
+async fn restore_slowly(
+    connection: &mut Connection,
+    payload: &[u8],
+    policy: &[u8],
+    timeout: Frame,
+) -> Result<Frame> {
+    let restore: [&[u8]; 5] = [b"FUNCTION", b"RESTORE", payload, policy, b"NOTIMEOUT"];
+    let reply = connection.final_call(&restore).await?;
+    let is_unknown = (reply.as_error()).is_some_and(|error| error.starts_with(b"ERR unknown "));
+    Ok(if is_unknown { timeout } else { reply })
 }
 
 /// Returns a primary's libraries, unless it denies the query.

@@ -378,6 +378,27 @@ fn libraries_are_kept_replaced_or_mirrored_despite_an_invalid_one() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn library_that_exceeds_the_time_limit_of_the_target_is_loaded() {
+    let slow = "#!lua name=slow
+        for _ = 1, 6e7 do end
+        redis.register_function('f', function() end)";
+    let mut rig = write(start(1, 1, ""), async move |mut writer| {
+        let codes = [slow, "#!lua name=invalid"].map(Bytes::from);
+        for count in [1, 2] {
+            let loaded = writer.load_libraries(&[], Conflict::Mirror).await?;
+            assert_eq!(loaded.copied, 0);
+            let loaded = writer
+                .load_libraries(&codes[..count], Conflict::Keep)
+                .await?;
+            assert_eq!([loaded.copied, loaded.refused.len()], [1, count - 1]);
+        }
+        Ok(())
+    });
+    rig.join().unwrap();
+}
+
+#[test]
 fn remaining_ttl_is_preserved_despite_a_delay_or_another_clock() {
     for (pause, skew) in [(5000, 0), (0, 60_000)] {
         let mut target = start(1, 1, "");

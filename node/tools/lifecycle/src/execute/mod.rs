@@ -80,8 +80,15 @@ impl Executor<'_> {
             }
             Step::CopyFunctions { source, target } => {
                 let dump = self.io.query(to(source).with("FUNCTION DUMP")).await?;
-                let args = [dump[0].as_bytes().unwrap_or_default(), b"REPLACE"];
-                to(target).with_args("FUNCTION RESTORE", args)
+                let payload = dump[0].as_bytes().unwrap_or_default();
+                let restore = to(target).with_args("FUNCTION RESTORE", [payload, b"REPLACE"]);
+                match self.send_all(vec![restore]).await {
+                    // The source has loaded these libraries, so their code ends.
+                    Err(error) if error.is_reply_with("FUNCTION LOAD timeout") => {}
+                    result => return result,
+                }
+                let args = [payload, b"REPLACE", b"NOTIMEOUT"];
+                to(target).slow().with_args("FUNCTION RESTORE", args)
             }
             Step::Replicate { .. } | Step::Detach(_) => {
                 return self.send_all(Vec::from_iter(role_change(step))).await;
