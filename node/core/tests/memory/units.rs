@@ -83,12 +83,13 @@ fn loader_holds_one_copy_of_a_large_unit() {
 #[test]
 fn backlog_keeps_no_memory_for_the_unreplicated_writes_of_a_large_unit() {
     let (mut rig, client) = server(0);
+    rig.ask(client, "CONFIG SET appendonly no");
     run_script(&mut rig, client, "");
     let before = used();
     let script = "local short, long = string.rep('v', 40000), string.rep('v', 10000) \
                   for i = 1, 16 do \
                       redis.set_repl(redis.REPL_REPLICA) redis.call('SET', 'k', short) \
-                      redis.set_repl(redis.REPL_NONE) \
+                      redis.set_repl(redis.REPL_AOF) \
                       for j = 1, 100 do redis.call('SET', 'k', long) end \
                   end";
     run_script(&mut rig, client, script);
