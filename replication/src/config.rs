@@ -166,7 +166,7 @@ pub struct ReplicaConfig {
     pub line_len_max: usize,
     /// Limit on the bytes received from the primary but not yet processed. At this limit,
     /// [`crate::Replica::wants_bytes`] returns `false`, and the caller should stop reading from the
-    /// socket. A longer transaction is still received, into several buffers of about this size.
+    /// socket. A longer transaction is still received, into several smaller buffers.
     pub buffer_len_max: usize,
     /// Whether to announce `capa passive`, for a reader of the stream that can never replace the
     /// primary. A Shoal primary neither counts nor waits for such a replica. Redis and Valkey

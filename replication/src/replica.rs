@@ -659,8 +659,10 @@ impl Replica {
 
     /// Advances `stream` to the next command to apply. Returns `false` if there is none.
     fn find_command(&mut self, now: Now, stream: &mut Stream, scope: Scope) -> bool {
+        // Besides its parts, a long transaction costs several buffers of this size.
+        let part_len = self.config.buffer_len_max / 4;
         while matches!(self.phase, Phase::Streaming) {
-            match stream.advance(scope, self.config.buffer_len_max) {
+            match stream.advance(scope, part_len) {
                 Ok(Advance::Command) => {
                     // Advance the replication offset past any PING or SELECT that preceded this
                     // command. Do not leave that to `applied`, which the caller may call much
