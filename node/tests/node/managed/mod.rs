@@ -1,5 +1,7 @@
 //! Real processes with `cluster-managed yes`.
 
+mod large_scripts;
+
 mod login;
 
 mod founding;
