@@ -12,7 +12,6 @@ use crate::DataEvent;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, ClientInput, PeerInfo, Rejected, Settings};
 use crate::data_plane::clients::node_logins::RESERVED_CONNECTIONS;
-use crate::data_plane::clients::pending::Pending;
 use crate::data_plane::clients::room::SMALL;
 use crate::data_plane::clients::{Flags, Written, key_of, reserve};
 use crate::data_plane::execution::{process_input, process_inputs, turns};
@@ -227,7 +226,7 @@ impl DataPlane {
     pub fn missing_input_len(&self, client: ClientId) -> usize {
         let session = self.clients.get(client);
         let pending = session.and_then(|session| session.pending.as_deref());
-        pending.map_or(0, Pending::missing)
+        pending.map_or(0, |it| it.discarding().unwrap_or_else(|| it.missing()))
     }
 
     /// Returns whether `maxmemory-rss` limits the node.

@@ -86,13 +86,17 @@ impl Names {
         &self,
         args: Args<'_>,
     ) -> Result<&'static CommandSpec, Box<CommandError>> {
-        let commands = self.extensions.commands();
-        let Some(renamed) = &self.renamed else {
-            return commands.resolve(args);
-        };
-        resolve_with(args, |name| match renamed.get(&name.to_ascii_lowercase()) {
+        match self.renamed {
+            None => self.extensions.commands().resolve(args),
+            Some(_) => resolve_with(args, |name| self.lookup(name)),
+        }
+    }
+
+    /// Looks up a command by the name that clients use for it.
+    pub(crate) fn lookup(&self, name: &[u8]) -> Option<&'static CommandSpec> {
+        match (self.renamed.as_ref()).and_then(|it| it.get(&name.to_ascii_lowercase())) {
             Some(spec) => *spec,
-            None => commands.lookup(name),
-        })
+            None => self.extensions.commands().lookup(name),
+        }
     }
 }

@@ -33,6 +33,7 @@ pub(crate) mod room;
 pub(crate) mod session;
 mod sessions;
 mod shared_settings;
+mod stub;
 pub(crate) mod tracking;
 pub(crate) mod transactions;
 pub(crate) mod wait;

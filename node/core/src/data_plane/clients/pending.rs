@@ -11,7 +11,9 @@ use core::ops::Range;
 use bytes::buf::Limit;
 use bytes::{BufMut, Bytes};
 use shoal_keyspace::command::{Group, lookup};
-use shoal_resp::RequestParser;
+use shoal_resp::{RequestError, RequestParser};
+
+use super::stub::Stub;
 
 /// Arguments of at least this many bytes are moved into the keyspace instead of being copied.
 pub(crate) const LARGE_ARGUMENT: usize = 1024 * 1024;
@@ -46,6 +48,8 @@ pub(crate) struct Pending {
     /// The received bytes of the next request, if that request is large. Unlike a long pipeline,
     /// such an *upload* is worth evicting keys for.
     upload: usize,
+    /// Set while the input belongs to a refused request. The buffer is empty meanwhile.
+    stub: Option<Box<Stub>>,
 }
 
 /// A large argument that is still being received into its own allocation.
@@ -72,6 +76,7 @@ impl Pending {
             detached: Vec::new(),
             arriving: None,
             upload: 0,
+            stub: None,
         }
     }
 
@@ -101,13 +106,46 @@ impl Pending {
         }
     }
 
+    /// Returns the command name of the next request, if it has been parsed.
+    pub(crate) fn name(&self) -> Option<&[u8]> {
+        let range = self.parser.ranges()?.first()?;
+        self.rest().get(range.start..range.end)
+    }
+
     /// Returns whether the next request stores its large arguments as strings, which take over their
     /// allocations. Any other type copies them.
     pub(crate) fn stores_strings(&self) -> bool {
-        let range = self.parser.ranges().and_then(|it| it.first());
-        let name = range.and_then(|it| self.rest().get(it.start..it.end));
-        name.and_then(lookup)
-            .is_none_or(|it| it.group == Group::String)
+        (self.name().and_then(lookup)).is_none_or(|spec| spec.group == Group::String)
+    }
+
+    /// Frees the next request, which must be an incomplete array, and begins to reduce it to a stub.
+    pub(crate) fn begin_discarding(&mut self) -> Result<(), RequestError> {
+        let limits = *self.parser.limits();
+        let old = core::mem::replace(self, Self::new(RequestParser::new(limits), &[]));
+        self.stub = Some(Box::new(Stub::new(limits.bulk_len_max)));
+        let rest = self.discard(old.rest())?;
+        self.buffer.extend_from_slice(rest);
+        if let Some((stub, arriving)) = self.stub.as_mut().zip(old.arriving) {
+            stub.skip(arriving.missing);
+        }
+        Ok(())
+    }
+
+    /// Consumes the part of `input` that belongs to a refused request, and returns the rest. At the
+    /// end of that request, its stub enters the buffer.
+    pub(crate) fn discard<'a>(&mut self, mut input: &'a [u8]) -> Result<&'a [u8], RequestError> {
+        if let Some(stub) = &mut self.stub
+            && let Some(encoded) = stub.consume(&mut input)?
+        {
+            self.buffer = encoded;
+            self.stub = None;
+        }
+        Ok(input)
+    }
+
+    /// Returns the bytes that are known to be missing from a request that is being discarded.
+    pub(crate) fn discarding(&self) -> Option<usize> {
+        self.stub.as_ref().map(|stub| stub.missing())
     }
 
     /// Returns whether an argument of the next request is stored outside the buffer.

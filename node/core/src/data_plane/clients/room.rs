@@ -51,6 +51,8 @@ pub(crate) struct Place {
     pub(crate) granted: usize,
     /// Whether the client is in [`Room::senders`].
     pub(crate) is_unread: bool,
+    /// Whether the last refused request had no room, as opposed to being a write on a full node.
+    pub(crate) is_oversized: bool,
     /// Whether the next command has already waited.
     pub(crate) has_waited: bool,
     /// Whether the current command may build a reply of any size that can fit.
@@ -69,10 +71,8 @@ pub(crate) struct Leader {
     /// The bytes of the queued transaction and of the query buffer at the last review.
     pub(crate) queued: usize,
     pub(crate) unread: usize,
-    /// The number of polls at which the keys could not give the room.
-    pub(crate) denied_polls: u16,
-    pub(crate) began_on_primary: bool,
-    pub(crate) since: Instant,
+    /// The number of polls for which the client has not been read.
+    pub(crate) waited_polls: u16,
 }
 
 /// The waiting reader that goes next. A stalled client shows only once it has a reply, and then holds

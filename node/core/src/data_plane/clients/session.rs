@@ -127,6 +127,8 @@ bitflags! {
         const HANDSHAKE = 1 << 46;
         /// The client's script has failed to overtake the slowed writes, and does not try again.
         const SCRIPT_WAITS = 1 << 48;
+        /// The client's next request is a stub (`stub.rs`), which must not be executed.
+        const STUB = 1 << 41;
     }
 }
 
@@ -153,6 +155,7 @@ impl Flags {
         .union(Self::CLOSING)
         .union(Self::MULTI)
         .union(Self::SKIPPING)
+        .union(Self::STUB)
         .union(Self::RESERVE)
         .union(Self::FOLLOWER)
         .union(Self::SUBSCRIBED);

@@ -35,6 +35,7 @@ use crate::data_plane::dataset::evict::OUT_OF_MEMORY;
 use crate::data_plane::gate::Busy;
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::replication::sync::accesses_data;
+use crate::data_plane::services::back_pressure::input::TOO_LARGE;
 use crate::data_plane::services::command_room::Retry;
 use crate::data_plane::services::exec_room;
 use crate::data_plane::services::flow_control::throttle_writers;
@@ -119,6 +120,7 @@ pub(super) fn execute_slow(plane: &mut DataPlane, client: ClientId, request: Req
         plane.pause.hold(client);
         return flow;
     }
+    session.flags.remove(Flags::STUB);
     if asking && session.flags.contains(Flags::MULTI) {
         // `ASKING` applies to a whole transaction.
         session.flags.insert(Flags::ASKING);
@@ -220,6 +222,10 @@ pub(super) fn check_and_run(
     if caller.contains(Flags::UNAUTHENTICATED) && !spec.flags.contains(CommandFlags::NO_AUTH) {
         return Admission::of(plane).reject(client, spec, NO_AUTH);
     }
+    // A discarded key would cause a false denial or redirection.
+    if caller.contains(Flags::STUB) && spec.keys(args).any(|it| it.key.is_empty()) {
+        return reject_stub(plane, client, spec);
+    }
     let checked = checked_as(plane, caller, spec, args);
     if caller.contains(Flags::MULTI)
         && (spec.flags | checked.flags).contains(CommandFlags::NO_MULTI)
@@ -308,6 +314,9 @@ pub(super) fn check_and_run(
             return Flow::Hold;
         }
         return Admission::of(plane).reject(client, spec, &text);
+    }
+    if caller.contains(Flags::STUB) {
+        return reject_stub(plane, client, spec);
     }
     let is_replica = caller.contains(Flags::REPLICA);
     if is_replica && flags.intersects(TOUCHES_KEYS) {
@@ -412,6 +421,20 @@ pub(super) fn check_and_run(
         feed_monitors(plane, CommandSource::Client(client), true, spec, args);
     }
     flow
+}
+
+/// Rejects the stub of a request that was discarded as it arrived.
+#[cold]
+fn reject_stub(plane: &mut DataPlane, client: ClientId, spec: &'static CommandSpec) -> Flow {
+    let text = match plane
+        .clients
+        .get(client)
+        .is_some_and(|it| it.place.is_oversized)
+    {
+        true => TOO_LARGE,
+        false => OUT_OF_MEMORY,
+    };
+    Admission::of(plane).reject(client, spec, text)
 }
 
 /// Checks a queued command of a transaction again, because the gate has been open since `EXEC`.

@@ -146,6 +146,14 @@ fn run_in_place(plane: &mut DataPlane, client: ClientId, bytes: &[u8], limits: L
 /// To complete a partial request, the bytes are appended to the query buffer in pieces. Once that
 /// request has run, the remaining bytes are parsed in place.
 fn continue_pending(plane: &mut DataPlane, client: ClientId, bytes: &[u8]) {
+    let session = plane.clients.get_mut(client);
+    let pending = session.and_then(|session| session.pending.as_mut());
+    let bytes = match pending.map_or(Ok(bytes), |pending| pending.discard(bytes)) {
+        Ok(rest) => rest,
+        Err(error) => {
+            return (plane.clients).reject_protocol_error(client, error, &mut plane.outbox);
+        }
+    };
     let (mut appended, mut lookahead) = (0, LOOKAHEAD);
     while let Some(session) = plane.clients.get_mut(client).filter(|it| !it.is_closing()) {
         let waits = session.blocked.is_some()
@@ -211,7 +219,7 @@ pub(crate) fn run_pending(plane: &mut DataPlane, client: ClientId) {
     let Some(session) = plane.clients.get_mut(client).filter(can_run) else {
         return;
     };
-    let Some(mut pending) = session.pending.take() else {
+    let Some(mut pending) = session.pending.take_if(|it| it.discarding().is_none()) else {
         return;
     };
     *pending.parser.limits_mut() = session.limits(&plane.env.settings.limits);

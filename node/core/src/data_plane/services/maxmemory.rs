@@ -3,6 +3,7 @@
 use shoal_config::options;
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 
+use super::budget::can_evict;
 use super::import_mode::is_in_import_mode;
 use super::{Propagator, propagate_background_effects, standby_room, update_slow_path};
 use crate::data_plane::DataPlane;
@@ -146,9 +147,23 @@ pub(crate) fn is_out_of_memory(
     plane.clients.eviction_output.set_share(Some((1, 1)));
     plane.clients.send_pending(client, &mut plane.outbox);
     plane.clients.eviction_output.set_share(None);
-    if result != EvictResult::Failed {
-        return false;
-    }
+    result == EvictResult::Failed && needs_memory(plane, client, spec, flags)
+}
+
+/// Returns whether the node is over a limit, and cannot evict keys.
+pub(super) fn is_full(plane: &DataPlane) -> bool {
+    plane.dataset.evictor.is_over()
+        && may_evict(plane)
+        && (!can_evict(plane) || is_exhausted(plane))
+}
+
+/// Returns whether a full node refuses a command.
+pub(super) fn needs_memory(
+    plane: &DataPlane,
+    client: ClientId,
+    spec: &CommandSpec,
+    flags: CommandFlags,
+) -> bool {
     // A proxy has already replied `QUEUED`, so only the rule for `EXEC` is left to apply.
     let queued = plane.clients.flags_of(client) & (Flags::MULTI | Flags::PROXIED) == Flags::MULTI
         && !attributes(spec).intersects(Attributes::NOT_QUEUED | Attributes::QUEUED_WHEN_OOM);

@@ -400,7 +400,7 @@ fn full_cache_makes_room_for_a_large_value_while_it_arrives() {
 }
 
 #[test]
-fn upload_that_loses_its_room_to_a_demotion_gets_tryagain() {
+fn upload_that_loses_its_room_to_a_demotion_gets_the_error_of_a_replica() {
     let (mut rig, [client, other]) = Rig::standalone(CACHE).with_clients();
     fill(&mut rig, client, 2000);
     let request = encode_args(["SET", "large", &"v".repeat(8 << 20)]);
@@ -417,7 +417,7 @@ fn upload_that_loses_its_room_to_a_demotion_gets_tryagain() {
             reply = rig.send(client, parts.next().unwrap());
         }
     }
-    assert_contains(&reply, "-TRYAGAIN The node became a replica");
+    assert_contains(&reply, "-READONLY");
 }
 
 #[test]
@@ -436,12 +436,13 @@ fn pipeline_behind_a_blocked_command_evicts_no_keys() {
 fn request_that_can_never_fit_is_refused_before_any_eviction() {
     let (mut rig, [client, other]) = Rig::standalone(CACHE).with_clients();
     fill(&mut rig, other, 1000);
-    let reply = rig.send(client, b"*3\r\n$3\r\nSET\r\n$1\r\na\r\n$12000000\r\nv");
+    let request = encode_args(["SET", "a", &"v".repeat(12_000_000)]);
+    let parts = request.chunks(1 << 16);
     assert_eq!(
-        reply,
+        String::from_iter(parts.map(|part| rig.send(client, part))),
         "-OOM The request does not fit into 'maxmemory-rss'\r\n"
     );
-    assert!(rig.closed.contains(&client));
+    rig.expect(client, "PING", "+PONG\r\n");
     rig.expect(other, "DBSIZE", ":1000\r\n");
 }
 

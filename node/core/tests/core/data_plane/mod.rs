@@ -30,6 +30,7 @@ mod extreme_arguments;
 mod failover;
 mod flow_control;
 mod freed_memory;
+mod full_node;
 mod gate;
 mod hash_seed;
 mod hot_keys;

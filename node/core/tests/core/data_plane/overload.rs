@@ -91,9 +91,11 @@ fn full_cache_makes_room_for_the_copies_of_a_large_request_while_it_arrives() {
 fn request_is_refused_if_its_copies_cannot_fit() {
     let refused = "-OOM The request does not fit into 'maxmemory-rss'\r\n";
     // Three quarters of the data limit are 9 MiB.
-    for (has_aof, expected) in [(false, ""), (true, refused)] {
+    for (has_aof, expected) in [(false, "+OK\r\n"), (true, refused)] {
         let (mut rig, client) = full_cache(true, has_aof);
-        assert_eq!(rig.send(client, &set("large", 4 * MB)[..100]), expected);
+        let request = set("large", 4 * MB);
+        rig.send(client, &request[..100]);
+        assert_eq!(rig.send(client, &request[100..]), expected);
     }
 }
 

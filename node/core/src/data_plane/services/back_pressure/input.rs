@@ -1,20 +1,31 @@
 //! Admits only as many partial requests, waiting pipelines and queued transactions as fit.
 //!
 //! A client is granted room for a whole argument, or else is not read. The oldest waiting client
-//! becomes the [`Leader`], for which keys are evicted if necessary.
+//! becomes the [`Leader`], for which keys are evicted if necessary. A request for which no room can
+//! appear is discarded as it arrives.
+
+use shoal_keyspace::command::{CommandFlags, attributes};
 
 use super::{LIMIT_MIN, mark_of, start_polls};
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{ClientId, Consumer, LogLevel, share};
+use crate::data_plane::base::{ClientId, Consumer, share};
 use crate::data_plane::clients::eviction::{PATIENT_POLLS, STALLED_POLLS};
 use crate::data_plane::clients::pending::LARGE_ARGUMENT;
 use crate::data_plane::clients::room::{Leader, NEVER_WAITS, PRIVILEGED, SMALL};
 use crate::data_plane::clients::{Flags, Session};
-use crate::data_plane::dataset::command_room::DEFRAG_PATIENCE;
+use crate::data_plane::replication::sync::RUNS_SCRIPT;
 use crate::data_plane::services::budget::{can_evict, check_budget, copies};
+use crate::data_plane::services::maxmemory::{is_full, needs_memory};
 
-const TOO_LARGE: &str = "OOM The request does not fit into 'maxmemory-rss'";
-const DEMOTED: &str = "TRYAGAIN The node became a replica while the request arrived";
+pub(crate) const TOO_LARGE: &str = "OOM The request does not fit into 'maxmemory-rss'";
+/// The copies of its arguments that a script needs in order to store, replicate and persist them.
+const SCRIPT_COPIES: u64 = 8;
+/// The clients whose requests bypass the checks that reject a stub, or whose stream must have no gap.
+const CANNOT_SKIP: Flags = Flags::REPLICA
+    .union(Flags::SLOT_IMPORT)
+    .union(Flags::FOLLOWER)
+    .union(Flags::SENTINEL)
+    .union(Flags::INTERNAL);
 
 /// Returns the bytes that all clients but the leader hold, and their limit.
 fn shared_room(plane: &DataPlane) -> (u64, u64) {
@@ -50,7 +61,7 @@ pub(crate) fn review(plane: &mut DataPlane, client: ClientId) {
 
 #[inline(never)]
 fn review_request(plane: &mut DataPlane, client: ClientId) {
-    refuse_if_oversized(plane, client);
+    refuse_if_hopeless(plane, client);
     if plane.clients.room.is_leader(client) {
         follow_leader(plane);
         renew_claim(plane);
@@ -83,9 +94,7 @@ fn review_request(plane: &mut DataPlane, client: ClientId) {
             client,
             queued: session.queued(),
             unread: session.unread(),
-            denied_polls: 0,
-            began_on_primary: !plane.is_replica(),
-            since: plane.outbox.now.instant,
+            waited_polls: 0,
         });
         start_polls(plane);
         (claim_for_leader(plane), 0)
@@ -143,10 +152,9 @@ fn follow_leader(plane: &mut DataPlane) {
     let (queued, unread) = session.map_or((0, 0), |it| (it.queued(), it.unread()));
     let has_run = queued < before.queued || (queued == 0 && unread <= before.unread / 2);
     if has_run {
-        end_claim(plane, before.client);
-        plane.clients.room.is_due = true;
+        return end_lead(plane, before.client);
     }
-    plane.clients.room.leader = (!has_run).then_some(Leader {
+    plane.clients.room.leader = Some(Leader {
         queued,
         unread,
         ..before
@@ -178,27 +186,42 @@ fn claim_for_leader(plane: &mut DataPlane) -> bool {
         return true;
     };
     let need = total_need(plane, leader);
-    claim(plane, need);
-    // The memory of evicted keys is free only after defragmentation, or after a snapshot.
-    let budget = &plane.dataset.budget;
-    let has_evicted = budget.pool.granted(Consumer::Input) > 0 && can_evict(plane);
-    if (budget.is_pressed_by(plane.dataset.defrag.avoidable())
-        || (has_evicted && budget.is_under_pressure()))
-        && plane
-            .outbox
-            .now
-            .instant
-            .since(leader.since)
-            .min(budget.pressure_time(plane.outbox.now.instant))
-            < DEFRAG_PATIENCE
-    {
+    let fits = |plane: &DataPlane, bytes| {
+        let limit = plane.dataset.budget.pool.limit(Consumer::Input);
+        limit.is_none_or(|limit| bytes <= limit + LARGE_ARGUMENT as u64)
+    };
+    if claim(plane, need) || fits(plane, need) {
+        return fits(plane, need) && !awaits_defragmentation(plane, leader);
+    }
+    // The clients that are being read return their room by themselves, but those that wait cannot.
+    let is_read = |it: &&Session| it.place.granted > 0 && it.id != leader.client;
+    let returning = plane
+        .clients
+        .iter()
+        .filter(is_read)
+        .map(Session::counted_requests)
+        .sum();
+    let least = need.saturating_sub(returning);
+    if claim(plane, least) || fits(plane, least) {
         return false;
     }
-    let limit = match leader.denied_polls < STALLED_POLLS {
-        true => plane.dataset.budget.pool.limit(Consumer::Input),
-        false => plane.dataset.budget.pool.ceiling(Consumer::Input),
-    };
-    limit.is_none_or(|limit| need <= limit + LARGE_ARGUMENT as u64)
+    match leader.queued {
+        0 => refuse_request(plane, leader.client, true),
+        _ => plane.clients.abandon_transaction(leader.client),
+    }
+    end_lead(plane, leader.client);
+    true
+}
+
+/// Returns whether the leader waits for the pressure to end. The memory of evicted or deleted keys is
+/// free only after defragmentation, or after a snapshot.
+fn awaits_defragmentation(plane: &DataPlane, leader: Leader) -> bool {
+    let budget = &plane.dataset.budget;
+    let has_evicted = budget.pool.claimed() > 0 && can_evict(plane);
+    budget.is_under_pressure()
+        && (has_evicted || plane.dataset.defrag.avoidable() > budget.tolerance())
+        && !is_full(plane)
+        && leader.waited_polls < 3 * PATIENT_POLLS
 }
 
 /// Claims the room of the leader's upload again if its command was postponed after [`end_claim`].
@@ -217,12 +240,22 @@ fn renew_claim(plane: &mut DataPlane) {
     claim(plane, need);
 }
 
-fn claim(plane: &mut DataPlane, need: u64) {
+/// Returns `false` if the keys cannot give the room.
+fn claim(plane: &mut DataPlane, need: u64) -> bool {
     let before = plane.dataset.budget.pool.claimed();
-    plane.dataset.budget.pool.claim(Consumer::Input, need);
+    let is_claimed = plane.dataset.budget.pool.claim(Consumer::Input, need);
     if plane.dataset.budget.pool.claimed() != before {
         check_budget(plane, false);
         plane.clients.room.timeout_changed = true;
+    }
+    is_claimed
+}
+
+fn end_lead(plane: &mut DataPlane, client: ClientId) {
+    if plane.clients.room.is_leader(client) {
+        end_claim(plane, client);
+        plane.clients.room.leader = None;
+        plane.clients.room.is_due = true;
     }
 }
 
@@ -234,32 +267,67 @@ pub(crate) fn end_claim(plane: &mut DataPlane, client: ClientId) {
     }
 }
 
-/// Refuses what could never fit, before keys are evicted for it.
-fn refuse_if_oversized(plane: &mut DataPlane, client: ClientId) {
+/// Refuses a request that is certain to fail, before it is buffered or keys are evicted for it.
+fn refuse_if_hopeless(plane: &mut DataPlane, client: ClientId) {
     let Some(session) = plane.clients.get(client).filter(|it| it.is_receiving()) else {
         return;
     };
+    let len = session.unread() + session.pending.as_ref().map_or(0, |it| it.missing());
     let fits = |len: usize| plane.dataset.budget.can_hold(len as u64, copies(plane));
-    if !fits(session.unread() + session.announced()) {
-        refuse_request(plane, client);
+    if len > SMALL && is_refused_write(plane, session, len as u64) {
+        refuse_request(plane, client, false);
+    } else if !fits(len) {
+        refuse_request(plane, client, true);
     } else if !fits(session.queued()) && !session.flags.intersects(NEVER_WAITS) {
         plane.clients.abandon_transaction(client);
     }
 }
 
+/// Returns whether the node is full, and the client is sending a write of at least `len` bytes.
+fn is_refused_write(plane: &DataPlane, session: &Session, len: u64) -> bool {
+    if !is_full(plane) || session.flags.intersects(CANNOT_SKIP) {
+        return false;
+    }
+    let name = session.pending.as_ref().and_then(|it| it.name());
+    let spec = name.and_then(|name| plane.env.names.lookup(name));
+    spec.is_some_and(|spec| {
+        // A script may only read or remove data, so it runs if its arguments have room.
+        let limit = plane.dataset.budget.pool.limit(Consumer::Command);
+        let is_large_script = attributes(spec).intersects(RUNS_SCRIPT)
+            && !spec.flags.contains(CommandFlags::READONLY)
+            && limit.is_some_and(|limit| len.saturating_mul(SCRIPT_COPIES) > limit);
+        is_large_script || needs_memory(plane, session.id, spec, spec.flags)
+    })
+}
+
+/// Discards a client's incomplete request. The client gets an error once it has sent the rest.
 #[cold]
-fn refuse_request(plane: &mut DataPlane, client: ClientId) {
-    let text = "Closing a client whose request does not fit into maxmemory-rss";
-    plane.outbox.log(LogLevel::Warning, text);
-    let start = plane.clients.output_len(client);
-    // A replica cannot evict keys for the request, but the new primary can.
-    let leader = plane.clients.room.leader;
-    let is_demoted =
-        plane.is_replica() && leader.is_some_and(|it| it.client == client && it.began_on_primary);
-    let error = if is_demoted { DEMOTED } else { TOO_LARGE };
-    plane.clients.error(client, error);
-    plane.clients.count_error_at(client, start);
-    plane.clients.close_after_reply(client);
+fn refuse_request(plane: &mut DataPlane, client: ClientId, is_oversized: bool) {
+    let Some(session) = plane.clients.get_mut(client) else {
+        return;
+    };
+    // Only an incomplete array leaves the parser in the middle of a request.
+    if session
+        .pending
+        .as_ref()
+        .is_none_or(|it| it.parser.bytes_parsed() == 0)
+    {
+        return;
+    }
+    if session.flags.intersects(CANNOT_SKIP) {
+        let start = plane.clients.output_len(client);
+        plane.clients.error(client, TOO_LARGE);
+        plane.clients.count_error_at(client, start);
+        plane.clients.close_after_reply(client);
+        let text = "Closing a client whose request does not fit into maxmemory-rss";
+        return plane.clients.warn_rate_limited(text, &mut plane.outbox);
+    }
+    session.flags.insert(Flags::STUB);
+    session.place.is_oversized = is_oversized;
+    if let Some(Err(error)) = session.pending.as_mut().map(|it| it.begin_discarding()) {
+        (plane.clients).reject_protocol_error(client, error, &mut plane.outbox);
+    }
+    end_lead(plane, client);
 }
 
 /// Reviews the waiting clients, oldest first.
@@ -269,7 +337,7 @@ pub(super) fn serve(plane: &mut DataPlane) {
     }
 }
 
-/// Refuses a leader that gets no room, and closes the stalled clients for which others wait.
+/// Counts the leader's wait, and closes the stalled clients for which others wait.
 pub(super) fn poll(plane: &mut DataPlane) {
     let waits = |it: &Session| it.place.is_unread && it.is_receiving();
     let leader = plane.clients.room.leader;
@@ -293,19 +361,13 @@ pub(super) fn poll(plane: &mut DataPlane) {
         (is_large && !is_excused).then(|| it.counted_requests())
     };
     (plane.clients).close_stalled(STALLED_POLLS, u64::MAX, size, &mut plane.outbox);
-    let Some(mut leader) = waiting.filter(|_| !plane.pause.stops_eviction()) else {
-        return;
-    };
-    let need = total_need(plane, leader);
-    if plane.dataset.budget.pool.claim(Consumer::Input, need) {
-        return;
-    }
-    if leader.denied_polls < STALLED_POLLS {
-        leader.denied_polls += 1;
-        plane.clients.room.leader = Some(leader);
-    } else if leader.queued > 0 {
-        plane.clients.abandon_transaction(leader.client);
-    } else {
-        refuse_request(plane, leader.client);
+    if let Some(leader) = plane
+        .clients
+        .room
+        .leader
+        .as_mut()
+        .filter(|_| waiting.is_some())
+    {
+        leader.waited_polls = leader.waited_polls.saturating_add(1);
     }
 }
