@@ -6,6 +6,8 @@ mod login;
 
 mod founding;
 
+mod full_node;
+
 pub(crate) mod recommended;
 
 mod balancer;

@@ -19,11 +19,16 @@ pub(crate) struct Recommended {
 impl Recommended {
     /// Founds a cluster of three nodes. The user `app` gets `rules` besides those of the manual.
     pub(crate) fn found(rules: &str) -> Self {
+        Self::found_with(rules, "")
+    }
+
+    /// Like [`Self::found`], with `lines` at the end of each node's file.
+    pub(crate) fn found_with(rules: &str, lines: &str) -> Self {
         let ports = [(); 3].map(|()| free_port());
         let mut cluster = Self {
             nodes: Vec::new(),
             proxies: Vec::new(),
-            founding: founding_lines(&ports),
+            founding: founding_lines(&ports) + "\n" + lines,
         };
         cluster.start(ports);
         application_user::create(&mut cluster.nodes[0].client().long_timeout(), "app", rules);

@@ -1,7 +1,7 @@
 //! Compares the used memory with `maxmemory` and with the budget's data limit, and evicts keys.
 
 use shoal_config::options;
-use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
+use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, Group, attributes};
 
 use super::budget::can_evict;
 use super::import_mode::is_in_import_mode;
@@ -127,8 +127,8 @@ fn is_exhausted(plane: &DataPlane) -> bool {
 /// the command must fail with `OOM`.
 ///
 /// Commands fail only when no key can be evicted. This affects commands with the `DENYOOM`
-/// flag, and commands that would be queued in `MULTI`. For `EXEC`, `flags` are those of the
-/// whole transaction.
+/// flag, and commands that would be queued in `MULTI`, unless they [drain a queue](drains_queue).
+/// For `EXEC`, `flags` are those of the whole transaction.
 pub(crate) fn is_out_of_memory(
     plane: &mut DataPlane,
     client: ClientId,
@@ -167,7 +167,29 @@ pub(super) fn needs_memory(
     // A proxy has already replied `QUEUED`, so only the rule for `EXEC` is left to apply.
     let queued = plane.clients.flags_of(client) & (Flags::MULTI | Flags::PROXIED) == Flags::MULTI
         && !attributes(spec).intersects(Attributes::NOT_QUEUED | Attributes::QUEUED_WHEN_OOM);
-    queued || flags.contains(CommandFlags::DENYOOM)
+    let drains = || match plane.clients.transaction_to_execute(client, spec) {
+        Some(transaction) => transaction.commands().all(|queued| {
+            queued.spec.flags.contains(CommandFlags::READONLY) || drains_queue(plane, queued.spec)
+        }),
+        None => drains_queue(plane, spec),
+    };
+    (queued || flags.contains(CommandFlags::DENYOOM)) && !drains()
+}
+
+/// Returns whether a command only moves or removes data, and so runs on a full node with a budget.
+/// Redis refuses it, which stops the consumers that would free the memory.
+///
+/// A move can create a key, so moves may exceed the limits only as far as a script may.
+pub(crate) fn drains_queue(plane: &DataPlane, spec: &CommandSpec) -> bool {
+    let budget = &plane.dataset.budget;
+    if budget.size() == 0 || !spec.flags.contains(CommandFlags::WRITE) {
+        return false;
+    }
+    let excess = maxmemory_excess(plane).max(plane.dataset.command_room.overshoot);
+    // The list commands with a source and a destination are `LMOVE`, `RPOPLPUSH` and their variants.
+    let is_move = spec.group == Group::List && spec.key_specs.len() == 2;
+    !spec.flags.contains(CommandFlags::DENYOOM)
+        || (is_move && excess < budget.pool.ceiling_when_full() && !is_exhausted(plane))
 }
 
 /// Evicts a bounded number of keys to get below `maxmemory`.

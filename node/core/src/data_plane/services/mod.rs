@@ -35,8 +35,8 @@ pub(crate) use import_mode::{
     apply_import_mode, end_import_lease, expire_import_lease, update_import_mode,
 };
 pub(crate) use maxmemory::{
-    check_maxmemory, effective_limit, evict_keys, import_spares_keys, is_out_of_memory,
-    memory_usage,
+    check_maxmemory, drains_queue, effective_limit, evict_keys, import_spares_keys,
+    is_out_of_memory, memory_usage,
 };
 pub(crate) use placement::Placed;
 pub(crate) use propagation::{

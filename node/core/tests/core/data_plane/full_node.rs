@@ -125,3 +125,49 @@ fn request_that_outgrows_a_nearly_full_node_is_refused_without_a_wait() {
     );
     rig.expect(client, "SET a 1", OK);
 }
+
+#[test]
+fn consumers_move_jobs_alone_in_transactions_and_in_scripts() {
+    let (mut rig, client) = full(BUDGET, &["RPUSH jobs j j j j j j j j j j j j"]);
+    for command in [
+        "RPOPLPUSH jobs active",
+        "BRPOPLPUSH jobs active 1",
+        "LMOVE jobs active LEFT RIGHT",
+        "BLMOVE jobs active LEFT RIGHT 1",
+    ] {
+        rig.expect(client, command, "$1\r\nj\r\n");
+        rig.ask_all(client, &["MULTI", command, "LREM active 1 j"]);
+        rig.expect(client, "EXEC", "*2\r\n$1\r\nj\r\n:1\r\n");
+        let script = format!("EVAL return(redis.call(unpack(ARGV))) 0 {command}");
+        rig.expect(client, &script, "$1\r\nj\r\n");
+        rig.expect(client, "RPUSH jobs j", OOM);
+    }
+    rig.expect(client, "LLEN active", ":8\r\n");
+}
+
+#[test]
+fn move_does_not_admit_the_other_writes_of_its_transaction() {
+    let (mut rig, [client, other]) = Rig::standalone(BUDGET).with_clients();
+    rig.ask_all(client, &["MULTI", "RPOPLPUSH jobs active", "SET a 1"]);
+    fill(&mut rig, other, 1400);
+    assert_contains(&rig.ask(client, "EXEC"), "because of: OOM");
+}
+
+#[test]
+fn moves_to_new_keys_grow_the_dataset_only_by_a_part_of_the_pool() {
+    for text in [BUDGET, "maxmemory-rss 20mb\nmaxmemory 6mb\n"] {
+        let (mut rig, client) = full(text, &[&format!("RPUSH jobs{}", " j".repeat(5000))]);
+        let before = rig.plane.keyspace().memory_used();
+        let mut moves = (0..5000).map(|key| format!("RPOPLPUSH jobs {key:01000}"));
+        assert!(moves.any(|command| rig.ask(client, &command) == OOM));
+        assert!((MIB..3 * MIB / 2).contains(&(rig.plane.keyspace().memory_used() - before)));
+    }
+}
+
+#[test]
+fn node_without_a_budget_refuses_moves_as_redis_does() {
+    let (mut rig, client) = full("maxmemory 6mb\n", &["RPUSH jobs j"]);
+    rig.expect(client, "RPOPLPUSH jobs active", OOM);
+    rig.expect(client, "MULTI", OK);
+    rig.expect(client, "LPOP jobs", OOM);
+}

@@ -35,7 +35,7 @@ use crate::data_plane::replication::stream::Destinations;
 use crate::data_plane::services::command_room::{needed_room, wait_for};
 use crate::data_plane::services::headroom::make_room;
 use crate::data_plane::services::{
-    Placed, Router, StateChecks, apply_import_mode, kind_of, reconcile_clients,
+    Placed, Router, StateChecks, apply_import_mode, drains_queue, kind_of, reconcile_clients,
 };
 
 const NO_ROOM_FOR_REPLY: &str =
@@ -189,6 +189,7 @@ impl<'a> Host<'a> {
         if self.state.restrictions.out_of_memory
             && !may_allocate
             && spec.flags.contains(CommandFlags::DENYOOM)
+            && !drains_queue(self.plane, spec)
         {
             return Err("-OOM command not allowed when used memory > 'maxmemory'.".into());
         }
