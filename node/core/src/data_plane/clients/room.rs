@@ -34,14 +34,10 @@ pub(crate) const LISTENING: Flags = Flags::SUBSCRIBED.union(Flags::MONITOR);
 /// The reason for which a client's next command waits.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Need {
-    /// Room is short, and the client has unsent replies.
+    /// Room is short, and the client has unread replies.
     Turn,
-    /// The reply did not fit beside the client's unsent replies.
-    Drain,
-    /// The reply exceeded this many bytes, which was all that other clients had left.
+    /// The command's reply needs more than this many bytes, once the client has read the earlier ones.
     Reply(usize),
-    /// The command is in [`Room::braked`].
-    Brake,
 }
 
 /// One client's part of the room.

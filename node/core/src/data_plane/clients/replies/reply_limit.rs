@@ -211,7 +211,7 @@ impl Clients {
             return false;
         };
         let need = if session.shared.len() + start.saturating_sub(session.sent) >= SMALL {
-            Need::Drain
+            Need::Reply(0)
         } else if limits.is_rationed(session) {
             Need::Reply(limits.read_max)
         } else {

@@ -94,7 +94,7 @@ fn wait_if_needed(plane: &mut DataPlane, client: ClientId, args: Args<'_>) -> bo
     } else if session.limited_output_len() >= SMALL {
         Need::Turn
     } else if is_braked && !session.flags.intersects(PRIVILEGED) {
-        Need::Brake
+        Need::Reply(SMALL)
     } else {
         return false;
     };
@@ -120,8 +120,8 @@ fn readers(plane: &DataPlane) -> impl Iterator<Item = &Session> {
     (plane.clients.room.readers.iter()).filter_map(|it| plane.clients.get(*it))
 }
 
-const fn waits_for_others(session: &Session) -> bool {
-    matches!(session.need(), Some(Need::Reply(_) | Need::Brake))
+fn waits_for_others(session: &Session) -> bool {
+    matches!(session.need(), Some(Need::Reply(_))) && session.limited_output_len() < SMALL
 }
 
 /// Resumes waiting clients. Returns whether to call this again after their turns, because each turn
@@ -150,8 +150,7 @@ fn next_for_room(plane: &DataPlane) -> Option<(ClientId, bool)> {
     let (room, read_max) = (&plane.clients.room, plane.clients.reply_limits.read_max());
     let is_favored = read_max == usize::MAX || room.starved_polls >= STARVED_POLLS;
     let line = readers(plane).filter(|it| match it.need() {
-        Some(Need::Reply(tried)) => is_favored || read_max / 2 >= tried,
-        Some(Need::Brake) => is_favored || room.braked.is_empty(),
+        Some(Need::Reply(tried)) => waits_for_others(it) && (is_favored || read_max / 2 >= tried),
         _ => false,
     });
     Some((
@@ -213,7 +212,7 @@ pub(super) fn poll(plane: &mut DataPlane) {
     };
     let (copied, ceiling) = (plane.clients.copied_output(), ceiling(plane));
     let (is_full, surplus) = (copied >= limit(plane), copied.saturating_sub(mark(plane)));
-    let is_stuck = |it: &Session| it.place.is_unread && it.need() == Some(Need::Drain);
+    let is_stuck = |it: &Session| it.place.is_unread && it.need() == Some(Need::Reply(0));
     let is_full = is_full || readers(plane).any(is_stuck);
     // The other jammed clients wait for the largest one, and not by their own fault.
     let is_deadlocked = is_full && active_spender(plane).is_none();
