@@ -55,6 +55,8 @@ pub(crate) struct Place {
     pub(crate) is_favored: bool,
     /// The number of consecutive polls at which the client has made no progress.
     pub(crate) idle_polls: u16,
+    /// The same count for the polls at which its command has waited for room.
+    pub(crate) waited_polls: u16,
     /// The low bits of the client's traffic at the last poll.
     pub(super) traffic: u32,
 }
@@ -232,7 +234,7 @@ impl Clients {
                 continue;
             };
             if session.counted.total() == 0 {
-                session.place.idle_polls = 0;
+                (session.place.idle_polls, session.place.waited_polls) = (0, 0);
                 continue;
             }
             let must_read = (can_read || session.in_driver > 0)
@@ -249,13 +251,15 @@ impl Clients {
             // of keepalives is no progress.
             let input = session.traffic.input / if must_read { SMALL as u64 } else { 1 };
             let traffic = (input + session.traffic.output).wrapping_sub(session.in_driver as u64);
-            let is_idle = core::mem::replace(&mut session.place.traffic, traffic as u32)
-                == traffic as u32
-                && (must_read || !waits_for_node);
-            session.place.idle_polls = match is_idle {
-                true => session.place.idle_polls.saturating_add(1),
+            let is_silent =
+                core::mem::replace(&mut session.place.traffic, traffic as u32) == traffic as u32;
+            let count = |polls: u16, applies: bool| match is_silent && applies {
+                true => polls.saturating_add(1),
                 false => 0,
             };
+            session.place.idle_polls =
+                count(session.place.idle_polls, must_read || !waits_for_node);
+            session.place.waited_polls = count(session.place.waited_polls, !session.is_receiving());
         }
     }
 
@@ -263,7 +267,7 @@ impl Clients {
     pub(crate) fn forget_progress(&mut self) {
         for client in self.ids() {
             if let Some(session) = self.sessions.get_mut(client) {
-                session.place.idle_polls = 0;
+                (session.place.idle_polls, session.place.waited_polls) = (0, 0);
             }
         }
     }

@@ -11,13 +11,13 @@ use crate::data_plane::base::{Call, ClientId, Flow, OwnedRequest, Request};
 use crate::data_plane::clients::blocking::{Attempt, Waiter};
 use crate::data_plane::clients::eviction::LONG_REPLY;
 use crate::data_plane::clients::node_logins::is_management_traffic;
-use crate::data_plane::clients::room::{NEVER_WAITS, SMALL};
+use crate::data_plane::clients::room::SMALL;
 use crate::data_plane::clients::{Flags, Notifier};
 use crate::data_plane::replication::sync::reads_hash_fields;
-use crate::data_plane::services::command_room::{Retry, end_retry, retry_with_room, wait_for_calm};
+use crate::data_plane::services::command_room::{Retry, end_retry, retry_with_room};
 use crate::data_plane::services::headroom::make_room;
 use crate::data_plane::services::read_retry::{
-    begin_retry, reserve_reply, reserved_len, retry_read, retry_without_copies,
+    begin_retry, may_find_room, reserve_reply, reserved_len, retry_read, retry_without_copies,
 };
 use crate::data_plane::services::{
     apply_import_mode, delete_expired_fields_read, propagate_effects, update_slow_path,
@@ -234,9 +234,10 @@ fn withdraw_read(
         && (retry_without_copies(plane, client, spec, args) || retry_read(plane, client, len))
     {
         Next::Repeat
-    } else if is_allowed && !flags.intersects(NEVER_WAITS) && wait_for_calm(plane) {
-        Next::Wait
     } else {
+        if is_allowed && may_find_room(plane, client, len - start) {
+            plane.clients.await_room(client, start, len - start);
+        }
         return Next::Finish;
     };
     if let Some(session) = plane.clients.get_mut(client) {

@@ -11,6 +11,7 @@ use super::headroom::measure_for;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, Consumer};
 use crate::data_plane::clients::Flags;
+use crate::data_plane::clients::eviction::STALLED_POLLS;
 use crate::data_plane::dataset::command_room::GROWTH_MIN;
 
 /// Returns `true` if a read whose reply has exceeded `len` bytes is to run again. A buffer that never
@@ -33,6 +34,19 @@ pub(crate) fn retry_read(plane: &mut DataPlane, client: ClientId, len: usize) ->
     plane.dataset.command_room.reserved_reply = Some(max);
     reserve_reply(plane, client, max as usize);
     true
+}
+
+/// Returns whether a read should wait, although its reply has exceeded all `len` bytes that were free.
+/// It does while other memory may still return, but only long enough to outlast a stalled client.
+#[cold]
+pub(crate) fn may_find_room(plane: &DataPlane, client: ClientId, len: usize) -> bool {
+    let (budget, len) = (&plane.dataset.budget, len as u64);
+    let pool = &budget.pool;
+    let buffers = pool.total() - pool.held(Consumer::Scripts) - pool.held(Consumer::Command);
+    let returning = buffers + plane.dataset.defrag.avoidable();
+    pool.ceiling(Consumer::Output) > Some(len)
+        && (returning > len / 4 || budget.is_under_pressure())
+        && (plane.clients.get(client)).is_some_and(|it| it.place.waited_polls < 2 * STALLED_POLLS)
 }
 
 /// Returns `true` if a read whose reply has no room is to run again, and refer to the stored strings

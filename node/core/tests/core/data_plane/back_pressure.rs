@@ -203,6 +203,40 @@ fn burst_of_long_replies_is_served_within_the_pool() {
     }
 }
 
+/// Returns a node whose keys leave `free` percent of the budget to replies, and a read of 1 MB.
+fn with_little_memory(free: u64) -> (Node, Process, Vec<u8>) {
+    let (mut node, process) = (Node::new(""), Process::default());
+    node.rig.expect(node.probe, "FLUSHALL SYNC", OK);
+    node.rig.send(node.probe, &set("large", 5 * LEN));
+    node.rig.plane.set_memory_gauge(Box::new(process.clone()));
+    process.set(&mut node.rig, 98 - free, 0);
+    (node, process, encode(READ))
+}
+
+#[test]
+fn read_waits_for_memory_that_an_unread_reply_holds() {
+    let (mut node, process, read) = with_little_memory(8);
+    node.add(1, &read, 0);
+    node.run(5);
+    process.set(&mut node.rig, 95, 0);
+    node.add(1, &read, LEN);
+    node.run(1500);
+    process.set(&mut node.rig, 90, 0);
+    node.expect(1, &bulk("v".repeat(5 * LEN)));
+}
+
+#[test]
+fn read_without_room_fails_at_once_unless_memory_may_return() {
+    for (free, millis) in [(3, 0), (1, 6000)] {
+        let (mut node, _, read) = with_little_memory(free);
+        node.add(1, &read, LEN);
+        node.run(millis / 10 * 9);
+        assert!(node.peers[0].output.is_empty());
+        node.run(millis / 3 + 20);
+        assert!(node.peers[0].output.starts_with(b"-OOM"));
+    }
+}
+
 #[test]
 fn woken_readers_of_a_stream_wait_for_room() {
     let mut node = Node::new(CACHE);

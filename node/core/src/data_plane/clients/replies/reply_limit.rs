@@ -223,6 +223,23 @@ impl Clients {
         true
     }
 
+    /// Takes back the error that [`Self::refuse_reply`] has written at offset `start`, if the read can
+    /// wait for more than `tried` bytes instead. A proxy repeats it on a connection that may wait.
+    pub(crate) fn await_room(&mut self, client: ClientId, start: usize, tried: usize) {
+        let session = self.get_mut(client);
+        let Some(session) = session.filter(|it| !it.flags.intersects(CANNOT_REPEAT)) else {
+            return;
+        };
+        session.output.truncate(start);
+        if session.flags.contains(Flags::SHARED) {
+            session
+                .output
+                .extend_from_slice(refuse_shared(&mut session.flags));
+        } else {
+            self.wait_for_room(client, Need::Reply(tried));
+        }
+    }
+
     /// Replaces the incomplete reply of a read, which begins at offset `start`, with an error. Closing
     /// the client would lose the earlier replies, which can hold data that it has removed. Returns
     /// `false` if the client exceeds its configured limit, and so must be closed as in Redis.
@@ -234,9 +251,7 @@ impl Clients {
         let error = if session.output.len() <= limits.without_budget(session) {
             NO_ROOM
         } else if session.flags & (Flags::SHARED | Flags::MULTI) == Flags::SHARED {
-            let is_ordered = session.flags.contains(Flags::ORDERED);
-            session.flags.set(Flags::SKIPPING, is_ordered);
-            TOO_LONG_TO_SHARE
+            refuse_shared(&mut session.flags)
         } else {
             return false;
         };
@@ -267,4 +282,11 @@ impl Clients {
         }
         self.close_now(client, outbox);
     }
+}
+
+/// Returns the error that makes a proxy repeat a read on a private connection, and skips the commands
+/// that must not overtake that read.
+fn refuse_shared(flags: &mut Flags) -> &'static [u8] {
+    flags.set(Flags::SKIPPING, flags.contains(Flags::ORDERED));
+    TOO_LONG_TO_SHARE
 }

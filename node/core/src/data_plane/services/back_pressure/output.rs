@@ -37,6 +37,13 @@ fn ceiling(plane: &DataPlane) -> u64 {
     ceiling.map_or(u64::MAX, |it| it.max(LIMIT_MIN))
 }
 
+/// Returns the length of the longest reply that one read can get now.
+pub(in crate::data_plane::services) fn free_for_reply(plane: &DataPlane) -> u64 {
+    let budget = &plane.dataset.budget;
+    let ceiling = budget.pool.ceiling(Consumer::Output);
+    ceiling.map_or(u64::MAX, |ceiling| ceiling.min(budget.headroom()))
+}
+
 /// Returns the bytes of output above which room is short.
 #[inline]
 fn mark(plane: &DataPlane) -> u64 {
@@ -148,10 +155,18 @@ pub(super) fn serve(plane: &mut DataPlane) -> bool {
 /// Returns the next client for which others have left enough room, and whether it may use all.
 fn next_for_room(plane: &DataPlane) -> Option<(ClientId, bool)> {
     let (room, read_max) = (&plane.clients.room, plane.clients.reply_limits.read_max());
-    let is_favored = read_max == usize::MAX || room.starved_polls >= STARVED_POLLS;
-    let line = readers(plane).filter(|it| match it.need() {
-        Some(Need::Reply(tried)) => waits_for_others(it) && (is_favored || read_max / 2 >= tried),
-        _ => false,
+    let is_starved = room.starved_polls >= STARVED_POLLS;
+    let is_favored = read_max == usize::MAX || is_starved;
+    // Each attempt must have clearly more room than the last one.
+    let tried_max = match read_max {
+        _ if is_starved => usize::MAX,
+        usize::MAX => {
+            usize::try_from(free_for_reply(plane) / 4 * 3).map_or(usize::MAX, |it| it.max(SMALL))
+        }
+        _ => read_max / 2,
+    };
+    let line = readers(plane).filter(|it| {
+        waits_for_others(it) && matches!(it.need(), Some(Need::Reply(tried)) if tried <= tried_max)
     });
     Some((
         room.picks[usize::from(is_favored)].among(line)?.id,
