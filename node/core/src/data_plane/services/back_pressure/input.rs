@@ -6,7 +6,7 @@
 
 use shoal_keyspace::command::{CommandFlags, attributes};
 
-use super::{LIMIT_MIN, mark_of, start_polls};
+use super::{mark_of, start_polls};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, Consumer, share};
 use crate::data_plane::clients::eviction::{PATIENT_POLLS, STALLED_POLLS};
@@ -37,7 +37,7 @@ fn shared_room(plane: &DataPlane) -> (u64, u64) {
         Some(_) if budget.is_under_pressure() => 0,
         Some(limit) => limit.saturating_sub(budget.pool.claimed()),
     };
-    (held, limit.max(LIMIT_MIN))
+    (held, limit)
 }
 
 pub(super) fn is_short(plane: &DataPlane) -> bool {

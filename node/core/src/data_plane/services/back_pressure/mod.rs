@@ -14,9 +14,6 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Consumer, share};
 use crate::data_plane::clients::eviction::POLL_INTERVAL;
 
-/// The bytes that input and output may each use in any pool.
-const LIMIT_MIN: u64 = 256 * 1024;
-
 /// Returns the bytes above which room is *short*: a lone client's share of `limit` no longer fits.
 const fn mark_of(limit: u64) -> u64 {
     limit - share(limit, 0)

@@ -11,13 +11,15 @@
 use shoal_keyspace::command::CommandFlags;
 use shoal_resp::Args;
 
-use super::{LIMIT_MIN, mark_of};
+use super::mark_of;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, Consumer, share};
 use crate::data_plane::clients::Session;
 use crate::data_plane::clients::eviction::{PATIENT_POLLS, STALLED_POLLS};
 use crate::data_plane::clients::room::{LISTENING, NEVER_WAITS, Need, PRIVILEGED, SMALL};
 
+/// The bytes that output may use in any pool.
+const LIMIT_MIN: u64 = 256 * 1024;
 /// The number of polls after which one waiting command runs anyway: one second. Clients that
 /// read slowly, or that must not be closed, could otherwise hold the room forever.
 const STARVED_POLLS: u16 = 50;
