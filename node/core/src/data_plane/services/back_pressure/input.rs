@@ -87,7 +87,7 @@ fn review_request(plane: &mut DataPlane, client: ClientId) {
         (claim_for_leader(plane), 0)
     } else if is_free {
         (true, 0)
-    } else if fits || need <= session.place.granted {
+    } else if fits {
         (true, need)
     } else if may_lead && oldest_sender(plane).is_none_or(|it| it == client) {
         plane.clients.room.leader = Some(Leader {
