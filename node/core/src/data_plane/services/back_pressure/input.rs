@@ -273,13 +273,11 @@ fn refuse_if_hopeless(plane: &mut DataPlane, client: ClientId) {
         return;
     };
     let len = session.unread() + session.pending.as_ref().map_or(0, |it| it.missing());
-    let fits = |len: usize| plane.dataset.budget.can_hold(len as u64, copies(plane));
+
     if len > SMALL && is_refused_write(plane, session, len as u64) {
         refuse_request(plane, client, false);
-    } else if !fits(len) {
+    } else if !plane.dataset.budget.can_hold(len as u64, copies(plane)) {
         refuse_request(plane, client, true);
-    } else if !fits(session.queued()) && !session.flags.intersects(NEVER_WAITS) {
-        plane.clients.abandon_transaction(client);
     }
 }
 
