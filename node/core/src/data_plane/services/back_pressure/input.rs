@@ -232,11 +232,8 @@ fn renew_claim(plane: &mut DataPlane) {
     let Some(leader) = leader.filter(|it| plane.clients.get(it.client).is_some_and(waits)) else {
         return;
     };
-    // A command that waits for its own room has claimed the copies.
-    let need = match plane.dataset.budget.pool.granted(Consumer::Command) {
-        0 => total_need(plane, leader),
-        _ => shared_room(plane).0 + (leader.queued + leader.unread) as u64,
-    };
+    // The copies get their room when the command runs.
+    let need = shared_room(plane).0 + (leader.queued + leader.unread) as u64;
     claim(plane, need);
 }
 
