@@ -14,7 +14,7 @@ use crate::data_plane::clients::pending::LARGE_ARGUMENT;
 use crate::data_plane::clients::room::{Leader, NEVER_WAITS, PRIVILEGED, SMALL};
 use crate::data_plane::clients::{Flags, Session};
 use crate::data_plane::replication::sync::RUNS_SCRIPT;
-use crate::data_plane::services::budget::{can_evict, check_budget, copies};
+use crate::data_plane::services::budget::{check_budget, copies};
 use crate::data_plane::services::maxmemory::{is_full, needs_memory};
 
 pub(crate) const TOO_LARGE: &str = "OOM The request does not fit into 'maxmemory-rss'";
@@ -216,10 +216,7 @@ fn claim_for_leader(plane: &mut DataPlane) -> bool {
 /// Returns whether the leader waits for the pressure to end. The memory of evicted or deleted keys is
 /// free only after defragmentation, or after a snapshot.
 fn awaits_defragmentation(plane: &DataPlane, leader: Leader) -> bool {
-    let budget = &plane.dataset.budget;
-    let has_evicted = budget.pool.claimed() > 0 && can_evict(plane);
-    budget.is_under_pressure()
-        && (has_evicted || plane.dataset.defrag.avoidable() > budget.tolerance())
+    plane.dataset.budget.is_under_pressure()
         && !is_full(plane)
         && leader.waited_polls < 3 * PATIENT_POLLS
 }
