@@ -27,10 +27,15 @@ const STARVED_POLLS: u16 = 50;
 /// to wait, so its output would keep growing.
 const LISTENER_POLLS: u16 = 5;
 
+/// Returns the bytes that all output may hold. Under pressure, the pool promises more than is free.
 #[inline]
 fn limit(plane: &DataPlane) -> u64 {
-    let limit = plane.dataset.budget.pool.limit(Consumer::Output);
-    limit.map_or(u64::MAX, |it| it.max(LIMIT_MIN))
+    let budget = &plane.dataset.budget;
+    let limit = budget.pool.limit(Consumer::Output).unwrap_or(u64::MAX);
+    match budget.is_under_pressure() {
+        true => limit.min(budget.headroom()).max(LIMIT_MIN),
+        false => limit.max(LIMIT_MIN),
+    }
 }
 
 #[inline]
@@ -49,10 +54,7 @@ pub(in crate::data_plane::services) fn free_for_reply(plane: &DataPlane) -> u64 
 /// Returns the bytes of output above which room is short.
 #[inline]
 fn mark(plane: &DataPlane) -> u64 {
-    match plane.dataset.budget.is_under_pressure() {
-        true => mark_of(LIMIT_MIN),
-        false => mark_of(limit(plane)),
-    }
+    mark_of(limit(plane))
 }
 
 #[inline]
@@ -61,12 +63,7 @@ pub(super) fn refresh(plane: &mut DataPlane) {
     let all = plane.clients.memory.output().max(copied);
     let is_short = all > 0 && all > mark(plane);
     let room = (is_short && copied > mark(plane)).then(|| limit(plane).saturating_sub(copied));
-    // A proxy reports its part of the pool late, so replies leave as much headroom as they hold.
-    let free = match budget.is_under_pressure() {
-        true => budget.headroom().saturating_sub(copied),
-        false => u64::MAX,
-    };
-    let read_max = room.map(|room| share(room.min(free), 0).max(SMALL as u64));
+    let read_max = room.map(|room| share(room, 0).max(SMALL as u64));
     let reply_max = ceiling(plane).min(budget.buffer_max());
     (plane.clients.reply_limits).set_budget(reply_max, read_max, budget.size());
     plane.clients.room.is_output_short = is_short;
