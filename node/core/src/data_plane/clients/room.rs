@@ -73,37 +73,6 @@ pub(crate) struct Leader {
     pub(crate) waited_polls: u16,
 }
 
-/// The waiting reader that goes next. A stalled client shows only once it has a reply, and then holds
-/// its room for seconds. In one line, a healthy client would wait for a whole crowd of them.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) enum Pick {
-    #[default]
-    LongestWait,
-    MostRead,
-    NewestConnection,
-}
-
-impl Pick {
-    pub(crate) fn among<'a>(
-        self,
-        mut line: impl Iterator<Item = &'a Session>,
-    ) -> Option<&'a Session> {
-        match self {
-            Self::LongestWait => line.next(),
-            Self::MostRead => line.max_by_key(|it| (it.traffic.output, it.number)),
-            Self::NewestConnection => line.max_by_key(|it| it.number),
-        }
-    }
-
-    pub(crate) const fn advance(&mut self) {
-        *self = match self {
-            Self::LongestWait => Self::MostRead,
-            Self::MostRead => Self::NewestConnection,
-            Self::NewestConnection => Self::LongestWait,
-        };
-    }
-}
-
 /// The state of back-pressure. The default value makes no client wait.
 #[derive(Debug, Default)]
 pub(crate) struct Room {
@@ -130,8 +99,10 @@ pub(crate) struct Room {
     pub(crate) timeout_changed: bool,
     /// The number of polls for which the oldest reader has waited for other clients.
     pub(crate) starved_polls: u16,
-    /// The choice of the next reader for a part of the room, and for all of it.
-    pub(crate) picks: [Pick; 2],
+    /// Whether the next room goes to the client that has read the most, instead of the oldest waiter.
+    /// A stall shows only once a client has a reply, and then holds its room for seconds. In one
+    /// line, a healthy client would wait for a whole crowd of stalled ones.
+    pub(crate) prefers_busiest: bool,
     /// The bytes of all [`Lent`] values.
     lent: Arc<AtomicUsize>,
 }

@@ -135,7 +135,7 @@ fn waits_for_others(session: &Session) -> bool {
 pub(super) fn serve(plane: &mut DataPlane) -> bool {
     let now = plane.outbox.now.instant;
     if let Some((client, is_favored)) = next_for_room(plane) {
-        plane.clients.room.picks[usize::from(is_favored)].advance();
+        plane.clients.room.prefers_busiest ^= true;
         resume(plane, client, is_favored);
         return true;
     }
@@ -164,13 +164,14 @@ fn next_for_room(plane: &DataPlane) -> Option<(ClientId, bool)> {
         }
         _ => read_max / 2,
     };
-    let line = readers(plane).filter(|it| {
+    let mut line = readers(plane).filter(|it| {
         waits_for_others(it) && matches!(it.need(), Some(Need::Reply(tried)) if tried <= tried_max)
     });
-    Some((
-        room.picks[usize::from(is_favored)].among(line)?.id,
-        is_favored,
-    ))
+    let next = match room.prefers_busiest {
+        true => line.max_by_key(|it| (it.traffic.output, it.number)),
+        false => line.next(),
+    };
+    Some((next?.id, is_favored))
 }
 
 /// Returns a client that may continue although it has not read its replies.
