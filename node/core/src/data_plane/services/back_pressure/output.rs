@@ -45,7 +45,7 @@ fn ceiling(plane: &DataPlane) -> u64 {
 }
 
 /// Returns the length of the longest reply that one read can get now.
-pub(in crate::data_plane::services) fn free_for_reply(plane: &DataPlane) -> u64 {
+fn free_for_reply(plane: &DataPlane) -> u64 {
     let budget = &plane.dataset.budget;
     let ceiling = budget.pool.ceiling(Consumer::Output);
     ceiling.map_or(u64::MAX, |ceiling| ceiling.min(budget.headroom()))
@@ -157,15 +157,13 @@ fn next_for_room(plane: &DataPlane) -> Option<(ClientId, bool)> {
     let is_starved = room.starved_polls >= STARVED_POLLS;
     let is_favored = read_max == usize::MAX || is_starved;
     // Each attempt must have clearly more room than the last one.
-    let tried_max = match read_max {
-        _ if is_starved => usize::MAX,
-        usize::MAX => {
-            usize::try_from(free_for_reply(plane) / 4 * 3).map_or(usize::MAX, |it| it.max(SMALL))
-        }
-        _ => read_max / 2,
+    let available = match read_max {
+        usize::MAX => free_for_reply(plane).max(LIMIT_MIN),
+        rationed => rationed as u64,
     };
+    let has_grown = |tried: usize| is_starved || tried as u64 <= share(available, 0);
     let mut line = readers(plane).filter(|it| {
-        waits_for_others(it) && matches!(it.need(), Some(Need::Reply(tried)) if tried <= tried_max)
+        waits_for_others(it) && matches!(it.need(), Some(Need::Reply(tried)) if has_grown(tried))
     });
     let next = match room.prefers_busiest {
         true => line.max_by_key(|it| (it.traffic.output, it.number)),
