@@ -80,10 +80,7 @@ pub(crate) fn must_wait(plane: &mut DataPlane, client: ClientId, args: Args<'_>)
 
 #[cold]
 fn wait_if_needed(plane: &mut DataPlane, client: ClientId, args: Args<'_>) -> bool {
-    let has_room = plane
-        .clients
-        .get(client)
-        .is_some_and(|it| may_spend(plane, it));
+    let has_room = has_room(plane);
     let braked = &plane.clients.room.braked;
     let is_braked = !braked.is_empty()
         && (plane.env.names.resolve(args)).is_ok_and(|it| braked.contains(&it.name));
@@ -176,19 +173,15 @@ fn next_for_room(plane: &DataPlane) -> Option<(ClientId, bool)> {
 fn next_without_reading(plane: &DataPlane) -> Option<ClientId> {
     let session = if plane.clients.room.is_output_short {
         let next = active_spender(plane).or_else(|| largest_jammed(plane));
-        next.filter(|it| it.is_jammed() && may_spend(plane, it))
+        next.filter(|it| it.is_jammed() && has_room(plane))
     } else {
         readers(plane).find(|it| it.need() == Some(Need::Turn))
     };
     session.map(|it| it.id)
 }
 
-/// Returns whether a jammed client has room. It gets the whole limit beside the mark that others
-/// may have filled, because they may be waiting for it.
-fn may_spend(plane: &DataPlane, session: &Session) -> bool {
-    let limit = limit(plane);
-    session.copied_output() < limit
-        && plane.clients.copied_output() < limit.saturating_add(mark_of(limit))
+fn has_room(plane: &DataPlane) -> bool {
+    plane.clients.copied_output() < limit(plane)
 }
 
 fn active_spender(plane: &DataPlane) -> Option<&Session> {
@@ -230,7 +223,7 @@ pub(super) fn poll(plane: &mut DataPlane) {
     // The other jammed clients wait for the largest one, and not by their own fault.
     let is_deadlocked = is_full && active_spender(plane).is_none();
     let largest = largest_jammed(plane)
-        .filter(|it| is_deadlocked && !may_spend(plane, it))
+        .filter(|_| is_deadlocked && !has_room(plane))
         .map(|it| it.id);
     let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
     let excess = clients.memory.output().saturating_sub(ceiling);
