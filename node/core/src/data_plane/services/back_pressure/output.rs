@@ -15,7 +15,7 @@ use super::mark_of;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, Consumer, share};
 use crate::data_plane::clients::Session;
-use crate::data_plane::clients::eviction::{PATIENT_POLLS, STALLED_POLLS};
+use crate::data_plane::clients::eviction::STALLED_POLLS;
 use crate::data_plane::clients::room::{LISTENING, NEVER_WAITS, Need, PRIVILEGED, SMALL};
 
 /// The bytes that output may use in any pool.
@@ -245,8 +245,7 @@ pub(super) fn poll(plane: &mut DataPlane) {
     if is_wanted || is_full {
         let size = |it: &Session| {
             let len = it.copied_output();
-            let is_overdue = is_wanted && it.place.idle_polls >= PATIENT_POLLS;
-            let may_close = !it.is_jammed() || largest == Some(it.id) || is_overdue;
+            let may_close = !it.is_jammed() || largest == Some(it.id);
             (len >= SMALL as u64 && may_close).then_some(len)
         };
         clients.close_stalled(STALLED_POLLS, surplus, size, outbox);
