@@ -27,7 +27,6 @@ const RELIEF_POLLS: u16 = 25;
 /// The length above which the reply of a write gets special protection.
 pub(crate) const LONG_REPLY: usize = 64 * 1024;
 const READING_TIME: Duration = Duration::from_secs(10);
-const WAITING_BUFFERS_MAX: u64 = 4 << 20;
 
 /// The clients among which [`Clients::close_largest`] chooses.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -61,9 +60,9 @@ impl Clients {
         }
     }
 
-    /// Closes the largest `consumers` to free `bytes`, and at least half of their memory, so that
-    /// many equal buffers take few rounds. Leaves them `spared` bytes in all, and closes those that
-    /// are small or [wait for the node](is_waiting) last. Returns `true` if a client was closed.
+    /// Closes the largest `consumers`, beginning with the stalled ones, to free `bytes`. Frees at
+    /// least half of their memory, so that many equal buffers take few rounds, but leaves them
+    /// `spared` bytes in all. Returns `true` if a client was closed.
     ///
     /// A client that makes progress stays, as long as back-pressure bounds its memory.
     pub(crate) fn close_largest(
@@ -81,14 +80,14 @@ impl Clients {
             Consumers::Buffers => session.counted.buffers(),
         };
         // Many stalled subscribers can fill the budget while each holds less than their publisher.
-        let is_behind =
-            |it: &Session| it.flags.intersects(LISTENING) && it.limited_output_len() >= LARGE_CHUNK;
+        let is_stalled = |it: &Session| {
+            (it.flags.intersects(LISTENING) && it.limited_output_len() >= LARGE_CHUNK)
+                || has_stalled(it, RELIEF_POLLS)
+        };
         let is_queued = |it: &Session| it.place.is_unread && size(it) < LONG_REPLY as u64;
         let others = self.iter().filter(|it| {
             !it.flags.intersects(EXEMPT)
-                && ((self.room.is_overrun && !is_queued(it))
-                    || is_behind(it)
-                    || has_stalled(it, RELIEF_POLLS))
+                && ((self.room.is_overrun && !is_queued(it)) || is_stalled(it))
         });
         let (mut readers, mut others): (Vec<_>, Vec<_>) =
             others.partition(|it| it.spared_until > outbox.now.instant);
@@ -100,13 +99,7 @@ impl Clients {
             held += size(it);
             earlier > max
         }));
-        let rank = |it: &Session| {
-            (
-                is_waiting(it) || (size(it) < LONG_REPLY as u64 && !is_behind(it)),
-                size(it),
-                it.id,
-            )
-        };
+        let rank = |it: &Session| (!is_stalled(it), size(it), it.id);
         let mut sizes = Vec::from_iter(others.into_iter().map(rank));
         sizes.sort_by_key(|(is_last, size, _)| (*is_last, Reverse(*size)));
         let total: u64 = sizes.iter().map(|(_, size, _)| size).sum();
@@ -177,12 +170,4 @@ impl Clients {
 fn has_stalled(session: &Session, polls: u16) -> bool {
     let is_shared = session.flags.contains(Flags::SHARED);
     session.place.idle_polls >= if is_shared { PATIENT_POLLS } else { polls }
-}
-
-/// Returns whether a client holds little more than a short pipeline. Such input piles up because
-/// the node slows its writers, and not by the client's fault.
-fn is_waiting(session: &Session) -> bool {
-    let buffers = session.counted.buffers();
-    let others = session.memory() - session.pending.as_ref().map_or(0, |it| it.memory());
-    buffers <= WAITING_BUFFERS_MAX && (others as u64) < buffers / 2
 }
