@@ -19,14 +19,13 @@ const EXEMPT: Flags = Flags::NO_EVICT
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The number of polls without progress after which a client has stalled: three seconds.
 pub(crate) const STALLED_POLLS: u16 = 150;
-/// The same for a client that may be waiting for another one: ten seconds.
+/// The same for a client whose closing could lose data or affect others: ten seconds.
 pub(crate) const PATIENT_POLLS: u16 = 500;
 /// The same while resident memory is about to exceed the budget: half a second.
 const RELIEF_POLLS: u16 = 25;
 
 /// The length above which the reply of a write gets special protection.
 pub(crate) const LONG_REPLY: usize = 64 * 1024;
-const READING_TIME: Duration = Duration::from_secs(10);
 
 /// The clients among which [`Clients::close_largest`] chooses.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -114,17 +113,12 @@ impl Clients {
         left < total
     }
 
-    /// Gives a client time to read the long reply of a write, which begins at offset `start`, and
-    /// may hold the only copy of removed data. A client with much earlier output gets no time,
-    /// because it could otherwise stall forever.
+    /// Gives a client time to read the long reply of a write, which may hold the only copy of removed
+    /// data.
     #[cold]
-    pub(crate) fn spare_for_reading(&mut self, client: ClientId, start: usize, now: Instant) {
+    pub(crate) fn spare_for_reading(&mut self, client: ClientId, now: Instant) {
         if let Some(session) = self.get_mut(client) {
-            let earlier =
-                session.shared.len() + session.in_driver + start.saturating_sub(session.sent);
-            if earlier <= LONG_REPLY {
-                session.spared_until = now + READING_TIME;
-            }
+            session.spared_until = now + POLL_INTERVAL * PATIENT_POLLS.into();
         }
     }
 

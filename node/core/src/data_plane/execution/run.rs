@@ -198,7 +198,7 @@ fn check_reply(
         && !is_full
         && (is_write || plane.clients.flags_of(client).is_in_writing_transaction())
     {
-        (plane.clients).spare_for_reading(client, start, plane.outbox.now.instant);
+        (plane.clients).spare_for_reading(client, plane.outbox.now.instant);
     }
     plane.dataset.command_room.is_retrying = next == Next::Wait;
     next

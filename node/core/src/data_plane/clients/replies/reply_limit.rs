@@ -189,7 +189,7 @@ impl Clients {
         let flags = self.flags_of(client);
         let has_written = has_written || flags.is_in_writing_transaction();
         if has_written && reply.len() > LONG_REPLY {
-            self.spare_for_reading(client, self.output_len(client), outbox.now.instant);
+            self.spare_for_reading(client, outbox.now.instant);
         }
         if reply.len() <= limit || reply.len() > self.reply_limits.configured(flags) {
             return reply;
