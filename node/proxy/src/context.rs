@@ -153,10 +153,7 @@ impl Context {
         let memory = self.memory() + admission.total().reserved;
         self.pressure = if self.is_short_with(0) {
             Pressure::Short
-        } else if admission.has_waiters()
-            || self.turns.has_waiters()
-            || admission.shared() > limit / 8
-        {
+        } else if admission.has_waiters() || self.turns.has_waiters() {
             Pressure::Tight
         } else if memory > limit / 4 {
             Pressure::Crowded
