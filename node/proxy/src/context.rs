@@ -80,9 +80,8 @@ pub(crate) struct Context {
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) enum Pressure {
     None,
-    /// Buffers keep no spare capacity.
-    Crowded,
-    /// Clients are read only as far as their allowances and grants go.
+    /// Buffers keep no spare capacity, and clients are read only as far as their allowances and
+    /// grants go.
     Tight,
     /// Links are read only as fast as their clients read.
     Short,
@@ -149,14 +148,10 @@ impl Context {
 
     #[inline]
     pub(crate) fn update_pressure(&mut self) {
-        let (limit, admission) = (self.config.memory_limit(), &self.admission);
-        let memory = self.memory() + admission.total().reserved;
         self.pressure = if self.is_short_with(0) {
             Pressure::Short
-        } else if admission.has_waiters() || self.turns.has_waiters() {
+        } else if self.admission.has_waiters() || self.turns.has_waiters() {
             Pressure::Tight
-        } else if memory > limit / 4 {
-            Pressure::Crowded
         } else {
             Pressure::None
         };

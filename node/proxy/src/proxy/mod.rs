@@ -228,7 +228,7 @@ impl Proxy {
                 }
             }
             Kind::Link => {
-                let memory = (cx.config.memory_limit(), cx.pressure >= Pressure::Crowded);
+                let memory = (cx.config.memory_limit(), cx.pressure >= Pressure::Tight);
                 cx.links.consume_output(id, count, memory, &mut cx.outbox);
                 if let Some(client) = cx.links.get(id).and_then(|it| it.uploader()) {
                     self.clients.touch(client);
