@@ -134,7 +134,7 @@ impl Admission {
                 smallest.held + smallest.needed,
                 limit,
             )
-            && fits(smallest, limit - limit / 8)
+            && fits(smallest, limit)
         {
             return Some((smallest.client, false));
         }
