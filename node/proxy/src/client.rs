@@ -385,7 +385,7 @@ impl Client {
             true => self.input.len() + queued + exchange.credit.min(output),
             false => 0,
         };
-        let should_pause = !self.intake.is_exempt(backlog, planned) && self.regulate(cx, backlog);
+        let should_pause = !self.intake.is_exempt(backlog) && self.regulate(cx, backlog);
         if core::mem::replace(&mut self.is_paused, should_pause) != should_pause {
             cx.outbox.push_back(match should_pause {
                 true => Output::Pause(self.id),

@@ -11,8 +11,6 @@ const COPIES: usize = 2;
 const PROGRESS_MIN: usize = 1 << 10;
 /// The ticks without progress that include a whole interval.
 const QUIET_TICKS: u32 = 2;
-/// The largest job that needs no claim while memory is plentiful.
-const SMALL_JOB: usize = 16 << 10;
 
 #[derive(Default)]
 pub(crate) struct Intake {
@@ -50,11 +48,8 @@ pub(crate) struct Demand {
 impl Intake {
     /// Returns whether the client is read without a call of [`Self::regulate`].
     #[inline]
-    pub(crate) fn is_exempt(&self, backlog: usize, planned: usize) -> bool {
-        backlog < ALLOWANCE_MIN
-            && planned < SMALL_JOB
-            && self.grant + self.claim.size == 0
-            && self.ticket.is_none()
+    pub(crate) fn is_exempt(&self, backlog: usize) -> bool {
+        backlog < ALLOWANCE_MIN && self.grant + self.claim.size == 0 && self.ticket.is_none()
     }
 
     pub(crate) const fn grant(&self) -> usize {
