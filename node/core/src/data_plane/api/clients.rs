@@ -277,7 +277,7 @@ impl DataPlane {
         let is_counted =
             len >= SMALL && self.has_memory_budget() && !self.is_replica_client(client);
         let bytes = if is_counted {
-            self.clients.room.lend(bytes)
+            self.clients.room.count_in_flight(bytes)
         } else {
             bytes
         };

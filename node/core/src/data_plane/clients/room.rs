@@ -35,7 +35,7 @@ pub(crate) const LISTENING: Flags = Flags::SUBSCRIBED.union(Flags::MONITOR);
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Need {
     /// Room is short, and the client has unread replies.
-    Turn,
+    Drain,
     /// The command's reply needs more than this many bytes, once the client has read the earlier ones.
     Reply(usize),
 }
@@ -52,7 +52,7 @@ pub(crate) struct Place {
     /// Whether the next command has already waited.
     pub(crate) has_waited: bool,
     /// Whether the current command may build a reply of any size that can fit.
-    pub(crate) is_favored: bool,
+    pub(crate) may_use_all: bool,
     /// The number of consecutive polls at which the client has made no progress.
     pub(crate) idle_polls: u16,
     /// The same count for the polls at which its command has waited for room.
@@ -81,10 +81,10 @@ pub(crate) struct Room {
     /// The clients that are not read until their input has room, oldest first.
     pub(crate) senders: VecDeque<ClientId>,
     pub(crate) leader: Option<Leader>,
-    /// The one [jammed](Session::is_jammed) client that goes on. Several could all run out of room.
-    pub(crate) spender: Option<ClientId>,
+    /// The one [deadlocked](Session::is_deadlocked) client that goes on. Several could all run out of room.
+    pub(crate) pipeline: Option<ClientId>,
     /// The commands that cannot be repeated, and have just built a long reply without room.
-    pub(crate) braked: Vec<&'static str>,
+    pub(crate) long_replies: Vec<&'static str>,
     /// Whether each command must check for room.
     pub(crate) is_output_short: bool,
     pub(crate) is_input_short: bool,
@@ -103,8 +103,8 @@ pub(crate) struct Room {
     /// A stall shows only once a client has a reply, and then holds its room for seconds. In one
     /// line, a healthy client would wait for a whole crowd of stalled ones.
     pub(crate) prefers_busiest: bool,
-    /// The bytes of all [`Lent`] values.
-    lent: Arc<AtomicUsize>,
+    /// The bytes of all [`InFlight`] values.
+    in_flight: Arc<AtomicUsize>,
 }
 
 impl Room {
@@ -129,21 +129,21 @@ impl Room {
 
     /// Counts `bytes` as output until the driver drops them. An I/O thread reports a full socket
     /// too late to stop a burst.
-    pub(crate) fn lend(&self, bytes: Bytes) -> Bytes {
-        self.lent.fetch_add(bytes.len(), Ordering::Relaxed);
-        Bytes::from_owner(Lent(bytes, Arc::clone(&self.lent)))
+    pub(crate) fn count_in_flight(&self, bytes: Bytes) -> Bytes {
+        self.in_flight.fetch_add(bytes.len(), Ordering::Relaxed);
+        Bytes::from_owner(InFlight(bytes, Arc::clone(&self.in_flight)))
     }
 }
 
-struct Lent(Bytes, Arc<AtomicUsize>);
+struct InFlight(Bytes, Arc<AtomicUsize>);
 
-impl AsRef<[u8]> for Lent {
+impl AsRef<[u8]> for InFlight {
     fn as_ref(&self) -> &[u8] {
         &self.0
     }
 }
 
-impl Drop for Lent {
+impl Drop for InFlight {
     fn drop(&mut self) {
         self.1.fetch_sub(self.0.len(), Ordering::Relaxed);
     }
@@ -169,8 +169,8 @@ impl Session {
 
     /// Returns whether the client waits in both directions. It may be unable to read before it has
     /// sent its whole pipeline.
-    pub(crate) fn is_jammed(&self) -> bool {
-        self.place.is_unread && self.need() == Some(Need::Turn)
+    pub(crate) fn is_deadlocked(&self) -> bool {
+        self.place.is_unread && self.need() == Some(Need::Drain)
     }
 }
 
@@ -178,7 +178,7 @@ impl Clients {
     /// Returns the bytes of output that share their memory with no key and no other client.
     #[inline]
     pub(crate) fn copied_output(&self) -> u64 {
-        self.memory.copied() + self.room.lent.load(Ordering::Relaxed) as u64
+        self.memory.copied() + self.room.in_flight.load(Ordering::Relaxed) as u64
     }
 
     /// Blocks a client, whose next command stays in its query buffer.

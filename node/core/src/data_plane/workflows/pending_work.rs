@@ -328,7 +328,7 @@ fn run_resumed_clients(plane: &mut DataPlane) {
         let executed = stats.undelayed_commands().saturating_sub(executed);
         if let Some(session) = plane.clients.get_mut(client) {
             session.traffic.commands += executed;
-            (session.place.has_waited, session.place.is_favored) = (false, false);
+            (session.place.has_waited, session.place.may_use_all) = (false, false);
             if session.unsent() > 0 {
                 plane.clients.announce(client, &mut plane.outbox);
             }

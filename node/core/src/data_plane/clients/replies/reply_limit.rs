@@ -95,7 +95,7 @@ impl ReplyLimits {
     #[inline]
     fn is_rationed(&self, session: &Session) -> bool {
         self.read_max != usize::MAX
-            && !session.place.is_favored
+            && !session.place.may_use_all
             && !session.flags.intersects(CANNOT_REPEAT | PRIVILEGED)
     }
 

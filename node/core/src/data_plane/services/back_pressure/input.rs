@@ -6,7 +6,7 @@
 
 use shoal_keyspace::command::{CommandFlags, attributes};
 
-use super::{mark_of, start_polls};
+use super::{high_water, start_polls};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, Consumer, share};
 use crate::data_plane::clients::eviction::{PATIENT_POLLS, STALLED_POLLS};
@@ -42,7 +42,7 @@ fn shared_room(plane: &DataPlane) -> (u64, u64) {
 
 pub(super) fn is_short(plane: &DataPlane) -> bool {
     let (held, max) = shared_room(plane);
-    held > mark_of(max)
+    held > high_water(max)
 }
 
 /// Decides whether to go on reading from a client, after its input has grown or run.
@@ -80,7 +80,7 @@ fn review_request(plane: &mut DataPlane, client: ClientId) {
     let fits = match session.need() {
         None => need as u64 + request as u64 * copies(plane) <= share(max, others),
         // This input would take the room for which its own replies wait.
-        Some(_) => others + need as u64 <= mark_of(max),
+        Some(_) => others + need as u64 <= high_water(max),
     };
     let may_lead = room.leader.is_none() && session.is_receiving();
     let (may_read, granted) = if room.is_leader(client) && session.is_receiving() {
@@ -123,8 +123,8 @@ fn set_place(plane: &mut DataPlane, client: ClientId, may_read: bool, granted: u
             plane.clients.room.senders.retain(|it| *it != client);
         }
         (false, false) => {
-            let is_jammed = session.is_jammed();
-            plane.clients.room.is_due |= is_jammed;
+            let is_deadlocked = session.is_deadlocked();
+            plane.clients.room.is_due |= is_deadlocked;
             plane.clients.room.senders.push_back(client);
             plane.clients.hold_input(client, true, &mut plane.outbox);
             start_polls(plane);

@@ -15,7 +15,7 @@ use crate::data_plane::base::{Consumer, share};
 use crate::data_plane::clients::eviction::POLL_INTERVAL;
 
 /// Returns the bytes above which room is *short*: a lone client's share of `limit` no longer fits.
-const fn mark_of(limit: u64) -> u64 {
+const fn high_water(limit: u64) -> u64 {
     limit - share(limit, 0)
 }
 

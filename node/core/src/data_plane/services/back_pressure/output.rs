@@ -1,6 +1,6 @@
 //! Postpones commands while their replies have no room.
 //!
-//! The size of a reply is unknown until it is built. Room is therefore *short* from a mark below the
+//! The size of a reply is unknown until it is built. Room is therefore *short* from a high-water mark below the
 //! limit on, which leaves the rest for the reply that crosses that mark, and for small ones. Then:
 //!
 //! - A client with unsent replies waits until it has read them.
@@ -11,7 +11,7 @@
 use shoal_keyspace::command::CommandFlags;
 use shoal_resp::Args;
 
-use super::mark_of;
+use super::high_water;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, Consumer, share};
 use crate::data_plane::clients::Session;
@@ -53,22 +53,23 @@ fn free_for_reply(plane: &DataPlane) -> u64 {
 
 /// Returns the bytes of output above which room is short.
 #[inline]
-fn mark(plane: &DataPlane) -> u64 {
-    mark_of(limit(plane))
+fn high_water_mark(plane: &DataPlane) -> u64 {
+    high_water(limit(plane))
 }
 
 #[inline]
 pub(super) fn refresh(plane: &mut DataPlane) {
     let (copied, budget) = (plane.clients.copied_output(), &plane.dataset.budget);
     let all = plane.clients.memory.output().max(copied);
-    let is_short = all > 0 && all > mark(plane);
-    let room = (is_short && copied > mark(plane)).then(|| limit(plane).saturating_sub(copied));
+    let is_short = all > 0 && all > high_water_mark(plane);
+    let room =
+        (is_short && copied > high_water_mark(plane)).then(|| limit(plane).saturating_sub(copied));
     let read_max = room.map(|room| share(room, 0).max(SMALL as u64));
     let reply_max = ceiling(plane).min(budget.buffer_max());
     (plane.clients.reply_limits).set_budget(reply_max, read_max, budget.size());
     plane.clients.room.is_output_short = is_short;
     if room != Some(0) {
-        plane.clients.room.braked.clear();
+        plane.clients.room.long_replies.clear();
     }
 }
 
@@ -81,22 +82,23 @@ pub(crate) fn must_wait(plane: &mut DataPlane, client: ClientId, args: Args<'_>)
 #[cold]
 fn wait_if_needed(plane: &mut DataPlane, client: ClientId, args: Args<'_>) -> bool {
     let has_room = has_room(plane);
-    let braked = &plane.clients.room.braked;
-    let is_braked = !braked.is_empty()
-        && (plane.env.names.resolve(args)).is_ok_and(|it| braked.contains(&it.name));
+    let long_replies = &plane.clients.room.long_replies;
+    let had_long_reply = !long_replies.is_empty()
+        && (plane.env.names.resolve(args)).is_ok_and(|it| long_replies.contains(&it.name));
     let Some(session) = plane.clients.get_mut(client) else {
         return false;
     };
     let place = &mut session.place;
-    if core::mem::take(&mut place.has_waited) || (place.is_favored && place.is_unread && has_room) {
+    if core::mem::take(&mut place.has_waited) || (place.may_use_all && place.is_unread && has_room)
+    {
         return false;
     }
-    place.is_favored = false;
+    place.may_use_all = false;
     let need = if session.flags.intersects(NEVER_WAITS | LISTENING) {
         return false;
     } else if session.limited_output_len() >= SMALL {
-        Need::Turn
-    } else if is_braked && !session.flags.intersects(PRIVILEGED) {
+        Need::Drain
+    } else if had_long_reply && !session.flags.intersects(PRIVILEGED) {
         Need::Reply(SMALL)
     } else {
         return false;
@@ -113,9 +115,9 @@ pub(crate) fn note_reply(plane: &mut DataPlane, client: ClientId, len: usize) {
         && (spec.flags & (CommandFlags::READONLY | CommandFlags::NOSCRIPT))
             != CommandFlags::READONLY
         && !spec.flags.contains(CommandFlags::ADMIN)
-        && !plane.clients.room.braked.contains(&spec.name)
+        && !plane.clients.room.long_replies.contains(&spec.name)
     {
-        plane.clients.room.braked.push(spec.name);
+        plane.clients.room.long_replies.push(spec.name);
     }
 }
 
@@ -131,9 +133,9 @@ fn waits_for_others(session: &Session) -> bool {
 /// can use up the room.
 pub(super) fn serve(plane: &mut DataPlane) -> bool {
     let now = plane.outbox.now.instant;
-    if let Some((client, is_favored)) = next_for_room(plane) {
+    if let Some((client, may_use_all)) = next_for_room(plane) {
         plane.clients.room.prefers_busiest ^= true;
-        resume(plane, client, is_favored);
+        resume(plane, client, may_use_all);
         return true;
     }
     let has_read = |it: &&Session| !waits_for_others(it) && it.limited_output_len() < SMALL;
@@ -152,7 +154,7 @@ pub(super) fn serve(plane: &mut DataPlane) -> bool {
 fn next_for_room(plane: &DataPlane) -> Option<(ClientId, bool)> {
     let (room, read_max) = (&plane.clients.room, plane.clients.reply_limits.read_max());
     let is_starved = room.starved_polls >= STARVED_POLLS;
-    let is_favored = read_max == usize::MAX || is_starved;
+    let may_use_all = read_max == usize::MAX || is_starved;
     // Each attempt must have clearly more room than the last one.
     let available = match read_max {
         usize::MAX => free_for_reply(plane).max(LIMIT_MIN),
@@ -166,16 +168,16 @@ fn next_for_room(plane: &DataPlane) -> Option<(ClientId, bool)> {
         true => line.max_by_key(|it| (it.traffic.output, it.number)),
         false => line.next(),
     };
-    Some((next?.id, is_favored))
+    Some((next?.id, may_use_all))
 }
 
 /// Returns a client that may continue although it has not read its replies.
 fn next_without_reading(plane: &DataPlane) -> Option<ClientId> {
     let session = if plane.clients.room.is_output_short {
-        let next = active_spender(plane).or_else(|| largest_jammed(plane));
-        next.filter(|it| it.is_jammed() && has_room(plane))
+        let next = active_pipeline(plane).or_else(|| largest_deadlocked(plane));
+        next.filter(|it| it.is_deadlocked() && has_room(plane))
     } else {
-        readers(plane).find(|it| it.need() == Some(Need::Turn))
+        readers(plane).find(|it| it.need() == Some(Need::Drain))
     };
     session.map(|it| it.id)
 }
@@ -184,23 +186,23 @@ fn has_room(plane: &DataPlane) -> bool {
     plane.clients.copied_output() < limit(plane)
 }
 
-fn active_spender(plane: &DataPlane) -> Option<&Session> {
-    let spender = plane.clients.get(plane.clients.room.spender?);
-    spender.filter(|it| it.limited_output_len() >= SMALL && it.place.idle_polls < STARVED_POLLS)
+fn active_pipeline(plane: &DataPlane) -> Option<&Session> {
+    let pipeline = plane.clients.get(plane.clients.room.pipeline?);
+    pipeline.filter(|it| it.limited_output_len() >= SMALL && it.place.idle_polls < STARVED_POLLS)
 }
 
-fn largest_jammed(plane: &DataPlane) -> Option<&Session> {
-    let jammed = readers(plane).filter(|it| it.is_jammed());
-    jammed.max_by_key(|it| it.limited_output_len())
+fn largest_deadlocked(plane: &DataPlane) -> Option<&Session> {
+    let deadlocked = readers(plane).filter(|it| it.is_deadlocked());
+    deadlocked.max_by_key(|it| it.limited_output_len())
 }
 
-fn resume(plane: &mut DataPlane, client: ClientId, is_favored: bool) {
+fn resume(plane: &mut DataPlane, client: ClientId, may_use_all: bool) {
     if let Some(session) = plane.clients.get_mut(client) {
-        (session.place.has_waited, session.place.is_favored) = (true, is_favored);
-        if session.is_jammed() {
+        (session.place.has_waited, session.place.may_use_all) = (true, may_use_all);
+        if session.is_deadlocked() {
             session.place.idle_polls = 0;
-            plane.clients.room.spender = Some(client);
-        } else if is_favored && waits_for_others(session) {
+            plane.clients.room.pipeline = Some(client);
+        } else if may_use_all && waits_for_others(session) {
             plane.clients.room.starved_polls = 0;
         }
     }
@@ -217,13 +219,16 @@ pub(super) fn poll(plane: &mut DataPlane) {
         0
     };
     let (copied, ceiling) = (plane.clients.copied_output(), ceiling(plane));
-    let (is_full, surplus) = (copied >= limit(plane), copied.saturating_sub(mark(plane)));
+    let (is_full, surplus) = (
+        copied >= limit(plane),
+        copied.saturating_sub(high_water_mark(plane)),
+    );
     let is_stuck = |it: &Session| it.place.is_unread && it.need() == Some(Need::Reply(0));
     let is_full = is_full || readers(plane).any(is_stuck);
-    // The other jammed clients wait for the largest one, and not by their own fault.
-    let is_deadlocked = is_full && active_spender(plane).is_none();
-    let largest = largest_jammed(plane)
-        .filter(|_| is_deadlocked && !has_room(plane))
+    // The other deadlocked clients wait for the largest one, and not by their own fault.
+    let needs_victim = is_full && active_pipeline(plane).is_none();
+    let largest = largest_deadlocked(plane)
+        .filter(|_| needs_victim && !has_room(plane))
         .map(|it| it.id);
     let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
     let excess = clients.memory.output().saturating_sub(ceiling);
@@ -245,7 +250,7 @@ pub(super) fn poll(plane: &mut DataPlane) {
     if is_wanted || is_full {
         let size = |it: &Session| {
             let len = it.copied_output();
-            let may_close = !it.is_jammed() || largest == Some(it.id);
+            let may_close = !it.is_deadlocked() || largest == Some(it.id);
             (len >= SMALL as u64 && may_close).then_some(len)
         };
         clients.close_stalled(STALLED_POLLS, surplus, size, outbox);
