@@ -131,6 +131,20 @@ fn unfinished_request_is_closed_only_if_it_stalls_while_another_waits() {
 }
 
 #[test]
+fn trickle_of_input_does_not_keep_the_memory_of_a_request() {
+    let mut net = start();
+    let request = encode(&set(1_000_000));
+    let slow = crowd(&mut net, 1, &request[..900_000])[0];
+    net.settle();
+    let healthy = crowd(&mut net, 1, &request)[0];
+    for chunk in request[900_000..900_030].chunks(10) {
+        net.peer(slow).unsent.extend_from_slice(chunk);
+        net.advance(900);
+    }
+    assert_eq!(net.wait(healthy, 1000), "OK");
+}
+
+#[test]
 fn wait_for_memory_is_bounded() {
     let mut net = start();
     let clients = crowd(&mut net, 2, &encode(&set(400_000)));

@@ -488,3 +488,113 @@ fn buffer_of_a_stalled_subscriber_counts_in_full_and_does_not_double() {
         );
     }
 }
+
+/// Returns an empty node whose resident memory is `percent` of its budget.
+fn at_percent(percent: u64) -> Node {
+    let (mut node, process) = (Node::new(""), Process::default());
+    node.rig.expect(node.probe, "FLUSHALL SYNC", OK);
+    node.rig.plane.set_memory_gauge(Box::new(process.clone()));
+    process.set(&mut node.rig, percent, 0);
+    node
+}
+
+#[test]
+fn under_pressure_only_the_oldest_small_and_privileged_requests_are_read() {
+    let (mut node, request) = (at_percent(97), set("a", 100_000));
+    node.add(2, &request[..50_000], LEN);
+    node.add(1, &set("a", 10_000)[..5000], LEN);
+    node.add(
+        1,
+        &[&encode("CLIENT NO-EVICT ON"), &request[..50_000]].concat(),
+        LEN,
+    );
+    node.run(50);
+    let paused = node.peers.iter().map(|peer| peer.is_paused);
+    assert_eq!(Vec::from_iter(paused), [false, true, false, false]);
+}
+
+#[test]
+fn senders_that_wait_with_little_input_stay_although_the_budget_is_exceeded() {
+    let mut node = at_percent(100);
+    node.add(40, &set("a", 100_000), LEN);
+    node.run(200);
+    assert!(
+        node.peers[20..]
+            .iter()
+            .all(|it| !node.rig.closed.contains(&it.id))
+    );
+}
+
+#[test]
+fn request_that_fits_only_without_its_copies_claims_room() {
+    let mut node = Node::new(DURABLE);
+    node.rig.expect(node.probe, "FLUSHALL SYNC", OK);
+    node.add(1, &set("a", 4_400_000)[..2_000_000], LEN);
+    node.run(700);
+    assert!(node.rig.stat(node.probe, "mem_pool_claimed") > 0);
+}
+
+#[test]
+fn request_on_a_nearly_full_node_waits_for_the_room_of_another() {
+    let mut node = Node::new("");
+    let exists = |len| encode(&format!("EXISTS {}", "k".repeat(len)));
+    node.add(1, &exists(850_000)[..800_000], LEN);
+    node.add(1, &exists(1_120_000), LEN);
+    node.expect(1, ":0\r\n");
+}
+
+#[test]
+fn replies_under_pressure_hold_no_more_than_is_free() {
+    let (mut rig, [probe, client]) = Rig::standalone("maxmemory-rss 200mb").with_clients();
+    rig.send(probe, &set("large", 50_000));
+    let process = Process::default();
+    rig.plane.set_memory_gauge(Box::new(process.clone()));
+    process.set(&mut rig, 979, 0);
+    rig.write(client, &encode(READ).repeat(100));
+    assert!(rig.stat(probe, "mem_pool_output") < 300_000);
+}
+
+#[test]
+fn output_counts_while_it_is_shared_and_while_the_driver_holds_it() {
+    let Node { mut rig, probe, .. } = Node::new(CACHE);
+    let client = rig.client();
+    rig.write(client, &encode("GET large"));
+    assert!(rig.stat(probe, "mem_pool_output") >= LEN as u64);
+    rig.read(client);
+    rig.write(client, &encode(READ));
+    let _taken = rig.plane.take_output(client, 2 * LEN);
+    rig.advance_ms(200);
+    assert!(rig.stat(probe, "mem_pool_output") >= LEN as u64);
+}
+
+#[test]
+fn client_whose_next_reply_has_no_room_beside_its_unread_ones_is_closed() {
+    let mut node = Node::new(DURABLE);
+    let echo = |len| encode(&format!("ECHO {}", "e".repeat(len)));
+    let read = encode(&format!("MGET{}", " large".repeat(12)));
+    node.add(
+        1,
+        &[encode(READ).repeat(2), read, echo(1000).repeat(8000)].concat(),
+        LEN,
+    );
+    node.run(5000);
+    assert_eq!(node.evicted_clients(), 1);
+}
+
+#[test]
+fn keepalives_are_no_progress_but_a_proxy_gets_more_time() {
+    let mut node = Node::new(CACHE);
+    node.add(
+        1,
+        &[encode("CLIENT PROXY SHARED"), encode(READ).repeat(2)].concat(),
+        0,
+    );
+    node.add(1, &encode(READ), 0);
+    node.add(60, &encode(READ), 0);
+    for _ in 0..4 {
+        node.peers[1].input.extend(encode("PING"));
+        node.run(1000);
+    }
+    let closed = [0, 1].map(|index| node.rig.closed.contains(&node.peers[index].id));
+    assert_eq!(closed, [false, true]);
+}

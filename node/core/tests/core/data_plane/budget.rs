@@ -117,6 +117,22 @@ fn large_request_waits_for_defragmentation_even_under_lasting_pressure() {
 }
 
 #[test]
+fn large_request_waits_for_a_limited_time_and_not_on_a_full_node() {
+    for (text, millis) in [(CACHE, 31_000), ("maxmemory-rss 20mb\n", 20)] {
+        let (mut rig, client, process) = measured(text);
+        fill(&mut rig, client, 1400);
+        process.set(&mut rig, 96, 10);
+        let request = encode_args(["EXISTS", &"k".repeat(2_000_000)]);
+        rig.send(client, &request[..1_100_000]);
+        let mut steps = 0..millis / 20;
+        while is_input_paused(&rig, client) {
+            assert!(steps.next().is_some(), "{text}");
+            rig.advance_ms(20);
+        }
+    }
+}
+
+#[test]
 fn replay_of_an_aof_waits_only_for_defragmentation_that_can_end_the_pressure() {
     let text = format!("{CACHE}appendonly yes\nappendfsync always\n");
     for (resident, waste, waits) in [(97, 10, true), (80, 10, false), (150, 10, false)] {

@@ -156,6 +156,20 @@ fn full_standby_has_a_margin_and_then_refuses_only_growth() {
 }
 
 #[test]
+fn standby_of_a_cache_takes_writes_that_are_ahead_of_their_evictions() {
+    let conf = "standby yes\nmaxmemory 20mb\nmaxmemory-policy allkeys-lru";
+    let (mut rig, [follower]) = Rig::standalone(conf).with_clients();
+    rig.expect(follower, FOLLOW, OK);
+    for key in 0..35 {
+        rig.multi(follower, &[&format!("SETRANGE {key} 1048000 x")]);
+        rig.expect(follower, "EXEC", "*1\r\n:1048001\r\n");
+    }
+    // A rebuild may still replace a value by a smaller one. This payload is rejected only later.
+    rig.expect_contains(follower, "RESTORE 0 0 payload REPLACE", "-ERR");
+    rig.expect_contains(follower, "RESTORE new 0 payload", "-OOM");
+}
+
+#[test]
 fn managed_node_sizes_its_backlog_from_its_limit_unless_a_size_is_stated() {
     let mut rig = super::node_login::managed("");
     let client = rig.client();
