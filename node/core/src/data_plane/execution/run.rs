@@ -14,6 +14,7 @@ use crate::data_plane::clients::node_logins::is_management_traffic;
 use crate::data_plane::clients::room::SMALL;
 use crate::data_plane::clients::{Flags, Notifier};
 use crate::data_plane::replication::sync::reads_hash_fields;
+use crate::data_plane::services::back_pressure::output::free_for_reply;
 use crate::data_plane::services::command_room::{Retry, end_retry, retry_with_room};
 use crate::data_plane::services::headroom::make_room;
 use crate::data_plane::services::read_retry::{
@@ -236,7 +237,11 @@ fn withdraw_read(
         Next::Repeat
     } else {
         if is_allowed && may_find_room(plane, client, len - start) {
-            plane.clients.await_room(client, start, len - start);
+            // A lower figure could make the read run again at once, and forever.
+            let free = usize::try_from(free_for_reply(plane)).unwrap_or(usize::MAX);
+            plane
+                .clients
+                .await_room(client, start, free.max(len - start));
         }
         return Next::Finish;
     };

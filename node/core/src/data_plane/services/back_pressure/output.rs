@@ -45,7 +45,7 @@ fn ceiling(plane: &DataPlane) -> u64 {
 }
 
 /// Returns the length of the longest reply that one read can get now.
-fn free_for_reply(plane: &DataPlane) -> u64 {
+pub(crate) fn free_for_reply(plane: &DataPlane) -> u64 {
     let budget = &plane.dataset.budget;
     let ceiling = budget.pool.ceiling(Consumer::Output);
     ceiling.map_or(u64::MAX, |ceiling| ceiling.min(budget.headroom()))
@@ -157,7 +157,7 @@ fn next_for_room(plane: &DataPlane) -> Option<(ClientId, bool)> {
     let may_use_all = read_max == usize::MAX || is_starved;
     // Each attempt must have clearly more room than the last one.
     let available = match read_max {
-        usize::MAX => free_for_reply(plane).max(LIMIT_MIN),
+        usize::MAX => free_for_reply(plane).max(2 * SMALL as u64),
         rationed => rationed as u64,
     };
     let has_grown = |tried: usize| is_starved || tried as u64 <= share(available, 0);
