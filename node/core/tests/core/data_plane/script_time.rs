@@ -32,7 +32,7 @@ fn start(rig: &mut Rig, client: ClientId, script: &str) {
 }
 
 #[test]
-fn library_that_copies_a_growing_string_is_refused_after_500_ms() {
+fn slow_or_endless_library_is_refused_after_500_ms() {
     let library: &[u8] = b"#!lua name=padding
         local pad, i = '', 0
         while i < 64 do pad = pad .. ' ' end";
@@ -40,6 +40,7 @@ fn library_that_copies_a_growing_string_is_refused_after_500_ms() {
     for command in [
         [b"FUNCTION", &b"LOAD"[..], library],
         [b"FUNCTION", b"RESTORE", &payload],
+        [b"FUNCTION", b"LOAD", SLOW_LIBRARY],
     ] {
         let (mut rig, [client]) = Rig::standalone("").with_clients();
         let nanos = set_stopwatch(&mut rig, 10 * MILLISECOND);
