@@ -56,6 +56,10 @@ pub(super) fn edited(response: &Response) -> Edited {
     Edited::Invalid(reply.into())
 }
 
+pub(super) fn is_load_timeout(edited: &Edited) -> bool {
+    matches!(edited, Edited::Invalid(reply) if reply.ends_with(b"FUNCTION LOAD timeout\r\n"))
+}
+
 /// Applies the users and options in place of those of `previous`. If `exports_first`, the
 /// response also has the replaced settings.
 pub(super) fn apply(

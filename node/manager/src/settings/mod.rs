@@ -20,7 +20,8 @@ use shoal_core::{LogLevel, Ticket};
 use shoal_record::Position;
 use shoal_resp::{ReplyWriter, Version};
 use shoal_settings::distribution::{
-    Applied, Distribution, Edition, Facts, Output, Request, Response, Revision, Store, Topic,
+    Applied, Distribution, Edited, Edition, Facts, Output, Request, Response, Revision, Store,
+    Topic,
 };
 use shoal_slots::{Instant, NodeId};
 
@@ -120,6 +121,9 @@ struct Driver {
     applied: Option<Edition>,
     pending: BTreeMap<Id, Pending>,
     edits: Edits,
+    /// The result of the current edit if its library has timed out. The machine tries a failed edit
+    /// on several documents, and each attempt would block the node for the whole time limit.
+    timed_out: Option<Edited>,
     timers: Timers,
     notices: Notices,
     retirement: Retirement,
@@ -144,6 +148,7 @@ impl Driver {
             applied: None,
             pending: BTreeMap::new(),
             edits: Edits::default(),
+            timed_out: None,
             timers: Timers::default(),
             notices: Notices::default(),
             retirement,
@@ -216,7 +221,11 @@ impl Driver {
                 (self.machine).handle_response(node, topic, response_of(topic, node, response));
             }
             Pending::Export => self.machine.handle_exported(local::exported(response)),
-            Pending::Edit => self.machine.handle_edited(local::edited(response)),
+            Pending::Edit => {
+                let edited = local::edited(response);
+                self.timed_out = local::is_load_timeout(&edited).then(|| edited.clone());
+                self.machine.handle_edited(edited);
+            }
             Pending::Apply(edition) => {
                 let (result, failure) = local::applied(response);
                 self.notices.set(cx, Activity::Apply, failure);
@@ -292,9 +301,10 @@ impl Driver {
             }
             Output::Export => return Some((local::export(cx), Pending::Export)),
             Output::Edit(edition) => match self.edits.current()? {
-                Edit::Command(command) => {
-                    return Some((local::edit(cx, &edition, command), Pending::Edit));
-                }
+                Edit::Command(command) => match self.timed_out.clone() {
+                    Some(edited) => self.machine.handle_edited(edited),
+                    None => return Some((local::edit(cx, &edition, command), Pending::Edit)),
+                },
                 Edit::CarryOver(change) => self.machine.handle_edited(change.effect_on(&edition)),
             },
             Output::Apply(edition) => {
@@ -308,6 +318,7 @@ impl Driver {
             }
             Output::Finish(result) => {
                 self.pending.retain(|_, it| !matches!(it, Pending::Edit));
+                self.timed_out = None;
                 self.edits.finish(cx, result);
             }
             Output::Start(timer) => self.timers.start(cx, timer),

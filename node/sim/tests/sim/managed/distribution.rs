@@ -635,6 +635,27 @@ fn libraries_that_waited_for_a_pause_do_not_replace_newer_ones() {
 }
 
 #[test]
+fn library_that_times_out_runs_once_despite_recent_edits() {
+    let mut world = shared(23);
+    let hosts = world.hosts();
+    assert_eq!(set_user(&mut world, hosts[1], "app on"), "OK");
+    world.enable_traces();
+    // Each named registration makes a check due, so this is quick in real time.
+    let slow = "#!lua name=slow
+        redis.log(redis.LOG_WARNING, 'the library runs')
+        local function idle() end
+        for i = 1, 2e4 do redis.register_function{function_name = 'f' .. i, callback = idle} end";
+    let reply = text(&mut world, hosts[0], &["FUNCTION", "LOAD", slow]);
+    assert!(reply.contains("FUNCTION LOAD timeout"), "{reply}");
+    let log = world.trace(hosts[0]).unwrap().log.iter();
+    assert_eq!(log.filter(|line| line.contains("library runs")).count(), 1);
+    assert_eq!(
+        text(&mut world, hosts[0], &["FUNCTION", "LOAD", LIBRARY]),
+        "lib"
+    );
+}
+
+#[test]
 fn node_that_missed_the_deletion_of_a_recreated_user_closes_its_clients() {
     let mut world = shared(22);
     let hosts = world.hosts();
