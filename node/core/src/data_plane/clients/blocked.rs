@@ -37,7 +37,7 @@ pub(crate) enum Blocked {
     /// Waits because its command was postponed, for example by `CLIENT PAUSE`. The command is
     /// retried afterward.
     Paused,
-    /// Waits until `maxmemory-rss` has room for the reply to its next command.
+    /// Waits until `maxmemory-rss` has room for its next command, or for the reply.
     Room(Need),
     /// Waits for the client's own long-running script to finish.
     Script,

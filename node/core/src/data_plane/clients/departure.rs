@@ -7,6 +7,7 @@
 use shoal_keyspace::command::CommandFlags;
 
 use super::pause::Pause;
+use super::room::Need;
 use super::{Blocked, Clients, Flags, Session};
 use crate::data_plane::base::{ClientId, Outbox};
 
@@ -30,7 +31,7 @@ impl Session {
             None => !self.is_receiving(),
             Some(_) if self.flags.intersects(RECONNECTING) => false,
             Some(Blocked::Keys { .. } | Blocked::Wait(_) | Blocked::Shutdown) => false,
-            Some(Blocked::Paused) => {
+            Some(Blocked::Paused | Blocked::Room(Need::Headroom)) => {
                 let is_cancelable = self
                     .last_command
                     .is_some_and(|it| it.flags.intersects(CANCELABLE));

@@ -38,6 +38,8 @@ pub(crate) enum Need {
     Drain,
     /// The command's reply needs more than this many bytes, once the client has read the earlier ones.
     Reply(usize),
+    /// The command needs more than the headroom, or than the keys have given so far.
+    Headroom,
 }
 
 /// One client's part of the room.
@@ -111,6 +113,12 @@ impl Room {
     #[inline]
     pub(crate) fn has_waiters(&self) -> bool {
         !self.readers.is_empty() || !self.senders.is_empty()
+    }
+
+    /// Schedules a review of the waiting clients.
+    pub(crate) fn wake(&mut self) {
+        self.is_due |= self.has_waiters();
+        self.timeout_changed |= self.is_due;
     }
 
     #[inline]

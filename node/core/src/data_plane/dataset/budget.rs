@@ -544,14 +544,9 @@ impl Budget {
             && self.size > 0
     }
 
-    /// Returns the duration of the current pressure.
-    pub(crate) fn pressure_time(&self, now: Instant) -> Duration {
-        now.since(self.pressed)
-    }
-
     /// Returns whether the current pressure has lasted for long.
     pub(crate) fn is_lasting(&self, now: Instant) -> bool {
-        self.pressure_time(now) >= PATIENCE
+        now.since(self.pressed) >= PATIENCE
     }
 
     /// Returns whether the writes that need memory must be refused under any policy.

@@ -9,8 +9,7 @@ use core::time::Duration;
 use shoal_keyspace::Shortage;
 use shoal_slots::Instant;
 
-pub(crate) use super::budget::DEFRAG_PATIENCE;
-use super::budget::{Budget, PATIENCE};
+use super::budget::{Budget, DEFRAG_PATIENCE, PATIENCE};
 use super::used_keys::UsedKeys;
 use crate::data_plane::base::{Consumer, Pool, UnitState};
 

@@ -8,6 +8,7 @@ use crate::data_plane::base::{
     ClientId, Flow, Outbox, OwnedRequest, Request, Settings, parse_database,
 };
 use crate::data_plane::clients::pause::Pause;
+use crate::data_plane::clients::room::Need;
 use crate::data_plane::clients::transactions::{Queued, Transaction};
 use crate::data_plane::clients::{Clients, Flags};
 use crate::data_plane::stats::timing::Timing;
@@ -120,6 +121,15 @@ impl Admission<'_> {
             false => "EXCLUSIVE Writes are slowed",
         };
         self.redirect(client, spec, text)
+    }
+
+    /// Like [`Self::postpone`], until the command's wait for memory has ended.
+    pub(crate) fn wait_for_room(self, client: ClientId, spec: &'static CommandSpec) -> Flow {
+        if self.clients.flags_of(client).contains(Flags::SHARED) {
+            return self.postpone(client, spec);
+        }
+        self.clients.wait_for_room(client, Need::Headroom);
+        Flow::Hold
     }
 
     /// Counts a rejection. Under `CLIENT ORDERED ON`, a temporary one stops the connection.

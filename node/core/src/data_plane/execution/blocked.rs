@@ -81,7 +81,7 @@ pub(super) fn retry_blocked(plane: &mut DataPlane, client: ClientId, waiter: Box
     let flow = execute_for(plane, client, |plane| {
         check_and_run(plane, client, attempt, waiter.request.request())
     });
-    if flow == Flow::Hold {
+    if flow == Flow::Hold && !plane.clients.waits_for_room(client) {
         // The command cannot run yet, for example because of `CLIENT PAUSE`. Store it in the
         // session for the next retry, because it is no longer in the input buffer.
         if let Some(session) = plane.clients.get_mut(client) {

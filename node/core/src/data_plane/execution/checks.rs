@@ -345,7 +345,7 @@ pub(super) fn check_and_run(
     }
     match exec_room::admit(plane, client, spec) {
         Retry::Now => {}
-        Retry::AfterWait => return Admission::of(plane).postpone(client, spec),
+        Retry::AfterWait => return Admission::of(plane).wait_for_room(client, spec),
         Retry::Never => return Admission::of(plane).reject(client, spec, NO_ROOM),
     }
     if awaits_options(&plane.env.pending_options, &plane.clients, client, spec)
@@ -394,7 +394,7 @@ pub(super) fn check_and_run(
             };
             if core::mem::take(&mut plane.dataset.command_room.is_retrying) {
                 plane.telemetry.slot_stats.cancel();
-                return Admission::of(plane).postpone(client, spec);
+                return Admission::of(plane).wait_for_room(client, spec);
             }
             Notifier::of(plane).track_reads(client, None, spec, args);
             flow

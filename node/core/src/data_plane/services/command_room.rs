@@ -8,7 +8,7 @@ use shoal_keyspace::{EvictionPolicy, Shortage};
 use super::budget::{can_evict, check_budget, copies};
 use super::headroom::make_room;
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{ClientId, Consumer, Followup, UnitState};
+use crate::data_plane::base::{ClientId, Consumer, UnitState};
 use crate::data_plane::dataset::budget::Account;
 use crate::data_plane::dataset::command_room::{GROWTH_MIN, UnitMemory};
 
@@ -40,7 +40,7 @@ pub(super) fn check_room(plane: &mut DataPlane, account: Account) {
     if !plane.replication.stream.is_open()
         && (dataset.command_room).advance(&mut dataset.budget.pool, fragmentation, now)
     {
-        plane.outbox.then(Followup::ReleaseHeld);
+        plane.clients.room.wake();
         // The keys may use the claimed memory again.
         check_budget(plane, false);
     }
@@ -53,7 +53,7 @@ pub(crate) fn update_room(plane: &mut DataPlane) {
     let (budget, room) = (&mut plane.dataset.budget, &mut plane.dataset.command_room);
     if budget.size() == 0 {
         if room.end_wait(&mut budget.pool) {
-            plane.outbox.then(Followup::ReleaseHeld);
+            plane.clients.room.wake();
         }
         *room = Default::default();
         return plane.keyspace.set_room(Room::UNLIMITED);
@@ -116,18 +116,6 @@ pub(crate) fn release_room(plane: &mut DataPlane, len: usize) {
     } else if room.is_in_unit() {
         update_room(plane);
     }
-}
-
-/// Returns `true` if a command must be postponed until it has `bytes` of temporary memory.
-#[cold]
-pub(crate) fn wait_for_room(plane: &mut DataPlane, bytes: u64, writes: bool) -> bool {
-    !plane.replication.stream.is_open() && wait_for(plane, Shortage::new(0, bytes as usize), writes)
-}
-
-/// Returns `true` if a command must be postponed until the pressure has ended.
-#[cold]
-pub(crate) fn wait_for_calm(plane: &mut DataPlane) -> bool {
-    plane.dataset.budget.is_under_pressure() && wait_for_room(plane, GROWTH_MIN, false)
 }
 
 /// Returns `true` if a command must be postponed until `need` fits, or `false` if waiting cannot

@@ -211,7 +211,7 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
     if !is_replay {
         match meter::admit(plane, &args, !restrictions.may_only_read()) {
             Retry::Now => {}
-            Retry::AfterWait => return Admission::of(plane).postpone(call.client, call.spec),
+            Retry::AfterWait => return Admission::of(plane).wait_for_room(call.client, call.spec),
             Retry::Never => return plane.clients.error(call.client, NO_ROOM),
         }
     }
@@ -255,8 +255,8 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
             reply_limit: usize::MAX,
         },
     );
-    if flow == Flow::Hold && plane.dataset.command_room.is_waiting() {
-        return Admission::of(plane).postpone(call.client, call.spec);
+    if flow == Flow::Hold && core::mem::take(&mut plane.dataset.command_room.is_retrying) {
+        return Admission::of(plane).wait_for_room(call.client, call.spec);
     }
     if let Some(running) = &mut plane.executor.scripts.running {
         let libraries = &plane.dataset.functions.libraries;

@@ -410,6 +410,7 @@ impl<'a> Host<'a> {
             && self.state.restart == Restart::Possible
             && wait_for(plane, need, false)
         {
+            plane.dataset.command_room.is_retrying = true;
             self.state.restart = Restart::Required;
         }
         // An export must see every change to a value that it is sending.

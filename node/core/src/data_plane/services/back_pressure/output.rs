@@ -138,8 +138,11 @@ pub(super) fn serve(plane: &mut DataPlane) -> bool {
         resume(plane, client, may_use_all);
         return true;
     }
-    let has_read = |it: &&Session| !waits_for_others(it) && it.limited_output_len() < SMALL;
-    for client in Vec::from_iter(readers(plane).filter(has_read).map(|it| it.id)) {
+    let may_run = |session: &&Session| match session.need() {
+        Some(Need::Headroom) => !plane.dataset.command_room.is_waiting(),
+        _ => !waits_for_others(session) && session.limited_output_len() < SMALL,
+    };
+    for client in Vec::from_iter(readers(plane).filter(may_run).map(|it| it.id)) {
         plane.clients.unblock(client, now);
     }
     if !plane.clients.has_resumed()
