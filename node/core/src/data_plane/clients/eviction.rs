@@ -88,10 +88,15 @@ impl Clients {
             !it.flags.intersects(EXEMPT)
                 && ((self.room.is_overrun && !is_queued(it)) || is_stalled(it))
         });
+        let is_spared = |it: &Session| it.spared_until > outbox.now.instant;
+        // One reply may take all free memory. It cannot grow, and closing its reader gains little.
+        let is_draining = |it: &Session| {
+            !is_stalled(it) && !it.flags.intersects(LISTENING) && it.copied_output() > size(it) / 2
+        };
         let (mut readers, mut others): (Vec<_>, Vec<_>) =
-            others.partition(|it| it.spared_until > outbox.now.instant);
+            others.partition(|it| is_spared(it) || is_draining(it));
         // A reader is spared at any size, unless earlier ones hold too much.
-        readers.sort_by_key(|it| it.spared_until);
+        readers.sort_by_key(|it| (!is_spared(it), it.spared_until));
         let (mut held, max) = (0, self.reply_limits.readers_max());
         others.extend(readers.into_iter().filter(|it| {
             let earlier = held;
