@@ -358,3 +358,82 @@ fn client_that_stalled_long_ago_gives_its_memory_to_a_blocked_link() {
     assert_eq!(net.wait(other, 250), "OK");
     assert!(net.is_open(new) && !net.is_open(old));
 }
+
+#[test]
+fn leader_that_stops_early_lets_the_next_request_pass_and_stays_open() {
+    let mut net = start();
+    let request = encode(&set(1_000_000));
+    let slow = crowd(&mut net, 1, &request[..200_000])[0];
+    net.settle();
+    let healthy = crowd(&mut net, 1, &request)[0];
+    assert_eq!(net.wait(healthy, 1000), "OK");
+    net.peer(slow).unsent.extend(&request[200_000..]);
+    assert_eq!(net.wait(slow, 0), "OK");
+}
+
+#[test]
+fn wait_for_memory_has_no_timeout_while_the_line_moves() {
+    let mut net = start();
+    let request = encode(&set(1_000_000));
+    let clients = crowd(&mut net, 6, &request[..900_000]);
+    let mut waiting = clients.clone();
+    while !waiting.is_empty() {
+        net.advance(2000);
+        let leader = waiting
+            .iter()
+            .position(|id| net.peer(*id).unsent.is_empty());
+        let leader = waiting.remove(leader.expect("one client is read"));
+        net.peer(leader).unsent.extend(&request[900_000..]);
+    }
+    net.settle();
+    expect_served(&mut net, &clients, 1);
+}
+
+/// Lets `millis` pass, in which `client` reads a few bytes between any two ticks.
+fn read_slowly(net: &mut Driver, client: ConnectionId, millis: u64) {
+    for _ in 0..millis / 50 {
+        net.peer(client).read_size = 100;
+        net.round(1000);
+        net.peer(client).read_size = 0;
+        net.advance(50);
+    }
+}
+
+#[test]
+fn stalled_client_that_blocks_a_link_is_closed_although_it_holds_little() {
+    let mut net = start();
+    let other = net.client();
+    let slow = stall(&mut net, LIMIT / 2);
+    assert_eq!(net.call(other, "SET b 1"), "OK");
+    reconfigure(&mut net, |config| config.memory_share = LIMIT / 8 * 5);
+    let stalled = stall(&mut net, LIMIT / 4);
+    net.send(other, "SET b 2");
+    while net.round(1000) {}
+    assert_eq!(net.wait(other, 0), "");
+    read_slowly(&mut net, slow, 3500);
+    assert_eq!(net.wait(other, 0), "OK");
+    assert!(net.is_open(slow) && !net.is_open(stalled));
+}
+
+#[test]
+fn stalled_client_that_blocks_a_link_is_closed_although_it_waits_to_send() {
+    let mut net = start();
+    let other = net.client();
+    let stalled = stall(&mut net, 2 * LIMIT);
+    assert_eq!(net.call(other, "SET b 1"), "");
+    net.peer(stalled).unsent.extend(encode(&set(1_000_000)));
+    net.advance(1000);
+    assert!(net.is_paused(stalled));
+    assert_eq!(net.wait(other, 2500), "OK");
+    assert!(!net.is_open(stalled));
+}
+
+#[test]
+fn long_pipeline_of_a_slow_reader_waits_in_its_socket() {
+    let mut net = start();
+    net.cluster.nodes[1].always("GET", Fault::Large(10_000));
+    let reader = crowd(&mut net, 1, &encode("GET b").repeat(200_000))[0];
+    read_slowly(&mut net, reader, 8000);
+    assert_eq!(net.proxy.stats().evictions, 0);
+    assert!(net.is_paused(reader));
+}

@@ -2,7 +2,7 @@
 
 use shoal_core::{ClientId, DataEvent, MemoryDisk, PeerInfo};
 
-use super::budget::Process;
+use super::budget::{Process, fill};
 use crate::support::{Rig, assert_contains, bulk, encode, encode_args};
 
 const CACHE: &str = "maxmemory-policy allkeys-lru\n";
@@ -597,4 +597,78 @@ fn keepalives_are_no_progress_but_a_proxy_gets_more_time() {
     }
     let closed = [0, 1].map(|index| node.rig.closed.contains(&node.peers[index].id));
     assert_eq!(closed, [false, true]);
+}
+
+#[test]
+fn waiting_sender_frees_the_buffer_of_its_previous_request() {
+    let (mut node, process, _) = with_little_memory(80);
+    let exists = |len| encode(&format!("EXISTS {}", "k".repeat(len)));
+    let partial = &exists(200_000)[..20_000];
+    let prefix = ["CLIENT SETNAME waiter", "BLPOP list 0.3"].map(encode);
+    let pipeline = [&prefix.concat(), &exists(500_000), partial].concat();
+    node.add(1, &pipeline, LEN);
+    node.run(200);
+    process.set(&mut node.rig, 97, 0);
+    node.add(1, partial, LEN);
+    node.run(250);
+    assert_eq!(node.peers[0].output, b"+OK\r\n*-1\r\n:0\r\n");
+    assert!(node.peers[0].is_paused);
+    let list = node.rig.ask(node.probe, "CLIENT LIST");
+    let line = list.lines().find(|line| line.contains("name=waiter"));
+    let mut fields = line.expect("a client").split(' ');
+    let spare = fields.find_map(|field| field.strip_prefix("qbuf-free="));
+    assert!(spare.unwrap().parse::<usize>().unwrap() < 20_000, "{list}");
+}
+
+#[test]
+fn large_read_on_a_full_node_does_not_wait_for_defragmentation() {
+    let mut node = Node::new("");
+    assert!(fill(&mut node.rig, node.probe, 100) < 100);
+    Process::install(&mut node.rig, 97);
+    node.add(1, &encode(&format!("GET {}", "k".repeat(1 << 20))), LEN);
+    node.run(500);
+    assert_eq!(String::from_utf8_lossy(&node.peers[0].output), "$-1\r\n");
+}
+
+#[test]
+fn paused_sender_with_an_unread_reply_is_not_closed_as_stalled() {
+    let mut node = Node::new(CACHE);
+    let slow = encode(&format!("EXISTS {}", "k".repeat(1_000_000)));
+    node.add(2, &slow[..900_000], LEN);
+    node.run(500);
+    let exists = format!("EXISTS{}", format!(" {}", "k".repeat(1000)).repeat(1000));
+    let pipeline = [encode("GETRANGE large 1 20000"), encode(&exists)];
+    node.add(1, &pipeline.concat(), LEN);
+    for part in slow[900_000..].chunks(20_000) {
+        node.run(1000);
+        assert!(node.peers[2].is_paused);
+        node.peers[0].input.extend(part);
+        node.peers[1].input.extend(part);
+    }
+    node.expect(1, &format!("{}:0\r\n", bulk("v".repeat(20_000))));
+}
+
+#[test]
+fn spare_capacity_of_a_subscriber_counts_in_the_pool() {
+    let Node { mut rig, probe, .. } = Node::new(CACHE);
+    let subscriber = rig.client();
+    rig.ask(subscriber, "SUBSCRIBE news");
+    // These fill little more than half of a buffer of 32 KiB.
+    for _ in 0..18 {
+        rig.ask(probe, &format!("PUBLISH news {}", "m".repeat(1000)));
+    }
+    let [held, counted] =
+        ["mem_clients_normal", "mem_pool_output"].map(|name| rig.stat(probe, name));
+    assert!(held < counted + 4000, "{held} {counted}");
+}
+
+#[test]
+fn reader_of_a_granted_reply_stays_although_the_budget_is_exceeded() {
+    let (mut node, process, read) = with_little_memory(8);
+    node.add(1, &read, 1000);
+    node.run(20);
+    process.set(&mut node.rig, 100, 0);
+    node.run(4000);
+    assert_eq!(node.evicted_clients(), 0);
+    node.expect(1, &bulk("v".repeat(5 * LEN)));
 }

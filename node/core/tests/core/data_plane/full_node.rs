@@ -1,9 +1,9 @@
 //! A node that refuses writes still does its ordinary work.
 
-use shoal_core::ClientId;
+use shoal_core::{ClientId, ClientInput, PreparedInputs};
 
 use super::budget::fill;
-use crate::support::{Rig, assert_contains, encode, encode_args};
+use crate::support::{Rig, assert_contains, encode, encode_args, half_a_cluster};
 
 const BUDGET: &str = "maxmemory-rss 20mb\n";
 const OK: &str = "+OK\r\n";
@@ -170,4 +170,60 @@ fn node_without_a_budget_refuses_moves_as_redis_does() {
     rig.expect(client, "RPOPLPUSH jobs active", OOM);
     rig.expect(client, "MULTI", OK);
     rig.expect(client, "LPOP jobs", OOM);
+}
+
+#[test]
+fn refused_write_or_script_for_another_node_is_redirected() {
+    let (mut rig, [client]) = Rig::cluster(half_a_cluster(), BUDGET).with_clients();
+    fill(&mut rig, client, 3000);
+    // One copy of the value fits into the room of a command, but not all that a script needs.
+    let value = "v".repeat(300_000);
+    for (key, error) in [("a", "-MOVED 15495 "), ("b", OOM)] {
+        for request in [
+            encode_args(["SET", key, &value]),
+            encode_args(["EVAL", "return 1", "1", key, &value]),
+        ] {
+            let reply = stream(&mut rig, client, &request, 1 << 14);
+            assert!(reply.starts_with(error), "{reply}");
+        }
+    }
+}
+
+/// Passes `bytes` to the node as an I/O thread does, which parses them without the client's state.
+fn send_from_io_thread(rig: &mut Rig, client: ClientId, bytes: &[u8]) -> String {
+    let (now, range) = (rig.now, 0..bytes.len());
+    let inputs = [ClientInput { client, range }];
+    let mut prepared = PreparedInputs::default();
+    prepared.prepare(bytes, &inputs);
+    assert!(rig.plane.can_execute_inline());
+    let has_deferred_work = rig.plane.with_prepared(bytes, &mut prepared, |plane| {
+        plane.handle_inputs_inline(now, bytes, &inputs)
+    });
+    if has_deferred_work {
+        rig.plane.catch_up(now);
+    }
+    rig.drain();
+    rig.read(client)
+}
+
+#[test]
+fn write_or_script_that_an_io_thread_reads_is_refused_without_being_buffered() {
+    let (mut rig, client) = full(BUDGET, &[]);
+    let probe = rig.client();
+    // Each piece of the value looks like a pipeline, which must not run.
+    let piece = encode("DEL key:1").repeat(700);
+    let value = String::from_utf8(piece.repeat(18)).unwrap();
+    for request in [
+        encode_args(["SET", "a", &value]),
+        encode_args(["EVAL", "return 1", "0", &value]),
+    ] {
+        let header = &request[..request.len() - value.len() - 2];
+        for bytes in [header].into_iter().chain([&piece[..]; 18]) {
+            assert_eq!(send_from_io_thread(&mut rig, client, bytes), "");
+            assert!(rig.stat(probe, "mem_pool_input") < 40_000);
+        }
+        let end = [b"\r\n", &encode("EXISTS a key:1")[..]].concat();
+        let replies = send_from_io_thread(&mut rig, client, &end);
+        assert_eq!(replies, format!("{OOM}:1\r\n"));
+    }
 }
