@@ -27,15 +27,6 @@ const RELIEF_POLLS: u16 = 25;
 /// The length above which the reply of a write gets special protection.
 pub(crate) const LONG_REPLY: usize = 64 * 1024;
 
-/// The clients among which [`Clients::close_largest`] chooses.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Consumers {
-    /// Clients that are sending a large request, for which the node makes room.
-    Uploads,
-    /// All other clients.
-    Buffers,
-}
-
 impl Clients {
     /// Closes the clients that use the most memory until the total is within `maxmemory-clients`.
     /// Returns `true` if a client was closed.
@@ -59,25 +50,16 @@ impl Clients {
         }
     }
 
-    /// Closes the largest `consumers`, beginning with the stalled ones, to free `bytes`. Frees at
+    /// Closes the largest clients, beginning with the stalled ones, to free `bytes`. Frees at
     /// least half of their memory, so that many equal buffers take few rounds, but leaves them
     /// `spared` bytes in all. Returns `true` if a client was closed.
     ///
     /// A client that makes progress stays, as long as back-pressure bounds its memory.
-    pub(crate) fn close_largest(
-        &mut self,
-        consumers: Consumers,
-        bytes: u64,
-        spared: u64,
-        outbox: &mut Outbox,
-    ) -> bool {
-        if self.memory.buffers() + self.memory.uploads() <= spared {
+    pub(crate) fn close_largest(&mut self, bytes: u64, spared: u64, outbox: &mut Outbox) -> bool {
+        if self.memory.buffers() <= spared {
             return false;
         }
-        let size = |session: &Session| match consumers {
-            Consumers::Uploads => session.counted.upload(),
-            Consumers::Buffers => session.counted.buffers(),
-        };
+        let size = |session: &Session| session.counted.buffers();
         // Many stalled subscribers can fill the budget while each holds less than their publisher.
         let is_stalled = |it: &Session| {
             (it.flags.intersects(LISTENING) && it.limited_output_len() >= LARGE_CHUNK)

@@ -50,10 +50,6 @@ impl ClientUsage {
         self.held + self.announced
     }
 
-    pub(super) const fn upload(self) -> u64 {
-        self.upload
-    }
-
     pub(super) const fn with_upload_executing(self) -> Self {
         Self {
             upload: 0,

@@ -70,7 +70,6 @@ use sessions::Sessions;
 use transactions::Transaction;
 
 pub(crate) use blocked::Blocked;
-pub(crate) use eviction::Consumers;
 pub(crate) use notifier::Notifier;
 pub(crate) use replicas::{client_of, key_of, refuse_replica, replica_address, replica_name};
 pub(crate) use session::{Flags, Session};

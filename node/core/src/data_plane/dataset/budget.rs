@@ -121,8 +121,8 @@ pub(crate) struct Budget {
     expected: Option<Expectation>,
     /// The data that no claim takes, because the policy is `volatile-*`.
     pinned: u64,
-    /// The fragmentation at the last sample, and its maximum since free pages were released.
-    waste: (u64, u64),
+    /// The fragmentation at the last sample.
+    waste: u64,
     /// The inactive memory that the allocator kept at the last release.
     metadata: u64,
     pacer: Pacer,
@@ -333,12 +333,11 @@ impl Budget {
         let reach = (self.resident).saturating_add(self.pool.room(Consumer::Command));
         let is_tight = self.room() == 0 || reach > self.share(PRESSURE_PERCENT);
         let is_high = self.committed() >= self.share(HIGH_PERCENT);
-        let has_compacted = self.waste.0 + self.tolerance() < self.waste.1;
         let is_due = self.released.is_none_or(|at| at + POLL_INTERVAL <= now);
         let mut stats = None;
         let is_wanted = self.room() == 0 || (has_grown && is_high);
-        if (is_wanted && is_due) || (has_grown && is_tight) || has_compacted {
-            (self.released, self.waste.1) = (Some(now), self.waste.0);
+        if (is_wanted && is_due) || (has_grown && is_tight) {
+            self.released = Some(now);
             stats = self.gauge.as_mut().map(|gauge| gauge.release());
         }
         if let Some(stats) = stats {
@@ -397,8 +396,7 @@ impl Budget {
             let free_pages = self.free_pages(stats);
             let overhead = self.uncounted(account, stats.rss.saturating_sub(free_pages));
             self.overhead = self.overhead.max(overhead);
-            let waste = stats.active.saturating_sub(stats.allocated);
-            self.waste = (waste, self.waste.1.max(waste));
+            self.waste = stats.active.saturating_sub(stats.allocated);
         }
     }
 
@@ -571,7 +569,7 @@ impl Budget {
     pub(crate) fn urgency(&self, stats: MemoryStats, replays: bool) -> Option<Urgency> {
         let free_pages = self.free_pages(stats);
         let mut occupied = self.committed().max(stats.rss).saturating_sub(free_pages);
-        if replays && self.waste.0 > 2 * self.tolerance() {
+        if replays && self.waste > 2 * self.tolerance() {
             occupied += self.pool.unused();
         }
         let above = (occupied.checked_sub(self.share(HIGH_PERCENT))).filter(|_| self.size > 0)?;

@@ -7,7 +7,6 @@ use shoal_slots::Instant;
 use super::budget::can_evict;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::Consumer;
-use crate::data_plane::clients::Consumers;
 use crate::data_plane::dataset::budget::{Account, Budget};
 
 /// The bytes that relief leaves to clients even in a tiny budget, so that an operator and the
@@ -49,10 +48,6 @@ pub(super) fn relieve(plane: &mut DataPlane, account: Account, excess: u64) {
     let Some(missing) = excess.checked_sub(pending + returning) else {
         return;
     };
-    if plane.dataset.evictor.has_nothing_to_evict() || plane.is_replica() {
-        let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
-        clients.close_largest(Consumers::Uploads, missing, 0, outbox);
-    }
     // The memory of a script or a transaction is freed before any key could be evicted for it.
     if !plane.is_replica() && !plane.is_loading() && !plane.replication.stream.is_open() {
         plane.dataset.budget.lower_data_limit(account, missing);
@@ -69,16 +64,10 @@ fn has_time(budget: &Budget, now: Instant) -> bool {
 /// Asks `consumer` for `bytes`, and returns how many it is going to free by itself.
 fn shrink(plane: &mut DataPlane, consumer: Consumer, bytes: u64) -> u64 {
     let (budget, outbox) = (&plane.dataset.budget, &mut plane.outbox);
-    match consumer {
-        // Timers empty the table under pressure.
-        Consumer::Tracking => return budget.pool.held(consumer),
-        Consumer::Input | Consumer::Output => {
-            // The kernel holds most of the output of a stalled client.
-            let spared = budget.tolerance().saturating_sub(budget.sockets());
-            let spared = spared.max(SPARED_MIN);
-            (plane.clients).close_largest(Consumers::Buffers, bytes, spared, outbox);
-        }
-        _ => {}
+    if matches!(consumer, Consumer::Input | Consumer::Output) {
+        // The kernel holds most of the output of a stalled client.
+        let spared = budget.tolerance().saturating_sub(budget.sockets());
+        (plane.clients).close_largest(bytes, spared.max(SPARED_MIN), outbox);
     }
     match has_time(budget, outbox.now.instant) {
         true => budget.pool.excess(consumer),

@@ -38,7 +38,8 @@ fn volatile_policy_evicts_only_for_what_the_keys_with_a_ttl_can_give() {
     (0..300).for_each(|key| rig.expect(client, &format!("EXPIRE key:{key} 999"), ":1\r\n"));
     rig.expect_prefix(client, "SETRANGE large 6000000 x", "-OOM");
     let request = encode_args(["SET", "large", &"v".repeat(6_000_000)]);
-    assert!(rig.send(uploader, &request[..1000]).starts_with("-OOM"));
+    assert_eq!(rig.send(uploader, &request[..1000]), "");
+    assert!(rig.send(uploader, &request[1000..]).starts_with("-OOM"));
     rig.advance_ms(500);
     assert_eq!(rig.stat(client, "evicted_keys"), 0);
 
@@ -128,8 +129,11 @@ fn read_under_pressure_waits_for_unread_replies_that_exceed_the_headroom() {
     let (second, push) = (rig.client(), format!("RPUSH list {}", "v".repeat(1000)));
     (0..100).for_each(|_| _ = rig.ask(first, &push));
     process.set(&mut rig, 98, 0);
-    rig.write(first, &encode("LRANGE list 0 99"));
-    rig.plane.set_memory_stats(process.clone().release());
+    // Together, these replies take most of the output that any budget allows.
+    for reader in [first, rig.client()] {
+        rig.write(reader, &encode("LRANGE list 0 99"));
+        rig.plane.set_memory_stats(process.clone().release());
+    }
     rig.write(second, &encode("LRANGE list 0 79"));
     assert!(rig.plane.take_output(second, 4096).is_none());
     assert!(rig.read(first).starts_with("*100\r\n"));

@@ -33,6 +33,7 @@ mod freed_memory;
 mod full_node;
 mod gate;
 mod hash_seed;
+mod headroom;
 mod hot_keys;
 mod import_mode;
 mod inline;

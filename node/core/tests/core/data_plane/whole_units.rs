@@ -1,6 +1,6 @@
 //! `maxmemory-rss`: a script or transaction either finishes, or is refused before it changes data.
 
-use super::budget::Process;
+use super::budget::{Process, measured};
 use super::large_commands::{CACHE, DATA_LIMIT, MB, NO_ROOM, Node, OK, STORE};
 use crate::support::net::Net;
 use crate::support::{assert_contains, encode_args};
@@ -162,7 +162,7 @@ fn script_that_only_reads_runs_again_after_the_pressure() {
     let process = Process::install(&mut node.rig, 97);
     assert_eq!(
         node.rig
-            .send(node.client, &encode_args(["EVAL", READ, "0"])),
+            .send(node.client, &encode_args(["EVAL_RO", READ, "0"])),
         ""
     );
     process.set(&mut node.rig, 60, 0);
@@ -178,4 +178,26 @@ fn command_that_can_never_fit_does_not_wait_for_the_end_of_the_pressure() {
     let start = node.rig.now.instant;
     assert_contains(&node.ask("SETRANGE large 5000000 v"), NO_ROOM);
     assert_eq!(node.rig.now.instant.since(start).as_secs(), 0);
+}
+
+#[test]
+fn script_without_room_to_store_its_argument_is_refused_before_it_starts() {
+    let mut node = Node::new(STORE);
+    Process::install(&mut node.rig, 93);
+    let script = "redis.call('incr', 'n') return redis.call('set', 'k', ARGV[1])";
+    let request = encode_args(["EVAL", script, "0", &"v".repeat(400_000)]);
+    assert_contains(&node.send(&request), NO_ROOM);
+    assert_eq!(node.ask("EXISTS n k"), ":0\r\n");
+}
+
+#[test]
+fn node_defragments_before_a_script_exceeds_the_budget() {
+    let (mut rig, client, process) = measured(STORE);
+    process.set(&mut rig, 87, 30);
+    let script = "redis.call('incr', 'n') return redis.call('setrange', 'k', 4e6, 'v')";
+    assert_eq!(
+        rig.send(client, &encode_args(["EVAL", script, "0"])),
+        ":4000001\r\n"
+    );
+    assert!(rig.stat(client, "active_defrag_hits") >= 1000);
 }

@@ -1,0 +1,92 @@
+//! `maxmemory-rss`: the memory that one command may use, and its wait for more.
+
+use super::budget::{Process, data, measured};
+use super::large_commands::{CACHE, NO_ROOM, Node, STORE};
+use crate::support::{assert_contains, encode, encode_args};
+
+#[test]
+fn command_leaves_a_margin_for_an_old_measurement_and_for_untouched_pages() {
+    // `DUMP` needs twice the size of its value.
+    for (resident, other_keys, reply) in [(45, 0, "$"), (50, 0, "-OOM"), (10, 7_000_000, "-OOM")] {
+        let mut node = Node::new(STORE);
+        node.ask("SETRANGE text 4800000 v");
+        node.ask(&format!("SETRANGE other {other_keys} v"));
+        Process::install(&mut node.rig, resident);
+        let dump = node.ask("DUMP text");
+        assert!(dump.starts_with(reply), "{resident}%: {dump:.80}");
+    }
+}
+
+#[test]
+fn long_pop_waits_for_the_unread_replies_of_others() {
+    let mut node = Node::new(STORE);
+    let other = node.rig.client();
+    let value = vec![b'v'; 1_500_000];
+    for _ in 0..2 {
+        node.rig.call(other, &[b"RPUSH", b"jobs", &value]);
+    }
+    let process = Process::install(&mut node.rig, 86);
+    node.rig.write(other, &encode("LPOP jobs"));
+    process.set(&mut node.rig, 86, 0);
+    assert_eq!(node.rig.ask(node.client, "LPOP jobs").len(), 0);
+    assert!(node.rig.read(other).len() > value.len());
+    node.rig.advance_ms(300);
+    assert!(node.rig.read(node.client).len() > value.len());
+}
+
+#[test]
+fn exhausted_node_runs_a_small_script() {
+    let (mut rig, client, process) = measured(STORE);
+    process.set(&mut rig, 99, 0);
+    let request = encode_args(["EVAL_RO", "return #ARGV[1]", "0", "four"]);
+    assert_eq!(rig.send(client, &request), ":4\r\n");
+}
+
+#[test]
+fn wait_for_memory_that_does_not_return_ends_with_an_error() {
+    let mut node = Node::new(STORE);
+    node.ask("SETRANGE text 2000000 v");
+    Process::install(&mut node.rig, 97);
+    assert_contains(&node.ask("DUMP text"), NO_ROOM);
+}
+
+#[test]
+fn write_for_which_keys_were_evicted_awaits_a_long_defragmentation() {
+    let (mut rig, client, process) = measured(CACHE);
+    process.set(&mut rig, 90, 30);
+    rig.expect(client, "SETRANGE large 5000000 v", "");
+    for _ in 0..10 {
+        rig.advance_ms(1000);
+        rig.expect_output(client, "");
+    }
+    process.set(&mut rig, 50, 0);
+    rig.advance_ms(100);
+    rig.expect_output(client, ":5000001\r\n");
+}
+
+#[test]
+fn relief_evicts_no_key_while_buffers_may_still_drain() {
+    let (mut rig, client, process) = measured(CACHE);
+    rig.ask(client, "CLIENT NO-EVICT ON");
+    rig.ask(client, "SETRANGE text 1000000 v");
+    rig.write(client, &encode("GETRANGE text 0 900000"));
+    let before = data(&rig);
+    process.set(&mut rig, 96, 0);
+    rig.advance_ms(2500);
+    assert_eq!(data(&rig), before);
+    rig.advance_ms(2000);
+    assert!(data(&rig) < before);
+}
+
+#[test]
+fn room_that_is_granted_but_not_resident_does_not_enlarge_the_pool() {
+    let (mut rig, client, process) = measured(CACHE);
+    process.set(&mut rig, 90, 20);
+    let before = rig.stat(client, "mem_pool_size");
+    let sender = rig.client();
+    let request = encode_args(["SET", "large", &"v".repeat(400_000)]);
+    rig.write(sender, &request[..100]);
+    process.set(&mut rig, 90, 20);
+    assert!(rig.stat(client, "mem_pool_input") >= 400_000);
+    assert!(rig.stat(client, "mem_pool_size") < before + 50_000);
+}
