@@ -34,6 +34,9 @@ const HIGH_PERCENT: u64 = 88;
 const TARGET_PERCENT: u64 = 94;
 const PRESSURE_PERCENT: u64 = 96;
 const EXHAUSTED_PERCENT: u64 = 98;
+/// The share above which relief also closes clients that make progress. A single command may reach
+/// [`EXHAUSTED_PERCENT`], so that alone must cost no connection.
+const OVERRUN_PERCENT: u64 = 99;
 /// The percentage of a core for defragmentation at [`HIGH_PERCENT`], and from [`TARGET_PERCENT`].
 const DEFRAG_EFFORT: (u64, u64) = (25, 75);
 
@@ -555,7 +558,11 @@ impl Budget {
     /// Returns whether waiting no longer bounds the memory, of which clients hold `buffers`.
     pub(crate) fn is_overrun(&self, buffers: u64, now: Instant) -> bool {
         let min = pool_min(self.share(POOL_PERCENT));
-        self.resident > self.share(EXHAUSTED_PERCENT) + self.expected(now)
+        let max = match self.refuses_writes(now) {
+            true => EXHAUSTED_PERCENT,
+            false => OVERRUN_PERCENT,
+        };
+        self.resident > self.share(max) + self.expected(now)
             || (buffers > min && self.pool.capacity().is_some_and(|it| buffers > it))
     }
 

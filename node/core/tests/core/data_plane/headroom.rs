@@ -90,3 +90,17 @@ fn room_that_is_granted_but_not_resident_does_not_enlarge_the_pool() {
     assert!(rig.stat(client, "mem_pool_input") >= 400_000);
     assert!(rig.stat(client, "mem_pool_size") < before + 50_000);
 }
+
+#[test]
+fn brief_exhaustion_closes_no_client_that_makes_progress() {
+    let (mut rig, _, process) = measured(CACHE);
+    let senders = [(); 4].map(|()| rig.client());
+    let request = encode_args(["SET", "large", &"v".repeat(200_000)]);
+    for sender in senders {
+        rig.write(sender, &request[..150_000]);
+    }
+    process.set(&mut rig, 98, 0);
+    assert!(rig.closed.is_empty());
+    process.set(&mut rig, 100, 0);
+    assert!(!rig.closed.is_empty());
+}
