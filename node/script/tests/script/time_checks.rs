@@ -145,8 +145,13 @@ impl ScriptHost for Host {
 /// Runs a script to its end, with a pause at every check. Returns the reply.
 fn run(scripts: &mut Scripts, host: &mut Host, text: &str) -> String {
     let sha = sha1_hex(text.as_bytes());
-    scripts.load(sha, text.as_bytes()).unwrap();
-    let mut execution = scripts.start(&sha, &NO_ARGUMENTS).unwrap().unwrap();
+    scripts
+        .load(sha, text.as_bytes())
+        .expect("the script compiles");
+    let started = scripts
+        .start(&sha, &NO_ARGUMENTS)
+        .expect("the script is cached");
+    let mut execution = started.expect("Lua has memory");
     // Only a failing test gets this far, and must not use up the memory.
     execution.limit_reply(64 << 20);
     loop {
