@@ -6,7 +6,8 @@ pub(crate) enum UnitState {
     /// It has changed no data, so a command without room is refused.
     #[default]
     Unwritten,
-    /// One of its commands was refused. A transaction then skips its later writes.
+    /// One of its commands has failed with an error about memory. A transaction then skips its later
+    /// writes.
     Refused,
     /// It has changed data, so it must finish. The node frees memory for it.
     Written,

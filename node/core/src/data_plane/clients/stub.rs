@@ -102,8 +102,8 @@ impl Stub {
         Ok(taken)
     }
 
-    /// Keeps an argument if it leaves half of the room. The stub ends while a key of 1 KiB still
-    /// does, so that values cannot cause such a key to be replaced.
+    /// Keeps an argument that needs at most half of the remaining room, and replaces a longer one with
+    /// an empty string. The stub takes no more arguments once a key of 1 KiB would be replaced.
     fn begin_argument(&mut self, len: usize) {
         self.missing = len.saturating_add(2);
         if self.room >= SMALL / 8 {

@@ -42,7 +42,7 @@ pub(crate) struct CommandRoom {
     before_unit: u64,
     /// Whether the last update has counted a unit.
     is_in_unit: bool,
-    /// The part of the headroom for which the running unit has no use yet.
+    /// The headroom, less the memory that propagating the running unit is going to need.
     headroom: u64,
     data: u64,
     total: u64,

@@ -22,7 +22,7 @@ use std::collections::VecDeque;
 use shoal_keyspace::command::{CommandFlags, CommandSpec};
 use shoal_slots::{Instant, ReplOffset};
 
-use super::base::{ClientId, DiskPurpose, Followup, SlowPath};
+use super::base::{ClientId, DiskPurpose, Followup, MAY_WRITE, SlowPath};
 use super::clients::transactions::Transaction;
 use super::clients::{Clients, Flags};
 use crate::messages::{Ticket, ToData};
@@ -116,6 +116,15 @@ impl Gate {
     pub(crate) fn may_change_data(&self) -> bool {
         let may_write = |it: SlowPath| !it.contains(SlowPath::PAUSED);
         self.is_reloading() || self.conditions().is_some_and(may_write)
+    }
+
+    /// Returns whether the rest of the suspended transaction may write.
+    pub(crate) fn has_queued_writes(&self) -> bool {
+        let running =
+            (self.operation.as_ref()).and_then(|operation| operation.transaction.as_ref());
+        running.is_some_and(|running| {
+            (running.transaction.commands()).any(|request| request.spec.flags.intersects(MAY_WRITE))
+        })
     }
 
     /// Returns whether the cluster has made this node a replica while the gate was closed.

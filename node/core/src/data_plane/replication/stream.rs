@@ -175,11 +175,6 @@ impl Stream {
         self.is_open = true;
     }
 
-    /// Returns whether commands are being collected until [`Self::end_unit`].
-    pub(crate) const fn has_open_unit(&self) -> bool {
-        self.is_open
-    }
-
     /// Propagates the buffered commands, within `MULTI` and `EXEC` if there are several.
     pub(crate) fn end_unit(&mut self, to: &mut Listeners<'_>) {
         self.is_open = false;

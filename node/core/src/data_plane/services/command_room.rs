@@ -52,7 +52,9 @@ pub(crate) fn update_room(plane: &mut DataPlane) {
         if room.end_wait(&mut budget.pool) {
             plane.clients.room.wake();
         }
+        let state = unit.map(|_| room.unit).unwrap_or_default();
         *room = Default::default();
+        room.unit = state;
         return plane.keyspace.set_room(Room::UNLIMITED);
     }
     budget.checked = None;

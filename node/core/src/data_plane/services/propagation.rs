@@ -1,6 +1,6 @@
 //! Propagates writes to the replicas and the AOF.
 
-use shoal_keyspace::command::CommandSpec;
+use shoal_keyspace::command::{CommandFlags, CommandSpec};
 use shoal_keyspace::{Effects, Keyspace};
 use shoal_replication::Primary;
 use shoal_resp::Args;
@@ -153,7 +153,8 @@ pub(crate) fn propagate_effects(
 ) {
     let changed = plane.dataset.effects.dirty > 0;
     plane.persistence.dirty += plane.dataset.effects.dirty;
-    if changed && plane.replication.stream.is_open() {
+    // `PFCOUNT` changes only its cache.
+    if changed && plane.replication.stream.is_open() && spec.flags.contains(CommandFlags::WRITE) {
         plane.dataset.command_room.note_write();
     }
     check_maxmemory(plane);

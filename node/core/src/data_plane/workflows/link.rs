@@ -154,7 +154,7 @@ pub(crate) fn close_primary_link(plane: &mut DataPlane) {
 /// last writes of a primary that has failed. They can outlast their pause, until the next timer.
 pub(crate) fn apply_delayed(plane: &mut DataPlane) {
     // A client's transaction would send the commands to the replicas a second time, as its own.
-    if !plane.replication.stream.has_open_unit() {
+    if !plane.replication.stream.is_open() {
         apply_stream(plane, true);
     }
 }

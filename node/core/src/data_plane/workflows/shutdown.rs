@@ -70,36 +70,29 @@ pub(crate) fn begin_shutdown(plane: &mut DataPlane, mut options: ShutdownOptions
 
 /// Keeps an overdue script, which may never end, from postponing a shutdown forever.
 ///
-/// A script that has not written is killed. After a write, no snapshot can be saved until the script
-/// ends. Unless the request demands one, the node therefore does without after `shutdown-timeout`.
+/// A script is killed if neither it nor its transaction writes. Otherwise no snapshot can be saved
+/// until it ends, so the node exits only if it needs none.
 pub(super) fn shut_down_despite_script(plane: &mut DataPlane) {
-    let (scripts, settings) = (&mut plane.executor.scripts, &plane.env.settings);
-    let Some(script) = scripts.overdue_script() else {
+    let Some(script) = plane.executor.scripts.overdue_script() else {
         return;
     };
     let wanted = plane.persistence.shutdown.wanted();
     let Some(mut options) = wanted.filter(|_| !plane.schedule.cron_paused) else {
         return;
     };
-    if !script.wrote && !script.from_replication {
+    let writes =
+        script.wrote || plane.dataset.command_room.has_written() || plane.gate.has_queued_writes();
+    if !writes && !script.from_replication {
         let text = "Killing a slow script that delays the shutdown";
         plane.outbox.log(LogLevel::Warning, text);
         return kill_script(plane);
     }
-    let (now, timeout) = (plane.outbox.now.instant, settings.saving.shutdown_timeout);
-    match options.request.save {
-        Some(true) => return,
-        None if !settings.saving.points.is_empty() => {
-            if !scripts.has_delayed_shutdown(now, timeout) {
-                return;
-            }
-            let text = "Shutting down without a final RDB snapshot, because a slow script that has \
-                written is still running";
-            plane.outbox.log(LogLevel::Warning, text);
-            options.request.save = Some(false);
-        }
-        _ => {}
+    let has_save_points = !plane.env.settings.saving.points.is_empty();
+    let needs_snapshot = has_save_points && !plane.persistence.aof.is_appending();
+    if options.request.save.unwrap_or(needs_snapshot) {
+        return;
     }
+    options.request.save = Some(false);
     plane.persistence.shutdown.take_wanted();
     begin_shutdown(plane, options);
 }

@@ -1,6 +1,6 @@
 //! `maxmemory-rss`: commands, transactions and scripts that need more memory than their request.
 
-use shoal_core::ClientId;
+use shoal_core::{ClientId, MemoryDisk};
 
 use super::budget::{Process, measured};
 use crate::support::net::Net;
@@ -20,7 +20,7 @@ pub(super) struct Node {
 
 impl Node {
     pub(super) fn new(text: &str) -> Self {
-        let (mut rig, [client]) = Rig::standalone(text).with_clients();
+        let (mut rig, [client]) = Rig::boot(text, MemoryDisk::default()).with_clients();
         rig.advance_ms(200);
         Self { rig, client }
     }

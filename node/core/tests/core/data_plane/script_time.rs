@@ -7,7 +7,7 @@ use shoal_core::{ClientId, ShutdownRequest};
 use shoal_rdb::dump_functions;
 
 use crate::support::net::Net;
-use crate::support::{Rig, assert_contains};
+use crate::support::{Rig, assert_contains, encode_args};
 
 const MILLISECOND: u64 = 1_000_000;
 const ENDLESS: &str = "while true do end";
@@ -173,8 +173,8 @@ fn script_can_be_killed_without_a_busy_reply_threshold() {
 
 /// Starts `script`, and then requests a shutdown as a signal does.
 fn signal_during(script: &str, options: &str, save: Option<bool>) -> Rig {
-    let options = format!("busy-reply-threshold 10\nshutdown-timeout 1\n{options}");
-    let (mut rig, [client]) = Rig::standalone(&options).with_clients();
+    let options = format!("busy-reply-threshold 10\n{options}");
+    let (mut rig, [client]) = Rig::boot(&options, shoal_core::MemoryDisk::default()).with_clients();
     set_stopwatch(&mut rig, 20 * MILLISECOND);
     start(&mut rig, client, script);
     let request = ShutdownRequest {
@@ -193,19 +193,41 @@ fn signal_kills_an_endless_script_that_has_not_written_and_saves() {
 }
 
 #[test]
-fn signal_ends_an_endless_script_that_has_written_without_a_snapshot() {
+fn signal_ends_a_script_that_has_written_unless_the_node_needs_a_snapshot() {
     let script = format!("redis.call('set', 'k', 1) {ENDLESS}");
-    let mut rig = signal_during(&script, "save \"\"", None);
-    rig.advance_ms(20);
-    assert!(rig.has_exited());
+    for (options, save, exits) in [
+        ("save \"\"", None, true),
+        ("save 3600 1\nappendonly yes", None, true),
+        ("save 3600 1", Some(false), true),
+        ("save 3600 1", None, false),
+        ("save \"\"", Some(true), false),
+    ] {
+        let mut rig = signal_during(&script, options, save);
+        rig.advance_ms(1100);
+        assert_eq!(rig.has_exited(), exits, "{options} {save:?}");
+        assert!(!rig.logged("DB saved on disk"));
+    }
+}
 
-    let mut rig = signal_during(&script, "save 3600 1", None);
-    rig.advance_ms(1000);
-    assert!(!rig.has_exited());
-    rig.advance_ms(20);
-    assert!(rig.has_exited() && !rig.logged("DB saved on disk"));
-
-    let mut rig = signal_during(&script, "", Some(true));
-    rig.advance_ms(1100);
-    assert!(!rig.has_exited());
+#[test]
+fn signal_does_not_kill_the_script_of_a_transaction_that_writes() {
+    let (write, script) = (
+        encode_args(["SET", "k", "1"]),
+        encode_args(["EVAL", ENDLESS, "0"]),
+    );
+    for commands in [[&write, &script], [&script, &write]] {
+        let options = "busy-reply-threshold 10\nsave 3600 1";
+        let (mut rig, [client]) = Rig::standalone(options).with_clients();
+        set_stopwatch(&mut rig, 20 * MILLISECOND);
+        rig.ask(client, "MULTI");
+        for command in commands {
+            rig.send(client, command);
+        }
+        rig.ask(client, "EXEC");
+        rig.advance_ms(200);
+        rig.plane
+            .request_shutdown(rig.now, ShutdownRequest::default());
+        rig.advance_ms(200);
+        assert!(!rig.has_exited() && !rig.logged("DB saved on disk"));
+    }
 }

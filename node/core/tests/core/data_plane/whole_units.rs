@@ -201,3 +201,46 @@ fn node_defragments_before_a_script_exceeds_the_budget() {
     );
     assert!(rig.stat(client, "active_defrag_hits") >= 1000);
 }
+
+#[test]
+fn refreshed_cache_of_pfcount_does_not_exempt_a_script_from_the_data_limit() {
+    let mut node = Node::full(STORE, "redis.call('pfadd', 'h', 'a')");
+    let script = "redis.call('pfcount', 'h') redis.call('del', 'h') \
+        redis.call('setrange', ARGV[1], 5e4, 'v') redis.call('pfadd', 'h', 'a')";
+    for call in 0..100 {
+        node.send(&encode_args(["EVAL", script, "0", &call.to_string()]));
+    }
+    assert!(node.data() < DATA_LIMIT + 2 * MB, "{}", node.data());
+}
+
+#[test]
+fn transaction_loads_all_its_sources_or_has_no_effect() {
+    let mut node = Node::new(STORE);
+    let mut loaded = 0;
+    for call in 0..10 {
+        node.rig.multi(node.client, &["INCR n"]);
+        for name in ["a", "b"] {
+            let source = format!("return '{name}{call}{}'", "v".repeat(100_000));
+            node.send(&encode_args(["SCRIPT", "LOAD", &source]));
+        }
+        let reply = node.ask("EXEC");
+        let is_whole = reply.starts_with("*3") && !reply.contains("OOM");
+        assert!(is_whole || reply.starts_with("-EXECABORT"), "{reply}");
+        loaded += usize::from(is_whole);
+    }
+    assert!((1..10).contains(&loaded), "{loaded}");
+    assert_eq!(node.ask("INCRBY n 0"), format!(":{loaded}\r\n"));
+}
+
+#[test]
+fn read_between_the_scripts_of_a_transaction_gets_its_reply() {
+    let mut node = Node::full(STORE, "");
+    let commands = [
+        "EVAL redis.call('incr','n')redis.call('setrange','g',1e7,'x') 0",
+        "GETRANGE g 0 -2",
+        "EVAL redis.call('del','g') 0",
+    ];
+    node.rig.multi(node.client, &commands);
+    let reply = node.ask("EXEC");
+    assert!(reply.len() > 10_000_000, "{reply}");
+}

@@ -99,13 +99,6 @@ impl Scripting {
         self.running.as_ref().filter(|running| running.is_overdue)
     }
 
-    /// Returns whether a shutdown has waited `timeout` for the running script, from the first call.
-    pub(crate) fn has_delayed_shutdown(&mut self, now: Instant, timeout: Duration) -> bool {
-        let running = self.running.as_mut();
-        running
-            .is_some_and(|running| *running.shutdown_deadline.get_or_insert(now + timeout) <= now)
-    }
-
     /// Kills the running script. `is_eval` is set for `SCRIPT KILL` and clear for `FUNCTION KILL`.
     ///
     /// # Errors

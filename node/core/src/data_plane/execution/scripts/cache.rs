@@ -1,7 +1,11 @@
 //! Keeps the script cache and the function libraries within their part of the pool.
 
+use shoal_keyspace::command::Group;
+use shoal_script::sha1_hex;
+
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::Consumer;
+use crate::data_plane::base::{Consumer, OwnedRequest};
+use crate::data_plane::clients::transactions::Transaction;
 
 const FULL: &str = "OOM Scripts and functions have filled their part of 'maxmemory-rss'. Use \
     SCRIPT FLUSH or FUNCTION DELETE";
@@ -19,12 +23,14 @@ pub(crate) fn trim_cache(plane: &mut DataPlane) {
 }
 
 /// Makes room for `len` bytes of source that cannot be evicted later. Returns the bytes that the
-/// cache then has left, or `None` without a budget.
+/// cache then has left, or `None` if no limit applies.
 ///
 /// # Errors
 /// Returns the error reply if the source does not fit.
 pub(super) fn admit_source(plane: &mut DataPlane, len: usize) -> Result<Option<u64>, &'static str> {
-    let Some(limit) = plane.dataset.budget.pool.lasting_limit() else {
+    let limit = plane.dataset.budget.pool.lasting_limit();
+    // The sources of a transaction were admitted together, before its first write.
+    let Some(limit) = limit.filter(|_| !plane.dataset.command_room.has_written()) else {
         return Ok(None);
     };
     let limit = limit.max(CACHE_MIN);
@@ -32,6 +38,32 @@ pub(super) fn admit_source(plane: &mut DataPlane, len: usize) -> Result<Option<u
     let goal = limit.checked_sub(2 * len as u64).ok_or(FULL)?;
     let held = shrink_to(plane, goal, true);
     (held <= goal).then(|| Some(limit - held)).ok_or(FULL)
+}
+
+/// Makes room for all sources that a transaction is going to load.
+///
+/// # Errors
+/// Returns the error text if they do not fit.
+#[inline]
+pub(crate) fn admit_queued_sources(
+    plane: &mut DataPlane,
+    transaction: &Transaction,
+) -> Result<(), &'static str> {
+    let scripts = &plane.executor.scripts.scripts;
+    let is_new = |request: &&OwnedRequest| match request.spec.name {
+        "function|load" | "function|restore" => true,
+        "script|load" => {
+            !scripts.is_permanent(&sha1_hex(request.args().get(2).unwrap_or_default()))
+        }
+        _ => false,
+    };
+    let scripting =
+        (transaction.commands()).filter(|request| request.spec.group == Group::Scripting);
+    let sources = scripting.filter(is_new);
+    match sources.map(|request| request.request().len()).sum() {
+        0 => Ok(()),
+        len => admit_source(plane, len).map(drop),
+    }
 }
 
 /// Frees garbage and evictable scripts to reach `goal` bytes, and returns the bytes that remain.

@@ -402,7 +402,7 @@ impl<'a> Host<'a> {
             reply.clear();
             return self.run_on_keyspace(spec, run, call, slot, reply);
         }
-        if plane.dataset.effects.dirty > 0 {
+        if is_write && plane.dataset.effects.dirty > 0 {
             plane.dataset.command_room.note_write();
         }
         shortage = shortage.or(meter::note_reply(plane, reply));

@@ -30,7 +30,7 @@ use crate::messages::Ticket;
 use last_slot::LastSlot;
 use meter::Meter;
 
-pub(crate) use cache::trim_cache;
+pub(crate) use cache::{admit_queued_sources, trim_cache};
 pub(crate) use replay::replay_script;
 
 /// The error for other clients once an `EVAL` script has exceeded `busy-reply-threshold`. Also
@@ -119,8 +119,6 @@ pub(crate) struct Running {
     /// Whether the script may be endless, so that it can be killed, and a role change or a shutdown
     /// no longer waits for it. Unlike `is_slow`, this is also set if `busy-reply-threshold` is 0.
     pub(crate) is_overdue: bool,
-    /// The time at which a shutdown stops waiting for the script.
-    pub(crate) shutdown_deadline: Option<Instant>,
     /// Whether a client has requested that the script be killed.
     pub(crate) killed: bool,
     /// Whether the script has called a write command.
@@ -151,7 +149,6 @@ impl Running {
             last_checked: call.now.instant,
             is_slow: false,
             is_overdue: false,
-            shutdown_deadline: None,
             killed: false,
             wrote: false,
             from_replication: call.client.is_replay() || caller.contains(Flags::REPLICA),
