@@ -93,6 +93,8 @@ pub(super) fn shut_down_despite_script(plane: &mut DataPlane) {
         return;
     }
     options.request.save = Some(false);
+    // A failover cannot begin during the script, so waiting for it would only prolong the outage.
+    options.request.failover = false;
     plane.persistence.shutdown.take_wanted();
     begin_shutdown(plane, options);
 }

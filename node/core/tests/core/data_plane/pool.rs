@@ -221,6 +221,27 @@ fn publishers_wait_for_the_bus_and_lose_no_message() {
 }
 
 #[test]
+fn running_script_waits_for_the_bus_and_loses_no_message() {
+    let (mut rig, [client]) = Rig::cluster(half_a_cluster(), CACHE).with_clients();
+    rig.advance_ms(200);
+    let published = |rig: &mut Rig| {
+        rig.advance_ms(100);
+        let is_publish = |message: &&ToControl| matches!(message, ToControl::Publish { .. });
+        rig.messages().iter().filter(is_publish).count()
+    };
+    let script = b"for i = 1, 6000 do redis.call('publish', 'news', 'm') end return 1";
+    rig.call(client, &[b"EVAL", script, b"0"]);
+    let mut count = published(&mut rig);
+    assert!((1000..3000).contains(&count), "{count}");
+    for _ in 0..20 {
+        rig.control(ToData::BusDrained);
+        count += published(&mut rig);
+    }
+    assert_eq!(count, 6000);
+    rig.expect_output(client, ":1\r\n");
+}
+
+#[test]
 fn lost_message_from_the_bus_closes_exactly_its_subscribers() {
     let (mut rig, [named, pattern, other, _idle]) = Rig::standalone("").with_clients();
     rig.ask(named, "SUBSCRIBE news");

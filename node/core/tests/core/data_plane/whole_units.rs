@@ -244,3 +244,12 @@ fn read_between_the_scripts_of_a_transaction_gets_its_reply() {
     let reply = node.ask("EXEC");
     assert!(reply.len() > 10_000_000, "{reply}");
 }
+
+#[test]
+fn values_of_a_reply_may_take_all_the_room_of_a_script() {
+    let mut node = Node::full(STORE, HASH);
+    // The reply and its values take 2 MB each, and the gauge shows neither.
+    Process::install(&mut node.rig, 77);
+    let script = "local kept = ('v'):rep(1.3e6) return #redis.call('hgetall', 'h') + 0 * #kept";
+    assert_eq!(node.eval(script), ":4000\r\n");
+}

@@ -215,7 +215,7 @@ pub(crate) fn advance_script(plane: &mut DataPlane) -> bool {
     if scripts.update_running_time(&plane.env.settings, &mut plane.outbox) {
         // The waiting commands come before the next slice, which would delay their `BUSY` errors.
         plane.pause.release(&mut plane.clients, &plane.outbox);
-    } else if scripts.awaited.is_none() {
+    } else if scripts.awaited.is_none() && !plane.outbox.bus.is_full() {
         resume_script(plane, None);
     } else if scripts
         .running

@@ -263,7 +263,7 @@ pub(super) fn note_reply(plane: &mut DataPlane, reply: &[u8]) -> Option<Shortage
         return None;
     }
     let values = reply.len() + LUA_ELEMENT_BYTES * element_count(reply);
-    let need = Shortage::new(0, values / 2 * 3);
+    let need = Shortage::new(0, values);
     let fits = measure_with(plane, reply.len(), need);
     (!fits).then(|| Shortage::new(0, need.total() + reply.len()))
 }
@@ -309,6 +309,9 @@ fn measure_with(plane: &mut DataPlane, reply_len: usize, next: Shortage) -> bool
     let fits = room.fits(next);
     if let Some(heap_max) = run.heap_max {
         let limit = run.heap + heap_for(room.total().saturating_add(growth));
+        // The values of a reply may take all the room. Later, a table must still be able to double.
+        let part = if reply_len > 0 { 1 } else { 2 };
+        let limit = limit.max(run.heap + growth + room.total() / part);
         run.vm.limit(plane, limit.min(heap_max));
     }
     fits

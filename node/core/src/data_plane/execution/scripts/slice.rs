@@ -51,10 +51,13 @@ impl Host<'_> {
 
     /// Returns whether the script must pause after a command. Reuses the reading with which the
     /// command was timed, or that of an earlier command if its duration was estimated.
+    ///
+    /// A script also pauses until the cluster bus has taken its messages.
     #[inline]
     pub(super) fn pauses_after_command(&self) -> bool {
         let reading = self.plane.telemetry.timing.last_reading();
-        self.state.slice.0.has_expired_at(reading) && self.may_pause()
+        (self.state.slice.0.has_expired_at(reading) || self.plane.outbox.bus.is_full())
+            && self.may_pause()
     }
 
     /// Returns whether [`Self::check_slice`] would pause or stop the script.
