@@ -247,9 +247,10 @@ fn read_between_the_scripts_of_a_transaction_gets_its_reply() {
 
 #[test]
 fn values_of_a_reply_may_take_all_the_room_of_a_script() {
-    let mut node = Node::full(STORE, HASH);
-    // The reply and its values take 2 MB each, and the gauge shows neither.
-    Process::install(&mut node.rig, 77);
-    let script = "local kept = ('v'):rep(1.3e6) return #redis.call('hgetall', 'h') + 0 * #kept";
-    assert_eq!(node.eval(script), ":4000\r\n");
+    let fields = "for i = 1, 25e3 do redis.call('hset', 'h', 'f' .. i, 'v' .. i) end";
+    let mut node = Node::full(STORE, fields);
+    node.ask("SCRIPT FLUSH");
+    // The values take about 3 MB of the 3.7 MB that the script may use.
+    Process::install(&mut node.rig, 80);
+    assert_eq!(node.eval(READ), ":50000\r\n");
 }
