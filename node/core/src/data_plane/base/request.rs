@@ -1,6 +1,6 @@
 //! A parsed request, which borrows a client's input, and a copy for a command that runs later.
 
-use shoal_keyspace::command::{CommandFlags, CommandSpec};
+use shoal_keyspace::command::{CommandFlags, CommandSpec, Group};
 use shoal_resp::{ArgRange, Args, write_args};
 use smallvec::SmallVec;
 
@@ -39,6 +39,13 @@ pub(crate) struct OwnedRequest {
 }
 
 impl OwnedRequest {
+    /// Returns whether the request is a write, or a script that may write.
+    pub(crate) fn may_change_data(&self) -> bool {
+        let flags = self.spec.flags;
+        flags.contains(CommandFlags::WRITE)
+            || (flags.intersects(MAY_WRITE) && self.spec.group == Group::Scripting)
+    }
+
     pub(crate) fn new(spec: &'static CommandSpec, args: Args<'_>) -> Self {
         // `write_args` reserves 32 bytes more than the length of each argument.
         let mut bytes = Vec::with_capacity(encoded_len(args) + 32);

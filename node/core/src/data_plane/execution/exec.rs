@@ -22,13 +22,12 @@ use super::run::{run_nested_server_command, run_on_keyspace};
 use super::scripts::admit_queued_sources;
 use super::{Admission, KnownKeys, Recorder, serve_ready, sharding};
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{Call, ClientId, Flow, MAY_WRITE, UnitState};
+use crate::data_plane::base::{Call, ClientId, Flow, MAY_WRITE, OwnedRequest, UnitState};
 use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::transactions::{Queued, Transaction};
 use crate::data_plane::clients::{Blocked, Flags, Notifier};
 use crate::data_plane::gate::RunningTransaction;
 use crate::data_plane::persistence::snapshots::CowLimiter;
-use crate::data_plane::replication::sync::RUNS_SCRIPT;
 use crate::data_plane::services::back_pressure::input::end_claim;
 use crate::data_plane::services::command_room::{is_refusal, note_refusal, release_room};
 use crate::data_plane::services::{Propagator, Router, exec_room, note_offset, reconcile_clients};
@@ -83,11 +82,7 @@ pub(crate) fn exec(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         return Admission::of(plane).abort_exec(client, text);
     }
     plane.clients.reply(client).array(transaction.queue.len());
-    let writes = transaction.commands().any(|request| {
-        let flags = request.spec.flags;
-        flags.contains(CommandFlags::WRITE)
-            || (flags.intersects(MAY_WRITE) && attributes(request.spec).intersects(RUNS_SCRIPT))
-    });
+    let writes = transaction.commands().any(OwnedRequest::may_change_data);
     plane.clients.set_flag(client, Flags::EXEC_WRITES, writes);
     plane.replication.stream.begin_unit();
     exec_room::reserve_replies(plane, client, transaction.len());

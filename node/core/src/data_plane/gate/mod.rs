@@ -22,7 +22,7 @@ use std::collections::VecDeque;
 use shoal_keyspace::command::{CommandFlags, CommandSpec};
 use shoal_slots::{Instant, ReplOffset};
 
-use super::base::{ClientId, DiskPurpose, Followup, MAY_WRITE, SlowPath};
+use super::base::{ClientId, DiskPurpose, Followup, OwnedRequest, SlowPath};
 use super::clients::transactions::Transaction;
 use super::clients::{Clients, Flags};
 use crate::messages::{Ticket, ToData};
@@ -123,7 +123,7 @@ impl Gate {
         let running =
             (self.operation.as_ref()).and_then(|operation| operation.transaction.as_ref());
         running.is_some_and(|running| {
-            (running.transaction.commands()).any(|request| request.spec.flags.intersects(MAY_WRITE))
+            (running.transaction.commands()).any(OwnedRequest::may_change_data)
         })
     }
 

@@ -153,7 +153,7 @@ fn may_fit_later(plane: &DataPlane, need: Shortage) -> bool {
         true => pool.data_room(),
         false => room.data_max(pool),
     };
-    need.total() as u64 <= room.headroom() + returning
+    need.total() as u64 <= room.headroom() + room.script + returning
         && need.stored as u64 <= data_max.max(GROWTH_MIN)
 }
 

@@ -88,7 +88,8 @@ pub(super) fn shut_down_despite_script(plane: &mut DataPlane) {
         return kill_script(plane);
     }
     let has_save_points = !plane.env.settings.saving.points.is_empty();
-    let needs_snapshot = has_save_points && !plane.persistence.aof.is_appending();
+    let aof = &plane.persistence.aof;
+    let needs_snapshot = has_save_points && (!aof.is_appending() || aof.awaits_base());
     if options.request.save.unwrap_or(needs_snapshot) {
         return;
     }

@@ -104,3 +104,15 @@ fn brief_exhaustion_closes_no_client_that_makes_progress() {
     process.set(&mut rig, 100, 0);
     assert!(!rig.closed.is_empty());
 }
+
+#[test]
+fn command_that_waits_for_memory_gets_busy_from_a_slow_script() {
+    let mut node = Node::new(&format!("{STORE}busy-reply-threshold 100\n"));
+    let other = node.rig.client();
+    node.ask("SETRANGE text 2000000 v");
+    Process::install(&mut node.rig, 97);
+    node.rig.expect(node.client, "DUMP text", "");
+    (node.rig).send(other, &encode_args(["EVAL_RO", "while true do end", "0"]));
+    node.rig.advance_ms(200);
+    assert_contains(&node.rig.read(node.client), "BUSY");
+}

@@ -254,3 +254,13 @@ fn values_of_a_reply_may_take_all_the_room_of_a_script() {
     Process::install(&mut node.rig, 80);
     assert_eq!(node.eval(READ), ":50000\r\n");
 }
+
+#[test]
+fn write_before_a_library_does_not_lift_the_limit_on_its_variables() {
+    let mut node = Node::new(STORE);
+    let library = "#!lua name=l\nlocal s = 'v' for i = 1, 23 do s = s .. s end \
+        redis.register_function('f', function() return #s end)";
+    node.rig.multi(node.client, &["SET a 1"]);
+    node.send(&encode_args(["FUNCTION", "LOAD", library]));
+    assert_contains(&node.ask("EXEC"), LUA_ERROR);
+}

@@ -23,17 +23,20 @@ pub(crate) fn trim_cache(plane: &mut DataPlane) {
 }
 
 /// Makes room for `len` bytes of source that cannot be evicted later. Returns the bytes that the
-/// cache then has left, or `None` if no limit applies.
+/// cache then has left, or `None` without a budget.
 ///
 /// # Errors
 /// Returns the error reply if the source does not fit.
 pub(super) fn admit_source(plane: &mut DataPlane, len: usize) -> Result<Option<u64>, &'static str> {
-    let limit = plane.dataset.budget.pool.lasting_limit();
-    // The sources of a transaction were admitted together, before its first write.
-    let Some(limit) = limit.filter(|_| !plane.dataset.command_room.has_written()) else {
+    let Some(limit) = plane.dataset.budget.pool.lasting_limit() else {
         return Ok(None);
     };
     let limit = limit.max(CACHE_MIN);
+    // The sources of a transaction were admitted together, before its first write. A library that
+    // alone exceeds the limit still fails, because its memory would stay.
+    if plane.dataset.command_room.has_written() {
+        return Ok(Some(limit));
+    }
     // The compiled code is about as large as the source.
     let goal = limit.checked_sub(2 * len as u64).ok_or(FULL)?;
     let held = shrink_to(plane, goal, true);

@@ -408,7 +408,9 @@ impl<'a> Host<'a> {
         shortage = shortage.or(meter::note_reply(plane, reply));
         if let Some(need) = shortage
             && self.state.restart == Restart::Possible
-            && wait_for(plane, need, false)
+            // The next run needs the memory of this one again.
+            && let held = plane.dataset.command_room.script as usize
+            && wait_for(plane, Shortage::new(0, need.total().saturating_add(held)), false)
         {
             plane.dataset.command_room.is_retrying = true;
             self.state.restart = Restart::Required;

@@ -264,8 +264,7 @@ pub(super) fn note_reply(plane: &mut DataPlane, reply: &[u8]) -> Option<Shortage
     }
     let values = reply.len() + LUA_ELEMENT_BYTES * element_count(reply);
     let need = Shortage::new(0, values);
-    let fits = measure_with(plane, reply.len(), need);
-    (!fits).then(|| Shortage::new(0, need.total() + reply.len()))
+    (!measure_with(plane, reply.len(), need)).then_some(need)
 }
 
 /// Returns the number of values at the top level of a reply.

@@ -139,6 +139,8 @@ pub(super) fn serve(plane: &mut DataPlane) -> bool {
         return true;
     }
     let may_run = |session: &&Session| match session.need() {
+        // The gate holds the command instead, or refuses it with `BUSY`.
+        Some(Need::Headroom) if plane.gate.is_closed() => true,
         Some(Need::Headroom) => !plane.dataset.command_room.is_waiting(),
         _ => !waits_for_others(session) && session.limited_output_len() < SMALL,
     };
