@@ -31,7 +31,8 @@ fn fill(port: u16) {
 
 fn assert_within_budget(cluster: &Recommended) {
     for node in &cluster.nodes {
-        assert!(node.peak_memory() <= 256 << 20, "{}", node.log());
+        let peak = node.peak_memory();
+        assert!(peak <= 256 << 20, "{peak} bytes\n{}", node.log());
     }
 }
 

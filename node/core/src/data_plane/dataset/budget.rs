@@ -7,8 +7,8 @@
 //! | Share | Step |
 //! | --- | --- |
 //! | 88% | Release free pages, and defragment with a rising effort. |
-//! | 96% | Slow the writers. The node is now *under pressure*. After a second, begin *relief*: shrink the largest consumers, or else lower the data limit. |
-//! | 98% | Begin relief at once. Stop the writers, and after [`PATIENCE`] refuse those that need memory. |
+//! | 96% | Slow the writers. The node is now *under pressure*. After a second, or at 97%, begin *relief*: shrink the largest consumers, or else lower the data limit. |
+//! | 98% | Stop the writers, and after [`PATIENCE`] refuse those that need memory. |
 //!
 //! `services/budget.rs` applies the decisions of [`Budget`] to the other components. The manual's
 //! page `internals/memory.md` specifies the whole account.
@@ -33,6 +33,8 @@ const HIGH_PERCENT: u64 = 88;
 /// The share to which relief lowers resident memory, and up to which the data limit rises again.
 const TARGET_PERCENT: u64 = 94;
 const PRESSURE_PERCENT: u64 = 96;
+/// The share from which relief does not wait. Stopping the writers does not stop all growth.
+const URGENT_PERCENT: u64 = 97;
 const EXHAUSTED_PERCENT: u64 = 98;
 /// The share above which relief also closes clients that make progress. A single command may reach
 /// [`EXHAUSTED_PERCENT`], so that alone must cost no connection.
@@ -601,7 +603,8 @@ impl Budget {
     pub(crate) fn relief(&self, now: Instant) -> Option<u64> {
         let is_due = now.since(self.relieved?) >= RELIEF_INTERVAL;
         let excess = self.committed().checked_sub(self.share(TARGET_PERCENT));
-        excess.filter(|_| is_due || self.is_exhausted())
+        let is_urgent = self.resident >= self.share(URGENT_PERCENT);
+        excess.filter(|_| is_due || is_urgent)
     }
 
     /// Returns whether resident memory has had the time to show the effect of the last relief.

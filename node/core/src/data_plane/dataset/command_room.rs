@@ -244,6 +244,14 @@ impl CommandRoom {
         self.end_wait(pool)
     }
 
+    /// Makes a wait that depends on eviction fail at its next step. Its claim would otherwise keep
+    /// the node over its limit, where all writes are refused.
+    pub(crate) fn abandon_claim(&mut self, now: Instant) {
+        if let Some(wait) = self.wait.as_mut().filter(|wait| wait.claimed > 0) {
+            (wait.claimed, wait.least_missing, wait.deadline) = (0, 0, now);
+        }
+    }
+
     /// Ends the wait, and returns `true` if there was one.
     pub(crate) fn end_wait(&mut self, pool: &mut Pool) -> bool {
         pool.claim(Consumer::Command, 0);

@@ -33,6 +33,9 @@ pub(super) fn check_room(plane: &mut DataPlane, account: Account) {
     (room.keyspace, room.overshoot) = (account.keyspace, overshoot);
     update_room(plane);
     let (dataset, now) = (&mut plane.dataset, plane.outbox.now.instant);
+    if dataset.evictor.has_nothing_to_evict() {
+        dataset.command_room.abandon_claim(now);
+    }
     let fragmentation = (dataset.budget.is_under_pressure()).then(|| dataset.defrag.avoidable());
     if !plane.replication.stream.is_open()
         && (dataset.command_room).advance(&mut dataset.budget.pool, fragmentation, now)

@@ -678,7 +678,7 @@ fn relief_closes_a_slowed_writer_after_the_clients_that_do_not_read() {
     rig.ask(writer, &format!("PUBLISH news {}", "m".repeat(150_000)));
     process.set(&mut rig, 96, 20);
     rig.send(writer, &encode(&set(1)).repeat(20));
-    process.set(&mut rig, 98, 20);
+    process.set(&mut rig, 97, 20);
     assert!(rig.closed.contains(&subscribers[0]) && !rig.closed.contains(&writer));
 }
 

@@ -116,3 +116,16 @@ fn command_that_waits_for_memory_gets_busy_from_a_slow_script() {
     node.rig.advance_ms(200);
     assert_contains(&node.rig.read(node.client), "BUSY");
 }
+
+#[test]
+fn claim_for_which_no_key_is_left_does_not_keep_other_writes_refused() {
+    let policy = "maxmemory-policy volatile-lru\nmaxmemory-eviction-tenacity 0\n";
+    let keys = "for i = 1, 800 do redis.call('setex', i, 999, ('v'):rep(1e4)) end";
+    let mut node = Node::full(policy, keys);
+    let other = node.rig.client();
+    node.rig.expect(other, "SETRANGE large 5000000 v", "");
+    node.eval("for i = 1, 800 do redis.call('persist', i) end");
+    node.rig.advance_ms(300);
+    assert_contains(&node.rig.read(other), "-OOM");
+    assert_eq!(node.ask("SET small 1"), "+OK\r\n");
+}
