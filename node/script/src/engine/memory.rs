@@ -14,8 +14,10 @@ use core::cell::Cell;
 use core::ffi::c_void;
 use core::hint::black_box;
 use core::ptr::{self, NonNull};
+use core::sync::atomic::{AtomicUsize, Ordering};
 use std::alloc::{alloc, handle_alloc_error, realloc};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use mlua::ffi::{self, lua_Alloc, lua_State};
 use mlua::{FromLuaMulti, Function, IntoLuaMulti, Lua, Result};
@@ -119,6 +121,30 @@ pub(crate) struct Memory {
     mlua_allocator: (lua_Alloc, *mut c_void),
 }
 
+/// The memory limit of a Lua state in bytes, or zero for none. Its owner changes it for every script
+/// that writes, which must not cost an access to the thread-bound state.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Limit(Arc<AtomicUsize>);
+
+impl Limit {
+    #[inline]
+    pub(crate) fn get(&self) -> usize {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    /// Sets the limit, and returns the previous one.
+    #[inline]
+    pub(crate) fn replace(&self, bytes: usize) -> usize {
+        let previous = self.get();
+        self.0.store(bytes, Ordering::Relaxed);
+        // A running script can get more room.
+        if LIMIT.get() > 0 {
+            LIMIT.set(LIMIT.get().max(bytes));
+        }
+        previous
+    }
+}
+
 /// Memory accounting for a Lua state. Sizes are in bytes.
 #[derive(Debug)]
 struct Accounting {
@@ -127,7 +153,9 @@ struct Accounting {
     ///
     /// With no limit, an allocation in a Rust callback must not fail. The reason is that mlua then
     /// allocates outside a protected call, so nothing would catch the Lua error.
-    limit: Cell<usize>,
+    shared_limit: Limit,
+    /// Whether mlua knows of a limit. Until then, none applies.
+    is_limited: Cell<bool>,
     /// Whether memory ran out since the last call to [`Memory::take_exhausted`].
     exhausted: Cell<bool>,
     /// Whether Rust code has allocated from the last `RESERVE` bytes of system memory. While this
@@ -138,10 +166,11 @@ struct Accounting {
 
 impl Memory {
     /// Installs this allocator in place of mlua's.
-    pub(crate) fn of(lua: &Lua) -> Result<Self> {
+    pub(crate) fn of(lua: &Lua, limit: Limit) -> Result<Self> {
         let accounting = Rc::new(Accounting {
             used: Cell::new(lua.used_memory()),
-            limit: Cell::new(0),
+            shared_limit: limit,
+            is_limited: Cell::new(false),
             exhausted: Cell::new(false),
             reserve_used: Cell::new(false),
             spare: SpareBlocks::new(),
@@ -179,25 +208,20 @@ impl Memory {
         self.accounting.spare.release();
     }
 
-    /// Limits the memory of the Lua state, in bytes. Zero means no limit.
-    pub(crate) fn limit(&self, bytes: usize) {
-        // mlua needs to know only whether allocations can fail.
-        if (self.accounting.limit.replace(bytes) == 0) != (bytes == 0) {
-            self.uninstall();
-            // Ignore the result. `set_memory_limit` fails only if mlua's own allocator is not
-            // installed, and `uninstall` has just restored that allocator.
-            let _ = self.lua.set_memory_limit(bytes.min(isize::MAX as usize));
-            self.install();
-        }
-        // A running script can get more room.
-        if LIMIT.get() > 0 {
-            LIMIT.set(LIMIT.get().max(bytes));
-        }
+    /// Tells mlua whether there is a limit, and so whether its allocations can fail.
+    pub(crate) fn announce_limit(&self) {
+        let bytes = self.accounting.shared_limit.get();
+        self.accounting.is_limited.set(bytes > 0);
+        self.uninstall();
+        // Ignore the result. `set_memory_limit` fails only if mlua's own allocator is not
+        // installed, and `uninstall` has just restored that allocator.
+        let _ = (self.lua).set_memory_limit(bytes.min(isize::MAX as usize));
+        self.install();
     }
 
     /// Applies this state's limit to [`is_oversized`], and forgets any earlier lack of memory.
     pub(crate) fn begin_run(&self) {
-        LIMIT.set(self.accounting.limit.get());
+        LIMIT.set(self.accounting.limit());
         self.take_exhausted();
     }
 
@@ -221,11 +245,19 @@ impl Drop for Memory {
 }
 
 impl Accounting {
+    #[inline]
+    fn limit(&self) -> usize {
+        match self.is_limited.get() {
+            true => self.shared_limit.get(),
+            false => 0,
+        }
+    }
+
     /// Returns whether the running code can handle a failed allocation.
     fn may_fail(&self) -> bool {
         match RUNNER.get() {
             Runner::Lua => true,
-            Runner::Callback => self.limit.get() > 0,
+            Runner::Callback => self.limit() > 0,
             Runner::Unguarded | Runner::OverLimit => false,
         }
     }
@@ -239,7 +271,7 @@ impl Accounting {
     /// Returns `true` if [`Self::allow`] would accept a new block of `size` bytes without any effect.
     #[inline]
     fn needs_no_check(&self, size: usize) -> bool {
-        let (used, limit) = (self.used.get(), self.limit.get());
+        let (used, limit) = (self.used.get(), self.limit());
         size < RESERVE_CHECK_STEP - used % RESERVE_CHECK_STEP
             && (limit == 0 || used + size <= limit)
             && !self.reserve_used.get()
@@ -248,7 +280,7 @@ impl Accounting {
     /// Returns whether a block may grow from `old` to `new` bytes, given that all other blocks of
     /// the Lua state total `others` bytes.
     fn allow(&self, others: usize, old: usize, new: usize) -> bool {
-        let limit = self.limit.get();
+        let limit = self.limit();
         if limit > 0 && new > limit.saturating_sub(others) {
             // Lua does not collect garbage when an allocation fails, so later runs would fail too.
             self.exhausted.set(true);

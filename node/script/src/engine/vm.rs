@@ -15,7 +15,7 @@ use crate::engine::finish::finish;
 use crate::engine::host_link::{Exchange, HostLink};
 use crate::engine::invoke::with_host;
 use crate::engine::libs;
-use crate::engine::memory::{Memory, Running};
+use crate::engine::memory::{Limit, Memory, Running};
 use crate::engine::raise::fail_reply;
 use crate::engine::register::Registering;
 use crate::engine::return_value::PlainEncoder;
@@ -115,12 +115,13 @@ impl Shared {
 }
 
 /// A Lua state that is created on first use. A Lua state cannot change threads, so a new one is
-/// created whenever this value is used on another thread. Clones share the existing state.
+/// created whenever this value is used on another thread. Clones share the existing state, and the
+/// memory limit.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LazyVm {
     vm: RefCell<Option<Arc<ThreadBound<Vm>>>>,
     redis_version: &'static str,
-    memory_max: usize,
+    memory_max: Limit,
     /// Whether the sandbox lacks `getfenv` and `setfenv`.
     hides_insecure_api: bool,
 }
@@ -143,9 +144,10 @@ impl LazyVm {
         if let Some(vm) = self.get() {
             return Ok(vm);
         }
-        let vm = Vm::new(purpose, self.redis_version, self.hides_insecure_api);
+        let limit = self.memory_max.clone();
+        let vm = Vm::new(purpose, self.redis_version, self.hides_insecure_api, limit);
         let vm = Rc::new(vm.map_err(|error| error.to_string())?);
-        vm.memory.limit(self.memory_max);
+        vm.memory.announce_limit();
         self.vm
             .replace(Some(Arc::new(ThreadBound::new(Rc::clone(&vm)))));
         Ok(vm)
@@ -154,9 +156,11 @@ impl LazyVm {
     /// Limits the memory of the current Lua state and of future ones, in bytes. Zero means no
     /// limit.
     pub(crate) fn limit_memory(&mut self, bytes: usize) {
-        self.memory_max = bytes;
-        if let Some(vm) = self.get() {
-            vm.memory.limit(bytes);
+        let was_limited = self.memory_max.replace(bytes) > 0;
+        if was_limited != (bytes > 0)
+            && let Some(vm) = self.get()
+        {
+            vm.memory.announce_limit();
         }
     }
 
@@ -259,7 +263,12 @@ impl Vm {
     ///
     /// # Errors
     /// Fails if memory runs out.
-    fn new(purpose: Purpose, redis_version: &str, hides_insecure_api: bool) -> Result<Self> {
+    fn new(
+        purpose: Purpose,
+        redis_version: &str,
+        hides_insecure_api: bool,
+        limit: Limit,
+    ) -> Result<Self> {
         let lua = Lua::new_with(
             StdLib::TABLE | StdLib::STRING | StdLib::MATH,
             LuaOptions::new(),
@@ -282,7 +291,7 @@ impl Vm {
         install_hook(&lua, &shared)?;
         // Collect the garbage from setup, so that it does not inflate the memory baseline.
         lua.gc_collect()?;
-        let memory = Memory::of(&lua)?;
+        let memory = Memory::of(&lua, limit)?;
         Ok(Self {
             collected: Cell::new(memory.used()),
             memory,
