@@ -473,11 +473,15 @@ impl Budget {
             .max(1 << 20)
     }
 
+    /// Returns the bytes by which resident memory is below the budget.
+    pub(crate) const fn free(&self) -> u64 {
+        self.size.saturating_sub(self.resident)
+    }
+
     /// Returns the part of the headroom that a command may use. Resident memory can have grown by an
     /// eighth of the free memory since its last measurement.
     pub(crate) fn command_headroom(&self) -> u64 {
-        let free = self.size.saturating_sub(self.resident);
-        self.headroom().min(free / 8 * 7)
+        self.headroom().min(self.free() / 8 * 7)
     }
 
     /// Returns the part of the headroom that new data may take. The rest is for the replicas, which

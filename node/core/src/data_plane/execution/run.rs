@@ -70,7 +70,7 @@ pub(super) fn run_on_keyspace(
     after_handler(plane, client, spec, request, db);
     match next {
         Next::Repeat => {
-            return repeat(plane, &|it| {
+            return repeat(plane, client, &|it| {
                 let failed = run_on_keyspace(it, client, spec, run, request, keys);
                 let strings = it.keyspace.take_shared_elements();
                 if !strings.is_empty() && failed.is_none() {
@@ -120,7 +120,7 @@ pub(super) fn run_blocking(
     after_handler(plane, client, spec, request, db);
     match next {
         Next::Repeat => {
-            return repeat(plane, &|it| {
+            return repeat(plane, client, &|it| {
                 run_blocking(it, client, spec, run, request, attempt)
             });
         }
@@ -166,10 +166,10 @@ enum Next {
 
 #[cold]
 #[inline(never)]
-fn repeat<T>(plane: &mut DataPlane, run: &dyn Fn(&mut DataPlane) -> T) -> T {
+fn repeat<T>(plane: &mut DataPlane, client: ClientId, run: &dyn Fn(&mut DataPlane) -> T) -> T {
     begin_retry(plane);
     let result = run(plane);
-    end_retry(plane);
+    end_retry(plane, client);
     result
 }
 

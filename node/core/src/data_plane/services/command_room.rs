@@ -210,8 +210,12 @@ pub(crate) fn needed_room(plane: &DataPlane) -> Option<Shortage> {
 }
 
 /// Takes back the room that a read has got for its second run.
-pub(crate) fn end_retry(plane: &mut DataPlane) {
-    plane.dataset.command_room.reserved_reply = None;
+pub(crate) fn end_retry(plane: &mut DataPlane, client: ClientId) {
+    if plane.dataset.command_room.reserved_reply.take().is_some()
+        && let Some(session) = plane.clients.get_mut(client)
+    {
+        session.output.shrink_to_fit();
+    }
     plane.dataset.command_room.shared_reply = None;
     check_budget(plane, true);
 }

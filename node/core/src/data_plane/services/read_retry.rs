@@ -6,6 +6,7 @@ use shoal_keyspace::command::{CommandFlags, CommandSpec, Group};
 use shoal_keyspace::extension::Room;
 use shoal_resp::Args;
 
+use super::back_pressure::output::free_for_reply;
 use super::command_room::update_room;
 use super::headroom::measure_for;
 use crate::data_plane::DataPlane;
@@ -15,7 +16,7 @@ use crate::data_plane::clients::eviction::STALLED_POLLS;
 use crate::data_plane::dataset::command_room::GROWTH_MIN;
 
 /// Returns `true` if a read whose reply has exceeded `len` bytes is to run again. A buffer that never
-/// moves can be much longer than one that grows.
+/// moves can be much longer than one that grows. The reply for a proxy must fit twice.
 #[cold]
 pub(crate) fn retry_read(plane: &mut DataPlane, client: ClientId, len: usize) -> bool {
     let ceiling = plane
@@ -27,7 +28,10 @@ pub(crate) fn retry_read(plane: &mut DataPlane, client: ClientId, len: usize) ->
     if ceiling <= len as u64 || plane.dataset.command_room.reserved_reply.is_some() {
         return false;
     }
-    let max = ceiling.min(measure_for(plane, ceiling));
+    let mut max = measure_for(plane, ceiling).min(free_for_reply(plane));
+    if plane.clients.flags_of(client).contains(Flags::PROXIED) {
+        max = max.min(plane.dataset.budget.free() / 2);
+    }
     if max <= len as u64 {
         return false;
     }

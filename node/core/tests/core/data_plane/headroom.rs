@@ -129,3 +129,41 @@ fn claim_for_which_no_key_is_left_does_not_keep_other_writes_refused() {
     assert_contains(&node.rig.read(other), "-OOM");
     assert_eq!(node.ask("SET small 1"), "+OK\r\n");
 }
+
+/// Returns a node whose list `k` gives a reply of 4 MB, and that measures `resident` percent.
+fn with_long_list(resident: u64) -> Node {
+    let mut node = Node::new(STORE);
+    node.eval("for i = 1, 4e3 do redis.call('rpush', 'k', ('v'):rep(1e3)) end");
+    Process::install(&mut node.rig, resident);
+    node
+}
+
+#[test]
+fn long_reply_keeps_no_more_of_the_headroom_than_it_needs() {
+    let mut node = with_long_list(50);
+    let reader = node.rig.client();
+    node.rig.write(reader, &encode("LRANGE k 0 -1"));
+    let held = node.stat("mem_clients_normal");
+    assert!((4_000_000..5_000_000).contains(&held), "{held}");
+}
+
+#[test]
+fn long_reply_leaves_room_for_a_copy_of_the_unread_ones() {
+    let mut node = with_long_list(65);
+    let reader = node.rig.client();
+    node.ask("CLIENT NO-EVICT ON");
+    node.rig.write(reader, &encode("LRANGE k 0 -1"));
+    assert_eq!(node.rig.ask(node.client, "LRANGE k 0 -1").len(), 0);
+    assert!(node.rig.read(reader).len() > 4_000_000);
+    node.rig.advance_ms(300);
+    assert!(node.rig.read(node.client).len() > 4_000_000);
+}
+
+#[test]
+fn long_reply_for_a_proxy_must_fit_twice() {
+    let mut node = with_long_list(70);
+    assert!(node.ask("LRANGE k 0 -1").len() > 4_000_000);
+    node.ask("CLIENT PROXY PRIVATE");
+    let reply = node.ask("LRANGE k 0 -1");
+    assert!(reply.starts_with("-OOM"), "{reply:.80}");
+}

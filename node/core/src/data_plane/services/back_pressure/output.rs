@@ -48,7 +48,9 @@ fn ceiling(plane: &DataPlane) -> u64 {
 pub(crate) fn free_for_reply(plane: &DataPlane) -> u64 {
     let budget = &plane.dataset.budget;
     let ceiling = budget.pool.ceiling(Consumer::Output);
-    ceiling.map_or(u64::MAX, |ceiling| ceiling.min(budget.headroom()))
+    // A proxy in this process may yet copy the unread replies.
+    let free = (budget.headroom()).saturating_sub(plane.clients.copied_output());
+    ceiling.map_or(u64::MAX, |ceiling| ceiling.min(free))
 }
 
 /// Returns the bytes of output above which room is short.
