@@ -189,3 +189,17 @@ fn snapshot_gives_way_before_a_script_stops_halfway() {
     assert_eq!(node.send(&encode_args(["EVAL", script, "0"])), ":1\r\n");
     assert!(node.rig.logged("Aborting the snapshot"));
 }
+
+#[test]
+fn long_reply_keeps_no_more_of_the_headroom_than_it_needs() {
+    let (mut rig, [client]) = Rig::standalone("maxmemory-rss 20mb\n").with_clients();
+    let script = "for i = 1, 4e3 do redis.call('rpush', 'k', ('v'):rep(1e3)) end";
+    rig.send(client, &encode_args(["EVAL", script, "0"]));
+    let program = 10 * MIB - used();
+    rig.plane.set_memory_gauge(Box::new(Heap(program)));
+    rig.plane.set_memory_stats(Heap(program).release());
+    let before = used();
+    rig.write(client, &encode("LRANGE k 0 -1"));
+    let held = used() - before;
+    assert!((3 * MIB..5 * MIB).contains(&held), "{held}");
+}

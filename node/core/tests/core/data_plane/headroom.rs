@@ -139,15 +139,6 @@ fn with_long_list(resident: u64) -> Node {
 }
 
 #[test]
-fn long_reply_keeps_no_more_of_the_headroom_than_it_needs() {
-    let mut node = with_long_list(50);
-    let reader = node.rig.client();
-    node.rig.write(reader, &encode("LRANGE k 0 -1"));
-    let held = node.stat("mem_clients_normal");
-    assert!((4_000_000..5_000_000).contains(&held), "{held}");
-}
-
-#[test]
 fn long_reply_leaves_room_for_a_copy_of_the_unread_ones() {
     let mut node = with_long_list(65);
     let reader = node.rig.client();
