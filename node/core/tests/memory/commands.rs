@@ -199,7 +199,8 @@ fn long_reply_keeps_no_more_of_the_headroom_than_it_needs() {
     rig.plane.set_memory_gauge(Box::new(Heap(program)));
     rig.plane.set_memory_stats(Heap(program).release());
     let before = used();
-    rig.write(client, &encode("LRANGE k 0 -1"));
+    let commands = ["MULTI", "LRANGE k 0 -1", "PING", "EXEC"];
+    rig.write(client, &commands.map(encode).concat());
     let held = used() - before;
     assert!((3 * MIB..5 * MIB).contains(&held), "{held}");
 }

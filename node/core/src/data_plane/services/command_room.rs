@@ -214,7 +214,9 @@ pub(crate) fn end_retry(plane: &mut DataPlane, client: ClientId) {
     if plane.dataset.command_room.reserved_reply.take().is_some()
         && let Some(session) = plane.clients.get_mut(client)
     {
-        session.output.shrink_to_fit();
+        // Without slack, the next short reply would move the whole buffer.
+        let len = session.output.len();
+        session.output.shrink_to(len + GROWTH_MIN as usize);
     }
     plane.dataset.command_room.shared_reply = None;
     check_budget(plane, true);
