@@ -73,7 +73,9 @@ pub(crate) fn retry_without_copies(
     {
         return false;
     }
-    let (keyspace, db, now) = (&mut plane.keyspace, session.db, plane.outbox.now.unix());
+    let keyspace = &mut plane.keyspace;
+    let db = session.db;
+    let now = plane.outbox.now.unix();
     // Each key counts once, so that no reply exceeds the data by more than its room.
     let strings: BTreeMap<&[u8], usize> = (spec.keys(args))
         .filter_map(|it| Some((it.key, keyspace.long_string_len(db, it.key, now)?)))
