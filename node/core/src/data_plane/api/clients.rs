@@ -240,7 +240,7 @@ impl DataPlane {
     /// its last read while it waits for [`DataEvent::PauseInput`] to end.
     #[must_use]
     pub const fn is_short_of_input_room(&self) -> bool {
-        self.clients.room.is_input_short
+        self.clients.room.is_input_short || self.clients.room.leader.is_some()
     }
 
     /// Returns the next bytes to write to a client. More may follow, so call this again after

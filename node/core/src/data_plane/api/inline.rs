@@ -21,6 +21,8 @@ impl DataPlane {
         find_pending_work(self) < PendingWork::Propagate
             && !self.slow_path.intersects(SlowPath::READS)
             && !self.persistence.aof.holds_output()
+            // Only the data thread delivers a pause. An I/O thread would read on meanwhile.
+            && self.clients.held_input().is_empty()
     }
 
     /// Executes client input directly on an I/O thread, which is faster than waking the data

@@ -672,3 +672,25 @@ fn reader_of_a_granted_reply_stays_although_the_budget_is_exceeded() {
     assert_eq!(node.evicted_clients(), 0);
     node.expect(1, &bulk("v".repeat(5 * LEN)));
 }
+
+#[test]
+fn lone_upload_that_displaces_keys_is_read_sparingly() {
+    let mut node = Node::new(CACHE);
+    let (client, request) = (node.rig.client(), set("upload", 5_000_000));
+    assert!(!node.rig.plane.is_short_of_input_room());
+    node.rig.write(client, &request[..LEN]);
+    assert!(node.rig.plane.is_short_of_input_room());
+}
+
+#[test]
+fn io_threads_execute_nothing_while_an_input_is_paused() {
+    let mut node = Node::new(CACHE);
+    let request = set("upload", 5_000_000);
+    let [first, second] = [(); 2].map(|()| node.rig.client());
+    node.rig.write(first, &request[..LEN]);
+    node.rig.drain();
+    assert!(node.rig.plane.can_execute_inline());
+    node.rig.write(second, &request[..LEN]);
+    node.rig.drain();
+    assert!(!node.rig.plane.can_execute_inline());
+}
