@@ -13,6 +13,8 @@ use crate::data_plane::stats::timing::{TimeLimit, Timing};
 
 /// The time for which the new libraries of one command may run while they load, as in Redis.
 const LOAD_TIME_MAX: Duration = Duration::from_millis(500);
+/// The error for a library that exceeds [`LOAD_TIME_MAX`].
+pub(crate) const LOAD_TIMEOUT: &str = "FUNCTION LOAD timeout";
 
 /// The function libraries.
 #[derive(Debug)]
@@ -131,7 +133,7 @@ impl ScriptHost for LoadHost<'_> {
 
     fn tick(&mut self) -> Tick {
         if (self.read_limit()).is_some_and(|(limit, reading)| limit.tick(reading)) {
-            Tick::Kill("FUNCTION LOAD timeout")
+            Tick::Kill(LOAD_TIMEOUT)
         } else {
             Tick::Continue
         }

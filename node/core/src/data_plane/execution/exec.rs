@@ -78,7 +78,7 @@ pub(crate) fn exec(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         plane.clients.reply(client).null_array();
         return Flow::Next;
     }
-    if let Err(text) = admit_queued_sources(plane, &transaction) {
+    if let Err(text) = admit_queued_sources(plane, client, &transaction) {
         return Admission::of(plane).abort_exec(client, text);
     }
     plane.clients.reply(client).array(transaction.queue.len());

@@ -101,10 +101,13 @@ pub(crate) fn note_refusal(plane: &mut DataPlane) {
 /// Returns whether `reply` reports that the node or Lua had no memory for a command.
 #[inline]
 pub(crate) fn is_refusal(reply: &[u8]) -> bool {
+    reply.strip_prefix(b"-").is_some_and(is_out_of_memory)
+}
+
+/// Like [`is_refusal`], for the text of an error.
+pub(crate) fn is_out_of_memory(error: &[u8]) -> bool {
     const LUA_ERROR: &[u8] = b"not enough memory";
-    reply.strip_prefix(b"-").is_some_and(|error| {
-        error.starts_with(b"OOM ") || error.windows(LUA_ERROR.len()).any(|text| text == LUA_ERROR)
-    })
+    error.starts_with(b"OOM ") || error.windows(LUA_ERROR.len()).any(|text| text == LUA_ERROR)
 }
 
 /// Frees the room of a unit that has propagated `len` bytes.

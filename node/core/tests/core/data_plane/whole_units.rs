@@ -255,12 +255,58 @@ fn values_of_a_reply_may_take_all_the_room_of_a_script() {
     assert_eq!(node.eval(READ), ":50000\r\n");
 }
 
+/// Returns a library whose variable has two to the power of `bits` bytes.
+fn library(name: &str, bits: u32) -> String {
+    format!(
+        "#!lua name={name}\nlocal s = 'v' for i = 1, {bits} do s = s .. s end s = s .. '{name}' \
+        redis.register_function('{name}', function() return #s end)"
+    )
+}
+
 #[test]
-fn write_before_a_library_does_not_lift_the_limit_on_its_variables() {
+fn transaction_whose_libraries_do_not_fit_has_no_effect() {
+    for (count, bits) in [(1, 23), (20, 18)] {
+        let mut node = Node::new(STORE);
+        node.rig.multi(node.client, &["SET a 1"]);
+        for number in 0..count {
+            let source = library(&format!("l{number}"), bits);
+            node.send(&encode_args(["FUNCTION", "LOAD", &source]));
+        }
+        assert_contains(
+            &node.ask("EXEC"),
+            "EXECABORT Transaction discarded because of: OOM",
+        );
+        assert_eq!(node.ask("EXISTS a"), ":0\r\n");
+        assert_eq!(node.ask("FUNCTION LIST"), "*0\r\n");
+    }
+}
+
+#[test]
+fn transaction_loads_a_library_that_fits_and_reports_an_invalid_one() {
     let mut node = Node::new(STORE);
-    let library = "#!lua name=l\nlocal s = 'v' for i = 1, 23 do s = s .. s end \
-        redis.register_function('f', function() return #s end)";
     node.rig.multi(node.client, &["SET a 1"]);
-    node.send(&encode_args(["FUNCTION", "LOAD", library]));
-    assert_contains(&node.ask("EXEC"), LUA_ERROR);
+    for source in [library("l", 18), "#!lua name=bad\n(".into()] {
+        node.send(&encode_args(["FUNCTION", "LOAD", &source]));
+    }
+    assert_contains(
+        &node.ask("EXEC"),
+        "*3\r\n+OK\r\n$1\r\nl\r\n-ERR Error compiling",
+    );
+    assert_eq!(node.ask("FCALL l 0"), ":262145\r\n");
+}
+
+#[test]
+fn transaction_with_an_endless_library_has_no_effect() {
+    let mut node = Node::new(STORE);
+    node.rig.multi(node.client, &["SET a 1"]);
+    node.send(&encode_args([
+        "FUNCTION",
+        "LOAD",
+        "#!lua name=l\nwhile true do end",
+    ]));
+    assert_contains(
+        &node.ask("EXEC"),
+        "discarded because of: FUNCTION LOAD timeout",
+    );
+    assert_eq!(node.ask("EXISTS a"), ":0\r\n");
 }

@@ -3,11 +3,12 @@
 use shoal_keyspace::command::Group;
 use shoal_script::sha1_hex;
 
+use super::functions::try_loading;
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{Consumer, OwnedRequest};
+use crate::data_plane::base::{ClientId, Consumer, MAY_WRITE, OwnedRequest};
 use crate::data_plane::clients::transactions::Transaction;
 
-const FULL: &str = "OOM Scripts and functions have filled their part of 'maxmemory-rss'. Use \
+pub(super) const FULL: &str = "OOM Scripts and functions have filled their part of 'maxmemory-rss'. Use \
     SCRIPT FLUSH or FUNCTION DELETE";
 /// The bytes that scripts and functions may hold in any budget.
 const CACHE_MIN: u64 = 2 << 20;
@@ -23,7 +24,7 @@ pub(crate) fn trim_cache(plane: &mut DataPlane) {
 }
 
 /// Makes room for `len` bytes of source that cannot be evicted later. Returns the bytes that the
-/// cache then has left, or `None` without a budget.
+/// cache then has left, or `None` if there is no limit.
 ///
 /// # Errors
 /// Returns the error reply if the source does not fit.
@@ -31,12 +32,11 @@ pub(super) fn admit_source(plane: &mut DataPlane, len: usize) -> Result<Option<u
     let Some(limit) = plane.dataset.budget.pool.lasting_limit() else {
         return Ok(None);
     };
-    let limit = limit.max(CACHE_MIN);
-    // The sources of a transaction were admitted together, before its first write. A library that
-    // alone exceeds the limit still fails, because its memory would stay.
+    // The sources of a transaction were admitted together, before its first write.
     if plane.dataset.command_room.has_written() {
-        return Ok(Some(limit));
+        return Ok(None);
     }
+    let limit = limit.max(CACHE_MIN);
     // The compiled code is about as large as the source.
     let goal = limit.checked_sub(2 * len as u64).ok_or(FULL)?;
     let held = shrink_to(plane, goal, true);
@@ -50,23 +50,38 @@ pub(super) fn admit_source(plane: &mut DataPlane, len: usize) -> Result<Option<u
 #[inline]
 pub(crate) fn admit_queued_sources(
     plane: &mut DataPlane,
+    client: ClientId,
     transaction: &Transaction,
 ) -> Result<(), &'static str> {
     let scripts = &plane.executor.scripts.scripts;
     let is_new = |request: &&OwnedRequest| match request.spec.name {
-        "function|load" | "function|restore" => true,
         "script|load" => {
             !scripts.is_permanent(&sha1_hex(request.args().get(2).unwrap_or_default()))
         }
-        _ => false,
+        _ => loads_libraries(request),
     };
     let scripting =
         (transaction.commands()).filter(|request| request.spec.group == Group::Scripting);
     let sources = scripting.filter(is_new);
-    match sources.map(|request| request.request().len()).sum() {
-        0 => Ok(()),
-        len => admit_source(plane, len).map(drop),
+    let room = match sources.map(|request| request.request().len()).sum() {
+        0 => return Ok(()),
+        len => admit_source(plane, len)?,
+    };
+    let writes = (transaction.commands()).filter(|it| it.spec.flags.intersects(MAY_WRITE));
+    // A lone write is still free to fail when it runs.
+    match room.filter(|_| writes.count() > 1) {
+        Some(room) => try_loading(
+            plane,
+            client,
+            transaction.commands().filter(|it| loads_libraries(it)),
+            room,
+        ),
+        None => Ok(()),
     }
+}
+
+fn loads_libraries(request: &OwnedRequest) -> bool {
+    matches!(request.spec.name, "function|load" | "function|restore")
 }
 
 /// Frees garbage and evictable scripts to reach `goal` bytes, and returns the bytes that remain.

@@ -7,13 +7,14 @@ use shoal_resp::{Args, ReplyWriter};
 use shoal_script::{Libraries, Library, LoadLibraryError};
 use shoal_settings::document::{self, LibraryEdit};
 
-use super::cache::admit_source;
+use super::cache::{FULL, admit_source};
 use super::meter::Vm;
 use super::{NO_SCRIPTING, ScriptsContext};
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{Call, ClientId, Flow, is_word};
+use crate::data_plane::base::{Call, ClientId, Flow, OwnedRequest, is_word};
 use crate::data_plane::clients::acl::Permissions;
-use crate::data_plane::dataset::functions::LoadHost;
+use crate::data_plane::dataset::functions::{LOAD_TIMEOUT, LoadHost};
+use crate::data_plane::services::command_room::is_out_of_memory;
 use crate::data_plane::services::{Propagator, note_offset};
 
 /// RDB version of a propagated `FUNCTION RESTORE` payload: the newest one that Redis 7.0 accepts.
@@ -79,6 +80,48 @@ pub(crate) fn change(
         Err(text) => reply.error_bytes(&text),
     }
     Flow::Next
+}
+
+/// Runs the libraries of queued `requests` without keeping them, and checks that they fit into `room`
+/// together. Only running a library shows its size, and its transaction must not fail halfway.
+///
+/// # Errors
+/// Returns the error text if they do not fit, or if one times out before its size is known.
+pub(super) fn try_loading<'a>(
+    plane: &mut DataPlane,
+    client: ClientId,
+    requests: impl Iterator<Item = &'a OwnedRequest>,
+    room: u64,
+) -> Result<(), &'static str> {
+    if plane.clients.forwards_edits(plane.clients.flags_of(client)) {
+        return Ok(());
+    }
+    let (mut loaded, mut result) = (Vec::new(), Ok(()));
+    for request in requests {
+        let mut libraries = plane.dataset.functions.libraries.empty_with_same_state();
+        if loaded.is_empty() {
+            Vm::Functions.limit_growth(plane, Some(room));
+        }
+        let is_restore = attributes(request.spec).contains(Attributes::RESTORES_FUNCTIONS);
+        let mut args: Vec<&[u8]> = request.args().iter().collect();
+        let is_unlimited = is_restore && take_no_timeout(&mut args) && may_configure(plane, client);
+        let timing = (!is_unlimited).then_some(&mut plane.telemetry.timing);
+        let mut host = LoadHost::for_client(&mut plane.outbox, timing);
+        let apply = if is_restore { restore } else { load };
+        match apply(&mut libraries, Args::from_slices(&args), &mut host) {
+            Err(text) if is_out_of_memory(&text) => result = Err(FULL),
+            Err(text) if text.ends_with(LOAD_TIMEOUT.as_bytes()) => result = Err(LOAD_TIMEOUT),
+            // The command reports any other error itself.
+            _ => loaded.push(libraries),
+        }
+        if result.is_err() {
+            break;
+        }
+    }
+    drop(loaded);
+    Vm::Functions.limit_growth(plane, None);
+    plane.dataset.functions.libraries.collect_garbage(true);
+    result
 }
 
 /// Removes `NOTIMEOUT` from the arguments of `FUNCTION RESTORE payload policy`, and returns whether

@@ -16,10 +16,7 @@ pub(crate) fn load(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     }
     let text = call.arg(2).unwrap_or_default();
     let sha = sha1_hex(text);
-    // A transaction that has written was admitted with this source.
-    let is_exempt = call.client.is_replay()
-        || plane.dataset.command_room.has_written()
-        || plane.executor.scripts.scripts.is_permanent(&sha);
+    let is_exempt = call.client.is_replay() || plane.executor.scripts.scripts.is_permanent(&sha);
     let admitted = if is_exempt {
         Ok(None)
     } else {
