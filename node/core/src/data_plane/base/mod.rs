@@ -14,6 +14,7 @@ mod event;
 mod followup;
 mod lines;
 mod member_login;
+pub(crate) mod memory_times;
 mod names;
 mod notifications;
 mod outbox;

@@ -8,21 +8,13 @@ use shoal_slots::Instant;
 use super::line::logged_client_line;
 use super::room::LISTENING;
 use super::{Clients, Flags, LARGE_CHUNK, Session};
+use crate::data_plane::base::memory_times::{LONG_PATIENCE, URGENT_STALL, polls};
 use crate::data_plane::base::{ClientId, DataEvent, LogLevel, Outbox};
 
 const EXEMPT: Flags = Flags::NO_EVICT
     .union(Flags::NODE)
     .union(Flags::REPLICA)
     .union(Flags::DISCARD_OUTPUT);
-
-/// The interval at which the progress of clients is polled while memory is short.
-pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// The number of polls without progress after which a client has stalled: three seconds.
-pub(crate) const STALLED_POLLS: u16 = 150;
-/// The same for a client whose closing could lose data or affect others: ten seconds.
-pub(crate) const PATIENT_POLLS: u16 = 500;
-/// The same while resident memory is about to exceed the budget: half a second.
-const RELIEF_POLLS: u16 = 25;
 
 /// The length above which the reply of a write gets special protection.
 pub(crate) const LONG_REPLY: usize = 64 * 1024;
@@ -63,7 +55,7 @@ impl Clients {
         // Many stalled subscribers can fill the budget while each holds less than their publisher.
         let is_stalled = |it: &Session| {
             (it.flags.intersects(LISTENING) && it.limited_output_len() >= LARGE_CHUNK)
-                || has_stalled(it, RELIEF_POLLS)
+                || has_stalled(it, URGENT_STALL)
         };
         let is_queued = |it: &Session| it.place.is_unread && size(it) < LONG_REPLY as u64;
         let others = self.iter().filter(|it| {
@@ -105,21 +97,21 @@ impl Clients {
     #[cold]
     pub(crate) fn spare_for_reading(&mut self, client: ClientId, now: Instant) {
         if let Some(session) = self.get_mut(client) {
-            session.spared_until = now + POLL_INTERVAL * PATIENT_POLLS.into();
+            session.spared_until = now + LONG_PATIENCE;
         }
     }
 
-    /// Closes the largest clients that have a `size` and have made no progress for `polls`, until
+    /// Closes the largest clients that have a `size` and have made no progress for `time`, until
     /// `bytes` are free. Returns `true` if a client was closed.
     pub(crate) fn close_stalled(
         &mut self,
-        polls: u16,
+        time: Duration,
         bytes: u64,
         size: impl Fn(&Session) -> Option<u64>,
         outbox: &mut Outbox,
     ) -> bool {
         let stalled = self.iter().filter(|it| {
-            has_stalled(it, polls)
+            has_stalled(it, time)
                 && !it.flags.intersects(EXEMPT | Flags::SLOT_IMPORT)
                 && it.spared_until <= outbox.now.instant
         });
@@ -146,9 +138,9 @@ impl Clients {
     }
 }
 
-/// Returns whether a client has made no progress for `polls`. A proxy first gets the time to close
+/// Returns whether a client has made no progress for `time`. A proxy first gets the time to close
 /// the stalled client for which it has stopped reading.
-fn has_stalled(session: &Session, polls: u16) -> bool {
+fn has_stalled(session: &Session, time: Duration) -> bool {
     let is_shared = session.flags.contains(Flags::SHARED);
-    session.place.idle_polls >= if is_shared { PATIENT_POLLS } else { polls }
+    session.place.idle_polls >= polls(if is_shared { LONG_PATIENCE } else { time })
 }

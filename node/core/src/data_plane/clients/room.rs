@@ -13,6 +13,8 @@ use crate::data_plane::base::ClientId;
 
 /// The bytes of input, and of output, for which a client never waits.
 pub(crate) const SMALL: usize = 16 * 1024;
+/// The bytes that all clients may hold in any budget, so that an operator and the replicas get replies.
+pub(crate) const BUFFERS_MIN: u64 = 256 * 1024;
 
 /// The clients that never wait for room. Delaying the cluster's own traffic could cause timeouts,
 /// and a client without a connection gets no replies.

@@ -13,14 +13,15 @@
 //! `services/budget.rs` applies the decisions of [`Budget`] to the other components. The manual's
 //! page `internals/memory.md` specifies the whole account.
 
-use core::time::Duration;
-
 use shoal_config::budget::{DATA_PERCENT, data_share, extra_backlog};
 use shoal_config::{Config, options};
 use shoal_slots::{Instant, ReplOffset};
 
 use super::command_room::GROWTH_MIN;
 use super::defrag::Urgency;
+use crate::data_plane::base::memory_times::{
+    DEFRAG_PATIENCE, PATIENCE, POLL_INTERVAL, RETRY_TIME, ROUND_TIME, SETTLING_TIME,
+};
 use crate::data_plane::base::{
     Capacity, Consumer, MemoryGauge, MemoryStats, Pacer, Pool, pool_min,
 };
@@ -41,19 +42,6 @@ const EXHAUSTED_PERCENT: u64 = 98;
 const OVERRUN_PERCENT: u64 = 99;
 /// The percentage of a core for defragmentation at [`HIGH_PERCENT`], and from [`TARGET_PERCENT`].
 const DEFRAG_EFFORT: (u64, u64) = (25, 75);
-
-/// The interval at which a node under pressure releases free pages and measures its memory.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
-const RELIEF_INTERVAL: Duration = Duration::from_secs(1);
-/// The time that the allocator gets to return the memory of one relief, before keys pay for more.
-const SETTLING_TIME: Duration = Duration::from_millis(100);
-/// The time without progress after which any wait for memory ends. It outlasts two reliefs.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(3);
-/// The further time for a write that awaits defragmentation, which frees few pages before the end
-/// of its pass. Failing earlier would waste the evictions.
-pub(crate) const DEFRAG_PATIENCE: Duration = Duration::from_secs(27);
-/// The longest time for which pressure delays the next write.
-const WAIT_MAX: Duration = Duration::from_millis(250);
 
 /// The node's own account of its memory, in bytes.
 #[derive(Clone, Copy, Debug)]
@@ -427,7 +415,7 @@ impl Budget {
         let is_decisive = self.is_exhausted() && self.resident < self.size + waste;
         let is_worthwhile = is_decisive && waste > self.tolerance();
         if let Some(it) = self.expected.as_mut().filter(|_| is_worthwhile) {
-            it.until = now.min(it.since + DEFRAG_PATIENCE) + PATIENCE;
+            it.until = (now + PATIENCE).min(it.since + DEFRAG_PATIENCE);
         }
     }
 
@@ -597,7 +585,7 @@ impl Budget {
     pub(crate) fn pace_writers(&mut self, can_help: bool, now: Instant) -> bool {
         if self.is_under_pressure() && can_help {
             let awaits_room = self.expected(now) > 0;
-            return self.pacer.pace(self.resident, self.size, WAIT_MAX, now) || awaits_room;
+            return self.pacer.pace(self.resident, self.size, RETRY_TIME, now) || awaits_room;
         }
         self.pacer.skip(self.resident);
         false
@@ -605,7 +593,7 @@ impl Budget {
 
     /// Returns the bytes that relief must free, if it is due.
     pub(crate) fn relief(&self, now: Instant) -> Option<u64> {
-        let is_due = now.since(self.relieved?) >= RELIEF_INTERVAL;
+        let is_due = now.since(self.relieved?) >= ROUND_TIME;
         let excess = self.committed().checked_sub(self.share(TARGET_PERCENT));
         let is_urgent = self.resident >= self.share(URGENT_PERCENT);
         excess.filter(|_| is_due || is_urgent)

@@ -4,21 +4,18 @@
 //! still has. The data that it adds outlasts it, and has a lower limit. That limit bounds the
 //! *overshoot*, the bytes by which the keys exceed the data limit, so that a node can load them again.
 
-use core::time::Duration;
-
 use shoal_keyspace::Shortage;
 use shoal_slots::Instant;
 
-use super::budget::{Budget, DEFRAG_PATIENCE, PATIENCE};
+use super::budget::Budget;
 use super::used_keys::UsedKeys;
+use crate::data_plane::base::memory_times::{DEFRAG_PATIENCE, PATIENCE, RETRY_TIME};
 use crate::data_plane::base::{Consumer, Pool, UnitState};
 
 /// The error for a command that has no room. The handlers of the keyspace use the same text.
 pub(crate) const NO_ROOM: &str = "OOM The command needs more memory than 'maxmemory-rss' leaves";
 /// The bytes that a command may add to the dataset in any state of the budget.
 pub(crate) const GROWTH_MIN: u64 = 128 * 1024;
-/// The time for which the commands of a failed wait do not wait again.
-const RETRY_TIME: Duration = Duration::from_millis(250);
 
 /// The memory of an open unit, in bytes.
 #[derive(Clone, Copy, Debug)]
@@ -47,7 +44,7 @@ pub(crate) struct CommandRoom {
     data: u64,
     total: u64,
     wait: Option<Wait>,
-    /// The need of the last wait if that has failed, and the end of its [`RETRY_TIME`].
+    /// The need of the last wait if that has failed, and the time until which no command waits for as much.
     failed_wait: Option<(u64, Instant)>,
     /// Whether the command that has just failed is to run again after the wait.
     pub(crate) is_retrying: bool,
@@ -232,7 +229,7 @@ impl CommandRoom {
                 wait.deadline = now + PATIENCE;
             }
             let deadline = match wait.claimed > 0 && fragmentation > Some(0) {
-                true => wait.deadline + DEFRAG_PATIENCE,
+                true => wait.deadline + (DEFRAG_PATIENCE - PATIENCE),
                 false => wait.deadline,
             };
             if now < deadline {

@@ -12,11 +12,10 @@ use super::import_mode::is_in_import_mode;
 use super::{Propagator, propagate_background_effects};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::UnitState;
+use crate::data_plane::base::memory_times::ROUND_TIME;
 use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::stats::limits::Limit;
 
-/// The longest round of eviction and defragmentation. The data thread sends no heartbeat meanwhile.
-const ROUND_NANOS_MAX: u64 = 1_000_000_000;
 /// The number of consecutive searches without a victim that end the eviction.
 const MISSES_MAX: usize = 256;
 
@@ -119,9 +118,10 @@ fn reclaim(plane: &mut DataPlane, need: Shortage) {
     release(plane, need.total() as u64 + margin(plane), deadline);
 }
 
-/// Returns the reading of the stopwatch at which a round that starts now must end.
+/// Returns the reading of the stopwatch at which a round that starts now must end. The data thread
+/// sends no heartbeat meanwhile.
 fn round_deadline(plane: &mut DataPlane) -> u64 {
-    plane.telemetry.timing.read().unwrap_or(0) + ROUND_NANOS_MAX
+    plane.telemetry.timing.read().unwrap_or(0) + ROUND_TIME.as_nanos() as u64
 }
 
 /// Releases freed memory. Unless the headroom is then `wanted` bytes, also defragments until the

@@ -10,9 +10,9 @@ use super::back_pressure::output::free_for_reply;
 use super::command_room::update_room;
 use super::headroom::measure_for;
 use crate::data_plane::DataPlane;
+use crate::data_plane::base::memory_times::{PATIENCE, polls};
 use crate::data_plane::base::{ClientId, Consumer};
 use crate::data_plane::clients::Flags;
-use crate::data_plane::clients::eviction::STALLED_POLLS;
 use crate::data_plane::dataset::command_room::GROWTH_MIN;
 
 /// Returns `true` if a read whose reply has exceeded `len` bytes is to run again. A buffer that never
@@ -50,7 +50,7 @@ pub(crate) fn may_find_room(plane: &DataPlane, client: ClientId, len: usize) -> 
     let returning = buffers + plane.dataset.defrag.avoidable();
     pool.ceiling(Consumer::Output) > Some(len)
         && (returning > len / 4 || budget.is_under_pressure())
-        && (plane.clients.get(client)).is_some_and(|it| it.place.waited_polls < 2 * STALLED_POLLS)
+        && (plane.clients.get(client)).is_some_and(|it| it.place.waited_polls < 2 * polls(PATIENCE))
 }
 
 /// Returns `true` if a read whose reply has no room is to run again, and refer to the stored strings

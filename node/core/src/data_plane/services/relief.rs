@@ -7,11 +7,8 @@ use shoal_slots::Instant;
 use super::budget::can_evict;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::Consumer;
+use crate::data_plane::clients::room::BUFFERS_MIN;
 use crate::data_plane::dataset::budget::{Account, Budget};
-
-/// The bytes that relief leaves to clients even in a tiny budget, so that an operator and the
-/// replicas can connect.
-const SPARED_MIN: u64 = 256 * 1024;
 
 /// Frees `excess` bytes.
 #[cold]
@@ -67,7 +64,7 @@ fn shrink(plane: &mut DataPlane, consumer: Consumer, bytes: u64) -> u64 {
     if matches!(consumer, Consumer::Input | Consumer::Output) {
         // The kernel holds most of the output of a stalled client.
         let spared = budget.tolerance().saturating_sub(budget.sockets());
-        (plane.clients).close_largest(bytes, spared.max(SPARED_MIN), outbox);
+        (plane.clients).close_largest(bytes, spared.max(BUFFERS_MIN), outbox);
     }
     match has_time(budget, outbox.now.instant) {
         true => budget.pool.excess(consumer),

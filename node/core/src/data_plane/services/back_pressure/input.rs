@@ -8,8 +8,8 @@ use shoal_keyspace::command::{CommandFlags, attributes};
 
 use super::{high_water, start_polls};
 use crate::data_plane::DataPlane;
+use crate::data_plane::base::memory_times::{DEFRAG_PATIENCE, LONG_PATIENCE, PATIENCE, polls};
 use crate::data_plane::base::{ClientId, Consumer, share};
-use crate::data_plane::clients::eviction::{PATIENT_POLLS, STALLED_POLLS};
 use crate::data_plane::clients::pending::LARGE_ARGUMENT;
 use crate::data_plane::clients::room::{Leader, NEVER_WAITS, PRIVILEGED, SMALL};
 use crate::data_plane::clients::{Flags, Session};
@@ -218,7 +218,7 @@ fn claim_for_leader(plane: &mut DataPlane) -> bool {
 fn awaits_defragmentation(plane: &DataPlane, leader: Leader) -> bool {
     plane.dataset.budget.is_under_pressure()
         && !is_full(plane)
-        && leader.waited_polls < 3 * PATIENT_POLLS
+        && leader.waited_polls < polls(DEFRAG_PATIENCE)
 }
 
 /// Claims the room of the leader's upload again if its command was postponed after [`end_claim`].
@@ -340,7 +340,7 @@ pub(super) fn poll(plane: &mut DataPlane) {
             && (evictor.is_over() || evictor.has_evicted_recently(now));
         if let Some(leader) = leader.filter(|_| displaces_keys) {
             let size = |it: &Session| (it.id == leader.client).then(|| it.counted_requests());
-            (plane.clients).close_stalled(PATIENT_POLLS, u64::MAX, size, &mut plane.outbox);
+            (plane.clients).close_stalled(LONG_PATIENCE, u64::MAX, size, &mut plane.outbox);
         }
         return;
     }
@@ -352,7 +352,7 @@ pub(super) fn poll(plane: &mut DataPlane) {
             it.place.is_unread && !it.blocked.is_some_and(|it| it.is_blocking_command());
         (is_large && !is_excused).then(|| it.counted_requests())
     };
-    (plane.clients).close_stalled(STALLED_POLLS, u64::MAX, size, &mut plane.outbox);
+    (plane.clients).close_stalled(PATIENCE, u64::MAX, size, &mut plane.outbox);
     if let Some(leader) = plane
         .clients
         .room

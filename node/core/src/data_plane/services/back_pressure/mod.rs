@@ -11,8 +11,8 @@ pub(crate) mod input;
 pub(crate) mod output;
 
 use crate::data_plane::DataPlane;
+use crate::data_plane::base::memory_times::POLL_INTERVAL;
 use crate::data_plane::base::{Consumer, share};
-use crate::data_plane::clients::eviction::POLL_INTERVAL;
 
 /// Returns the bytes above which room is *short*: a lone client's share of `limit` no longer fits.
 const fn high_water(limit: u64) -> u64 {

@@ -13,19 +13,12 @@ use shoal_resp::Args;
 
 use super::high_water;
 use crate::data_plane::DataPlane;
+use crate::data_plane::base::memory_times::{PATIENCE, ROUND_TIME, SETTLING_TIME, polls};
 use crate::data_plane::base::{ClientId, Consumer, share};
 use crate::data_plane::clients::Session;
-use crate::data_plane::clients::eviction::STALLED_POLLS;
-use crate::data_plane::clients::room::{LISTENING, NEVER_WAITS, Need, PRIVILEGED, SMALL};
-
-/// The bytes that output may use in any pool.
-const LIMIT_MIN: u64 = 256 * 1024;
-/// The number of polls after which one waiting command runs anyway: one second. Clients that
-/// read slowly, or that must not be closed, could otherwise hold the room forever.
-const STARVED_POLLS: u16 = 50;
-/// The number of polls without progress that close a subscriber beyond the pool. It cannot be made
-/// to wait, so its output would keep growing.
-const LISTENER_POLLS: u16 = 5;
+use crate::data_plane::clients::room::{
+    BUFFERS_MIN, LISTENING, NEVER_WAITS, Need, PRIVILEGED, SMALL,
+};
 
 /// Returns the bytes that all output may hold. Under pressure, the pool promises more than is free.
 #[inline]
@@ -33,15 +26,15 @@ fn limit(plane: &DataPlane) -> u64 {
     let budget = &plane.dataset.budget;
     let limit = budget.pool.limit(Consumer::Output).unwrap_or(u64::MAX);
     match budget.is_under_pressure() {
-        true => limit.min(budget.headroom()).max(LIMIT_MIN),
-        false => limit.max(LIMIT_MIN),
+        true => limit.min(budget.headroom()).max(BUFFERS_MIN),
+        false => limit.max(BUFFERS_MIN),
     }
 }
 
 #[inline]
 fn ceiling(plane: &DataPlane) -> u64 {
     let ceiling = plane.dataset.budget.pool.ceiling(Consumer::Output);
-    ceiling.map_or(u64::MAX, |it| it.max(LIMIT_MIN))
+    ceiling.map_or(u64::MAX, |it| it.max(BUFFERS_MIN))
 }
 
 /// Returns the length of the longest reply that one read can get now.
@@ -160,7 +153,8 @@ pub(super) fn serve(plane: &mut DataPlane) -> bool {
 /// Returns the next client for which others have left enough room, and whether it may use all.
 fn next_for_room(plane: &DataPlane) -> Option<(ClientId, bool)> {
     let (room, read_max) = (&plane.clients.room, plane.clients.reply_limits.read_max());
-    let is_starved = room.starved_polls >= STARVED_POLLS;
+    // Clients that read slowly, or that must not be closed, could hold the room forever.
+    let is_starved = room.starved_polls >= polls(ROUND_TIME);
     let may_use_all = read_max == usize::MAX || is_starved;
     // Each attempt must have clearly more room than the last one.
     let available = match read_max {
@@ -195,7 +189,8 @@ fn has_room(plane: &DataPlane) -> bool {
 
 fn active_pipeline(plane: &DataPlane) -> Option<&Session> {
     let pipeline = plane.clients.get(plane.clients.room.pipeline?);
-    pipeline.filter(|it| it.limited_output_len() >= SMALL && it.place.idle_polls < STARVED_POLLS)
+    pipeline
+        .filter(|it| it.limited_output_len() >= SMALL && it.place.idle_polls < polls(ROUND_TIME))
 }
 
 fn largest_deadlocked(plane: &DataPlane) -> Option<&Session> {
@@ -240,17 +235,18 @@ pub(super) fn poll(plane: &mut DataPlane) {
     let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
     let excess = clients.memory.output().saturating_sub(ceiling);
     if excess > 0 {
-        // A long message counts for each subscriber, although they share it.
-        let polls = if copied > ceiling {
-            LISTENER_POLLS
+        // A long message counts for each subscriber, although they share it. A subscriber cannot be
+        // made to wait, so output of its own would keep growing.
+        let time = if copied > ceiling {
+            SETTLING_TIME
         } else {
-            STALLED_POLLS
+            PATIENCE
         };
         let size = |it: &Session| {
             let len = it.limited_output_len();
             (it.flags.intersects(LISTENING) && len > SMALL).then_some(len as u64)
         };
-        if clients.close_stalled(polls, excess, size, outbox) {
+        if clients.close_stalled(time, excess, size, outbox) {
             return;
         }
     }
@@ -260,6 +256,6 @@ pub(super) fn poll(plane: &mut DataPlane) {
             let may_close = !it.is_deadlocked() || largest == Some(it.id);
             (len >= SMALL as u64 && may_close).then_some(len)
         };
-        clients.close_stalled(STALLED_POLLS, surplus, size, outbox);
+        clients.close_stalled(PATIENCE, surplus, size, outbox);
     }
 }
