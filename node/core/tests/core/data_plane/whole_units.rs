@@ -310,3 +310,14 @@ fn transaction_with_an_endless_library_has_no_effect() {
     );
     assert_eq!(node.ask("EXISTS a"), ":0\r\n");
 }
+
+#[test]
+fn admitted_source_is_loaded_although_a_function_has_filled_the_cache_since() {
+    let mut node = Node::new(STORE);
+    let library = "#!lua name=l\nlocal kept \
+        redis.register_function('fill', function() kept = ('v'):rep(3e6) return 1 end)";
+    node.send(&encode_args(["FUNCTION", "LOAD", library]));
+    let commands = ["SET a 1", "FCALL fill 0", "SCRIPT LOAD return"];
+    node.rig.multi(node.client, &commands);
+    assert_contains(&node.ask("EXEC"), "*3\r\n+OK\r\n:1\r\n$40\r\n");
+}
