@@ -127,6 +127,10 @@ pub(crate) struct Memory {
 pub(crate) struct Limit(Arc<AtomicUsize>);
 
 impl Limit {
+    pub(crate) fn new(bytes: usize) -> Self {
+        Self(Arc::new(bytes.into()))
+    }
+
     #[inline]
     pub(crate) fn get(&self) -> usize {
         self.0.load(Ordering::Relaxed)

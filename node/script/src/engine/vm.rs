@@ -121,7 +121,8 @@ impl Shared {
 pub(crate) struct LazyVm {
     vm: RefCell<Option<Arc<ThreadBound<Vm>>>>,
     redis_version: &'static str,
-    memory_max: Limit,
+    /// The memory limit of the current Lua state, which the clones with that state share.
+    memory_max: RefCell<Limit>,
     /// Whether the sandbox lacks `getfenv` and `setfenv`.
     hides_insecure_api: bool,
 }
@@ -144,7 +145,9 @@ impl LazyVm {
         if let Some(vm) = self.get() {
             return Ok(vm);
         }
-        let limit = self.memory_max.clone();
+        // A clone that keeps another state must not change the limit of this one.
+        let limit = Limit::new(self.memory_max.borrow().get());
+        self.memory_max.replace(limit.clone());
         let vm = Vm::new(purpose, self.redis_version, self.hides_insecure_api, limit);
         let vm = Rc::new(vm.map_err(|error| error.to_string())?);
         vm.memory.announce_limit();
@@ -156,7 +159,11 @@ impl LazyVm {
     /// Limits the memory of the current Lua state and of future ones, in bytes. Zero means no
     /// limit.
     pub(crate) fn limit_memory(&mut self, bytes: usize) {
-        let was_limited = self.memory_max.replace(bytes) > 0;
+        if self.vm.get_mut().is_none() {
+            *self.memory_max.get_mut() = Limit::new(bytes);
+            return;
+        }
+        let was_limited = self.memory_max.get_mut().replace(bytes) > 0;
         if was_limited != (bytes > 0)
             && let Some(vm) = self.get()
         {

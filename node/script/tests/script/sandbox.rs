@@ -294,6 +294,25 @@ fn command_replies_and_argv_count_toward_lua_memory_limit() {
 }
 
 #[test]
+fn flushed_clone_of_libraries_has_a_memory_limit_of_its_own() {
+    let source = b"#!lua name=l\nlocal s = 'v' for i = 1, 22 do s = s .. s end \
+        redis.register_function('f', function() end)";
+    let load = |libraries: &mut Libraries| libraries.load(&mut Host::default(), source, true);
+    let mut limited = Libraries::new("7.2.4");
+    limited.limit_memory(1 << 20);
+    let mut unlimited = limited.empty_with_same_state();
+    unlimited.flush();
+    unlimited.limit_memory(0);
+    assert_eq!(load(&mut unlimited).unwrap(), b"l");
+    assert!(
+        load(&mut limited)
+            .unwrap_err()
+            .to_string()
+            .contains("not enough memory")
+    );
+}
+
+#[test]
 fn redis_call_accepts_thousands_of_arguments() {
     let text = "local words = {} for i = 1, 7990 do words[i] = i end \
                 return redis.call('raw', '*1\\r\\n*1\\r\\n:7\\r\\n', unpack(words))";
