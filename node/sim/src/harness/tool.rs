@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use shoal_lifecycle::{
     Action, Address, Catalog, Config, ConfigFile, Goal, Operation, Request, Response, Target,
 };
-use shoal_resp::Frame;
+use shoal_resp::{Frame, write_command};
 use shoal_simnet::HostId;
 use shoal_simworld::{CLIENT_PORT, NoFiles, Session, World};
 use shoal_slots::Instant;
@@ -40,12 +40,15 @@ pub(super) struct Command {
 }
 
 impl Command {
-    pub(super) fn send(world: &mut World, host: HostId, words: &[&str]) -> Self {
-        let text = words.join(" ").replace('\n', " ");
+    pub(super) fn send(world: &mut World, host: HostId, words: &[impl AsRef<[u8]>]) -> Self {
+        let words = Vec::from_iter(words.iter().map(AsRef::as_ref));
+        let text = String::from_utf8_lossy(&words.join(&b' ')).replace(char::is_control, " ");
         world.note(host, format_args!("> operator sends {text}"));
+        let mut request = Vec::new();
+        write_command(&mut request, &words);
         Self {
             host,
-            session: Session::open(world, host, &[words]),
+            session: Session::open(world, host, &[]).inspect(|it| it.send(world, &request)),
             deadline: world.elapsed() + COMMAND_TIMEOUT,
         }
     }

@@ -210,9 +210,9 @@ pub(super) const FUNCTION: Lines = &[
         "Serialize all libraries into a payload for FUNCTION RESTORE.",
     ),
     (
-        "RESTORE <PAYLOAD> [FLUSH|APPEND|REPLACE]",
+        "RESTORE <PAYLOAD> [FLUSH|APPEND|REPLACE [NOTIMEOUT]]",
         "Load the libraries from a FUNCTION DUMP payload. APPEND fails if a library already \
-         exists.",
+         exists. NOTIMEOUT lifts the time limit on their code.",
     ),
 ];
 

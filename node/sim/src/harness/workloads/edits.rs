@@ -3,6 +3,7 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
+use shoal_rdb::dump_functions;
 use shoal_resp::Frame;
 use shoal_simnet::HostId;
 use shoal_simworld::{Draw, SimError, World};
@@ -127,9 +128,7 @@ impl Edits {
             let deletes = history.acknowledged.0.is_some() && draw.one_in(4);
             let value = (!deletes).then_some(1000 + self.last_value);
             history.uncertain.insert(value);
-            let words = subject.edit(value);
-            let words = Vec::from_iter(words.iter().map(String::as_str));
-            let command = Command::send(&mut cluster.world, host, &words);
+            let command = Command::send(&mut cluster.world, host, &subject.edit(value));
             self.pending.push((command, subject, value));
         }
     }
@@ -197,7 +196,7 @@ impl Edits {
 
 impl Subject {
     /// Returns the command that gives the subject a value.
-    fn edit(self, value: Value) -> Vec<String> {
+    fn edit(self, value: Value) -> Vec<Vec<u8>> {
         let mut code = None;
         let text = match (self, value) {
             (Self::User(user), Some(password)) => {
@@ -205,10 +204,17 @@ impl Subject {
             }
             (Self::User(user), None) => format!("ACL DELUSER user{user}"),
             (Self::Library(library), Some(suffix)) => {
-                code = Some(format!(
+                let source = format!(
                     "#!lua name=library{library}\n\
                      redis.register_function('f{suffix}', function() return 1 end)"
-                ));
+                );
+                if suffix % 3 == 0 {
+                    let payload = dump_functions::write(10, false, [source.as_bytes()]);
+                    let words: [&[u8]; 5] =
+                        [b"FUNCTION", b"RESTORE", &payload, b"REPLACE", b"NOTIMEOUT"];
+                    return words.map(Vec::from).into();
+                }
+                code = Some(source.into_bytes());
                 "FUNCTION LOAD REPLACE".into()
             }
             (Self::Library(library), None) => format!("FUNCTION DELETE library{library}"),
@@ -218,7 +224,7 @@ impl Subject {
             (Self::Option(name), Some(value)) => format!("CLUSTER CONFIG-SET {name} {value}"),
             (Self::Option(name), None) => format!("CLUSTER CONFIG-UNSET {name}"),
         };
-        text.split(' ').map(String::from).chain(code).collect()
+        text.split(' ').map(Vec::from).chain(code).collect()
     }
 
     fn read(self, world: &mut World, host: HostId, history: &History) -> Value {

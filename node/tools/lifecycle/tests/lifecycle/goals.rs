@@ -1,6 +1,7 @@
 //! Each goal, without interruptions.
 
 use shoal_lifecycle::{Goal, Measure, NodeRef, Slot, SlotSet};
+use shoal_rdb::dump_functions;
 
 use crate::harness::*;
 
@@ -68,6 +69,22 @@ fn new_shard_gets_the_function_libraries() {
     for host in [X, Y] {
         assert!(harness.command(host, "FUNCTION LIST").contains("one"));
     }
+}
+
+#[test]
+fn new_shard_gets_a_library_that_exceeds_the_time_limit() {
+    let mut harness = Harness::new(4);
+    // Each named registration makes a check due, so this is quick in real time.
+    let library = "#!lua name=slow\nlocal function idle() end \
+        for i = 1, 2e4 do redis.register_function{function_name = 'f' .. i, callback = idle} end";
+    let payload = dump_functions::write(10, false, [library.as_bytes()]);
+    let restore: [&[u8]; 5] = [b"FUNCTION", b"RESTORE", &payload, b"REPLACE", b"NOTIMEOUT"];
+    let client = harness.world.connect(B).unwrap();
+    let limited = harness.world.request(client, &restore[..4]);
+    assert!(limited.ends_with(b"FUNCTION LOAD timeout\r\n"));
+    assert_eq!(harness.world.request(client, &restore), b"+OK\r\n");
+    reach_as_planned(&mut harness, &add_shard());
+    assert!(harness.command(X, "FUNCTION STATS").contains(":20000\r\n"));
 }
 
 #[test]
