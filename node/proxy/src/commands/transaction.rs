@@ -2,6 +2,7 @@
 //! [`Batch`].
 
 use shoal_commands::{Attributes, CommandFlags};
+use shoal_resp::canonical_integer;
 use shoal_slots::Slot;
 
 use super::batch::{Batch, Piece};
@@ -14,6 +15,7 @@ use crate::exchange::{CROSS_SLOT, Exchange, Target, Traits};
 use crate::id::LinkId;
 use crate::link::Expect;
 use crate::merge::{Layout, Merge, take_value};
+use crate::profile::Setting;
 use crate::rejection::ABORTED;
 use crate::request::Request;
 use crate::scripts::Sha;
@@ -133,14 +135,13 @@ impl Transactions {
         exchange: &mut Exchange,
         request: Request<'_>,
     ) -> Next {
-        let of_database = self.of_database;
-        if let Err(text) = self.add(cx, request, of_database) {
+        if let Err(text) = self.add(cx, request, exchange.router.database()) {
             self.fail();
             return refuse(exchange, &text);
         }
         // A standalone server replies BUSY or OOM now. In a pipeline, EXEC reports that soon enough.
         let must_probe = self.is_interactive && exchange.job.is_empty();
-        let Some(slot) = of_database.filter(|_| must_probe) else {
+        let Some(slot) = self.of_database.filter(|_| must_probe) else {
             return answer(exchange, QUEUED);
         };
         probe(exchange, slot);
@@ -167,17 +168,21 @@ impl Transactions {
     }
 
     /// Adds a command to the open transaction, or returns the reason why it cannot be a part of it.
+    /// `database` is the one that the client has selected.
     fn add(
         &mut self,
         cx: &mut Context,
         request: Request<'_>,
-        of_database: Option<Slot>,
+        database: usize,
     ) -> Result<(), String> {
+        let of_database = self.of_database;
         let covers_keys = match request.class {
             Class::Keyed | Class::Split | Class::Script | Class::Blocking | Class::Unwatch => false,
             Class::Any | Class::Ping if !request.command.flags.contains(CommandFlags::NO_MULTI) => {
                 false
             }
+            // Any other database would outlast the transaction on a link that other clients share.
+            Class::Setting(Setting::Database) if selects(request, database) => false,
             Class::Broadcast(merge) if merge.covers_keys() => {
                 of_database.is_none() || !request.covers_database()
             }
@@ -219,8 +224,8 @@ impl Transactions {
         if !transaction.has_failed {
             whole.add(request.bytes);
             whole.slots = slots;
-            transaction.may_write |=
-                !request.is_read() && !matches!(request.class, Class::Any | Class::Ping);
+            transaction.may_write |= !request.is_read()
+                && !matches!(request.class, Class::Any | Class::Ping | Class::Setting(_));
             transaction.publishes |=
                 own == Slots::None && request.attributes.contains(Attributes::PUBLISHES);
             transaction.covers_keys |= covers_keys;
@@ -329,7 +334,7 @@ impl Transactions {
         if stub.class == Class::Exec {
             self.open = None;
         } else if stub.attributes.contains(Attributes::NOT_QUEUED)
-            || self.add(cx, stub, self.of_database).is_err()
+            || self.add(cx, stub, exchange.router.database()).is_err()
         {
             return false;
         } else if let Some(transaction) = &mut self.open {
@@ -360,8 +365,9 @@ impl Transactions {
             open: Some(transaction),
             ..Self::default()
         };
+        let database = exchange.router.database();
         let is_valid = core::iter::from_fn(|| take_value(&mut rest))
-            .all(|it| Request::with(cx, it, |cx, it| again.add(cx, it, None)) == Some(Ok(())));
+            .all(|it| Request::with(cx, it, |cx, it| again.add(cx, it, database)) == Some(Ok(())));
         let batch = (again.open.take())
             .filter(|it| is_valid && !it.is_indivisible && !it.covers_keys)
             .and_then(|it| Some((Batch::new(cx, &it.whole, true, [it.may_write, false])?, it)));
@@ -509,6 +515,12 @@ impl Transactions {
             send_unwatch(cx, link);
         }
     }
+}
+
+/// Returns whether the argument of a `SELECT` is `database`.
+fn selects(request: Request<'_>, database: usize) -> bool {
+    let number = request.args.get(1).and_then(canonical_integer);
+    number.is_some_and(|number| usize::try_from(number) == Ok(database))
 }
 
 /// Asks the owner of `slot` whether it is running a long script, or is out of memory.

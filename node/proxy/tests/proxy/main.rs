@@ -17,6 +17,7 @@ mod pressure;
 mod repetition;
 mod script_cache;
 mod scripts;
+mod transactions;
 mod unsharded;
 mod uploads;
 mod watch;

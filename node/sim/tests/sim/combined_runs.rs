@@ -72,6 +72,7 @@ const COVERED: &[&str] = &[
     "operation: ShardOrUnshard",
     "operation: Split",
     "operator: lifecycle command succeeds",
+    "proxy: SELECT in a transaction",
     "proxy: message in a transaction",
     "proxy: split transaction",
     "proxy: streamed requests",

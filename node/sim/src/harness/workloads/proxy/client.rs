@@ -217,6 +217,7 @@ impl Pipeline<'_> {
             entries,
             forgery,
             message: None,
+            selects: false,
         };
         match self.draw.below(10) {
             5 if self.rules.is_unsharded => {
@@ -252,12 +253,17 @@ impl Pipeline<'_> {
                         &format!("PUBLISH {} {}", CHANNELS[0], stamp.0),
                     );
                 }
+                let selects = stamp.0.is_multiple_of(3);
+                if selects {
+                    self.add(Request::Prepare, &format!("SELECT {}", self.rules.db));
+                }
                 self.add(Request::Prepare, "TIME");
                 self.add(
                     Request::Append {
                         entries,
                         forgery: None,
                         message,
+                        selects,
                     },
                     "EXEC",
                 );

@@ -130,6 +130,8 @@ pub(super) enum Request {
         forgery: Option<&'static str>,
         /// The message that a transaction then publishes to the ordinary channel.
         message: Option<Stamp>,
+        /// Whether a transaction then selects its own database.
+        selects: bool,
     },
     /// A command without a reply, which may append the stamp to the list with that index.
     Muted(Option<(usize, Stamp)>),

@@ -436,11 +436,18 @@ impl Session {
                 entries,
                 message,
                 forgery,
+                selects,
             } => {
                 let items = reply.as_items().unwrap_or_default();
-                let count = entries.len() + usize::from(message.is_some());
+                let count = entries.len() + usize::from(message.is_some()) + usize::from(*selects);
                 if forgery.is_none() && reply.as_integer().is_none() && items.len() != count + 1 {
                     return Ok(false);
+                }
+                if *selects {
+                    if items[count - 1].as_bytes() != Some(b"OK") {
+                        return Ok(false);
+                    }
+                    history.count("proxy: SELECT in a transaction");
                 }
                 // The message can fail on its own.
                 if let Some(stamp) = message.filter(|_| items[entries.len()].as_error().is_none()) {
