@@ -18,6 +18,8 @@ pub(crate) enum Class {
     Script,
     /// Like `Keyed`, but may block its link.
     Blocking,
+    /// Like `Keyed`, but never goes to a replica, whose statistics of a key lack the primary's reads.
+    Object,
     /// Changes nothing, and any primary can answer it.
     Any,
     /// Goes to several nodes.
@@ -157,6 +159,7 @@ impl Class {
             | (_, "help") => Self::Any,
             // A container without a subcommand is an arity error.
             _ if !command.subcommands.is_empty() => Self::Any,
+            ("object", _) => Self::Object,
             _ if command.key_specs.is_empty() => return None,
             _ if Attributes::of(TABLE.number_of(command)).intersects(SCRIPTS) => Self::Script,
             _ if command.flags.contains(CommandFlags::BLOCKING) => Self::Blocking,

@@ -111,6 +111,8 @@ pub(crate) fn plan(cx: &mut Context, exchange: &mut Exchange, request: Request<'
         exchange.job.has_script = true;
     } else if request.class == Class::Split {
         traits |= Traits::DIVISIBLE;
+    } else if request.class == Class::Object {
+        traits -= Traits::STALE;
     } else if request.class == Class::Blocking
         && let Some(blocking) = Blocking::of(request, cx.now)
     {

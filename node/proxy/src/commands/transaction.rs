@@ -177,7 +177,12 @@ impl Transactions {
     ) -> Result<(), String> {
         let of_database = self.of_database;
         let covers_keys = match request.class {
-            Class::Keyed | Class::Split | Class::Script | Class::Blocking | Class::Unwatch => false,
+            Class::Keyed
+            | Class::Split
+            | Class::Script
+            | Class::Blocking
+            | Class::Object
+            | Class::Unwatch => false,
             Class::Any | Class::Ping if !request.command.flags.contains(CommandFlags::NO_MULTI) => {
                 false
             }

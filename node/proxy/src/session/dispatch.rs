@@ -149,7 +149,7 @@ impl Session {
                 }
                 ping::plan(cx, exchange, request, subscriptions.is_some())
             }
-            Class::Keyed | Class::Split | Class::Script | Class::Blocking => {
+            Class::Keyed | Class::Split | Class::Script | Class::Blocking | Class::Object => {
                 keys::plan(cx, exchange, request)
             }
             Class::Any | Class::Ping => {

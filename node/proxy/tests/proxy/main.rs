@@ -15,6 +15,7 @@ mod logins;
 mod order;
 mod pressure;
 mod repetition;
+mod replicas;
 mod script_cache;
 mod scripts;
 mod transactions;
