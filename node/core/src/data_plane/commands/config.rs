@@ -31,7 +31,8 @@ pub(crate) struct ConfigContext<'a> {
 pub(crate) fn get(cx: ConfigContext<'_>, call: &Call<'_>) -> Flow {
     let patterns: Vec<&[u8]> = call.args.slice(2..).iter().collect();
     let mut found = cx.config.get(&patterns);
-    if cx.clients.flags_of(call.client).contains(Flags::STANDALONE)
+    let caller = cx.clients.flags_of(call.client);
+    if caller.intersects(Flags::STANDALONE | Flags::PROXIED)
         && let Some((_, value)) = found
             .iter_mut()
             .find(|(name, _)| name == b"cluster-enabled")

@@ -112,10 +112,6 @@ impl StateChecks<'_> {
         if flags.contains(ScriptFlags::UNDECLARED) {
             return stale.then_some(MASTER_DOWN.into());
         }
-        let is_sharded = self.settings.cluster_enabled && !self.settings.has_sentinel_port;
-        if flags.contains(ScriptFlags::NO_CLUSTER) && is_sharded {
-            return Some("ERR Can not run script on cluster, 'no-cluster' flag is set.".into());
-        }
         if stale && !flags.contains(ScriptFlags::ALLOW_STALE) {
             return Some("MASTERDOWN Link with MASTER is down, replica-serve-stale-data is set to 'no' and 'allow-stale' flag \
                  is not set on the script.".into());

@@ -193,3 +193,43 @@ fn examples_have_keys_only_for_users_who_may_list_and_read_them_all() {
         assert_eq!(info.contains("secret"), is_shown, "{rules}");
     }
 }
+
+#[test]
+fn no_cluster_script_runs_and_counts_only_in_an_unsharded_database() {
+    let (mut rig, [client, _]) = unsharded();
+    let library = b"#!lua name=lib\nredis.register_function{function_name='one', \
+        callback=function() return 1 end, flags={'no-cluster'}}";
+    rig.call(client, &[b"FUNCTION", b"LOAD", library]);
+    let script = b"#!lua flags=no-cluster\nreturn 1";
+    let calls: [&[&[u8]]; 2] = [&[b"FCALL", b"one", b"0"], &[b"EVAL", script, b"0"]];
+    for call in calls {
+        assert_eq!(rig.call(client, call), ":1\r\n");
+    }
+    rig.ask(client, "SELECT 2");
+    for call in calls {
+        assert_contains(&rig.call(client, call), "'no-cluster' flag is set");
+    }
+    let info = rig.ask(client, "INFO sharding");
+    assert_contains(&info, "sharding_db0_scripts:count=2,");
+    assert_contains(&info, "db0_scripts_example0:flags=no-cluster \"one\"\r\n");
+    assert!(!info.contains("sharding_db2"), "{info}");
+}
+
+#[test]
+fn info_hides_the_cluster_only_from_a_script_in_an_unsharded_database() {
+    let (mut rig, [client, _]) = unsharded();
+    let script = "EVAL return(redis.call('INFO')) 0";
+    rig.expect_contains(client, script, "cluster_enabled:0\r\n");
+    rig.expect_contains(client, script, "redis_mode:standalone\r\n");
+    rig.expect_contains(client, "INFO", "cluster_enabled:1\r\n");
+    rig.ask(client, "SELECT 2");
+    rig.expect_contains(client, script, "cluster_enabled:1\r\n");
+}
+
+#[test]
+fn config_get_hides_the_cluster_only_from_a_proxy() {
+    let (mut rig, [client, _]) = unsharded();
+    rig.expect_contains(client, "CONFIG GET cluster-enabled", "\r\nyes\r\n");
+    rig.ask(client, "CLIENT PROXY SHARED");
+    rig.expect_contains(client, "CONFIG GET cluster-enabled", "\r\nno\r\n");
+}

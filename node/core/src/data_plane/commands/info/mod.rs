@@ -83,9 +83,17 @@ pub(crate) fn info(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     // A script can call `INFO` after its client has disconnected.
     let (session, unknown) = (plane.clients.get(call.client), PeerInfo::default());
     let flags = plane.clients.flags_of(call.client);
+    // Cluster clients and tools recognize a node by its mode, whatever their database. Only a
+    // script asks in order to learn which keys it may use.
+    let unsharded = plane.keyspace.unsharded_databases();
+    let hides_cluster = plane.executor.scripts.is_running_for(call.client)
+        && session.is_some_and(|session| unsharded.contains(session.db));
     let caller = Caller {
         flags,
-        mode: Mode::of(flags, &plane.env.settings),
+        mode: match hides_cluster {
+            true => Mode::Standalone,
+            false => Mode::of(flags, &plane.env.settings),
+        },
         peer: session.map_or(&unknown, |session| &session.info.peer),
         user: session.map(|session| &*session.user),
     };

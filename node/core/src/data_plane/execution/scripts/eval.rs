@@ -20,6 +20,7 @@ use crate::data_plane::replication::sync::RUNS_SCRIPT;
 use crate::data_plane::services::command_room::Retry;
 use crate::data_plane::services::{StateChecks, evict_keys};
 
+const ON_CLUSTER: &str = "ERR Can not run script on cluster, 'no-cluster' flag is set.";
 const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
 
 /// Returns whether a request starts a script that no state of the client, the node or the slot can
@@ -150,6 +151,15 @@ enum Code<'a> {
     Function(&'a [u8], ScriptFlags),
 }
 
+/// Returns whether the keys of the client's database can be on several shards.
+fn sees_cluster(plane: &DataPlane, client: ClientId) -> bool {
+    let (settings, unsharded) = (&plane.env.settings, plane.keyspace.unsharded_databases());
+    let db = plane.clients.get(client).map(|session| session.db);
+    settings.cluster_enabled
+        && !settings.has_sentinel_port
+        && !db.is_some_and(|db| unsharded.contains(db))
+}
+
 /// Checks whether a script may start, and runs its first time slice. `keys` is the `numkeys`
 /// argument.
 fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) -> Flow {
@@ -169,6 +179,9 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
             false => plane.dataset.evictor.is_over() && evict_keys(plane) == EvictResult::Failed,
         };
         let caller = plane.clients.flags_of(call.client);
+        if flags.contains(ScriptFlags::NO_CLUSTER) && sees_cluster(plane, call.client) {
+            return plane.clients.error(call.client, ON_CLUSTER);
+        }
         if let Some(text) =
             StateChecks::of(plane).of_script(caller, flags, read_only, out_of_memory)
         {
@@ -222,6 +235,9 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
         state.restart = Restart::Possible;
     }
     state.reach = Reach::begin(plane, call, (saved_flags, saved_db), &restrictions, keys);
+    if flags.contains(ScriptFlags::NO_CLUSTER) {
+        state.reach.note_no_cluster(plane, name);
+    }
     let run = Run {
         keys,
         argv,

@@ -23,7 +23,7 @@ use shoal_resp::{Args, Version};
 use shoal_script::{ParkedExecution, ScriptFlags, Scripts, sha1_hex};
 use shoal_slots::Instant;
 
-use crate::data_plane::base::Call;
+use crate::data_plane::base::{Call, ClientId};
 use crate::data_plane::clients::{Clients, Flags};
 use crate::data_plane::dataset::functions::Functions;
 use crate::messages::Ticket;
@@ -105,6 +105,7 @@ impl Default for Scripting {
 /// The status of the running script.
 #[derive(Debug)]
 pub(crate) struct Running {
+    client: ClientId,
     /// The script's SHA1 or the function's name. Empty during the script's first time slice, when
     /// no other client can query it.
     pub(crate) name: Vec<u8>,
@@ -142,6 +143,7 @@ pub(crate) struct ScriptStats {
 impl Running {
     fn new(call: &Call<'_>, caller: Flags) -> Self {
         Self {
+            client: call.client,
             name: Vec::new(),
             is_eval: !attributes(call.spec).contains(Attributes::RUNS_FUNCTION),
             command: Vec::new(),
@@ -188,6 +190,11 @@ impl Scripting {
 
     pub(crate) const fn is_running(&self) -> bool {
         self.running.is_some()
+    }
+
+    /// Returns whether a script of `client` is running, which is then the source of its commands.
+    pub(crate) fn is_running_for(&self, client: ClientId) -> bool {
+        (self.running.as_ref()).is_some_and(|running| running.client == client)
     }
 
     /// Checks whether the running script is waiting for the control plane or the driver to answer

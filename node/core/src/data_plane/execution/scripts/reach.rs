@@ -53,9 +53,17 @@ impl Reach {
         if let (true, [first, rest @ ..]) = (is_unsharded, keys)
             && let Some(other) = rest.iter().find(|it| Some(last.of_key(it)) != reach.slot)
         {
-            reach.leave_slot(plane, db, call.spec, &[first, other]);
+            reach.leave_slot(plane, db, call.spec.name, &[first, other]);
         }
         reach
+    }
+
+    /// Counts a script with the flag `no-cluster`, which a sharded database would refuse. `name` is
+    /// its SHA1, or the name of the function.
+    pub(super) fn note_no_cluster(&mut self, plane: &mut DataPlane, name: &[u8]) {
+        if self.is_unsharded && self.watches_slot && !plane.env.settings.has_sentinel_port {
+            self.leave_slot(plane, self.db, "flags=no-cluster", &[name]);
+        }
     }
 
     /// Checks a command that the script calls in `db`. `slot` is that of its keys, if it is known.
@@ -107,21 +115,27 @@ impl Reach {
         }
         let last = &mut plane.executor.scripts.last_slot;
         if covers_database {
-            self.leave_slot(plane, db, spec, &[]);
+            self.leave_slot(plane, db, spec.name, &[]);
         } else if let Some(key) = keys.find(|key| Some(last.of_key(key)) != self.slot) {
-            self.leave_slot(plane, db, spec, &[key]);
+            self.leave_slot(plane, db, spec.name, &[key]);
         } else if let Some(keys) = foreign_pattern(spec, args).filter(|_| self.is_unsharded) {
-            self.leave_slot(plane, db, spec, &keys);
+            self.leave_slot(plane, db, spec.name, &keys);
         }
     }
 
-    fn leave_slot(&mut self, plane: &mut DataPlane, db: usize, spec: &CommandSpec, keys: &[&[u8]]) {
+    fn leave_slot(
+        &mut self,
+        plane: &mut DataPlane,
+        db: usize,
+        cause: &'static str,
+        keys: &[&[u8]],
+    ) {
         self.watches_slot = false;
         let kind = match self.is_unsharded {
             true => Use::Script,
             false => Use::ColocatedScript,
         };
         let (stats, now) = (&mut plane.telemetry.sharding, plane.outbox.now.instant);
-        stats.count(now, (db, kind), spec.name, keys);
+        stats.count(now, (db, kind), cause, keys);
     }
 }
