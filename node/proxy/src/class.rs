@@ -114,7 +114,7 @@ impl Class {
             ("randomkey", _) => Self::Broadcast(Merge::RandomKey),
             ("flushall" | "flushdb", _) => Self::Broadcast(Merge::Write),
             ("info", _) => Self::Broadcast(Merge::Info),
-            ("config", "resetstat") => Self::Broadcast(Merge::Same),
+            ("config", "resetstat") => Self::Broadcast(Merge::ResetStats),
             ("function", "delete" | "flush" | "load" | "restore") => {
                 Self::Broadcast(Merge::Libraries)
             }

@@ -16,6 +16,7 @@ use crate::id::{ClientId, LinkId};
 use crate::link::{Lane, Links, Owner, Turns, UnansweredWrites};
 use crate::output::Outbox;
 use crate::scripts::Scripts;
+use crate::stats::Totals;
 use crate::{Config, Output, Stats};
 
 /// The time for which the first replies of a pipeline may wait for the others, so that the client
@@ -52,6 +53,10 @@ pub(crate) struct Context {
     pub(crate) scripts: Scripts,
     pub(crate) outbox: Outbox,
     stats: Stats,
+    /// The total of requests with an unknown name or a wrong number of arguments.
+    pub(crate) invalid_commands: u64,
+    /// The [totals](Self::totals) at the last `CONFIG RESETSTAT`.
+    pub(crate) totals_at_reset: Totals,
     /// The memory of all sessions.
     pub(crate) client_memory: usize,
     pub(crate) admission: Admission,
@@ -117,6 +122,8 @@ impl Context {
             scripts: Scripts::default(),
             outbox: Outbox::new(),
             stats: Stats::default(),
+            invalid_commands: 0,
+            totals_at_reset: Totals::default(),
             client_memory: 0,
             admission: Admission::default(),
             pressure: Pressure::None,
@@ -198,6 +205,15 @@ impl Context {
             memory: self.memory() as u64,
             memory_wanted: self.admission.memory_wanted(&self.config) as u64,
             ..self.stats
+        }
+    }
+
+    /// Returns the totals since the proxy was created.
+    pub(crate) const fn totals(&self) -> Totals {
+        Totals {
+            connections: self.stats.connections,
+            refused_connections: self.stats.refused_connections,
+            invalid_commands: self.invalid_commands,
         }
     }
 

@@ -56,3 +56,27 @@ impl Stats {
         .into_iter()
     }
 }
+
+/// The events that `INFO` merges into the nodes' figures, and that `CONFIG RESETSTAT` resets.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Totals {
+    pub(crate) connections: u64,
+    pub(crate) refused_connections: u64,
+    /// The requests with an unknown name or a wrong number of arguments.
+    pub(crate) invalid_commands: u64,
+}
+
+impl Totals {
+    /// Returns the number of connections that were not refused.
+    pub(crate) const fn admitted(self) -> u64 {
+        self.connections.saturating_sub(self.refused_connections)
+    }
+
+    pub(crate) const fn since(self, earlier: Self) -> Self {
+        Self {
+            connections: self.connections - earlier.connections,
+            refused_connections: self.refused_connections - earlier.refused_connections,
+            invalid_commands: self.invalid_commands - earlier.invalid_commands,
+        }
+    }
+}

@@ -97,9 +97,11 @@ pub(crate) fn finish(
                 frames.filter_map(|it| Some(String::from_utf8_lossy(it.as_bytes()?).into_owned()));
             let has_section = wire::with_args(original, includes_proxy_section) == Some(true);
             let nodes = has_section.then(|| cx.topology.describe_nodes());
-            let text = merge_info(&Vec::from_iter(texts), &cx.stats(), nodes);
+            let totals = cx.totals().since(cx.totals_at_reset);
+            let text = merge_info(&Vec::from_iter(texts), &cx.stats(), totals, nodes);
             reply = wire::reply(version, |out| out.verbatim(b"txt", text.as_bytes()));
         }
+        Merge::ResetStats => cx.totals_at_reset = cx.totals(),
         _ => {}
     }
     match map {

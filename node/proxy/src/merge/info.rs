@@ -3,18 +3,21 @@
 use core::fmt::Write;
 
 use crate::Stats;
+use crate::stats::Totals;
 
 /// Fields whose values describe the proxy.
-const FIXED: [(&str, &str); 5] = [
+const FIXED: [(&str, &str); 4] = [
     ("redis_mode", "standalone"),
     ("server_mode", "standalone"),
     ("cluster_enabled", "0"),
     ("role", "master"),
-    ("connected_slaves", "0"),
 ];
 
+/// The counts of replicas. Like `WAIT`, they report the minimum over the primaries.
+const MINIMIZED: [&str; 2] = ["connected_slaves", "min_slaves_good_slaves"];
+
 /// The sections whose numbers are added up. The other sections come from the first node, except for
-/// some fields of `Persistence`.
+/// some fields of `Persistence` and `Replication`.
 const SUMMED: [&str; 6] = [
     "Clients",
     "Memory",
@@ -53,16 +56,26 @@ struct Section<'a> {
     fields: Vec<(&'a str, String)>,
 }
 
-/// Merges the texts of the primaries. With a list of `nodes`, appends the proxy's own section.
-pub(crate) fn merge_info(texts: &[String], stats: &Stats, nodes: Option<String>) -> String {
+/// Merges the texts of the primaries with the proxy's `totals` since `CONFIG RESETSTAT`. With a list
+/// of `nodes`, appends the proxy's own section.
+pub(crate) fn merge_info(
+    texts: &[String],
+    stats: &Stats,
+    totals: Totals,
+    nodes: Option<String>,
+) -> String {
     let mut merged: Vec<Section<'_>> = Vec::new();
     for section in texts.iter().flat_map(|text| parse(text)) {
         match merged.iter_mut().find(|it| it.name == section.name) {
             Some(total) if SUMMED.contains(&total.name) => total.add(section),
             Some(total) if total.name == "Persistence" => total.add_persistence(section),
+            Some(total) if total.name == "Replication" => total.add_replication(section),
             Some(_) => {}
             None => merged.push(section),
         }
+    }
+    for section in &mut merged {
+        section.add_own(stats, totals);
     }
     let mut primaries = String::new();
     if let Some(nodes) = nodes {
@@ -75,7 +88,7 @@ pub(crate) fn merge_info(texts: &[String], stats: &Stats, nodes: Option<String>)
             fields: fields.chain([("proxy_nodes", nodes)]).collect(),
         });
     }
-    let texts = merged.iter().map(|section| section.render(stats));
+    let texts = merged.iter().map(Section::render);
     Vec::from_iter(texts).join("\r\n") + &primaries
 }
 
@@ -136,7 +149,42 @@ impl Section<'_> {
         }
     }
 
-    fn render(&self, stats: &Stats) -> String {
+    /// Adopts another primary's counts of replicas if they are lower.
+    fn add_replication(&mut self, other: Self) {
+        for (name, value) in other.fields {
+            if MINIMIZED.contains(&name)
+                && let Some((_, least)) = self.fields.iter_mut().find(|field| field.0 == name)
+                && value.parse::<u64>().ok() < least.parse().ok()
+            {
+                *least = value;
+            }
+        }
+    }
+
+    /// Accounts for the connections and errors that only the proxy has seen.
+    fn add_own(&mut self, stats: &Stats, totals: Totals) {
+        for (name, value) in &mut self.fields {
+            let plus = |count: u64| add_numbers(name, value, &count.to_string());
+            *value = match *name {
+                // The nodes count links, which stand for the same clients.
+                "connected_clients" => stats.clients.to_string(),
+                "total_connections_received" => totals.admitted().to_string(),
+                // A Shoal node omits the refusals of its own proxy from the reply to any proxy.
+                "rejected_connections" => plus(totals.refused_connections),
+                "total_error_replies" => plus(totals.invalid_commands),
+                _ => continue,
+            };
+        }
+        if self.name == "Errorstats" && totals.invalid_commands > 0 {
+            let count = format!("count={}", totals.invalid_commands);
+            self.add(Self {
+                name: self.name,
+                fields: vec![("errorstat_ERR", count)],
+            });
+        }
+    }
+
+    fn render(&self) -> String {
         let mut text = format!("# {}\r\n", self.name);
         for (name, value) in &self.fields {
             let bytes = name.strip_suffix("_human").and_then(|plain| {
@@ -146,7 +194,6 @@ impl Section<'_> {
             let value = match FIXED.iter().find(|it| it.0 == *name) {
                 _ if is_replica(name) => continue,
                 Some((_, fixed)) => (*fixed).to_owned(),
-                None if *name == "connected_clients" => stats.clients.to_string(),
                 None => bytes.map_or_else(|| value.clone(), human_size),
             };
             let _ = write!(text, "{name}:{value}\r\n");
@@ -200,7 +247,12 @@ mod tests {
             )
         };
         assert_eq!(
-            merge_info(&[node(1), node(2)], &Stats::default(), None),
+            merge_info(
+                &[node(1), node(2)],
+                &Stats::default(),
+                Totals::default(),
+                None
+            ),
             "# Server\r\nredis_mode:standalone\r\ntcp_port:7001\r\n\r\n# Memory\r\nused_memory:2048\r\n\
              used_memory_human:2.00K\r\n\r\n# Replication\r\n\r\n# Keyspace\r\ndb0:keys=4,avg_ttl=5\r\n\
              db1:keys=1,avg_ttl=0\r\ndb2:keys=1,avg_ttl=0\r\n"
@@ -211,7 +263,12 @@ mod tests {
     fn proxy_section_lists_each_primary_with_its_replicas() {
         let nodes = ["a\r\nslave0:ip=r,offset=7", "b"]
             .map(|rest| format!("# Replication\r\nrole:master\r\nmaster_replid:{rest}\r\n"));
-        let merged = merge_info(&nodes, &Stats::default(), Some(String::new()));
+        let merged = merge_info(
+            &nodes,
+            &Stats::default(),
+            Totals::default(),
+            Some(String::new()),
+        );
         assert!(merged.ends_with(
             "proxy_primary0:role=master,master_replid=a\r\nproxy_primary0_slave0:ip=r,offset=7\r\n\
              proxy_primary1:role=master,master_replid=b\r\n"
@@ -223,7 +280,7 @@ mod tests {
         let nodes = ["", ",subexpiry=2", "", ",subexpiry=3"]
             .map(|item| format!("# Keyspace\r\ndb0:keys=5{item}\r\n"));
         assert_eq!(
-            merge_info(&nodes, &Stats::default(), None),
+            merge_info(&nodes, &Stats::default(), Totals::default(), None),
             "# Keyspace\r\ndb0:keys=20,subexpiry=5\r\n"
         );
     }
@@ -237,7 +294,7 @@ mod tests {
             )
         };
         let nodes = [node(1, 0, "ok"), node(2, 1, "err"), node(4, 0, "ok")];
-        let merged = merge_info(&nodes, &Stats::default(), None);
+        let merged = merge_info(&nodes, &Stats::default(), Totals::default(), None);
         assert_eq!(merged, node(7, 1, "err"));
     }
 }

@@ -24,8 +24,8 @@ pub(crate) enum Merge {
     Write,
     /// Like `Write`, for function libraries.
     Libraries,
-    /// A command that can be repeated, with the same reply from every primary.
-    Same,
+    /// `CONFIG RESETSTAT`, with the same reply from every primary.
+    ResetStats,
     Info,
     Kill,
     ScriptExists,

@@ -199,6 +199,7 @@ impl Session {
 
     /// Answers a request with a wrong name or number of arguments.
     fn reject(&mut self, cx: &mut Context, error: &CommandError) -> Next {
+        cx.invalid_commands += 1;
         let reply = self.exchange.encode(|out| error.write(out));
         if let CommandError::WrongArity { name: "exec" } = error {
             return self.transactions.abort(cx, &mut self.exchange, &reply);

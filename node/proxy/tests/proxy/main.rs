@@ -9,6 +9,7 @@ mod departures;
 mod gaps;
 mod harness;
 mod holding;
+mod info;
 mod limits;
 mod links;
 mod logins;

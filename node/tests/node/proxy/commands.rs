@@ -117,8 +117,9 @@ fn transactions_need_one_slot(proxied: &Proxied) {
             ("WATCH a", "OK"),
             ("MULTI", "OK"),
             ("INCR a", "QUEUED"),
+            ("SELECT 0", "QUEUED"),
             ("MSET {a}1 1 {a}2 2", "QUEUED"),
-            ("EXEC", "1 OK"),
+            ("EXEC", "1 OK OK"),
             ("MULTI", "OK"),
             ("INCR a", "QUEUED"),
             ("INCR b", "-CROSSSLOT"),
@@ -307,6 +308,7 @@ fn info_describes_one_server(proxied: &Proxied) {
     for part in [
         "redis_mode:standalone",
         "role:master",
+        "connected_slaves:1",
         "cluster_enabled:0",
         "db0:keys=3,",
         "# Proxy",
