@@ -36,6 +36,8 @@ impl ProxyPort {
 
     pub(crate) fn share_memory(&self, _: &mut shoal_core::DataPlane) {}
 
+    pub(crate) fn count_connections(&self, _: &Data) {}
+
     pub(crate) async fn rebind(&self, _: &Config) -> io::Result<()> {
         Ok(())
     }

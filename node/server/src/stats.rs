@@ -54,6 +54,7 @@ impl Sampler {
         if !is_due(BUSY_INTERVAL) {
             return;
         }
+        data.io.proxy.count_connections(data);
         let is_active = data.io.notifier.take_active();
         if is_due(INTERVAL) || (is_active && data.plane.lock().wants_memory_stats()) {
             data.refresh_memory(&self.probe);

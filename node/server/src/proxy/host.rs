@@ -72,21 +72,11 @@ pub(super) async fn accept(data: Rc<Data>, mut links: mpsc::Receiver<Pipe>) {
     let mut number = 0;
     while let Some(link) = links.recv().await {
         number += 1;
-        let mut peer = peer_info(number);
+        let mut peer = PeerInfo::of_own_proxy(number);
         // Redirections must name the ports to which the proxy connects.
         peer.tls = listeners::prefers_tls(data.plane.lock().config());
         if let Some((client, link)) = clients::admit(&data, Box::new(link), peer) {
             data.io.connections.borrow_mut().add(client, link);
         }
-    }
-}
-
-/// Describes a connection of the proxy for `CLIENT LIST`. Number 0 carries the topology queries.
-pub(super) fn peer_info(number: u64) -> PeerInfo {
-    PeerInfo {
-        addr: format!("proxy:{number}"),
-        local_addr: "proxy:0".into(),
-        unix: true,
-        ..PeerInfo::default()
     }
 }

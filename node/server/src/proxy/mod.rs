@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use shoal_config::{Config, options};
-use shoal_core::DataPlane;
+use shoal_core::{DataPlane, PeerInfo};
 use shoal_platform::error_text;
 use shoal_proxy_server::{Address, Catalog, Handle, LogLevel, Options, Server};
 use shoal_slots::ClusterView;
@@ -34,6 +34,8 @@ pub(crate) struct ProxyPort {
     /// The proxy's new links to this node, until the node accepts clients.
     links: Cell<Option<mpsc::Receiver<Pipe>>>,
     stats: ProxyStats,
+    /// The figures of the running proxy that the data plane has counted.
+    counted: Cell<Connections>,
     /// The last view that the proxy was notified of.
     view: Cell<Weak<ClusterView>>,
     /// The last limits from [`DataPlane::share_memory_with_proxy`] that the proxy has received.
@@ -44,6 +46,14 @@ pub(crate) struct ProxyPort {
     tls: Tls,
 }
 
+/// The current clients of a proxy, and its totals of admitted and refused connections.
+#[derive(Clone, Copy, Default, Eq, PartialEq)]
+struct Connections {
+    clients: u64,
+    admitted: u64,
+    refused: u64,
+}
+
 impl ProxyPort {
     pub(crate) fn new(catalog: Catalog, connector: Connector, tls: Tls) -> Self {
         Self {
@@ -51,6 +61,7 @@ impl ProxyPort {
             host: OnceCell::new(),
             links: Cell::default(),
             stats: ProxyStats::default(),
+            counted: Cell::default(),
             view: Cell::default(),
             memory_limits: Cell::new([usize::MAX; 3]),
             catalog,
@@ -134,6 +145,25 @@ impl ProxyPort {
         if changes.any(|(new, old)| new.abs_diff(old) > new / 16) {
             self.memory_limits.set(new);
             self.configure(plane.config());
+        }
+    }
+
+    /// Counts the proxy's clients and refusals in the node's figures.
+    pub(crate) fn count_connections(&self, data: &Data) {
+        let stats = self.running.borrow().as_ref().map(Handle::stats);
+        let current = stats.map_or_else(Connections::default, |stats| Connections {
+            clients: stats.clients,
+            admitted: stats.connections.saturating_sub(stats.refused_connections),
+            refused: stats.refused_connections,
+        });
+        let counted = self.counted.replace(current);
+        if current != counted {
+            // The totals start from 0 after the proxy has stopped.
+            data.plane.lock().count_proxy_connections(
+                current.clients,
+                current.admitted.saturating_sub(counted.admitted),
+                current.refused.saturating_sub(counted.refused),
+            );
         }
     }
 
@@ -241,7 +271,8 @@ fn own_host(config: &Config) -> String {
 }
 
 async fn connect_local(connector: Connector) -> io::Result<tokio::io::DuplexStream> {
-    let peer = host::peer_info(0);
+    // The links for clients have the numbers from 1.
+    let peer = PeerInfo::of_own_proxy(0);
     let stream = connector.open(peer, DataPlane::connect_internal).await;
     stream.map_err(io::Error::other)
 }

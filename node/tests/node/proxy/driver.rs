@@ -207,6 +207,44 @@ fn metrics_of_a_node_and_of_a_process_count_the_clients() {
 }
 
 #[test]
+fn node_counts_the_clients_and_refusals_of_its_proxy_once() {
+    let metrics = free_port();
+    let (node, port) = lone_node(&[&format!("metrics-port {metrics}"), "maxclients 20"]);
+    let mut admin = node.client();
+    admin.ok(&["CONFIG", "RESETSTAT"]);
+    let mut clients = Vec::from_iter((0..20).map(|_| connect(port)));
+    for client in &mut clients {
+        client.ok(&["SET", "key", "value"]);
+    }
+    // Each of these clients gets a link of its own.
+    for client in &mut clients[..5] {
+        client.ok(&["WATCH", "key"]);
+    }
+    for _ in 0..3 {
+        assert_contains!(text_of(&connect(port).receive()), "max number of clients");
+    }
+    admin.wait_for_text(&["INFO", "stats"], "rejected_connections:3\r");
+    admin.wait_for_text(&["INFO", "clients"], "connected_clients:21\r");
+    assert_eq!(admin.info_number("total_connections_received"), 20);
+    assert_eq!(clients[0].info_number("rejected_connections"), 3);
+    assert_eq!(clients[0].info_number("connected_clients"), 20);
+    wait_for("the limit in the metrics", || {
+        let page = scrape(metrics);
+        let series = "shoal_limit_acting_seconds{limit=\"maxclients\"} ";
+        let seconds = page.lines().find_map(|line| line.strip_prefix(series));
+        seconds.is_some_and(|seconds| seconds.parse::<f64>().unwrap() > 0.0)
+    });
+    assert_contains!(scrape(metrics), "\nredis_rejected_connections_total 3\n");
+    let (_, report) = run_shoal(&["doctor", &node.address()]);
+    assert_contains!(report, "connected clients (maxclients is 20)");
+
+    admin.ok(&["CONFIG", "RESETSTAT"]);
+    drop(clients);
+    admin.wait_for_text(&["INFO", "clients"], "connected_clients:1\r");
+    assert_eq!(admin.info_number("rejected_connections"), 0);
+}
+
+#[test]
 fn process_without_a_cluster_is_alive_but_not_ready() {
     let metrics = free_port();
     let nowhere = free_port().to_string();

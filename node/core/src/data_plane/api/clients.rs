@@ -147,7 +147,7 @@ impl DataPlane {
             self.telemetry.stats.connections_rejected += 1;
             return Err(Rejected::because(error));
         }
-        self.telemetry.stats.connections_received += 1;
+        self.telemetry.stats.connections_received += u64::from(!peer.is_own_proxy());
         let client = self.clients.connect(peer, user, now);
         self.clients.set_flag(client, flags, true);
         Ok(client)

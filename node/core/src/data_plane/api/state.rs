@@ -185,6 +185,15 @@ impl DataPlane {
         Some([share, max, on_demand].map(|it| it.max(MIN)))
     }
 
+    /// Sets the number of `clients` of the node's proxy, and adds the connections that it has
+    /// `admitted` and `refused` since the previous call.
+    #[doc(hidden)]
+    pub const fn count_proxy_connections(&mut self, clients: u64, admitted: u64, refused: u64) {
+        self.telemetry.proxy_clients = clients as usize;
+        self.telemetry.stats.connections_received += admitted;
+        self.telemetry.stats.rejected_by_proxy += refused;
+    }
+
     /// Sets the process information that `INFO` reports.
     pub fn set_process_info(&mut self, info: ProcessInfo) {
         self.persistence.aof.set_pid(info.pid);

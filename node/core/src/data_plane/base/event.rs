@@ -47,7 +47,27 @@ pub struct PeerInfo {
     pub outside: bool,
 }
 
+/// The local address of the in-memory connections from the node's own proxy.
+const OWN_PROXY: &str = "proxy:0";
+
 impl PeerInfo {
+    /// Describes the in-memory connection with this `number` from the node's own proxy.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_own_proxy(number: u64) -> Self {
+        Self {
+            addr: format!("proxy:{number}"),
+            local_addr: OWN_PROXY.into(),
+            unix: true,
+            ..Self::default()
+        }
+    }
+
+    /// Returns whether this is a link of the node's own proxy, whose clients count in its place.
+    pub(crate) fn is_own_proxy(&self) -> bool {
+        self.local_addr == OWN_PROXY
+    }
+
     /// Returns whether the peer is local, for protected mode and `enable-debug-command local`.
     #[must_use]
     pub fn is_local(&self) -> bool {

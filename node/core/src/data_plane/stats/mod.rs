@@ -26,6 +26,8 @@ pub(crate) struct Telemetry {
     pub(crate) hot_keys: HotKeys,
     pub(crate) limits: Limits,
     pub(crate) sharding: ShardingStats,
+    /// The current number of clients of the node's own proxy.
+    pub(crate) proxy_clients: usize,
 }
 
 impl Telemetry {
@@ -37,6 +39,7 @@ impl Telemetry {
             hot_keys: HotKeys::new(HotKeyOptions::of(config), now),
             limits: Limits::default(),
             sharding: ShardingStats::new(now),
+            proxy_clients: 0,
         }
     }
 
@@ -78,6 +81,8 @@ impl Telemetry {
 pub(crate) struct Stats {
     pub(crate) connections_received: u64,
     pub(crate) connections_rejected: u64,
+    /// The connections that the node's own proxy has refused.
+    pub(crate) rejected_by_proxy: u64,
     pub(crate) commands: u64,
     /// The number of commands that blocked their client before completing, as `BLPOP` can. These
     /// are also included in `commands`.

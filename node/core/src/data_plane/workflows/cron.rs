@@ -202,7 +202,9 @@ fn check_cow_buffer(plane: &mut DataPlane) {
 
 /// Records the limits that act for as long as a state lasts.
 fn note_limits(plane: &mut DataPlane) {
-    let is_full = plane.clients.len() >= plane.env.settings.clients_max;
+    // The limit applies to the node and its proxy separately.
+    let clients = plane.clients.len().max(plane.telemetry.proxy_clients);
+    let is_full = clients >= plane.env.settings.clients_max;
     let failure = plane
         .replication
         .upstream

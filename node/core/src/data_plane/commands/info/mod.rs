@@ -51,7 +51,7 @@ static SECTIONS: &[Section] = &[
     ("Clients", Group::Default, |plane, _| server::clients(plane)),
     ("Memory", Group::Default, |plane, _| memory::memory(plane)),
     ("Persistence", Group::Default, |plane, _| persistence::persistence(plane)),
-    ("Stats", Group::Default, |plane, _| stats::stats(plane)),
+    ("Stats", Group::Default, |plane, caller| stats::stats(plane, caller.flags)),
     ("Replication", Group::Default, |plane, caller| replication::replication(plane, caller.flags)),
     ("CPU", Group::Default, |plane, _| server::cpu(&plane.env.process, &plane.telemetry.timing)),
     ("Modules", Group::Default, |plane, _| server::modules(plane.keyspace.extensions())),

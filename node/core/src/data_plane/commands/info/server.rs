@@ -81,6 +81,8 @@ pub(super) fn clients(plane: &DataPlane) -> Lines {
     let upstream = plane.replication.upstream.as_ref();
     let primary = usize::from(upstream.is_some_and(|primary| primary.is_up()));
     let replicas = plane.replication.primary.count_attached();
+    let is_client = |session: &&Session| !session.info.peer.is_own_proxy();
+    let clients = plane.clients.iter().filter(is_client).count() + plane.telemetry.proxy_clients;
     let subscribes = |session: &&Session| session.flags.contains(Flags::SUBSCRIBED);
     let watches = |session: &&Session| {
         session
@@ -89,7 +91,7 @@ pub(super) fn clients(plane: &DataPlane) -> Lines {
             .is_some_and(|it| it.watched() > 0)
     };
     let mut lines = lines! {
-        "connected_clients": (plane.clients.len() + primary).saturating_sub(replicas),
+        "connected_clients": (clients + primary).saturating_sub(replicas),
         // This is an estimate: one inbound and one outbound cluster bus link for each other known
         // node.
         "cluster_connections": 2 * plane.env.view.nodes().len().saturating_sub(1),

@@ -4,12 +4,17 @@ use shoal_config::info_fields::{EVICTED_RECENTLY, LIMITS_ACTING_MS};
 
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Lines, Settings, lines};
-use crate::data_plane::clients::Clients;
 use crate::data_plane::clients::pubsub::Topic;
+use crate::data_plane::clients::{Clients, Flags};
 use crate::data_plane::stats::timing::{Timing, percentiles};
 
-pub(super) fn stats(plane: &DataPlane) -> Lines {
+pub(super) fn stats(plane: &DataPlane, caller: Flags) -> Lines {
     let stats = &plane.telemetry.stats;
+    let mut rejected = stats.connections_rejected + plane.clients.closes.by_maxclients;
+    // A proxy adds its own refusals to the reply, and may be the one of this node.
+    if !caller.contains(Flags::PROXIED) {
+        rejected += stats.rejected_by_proxy;
+    }
     let rates = &stats.rates;
     let keys = plane.keyspace.stats();
     let defrag = plane.keyspace.defrag_stats();
@@ -25,7 +30,7 @@ pub(super) fn stats(plane: &DataPlane) -> Lines {
         "instantaneous_output_kbps": format!("{:.2}", rates.output.kilobytes()),
         "instantaneous_input_repl_kbps": format!("{:.2}", rates.repl_input.kilobytes()),
         "instantaneous_output_repl_kbps": format!("{:.2}", rates.repl_output.kilobytes()),
-        "rejected_connections": stats.connections_rejected + plane.clients.closes.by_maxclients,
+        "rejected_connections": rejected,
         "sync_full": stats.sync_full,
         "sync_partial_ok": stats.sync_partial_ok,
         "sync_partial_err": stats.sync_partial_err,
