@@ -8,6 +8,8 @@ extern crate std;
 mod arguments;
 mod attributes;
 mod catalog;
+#[doc(hidden)]
+pub mod clients;
 mod command;
 mod compat;
 mod const_str;

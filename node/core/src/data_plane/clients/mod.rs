@@ -10,7 +10,6 @@ pub(crate) mod blocking;
 mod buffers;
 mod departure;
 pub(crate) mod eviction;
-pub(crate) mod filter;
 mod leaving_keys;
 pub(crate) mod line;
 mod lock_tokens;
@@ -54,7 +53,6 @@ use super::base::{
 };
 use blocked::Waiting;
 use buffers::Buffers;
-use line::client_line;
 use management::Management;
 use memory::ClientMemory;
 use pending::Pending;
@@ -262,7 +260,7 @@ impl Clients {
     ) -> String {
         let session = self.get(client);
         session.map_or_else(String::new, |session| {
-            client_line(session, now, request_len)
+            line::describe(session, now, request_len).to_string()
         })
     }
 

@@ -1,12 +1,13 @@
 //! `CLIENT` subcommands for names, identity and reply modes.
 
+use shoal_acl::NodeLogin;
 use shoal_keyspace::command::CommandSpec;
+use shoal_keyspace::shoal_commands::clients::ClientFilter;
 
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, Flow, Outcome, Reply, SYNTAX, Settings, encoded_len, is_word};
 use crate::data_plane::clients::acl::Access;
-use crate::data_plane::clients::filter::ClientFilter;
-use crate::data_plane::clients::line::client_line;
+use crate::data_plane::clients::line::describe;
 use crate::data_plane::clients::{Clients, Flags};
 use crate::data_plane::dataset::evict::OUT_OF_MEMORY;
 use crate::data_plane::replication::primary_link::PrimaryLink;
@@ -39,7 +40,7 @@ pub(crate) struct ListContext<'a> {
 pub(crate) fn list(cx: ListContext<'_>, call: &Call<'_>) -> Outcome {
     let caller = cx.clients.flags_of(call.client);
     let access = access_of(caller, cx.sentinel.as_deref(), cx.access);
-    let filter = ClientFilter::parse(call, access.users(), cx.settings.databases)?;
+    let filter = parse_filter(call, access, cx.settings)?;
     // On a replica, the connection to the primary is listed as a client while it is up.
     let link = cx.upstream.as_deref().filter(|link| link.is_up());
     let mut primary = link.and_then(PrimaryLink::session);
@@ -50,13 +51,24 @@ pub(crate) fn list(cx: ListContext<'_>, call: &Call<'_>) -> Outcome {
     let sessions = primary.iter().chain(cx.clients.iter());
     for session in sessions.filter(|it| access.may_manage(it)) {
         let is_caller = session.id == call.client;
-        if filter.includes(session, call.now.instant) && !(is_caller && filter.skips_me(false)) {
-            let running = if is_caller { encoded_len(call.args) } else { 0 };
-            text.push_str(&client_line(session, call.now.instant, running));
-            text.push('\n');
+        let running = if is_caller { encoded_len(call.args) } else { 0 };
+        let info = describe(session, call.now.instant, running);
+        if filter.includes(&info, is_caller) {
+            text.extend([&info.to_string(), "\n"]);
         }
     }
     Ok(Reply::Text(text))
+}
+
+/// Parses the arguments of `CLIENT KILL` or `CLIENT LIST`, or returns the error reply.
+pub(super) fn parse_filter(
+    call: &Call<'_>,
+    access: &Access,
+    settings: &Settings,
+) -> Result<ClientFilter, String> {
+    let is_user =
+        |name: &[u8]| name == NodeLogin::USER.as_bytes() || access.users().get(name).is_some();
+    ClientFilter::parse(call.args, settings.databases, is_user)
 }
 
 /// Handles `CLIENT SETNAME name`.

@@ -2,12 +2,14 @@
 
 use core::time::Duration;
 
+use shoal_keyspace::shoal_commands::clients::ClientFilter;
 use shoal_slots::Instant;
 
+use super::client::parse_filter;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, NOT_AN_INTEGER, Outcome, Reply};
 use crate::data_plane::clients::Flags;
-use crate::data_plane::clients::filter::ClientFilter;
+use crate::data_plane::clients::line::describe;
 use crate::data_plane::clients::pause::{Pause, PauseKind};
 use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::sentinel::access_of;
@@ -16,22 +18,16 @@ use crate::data_plane::workflows::{close_primary_link, pause_changed};
 
 /// `CLIENT KILL addr` and `CLIENT KILL filter value ...`.
 pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
-    let (old_form, now) = (call.args.len() == 3, call.now.instant);
+    let now = call.now.instant;
     let caller = plane.clients.flags_of(call.client);
     let access = access_of(caller, plane.sentinel.as_deref(), &plane.registry.access);
-    let filter = if old_form {
-        ClientFilter::of_address(call.arg(2).unwrap_or_default())
-    } else {
-        ClientFilter::parse(call, access.users(), plane.env.settings.databases)?
-    };
-    let spare_me = filter.skips_me(!old_form);
+    let filter = parse_filter(call, access, &plane.env.settings)?;
     let victims: Vec<_> = plane
         .clients
         .iter()
-        .filter(|session| access.may_manage(session))
-        .filter(|session| filter.includes(session, now) && !session.is_closing())
+        .filter(|session| access.may_manage(session) && !session.is_closing())
+        .filter(|session| filter.includes(&describe(session, now, 0), session.id == call.client))
         .map(|session| session.id)
-        .filter(|id| !(spare_me && *id == call.client))
         .collect();
     for id in victims.iter().filter(|id| **id != call.client) {
         plane.clients.close_now(*id, &mut plane.outbox);
@@ -51,8 +47,8 @@ pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         }
     }
     let reply = match victims.len() + usize::from(primary) {
-        0 if old_form => return Err("ERR No such client".into()),
-        _ if old_form => Reply::Ok,
+        0 if filter.is_old_form() => return Err("ERR No such client".into()),
+        _ if filter.is_old_form() => Reply::Ok,
         count => Reply::count(count),
     };
     if victims.contains(&call.client) {
@@ -71,7 +67,7 @@ fn includes_primary(filter: &ClientFilter, primary: &PrimaryLink, now: Instant) 
     if filter.has_address(&address) {
         session.info.peer.addr = address;
     }
-    filter.includes(&session, now)
+    filter.includes(&describe(&session, now, 0), false)
 }
 
 /// `CLIENT PAUSE timeout [WRITE|ALL]`.

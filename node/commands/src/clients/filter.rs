@@ -1,14 +1,16 @@
 //! The filters of `CLIENT LIST` and `CLIENT KILL`, in the syntax of Valkey 9.
 
+use alloc::borrow::ToOwned;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
 use core::mem::discriminant;
 
-use shoal_acl::{NodeLogin, Users};
-use shoal_slots::Instant;
+use shoal_resp::{Args, canonical_integer};
 
-use super::line::{ClientType, flag_letters};
-use super::{Flags, Session};
-use crate::data_plane::base::{Call, SYNTAX, is_word};
+use super::{ClientFlags, ClientInfo};
 
+const SYNTAX: &str = "ERR syntax error";
 /// The valid client flag letters, in Shoal or in Valkey.
 const FLAGS: &str = "ABEIMNOPRSTUbcdeirtux";
 /// The valid `CLIENT CAPA` letters: `r` for `redirect`.
@@ -16,9 +18,10 @@ const CAPABILITIES: &str = "r";
 
 /// The filter of a `CLIENT LIST` or `CLIENT KILL`. A client must match all of its conditions.
 #[derive(Debug, Default)]
-pub(crate) struct ClientFilter {
+pub struct ClientFilter {
     conditions: Vec<Condition>,
-    skip_me: Option<bool>,
+    skips_caller: bool,
+    is_old_form: bool,
 }
 
 #[derive(Debug)]
@@ -51,50 +54,89 @@ enum Attribute {
     User(Vec<u8>),
 }
 
+/// The client types that `CLIENT LIST TYPE` and `CLIENT KILL TYPE` distinguish.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+enum ClientType {
+    Normal,
+    Primary,
+    Replica,
+    PubSub,
+}
+
+impl ClientType {
+    fn parse(word: &[u8]) -> Option<Self> {
+        let word = word.to_ascii_lowercase();
+        match word.as_slice() {
+            b"normal" => Some(Self::Normal),
+            b"slave" | b"replica" => Some(Self::Replica),
+            b"pubsub" => Some(Self::PubSub),
+            b"master" | b"primary" => Some(Self::Primary),
+            _ => None,
+        }
+    }
+
+    const fn of(flags: ClientFlags) -> Self {
+        if flags.contains(ClientFlags::PRIMARY) {
+            Self::Primary
+        } else if flags.contains(ClientFlags::REPLICA) {
+            Self::Replica
+        } else if flags.contains(ClientFlags::SUBSCRIBED) {
+            Self::PubSub
+        } else {
+            Self::Normal
+        }
+    }
+}
+
 impl Attribute {
-    fn matches(&self, session: &Session, now: Instant) -> bool {
-        let info = &session.info;
+    fn matches(&self, client: &ClientInfo<'_>) -> bool {
         // A client without a name never matches, even if the filter asks for the empty string.
         let has_name = |name: &[u8], wanted: &[u8]| !name.is_empty() && name == wanted;
         match self {
-            Self::Address(address) => *address == info.peer.addr,
-            Self::Age(seconds) => now.since(info.created).as_secs() >= *seconds,
-            Self::Capabilities(letters) => {
-                letters.is_empty() || session.flags.contains(Flags::CAPA_REDIRECT)
-            }
-            Self::Db(db) => session.db == *db,
+            Self::Address(address) => *address == client.addr,
+            Self::Age(seconds) => client.age_seconds >= *seconds,
+            Self::Capabilities(letters) => letters.is_empty() || client.follows_redirects,
+            Self::Db(db) => client.db == *db,
             Self::Flags(letters) => {
-                let has = flag_letters(session);
+                let has = client.flags.letters();
                 letters.chars().all(|letter| has.contains(letter))
             }
-            Self::Ids(ids) => ids.contains(&session.number),
-            Self::Idle(seconds) => now.since(session.last_active).as_secs() >= *seconds,
-            Self::Ip(ip) => ip == info.peer.ip(),
-            Self::LibName(name) => has_name(&info.lib_name, name),
-            Self::LibVersion(version) => has_name(&info.lib_version, version),
-            Self::LocalAddress(address) => *address == info.peer.local_addr,
-            Self::Name(name) => has_name(&info.name, name),
-            Self::Type(kind) => ClientType::of(session) == *kind,
-            Self::User(name) => name == session.user.name(),
+            Self::Ids(ids) => ids.contains(&client.id),
+            Self::Idle(seconds) => client.idle_seconds >= *seconds,
+            Self::Ip(ip) => ip == without_port(&client.addr),
+            Self::LibName(name) => has_name(client.lib_name, name),
+            Self::LibVersion(version) => has_name(client.lib_version, version),
+            Self::LocalAddress(address) => *address == client.local_addr,
+            Self::Name(name) => has_name(client.name, name),
+            Self::Type(kind) => ClientType::of(client.flags) == *kind,
+            Self::User(name) => name == client.user,
         }
     }
 }
 
 impl ClientFilter {
-    /// Returns the filter for the legacy form `CLIENT KILL address`.
-    pub(crate) fn of_address(address: &[u8]) -> Self {
+    /// Parses a whole `CLIENT KILL` or `CLIENT LIST` command.
+    ///
+    /// # Errors
+    /// Returns the text of the error reply for invalid syntax, for a database that is not below
+    /// `databases`, and for a name that `is_user` rejects.
+    pub fn parse(
+        args: Args<'_>,
+        databases: usize,
+        is_user: impl Fn(&[u8]) -> bool,
+    ) -> Result<Self, String> {
         let mut filter = Self::default();
-        let address = String::from_utf8_lossy(address).into_owned();
-        filter.add(Attribute::Address(address), false);
-        filter
-    }
-
-    /// Parses the arguments of `CLIENT KILL` or `CLIENT LIST`, or returns the error reply.
-    pub(crate) fn parse(call: &Call<'_>, users: &Users, databases: usize) -> Result<Self, String> {
-        let mut filter = Self::default();
+        let kills = args.get(1).is_some_and(|word| is_word(word, "kill"));
+        if let Some(address) = args.get(2).filter(|_| kills && args.len() == 3) {
+            let address = String::from_utf8_lossy(address).into_owned();
+            filter.add(Attribute::Address(address), false);
+            filter.is_old_form = true;
+            return Ok(filter);
+        }
+        filter.skips_caller = kills;
         let mut next = 2;
-        while let Some(word) = call.arg(next) {
-            let value = call.arg(next + 1).ok_or(SYNTAX)?;
+        while let Some(word) = args.get(next) {
+            let value = args.get(next + 1).ok_or(SYNTAX)?;
             let text = || String::from_utf8_lossy(value).into_owned();
             let word = word.to_ascii_lowercase();
             let (name, negated) = match word.strip_prefix(b"not-") {
@@ -107,22 +149,22 @@ impl ClientFilter {
                 (b"capa", _) => {
                     Attribute::Capabilities(letters("capa", text(), CAPABILITIES, negated)?)
                 }
-                (b"db", _) => Attribute::Db(db(call.arg_i64(next - 1), databases, negated)?),
+                (b"db", _) => Attribute::Db(db(canonical_integer(value), databases, negated)?),
                 (b"flags", _) => Attribute::Flags(letters("flags", text(), FLAGS, negated)?),
                 (b"id", _) => {
-                    let ids = ids(call, next - 1)?;
+                    let ids = ids(args, next - 1, kills)?;
                     next += ids.len() - 1;
                     Attribute::Ids(ids)
                 }
-                (b"idle", false) => Attribute::Idle(seconds("idle", call.arg_i64(next - 1))?),
+                (b"idle", false) => Attribute::Idle(seconds("idle", canonical_integer(value))?),
                 (b"ip", _) => Attribute::Ip(text()),
                 (b"laddr", _) => Attribute::LocalAddress(text()),
                 (b"lib-name", _) => Attribute::LibName(value.to_vec()),
                 (b"lib-ver", _) => Attribute::LibVersion(value.to_vec()),
-                (b"maxage", false) => Attribute::Age(seconds("maxage", call.arg_i64(next - 1))?),
+                (b"maxage", false) => Attribute::Age(seconds("maxage", canonical_integer(value))?),
                 (b"name", _) => Attribute::Name(value.to_vec()),
                 (b"skipme", false) if is_word(value, "yes") || is_word(value, "no") => {
-                    filter.skip_me = Some(is_word(value, "yes"));
+                    filter.skips_caller = is_word(value, "yes");
                     continue;
                 }
                 (b"type", _) => {
@@ -130,13 +172,8 @@ impl ClientFilter {
                     let unknown = || format!("ERR Unknown client type '{}'", text());
                     Attribute::Type(kind.ok_or_else(unknown)?)
                 }
-                (b"user", _) if value == NodeLogin::USER.as_bytes() => {
-                    Attribute::User(value.to_vec())
-                }
-                (b"user", _) => {
-                    let user = users.get(value).map(|user| user.name().to_vec());
-                    Attribute::User(user.ok_or_else(|| format!("ERR No such user '{}'", text()))?)
-                }
+                (b"user", _) if is_user(value) => Attribute::User(value.to_vec()),
+                (b"user", _) => return Err(format!("ERR No such user '{}'", text())),
                 _ => return Err(SYNTAX.to_owned()),
             };
             filter.add(attribute, negated);
@@ -156,18 +193,23 @@ impl ClientFilter {
         }
     }
 
-    /// Returns whether the calling client is excluded, or `default` if `SKIPME` was not given.
-    pub(crate) fn skips_me(&self, default: bool) -> bool {
-        self.skip_me.unwrap_or(default)
+    /// Returns whether the command is `CLIENT KILL address`, which has other replies.
+    #[must_use]
+    pub const fn is_old_form(&self) -> bool {
+        self.is_old_form
     }
 
-    pub(crate) fn includes(&self, session: &Session, now: Instant) -> bool {
-        let mut conditions = self.conditions.iter();
-        conditions.all(|condition| condition.attribute.matches(session, now) != condition.negated)
+    /// Returns whether the filter selects `client`. `is_caller` is whether it has sent the command.
+    #[must_use]
+    pub fn includes(&self, client: &ClientInfo<'_>, is_caller: bool) -> bool {
+        let holds =
+            |condition: &Condition| condition.attribute.matches(client) != condition.negated;
+        !(is_caller && self.skips_caller) && self.conditions.iter().all(holds)
     }
 
     /// Returns whether the filter has a condition on this peer address.
-    pub(crate) fn has_address(&self, wanted: &str) -> bool {
+    #[must_use]
+    pub fn has_address(&self, wanted: &str) -> bool {
         let mut conditions = self.conditions.iter();
         conditions
             .any(|it| matches!(&it.attribute, Attribute::Address(address) if address == wanted))
@@ -175,14 +217,14 @@ impl ClientFilter {
 }
 
 /// Parses one or more client IDs, starting at argument `first`.
-fn ids(call: &Call<'_>, first: usize) -> Result<Vec<u64>, String> {
-    let numbers = (first..).map_while(|at| call.arg_i64(at));
+fn ids(args: Args<'_>, first: usize, kills: bool) -> Result<Vec<u64>, String> {
+    let numbers = (first..).map_while(|at| canonical_integer(args.get(at)?));
     let ids = numbers.map(|number| u64::try_from(number).ok().filter(|id| *id > 0));
     match ids.collect::<Option<Vec<u64>>>() {
         Some(ids) if !ids.is_empty() => Ok(ids),
         // For a non-numeric ID in `CLIENT LIST`, use the error text of Redis. Valkey replies
         // "syntax error" instead.
-        Some(_) if call.arg_is(1, "list") => Err("ERR Invalid client ID".to_owned()),
+        Some(_) if !kills => Err("ERR Invalid client ID".to_owned()),
         _ => Err("ERR client-id should be greater than 0".to_owned()),
     }
 }
@@ -212,4 +254,13 @@ fn letters(name: &str, letters: String, known: &str, negated: bool) -> Result<St
         "the provided filter".to_owned()
     };
     Err(format!("ERR Unknown {name} found in {location}: {letters}"))
+}
+
+fn is_word(arg: &[u8], word: &str) -> bool {
+    arg.eq_ignore_ascii_case(word.as_bytes())
+}
+
+fn without_port(address: &str) -> &str {
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    host.trim_start_matches('[').trim_end_matches(']')
 }
