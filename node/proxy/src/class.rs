@@ -34,7 +34,7 @@ pub(crate) enum Class {
     Quit,
     /// Is answered by the proxy, after a node has checked the permission.
     Connection,
-    /// Like `Connection`, but concerns all clients of the proxy.
+    /// Like `Connection`, but needs the table of all clients.
     Clients,
     /// Like `Any`, but also checks the links that deliver pushes.
     Ping,
@@ -135,9 +135,9 @@ impl Class {
             ("hello", _) => Self::Hello,
             ("reset", _) => Self::Reset,
             ("quit", _) => Self::Quit,
-            ("client", "capa" | "getname" | "id" | "info" | "reply" | "setinfo" | "setname")
+            ("client", "capa" | "getname" | "id" | "reply" | "setinfo" | "setname")
             | ("role", _) => Self::Connection,
-            ("client", "kill" | "list") => Self::Clients,
+            ("client", "info" | "kill" | "list") => Self::Clients,
             ("ping", _) => Self::Ping,
             ("client", "tracking") => Self::Tracking,
             ("client", "caching") => Self::Caching,

@@ -3,12 +3,12 @@
 use core::net::SocketAddr;
 use core::time::Duration;
 
+use shoal_commands::clients::ClientInfo;
 use shoal_resp::{Limits, Progress, RequestError, RequestParser, write_args};
 use shoal_slots::Instant;
 
 use crate::buffer::Buffer;
 use crate::commands::Access;
-use crate::commands::clients::Fields;
 use crate::config::ALLOWANCE_MAX;
 use crate::context::{Context, Pressure};
 use crate::exchange::Abort;
@@ -444,8 +444,13 @@ impl Client {
         self.input.len() >= ALLOWANCE_MAX && !has_room
     }
 
-    pub(crate) fn describe(&self, cx: &Context) -> Fields {
-        self.session.describe(cx, self.used_at)
+    pub(crate) fn describe(&self, cx: &Context) -> ClientInfo<'_> {
+        let mut info = self.session.describe(cx);
+        info.idle_seconds = cx.now.since(self.used_at).as_secs();
+        info.input_len = self.input.len();
+        info.input_free = self.input.capacity() - self.input.len();
+        info.memory = self.accounted;
+        info
     }
 
     /// Closes the client at once.

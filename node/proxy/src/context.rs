@@ -94,7 +94,7 @@ pub(crate) enum Pressure {
 
 /// Work that concerns other sessions than the one that asks for it.
 pub(crate) enum Errand {
-    /// Answer this client's `CLIENT LIST` or `CLIENT KILL`.
+    /// Answer this client's `CLIENT INFO`, `CLIENT LIST` or `CLIENT KILL`.
     Query(ClientId),
     /// Close this shared link, unless a client still waits for it.
     Abandon(LinkId),

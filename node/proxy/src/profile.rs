@@ -3,6 +3,8 @@
 use sha2::{Digest, Sha256};
 use shoal_resp::Version;
 
+use crate::wire;
+
 /// The commands that make up a profile, in the order in which a link sends them.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Setting {
@@ -72,6 +74,11 @@ impl Profile {
                 .to_vec(),
         );
         true
+    }
+
+    /// Returns whether the last command of `setting` ends with `ON`.
+    pub(crate) fn is_on(&self, setting: Setting) -> bool {
+        wire::is_word(wire::bulks(&self.commands[setting as usize]).last(), "ON")
     }
 
     pub(crate) fn login(&self) -> &[u8] {

@@ -1,6 +1,7 @@
 //! The reads and writes of one connection.
 
 use std::io;
+use std::net::SocketAddr;
 use std::os::fd::AsFd;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
@@ -30,18 +31,28 @@ pub(crate) enum Stream {
 impl Stream {
     /// Registers the socket with the current runtime. After an error, the stream is unchanged.
     pub(crate) fn register(&mut self) -> io::Result<()> {
-        let socket = match self {
-            Self::Connecting(_) | Self::Pipe(_) => return Ok(()),
-            Self::Tcp(socket) => socket,
+        if let Some(socket) = self.tcp_mut() {
+            *socket = TcpStream::from_std(socket.as_fd().try_clone_to_owned()?.into())?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn local_address(&mut self) -> Option<SocketAddr> {
+        self.tcp_mut()?.local_addr().ok()
+    }
+
+    /// Returns the socket, also if TLS runs over it.
+    fn tcp_mut(&mut self) -> Option<&mut TcpStream> {
+        match self {
+            Self::Connecting(_) | Self::Pipe(_) => None,
+            Self::Tcp(socket) => Some(socket),
             #[cfg(feature = "tls")]
-            Self::Tls(stream) => match stream {
+            Self::Tls(stream) => Some(match stream {
                 tls::Stream::Plain(socket) => socket,
                 tls::Stream::Client(stream) => stream.get_mut().0,
                 tls::Stream::Server(stream) => stream.get_mut().0,
-            },
-        };
-        *socket = TcpStream::from_std(socket.as_fd().try_clone_to_owned()?.into())?;
-        Ok(())
+            }),
+        }
     }
 
     pub(crate) fn transport(&mut self) -> Option<Pin<&mut dyn Transport>> {

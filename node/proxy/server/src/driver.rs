@@ -202,8 +202,12 @@ impl Driver {
     fn accept(&mut self, cx: &mut Context<'_>, now: Instant) {
         for _ in 0..ACCEPTS_MAX {
             match self.listeners.poll_accept(cx, &self.options) {
-                Poll::Ready(Accepted::Client(stream, peer)) => {
-                    self.connections.add(self.proxy.accept(now, peer), stream);
+                Poll::Ready(Accepted::Client(mut stream, peer)) => {
+                    let id = self.proxy.accept(now, peer);
+                    if let Some(address) = stream.local_address() {
+                        self.proxy.set_local_address(id, address);
+                    }
+                    self.connections.add(id, stream);
                 }
                 #[cfg(feature = "tls")]
                 Poll::Ready(Accepted::FailedHandshake(error, peer)) => {

@@ -8,7 +8,6 @@ use shoal_commands::Command;
 use shoal_resp::{Args, Frame, Version, canonical_integer, encode};
 use shoal_slots::Instant;
 
-use super::clients::Fields;
 use super::{Finish, Next, answer, refuse};
 use crate::Output;
 use crate::class::Class;
@@ -42,12 +41,25 @@ pub(crate) struct Connection {
     /// The reply to `CLIENT ID`.
     pub(crate) number: u64,
     pub(crate) peer: SocketAddr,
+    /// The address to which the client has connected, if the driver has reported it.
+    pub(crate) local: Option<SocketAddr>,
     pub(crate) connected_at: Instant,
     /// The value of each [`Label`].
     pub(crate) labels: [Vec<u8>; 3],
     pub(crate) user: Vec<u8>,
     pub(crate) access: Access,
     pub(crate) last_command: Option<&'static Command>,
+    /// Whether the client has sent `CLIENT CAPA redirect`.
+    pub(crate) follows_redirects: bool,
+    pub(crate) traffic: Traffic,
+}
+
+/// The totals of a client.
+#[derive(Default)]
+pub(crate) struct Traffic {
+    pub(crate) bytes_received: u64,
+    pub(crate) bytes_sent: u64,
+    pub(crate) commands: u64,
 }
 
 /// A text with which a client describes itself.
@@ -87,9 +99,12 @@ impl Connection {
         Self {
             number: cx.id_base + cx.counters().connections,
             peer,
+            local: None,
             connected_at: cx.now,
             labels: Default::default(),
             last_command: None,
+            follows_redirects: false,
+            traffic: Traffic::default(),
             user: DEFAULT_USER.into(),
             access: if is_trusted {
                 Access::Unknown
@@ -344,13 +359,16 @@ impl Connection {
     }
 
     /// Handles a command whose reply the proxy knows. A node still checks the permission.
-    pub(crate) fn describe(&self, exchange: &mut Exchange, request: Request<'_>) -> Next {
+    pub(crate) fn describe(&mut self, exchange: &mut Exchange, request: Request<'_>) -> Next {
         let (version, mut bytes) = (exchange.router.version(), request.bytes.to_vec());
         let own_name = &self.labels[Label::Name as usize];
         let finish = match request.command.name {
             // A capability would change how the node treats a shared link.
-            "client|capa" => return answer(exchange, wire::OK),
-            "client|info" => Finish::ClientInfo,
+            "client|capa" => {
+                let mut capabilities = request.args.iter().skip(2);
+                self.follows_redirects |= capabilities.any(|word| is_word(Some(word), "REDIRECT"));
+                return answer(exchange, wire::OK);
+            }
             "client|reply" => {
                 let modes = [
                     ("ON", Replies::On),
@@ -396,19 +414,6 @@ impl Connection {
             exchange.replies = mode;
         }
         Next::conclude(exchange, wire::OK)
-    }
-
-    /// Replies with a node's line about the link, in which `own` replaces the link's fields.
-    pub(crate) fn finish_client_info(exchange: &mut Exchange, own: &Fields) -> Next {
-        let frame = wire::decode(&exchange.job.parts[0].reply).unwrap_or(Frame::Null);
-        let line = String::from_utf8_lossy(frame.as_bytes().unwrap_or_default());
-        let fields = line.trim_end().split(' ').map(|field| {
-            let own = own.iter().find(|it| field.split('=').next() == Some(it.0));
-            own.map_or(field.to_owned(), |(name, value)| format!("{name}={value}"))
-        });
-        let line = Vec::from_iter(fields).join(" ") + "\n";
-        let reply = exchange.encode(|out| out.verbatim(b"txt", line.as_bytes()));
-        Next::conclude(exchange, &reply)
     }
 }
 

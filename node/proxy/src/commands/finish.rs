@@ -48,11 +48,10 @@ impl Next {
 pub(crate) enum Finish {
     /// Replies with these bytes, unless the only part has failed.
     Replace(Vec<u8>),
-    ClientInfo,
     /// Contains the field of `CLIENT LIST` to set, and its value.
     Label(Label, Vec<u8>),
     Replies(Replies),
-    /// Lets the proxy execute `CLIENT LIST` or `CLIENT KILL`.
+    /// Lets the proxy execute `CLIENT INFO`, `CLIENT LIST` or `CLIENT KILL`.
     Clients,
     /// Contains the reply for a RESP2 subscriber.
     Ping(Option<Vec<u8>>),

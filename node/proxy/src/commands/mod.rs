@@ -19,7 +19,7 @@ mod tracking;
 mod transaction;
 pub(crate) mod wait;
 
-pub(crate) use connection::{Access, Connection};
+pub(crate) use connection::{Access, Connection, Traffic};
 use finish::replan;
 pub(crate) use finish::{Finish, Next, TOO_LARGE};
 pub(crate) use pubsub::Subscriptions;

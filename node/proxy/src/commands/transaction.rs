@@ -1,6 +1,8 @@
 //! `MULTI` and `WATCH`. The proxy queues a transaction, and sends it as one part, or as a
 //! [`Batch`].
 
+use std::collections::BTreeSet;
+
 use shoal_commands::{Attributes, CommandFlags};
 use shoal_resp::canonical_integer;
 use shoal_slots::Slot;
@@ -85,6 +87,12 @@ impl Transactions {
     /// Returns the number of queued commands, if a transaction is open.
     pub(crate) fn queued(&self) -> Option<usize> {
         Some(self.open.as_ref()?.whole.queued)
+    }
+
+    /// Returns the number of distinct keys that the client watches.
+    pub(crate) fn watched_keys(&self) -> usize {
+        let requests = self.watch.iter().flat_map(|watch| &watch.requests);
+        BTreeSet::from_iter(requests.flat_map(|request| wire::bulks(request).skip(1))).len()
     }
 
     /// Returns the bytes of the queued commands.

@@ -117,6 +117,13 @@ impl Proxy {
         id
     }
 
+    /// Sets the address to which a client has connected, for `laddr` in `CLIENT LIST` and its filter.
+    pub fn set_local_address(&mut self, id: ConnectionId, address: SocketAddr) {
+        if let Some(client) = self.clients.table.get_mut(id).filter(|_| id.is_client()) {
+            client.session.set_local_address(address);
+        }
+    }
+
     /// Returns whether [`read_limit`](Self::read_limit) limits the reads of any connection.
     #[inline]
     #[must_use]
@@ -157,6 +164,7 @@ impl Proxy {
         match id.kind() {
             Kind::Client => {
                 if let Some(client) = self.clients.touch(id) {
+                    client.session.traffic().bytes_received += bytes.len() as u64;
                     client.handle_input(cx, bytes);
                 }
             }
@@ -223,6 +231,7 @@ impl Proxy {
         match id.kind() {
             Kind::Client => {
                 if let Some(client) = self.clients.touch(id) {
+                    client.session.traffic().bytes_sent += count as u64;
                     client.consume_output(cx, count);
                     self.run_clients();
                 }

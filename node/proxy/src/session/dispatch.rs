@@ -58,6 +58,7 @@ impl Session {
         let is_planned = !matches!(next, Next::Later);
         self.follow(next);
         cx.counters().commands += u64::from(is_planned);
+        self.connection.traffic.commands += u64::from(is_planned);
         is_planned
     }
 
@@ -210,7 +211,6 @@ impl Session {
 
     /// Runs the next step of the job's command, whose parts are all done.
     pub(super) fn finish(&mut self, cx: &mut Context, finish: Finish) -> Next {
-        let own = matches!(finish, Finish::ClientInfo).then(|| self.describe(cx, cx.now));
         let Self {
             exchange,
             connection,
@@ -234,7 +234,6 @@ impl Session {
             .is_some_and(|it| wire::is_error(&it.reply));
         let next = match finish {
             Finish::Replace(_)
-            | Finish::ClientInfo
             | Finish::Label(..)
             | Finish::Replies(_)
             | Finish::Clients
@@ -246,9 +245,6 @@ impl Session {
             }
             Finish::Replace(reply) | Finish::Ping(Some(reply)) => Next::conclude(exchange, &reply),
             Finish::Ping(None) => Next::forward(exchange, 0),
-            Finish::ClientInfo => {
-                Connection::finish_client_info(exchange, &own.unwrap_or_default())
-            }
             Finish::Label(label, value) => {
                 connection.labels[label as usize] = value;
                 Next::conclude(exchange, wire::OK)

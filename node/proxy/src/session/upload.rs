@@ -202,6 +202,7 @@ impl Upload {
                 .continue_upload(cx, &mut session.exchange, request)
         {
             cx.counters().commands += 1;
+            session.traffic().commands += 1;
             (self.rest, self.is_in_transaction) = (rest, session.transactions.is_open());
             let link = cx
                 .links

@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
 
 mod broadcasts;
+mod clients;
 mod departures;
 mod gaps;
 mod harness;

@@ -291,6 +291,35 @@ fn client_commands_apply_to_the_clients_of_the_proxy() {
 }
 
 #[test]
+fn client_commands_have_the_fields_and_filter_errors_of_a_node() {
+    let (node, port) = lone_node(&[]);
+    let (mut direct, mut proxied, mut other) = (node.client(), connect(port), connect(port));
+    let names = |line: String| {
+        let fields = line.split(' ').filter_map(|field| field.split_once('='));
+        Vec::from_iter(fields.map(|(name, _)| name.to_owned()))
+    };
+    let expected = names(direct.text(&words("CLIENT INFO")));
+    let list = format!("CLIENT LIST ID {}", other.text(&words("CLIENT ID")));
+    for command in ["CLIENT INFO", &list] {
+        let line = proxied.text(&words(command));
+        assert_contains!(line, &format!(" laddr=127.0.0.1:{port} "));
+        assert_eq!(names(line), expected);
+    }
+    for filter in ["ID 0", "ID x", "MAXAGE 0", "FLAGS ?", "TYPE x", "x y"] {
+        for subcommand in ["LIST", "KILL"] {
+            let command = format!("CLIENT {subcommand} {filter}");
+            assert_eq!(
+                proxied.text(&words(&command)),
+                direct.text(&words(&command))
+            );
+        }
+    }
+    let kill = format!("CLIENT KILL LADDR 127.0.0.1:{port}");
+    check(&mut proxied, &[(&kill, "1")]);
+    expect_closed(&mut other);
+}
+
+#[test]
 #[ignore = "slow"]
 fn command_for_a_hung_primary_fails_once_that_is_flagged() {
     let lines = [
