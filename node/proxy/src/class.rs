@@ -20,6 +20,8 @@ pub(crate) enum Class {
     Blocking,
     /// Like `Keyed`, but never goes to a replica, whose statistics of a key lack the primary's reads.
     Object,
+    /// Like `Keyed`, but its reply precedes the client's own copy of the message.
+    Publish,
     /// Changes nothing, and any primary can answer it.
     Any,
     /// Goes to several nodes.
@@ -107,7 +109,7 @@ impl Class {
             | ("script", "debug") => Self::Refused,
 
             ("del" | "exists" | "mget" | "mset" | "touch" | "unlink", _) => Self::Split,
-            ("publish", _) => Self::Keyed,
+            ("publish" | "spublish", _) => Self::Publish,
             ("scan", _) => Self::Scan,
             ("dbsize", _) => Self::Broadcast(Merge::Count),
             ("keys", _) => Self::Broadcast(Merge::Keys),

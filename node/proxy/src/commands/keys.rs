@@ -113,6 +113,8 @@ pub(crate) fn plan(cx: &mut Context, exchange: &mut Exchange, request: Request<'
         traits |= Traits::DIVISIBLE;
     } else if request.class == Class::Object {
         traits -= Traits::STALE;
+    } else if request.class == Class::Publish {
+        traits |= Traits::PUBLISH;
     } else if request.class == Class::Blocking
         && let Some(blocking) = Blocking::of(request, cx.now)
     {

@@ -270,7 +270,7 @@ impl Subscriptions {
             let channel = if kind == Kind::Pattern { next() } else { name };
             if self.is_source(cx, &exchange.job, id, kind, [name, channel]) {
                 let is_resp2 = exchange.router.version() == Version::Resp2;
-                exchange.deliver_push(id, [if is_resp2 { b"*" } else { b">" }, &push[1..]]);
+                exchange.deliver_message(id, [if is_resp2 { b"*" } else { b">" }, &push[1..]]);
             }
             return Ok(());
         }

@@ -190,6 +190,7 @@ impl Transactions {
             | Class::Script
             | Class::Blocking
             | Class::Object
+            | Class::Publish
             | Class::Unwatch => false,
             Class::Any | Class::Ping if !request.command.flags.contains(CommandFlags::NO_MULTI) => {
                 false

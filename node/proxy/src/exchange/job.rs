@@ -78,6 +78,8 @@ bitflags! {
         const MUST_SPLIT = 1 << 18;
         /// The request is [passed on as it arrives](crate::session::upload), and so only once.
         const UPLOAD = 1 << 19;
+        /// The request publishes a message, which the client may receive on another link.
+        const PUBLISH = 1 << 20;
     }
 }
 

@@ -232,6 +232,25 @@ impl Exchange {
         }
     }
 
+    /// Like [`Self::deliver_push`], but a message also follows the replies to the client's own
+    /// `PUBLISH` commands in flight, of which it may be the result.
+    pub(crate) fn deliver_message(&mut self, link: LinkId, pieces: [&[u8]; 2]) {
+        let job = self.suspended.as_deref_mut().unwrap_or(&mut self.job);
+        // A part that must be sent again may still hold earlier messages.
+        let precedes = |part: &&mut Part| {
+            let holds_pushes =
+                || (part.extra.as_ref()).is_some_and(|extra| !extra.pushes.is_empty());
+            part.is(Traits::PUBLISH) && (part.state != State::Unsent || holds_pushes())
+        };
+        let Some(part) = job.parts[job.head..].iter_mut().rfind(precedes) else {
+            return self.deliver_push(link, pieces);
+        };
+        for piece in pieces {
+            part.extra().pushes.extend_from_slice(piece);
+            job.buffered += piece.len();
+        }
+    }
+
     /// Delivers a push after the replies that have arrived before it on `link`.
     pub(crate) fn deliver_push(&mut self, link: LinkId, pieces: [&[u8]; 2]) {
         let job = &mut self.job;

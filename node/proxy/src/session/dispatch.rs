@@ -150,9 +150,12 @@ impl Session {
                 }
                 ping::plan(cx, exchange, request, subscriptions.is_some())
             }
-            Class::Keyed | Class::Split | Class::Script | Class::Blocking | Class::Object => {
-                keys::plan(cx, exchange, request)
-            }
+            Class::Keyed
+            | Class::Split
+            | Class::Script
+            | Class::Blocking
+            | Class::Object
+            | Class::Publish => keys::plan(cx, exchange, request),
             Class::Any | Class::Ping => {
                 let traits = Traits::REPEATABLE | Traits::WIDE;
                 exchange.job.push(request.bytes, Target::Any, traits);

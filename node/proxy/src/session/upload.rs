@@ -246,7 +246,7 @@ fn can_begin(cx: &Context, session: &Session, stub: Request<'_>) -> bool {
     let needs_keys =
         session.exchange.router.database_slot(cx).is_none() || session.exchange.trail.is_some();
     match stub.class {
-        Class::Keyed | Class::Script | Class::Object => !needs_keys || has_keys,
+        Class::Keyed | Class::Script | Class::Object | Class::Publish => !needs_keys || has_keys,
         Class::Split => !needs_keys,
         _ => false,
     }

@@ -166,3 +166,41 @@ fn unconfirmed_shard_channel_takes_messages_only_from_the_node_that_was_asked() 
         assert_eq!(net.wait(client, 0), "[ssubscribe b 1]");
     });
 }
+
+#[test]
+fn own_message_follows_the_reply_to_publish() {
+    on_both(|mut net| {
+        let client = resp3_client(&mut net, "SUBSCRIBE news", "[subscribe news 1]");
+        assert_eq!(net.call(client, "PUBLISH other 0"), "0");
+        net.cluster.nodes[0].state = State::Frozen;
+        assert_eq!(net.call(client, "PUBLISH news 1"), "");
+        for message in ["1", "2"] {
+            (net.link(|it| it.is_subscribed)).push(&["message", "news", message]);
+        }
+        assert_eq!(net.wait(client, 0), "");
+        net.cluster.nodes[0].state = State::Up;
+        assert_eq!(net.wait(client, 0), "1; [message news 1]; [message news 2]");
+    });
+}
+
+#[test]
+fn messages_stay_in_order_while_a_publish_is_held() {
+    on_both(|mut net| {
+        let client = resp3_client(&mut net, "SUBSCRIBE news", "[subscribe news 1]");
+        assert_eq!(net.call(client, "PUBLISH other 0"), "0");
+        net.cluster.nodes[0].always("PUBLISH", Fault::reject("LOADING now"));
+        net.cluster.nodes[0].state = State::Frozen;
+        net.call(client, "PUBLISH other 0");
+        (net.link(|it| it.is_subscribed)).push(&["message", "news", "1"]);
+        net.settle();
+        net.cluster.nodes[0].state = State::Up;
+        net.settle();
+        (net.link(|it| it.is_subscribed)).push(&["message", "news", "2"]);
+        net.settle();
+        net.cluster.nodes[0].faults.clear();
+        net.advance(500);
+        let mut received = net.take_replies(client);
+        received.retain(|it| it != "0");
+        assert_eq!(received, ["[message news 1]", "[message news 2]"]);
+    });
+}
