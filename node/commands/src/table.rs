@@ -1341,8 +1341,8 @@ macro_rules! full_table {
         group: Connection, since: "2.9.50", cost: "O(1)", flags: "admin noscript loading stale", added: "6.2.0 mode",
         history: &[("6.2.0", "Added `WRITE` and `ALL`.")],
     }
-    /// Marks a proxy's connection, or probes for BUSY, OOM or a pause. Shoal only.
-    client Proxy "CLIENT PROXY mode=(PRIVATE | SHARED | PROBE | PAUSED)" => client::proxy {
+    /// Marks a proxy's connection, reports the node's state, or ends a wait. Shoal only.
+    client Proxy "CLIENT PROXY mode=(PRIVATE | SHARED | PROBE | PAUSED | SLOTS | ID | UNBLOCK client-id)" => proxy::command {
         group: Connection, since: "9.0.0", cost: "O(1)", flags: "noscript loading stale no_auth allow_busy",
     } with NOT_QUEUED | QUICK | ALLOW_PAUSED
     /// Turns replies to this connection on or off, or skips the next reply.
@@ -1525,7 +1525,7 @@ macro_rules! full_table {
     /// Returns the ID of this node.
     cluster Myid "CLUSTER MYID" => cluster::ask_control(ClusterRequest::MyId) {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "loading stale",
-    } with DENY_REPLAYED_SCRIPT
+    } with INTERNAL_QUERY | DENY_REPLAYED_SCRIPT
     /// Returns the ID of this node's shard.
     cluster Myshardid "CLUSTER MYSHARDID" => cluster::ask_control(ClusterRequest::MyShardId) {
         group: Cluster, since: "7.2.0", cost: "O(1)", flags: "loading stale", tips: &["nondeterministic_output"],

@@ -94,8 +94,8 @@ impl DataPlane {
     ///
     /// The client's monitoring queries ignore `rename-command`, pauses and running scripts. They
     /// are not counted as commands or errors. These queries are `PING`, `INFO`, `CLUSTER INFO`,
-    /// `CONFIG GET`, reads of the slow log and latency data, and the proxy's `CLUSTER SHARDS` and
-    /// `CLIENT ORDERED`.
+    /// `CONFIG GET`, reads of the slow log and latency data, and the proxy's `CLUSTER SHARDS`,
+    /// `CLUSTER MYID` and `CLIENT ORDERED`.
     ///
     /// # Errors
     /// Returns [`Rejected`] if protected mode forbids the peer.

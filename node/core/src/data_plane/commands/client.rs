@@ -9,7 +9,6 @@ use crate::data_plane::base::{Call, Flow, Outcome, Reply, SYNTAX, Settings, enco
 use crate::data_plane::clients::acl::Access;
 use crate::data_plane::clients::line::describe;
 use crate::data_plane::clients::{Clients, Flags};
-use crate::data_plane::dataset::evict::OUT_OF_MEMORY;
 use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::sentinel::{Sentinel, access_of};
 
@@ -155,25 +154,6 @@ pub(crate) fn ordered(clients: &mut Clients, call: &Call<'_>) -> Outcome {
         clients.end_transaction(call.client);
     }
     Ok(Reply::count(u64::from(has_stopped)))
-}
-
-/// `CLIENT PROXY PRIVATE|SHARED|PROBE|PAUSED`.
-pub(crate) fn proxy(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
-    let clients = &mut plane.clients;
-    let caller = clients.flags_of(call.client);
-    if call.arg_is(2, "PROBE") && !caller.contains(Flags::UNAUTHENTICATED) {
-        let (script, evictor) = (plane.executor.scripts.slow_script(), &plane.dataset.evictor);
-        let full = (evictor.is_over() && evictor.has_failed).then_some(OUT_OF_MEMORY);
-        let error = script.map(|it| it.busy_text()).or(full);
-        return Ok(error.map_or(Reply::Ok, |it| Reply::Simple(it.into())));
-    }
-    if call.arg_is(2, "PAUSED") && !caller.contains(Flags::UNAUTHENTICATED) {
-        return Ok(Reply::count(u64::from(plane.pause.is_deliberate())));
-    }
-    let is_shared = call.arg_choice(2, &[("PRIVATE", false), ("SHARED", true)]);
-    clients.set_flag(call.client, Flags::SHARED, is_shared.ok_or(SYNTAX)?);
-    clients.set_flag(call.client, Flags::PROXIED, true);
-    Ok(Reply::Ok)
 }
 
 /// `CLIENT SYNC-REPLICATION ON|OFF`.

@@ -23,6 +23,7 @@ pub(crate) mod migrate;
 mod mode;
 pub(crate) mod module;
 mod persistence;
+mod proxy;
 pub(crate) mod pubsub;
 mod registrations;
 pub(crate) mod replication;

@@ -56,6 +56,7 @@ mod overload;
 mod pipeline;
 mod pool;
 mod propagation;
+mod proxy_links;
 mod pubsub;
 mod pubsub_self_delivery;
 mod rdb_version_check;

@@ -117,6 +117,11 @@ impl SyncReplication {
         }
     }
 
+    /// Accounts for a command whose reply shows only that this node is still the primary.
+    pub(crate) fn note_keyless_read(&mut self) {
+        self.note_read(Extent::NoKey);
+    }
+
     #[inline]
     fn note_read(&mut self, extent: Extent<'_>) {
         let is_confirmed =

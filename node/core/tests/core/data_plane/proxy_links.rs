@@ -1,0 +1,44 @@
+//! The requests of `CLIENT PROXY` that end a wait, or confirm the node's slots.
+
+use crate::support::{Rig, half_a_cluster};
+
+#[test]
+fn unblock_ends_only_a_wait_on_a_private_link_of_the_same_user() {
+    let (mut rig, [link, direct, helper]) = Rig::cluster(half_a_cluster(), "").with_clients();
+    for command in [
+        "ACL SETUSER app on >secret ~* +blpop",
+        "ACL SETUSER other on >secret",
+        "CONFIG SET requirepass secret",
+    ] {
+        rig.expect(helper, command, "+OK\r\n");
+    }
+    let stranger = rig.client();
+    for client in [link, direct, helper] {
+        rig.expect(client, "AUTH app secret", "+OK\r\n");
+    }
+    rig.expect(link, "CLIENT PROXY PRIVATE", "+OK\r\n");
+    let [of_link, of_direct] = [link, direct].map(|client| {
+        let id = rig.ask(client, "CLIENT PROXY ID");
+        rig.block(client, "BLPOP bar 0");
+        format!("CLIENT PROXY UNBLOCK {}", id[1..].trim_end())
+    });
+    rig.expect_prefix(stranger, &of_link, "-ERR syntax error");
+    rig.expect(stranger, "AUTH other secret", "+OK\r\n");
+    rig.expect(stranger, &of_link, ":0\r\n");
+    rig.expect(helper, &of_direct, ":0\r\n");
+    rig.expect_output(link, "");
+
+    rig.expect(helper, &of_link, ":1\r\n");
+    rig.expect_output(link, "*-1\r\n");
+    rig.expect(helper, &of_link, ":0\r\n");
+}
+
+#[test]
+fn slots_are_confirmed_only_while_the_cluster_is_up() {
+    let view = half_a_cluster();
+    let slots = format!(":{}\r\n", view.my_slots().len());
+    for (view, reply) in [(view.to_down(), "-CLUSTERDOWN"), (view, &slots)] {
+        let (mut rig, [link]) = Rig::cluster(view, "").with_clients();
+        rig.expect_prefix(link, "CLIENT PROXY SLOTS", reply);
+    }
+}
