@@ -39,6 +39,7 @@ pub(crate) struct Client {
     upload: Option<Box<Upload>>,
     pub(crate) intake: Intake,
     pub(crate) session: Session,
+    pub(crate) accepted_at: Instant,
     /// The last time at which the client has sent or read something, or has begun a job.
     used_at: Instant,
     /// Set once the client's input has ended. Its remaining commands are dropped at this time.
@@ -73,6 +74,7 @@ impl Client {
             session: Session::new(cx, id, peer),
             upload: None,
             intake: Intake::default(),
+            accepted_at: cx.now,
             used_at: cx.now,
             leaves_at: None,
             lingers_until: None,
@@ -233,6 +235,9 @@ impl Client {
             }
         }
         self.check_departure(cx);
+        if self.session.exchange.is_last_job(cx) && self.session.is_blocking() {
+            self.session.exchange.unblock(cx);
+        }
         if !self.session.is_open() {
             self.input = Buffer::default();
         }
@@ -282,7 +287,7 @@ impl Client {
         if self.is_disconnected {
             self.session.exchange.output = Buffer::default();
         }
-        if cx.is_shutting_down {
+        if self.session.exchange.is_last_job(cx) {
             self.session.end(cx);
             return false;
         }
@@ -315,16 +320,14 @@ impl Client {
         has_work
     }
 
-    /// Ends the session if nobody would learn the result of its job. The client may already have
-    /// sent the commands again on another connection.
+    /// Ends the session if its job should not continue. A client that has left would not learn the
+    /// result, and may already have sent the commands again on another connection.
     #[inline]
     fn check_departure(&mut self, cx: &mut Context) {
         let leaves_at = self.leaves_at;
         let has_given_up =
             |at| self.is_overdue(cx, at) || self.session.is_blocking() || self.session.is_held();
-        if leaves_at.is_some_and(has_given_up)
-            || (cx.is_shutting_down && self.session.is_blocking())
-        {
+        if leaves_at.is_some_and(has_given_up) || self.session.waits_in_vain() {
             self.session.end(cx);
         }
     }

@@ -4,6 +4,7 @@ use core::fmt;
 use core::ops::Range;
 use core::time::Duration;
 
+use shoal_acl::NodeLogin;
 use shoal_acl::audit::Selection;
 use shoal_commands::Catalog;
 use shoal_slots::Address;
@@ -19,13 +20,17 @@ pub(crate) const ALLOWANCE_MAX: usize = 64 << 10;
 pub struct Config {
     /// The nodes to ask for the topology first.
     pub seeds: Vec<Address>,
-    /// Whether the proxy runs inside the first seed. If so, it asks only that node for the
-    /// topology, through [`Output::ConnectLocal`](crate::Output::ConnectLocal).
+    /// Whether the proxy runs inside the first seed. If so, it asks that node for the topology,
+    /// through [`Output::ConnectLocal`](crate::Output::ConnectLocal), and the others only while that
+    /// node is silent or cut off.
     pub is_inside_node: bool,
     /// The user for topology queries. Clients' commands never run as this user.
     pub topology_user: Option<Vec<u8>>,
     /// The password for topology queries.
     pub topology_password: Option<Vec<u8>>,
+    /// The node login of a managed cluster, which replaces the user and the password for topology
+    /// queries.
+    pub topology_login: Option<NodeLogin>,
     /// Whether the driver connects to the nodes with TLS, and therefore needs their TLS ports.
     pub tls: bool,
     /// The availability zone whose replicas serve the clients that have sent `READONLY`. Without a
@@ -33,6 +38,10 @@ pub struct Config {
     pub zone: Option<String>,
     /// The time for which a command may wait for a failover or a migration. Default: 30 seconds.
     pub hold_timeout: Duration,
+    /// The cluster's `cluster-node-timeout`, or more. The proxy closes its clients once it has been
+    /// cut off from the cluster for this time, or once their primary has not answered for twice this
+    /// time without being flagged as failed. Default: 15 seconds.
+    pub node_timeout: Duration,
     /// The commands of a client that execute in the order sent.
     pub order: Order,
     /// The limit in bytes for all buffers and cached scripts. A request, a transaction or a merged
@@ -96,9 +105,11 @@ impl Config {
             is_inside_node: false,
             topology_user: None,
             topology_password: None,
+            topology_login: None,
             tls: false,
             zone: None,
             hold_timeout: Duration::from_secs(30),
+            node_timeout: Duration::from_secs(15),
             order: Order::Slot,
             max_memory: 256 << 20,
             memory_share: usize::MAX,

@@ -255,6 +255,14 @@ impl Context {
         (self.topology).is_lost(node, self.now, self.config.hold_timeout)
     }
 
+    /// Returns the time from which the primary `node` counts as unreachable, if it has passed. By
+    /// then, the cluster would have flagged a node that has failed.
+    pub(crate) fn unreachable_at(&self, node: NodeIndex) -> Option<Instant> {
+        let patience = self.config.node_timeout.saturating_mul(2);
+        let at = self.topology.unanswered_since(node)? + patience;
+        (at <= self.now).then_some(at)
+    }
+
     pub(crate) fn cache_script(&mut self, body: &[u8]) {
         self.scripts.insert(body, self.config.scripts_max());
     }

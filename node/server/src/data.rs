@@ -245,6 +245,7 @@ impl Data {
         self.call_without_activity(|plane| {
             plane.set_memory_stats(stats::memory(probe));
             self.share_memory(plane);
+            self.io.proxy.follow_membership(plane.config());
         });
     }
 

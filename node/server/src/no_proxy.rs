@@ -34,6 +34,8 @@ impl ProxyPort {
 
     pub(crate) fn configure(&self, _: &Config) {}
 
+    pub(crate) fn follow_membership(&self, _: &Config) {}
+
     pub(crate) fn share_memory(&self, _: &mut shoal_core::DataPlane) {}
 
     pub(crate) fn count_connections(&self, _: &Data) {}

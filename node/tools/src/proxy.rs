@@ -168,6 +168,9 @@ impl Options {
         let mut options = shoal_proxy_server::Options::new(Clone::clone(&seeds[0]));
         options.apply(config);
         options.proxy.seeds = seeds;
+        // The cluster's node timeout is unknown. A longer hold timeout shows that it is longer too.
+        let proxy = &mut options.proxy;
+        proxy.node_timeout = proxy.node_timeout.max(proxy.hold_timeout / 2);
         options.proxy.catalog = extensions().catalog();
         // A user with `nopass` accepts any password, so a user name alone is a valid login.
         let user = access.named_user();

@@ -1,6 +1,7 @@
 //! The proxy's knowledge of the cluster.
 
 mod discovery;
+mod query;
 mod report;
 mod topology;
 

@@ -1,5 +1,6 @@
 //! A node's description of its cluster.
 
+use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_resp::Frame;
@@ -20,8 +21,9 @@ pub(crate) struct Report {
     pub(crate) awaits_settings: bool,
     /// Whether the node is a Shoal node.
     pub(crate) is_shoal: bool,
-    /// Whether the node refuses clients, as a removed or isolated node does.
-    pub(crate) is_down: bool,
+    /// Whether the node refuses clients, as a removed or isolated node does, and so may have missed
+    /// changes. A node that does so only because some slots are not served is not cut off.
+    pub(crate) is_cut_off: bool,
     pub(crate) is_synchronous: bool,
     pub(crate) unsharded: DatabaseSet,
 }
@@ -29,6 +31,7 @@ pub(crate) struct Report {
 pub(crate) struct ReportedNode {
     pub(crate) id: Option<NodeId>,
     pub(crate) address: Address,
+    pub(crate) ip: Option<IpAddr>,
     pub(crate) has_failed: bool,
     /// Whether all nodes of its shard have failed.
     pub(crate) has_shard_failed: bool,
@@ -82,6 +85,7 @@ impl Report {
                 nodes.extend(address(node).map(|address| ReportedNode {
                     id: node.id,
                     address,
+                    ip: node.ip.as_ref().and_then(|ip| ip.parse().ok()),
                     has_failed: node.health == Health::Failed,
                     has_shard_failed,
                     readers,
@@ -95,6 +99,13 @@ impl Report {
         let is_zero = |name| field(name).map(|it| it == b"0");
         let has_no_version = is_zero(b"cluster_settings_version:");
         let awaits_settings = has_no_version == Some(true) && nodes.len() > 1;
+        let has_some = |name| is_zero(name) == Some(false);
+        let lacks_slots = has_some(b"cluster_slots_fail:")
+            || field(b"cluster_slots_assigned:").is_some_and(|count| count != b"16384");
+        // Flagging a node takes a majority, so an isolated node only ever suspects the others.
+        let suspects =
+            has_some(b"cluster_slots_pfail:") || has_some(b"cluster_voting_nodes_pfail:");
+        let is_down = field(b"cluster_state:") == Some(b"fail");
         Ok(Self {
             map: SlotMap::from_topology(&topology, host, config.tls),
             nodes,
@@ -102,7 +113,7 @@ impl Report {
             shares_settings: has_no_version == Some(false),
             awaits_settings,
             is_shoal: false,
-            is_down: field(b"cluster_state:") == Some(b"fail"),
+            is_cut_off: is_down && (suspects || !lacks_slots),
             is_synchronous: is_zero(b"cluster_sync_replication:") == Some(false),
             unsharded: DatabaseSet::from_cluster_info(&String::from_utf8_lossy(
                 info.as_bytes().unwrap_or_default(),

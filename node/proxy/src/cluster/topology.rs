@@ -1,5 +1,6 @@
 //! The nodes, and the slots that they own.
 
+use core::net::IpAddr;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,6 +32,7 @@ impl NodeIndex {
 struct Node {
     address: Address,
     id: Option<NodeId>,
+    ip: Option<IpAddr>,
     /// Whether the last report lists the node, and not as failed.
     is_alive: bool,
     /// The time since which the reports list the node as failed.
@@ -39,7 +41,18 @@ struct Node {
     has_shard_failed: bool,
     /// No new link is opened before this time, because the last one failed.
     down_until: Instant,
+    /// The last time at which any link has received something from the node.
+    heard_at: Instant,
+    /// The time of the first probe since then.
+    unanswered_since: Option<Instant>,
     readers: Vec<NodeIndex>,
+}
+
+/// A working node that can be asked for the topology.
+pub(super) struct Member<'a> {
+    pub(super) id: Option<NodeId>,
+    pub(super) address: &'a Address,
+    pub(super) ip: Option<IpAddr>,
 }
 
 /// A primary that owns slots.
@@ -111,6 +124,7 @@ impl Topology {
             if let Some(node) = self.nodes.get_mut(&index) {
                 (node.id, node.is_alive, node.readers) =
                     (reported.id, !reported.has_failed, readers);
+                node.ip = reported.ip;
                 node.has_shard_failed =
                     reported.has_shard_failed && report.second_primaries.is_empty();
             }
@@ -191,10 +205,13 @@ impl Topology {
         let node = Node {
             address: address.clone(),
             id: None,
+            ip: None,
             is_alive: false,
             failed_at: None,
             has_shard_failed: false,
             down_until: Instant::ORIGIN,
+            heard_at: Instant::ORIGIN,
+            unanswered_since: None,
             readers: Vec::new(),
         };
         self.nodes.insert(index, node);
@@ -283,6 +300,20 @@ impl Topology {
         alive.map(|(index, node)| (*index, &node.address))
     }
 
+    pub(super) fn members(&self) -> impl Iterator<Item = Member<'_>> {
+        let alive = self.nodes.values().filter(|node| node.is_alive);
+        alive.map(|node| Member {
+            id: node.id,
+            address: &node.address,
+            ip: node.ip,
+        })
+    }
+
+    /// Returns the number of slots that a node owns.
+    pub(crate) fn slot_count(&self, index: NodeIndex) -> usize {
+        self.owners.iter().filter(|owner| **owner == index).count()
+    }
+
     pub(crate) fn address(&self, index: NodeIndex) -> Option<&Address> {
         self.nodes.get(&index).map(|it| &it.address)
     }
@@ -327,6 +358,41 @@ impl Topology {
 
     pub(crate) fn is_down(&self, index: NodeIndex, now: Instant) -> bool {
         self.nodes.get(&index).is_none_or(|it| now < it.down_until)
+    }
+
+    #[inline]
+    pub(crate) fn note_reply(&mut self, index: NodeIndex, now: Instant) {
+        if let Some(node) = self.nodes.get_mut(&index) {
+            node.heard_at = now;
+            node.unanswered_since = None;
+        }
+    }
+
+    /// Returns the primaries that have sent nothing for `time`, and are not flagged as failed.
+    pub(crate) fn silent_primaries(&self, now: Instant, time: Duration) -> Vec<NodeIndex> {
+        let is_silent = |node: &Node| node.failed_at.is_none() && now >= node.heard_at + time;
+        let primaries = self.shards.iter().map(|shard| shard.primary);
+        Vec::from_iter(primaries.filter(|index| self.nodes.get(index).is_some_and(is_silent)))
+    }
+
+    /// Returns whether a node has sent nothing since a probe, or since a link could not be opened.
+    pub(crate) fn awaits_reply(&self, index: NodeIndex) -> bool {
+        (self.nodes.get(&index)).is_some_and(|node| {
+            node.unanswered_since.is_some() || node.down_until > node.heard_at + RECONNECT_DELAY
+        })
+    }
+
+    /// Records that the nodes `probed`, and no others, owe the reply to a probe.
+    pub(crate) fn set_unanswered(&mut self, probed: &[NodeIndex], now: Instant) {
+        for (index, node) in &mut self.nodes {
+            let since = node.unanswered_since.unwrap_or(now);
+            node.unanswered_since = probed.contains(index).then_some(since);
+        }
+    }
+
+    pub(crate) fn unanswered_since(&self, index: NodeIndex) -> Option<Instant> {
+        let node = self.nodes.get(&index)?;
+        node.unanswered_since.filter(|_| node.failed_at.is_none())
     }
 
     /// Records that a link to the node could not be opened.

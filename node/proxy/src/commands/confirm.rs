@@ -41,7 +41,7 @@ impl Confirm {
     }
 
     pub(crate) fn finish(self, cx: &mut Context, exchange: &mut Exchange) -> Next {
-        if !cx.discovery.has_answered(self.query) {
+        if !cx.discovery.has_confirmed(self.query) {
             let error = if self.is_write {
                 MOVED_MEANWHILE
             } else {
@@ -69,19 +69,23 @@ pub(super) const fn map_hash(cx: &Context, is_write: bool) -> u64 {
 
 /// Starts the command again after a pause, or fails it if the hold timeout has passed.
 pub(super) fn start_over(cx: &mut Context, exchange: &mut Exchange) -> Next {
+    pause_or_fail(cx, exchange).unwrap_or_else(|| {
+        exchange.job.clear_parts();
+        Next::finish(Finish::Again { query: 0 })
+    })
+}
+
+/// Makes the job pause before its next attempt. If the hold timeout has passed, ends it with an
+/// error instead, and returns that step.
+pub(super) fn pause_or_fail(cx: &mut Context, exchange: &mut Exchange) -> Option<Next> {
     cx.discovery.request_elsewhere();
-    if exchange
-        .job
-        .hold
-        .has_expired(cx.now, cx.config.hold_timeout)
-    {
+    if (exchange.job.hold).has_expired(cx.now, cx.config.hold_timeout) {
         cx.counters().hold_timeouts += 1;
         let error = exchange.timeout_error();
-        return Next::conclude(exchange, &error);
+        return Some(Next::conclude(exchange, &error));
     }
-    exchange.job.clear_parts();
     exchange.job.hold.needs_pause = true;
-    Next::finish(Finish::Again { query: 0 })
+    None
 }
 
 /// Runs `finish` again later, or fails with `error` if no query has succeeded in time.

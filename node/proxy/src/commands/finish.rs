@@ -5,6 +5,7 @@ use shoal_slots::Instant;
 use super::batch::Batch;
 use super::confirm::Confirm;
 use super::connection::{Change, Label};
+use super::ping::Ping;
 use super::topics::Topics;
 use super::tracking::Activation;
 use super::wait::Wait;
@@ -53,8 +54,7 @@ pub(crate) enum Finish {
     Replies(Replies),
     /// Lets the proxy execute `CLIENT INFO`, `CLIENT LIST` or `CLIENT KILL`.
     Clients,
-    /// Contains the reply for a RESP2 subscriber.
-    Ping(Option<Vec<u8>>),
+    Ping(Ping),
     /// Ends a `SELECT` after the topology query with this number.
     Select {
         query: u64,

@@ -122,7 +122,7 @@ pub(crate) fn plan(cx: &mut Context, exchange: &mut Exchange, request: Request<'
             return Next::Later;
         }
         exchange.job.blocking = Some(Box::new(blocking));
-        traits = (traits | Traits::PRIVATE) - Traits::STALE;
+        traits = (traits | Traits::PRIVATE | Traits::BLOCKING) - Traits::STALE;
     }
     let part = exchange.job.push(request.bytes, target, traits);
     if let Some(sha) = script {

@@ -63,10 +63,9 @@ fn send(cx: &mut Context, exchange: &mut Exchange, request: Request<'_>, mut wai
     };
     let millis = timeout.map_or(0, |it| it.as_millis().max(1)).to_string();
     let bytes = wire::with_argument(request.args, request.args.len() - 1, millis.as_bytes());
+    let traits = Traits::REPEATABLE | Traits::OPTIONAL | Traits::BLOCKING;
     if written.counts(&wait.wanted).is_none() {
-        exchange
-            .job
-            .push(&bytes, Target::Any, Traits::REPEATABLE | Traits::OPTIONAL);
+        exchange.job.push(&bytes, Target::Any, traits);
     } else if written.has_former_user || links.is_empty() {
         // Checks the current user's permission, with a call that waits for nothing.
         let mut args = vec![&b"0"[..]; request.args.len()];
@@ -79,16 +78,13 @@ fn send(cx: &mut Context, exchange: &mut Exchange, request: Request<'_>, mut wai
         // Other sessions must not queue behind this command.
         cx.links.retire(id);
         cx.links.set_paused(id, false, &mut cx.outbox);
-        exchange.job.push(
-            &bytes,
-            Target::Link(id),
-            Traits::REPEATABLE | Traits::OPTIONAL,
-        );
+        exchange.job.push(&bytes, Target::Link(id), traits);
     }
     Next::finish(Finish::Wait(wait))
 }
 
 pub(crate) fn finish(cx: &mut Context, exchange: &mut Exchange, wait: Wait) -> Next {
+    let is_last_job = exchange.is_last_job(cx);
     let (parts, written, wanted) = (&exchange.job.parts, &mut exchange.written, &wait.wanted);
     // The writes of a demoted primary may be lost.
     let is_demoted = |it: &[u8]| String::from_utf8_lossy(it).contains("with replica instances");
@@ -113,6 +109,7 @@ pub(crate) fn finish(cx: &mut Context, exchange: &mut Exchange, wait: Wait) -> N
     let counts = written.counts(wanted).unwrap_or(counts);
     let is_final = written.report_loss(wanted)
         || !wait.is_shortened
+        || is_last_job
         || wait.until.is_some_and(|it| cx.now >= it);
     if !is_final && !wanted.is_met_by(&counts) {
         // A node may answer before its turn is over.

@@ -231,6 +231,9 @@ impl Attempt {
 #[inline]
 fn send_part(link: &mut Link, part: &Part, request: &[u8], at: PartRef) {
     let preamble = |count| Expect::Preamble { part: at, count };
+    if part.is(Traits::BLOCKING) {
+        link.identify();
+    }
     if part.is(Traits::CACHING_YES | Traits::CACHING_NO) {
         let mode: &[u8] = if part.is(Traits::CACHING_YES) {
             b"YES"

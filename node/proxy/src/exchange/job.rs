@@ -80,6 +80,8 @@ bitflags! {
         const UPLOAD = 1 << 19;
         /// The request publishes a message, which the client may receive on another link.
         const PUBLISH = 1 << 20;
+        /// The node can wait without limit before it replies.
+        const BLOCKING = 1 << 21;
     }
 }
 

@@ -17,6 +17,7 @@ mod router;
 mod screening;
 mod suspension;
 mod trail;
+mod unblock;
 mod written;
 
 use core::time::Duration;
@@ -61,6 +62,8 @@ pub(crate) struct Exchange {
     /// The links that are not read because of this client.
     pub(crate) paused_links: Vec<LinkId>,
     pub(crate) replies: Replies,
+    /// Whether the client is closed after the current job, because of an outage.
+    pub(crate) is_dismissed: bool,
 }
 
 /// The effect of `CLIENT REPLY`, which does not apply to pushes.
@@ -89,7 +92,14 @@ impl Exchange {
             is_flush_due: false,
             paused_links: Vec::new(),
             replies: Replies::On,
+            is_dismissed: false,
         }
+    }
+
+    /// Returns whether the client is closed after the current job.
+    #[inline]
+    pub(crate) const fn is_last_job(&self, cx: &Context) -> bool {
+        cx.is_shutting_down || self.is_dismissed
     }
 
     /// Works on the job. Returns `true` once no part is left to send or to wait for.

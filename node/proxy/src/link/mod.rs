@@ -1,6 +1,7 @@
 //! A connection to a node, and the replies that it is waiting for.
 
 mod handshake;
+mod identity;
 mod pools;
 mod table;
 mod turns;
@@ -22,6 +23,7 @@ use crate::id::{ClientId, PoolId};
 use crate::scanner::{BadReply, Scanner};
 use crate::scripts::{Scripts, Sha};
 use crate::{Config, wire};
+use identity::Identity;
 
 /// The number of scripts for which a link remembers that it has loaded them.
 const LOADED_MAX: usize = 1024;
@@ -101,6 +103,8 @@ pub(crate) enum Expect {
     Inquiry(ClientId),
     /// The reply to `SCRIPT LOAD`.
     Load,
+    /// The reply that contains the link's ID on the node.
+    Identity,
     Handshake(Step),
     Ignored,
 }
@@ -115,7 +119,7 @@ impl Expect {
             | Self::Scout(part)
             | Self::Confirmations { part, .. } => Some(part.client),
             Self::End(client) | Self::Inquiry(client) => Some(client),
-            Self::Begin | Self::Load | Self::Handshake(_) | Self::Ignored => None,
+            Self::Begin | Self::Load | Self::Identity | Self::Handshake(_) | Self::Ignored => None,
         }
     }
 }
@@ -138,6 +142,7 @@ pub(crate) struct Link {
     pub(crate) owner: Owner,
     lane: Lane,
     pub(crate) handshake: Handshake,
+    identity: Identity,
     /// The time at which the link was opened, or has last received something.
     pub(crate) heard_at: Instant,
     /// The time of a request that checks whether the link works, until anything arrives.
@@ -171,6 +176,7 @@ impl Link {
             lane,
             probed_at: None,
             handshake: Handshake::default(),
+            identity: Identity::NotAsked,
             heard_at: now,
             output: Buffer::default(),
             after_upload: None,
@@ -400,6 +406,11 @@ impl Link {
     /// Returns whether no reply is outstanding.
     pub(crate) fn is_idle(&self) -> bool {
         self.expected.is_empty()
+    }
+
+    /// Returns whether the link was opened only to probe its node, which has not answered yet.
+    pub(crate) fn is_pending_probe(&self) -> bool {
+        self.owner == Owner::Retired && self.probed_at.is_some()
     }
 
     /// Returns the sessions that are waiting for replies, with repetitions.

@@ -15,8 +15,11 @@ const SHARED_OUTPUT_MAX: usize = 1 << 20;
 
 impl Proxy {
     pub(super) fn read_link(&mut self, id: LinkId, mut bytes: &[u8]) {
-        let link = self.cx.links.get_mut(id);
-        for client in link.map_or_else(Vec::new, |it| it.take_senders(&self.cx.config)) {
+        let Some(link) = self.cx.links.get_mut(id) else {
+            return;
+        };
+        self.cx.topology.note_reply(link.node, self.cx.now);
+        for client in link.take_senders(&self.cx.config) {
             if let Some(session) = self.clients.session(client) {
                 session.exchange.wake(&mut self.cx);
             }
@@ -82,6 +85,7 @@ impl Proxy {
         }
         match expect {
             Expect::Load if Rejection::parse(reply).is_some() => link.forget_scripts(),
+            Expect::Identity => link.handle_identity(reply),
             Expect::Handshake(step) => {
                 let is_new = link.handshake.verified == 0;
                 if reply.starts_with(b"-ERR max number of clients") {

@@ -2,6 +2,7 @@
 
 mod clients;
 mod links;
+mod outage;
 mod relief;
 mod sweep;
 
@@ -200,7 +201,7 @@ impl Proxy {
                 }
             }
             Kind::Link => self.lose_link(id),
-            _ => self.cx.discovery.handle_closed(id, &mut self.cx.outbox),
+            _ => (self.cx.discovery).handle_closed(id, &self.cx.config, &mut self.cx.outbox),
         }
         self.run();
     }
@@ -296,6 +297,8 @@ impl Proxy {
                 self.clients.touch(id);
             }
             self.sweep_links();
+            self.probe_primaries();
+            self.dismiss_unserved_clients();
         }
         self.run();
     }
@@ -303,7 +306,7 @@ impl Proxy {
     /// Asks a node for the topology soon. A driver inside a node calls this when the node's own
     /// view of the cluster has changed.
     pub const fn refresh_topology(&mut self) {
-        self.cx.discovery.request();
+        self.cx.discovery.request_from_own_node();
     }
 
     /// Returns the ID of the working node at `address`, if it is known. A driver inside that node
@@ -313,8 +316,9 @@ impl Proxy {
         self.cx.topology.id_at(address)
     }
 
-    /// Starts a graceful shutdown. Every client is closed once its commands in flight are answered,
-    /// and a blocked client immediately. The shutdown is complete when [`Stats::clients`] is 0.
+    /// Starts a graceful shutdown. Every client is closed once its commands in flight are answered.
+    /// The nodes are asked to end blocking commands as if they had timed out. The shutdown is
+    /// complete when [`Stats::clients`] is 0. Limit its time, because a node may refuse that request.
     pub fn shut_down(&mut self, now: Instant) {
         (self.cx.now, self.cx.is_shutting_down) = (now, true);
         for id in self.clients.ids() {
@@ -349,8 +353,8 @@ impl Proxy {
         }
         let cx = &mut self.cx;
         if cx.now >= cx.discovery.deadline(self.clients.table.len() > 0) {
-            cx.discovery
-                .handle_timeout(cx.now, &cx.topology, &cx.config, &mut cx.outbox);
+            let (topology, config) = (&cx.topology, &cx.config);
+            (cx.discovery).handle_timeout(cx.now, topology, config, &mut cx.random, &mut cx.outbox);
         }
         self.check_invariants();
     }

@@ -36,13 +36,15 @@ impl Proxy {
         selected.map(|it| it.0).collect()
     }
 
-    /// Closes the links to failed nodes, which may never report an error themselves.
+    /// Closes the links to failed or unreachable nodes, which may never report an error themselves.
     pub(super) fn close_links_of_gone_nodes(&mut self) {
         let cx = &self.cx;
         let is_gone = |_, it: &Link| {
             // An owner of slots stays flagged for a while after it has returned.
             let has_failed = (cx.topology.failed_at(it.node)).is_some_and(|at| it.heard_at <= at);
-            cx.now >= it.heard_at + GONE_TIMEOUT && (has_failed || cx.topology.is_gone(it.node))
+            let is_unreachable = it.handshake.verified > 0 && cx.unreachable_at(it.node).is_some();
+            cx.now >= it.heard_at + GONE_TIMEOUT
+                && (has_failed || is_unreachable || cx.topology.is_gone(it.node))
         };
         for id in self.select_links(is_gone) {
             self.close_link(id);
@@ -73,7 +75,7 @@ impl Proxy {
             self.lose_link(id);
         }
         let is_unused = |_, it: &Link| match it.owner {
-            Owner::Retired => !self.is_awaited(it),
+            Owner::Retired => !self.is_awaited(it) && !it.is_pending_probe(),
             Owner::Session(_) => now >= it.heard_at + IDLE_TIMEOUT,
             Owner::Pool(_) => false,
         };

@@ -246,8 +246,8 @@ impl Session {
             {
                 Next::forward(exchange, 0)
             }
-            Finish::Replace(reply) | Finish::Ping(Some(reply)) => Next::conclude(exchange, &reply),
-            Finish::Ping(None) => Next::forward(exchange, 0),
+            Finish::Replace(reply) => Next::conclude(exchange, &reply),
+            Finish::Ping(ping) => ping.finish(cx, exchange),
             Finish::Label(label, value) => {
                 connection.labels[label as usize] = value;
                 Next::conclude(exchange, wire::OK)
@@ -302,7 +302,7 @@ impl Session {
                 (subscriptions.get_or_insert_default()).finish_unsubscribe(exchange, topics)
             }
             Finish::Confirm(confirm) => confirm.finish(cx, exchange),
-            Finish::Again { query } if cx.discovery.has_answered(query) => self.plan_again(cx),
+            Finish::Again { query } if cx.discovery.has_confirmed(query) => self.plan_again(cx),
             Finish::Again { .. } => confirm::await_query(cx, exchange, finish, UNREACHABLE),
         };
         self.subscriptions.take_if(|it| it.is_empty());

@@ -108,6 +108,21 @@ impl Session {
         self.exchange.job.hold.is_active()
     }
 
+    /// Returns whether the hold timeout of the job is running.
+    pub(crate) const fn is_waiting(&self) -> bool {
+        self.exchange.job.hold.since.is_some()
+    }
+
+    /// Returns whether a dismissed client waits for a node, with no command in flight.
+    #[inline]
+    pub(crate) const fn waits_in_vain(&self) -> bool {
+        self.exchange.is_dismissed && self.is_waiting() && self.exchange.job.in_flight == 0
+    }
+
+    pub(crate) const fn receives_pushes(&self) -> bool {
+        self.is_subscribed() || self.exchange.router.is_tracking()
+    }
+
     /// Works on the job. Returns `true` once it has ended and the next one may be planned.
     pub(crate) fn advance(&mut self, cx: &mut Context) -> bool {
         while !self.has_ended() {
@@ -144,6 +159,13 @@ impl Session {
     /// Closes the client after the current job, with `reply` in place of the next command's.
     pub(crate) fn close_with(&mut self, reply: Vec<u8>) {
         self.farewell.get_or_insert(reply);
+    }
+
+    /// Closes the client once its commands in flight are answered, and logs the reason.
+    pub(crate) fn dismiss(&mut self, cx: &mut Context, reason: &str) {
+        if !self.has_ended() && !core::mem::replace(&mut self.exchange.is_dismissed, true) {
+            self.log_closing(cx, reason);
+        }
     }
 
     /// Closes the client without further replies, and logs the reason.

@@ -1,7 +1,7 @@
-//! Rule 11: nothing runs long after its client has left. Also the shutdown.
+//! Rule 11: nothing runs long after its client has left. Rule 16: a shutdown abandons nothing.
 
 use crate::harness::{Cluster, Driver, Fault, State};
-use crate::{on_both, shoal};
+use crate::{on_both, redis, shoal};
 
 #[test]
 fn blocked_command_of_a_client_that_leaves_is_canceled() {
@@ -138,7 +138,50 @@ fn shutdown_answers_the_commands_in_flight_and_starts_no_others() {
         net.send(busy, "SET b 2");
         net.proxy.shut_down(net.now);
         assert_eq!(net.wait(busy, 0), "OK; closed");
-        assert_eq!([blocked, idle].map(|it| net.is_open(it)), [false; 2]);
+        assert!(!net.is_open(idle));
+        assert_eq!(net.wait(blocked, 20), "nil; closed");
         assert_eq!(net.cluster.executed, ["0: BLPOP a 0", "1: SET b 1"]);
     });
+}
+
+#[test]
+fn shutdown_delivers_the_element_that_a_blocking_pop_has_taken() {
+    on_both(|mut net| {
+        let client = net.client();
+        assert_eq!(net.call(client, "WATCH b"), "OK");
+        net.cluster.nodes[1].state = State::Frozen;
+        net.cluster.nodes[1].once("BLPOP", Fault::Reply("*2\r\n$1\r\nb\r\n$3\r\njob\r\n"));
+        assert_eq!(net.call(client, "BLPOP b 0; BLPOP b 0"), "");
+        net.proxy.shut_down(net.now);
+        assert_eq!(net.wait(client, 500), "");
+        net.cluster.nodes[1].state = State::Up;
+        assert_eq!(net.wait(client, 200), "[b job]; closed");
+        assert_eq!(net.cluster.count_received("BLPOP"), 1);
+    });
+}
+
+#[test]
+fn shutdown_repeats_the_request_to_end_a_wait() {
+    on_both(|mut net| {
+        let client = net.client();
+        assert_eq!(net.call(client, "BLPOP b 0"), "");
+        for command in ["CLIENT UNBLOCK", "CLIENT PROXY UNBLOCK"] {
+            net.cluster.nodes[1].once(command, Fault::reject("BUSY now"));
+        }
+        net.proxy.shut_down(net.now);
+        assert_eq!(net.wait(client, 200), "nil; closed");
+    });
+}
+
+#[test]
+fn shutdown_keeps_a_client_whose_wait_the_node_refuses_to_end() {
+    let mut net = redis();
+    let client = net.client();
+    net.cluster.nodes[1].always("CLIENT UNBLOCK", Fault::reject("NOPERM"));
+    assert_eq!(net.call(client, "BLPOP b 0"), "");
+    net.proxy.shut_down(net.now);
+    assert_eq!(net.wait(client, 2000), "");
+    assert!(net.cluster.count_received("UNBLOCK") < 20);
+    net.link(|it| it.is_blocked).unblock("$3\r\njob\r\n");
+    assert_eq!(net.wait(client, 200), "job; closed");
 }

@@ -15,6 +15,7 @@ mod limits;
 mod links;
 mod logins;
 mod order;
+mod outages;
 mod pressure;
 mod repetition;
 mod replicas;

@@ -1,6 +1,7 @@
 //! `proxy-port`, which a thread of its own serves, or the data thread while many keys are local.
 
 mod host;
+mod membership;
 mod pipe;
 
 use std::cell::{Cell, OnceCell, RefCell};
@@ -23,6 +24,7 @@ use crate::local::Connector;
 use crate::tls::Tls;
 use crate::{StartError, allocator, context, log};
 use host::OwnNode;
+use membership::Membership;
 use pipe::Pipe;
 
 /// The data thread's handle to the proxy, which runs only if `proxy-port` is set. Dropping the
@@ -40,6 +42,8 @@ pub(crate) struct ProxyPort {
     view: Cell<Weak<ClusterView>>,
     /// The last limits from [`DataPlane::share_memory_with_proxy`] that the proxy has received.
     memory_limits: Cell<[usize; 3]>,
+    /// The last options of this kind that the proxy has received.
+    membership: RefCell<Membership>,
     catalog: Catalog,
     connector: Connector,
     #[cfg_attr(not(feature = "tls"), expect(dead_code))]
@@ -64,6 +68,7 @@ impl ProxyPort {
             counted: Cell::default(),
             view: Cell::default(),
             memory_limits: Cell::new([usize::MAX; 3]),
+            membership: RefCell::default(),
             catalog,
             connector,
             tls,
@@ -167,6 +172,13 @@ impl ProxyPort {
         }
     }
 
+    /// Passes on a change of the [`Membership`], for which the data plane has no event.
+    pub(crate) fn follow_membership(&self, config: &Config) {
+        if self.running.borrow().is_some() && *self.membership.borrow() != Membership::of(config) {
+            self.configure(config);
+        }
+    }
+
     /// Moves the listeners to the current `bind` addresses.
     pub(crate) async fn rebind(&self, config: &Config) -> io::Result<()> {
         let Some(handle) = self.running.borrow().clone() else {
@@ -213,6 +225,8 @@ impl ProxyPort {
         };
         let mut options = Options::new(Address::new(own_host(config), port));
         options.apply(config);
+        self.membership.replace(Membership::of(config));
+        self.membership.borrow().apply(&mut options);
         let [share, max, on_demand] = self.memory_limits.get();
         options.proxy.memory_share = share;
         options.proxy.max_streamed_request = options.proxy.max_memory / 3;

@@ -304,6 +304,48 @@ fn sigterm_lets_the_commands_in_flight_finish() {
     node.wait_for_exit();
 }
 
+/// Sends SIGTERM with `terminate` while one worker is blocked, and another one's element is still on
+/// a stalled node.
+fn check_workers(node: &Node, port: u16, terminate: impl FnOnce()) {
+    let mut admin = node.client();
+    let [mut blocked, mut served, mut idle] = [(); 3].map(|()| connect(port));
+    admin.ok(&["ACL", "SETUSER", "worker", "on", "nopass", "~*", "+@list"]);
+    for (worker, key) in [(&mut blocked, "empty"), (&mut served, "jobs")] {
+        worker.ok(&["AUTH", "worker", "any"]);
+        worker.send(&request(&["BRPOP", key, "0"]));
+    }
+    assert_eq!(idle.text(&["PING"]), "PONG");
+    let mut waiting = connect(port);
+    waiting.send(&request(&["WAIT", "1", "0"]));
+    admin.wait_for_text(&["INFO", "clients"], "blocked_clients:3");
+    super::send(
+        &mut admin,
+        &["LPUSH jobs job", "DEBUG LOG popped", "DEBUG SLEEP 0.2"],
+    );
+    node.wait_for_log("popped");
+    terminate();
+    assert_contains!(text_of(&served.receive()), "job");
+    assert!(blocked.receive().is_null());
+    assert_eq!(text_of(&waiting.receive()), "0");
+    assert!(
+        [blocked, served, idle]
+            .iter_mut()
+            .all(|it| it.try_receive().is_none())
+    );
+}
+
+#[test]
+fn sigterm_ends_blocking_pops_with_their_replies() {
+    let (node, _) = lone_node(&["enable-debug-command yes"]);
+    let mut proxy = ProxyProcess::start(&node.address(), &["--shutdown-timeout", "600"]);
+    check_workers(&node, proxy.port, || proxy.process.signal("TERM"));
+    assert!(proxy.process.wait_for_exit().success());
+
+    let (mut node, port) = lone_node(&["enable-debug-command yes"]);
+    check_workers(&node, port, || node.signal("TERM"));
+    node.wait_for_exit();
+}
+
 #[test]
 fn process_gives_up_on_commands_in_flight_at_the_shutdown_timeout() {
     let (node, _) = lone_node(&[]);

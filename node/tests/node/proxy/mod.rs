@@ -9,6 +9,7 @@ mod extensions;
 mod isolation;
 mod maintenance;
 mod order;
+mod outages;
 mod recipes;
 mod resharding;
 mod several;

@@ -56,6 +56,10 @@ pub(crate) struct Node {
     pub(crate) is_open: bool,
     /// The number of restarts, which is the run ID.
     pub(crate) restarts: usize,
+    /// Further lines of `CLUSTER INFO`.
+    pub(crate) info: &'static str,
+    /// The reply to `CLUSTER SHARDS`, if the node no longer learns of changes.
+    pub(super) stale_shards: Option<Vec<u8>>,
     /// The start of a command, its fault, and whether the fault repeats.
     pub(crate) faults: Vec<(String, Fault, bool)>,
 }
@@ -95,6 +99,10 @@ pub(crate) struct Cluster {
     /// The executed commands that are not about the connection, as `node: command`. A user other
     /// than `default` is named, as in `1: alice: GET b`.
     pub(crate) executed: Vec<String>,
+    /// The last client ID that a node has given out.
+    pub(super) last_id: i64,
+    /// The IDs of the blocked connections, each with whether another one has ended its wait.
+    pub(super) waits: BTreeMap<i64, bool>,
     /// The owner of each range of slots, by its first slot.
     owners: BTreeMap<u16, usize>,
 }
@@ -113,6 +121,8 @@ impl Cluster {
             certificate_user: None,
             received: Vec::new(),
             executed: Vec::new(),
+            last_id: 0,
+            waits: BTreeMap::new(),
             owners: (0..shards).map(|node| (first_slot(node), node)).collect(),
         };
         for (node, key) in ["a", "b", "c"].into_iter().enumerate() {
@@ -135,6 +145,21 @@ impl Cluster {
 
     fn owner_of_slot(&self, slot: u16) -> usize {
         *self.owners.range(..=slot).next_back().unwrap().1
+    }
+
+    pub(super) fn slot_count(&self, node: usize) -> usize {
+        let slots = 0..SLOT_COUNT;
+        slots
+            .filter(|slot| self.owner_of_slot(*slot) == node)
+            .count()
+    }
+
+    /// Makes a node keep its present view, and report that it reaches no majority.
+    pub(crate) fn cut_off(&mut self, node: usize) {
+        let mut shards = Vec::new();
+        self.write_shards(&mut shards);
+        self.nodes[node].stale_shards = Some(shards);
+        self.nodes[node].info = "cluster_state:fail\r\n";
     }
 
     /// Moves the slot of `key`.

@@ -291,6 +291,11 @@ impl Driver {
                         None => unreachable.push(id),
                     }
                 }
+                Output::ConnectLocal(id) => {
+                    self.register(id);
+                    let own = self.cluster.node_at(&self.proxy.config().seeds[0]).unwrap();
+                    self.links.insert(id, Link::new(own, &self.cluster));
+                }
                 Output::Write(id) => _ = self.writable.insert(id),
                 Output::Pause(id) => assert!(self.paused.insert(id), "paused twice"),
                 Output::Resume(id) => assert!(self.paused.remove(&id), "resumed twice"),

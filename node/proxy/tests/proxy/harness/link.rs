@@ -38,6 +38,8 @@ pub(crate) struct Link {
     pub(crate) version: Version,
     /// The last request.
     pub(crate) last: String,
+    /// The client ID, once the proxy has asked for it.
+    id: i64,
     user: Option<String>,
     is_asking: bool,
     is_ordered: bool,
@@ -60,6 +62,7 @@ impl Link {
             is_tracking: false,
             version: Version::Resp2,
             last: String::new(),
+            id: 0,
             user: cluster.certificate_user.map(str::to_owned),
             is_asking: false,
             is_ordered: false,
@@ -70,6 +73,9 @@ impl Link {
 
     /// Handles the requests that have arrived. Returns whether there were any.
     pub(crate) fn serve(&mut self, cluster: &mut Cluster) -> bool {
+        if cluster.waits.get(&self.id) == Some(&true) {
+            self.unblock("*-1\r\n");
+        }
         let mut at = 0;
         while !self.is_blocked && self.is_between_replies() {
             let rest = &self.input[at..];
@@ -83,6 +89,10 @@ impl Link {
             at += consumed;
         }
         self.input.drain(..at);
+        match self.is_blocked {
+            true => cluster.waits.insert(self.id, false),
+            false => cluster.waits.remove(&self.id),
+        };
         at > 0
     }
 
@@ -148,12 +158,36 @@ impl Link {
     fn execute(&mut self, cluster: &mut Cluster, command: &str) {
         let words = Vec::from_iter(command.split(' '));
         match words[..] {
-            ["CLUSTER", "SHARDS"] => return cluster.write_shards(&mut self.output),
+            ["CLUSTER", "SHARDS"] => {
+                return match &cluster.nodes[self.node].stale_shards {
+                    Some(shards) => self.output.extend(shards),
+                    None => cluster.write_shards(&mut self.output),
+                };
+            }
+            ["CLUSTER", "MYID"] => {
+                let id = format!("{:040}", self.node);
+                return self.reply().bulk(id.as_bytes());
+            }
+            ["CLIENT", "PROXY", "SLOTS"] => {
+                let count = cluster.slot_count(self.node);
+                return self.reply().integer(count as i64);
+            }
+            ["CLIENT", "PROXY", "ID"] | ["CLIENT", "ID"] => {
+                cluster.last_id += 1;
+                self.id = cluster.last_id;
+                return self.reply().integer(cluster.last_id);
+            }
+            ["CLIENT", "PROXY", "UNBLOCK", id] | ["CLIENT", "UNBLOCK", id] => {
+                let wait = cluster.waits.get_mut(&id.parse().unwrap());
+                let was_blocked = wait.map(|has_ended| *has_ended = true).is_some();
+                return self.reply().integer(was_blocked.into());
+            }
             ["CLUSTER", "INFO"] => {
                 let text = format!(
-                    "cluster_unsharded_databases:{}\r\ncluster_sync_replication:{}\r\n",
+                    "cluster_unsharded_databases:{}\r\ncluster_sync_replication:{}\r\n{}",
                     cluster.unsharded,
-                    u8::from(cluster.is_synchronous)
+                    u8::from(cluster.is_synchronous),
+                    cluster.nodes[self.node].info
                 );
                 return self.reply().bulk(text.as_bytes());
             }

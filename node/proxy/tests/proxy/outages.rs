@@ -1,0 +1,232 @@
+//! Rule 15: a proxy trusts no stale view, and closes the clients that it cannot serve.
+
+use std::time::Duration;
+
+use shoal_proxy::ConnectionId;
+
+use crate::harness::{Cluster, Driver, Fault, State};
+
+/// Starts a proxy inside the node `own`, with the timeouts of the recommended setup.
+fn inside(own: usize, cluster: Cluster) -> Driver {
+    Driver::new(cluster, |config| {
+        config.seeds = vec![Cluster::address(own)];
+        config.is_inside_node = true;
+        config.hold_timeout = Duration::from_secs(30);
+        config.node_timeout = Duration::from_secs(5);
+    })
+}
+
+/// Returns a primary with two replicas.
+fn one_shard() -> Cluster {
+    let mut cluster = Cluster::new(1, true);
+    cluster.add_replica(0);
+    cluster.add_replica(0);
+    cluster
+}
+
+/// Connects a subscriber and a tracking client.
+fn listeners(net: &mut Driver) -> [ConnectionId; 2] {
+    ["SUBSCRIBE news", "CLIENT TRACKING ON; GET a"].map(|commands| {
+        let client = net.connect();
+        net.call(client, "HELLO 3");
+        net.call(client, commands);
+        assert_eq!(net.call(client, "PING"), "OK");
+        client
+    })
+}
+
+/// Cuts node 0 and its proxy off from the other nodes.
+fn isolate_primary(net: &mut Driver) {
+    net.cluster.cut_off(0);
+    for command in ["SET", "CLIENT PROXY SLOTS"] {
+        net.cluster.nodes[0].always(command, Fault::reject("CLUSTERDOWN now"));
+    }
+    for node in &mut net.cluster.nodes[1..] {
+        node.state = State::Stalled;
+    }
+    net.proxy.refresh_topology();
+}
+
+#[test]
+fn isolated_proxy_closes_its_clients_after_a_node_timeout() {
+    let mut net = inside(0, one_shard());
+    let [writer, idle] = [(); 2].map(|()| net.client());
+    let [subscriber, tracker] = listeners(&mut net);
+    net.advance(10_000);
+    isolate_primary(&mut net);
+    net.send(writer, "SET a 1");
+    net.send(subscriber, "PING");
+    assert_eq!(net.wait(writer, 4900), "");
+    net.advance(1200);
+    for client in [writer, idle, subscriber, tracker] {
+        assert_eq!(net.wait(client, 0), "closed");
+    }
+}
+
+#[test]
+fn client_that_returns_to_an_isolated_proxy_is_closed_only_if_it_waits() {
+    let mut net = inside(0, one_shard());
+    net.client();
+    isolate_primary(&mut net);
+    net.advance(7000);
+    let [writer, reader] = [(); 2].map(|()| net.connect());
+    net.send(writer, "SET a 1");
+    assert_eq!(net.wait(writer, 4900), "");
+    assert_eq!(net.wait(writer, 1200), "closed");
+    assert_eq!(net.call(reader, "GET a"), "a");
+}
+
+#[test]
+fn dismissed_client_gets_the_reply_to_its_command_in_flight() {
+    let mut net = inside(1, one_shard());
+    let client = net.client();
+    assert_eq!(net.call(client, "BLPOP a 0"), "");
+    (0..3).for_each(|node| net.cluster.cut_off(node));
+    assert_eq!(net.wait(client, 8000), "nil; closed");
+}
+
+#[test]
+fn cluster_that_is_down_for_a_failover_keeps_the_clients() {
+    let mut net = inside(1, one_shard());
+    let client = net.client();
+    net.cluster.nodes[0].state = State::Down;
+    net.settle();
+    net.send(client, "SET a 1");
+    assert_eq!(net.wait(client, 7500), "");
+    net.cluster.nodes[0].has_failed = true;
+    for node in &mut net.cluster.nodes {
+        node.info = "cluster_state:fail\r\ncluster_slots_fail:16384\r\n";
+    }
+    assert_eq!(net.wait(client, 20_000), "");
+    net.cluster.replace(0);
+    assert_eq!(net.wait(client, 500), "OK");
+}
+
+#[test]
+fn primary_that_only_this_proxy_cannot_reach_closes_its_clients() {
+    for state in [State::Stalled, State::Frozen, State::Down] {
+        let mut net = inside(1, one_shard());
+        let [reader, writer, idle] = [(); 3].map(|()| net.client());
+        let [subscriber, _] = listeners(&mut net);
+        assert_eq!(net.wait(idle, 30_000), "");
+        net.cluster.nodes[0].state = state;
+        net.settle();
+        net.send(reader, "GET a");
+        net.send(writer, "SET a 1");
+        assert_eq!(net.wait(reader, 9900), "");
+        net.advance(3200);
+        for client in [reader, writer, idle, subscriber] {
+            assert_eq!(net.wait(client, 0), "closed", "{state:?}");
+        }
+    }
+}
+
+#[test]
+fn unreachable_primary_leaves_the_clients_of_other_shards_connected() {
+    let mut net = inside(0, Cluster::new(3, true));
+    let [affected, other] = [(); 2].map(|()| net.client());
+    net.cluster.nodes[1].state = State::Stalled;
+    net.send(affected, "GET b");
+    assert_eq!(net.wait(affected, 15_000), "closed");
+    assert_eq!(net.call(other, "GET a"), "a");
+}
+
+#[test]
+fn long_wait_on_a_primary_that_answers_other_links_is_no_outage() {
+    let mut net = inside(1, one_shard());
+    let [blocked, slow] = [(); 2].map(|()| net.client());
+    net.link(|it| it.last.starts_with("MGET")).is_blocked = true;
+    net.send(blocked, "BLPOP a 0");
+    net.send(slow, "GET a");
+    assert_eq!(net.wait(blocked, 60_000), "");
+    assert_eq!(net.wait(slow, 0), "");
+    assert!(net.proxy.stats().links <= 3);
+}
+
+#[test]
+fn proxy_of_a_hung_primary_learns_of_the_failover_from_another_node() {
+    let mut net = inside(0, one_shard());
+    let client = net.client();
+    net.cluster.nodes[0].state = State::Frozen;
+    net.send(client, "GET a");
+    net.advance(3100);
+    net.cluster.replace(0);
+    assert_eq!(net.wait(client, 1100), "a");
+
+    net.cluster.nodes[0].state = State::Up;
+    net.proxy.refresh_topology();
+    net.advance(100);
+    net.cluster.received.clear();
+    net.advance(3000);
+    assert_eq!(net.cluster.count_received("0: CLUSTER SHARDS"), 3);
+}
+
+/// Returns a proxy whose own node has missed that a second shard was added.
+fn behind_a_new_shard() -> (Driver, ConnectionId) {
+    let mut net = inside(1, one_shard());
+    let client = net.client();
+    net.cluster.cut_off(1);
+    net.cluster.nodes.push(Default::default());
+    net.cluster.assign("b", 3);
+    (net, client)
+}
+
+#[test]
+fn command_for_all_shards_takes_the_map_from_a_node_that_is_not_cut_off() {
+    let (mut net, client) = behind_a_new_shard();
+    net.send(client, "DBSIZE; FLUSHALL");
+    assert_eq!(net.wait(client, 1000), "2; OK");
+    assert_eq!(net.cluster.count_received("FLUSHALL"), 2);
+}
+
+#[test]
+fn command_for_all_shards_gets_no_result_from_a_stale_map() {
+    for command in ["DBSIZE", "FLUSHALL"] {
+        let (mut net, client) = behind_a_new_shard();
+        for node in [0, 2] {
+            net.cluster.nodes[node].always("CLUSTER", Fault::reject("NOAUTH"));
+        }
+        net.send(client, command);
+        assert_eq!(net.wait(client, 7000), "closed");
+        assert_eq!(net.cluster.count_received("FLUSHALL"), 0);
+    }
+}
+
+#[test]
+fn ping_waits_until_the_source_of_pushes_confirms_its_slots() {
+    let mut net = inside(1, one_shard());
+    let clients = listeners(&mut net);
+    net.cluster.nodes[0].always("CLIENT PROXY SLOTS", Fault::reject("CLUSTERDOWN now"));
+    for client in clients {
+        net.send(client, "PING");
+        assert_eq!(net.wait(client, 3000), "");
+    }
+    (net.link(|it| it.is_subscribed)).push(&["message", "news", "1"]);
+    net.cluster.nodes[0].faults.clear();
+    assert_eq!(net.wait(clients[0], 500), "[message news 1]; OK");
+    assert_eq!(net.wait(clients[1], 0), "OK");
+}
+
+#[test]
+fn ping_on_a_former_primary_follows_the_news_of_the_failover() {
+    let mut net = inside(1, one_shard());
+    let [subscriber, tracker] = listeners(&mut net);
+    net.cluster.hand_over(0);
+    net.send(subscriber, "PING");
+    net.send(tracker, "PING");
+    assert_eq!(net.wait(subscriber, 300), "closed");
+    let replies = net.wait(tracker, 0);
+    assert!(replies.starts_with("[invalidate nil]; ") && replies.contains("OK"));
+}
+
+#[test]
+fn ping_waits_while_only_cut_off_redis_nodes_answer() {
+    let mut net = inside(0, Cluster::new(3, false));
+    let clients = listeners(&mut net);
+    isolate_primary(&mut net);
+    net.advance(100);
+    for client in clients {
+        net.send(client, "PING");
+        assert_eq!(net.wait(client, 2000), "");
+    }
+}
