@@ -24,6 +24,7 @@ pub(super) struct Driver {
     backlog: Vec<Rc<RefCell<Pipe>>>,
     /// Set whenever a connection to a node is closed.
     pub(super) has_closed_link: bool,
+    pub(super) is_stopping: bool,
 }
 
 enum Peer {
@@ -86,6 +87,7 @@ impl Driver {
             sockets: BTreeMap::new(),
             backlog: Vec::new(),
             has_closed_link: false,
+            is_stopping: false,
         }
     }
 
@@ -101,6 +103,21 @@ impl Driver {
         let pipe = Rc::default();
         self.backlog.push(Rc::clone(&pipe));
         pipe
+    }
+
+    pub(super) fn stop(&mut self, now: Instant) {
+        self.is_stopping = true;
+        self.proxy.shut_down(now);
+        let accepted = self
+            .sockets
+            .values()
+            .filter_map(|socket| match &socket.peer {
+                Peer::Client(pipe) => Some(pipe),
+                Peer::Node(_) | Peer::Home(_) => None,
+            });
+        for pipe in accepted.chain(&self.backlog) {
+            pipe.borrow_mut().is_stopping = true;
+        }
     }
 
     pub(super) fn doom_link(&mut self, draw: &mut Draw) {

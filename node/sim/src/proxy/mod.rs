@@ -20,6 +20,8 @@ pub(crate) struct Pipe {
     pub(crate) replies: Vec<u8>,
     /// Set by the side that closes the connection. The other side can still read.
     pub(crate) is_closed: bool,
+    /// Whether the proxy has begun a graceful shutdown.
+    pub(crate) is_stopping: bool,
 }
 
 /// A machine that runs a proxy.
@@ -70,9 +72,10 @@ impl ProxyHost {
         (self.driver.as_mut()).is_some_and(|it| core::mem::take(&mut it.has_closed_link))
     }
 
-    /// Opens a client's connection. Returns `None` if the proxy is down.
+    /// Opens a client's connection. Returns `None` if the proxy is down or stopping.
     pub(crate) fn connect(&mut self) -> Option<Rc<RefCell<Pipe>>> {
-        Some(self.driver.as_mut()?.connect())
+        let driver = self.driver.as_mut().filter(|driver| !driver.is_stopping)?;
+        Some(driver.connect())
     }
 
     /// Runs one iteration of the proxy's event loop.
@@ -85,7 +88,19 @@ impl ProxyHost {
             let (config, seed) = (self.config.clone(), draw.below(u32::MAX).into());
             Driver::new(self.host, config, self.hides_ordered, now, seed)
         });
-        driver.step(world, draw, now)
+        driver.step(world, draw, now)?;
+        if driver.is_stopping && driver.stats().clients == 0 {
+            self.kill(world);
+        }
+        Ok(())
+    }
+
+    /// Begins a graceful shutdown. A new process starts once all clients are closed.
+    pub(crate) fn stop(&mut self, world: &mut World) {
+        if let Some(driver) = &mut self.driver {
+            world.note(self.host, format_args!("proxy stopping"));
+            driver.stop(world.now() + self.skew);
+        }
     }
 
     /// Applies the state of the home to the proxy. Returns whether the proxy can run.

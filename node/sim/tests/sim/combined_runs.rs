@@ -29,6 +29,7 @@ const COVERED: &[&str] = &[
     "check: CLIENT REPLY",
     "check: a set-aside file loads",
     "check: cache after PING",
+    "check: client of a stopping proxy",
     "check: idle timeout",
     "check: messages after PING",
     "check: order of a message",

@@ -24,8 +24,8 @@ use crate::harness::workloads::{PROXY_USER, Proxied};
 ///   update under `WATCH` is lost, and `SCAN` and `KEYS` return every key that existed throughout,
 ///   unless they overlap a key-by-key migration.
 /// - Without outages, no client gets an error, except `TRYAGAIN` for a streamed request. A client is
-///   closed only by `CLIENT KILL` or `timeout`, or if it is a subscriber and a slot has changed its
-///   owner.
+///   closed only by `CLIENT KILL`, `timeout` or a graceful stop of its proxy, or if it is a
+///   subscriber and a slot has changed its owner. A stop loses no popped element.
 /// - `WAIT`, messages, `PING` and the commands of departed clients behave as on a standalone server,
 ///   with the [exceptions](crate#proxies) that a failover needs.
 /// - After the last repair, commands succeed again, and the cache of a tracking client is current.

@@ -8,10 +8,11 @@ mod session;
 
 use core::time::Duration;
 
+use shoal_acl::NodeLogin;
 use shoal_acl::audit::Selection;
 use shoal_proxy::{Address, Config, Order};
 use shoal_simnet::HostId;
-use shoal_simworld::{CLIENT_PORT, Draw, SimError};
+use shoal_simworld::{CLIENT_PORT, Draw, MANAGED, SimError};
 use shoal_slots::UnixMillis;
 
 use super::{Workload, split};
@@ -35,6 +36,8 @@ const IDLE_MEMORY_MAX: u64 = 1024;
 /// The time after which no command of a client that has left may execute. A proxy allows one second,
 /// and checks that once per second.
 const DEPARTURE_MILLIS: u64 = 2100;
+/// A proxy begins a graceful shutdown in one of this number of turns.
+const STOP_ODDS: u32 = 400;
 
 /// The properties of a run that decide what clients may send and must receive.
 #[derive(Clone, Copy, Debug, Default)]
@@ -152,6 +155,14 @@ impl Proxied {
             // Scripts and most transactions exceed this size.
             (config.streams_above, config.max_streamed_request) = (90, usize::MAX);
         }
+        // A query and a probe take a round trip, which is long in relation to this node timeout.
+        config.node_timeout = 2 * cluster.setup.node_timeout();
+        if cluster.setup.management.is_some() {
+            let secret = MANAGED
+                .lines()
+                .find_map(|line| line.strip_prefix("cluster-auth-secret "));
+            config.topology_login = secret.map(|secret| NodeLogin::new(secret.as_bytes()));
+        }
         config.order = draw.pick(&[Order::Slot, Order::Slot, Order::Strict]);
         config.splits_transactions = self.history.rules.splits;
         config.idle_timeout = draw.one_in(3).then_some(Duration::from_secs(1));
@@ -198,9 +209,14 @@ impl Proxied {
                 client.send(world, &mut cluster.proxies[*index], &mut self.history, draw)?;
             }
         }
+        // The other runs keep their sessions through several changes of the cluster.
+        let may_stop = rules.phase == Phase::Faults && world.seed() % 3 == 1;
         for proxy in &mut cluster.proxies {
             if rules.has_outages && rules.phase == Phase::Faults && draw.one_in(200) {
                 proxy.reset_link(draw);
+            }
+            if may_stop && draw.one_in(STOP_ODDS) {
+                proxy.stop(world);
             }
             proxy.step(world, draw)?;
             if proxy.take_closed_link() {

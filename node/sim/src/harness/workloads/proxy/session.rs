@@ -194,6 +194,7 @@ impl Session {
     ) -> Result<bool, SimError> {
         let (number, mut pipe) = (self.number(), self.pipe.borrow_mut());
         let (bytes, is_closed) = (core::mem::take(&mut pipe.replies), pipe.is_closed);
+        let is_stopping = pipe.is_stopping;
         drop(pipe);
         self.input.extend_from_slice(&bytes);
         let now = world.elapsed();
@@ -211,7 +212,7 @@ impl Session {
         if is_closed {
             let text = format!("client {number} closed at {:?}", self.pending.front());
             world.note(self.proxy, format_args!("{text}"));
-            history.closed += 1;
+            history.closed += u64::from(!is_stopping);
             // A subscriber is closed if the owner of its shard channel or of its home slot changes.
             let is_expected = match self.subscription {
                 Some((1, _)) => true,
@@ -222,15 +223,30 @@ impl Session {
             let has_paused_replica = history
                 .paused_at
                 .is_some_and(|it| !history.is_stable_since(it));
+            let has_other_cause = is_expected
+                || has_paused_replica
+                || history.killed.contains_key(&number)
+                || history.rules.allows_failures();
             ensure!(
-                is_expected
-                    || has_paused_replica
-                    || history.killed.contains_key(&number)
-                    || history.rules.allows_failures(),
+                is_stopping || has_other_cause,
                 "client {number} was closed without a fault"
             );
+            if !has_other_cause && !self.has_failed {
+                self.expect_no_pops(history);
+            }
         }
         Ok(!is_closed && !self.has_failed)
+    }
+
+    /// Records that the unanswered pops have taken no element, because the proxy has stopped
+    /// gracefully.
+    fn expect_no_pops(&self, history: &mut History) {
+        history.count("check: client of a stopping proxy");
+        for (request, _) in &self.pending {
+            if let Request::Pop = request {
+                history.note_popped(None);
+            }
+        }
     }
 
     /// Returns `false` if `frame` is a reply.
@@ -310,11 +326,13 @@ impl Session {
     }
 
     /// Checks that every push has arrived whose cause was acknowledged before a `PING` was `sent`.
-    /// A former primary answers too, so this holds only while the slot map is stable.
+    /// A former primary can answer too, so this holds only while the slot map is stable, except for
+    /// a cache with synchronous replication.
     fn check_ping(&self, sent: Duration, history: &mut History) -> Result<(), SimError> {
         let number = self.number();
+        let is_confirmed = history.rules.is_synchronous && history.rules.has_ordered;
         for (list, (_, [requested, cached])) in &self.cache {
-            if history.is_stable_since(*requested) {
+            if is_confirmed || history.is_stable_since(*requested) {
                 history.count("check: cache after PING");
                 let mut appends = history.appends.iter().filter(|it| it.0 == *list);
                 ensure!(
