@@ -81,6 +81,7 @@ impl Scripts {
     }
 
     /// Limits the memory of the Lua state, in bytes. Zero means no limit.
+    #[inline]
     pub fn limit_memory(&mut self, bytes: usize) {
         self.vm.limit_memory(bytes);
     }

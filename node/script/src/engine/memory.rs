@@ -127,6 +127,7 @@ pub(crate) struct Memory {
 pub(crate) struct Limit(Arc<AtomicUsize>);
 
 impl Limit {
+    #[cold]
     pub(crate) fn new(bytes: usize) -> Self {
         Self(Arc::new(bytes.into()))
     }

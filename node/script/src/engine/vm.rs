@@ -158,15 +158,19 @@ impl LazyVm {
 
     /// Limits the memory of the current Lua state and of future ones, in bytes. Zero means no
     /// limit.
+    #[inline]
     pub(crate) fn limit_memory(&mut self, bytes: usize) {
+        let limit = self.memory_max.get_mut();
         if self.vm.get_mut().is_none() {
-            *self.memory_max.get_mut() = Limit::new(bytes);
-            return;
+            *limit = Limit::new(bytes);
+        } else if (limit.replace(bytes) > 0) != (bytes > 0) {
+            self.announce_limit();
         }
-        let was_limited = self.memory_max.get_mut().replace(bytes) > 0;
-        if was_limited != (bytes > 0)
-            && let Some(vm) = self.get()
-        {
+    }
+
+    #[cold]
+    fn announce_limit(&self) {
+        if let Some(vm) = self.get() {
             vm.memory.announce_limit();
         }
     }

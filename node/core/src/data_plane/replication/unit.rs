@@ -116,6 +116,9 @@ impl Unit {
     /// Passes all commands to `send`, in order, and empties the unit.
     #[inline]
     pub(super) fn drain(&mut self, mut send: impl FnMut(Route, Portion<'_>)) {
+        if self.count == 0 {
+            return;
+        }
         self.store_borrowed();
         if self.bytes.has_sealed() {
             self.drain_pieces(send);
@@ -150,7 +153,11 @@ impl Unit {
         }
     }
 
+    #[inline]
     pub(super) fn clear(&mut self) {
+        if self.count == 0 {
+            return;
+        }
         self.bytes.clear();
         self.borrowed = None;
         self.runs.clear();
