@@ -9,8 +9,8 @@ use shoal_slots::Instant;
 use super::history::{History, static_keys};
 use super::mirror::Mirror;
 use super::request::{
-    APPEND, CHANNELS, COUNTER, FORGE, FORGERIES, LISTS, QUEUE, Request, Storage, UNDECLARED,
-    list_key, mark_key,
+    APPEND, CHANNELS, COUNTER, FORGE, FORGERIES, LISTS, NO_CLUSTER, QUEUE, Request, Storage,
+    UNDECLARED, list_key, mark_key,
 };
 use super::session::Session;
 use super::{Rules, SimError, TAGS};
@@ -221,7 +221,8 @@ impl Pipeline<'_> {
         };
         match self.draw.below(10) {
             5 if self.rules.is_unsharded => {
-                let script = [UNDECLARED, &script].concat();
+                let shebang = ["", NO_CLUSTER][stamp.0 as usize % 2];
+                let script = [shebang, UNDECLARED, &script].concat();
                 self.add_words(append(entries, None), ["EVAL", &script, "0", &key, &value]);
             }
             0 => self.add_words(append(entries, None), ["EVAL", &script, "1", &key, &value]),
@@ -293,7 +294,11 @@ impl Pipeline<'_> {
             16..20 => self.add(Request::GetOwn, &format!("MGET {}", own.join(" "))),
             // `WAIT` moves a connection to private links, so half of them never send it.
             20..24 if self.session.number().is_multiple_of(2) => self.wait(),
-            24 => self.add(Request::ListClients, "CLIENT LIST"),
+            24 => {
+                let commands = ["CLIENT LIST", "CLIENT LIST NOT-FLAGS P", "CLIENT INFO"];
+                let command = commands[stamp.0 as usize % commands.len()];
+                self.add(Request::ListClients, command);
+            }
             25 if self.draw.one_in(2) => {
                 let number = self.connections.saturating_sub(self.draw.below(8).into());
                 self.add(

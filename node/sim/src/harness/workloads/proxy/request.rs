@@ -18,6 +18,8 @@ pub(super) const FORGE: &str =
     "redis.call('RPUSH',KEYS[1],ARGV[1]);return(redis.error_reply(ARGV[2]))";
 /// Makes the rest of a script take its key from its first argument.
 pub(super) const UNDECLARED: &str = "local KEYS={table.remove(ARGV,1)};";
+/// Makes a sharded database refuse the rest of a script.
+pub(super) const NO_CLUSTER: &str = "#!lua flags=no-cluster\n";
 /// Errors that look like rejections, but differ from all that a node sends in a run.
 pub(super) const FORGERIES: [&str; 4] = [
     "MOVED 1 10.0.0.1:7000",
