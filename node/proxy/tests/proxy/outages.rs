@@ -221,7 +221,9 @@ fn ping_on_a_former_primary_follows_the_news_of_the_failover() {
 
 #[test]
 fn ping_waits_while_only_cut_off_redis_nodes_answer() {
-    let mut net = inside(0, Cluster::new(3, false));
+    let mut cluster = one_shard();
+    cluster.knows_ordered = false;
+    let mut net = inside(0, cluster);
     let clients = listeners(&mut net);
     isolate_primary(&mut net);
     net.advance(100);
