@@ -25,6 +25,7 @@ pub enum Change {
         /// The database index.
         db: u32,
         /// The key.
+        #[cfg_attr(feature = "serde", serde(with = "shoal_rdb::readable"))]
         key: Bytes,
         /// The whole value.
         value: Value,
@@ -32,6 +33,7 @@ pub enum Change {
         expire_at: Option<UnixMillis>,
     },
     /// The source code of a function library in the snapshot.
+    #[cfg_attr(feature = "serde", serde(with = "shoal_rdb::readable"))]
     FunctionLibrary(Bytes),
     /// A key of the snapshot whose value cannot be returned. Unless
     /// [`Config::keep_module_values`](crate::Config::keep_module_values) is set, that includes the
@@ -40,6 +42,7 @@ pub enum Change {
         /// The database index.
         db: u32,
         /// The key.
+        #[cfg_attr(feature = "serde", serde(with = "shoal_rdb::readable"))]
         key: Bytes,
         /// A description that names the value's module or RDB type.
         reason: String,
@@ -57,7 +60,7 @@ pub enum Change {
     /// Commands that the server executed atomically.
     Transaction {
         /// At least one command. `MULTI`, `EXEC` and `SELECT` are not included.
-        #[cfg_attr(feature = "serde", serde(deserialize_with = "deserialize::nonempty"))]
+        #[cfg_attr(feature = "serde", serde(deserialize_with = "deserialize::commands"))]
         commands: Vec<Command>,
         /// The position directly after the transaction.
         position: Position,
@@ -68,6 +71,7 @@ pub enum Change {
         /// The database index.
         db: u32,
         /// The key.
+        #[cfg_attr(feature = "serde", serde(with = "shoal_rdb::readable"))]
         key: Bytes,
         /// The whole value, which [`shoal_rdb::dump::write`] converts to a payload for `RESTORE`.
         value: shoal_rdb::Value,
@@ -88,6 +92,7 @@ pub enum Change {
         /// The database index.
         db: u32,
         /// The key.
+        #[cfg_attr(feature = "serde", serde(with = "shoal_rdb::readable"))]
         key: Bytes,
         /// Some elements, as in [`shoal_rdb::Item::More`], or some bytes of a string.
         value: shoal_rdb::Value,
@@ -106,6 +111,10 @@ pub struct Command {
     /// The database that the command applies to.
     pub db: u32,
     /// The command's name, in any letter case, and its arguments.
-    #[cfg_attr(feature = "serde", serde(deserialize_with = "deserialize::nonempty"))]
+    #[cfg_attr(
+        feature = "serde",
+        serde(serialize_with = "shoal_rdb::readable::serialize"),
+        serde(deserialize_with = "deserialize::args")
+    )]
     pub args: Vec<Bytes>,
 }

@@ -21,13 +21,20 @@ use crate::deserialize;
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Value {
     /// A string. Bitmaps and HyperLogLogs are strings too.
+    #[cfg_attr(feature = "serde", serde(with = "shoal_rdb::readable"))]
     String(Bytes),
     /// The elements of a list, from head to tail.
+    #[cfg_attr(feature = "serde", serde(with = "shoal_rdb::readable"))]
     List(Vec<Bytes>),
     /// The members of a set, in any order.
+    #[cfg_attr(feature = "serde", serde(with = "shoal_rdb::readable"))]
     Set(Vec<Bytes>),
     /// The members of a sorted set with their scores, in any order.
-    #[cfg_attr(feature = "serde", serde(deserialize_with = "deserialize::scores"))]
+    #[cfg_attr(
+        feature = "serde",
+        serde(serialize_with = "shoal_rdb::readable::serialize"),
+        serde(deserialize_with = "deserialize::scores")
+    )]
     SortedSet(Vec<(Bytes, f64)>),
     /// The fields of a hash with their values and expiry times, in any order.
     Hash(Vec<FieldWithTtl>),
@@ -63,6 +70,7 @@ pub struct StreamEntry {
     /// The entry ID.
     pub id: StreamId,
     /// The fields and their values.
+    #[cfg_attr(feature = "serde", serde(with = "shoal_rdb::readable"))]
     pub fields: Vec<(Bytes, Bytes)>,
 }
 

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
 
 mod migration;
+mod serialization;
 
 use std::time::Duration;
 

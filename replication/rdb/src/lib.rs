@@ -28,6 +28,8 @@ pub mod lzf;
 mod module;
 mod module_parts;
 mod parts;
+#[cfg(feature = "serde")]
+pub mod readable;
 mod reader;
 mod record;
 pub mod score;

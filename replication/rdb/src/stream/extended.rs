@@ -36,6 +36,7 @@ pub struct StreamIdempotency {
     /// The maximum number of idempotent IDs per producer.
     pub max_size: u64,
     /// The producers that have idempotent IDs.
+    #[cfg_attr(feature = "serde", serde(with = "crate::readable"))]
     pub producers: Vec<StreamProducer>,
     /// The number of idempotent IDs ever recorded.
     pub added: u64,

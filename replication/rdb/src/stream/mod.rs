@@ -100,6 +100,7 @@ pub struct Stream {
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct StreamGroup {
     /// The group name.
+    #[cfg_attr(feature = "serde", serde(with = "crate::readable"))]
     pub name: Bytes,
     /// The last ID delivered to the group.
     pub last_id: StreamId,
@@ -128,6 +129,7 @@ pub struct PendingEntry {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct StreamConsumer {
     /// The consumer name.
+    #[cfg_attr(feature = "serde", serde(with = "crate::readable"))]
     pub name: Bytes,
     /// The time at which the consumer last tried to read or claim entries, successfully or not, in
     /// milliseconds since the Unix epoch.

@@ -11,6 +11,7 @@ use serde::{Deserialize, Deserializer};
 use crate::check;
 use crate::error::{RdbErrorKind, StreamError};
 use crate::listpack::ListpackRef;
+use crate::readable;
 use crate::stream::{PendingEntry, Stream, StreamConsumer, StreamGroup, StreamId, StreamNode};
 use crate::stream_node::StreamNodeRef;
 
@@ -18,7 +19,7 @@ use crate::stream_node::StreamNodeRef;
 macro_rules! checked {
     ($name:ident, $type:ty, $check:expr) => {
         pub(super) fn $name<'de, D: Deserializer<'de>>(input: D) -> Result<$type, D::Error> {
-            let value = <$type>::deserialize(input)?;
+            let value: $type = readable::deserialize(input)?;
             $check(&value).map_err(D::Error::custom)?;
             Ok(value)
         }
@@ -111,6 +112,7 @@ impl<'de> Deserialize<'de> for Stream {
 #[derive(Deserialize)]
 #[serde(remote = "StreamGroup", rename = "StreamGroup")]
 struct UncheckedGroup {
+    #[serde(with = "readable")]
     name: Bytes,
     last_id: StreamId,
     entries_read: Option<u64>,

@@ -29,10 +29,12 @@ use crate::stream::{Stream, StreamNode};
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Value {
     /// A string.
+    #[cfg_attr(feature = "serde", serde(with = "crate::readable"))]
     String(Bytes),
     /// A list, as quicklist nodes. No node is empty.
     List(Vec<ListNode>),
     /// A set, as a list of members.
+    #[cfg_attr(feature = "serde", serde(with = "crate::readable"))]
     Set(Vec<Bytes>),
     /// A set of integers ([`IntsetRef`]).
     #[cfg_attr(feature = "serde", serde(deserialize_with = "deserialize::set_intset"))]
@@ -44,7 +46,11 @@ pub enum Value {
     )]
     SetListpack(Bytes),
     /// A sorted set as members and scores (never NaN), in any order.
-    #[cfg_attr(feature = "serde", serde(deserialize_with = "deserialize::zset"))]
+    #[cfg_attr(
+        feature = "serde",
+        serde(serialize_with = "crate::readable::serialize"),
+        serde(deserialize_with = "deserialize::zset")
+    )]
     Zset(Vec<(Bytes, f64)>),
     /// A sorted set, as a listpack of unique members and their scores, sorted by (score, member).
     #[cfg_attr(
@@ -53,6 +59,7 @@ pub enum Value {
     )]
     ZsetListpack(Bytes),
     /// A hash, as a list of field-value pairs.
+    #[cfg_attr(feature = "serde", serde(with = "crate::readable"))]
     Hash(Vec<(Bytes, Bytes)>),
     /// A hash, as a listpack of unique fields and their values.
     #[cfg_attr(
@@ -84,8 +91,10 @@ pub enum Value {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct FieldWithTtl {
     /// The field name.
+    #[cfg_attr(feature = "serde", serde(with = "crate::readable"))]
     pub field: Bytes,
     /// The field value.
+    #[cfg_attr(feature = "serde", serde(with = "crate::readable"))]
     pub value: Bytes,
     /// The expiry time in milliseconds since the Unix epoch, or `None` if the field has no TTL.
     pub expire_at: Option<i64>,
@@ -96,7 +105,11 @@ pub struct FieldWithTtl {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum ListNode {
     /// One element, too long for a listpack.
-    #[cfg_attr(feature = "serde", serde(deserialize_with = "deserialize::plain_node"))]
+    #[cfg_attr(
+        feature = "serde",
+        serde(serialize_with = "crate::readable::serialize"),
+        serde(deserialize_with = "deserialize::plain_node")
+    )]
     Plain(Bytes),
     /// A validated, nonempty listpack of elements.
     #[cfg_attr(

@@ -33,10 +33,6 @@ fn captured_values() -> Vec<Value> {
 fn captured_values_of_every_type_round_trip_through_serde() {
     let mut kinds = HashSet::new();
     for value in captured_values() {
-        // JSON has no infinity.
-        if matches!(&value, Value::Zset(all) if all.iter().any(|it| it.1.is_infinite())) {
-            continue;
-        }
         kinds.insert(discriminant(&value));
         assert_eq!(
             from_value::<Value>(to_value(&value).unwrap()).unwrap(),

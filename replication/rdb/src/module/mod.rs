@@ -4,6 +4,9 @@
 //! its encoding. A sequence of tagged numbers and strings follows, so a value can be copied without
 //! knowing its type. A zero tag ends the sequence.
 
+#[cfg(feature = "serde")]
+mod serialize;
+
 use alloc::vec::{self, Vec};
 use core::fmt;
 
@@ -99,7 +102,6 @@ impl fmt::Display for ModuleName {
 /// assert_eq!(value.into_reader().string().unwrap(), "[1]");
 /// ```
 #[derive(Clone, Debug, Eq, PartialEq)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct ModuleValue {
     id: u64,
     /// Each item as a tag byte followed by eight bytes, by a length byte and a short string, or by
@@ -158,13 +160,20 @@ impl ModuleValue {
 
     /// Decodes the next item in `input`. Returns `true` once the value is complete.
     pub(crate) fn step(&mut self, input: &mut Input) -> Result<bool, Stop> {
-        match input.record()? {
-            Next(None) => return Ok(true),
-            Next(Some(Item::Number(tag, number))) => {
+        let Next(Some(item)) = input.record()? else {
+            return Ok(true);
+        };
+        self.push(item);
+        Ok(false)
+    }
+
+    fn push(&mut self, item: Item) {
+        match item {
+            Item::Number(tag, number) => {
                 self.items.push(tag);
                 self.items.extend_from_slice(&number.to_le_bytes());
             }
-            Next(Some(Item::String(text))) => {
+            Item::String(text) => {
                 if let Ok(len) = u8::try_from(text.len()) {
                     self.items.extend_from_slice(&[tag::STRING, len]);
                     self.items.extend_from_slice(&text);
@@ -173,7 +182,6 @@ impl ModuleValue {
                 }
             }
         }
-        Ok(false)
     }
 
     pub(crate) fn push_long_string(&mut self, text: Bytes) {
