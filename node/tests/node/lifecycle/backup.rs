@@ -325,6 +325,39 @@ fn backup_with_keep_of_an_emptied_source_keeps_the_newest_backup_with_keys() {
 }
 
 #[test]
+fn backup_with_keep_never_deletes_the_last_backup_from_before_a_loss() {
+    let (mut node, home) = (
+        single_shard(&[&CONF[..], &["save \"\""]].concat()),
+        tempfile::tempdir().unwrap(),
+    );
+    let back_up = |node: &Node, keys: usize| {
+        let mut client = node.client();
+        for key in 0..keys {
+            let write = ["SET", &key.to_string(), "1"];
+            wait_long("a write", || (client.text(&write) == "OK").then_some(()));
+        }
+        let output = execute(&["backup", &node.address(), path_of(&home), "--keep", "1"]);
+        let dir = PathBuf::from(output.trim_end().rsplit(" to ").next().unwrap());
+        (dir, output)
+    };
+    back_up(&node, 100);
+    let (good, _) = back_up(&node, 100);
+    node.kill();
+    node.restart();
+    // The backup also stays once the source has more keys than before.
+    for keys in [1, 1, 200, 200] {
+        let (_, output) = back_up(&node, keys);
+        assert!(good.join("manifest.json").exists(), "{output}");
+        assert_contains!(
+            output,
+            &format!("{} is the last backup before", good.display())
+        );
+        assert_eq!(home.path().read_dir().unwrap().count(), 2);
+    }
+    execute(&["backup", "--verify", path_of(&home)]);
+}
+
+#[test]
 fn backup_with_keep_reports_the_remains_of_a_killed_run() {
     let (node, home) = (single_shard(&CONF), tempfile::tempdir().unwrap());
     let remains = home.path().join("2020-01-01T00-00-00.000000Z");

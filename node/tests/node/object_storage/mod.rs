@@ -108,6 +108,31 @@ fn keep_deletes_only_the_old_backups_of_its_source_beyond_the_first_page() {
 
 #[test]
 #[ignore = "needs root and SeaweedFS"]
+fn keep_never_deletes_the_last_backup_from_before_a_loss() {
+    Seaweed::run(|s3| {
+        let mut server = start_server();
+        let back_up = |server: &Server, keys: usize| {
+            for key in 0..keys {
+                server.ok(&["SET", &key.to_string(), "1"]);
+            }
+            let args = ["backup", &server.address(), "s3://bucket/a", "--keep", "1"];
+            let output = expect_success(run(s3, &args, &[]));
+            output.trim_end().rsplit(' ').next().unwrap().to_owned()
+        };
+        let good = back_up(&server, 10);
+        server.kill();
+        server.restart();
+        let [first, second, last] = [1, 20, 20].map(|keys| back_up(&server, keys));
+        let is_intact = |location: String| run(s3, &["backup", "--verify", &location], &[]).0;
+        assert_eq!(
+            [good, first, second, last].map(is_intact),
+            [true, false, false, true]
+        );
+    });
+}
+
+#[test]
+#[ignore = "needs root and SeaweedFS"]
 fn https_needs_a_trusted_certificate_and_credentials_from_variables_or_a_file() {
     Seaweed::run(|s3| {
         let (server, home) = (start_server(), path_of(&s3.home));

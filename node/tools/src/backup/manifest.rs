@@ -95,6 +95,21 @@ pub(crate) struct Shard {
     pub(crate) node: String,
     pub(crate) bytes: u64,
     pub(crate) sha256: String,
+    /// The shard's keys before the backup. Missing in backups of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) before: Option<KeyCount>,
+    /// The shard's keys after the backup. Missing in backups of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) after: Option<KeyCount>,
+}
+
+/// The number of keys that a shard has reported.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub(super) struct KeyCount {
+    /// An ID that changes if the shard's data is replaced: the `run_id` of its primary, or the
+    /// replication ID of a standalone replica.
+    pub(super) holder: String,
+    pub(super) keys: u64,
 }
 
 impl Manifest {

@@ -5,6 +5,7 @@ pub(crate) mod checked;
 mod destination;
 mod download;
 mod inspect;
+mod loss;
 pub(crate) mod manifest;
 pub(crate) mod retention;
 mod settings;
@@ -35,7 +36,8 @@ use crate::store::Store;
 use crate::terminal::{interruptible, options, plural};
 use destination::{Destination, check_unused};
 use inspect::Mode;
-use manifest::{Manifest, Origin, Shard};
+use manifest::{KeyCount, Manifest, Origin, Shard};
+use retention::Outcome;
 
 /// The longest wait for a replica to receive the writes from before the backup.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -104,7 +106,7 @@ struct Part {
     /// The replication offset that `source` must reach first, if it is not `primary`.
     offset: Option<u64>,
     slots: SlotSet,
-    keys: u64,
+    count: KeyCount,
     file: String,
     received: Cell<u64>,
 }
@@ -175,12 +177,15 @@ async fn back_up(options: &Options, console: &Console) -> Result<String, String>
         interruptible(stopped, save_all(&access, node, options, &dir, console)).await?;
     if let Some((keep, step)) = pruning {
         console.begin(&step);
-        let report = |path: &Store| {
-            let path = path.to_string();
-            console.emit(
-                json!({"event": "deleted", "dir": path}),
-                &format!("     Deleted {path}"),
-            );
+        let report = |dir: &Store, outcome| match outcome {
+            Outcome::Deleted => console.emit(
+                json!({"event": "deleted", "dir": dir.to_string()}),
+                &format!("     Deleted {dir}"),
+            ),
+            Outcome::KeptBeforeLoss => console.warn(&format!(
+                "{dir} is the last backup before the source lost most keys of a shard, probably in \
+                 a restart. It stays until you delete it"
+            )),
         };
         for dir in retention::interrupted(&parent, &name) {
             console.warn(&format!(
@@ -218,7 +223,7 @@ async fn save_all(
     let saves = parts
         .iter()
         .map(|part| save(access, part, &destination, report));
-    let shards = try_join_all(saves).await?;
+    let mut shards = try_join_all(saves).await?;
     report();
     console.flush_progress();
 
@@ -232,8 +237,11 @@ async fn save_all(
     {
         return Err("Slots have moved during the backup. Run the command again".into());
     }
+    for (shard, part) in shards.iter_mut().zip(&after) {
+        shard.after = Some(part.count.clone());
+    }
     let mut manifest = Manifest::new(created, origin(&before), shards);
-    let is_empty = |parts: &[Part]| parts.iter().all(|it| it.keys == 0);
+    let is_empty = |parts: &[Part]| parts.iter().all(|it| it.count.keys == 0);
     manifest.empty = is_empty(&parts) || is_empty(&after);
     settings_step.inspect(|step| console.begin(step));
     let primaries = Vec::from_iter(after.into_iter().map(|part| part.primary));
@@ -275,7 +283,14 @@ fn parts(deployment: &Deployment) -> Result<Vec<Part>, String> {
             is_from_replica: deployment.is_replica(),
             offset: None,
             slots: SlotSet::full(),
-            keys: info.key_count(),
+            count: KeyCount {
+                // A replica follows a primary that has restarted empty, without a restart of its own.
+                holder: match deployment.is_replica() {
+                    true => info.get("master_replid").unwrap_or_default().into(),
+                    false => info.get("run_id").unwrap_or_default().into(),
+                },
+                keys: info.key_count(),
+            },
             file: "shard-1.rdb".into(),
             received: Cell::new(0),
         }]),
@@ -309,7 +324,10 @@ fn cluster_parts(cluster: &Cluster) -> Result<Vec<Part>, String> {
             is_from_replica: replica.is_some(),
             offset: replica.map(|_| primary.offset()),
             slots: primary.slots.clone(),
-            keys: primary.keys(),
+            count: KeyCount {
+                holder: primary.run_id().into(),
+                keys: primary.keys(),
+            },
             file: format!("shard-{number}.rdb"),
             received: Cell::new(0),
         });
@@ -330,7 +348,7 @@ fn steps(parts: &[Part], dir: &Store) -> Vec<PlanStep> {
         } else {
             "primary"
         };
-        let (keys, source) = (plural(part.keys, "key", "keys"), &part.source);
+        let (keys, source) = (plural(part.count.keys, "key", "keys"), &part.source);
         // In S3, the file's name depends on the run.
         let path = dir.path().map_or(dir.clone(), |_| dir.join(&part.file));
         let text = format!("Save {keys} from the {role} {source} to {path}");
@@ -375,6 +393,8 @@ async fn save(
         node: address.to_string(),
         bytes,
         sha256,
+        before: Some(part.count.clone()),
+        after: None,
     })
 }
 

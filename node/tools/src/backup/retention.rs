@@ -15,6 +15,7 @@ use rustix::fs::{AtFlags, FileType, Mode, OFlags, openat, renameat, statat, unli
 use rustix::io::Errno;
 use shoal_platform::error_text;
 
+use super::loss;
 use super::manifest::{FILE_NAME, LEN_MAX, Manifest, Origin, RECEIPT_NAME, is_plain_name};
 use crate::store::{PARTIAL, Prefix, Store};
 
@@ -23,6 +24,17 @@ const NAME_FORMAT: &str = "%Y-%m-%dT%H-%M-%S%.6fZ";
 /// The name of the manifest while its backup is being deleted. The backup is then no longer complete,
 /// and a later run can finish the deletion.
 const DELETING: &str = "manifest.json.deleting";
+/// The name of the file that marks the last backup before a loss of data. The backups that showed the
+/// loss are deleted in their turn, so a later run could not detect it again.
+const BEFORE_LOSS: &str = "before-loss.txt";
+const BEFORE_LOSS_TEXT: &str =
+    "The source lost data after this backup, so 'shoal backup --keep' does not delete it.\n";
+
+/// The treatment of an earlier backup that [`prune`] reports.
+pub(super) enum Outcome {
+    Deleted,
+    KeptBeforeLoss,
+}
 
 /// Returns the name of a backup that begins at `time`.
 pub(super) fn name(time: Timestamp) -> String {
@@ -57,14 +69,14 @@ pub(crate) fn newest(parent: &Store) -> Option<Store> {
 }
 
 /// Deletes the backups in `parent` that have the origin of the complete backup `newest`, so that it
-/// and `keep - 1` earlier ones remain. The newest backup with keys also remains, because an empty
-/// source may have lost its data. Calls `report` for each deleted backup.
+/// and `keep - 1` earlier ones remain. The last backup before each loss of data also remains, and so
+/// does the newest backup with keys, because a source may have been flushed by mistake.
 pub(super) fn prune(
     parent: &Store,
     newest: &str,
     manifest: &Manifest,
     keep: NonZeroUsize,
-    report: impl Fn(&Store),
+    report: impl Fn(&Store, Outcome),
 ) -> Result<(), String> {
     let Some(origin) = &manifest.origin else {
         return Ok(());
@@ -73,25 +85,43 @@ pub(super) fn prune(
     let (opened, mut names) =
         listed.map_err(|error| format!("{parent}: {}", error_text(&error)))?;
     names.retain(|name| name.as_str() < newest);
-    let (mut kept, mut are_all_empty, mut result) = (1, manifest.empty, Ok(()));
-    let mut is_surplus = |backup: &Manifest, is_being_deleted: bool| {
-        if is_being_deleted {
-            return true;
-        }
-        let is_newest_with_keys = are_all_empty && !backup.empty;
-        are_all_empty &= backup.empty;
-        kept += 1;
-        kept > keep.get() && !is_newest_with_keys
-    };
+
+    // Every loss is marked before the first deletion, which may remove its evidence.
+    let mut surplus = Vec::new();
+    let mut successor = None;
+    let mut newer_count = 1;
+    let mut are_all_empty = manifest.empty;
     for name in names.iter().rev() {
-        let deleted = match &opened {
-            Parent::Directory(dir) => LocalBackup::open(dir, name, origin)
-                .filter(|backup| is_surplus(&backup.manifest, backup.is_being_deleted))
-                .map_or(Ok(false), |backup| backup.delete(dir, name)),
-            Parent::S3(prefix) => delete_from_s3(prefix.join(name), origin, &mut is_surplus),
+        let failed = |error| parent.describe(name, &error);
+        let Some(backup) = opened.find(name, origin).map_err(failed)? else {
+            continue;
         };
-        match deleted {
-            Ok(true) => report(&parent.join(name)),
+        if backup.is_being_deleted {
+            surplus.push(name);
+            continue;
+        }
+        let is_newest_with_keys = are_all_empty && !backup.manifest.empty;
+        let newer = successor.as_ref().unwrap_or(manifest);
+        let dir = parent.join(name);
+        if backup.is_before_loss {
+            report(&dir, Outcome::KeptBeforeLoss);
+        } else if loss::is_between(&backup.manifest, newer) {
+            let marked = dir.put_new(BEFORE_LOSS, BEFORE_LOSS_TEXT.as_bytes());
+            marked.map_err(failed)?;
+            report(&dir, Outcome::KeptBeforeLoss);
+        } else if newer_count >= keep.get() && !is_newest_with_keys {
+            surplus.push(name);
+        }
+        newer_count += 1;
+        are_all_empty &= backup.manifest.empty;
+        successor = Some(backup.manifest);
+    }
+
+    let mut result = Ok(());
+    // The oldest goes first, so that an interruption leaves no gap that would look like a loss.
+    for name in surplus.into_iter().rev() {
+        match opened.delete(name, origin) {
+            Ok(true) => report(&parent.join(name), Outcome::Deleted),
             Ok(false) => {}
             Err(error) => result = Err(parent.describe(name, &error)),
         }
@@ -150,53 +180,94 @@ impl<'a> Parent<'a> {
         dir.sync_all()?;
         Ok(Self::Directory(dir))
     }
+
+    /// Returns `None` unless the entry `name` is a [`Backup`] of `origin`.
+    fn find(&self, name: &str, origin: &Origin) -> io::Result<Option<Backup>> {
+        Ok(match self {
+            Self::Directory(dir) => LocalBackup::open(dir, name, origin).map(|local| local.backup),
+            Self::S3(prefix) => S3Backup::open(prefix.join(name), origin)?.map(|s3| s3.backup),
+        })
+    }
+
+    /// Deletes a backup of `origin`. Returns `false` if another process has deleted or marked it, or
+    /// is using it.
+    fn delete(&self, name: &str, origin: &Origin) -> io::Result<bool> {
+        match self {
+            Self::Directory(dir) => LocalBackup::open(dir, name, origin)
+                .filter(|local| !local.backup.is_before_loss)
+                .map_or(Ok(false), |local| local.delete(dir, name)),
+            Self::S3(prefix) => S3Backup::open(prefix.join(name), origin)?
+                .filter(|s3| !s3.backup.is_before_loss)
+                .map_or(Ok(false), |s3| s3.delete().map(|()| true)),
+        }
+    }
 }
 
-/// Deletes the backup at `prefix` if it is of `origin`, is complete or being deleted, and
-/// `is_surplus`. Returns whether it has deleted the backup.
-fn delete_from_s3(
-    prefix: Prefix,
-    origin: &Origin,
-    is_surplus: impl FnOnce(&Manifest, bool) -> bool,
-) -> io::Result<bool> {
-    let sizes = BTreeMap::from_iter(prefix.list("", "", usize::MAX)?);
-    let (store, is_being_deleted) = (Store::S3(prefix), !sizes.contains_key(FILE_NAME));
-    let name = if is_being_deleted {
-        DELETING
-    } else {
-        FILE_NAME
-    };
-    let text = match store.get(name, LEN_MAX) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
-        text => text?,
-    };
-    let is_intact = |(name, len): (&str, u64)| {
-        is_plain_name(name) && sizes.get(name).map_or(is_being_deleted, |it| *it == len)
-    };
-    let manifest = Manifest::parse(&mut &text[..])
-        .filter(|it| it.origin.as_ref().is_some_and(|it| it.is_same(origin)))
-        .filter(|it| it.files().all(is_intact) && is_surplus(it, is_being_deleted));
-    let Some(manifest) = manifest else {
-        return Ok(false);
-    };
-    store.put_new(DELETING, &text)?;
-    store.delete(RECEIPT_NAME)?;
-    store.delete(FILE_NAME)?;
-    manifest
-        .files()
-        .try_for_each(|(name, _)| store.delete(name))?;
-    store.delete(DELETING).map(|()| true)
-}
-
-/// A backup in a directory that is complete, or whose deletion has begun.
-struct LocalBackup {
-    dir: File,
+/// A backup that is complete, or whose deletion has begun.
+struct Backup {
     manifest: Manifest,
     is_being_deleted: bool,
+    /// Whether it has the file [`BEFORE_LOSS`].
+    is_before_loss: bool,
+}
+
+struct S3Backup {
+    store: Store,
+    manifest_text: Vec<u8>,
+    backup: Backup,
+}
+
+impl S3Backup {
+    /// Returns `None` unless `prefix` holds a backup of `origin`.
+    fn open(prefix: Prefix, origin: &Origin) -> io::Result<Option<Self>> {
+        let sizes = BTreeMap::from_iter(prefix.list("", "", usize::MAX)?);
+        let store = Store::S3(prefix);
+        let is_being_deleted = !sizes.contains_key(FILE_NAME);
+        let name = if is_being_deleted {
+            DELETING
+        } else {
+            FILE_NAME
+        };
+        let manifest_text = match store.get(name, LEN_MAX) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            text => text?,
+        };
+        let is_intact = |(name, len): (&str, u64)| {
+            is_plain_name(name) && sizes.get(name).map_or(is_being_deleted, |it| *it == len)
+        };
+        let manifest = Manifest::parse(&mut &manifest_text[..])
+            .filter(|it| it.origin.as_ref().is_some_and(|it| it.is_same(origin)))
+            .filter(|it| it.files().all(is_intact));
+        Ok(manifest.map(|manifest| Self {
+            store,
+            manifest_text,
+            backup: Backup {
+                manifest,
+                is_being_deleted,
+                is_before_loss: sizes.contains_key(BEFORE_LOSS),
+            },
+        }))
+    }
+
+    fn delete(self) -> io::Result<()> {
+        let store = self.store;
+        store.put_new(DELETING, &self.manifest_text)?;
+        store.delete(RECEIPT_NAME)?;
+        store.delete(FILE_NAME)?;
+        for (name, _) in self.backup.manifest.files() {
+            store.delete(name)?;
+        }
+        store.delete(DELETING)
+    }
+}
+
+struct LocalBackup {
+    dir: File,
+    backup: Backup,
 }
 
 impl LocalBackup {
-    /// Returns `None` unless the entry `name` of `parent` is such a backup of `origin`.
+    /// Returns `None` unless the entry `name` of `parent` is a backup of `origin`.
     fn open(parent: &File, name: &str, origin: &Origin) -> Option<Self> {
         let open = |dir: &File, name: &str, flags| {
             // Opening a FIFO would otherwise block.
@@ -220,11 +291,13 @@ impl LocalBackup {
                 }
         };
         let is_own = manifest.origin.as_ref()?.is_same(origin) && manifest.files().all(is_intact);
-        is_own.then_some(Self {
-            dir,
+        let mark = statat(&dir, BEFORE_LOSS, AtFlags::SYMLINK_NOFOLLOW);
+        let backup = Backup {
             manifest,
             is_being_deleted,
-        })
+            is_before_loss: !matches!(mark, Err(Errno::NOENT)),
+        };
+        is_own.then_some(Self { dir, backup })
     }
 
     /// Deletes the backup's files, and its directory if that is then empty. Returns `false` if
@@ -237,7 +310,7 @@ impl LocalBackup {
             Err(Errno::NOENT) => {}
             deleted => deleted?,
         }
-        if !self.is_being_deleted {
+        if !self.backup.is_being_deleted {
             match renameat(&self.dir, FILE_NAME, &self.dir, DELETING) {
                 Err(Errno::NOENT) => return Ok(false),
                 renamed => renamed?,
@@ -245,6 +318,7 @@ impl LocalBackup {
             self.dir.sync_all()?;
         }
         for file in self
+            .backup
             .manifest
             .files()
             .map(|(file, _)| file)
@@ -290,6 +364,8 @@ mod tests {
             node: String::new(),
             bytes: 4,
             sha256: String::new(),
+            before: None,
+            after: None,
         };
         let manifest = Manifest::new(String::new(), cluster(ids), vec![shard]);
         let store = Store::open(&dir).unwrap();
@@ -303,8 +379,8 @@ mod tests {
         let keep = keep.try_into().unwrap();
         let newest = name(Timestamp::from_second(second).unwrap());
         let store = Store::open(parent).unwrap();
-        let manifest = Manifest::new(String::new(), cluster("abc"), Vec::new());
-        prune(&store, &newest, &manifest, keep, |_| {}).unwrap();
+        let manifest = Manifest::read(&store.join(&newest)).unwrap();
+        prune(&store, &newest, &manifest, keep, |_, _| {}).unwrap();
         (0..20).filter(|it| path(parent, *it).exists()).collect()
     }
 
@@ -382,6 +458,24 @@ mod tests {
         let found = interrupted(&Store::open(parent).unwrap(), &newest);
         let found = Vec::from_iter(found.iter().filter_map(Store::path));
         assert_eq!(found, [path(parent, 0), path(parent, 1)]);
+    }
+
+    #[test]
+    fn loss_marks_the_last_intact_backup_which_then_stays() {
+        let parent = tempfile::tempdir().unwrap();
+        let dirs = [0, 1, 2, 3].map(|second| write(parent.path(), second, "abc"));
+        for (dir, bytes) in dirs.iter().zip([100, 100, 100, 4]) {
+            let store = Store::open(dir).unwrap();
+            let mut manifest = Manifest::read(&store).unwrap();
+            manifest.shards[0].bytes = bytes;
+            fs::remove_file(dir.join(FILE_NAME)).unwrap();
+            manifest.write(&store).unwrap();
+        }
+        for intact in &dirs[..2] {
+            fs::write(intact.join("shard-1.rdb"), [0; 100]).unwrap();
+        }
+        assert_eq!(remaining(parent.path(), 3, 1), [1, 2, 3]);
+        assert!(dirs[1].join(BEFORE_LOSS).exists());
     }
 
     #[test]

@@ -20,7 +20,7 @@ mod large_compare;
 mod large_read;
 mod modules;
 mod names;
-mod origin;
+pub(crate) mod origin;
 mod plan;
 mod progress;
 mod rdb_items;

@@ -1,4 +1,4 @@
-//! Detects that a source has lost its data since an import began. Performs no I/O.
+//! Detects that a source has lost its data since an import or a backup. Performs no I/O.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,13 @@ use shoal_archive::Lineage;
 use shoal_observer::Info;
 
 /// The `run_id` of each process from which keys were copied, and its number of keys at that time.
-pub(super) struct Origin(BTreeMap<String, u64>);
+pub(crate) struct Origin(BTreeMap<String, u64>);
+
+impl FromIterator<(String, u64)> for Origin {
+    fn from_iter<T: IntoIterator<Item = (String, u64)>>(processes: T) -> Self {
+        Self(processes.into_iter().collect())
+    }
+}
 
 impl Origin {
     /// Describes the primaries with these replies to `INFO`.
@@ -34,7 +40,7 @@ impl Origin {
 
     /// Returns whether processes are gone `now`, and either no others have gained half of their keys,
     /// or the successor of one is empty. The other shards can hide the former.
-    pub(super) fn is_lost(&self, now: &Self) -> bool {
+    pub(crate) fn is_lost(&self, now: &Self) -> bool {
         let gone = self.0.iter().filter(|(id, _)| !now.0.contains_key(*id));
         let gained = sum(&now.0, |(id, keys)| {
             keys.saturating_sub(self.0.get(id).copied().unwrap_or(0))
