@@ -185,6 +185,8 @@ fn contradictory_or_invalid_arguments_are_rejected() {
         ("--follow --match a", "cannot be used with"),
         ("--match a", "--until <TIME>"),
         ("--force", "--promote"),
+        ("--accept-loss", "--until <TIME>"),
+        ("--promote --accept-loss", "cannot be used with"),
         ("--until latest", "no archive"),
     ] {
         expect_failure(archive.restore(&target.address(), &words(args)), reason);
@@ -198,6 +200,34 @@ fn contradictory_or_invalid_arguments_are_rejected() {
         "7",
     ];
     expect_failure(run_shoal(&args), "such as 12h");
+}
+
+#[test]
+#[ignore = "slow"]
+fn latest_after_a_loss_fails_and_names_the_time_before_it() {
+    let (mut source, target) = (start_server(), start_server());
+    let archive = Archive::in_directory();
+    source.ok(&["CONFIG", "SET", "save", ""]);
+    source.ok(&["DEBUG", "POPULATE", "1000"]);
+    let mut archiver = archive.record(&source.address(), &[]);
+    archive.checkpoint(&mut archiver);
+    source.kill();
+    source.restart();
+    source.ok(&["SET", "new", "1"]);
+    archiver.catch_up();
+
+    let restore = |args: &str| archive.restore(&target.address(), &words(args));
+    let output = expect_failure(restore("--until latest"), "lacks 1000 of 1000 keys");
+    assert_eq!(target.text(&["DBSIZE"]), "0");
+    let offer = output
+        .lines()
+        .find_map(|line| line.split_once("before a loss, use "));
+    assert_contains!(
+        expect_success(restore("--until latest --accept-loss")),
+        "Restored 1 key "
+    );
+    expect_success(restore(&format!("{} --keep", offer.unwrap().1)));
+    assert_eq!(target.text(&["DBSIZE"]), "1001");
 }
 
 #[test]

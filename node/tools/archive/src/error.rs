@@ -1,6 +1,6 @@
 //! The errors that end a task.
 
-use shoal_slots::Address;
+use shoal_slots::{Address, UnixMillis};
 
 use crate::writer::Refusal;
 
@@ -67,12 +67,27 @@ pub enum Error {
     /// The source has lost its data, by this evidence, and the standby has stopped following it.
     #[error("The source has lost its data: {0}. The standby keeps its copy")]
     SourceLostData(String),
+    /// The newest state is from after a loss of data at the source, and the restore lacks
+    /// [`accepts_loss`](crate::RestoreConfig::accepts_loss).
+    #[error("The source lost data before the newest state of the archive: {evidence}")]
+    #[non_exhaustive]
+    FollowsLoss {
+        /// The evidence of the last loss.
+        evidence: String,
+        /// The last restorable second before each loss that has one, oldest first.
+        before: Vec<UnixMillis>,
+    },
 }
 
 impl Error {
     /// Returns whether an object is missing or damaged.
     pub(crate) const fn is_loss(&self) -> bool {
         matches!(self, Self::Missing(_) | Self::Damaged(_))
+    }
+
+    /// Returns whether a state of the archive cannot be computed.
+    pub(crate) const fn is_break(&self) -> bool {
+        self.is_loss() || matches!(self, Self::Replay(_))
     }
 
     /// Classifies an error reply.

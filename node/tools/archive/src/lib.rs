@@ -16,6 +16,7 @@ mod io;
 mod libraries;
 mod lineage;
 mod listing;
+mod loss;
 mod mark;
 #[doc(hidden)]
 pub mod piece;

@@ -15,6 +15,7 @@ const INCOMPLETE: &str =
 pub(crate) struct Scope<'a> {
     pub(crate) until: Until,
     pub(crate) allows_stale: bool,
+    pub(crate) accepts_loss: bool,
     pub(crate) before_flush: bool,
     pub(crate) patterns: &'a [String],
     pub(crate) databases: DatabaseMap,
@@ -29,6 +30,7 @@ pub(crate) async fn run(session: &Session<'_>, scope: &Scope<'_>) -> Result<Stri
     config.databases = scope.databases.clone();
     (config.until, config.replace) = (scope.until.0, scope.replace);
     (config.allows_stale, config.before_flush) = (scope.allows_stale, scope.before_flush);
+    config.accepts_loss = scope.accepts_loss;
     let (mut driver, mut stale) = (session.start(Task::restore, config), Vec::new());
     let plan = loop {
         match driver
@@ -70,12 +72,22 @@ fn explain_refusal(error: &Error, scope: &Scope<'_>) -> String {
     let is_exact = scope.until.0.is_some() && !scope.allows_stale && !scope.before_flush;
     let advice = match error {
         Error::Missing(_) | Error::Damaged(_) => {
-            ", or choose another time. `backup --verify` names all such objects"
+            ", or choose another time. `backup --verify` names all such objects".into()
         }
         Error::Gap(_) if is_exact => {
-            ", or add --allow-stale to take the last earlier state of those slots"
+            ", or add --allow-stale to take the last earlier state of those slots".into()
         }
-        _ => "",
+        Error::FollowsLoss { before, .. } => {
+            let choice = |time| {
+                format!(
+                    "\nFor the last state before a loss, use --until {}",
+                    timestamp(time)
+                )
+            };
+            let choices = String::from_iter(before.iter().copied().map(choice));
+            format!("{choices}\nFor the newest state, add --accept-loss")
+        }
+        _ => String::new(),
     };
     format!("{error}{advice}\nNothing was changed")
 }

@@ -74,8 +74,9 @@ struct ArchiveOptions {
     /// Keep a standby current. Its nodes need the option 'standby yes'.
     #[arg(long, conflicts_with_all = ["replace", "keep", "map_database"])]
     follow: bool,
-    /// With --follow, delete the standby's keys too if the source has restarted without its data.
-    #[arg(long, requires = "follow", conflicts_with_all = ["until", "promote"])]
+    /// If the source has lost its data, take the state after the loss with --until latest, or delete
+    /// the standby's keys too with --follow.
+    #[arg(long, requires = "mode", conflicts_with = "promote")]
     accept_loss: bool,
     /// Apply the rest of the archive to a standby, and open it for writes.
     #[arg(long, conflicts_with_all = ["replace", "keep", "map_database"])]
@@ -97,6 +98,7 @@ pub(crate) fn main() -> ExitCode {
                 let scope = archive::restore::Scope {
                     until,
                     allows_stale: mode.allow_stale,
+                    accepts_loss: mode.accept_loss,
                     before_flush: mode.before_flush,
                     patterns: &mode.patterns,
                     databases: options.conflicts.database_map()?,

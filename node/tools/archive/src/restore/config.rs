@@ -18,6 +18,9 @@ pub struct RestoreConfig {
     pub until: Option<UnixMillis>,
     /// Whether a slot that has a gap at `until` gets its newest earlier state. Default: `false`.
     pub allows_stale: bool,
+    /// Whether to take the newest state even if the source has lost its data before it, instead of
+    /// failing with [`Error::FollowsLoss`](crate::Error::FollowsLoss). Default: `false`.
+    pub accepts_loss: bool,
     /// Whether to restore the moment just before the first flush after `until`, even in a gap. Slots
     /// can then be stale. Default: `false`.
     pub before_flush: bool,
@@ -43,6 +46,7 @@ impl RestoreConfig {
             extensions: Extensions::default(),
             until: None,
             allows_stale: false,
+            accepts_loss: false,
             before_flush: false,
             patterns: Vec::new(),
             databases: DatabaseMap::default(),

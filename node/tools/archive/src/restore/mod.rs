@@ -2,6 +2,7 @@
 
 mod config;
 mod evaluate;
+mod latest;
 mod load;
 mod moment;
 mod pager;
@@ -23,7 +24,7 @@ pub(crate) use spool::Spool;
 
 pub(crate) async fn run(io: Io, config: RestoreConfig) -> Result<()> {
     let archive = Archive::new(Store::new(&io));
-    let (cut, time) = moment::choose(&io, &archive, &config).await?;
+    let (cut, time, head) = moment::choose(&io, &archive, &config).await?;
     // Detect a wrong address before the long evaluation.
     let mut writer = Writer::new(&io, WriteConfig::new(config.node.clone()));
     writer.config_mut().piece_len = config.piece_len;
@@ -51,6 +52,9 @@ pub(crate) async fn run(io: Io, config: RestoreConfig) -> Result<()> {
         return Err(Error::Unsuitable(text.into()));
     }
 
+    if config.until.is_none() && !config.accepts_loss {
+        latest::check(&io, &archive, &head, &config).await?;
+    }
     let mut evaluator = Evaluator::new(&io, &archive, &config, time);
     for part in &cut.parts {
         evaluator.add_part(part).await?;

@@ -18,12 +18,12 @@ use crate::replay::{Place, Replay};
 /// The time within which all shards execute the flush of a cluster.
 const FLUSH_SPREAD_MS: i64 = 2000;
 
-/// Returns a complete cut and the time that it stands for, and reports its stale slots.
+/// Returns a complete cut, the time that it stands for, and the head. Reports the stale slots.
 pub(super) async fn choose(
     io: &Io,
     archive: &Archive,
     config: &RestoreConfig,
-) -> Result<(Cut, UnixMillis)> {
+) -> Result<(Cut, UnixMillis, Rc<Index>)> {
     let ((head, newest), mut until) = (archive.readable_head().await?, config.until);
     if newest > head.number && until.is_none_or(|it| it > head.settled) {
         return Err(archive.loss_of(newest).await);
@@ -47,7 +47,7 @@ pub(super) async fn choose(
             io.emit(Event::Stale { slots, time });
         }
     }
-    Ok((cut, until.unwrap_or(oldest)))
+    Ok((cut, until.unwrap_or(oldest), head))
 }
 
 /// Returns the state at `time`, in which slots may be missing.

@@ -7,14 +7,14 @@ use shoal_commands::{Catalog, CommandFlags};
 use shoal_slots::{SLOT_COUNT, Slot, SlotSet, UnixMillis};
 
 use super::batch::Batch;
-use super::loss::{Search, Verdict};
 use super::marker::{self, Inventory, Marker};
 use super::note::Note;
 use super::rebuild::{Goal, Rebuild};
-use super::{Standby, is_break, is_denial, layout, memory, round_trip};
+use super::{Standby, is_denial, layout, memory, round_trip};
 use crate::command::{Effect, replay_error, spans_slots};
 use crate::error::{Error, Result};
 use crate::format::{Index, Part, Point, Record, Series};
+use crate::loss::{Search, StandbyCopy, Verdict};
 use crate::mark::{FIRST_SLOT, slot_of};
 use crate::piece::{PIECE_LEN, Piece, split};
 use crate::replay::{Place, Replay};
@@ -314,10 +314,14 @@ impl<'a> Follower<'a> {
                 .fold(head.number, |min, it| min.min(it.place.index)),
         };
         let search = Search {
-            standby: self.standby,
-            target: &mut self.target,
+            io: &self.standby.io,
+            archive: &self.standby.archive,
+            config: self.standby.config.for_restore(),
             head,
-            origin: &origin,
+            standby: Some(StandbyCopy {
+                target: &mut self.target,
+                origin: &origin,
+            }),
         };
         let evidence = match search.run(first, &mut self.intact).await? {
             Verdict::Intact => return Ok(true),
@@ -340,7 +344,7 @@ impl<'a> Follower<'a> {
                 Ok(false) => applied = None,
                 // A permanent obstacle must not prevent the halt.
                 Err(error)
-                    if is_break(&error)
+                    if error.is_break()
                         || matches!(error, Error::Unsuitable(_) | Error::Store(_)) =>
                 {
                     let text = format!("Cannot apply the last writes before the loss. {error}");
@@ -411,7 +415,7 @@ impl<'a> Follower<'a> {
             let has_later_snapshot =
                 from.offset < point.snapshot.offset && !point.snapshot.is_broken();
             return match result {
-                Err(error) if is_break(&error) && has_later_snapshot => {
+                Err(error) if error.is_break() && has_later_snapshot => {
                     self.standby
                         .io
                         .notice(format!("Rebuilding from a later snapshot. {error}"));

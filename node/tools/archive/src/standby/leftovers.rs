@@ -32,16 +32,16 @@ const PAGE_LEN: i64 = 5000;
 const FEW_SLOTS: usize = 1024;
 
 #[derive(Clone, Copy)]
-pub(super) enum Side {
+pub(crate) enum Side {
     Source,
     Standby,
 }
 
 /// The names of both sides, in partitions that fit into memory. Add those of the source first.
-pub(super) struct Names(Vec<Spool>);
+pub(crate) struct Names(Vec<Spool>);
 
 impl Names {
-    pub(super) fn new(io: &Io, source: Plan, partition_len: usize) -> Self {
+    pub(crate) fn new(io: &Io, source: Plan, partition_len: usize) -> Self {
         let len = source.bytes.min(source.keys * NAME_LEN_MAX) + source.keys * NAME_OVERHEAD;
         let count = (len / partition_len.max(1) as u64 + 1).min(PARTITIONS_MAX) as usize;
         Self(Vec::from_iter(
@@ -49,7 +49,7 @@ impl Names {
         ))
     }
 
-    pub(super) async fn add(&mut self, side: Side, db: u32, key: &[u8]) -> Result<()> {
+    pub(crate) async fn add(&mut self, side: Side, db: u32, key: &[u8]) -> Result<()> {
         let index = Crc64::of(key) % self.0.len() as u64;
         let (spool, offset, args) = (&mut self.0[index as usize], side as u64, [key]);
         let args = Args::from_slices(&args);
@@ -57,7 +57,7 @@ impl Names {
         spool.spill().await
     }
 
-    pub(super) async fn into_leftovers(self, io: &Io) -> Result<Leftovers> {
+    pub(crate) async fn into_leftovers(self, io: &Io) -> Result<Leftovers> {
         let (mut spool, mut total) = (Spool::new(io, CHUNK_LEN), 0);
         for mut partition in self.0 {
             let mut wanted = BTreeSet::new();
@@ -85,10 +85,10 @@ impl Names {
     }
 }
 
-pub(super) struct Leftovers {
+pub(crate) struct Leftovers {
     spool: Spool,
     /// The number of keys, including the deleted ones.
-    pub(super) total: u64,
+    pub(crate) total: u64,
     /// The number of chunks that have been read.
     read: usize,
     /// The rest of the last chunk.
@@ -141,7 +141,7 @@ pub(super) async fn unlink(target: &mut Target, names: &[(u32, Bytes)]) -> Resul
 }
 
 /// Passes the last record of each of `keys` to `visit`.
-pub(super) async fn list_spool(
+pub(crate) async fn list_spool(
     keys: &mut Spool,
     mut visit: impl AsyncFnMut(Record<'_>) -> Result<()>,
 ) -> Result<()> {
@@ -158,7 +158,7 @@ pub(super) async fn list_spool(
 }
 
 /// Passes each key of `slots` to `visit` at least once, with its slot and database.
-pub(super) async fn list(
+pub(crate) async fn list(
     target: &mut Target,
     slots: &SlotSet,
     mut visit: impl AsyncFnMut(Slot, u32, &[u8]) -> Result<()>,

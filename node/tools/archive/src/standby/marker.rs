@@ -27,9 +27,9 @@ const ARCHIVE_PREFIX: &str = "archive-";
 const REBUILDING: u64 = u64::MAX;
 
 #[derive(Clone, Copy)]
-pub(super) struct Marker {
-    pub(super) track: TrackId,
-    pub(super) place: Place,
+pub(crate) struct Marker {
+    pub(crate) track: TrackId,
+    pub(crate) place: Place,
     /// The ID of the snapshot's series, while `place` is inside it. Afterward, only the value
     /// [`REBUILDING`] matters.
     pub(super) snapshot: u64,
@@ -41,7 +41,7 @@ struct_codec!(Marker: track, place, snapshot, applied);
 
 impl Marker {
     /// Returns whether the slot may lack keys that it had at the time `applied`.
-    pub(super) const fn is_rebuilding(&self) -> bool {
+    pub(crate) const fn is_rebuilding(&self) -> bool {
         self.place.is_in_snapshot() || self.snapshot == REBUILDING
     }
 

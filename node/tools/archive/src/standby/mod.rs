@@ -1,13 +1,11 @@
 //! Keeps a standby current, and promotes it.
 
 mod batch;
-mod census;
 mod fence;
 mod follower;
 mod large;
 mod layout;
-mod leftovers;
-mod loss;
+pub(crate) mod leftovers;
 mod marker;
 mod memory;
 mod note;
@@ -40,6 +38,7 @@ use crate::target::{Locator, Target};
 use crate::writer::Writer;
 use fence::{Fence, become_writer};
 use follower::Follower;
+pub(crate) use marker::Marker;
 use note::{Decision, Note};
 
 /// The range of the pauses while the archive is broken. Each attempt may read a whole snapshot.
@@ -441,11 +440,6 @@ async fn delete_own_keys(target: &mut Target, incomplete: &SlotSet) -> Result<Ve
     leftovers::unlink(target, &names).await?;
     Note::DISPLACED.delete(target).await?;
     Note::HALTED.delete(target).await.map(|()| newest)
-}
-
-/// Returns whether a replay from the same place would fail again.
-const fn is_break(error: &Error) -> bool {
-    error.is_loss() || matches!(error, Error::Replay(_))
 }
 
 /// Returns whether the follower may not use a command or a key.

@@ -22,7 +22,7 @@ fn assert_halts_with(rig: &mut Rig, good: &BTreeMap<String, [u8; 20]>) {
     assert!(matches!(rig.join(), Err(Error::SourceLostData(_))));
 }
 
-fn restart(rig: &mut Rig) {
+pub(crate) fn restart(rig: &mut Rig) {
     rig.source.crash(FIRST, Loss::Unsynced);
     rig.source.restart(FIRST).unwrap();
     rig.run(5000);

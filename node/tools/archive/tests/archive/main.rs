@@ -7,6 +7,7 @@ mod conversions;
 mod damage;
 mod format;
 mod gaps;
+mod latest;
 mod losses;
 mod outages;
 mod pieces;

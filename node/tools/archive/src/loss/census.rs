@@ -2,16 +2,15 @@
 
 use shoal_slots::SlotSet;
 
-use super::Standby;
-use super::leftovers::{self, Names, Side};
+use super::Search;
 use crate::command::{OWN_KEY_PREFIX, number};
 use crate::error::Result;
 use crate::format::{Part, Record};
 use crate::piece::STAGING_PREFIX;
 use crate::replay::{Place, Replay};
 use crate::restore::Evaluator;
+use crate::standby::leftovers::{self, Names, Side};
 use crate::store::Store;
-use crate::target::Target;
 
 /// The numbers of keys in both states, and of those that only the old state has.
 pub(super) struct Census {
@@ -24,31 +23,31 @@ impl Census {
     /// Compares `old`, or else the standby, with `new`. A key that was written between `import` and
     /// `new` is not missing. Clears the temporary storage.
     pub(super) async fn take(
-        standby: &Standby,
-        target: &mut Target,
+        search: &mut Search<'_>,
         old: Option<&Part>,
         new: &[Part],
         import: Option<Place>,
     ) -> Result<Self> {
-        let (io, config) = (&standby.io, standby.config.for_restore());
+        let Search { io, archive, .. } = *search;
+        let config = search.config.clone();
         let evaluate = async |parts: &[Part]| {
-            let mut state = Evaluator::new(io, &standby.archive, &config, io.unix());
+            let mut state = Evaluator::new(io, archive, &config, io.unix());
             state.keeps_expired = true;
             for part in parts {
                 state.add_part(part).await?;
             }
             Ok((state.keys, state.plan))
         };
-        let (mut keys, plan) = target.keep_alive(evaluate(new)).await?;
+        let (mut keys, plan) = search.keep_alive(evaluate(new)).await?;
         let (mut names, mut count) = (Names::new(io, plan, config.partition_len), 0);
         let add = async |it: Record<'_>| names.add(Side::Source, it.db, it.arg(1)).await;
-        target
+        search
             .keep_alive(leftovers::list_spool(&mut keys, add))
             .await?;
-        target.keep_alive(keys.delete()).await?;
+        search.keep_alive(keys.delete()).await?;
         if let (Some(from), [Part { point, .. }]) = (import, new) {
-            let mut replay = Replay::new(&standby.archive, point, from).await?;
-            while let Some(segment) = target.keep_alive(replay.next()).await? {
+            let mut replay = Replay::new(archive, point, from).await?;
+            while let Some(segment) = search.keep_alive(replay.next()).await? {
                 let mut records = segment.records();
                 while let Some(it) = records.next()?.filter(|it| it.offset <= point.mark.offset) {
                     names.add(Side::Source, it.db, it.arg(1)).await?;
@@ -67,7 +66,7 @@ impl Census {
             names.add(Side::Standby, db, key).await
         };
         if let Some(old) = old {
-            let (mut keys, _) = target
+            let (mut keys, _) = search
                 .keep_alive(evaluate(core::slice::from_ref(old)))
                 .await?;
             let time = new.iter().map(|it| it.point.mark.time.0).max();
@@ -75,18 +74,21 @@ impl Census {
                 expiry @ Some(1..) if expiry <= time => Ok(()),
                 _ => add_old(it.db, it.arg(1)).await,
             };
-            target
+            search
                 .keep_alive(leftovers::list_spool(&mut keys, add))
                 .await?;
-        } else {
+        } else if let Some(standby) = &mut search.standby {
             let slots = new
                 .iter()
                 .fold(SlotSet::new(), |all, it| all.union(&it.slots));
-            let slots = target.unsharded.map_or(SlotSet::full(), |_| slots);
-            leftovers::list(target, &slots, async |_, db, key| add_old(db, key).await).await?;
+            let slots = standby.target.unsharded.map_or(SlotSet::full(), |_| slots);
+            leftovers::list(standby.target, &slots, async |_, db, key| {
+                add_old(db, key).await
+            })
+            .await?;
         }
-        let missing = target.keep_alive(names.into_leftovers(io)).await?.total;
-        target.keep_alive(Store::clear_scratch(io)).await?;
+        let missing = search.keep_alive(names.into_leftovers(io)).await?.total;
+        search.keep_alive(Store::clear_scratch(io)).await?;
         Ok(Self {
             old: count,
             new: plan.keys,

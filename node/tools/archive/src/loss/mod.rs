@@ -1,40 +1,60 @@
-//! Detects that the source has lost data, of which the standby may have the only copy.
+//! Detects that the source has lost data, of which a standby or the archive may have the only copy.
 //!
 //! A loss needs a *handover*, in which slots pass from one track to another. Each is judged by the
 //! archived states directly around it, so later writes and the follower's lag do not matter.
 
+mod census;
+
 use std::rc::Rc;
 
-use shoal_slots::{Slot, SlotSet};
+use shoal_slots::{Slot, SlotSet, UnixMillis};
 
-use super::Standby;
-use super::census::Census;
-use super::marker::Marker;
 use crate::archive::Archive;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::format::{Index, PRECISION_MS, Part, Point};
+use crate::io::Io;
 use crate::lineage::Lineage;
 use crate::mark::Mark;
 use crate::replay::Place;
+use crate::restore::RestoreConfig;
+use crate::standby::Marker;
 use crate::target::Target;
+use census::Census;
 
 /// The number of indexes after a migration within which the former owner reports it.
 const REPORT_DELAY_MAX: u64 = 2;
 
-pub(super) enum Verdict {
+pub(crate) enum Verdict {
     Intact,
     /// Keys are missing, but one of the next indexes may show that the source has deleted them.
     Suspect(String),
     Lost(String),
 }
 
-/// The search for a loss between the standby's state and `head`.
-pub(super) struct Search<'a> {
-    pub(super) standby: &'a Standby,
-    pub(super) target: &'a mut Target,
-    pub(super) head: &'a Index,
+/// A handover that has lost most keys.
+pub(crate) struct Loss {
+    pub(crate) evidence: String,
+    /// The time of the first mark without the keys.
+    pub(crate) time: UnixMillis,
+    is_restart: bool,
+}
+
+/// The search for a loss before `head`.
+pub(crate) struct Search<'a> {
+    pub(crate) io: &'a Io,
+    pub(crate) archive: &'a Archive,
+    /// The settings with which states are computed. They must select all keys.
+    pub(crate) config: RestoreConfig,
+    pub(crate) head: &'a Index,
+    /// Limits the search to the handovers that a standby has not passed.
+    pub(crate) standby: Option<StandbyCopy<'a>>,
+}
+
+/// The state of a standby.
+pub(crate) struct StandbyCopy<'a> {
+    pub(crate) target: &'a mut Target,
     /// Returns the last marker of a slot of the source.
-    pub(super) origin: &'a dyn Fn(Slot) -> Option<Marker>,
+    pub(crate) origin: &'a dyn Fn(Slot) -> Option<Marker>,
 }
 
 struct Handover {
@@ -51,55 +71,75 @@ struct Handover {
 
 impl Search<'_> {
     /// Judges the indexes from the number `first` on. Leaves the last one without a loss in `intact`.
-    pub(super) async fn run(
+    pub(crate) async fn run(
         mut self,
         first: u64,
         intact: &mut Option<Rc<Index>>,
     ) -> Result<Verdict> {
         let numbers = first.max(self.head.first)..self.head.number + 1;
-        let mut indexes = self.standby.archive.indexes(numbers);
-        while let Some((_, index)) = self
-            .target
-            .keep_alive(async { Ok(indexes.next().await) })
-            .await?
-        {
+        let mut indexes = self.archive.indexes(numbers);
+        while let Some((_, index)) = self.keep_alive(async { Ok(indexes.next().await) }).await? {
             let index = match index {
                 Err(error) if error.is_loss() => continue,
                 index => index?,
             };
-            let handovers = match intact.as_deref() {
-                Some(previous) => self.handovers(previous, &index),
-                None => self.pruned_handovers(&index),
-            };
-            for mut handover in handovers {
-                if let Some(previous) = intact.as_deref() {
-                    let work = handover.trace_migration(
-                        &self.standby.archive,
-                        previous,
-                        index.number,
-                        self.head,
-                    );
-                    unless_broken(self.target.keep_alive(work).await)?;
-                }
-                if let Some(evidence) = self.judge(&handover).await? {
-                    let is_recent = self.head.number < index.number + REPORT_DELAY_MAX;
-                    return Ok(match is_recent && !handover.is_restart() {
-                        true => Verdict::Suspect(evidence),
-                        false => Verdict::Lost(evidence),
-                    });
-                }
+            if let Some(loss) = self.between(intact.as_deref(), &index).await? {
+                let is_recent = self.head.number < index.number + REPORT_DELAY_MAX;
+                return Ok(match is_recent && !loss.is_restart {
+                    true => Verdict::Suspect(loss.evidence),
+                    false => Verdict::Lost(loss.evidence),
+                });
             }
             *intact = Some(index);
         }
         Ok(Verdict::Intact)
     }
 
-    /// Returns those of `slots` whose marker precedes `index`, and passes `test`.
+    /// Returns the first loss between `index` and the last readable index before it.
+    pub(crate) async fn between(
+        &mut self,
+        previous: Option<&Index>,
+        index: &Index,
+    ) -> Result<Option<Loss>> {
+        let handovers = match previous {
+            Some(previous) => self.handovers(previous, index),
+            None => self.pruned_handovers(index),
+        };
+        for mut handover in handovers {
+            if let Some(previous) = previous {
+                let work =
+                    handover.trace_migration(self.archive, previous, index.number, self.head);
+                unless_broken(self.keep_alive(work).await)?;
+            }
+            if let Some(evidence) = self.judge(&handover).await? {
+                return Ok(Some(Loss {
+                    evidence,
+                    time: handover.new.point.mark.time,
+                    is_restart: handover.is_restart(),
+                }));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Awaits `work`, and keeps the connections to a standby open meanwhile.
+    async fn keep_alive<T>(&mut self, work: impl Future<Output = Result<T>>) -> Result<T> {
+        match &mut self.standby {
+            Some(standby) => standby.target.keep_alive(work).await,
+            None => work.await,
+        }
+    }
+
+    /// Returns those of `slots` whose marker precedes `index`, and passes `test`. Without a standby,
+    /// returns all.
     fn behind(&self, index: &Index, slots: &SlotSet, test: impl Fn(Marker) -> bool) -> SlotSet {
+        let Some(standby) = &self.standby else {
+            return slots.clone();
+        };
         let is_behind = |it: Marker| it.place.index < index.number && test(it);
         slots
             .iter()
-            .filter(|it| (self.origin)(*it).is_some_and(is_behind))
+            .filter(|it| (standby.origin)(*it).is_some_and(is_behind))
             .collect()
     }
 
@@ -155,8 +195,11 @@ impl Search<'_> {
         all
     }
 
-    /// Returns the handovers that precede the oldest readable index.
+    /// Returns the handovers that precede the oldest readable index. Only a standby shows those.
     fn pruned_handovers(&self, index: &Index) -> Vec<Handover> {
+        let Some(standby) = &self.standby else {
+            return Vec::new();
+        };
         Vec::from_iter(index.latest.parts.iter().map(|part| {
             // A track that still gives marks either has the slots, or has handed them over.
             let has_ended = |marker: Marker| {
@@ -165,7 +208,7 @@ impl Search<'_> {
             };
             let slots = self.behind(index, &part.slots, has_ended);
             // The marker of an idle slot has an old offset.
-            let mut origins = slots.iter().filter_map(self.origin);
+            let mut origins = slots.iter().filter_map(standby.origin);
             let is_foreign = origins.any(|it| part.point.mark.offset <= it.place.offset);
             Handover {
                 old: None,
@@ -184,25 +227,22 @@ impl Search<'_> {
         if handover.new.slots.is_empty() {
             return Ok(None);
         }
+        // A standby is cheaper to read than the old state, but may have keys that the source had deleted.
+        let archived = handover.old.as_ref().filter(|_| self.standby.is_none());
         let (mut new, mut import) = (vec![handover.new.clone()], handover.import);
-        let census =
-            match unless_broken(Census::take(self.standby, self.target, None, &new, import).await)?
-            {
-                Some(census) => census,
-                None => {
-                    new = Vec::from_iter(self.head.latest.parts.iter().map(|it| Part {
-                        slots: it.slots.intersection(&handover.new.slots),
-                        ..it.clone()
-                    }));
-                    new.retain(|it| !it.slots.is_empty());
-                    import = None;
-                    Census::take(self.standby, self.target, None, &new, import).await?
-                }
-            };
-        match (handover.evidence(&census), &handover.old) {
-            // The standby is cheaper to read, but may have keys that the source had deleted.
-            (Some(evidence), Some(old)) => {
-                let exact = Census::take(self.standby, self.target, Some(old), &new, import).await;
+        let mut census = Census::take(self, archived, &new, import).await;
+        if census.as_ref().is_err_and(Error::is_break) {
+            new = Vec::from_iter(self.head.latest.parts.iter().map(|it| Part {
+                slots: it.slots.intersection(&handover.new.slots),
+                ..it.clone()
+            }));
+            new.retain(|it| !it.slots.is_empty());
+            import = None;
+            census = Census::take(self, archived, &new, import).await;
+        }
+        match (handover.evidence(&census?), &handover.old) {
+            (Some(evidence), Some(old)) if archived.is_none() => {
+                let exact = Census::take(self, Some(old), &new, import).await;
                 Ok(unless_broken(exact)?.map_or(Some(evidence), |it| handover.evidence(&it)))
             }
             (evidence, _) => Ok(evidence),
@@ -290,7 +330,7 @@ fn moved(point: &Point, offset: u64, index: u64) -> Rc<Point> {
 
 fn unless_broken<T>(result: Result<T>) -> Result<Option<T>> {
     match result {
-        Err(error) if super::is_break(&error) => Ok(None),
+        Err(error) if error.is_break() => Ok(None),
         result => result.map(Some),
     }
 }

@@ -1,0 +1,129 @@
+//! A restore of the newest state needs consent if the source has lost its data.
+
+use std::time::Duration;
+
+use shoal_archive::{Error, Event, RestoreConfig, Task, UnixMillis};
+use shoal_sim::{HostId, Loss};
+
+use crate::losses::restart;
+use crate::rebuilds::fill;
+use crate::support::*;
+
+const SECOND: HostId = HostId(1);
+
+/// Returns the times that the refusal of the newest state offers.
+#[track_caller]
+fn refusal(rig: &mut Rig) -> Vec<UnixMillis> {
+    let result = rig.restore_with(|_| {});
+    assert!(contents(&mut rig.target).is_empty(), "{result:?}");
+    match result {
+        Err(Error::FollowsLoss { before, .. }) => before,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[track_caller]
+fn assert_restores_the_source(rig: &mut Rig, accepts_loss: bool) {
+    let result = rig.restore_with(|config| config.accepts_loss = accepts_loss);
+    result.unwrap();
+    assert_eq!(contents(&mut rig.target), contents(&mut rig.source));
+}
+
+#[test]
+fn latest_after_a_restart_without_data_is_refused_with_the_time_before_it() {
+    for shards in [0, 1] {
+        let mut rig = Rig::new(start(1, shards, ""), start(1, 1, ""));
+        fill(&mut rig, "k", 20, 1);
+        rig.checkpoint();
+        let good = contents(&mut rig.source);
+        restart(&mut rig);
+        fill(&mut rig, "new", 1, 1);
+        rig.checkpoint();
+
+        let before = refusal(&mut rig);
+        let some_keys = rig.restore_with(|config| config.patterns = vec!["new*".into()]);
+        assert!(matches!(some_keys, Err(Error::FollowsLoss { .. })));
+        assert_restores_the_source(&mut rig, true);
+        assert_eq!(before.len(), 1);
+        rig.restore(before[0]).unwrap();
+        assert_eq!(contents(&mut rig.target), good);
+    }
+}
+
+#[test]
+fn losses_are_found_after_a_refill_and_later_snapshots_until_they_are_pruned() {
+    let mut rig = Rig::idle(start(1, 1, ""), start(1, 1, ""));
+    rig.config.snapshot_interval = Duration::from_secs(10);
+    rig.start_archiver();
+    for keys in [10, 20] {
+        fill(&mut rig, "k", keys, 1);
+        rig.run(60_000);
+        restart(&mut rig);
+    }
+    fill(&mut rig, "k", 30, 1);
+    rig.run(60_000);
+    let before = refusal(&mut rig).into_iter();
+    let keys = Vec::from_iter(before.map(|time| rig.restore(time).unwrap().keys));
+    assert_eq!(keys, [10, 20]);
+
+    rig.kill_archiver();
+    rig.config.keep_for = Some(Duration::from_secs(10));
+    rig.start_archiver();
+    rig.run(30_000);
+    assert_restores_the_source(&mut rig, false);
+}
+
+#[test]
+fn latest_after_the_reassignment_of_a_lost_shard_is_refused() {
+    let source = start(2, 2, "cluster-require-full-coverage no\n");
+    let mut rig = Rig::new(source, start(1, 1, ""));
+    call(&mut rig.source, "SET a 1");
+    call(&mut rig.source, "SET b 1");
+    rig.checkpoint();
+    let id = rig.source.id_of(SECOND).unwrap();
+    rig.source.crash(SECOND, Loss::Unsynced);
+    let take_all = format!("CLUSTER FORGET {id}; CLUSTER ADDSLOTSRANGE 8192 16383");
+    on(&mut rig.source, FIRST, &take_all);
+    rig.run(5000);
+    rig.checkpoint();
+    let before = refusal(&mut rig);
+    assert_eq!(rig.restore(before[0]).unwrap().keys, 2);
+}
+
+#[test]
+fn latest_after_a_migration_a_restart_with_data_and_deletions_needs_no_consent() {
+    let source = start(2, 2, "appendonly yes\nappendfsync always\n");
+    let mut rig = Rig::new(source, start(1, 1, ""));
+    call(&mut rig.source, "SET a 1");
+    fill(&mut rig, "{b}", 20, 1);
+    rig.checkpoint();
+    migrate(&mut rig.source, "a", FIRST);
+    rig.checkpoint();
+    restart(&mut rig);
+    rig.checkpoint();
+    on(&mut rig.source, FIRST, "FLUSHALL; SET b 1");
+    rig.checkpoint();
+    assert_restores_the_source(&mut rig, false);
+}
+
+#[test]
+fn latest_is_restored_with_a_notice_if_the_state_before_a_restart_is_damaged() {
+    let mut rig = Rig::new(start(1, 1, ""), start(1, 1, ""));
+    fill(&mut rig, "k", 20, 1);
+    rig.checkpoint();
+    let old = rig.store.clone();
+    restart(&mut rig);
+    rig.checkpoint();
+    rig.kill_archiver();
+    for name in old
+        .objects
+        .keys()
+        .filter(|name| name.starts_with("segment"))
+    {
+        rig.store.objects.remove(name);
+    }
+    rig.spawn(|seed| Task::restore(RestoreConfig::new(node()), seed));
+    let is_warning =
+        |event: &Event| matches!(event, Event::Notice(text) if text.contains("lost data"));
+    assert!(rig.join().unwrap().iter().any(is_warning));
+}
