@@ -36,6 +36,8 @@ pub struct Builder {
     config: Config,
     catalog: Catalog,
     detects_mode: bool,
+    /// Whether the application has chosen `config.protocol`.
+    names_protocol: bool,
     connector: Connector,
     provider: Option<Provider>,
     seed: u64,
@@ -54,7 +56,7 @@ impl Builder {
     /// | `node=host:port` | Another node of the cluster to try if the first is down. May be repeated. |
     /// | `db=3` | The database, in place of the one in the path |
     /// | `user=app`, `pass=secret` | The login. `username` and `password` are aliases. Write a `@` as `%40`. With `pass`, `app@host` names the user too. |
-    /// | `protocol=2` | RESP2 instead of RESP3, for a server older than Redis 6. `resp2` and `resp3` are aliases. |
+    /// | `protocol=2` | RESP2 instead of RESP3, for a server older than Redis 6. `protocol=3` selects RESP3 for [the `redis` crate](crate#the-redis-crate) too. `resp2` and `resp3` are aliases. |
     /// | `cluster=yes`, `cluster=no` | Whether the server is in cluster mode. By default, the client finds out. |
     ///
     /// The other settings are the defaults of [`Config`], except for RESP3 and that the limits per node are
@@ -78,6 +80,7 @@ impl Builder {
         Ok(Self {
             connector,
             detects_mode: url.detects_mode,
+            names_protocol: url.names_protocol,
             #[cfg(feature = "tls")]
             tls: url.uses_tls.then(Tls::default),
             ..Self::new(url.config)
@@ -91,6 +94,7 @@ impl Builder {
             config,
             catalog: Catalog::default(),
             detects_mode: false,
+            names_protocol: true,
             connector: Connector::tcp(),
             provider: None,
             seed: RandomState::new().hash_one(()),
@@ -197,7 +201,7 @@ impl Builder {
         loop {
             let catalog = self.catalog.clone();
             match Handle::connect(config.clone(), catalog, connector.clone(), self.seed).await {
-                Ok(handle) => return Ok(Client { handle }),
+                Ok(handle) => return Ok(Client::new(handle, self.names_protocol)),
                 Err(cause) => {
                     let may_switch = self.detects_mode && !config.standalone;
                     let Some(node) = standalone_server(&cause).filter(|_| may_switch) else {

@@ -7,6 +7,8 @@ use shoal_client::{Address, Destination, Frame, Request, SlotMap};
 use tokio::sync::broadcast::Receiver;
 
 use crate::engine::Handle;
+#[cfg(feature = "redis")]
+use crate::redis_adapter::Adapter;
 use crate::route::{Route, Scope};
 use crate::{
     Builder, Command, ConnectionEvent, Error, FromReply, Pipeline, Scan, Script, Subscriber,
@@ -23,9 +25,20 @@ use crate::{
 #[derive(Clone)]
 pub struct Client {
     pub(crate) handle: Handle,
+    #[cfg(feature = "redis")]
+    pub(crate) adapter: Adapter,
 }
 
 impl Client {
+    #[cfg_attr(not(feature = "redis"), expect(unused_variables))]
+    pub(crate) fn new(handle: Handle, names_protocol: bool) -> Self {
+        Self {
+            #[cfg(feature = "redis")]
+            adapter: Adapter::new(handle.config(), names_protocol),
+            handle,
+        }
+    }
+
     /// Connects with the default settings. [`Builder::from_url`] describes the URL.
     ///
     /// # Errors
@@ -43,8 +56,9 @@ impl Client {
     /// first of them, but not the second.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
-        let handle = self.handle.with_timeout(timeout);
-        Self { handle }
+        let mut client = self.clone();
+        client.handle = self.handle.with_timeout(timeout);
+        client
     }
 
     /// Returns a clone on which each write waits up to `timeout` until `replicas` replicas have it,
@@ -75,8 +89,9 @@ impl Client {
     /// to other shards unconfirmed too.
     #[must_use]
     pub fn with_wait(&self, replicas: u32, timeout: Duration) -> Self {
-        let handle = self.handle.with_confirmation(replicas, timeout);
-        Self { handle }
+        let mut client = self.clone();
+        client.handle = self.handle.with_confirmation(replicas, timeout);
+        client
     }
 
     /// Sends a command, and converts its reply.
@@ -87,18 +102,7 @@ impl Client {
     /// # Errors
     /// Fails if there is no reply, if the reply is an error, or if it cannot be converted.
     pub async fn query<T: FromReply>(&self, command: impl ToArgs) -> Result<T, Error> {
-        let command = Command::new(command);
-        let (route, standalone) = (
-            Route::of(self.handle.catalog(), &command)?,
-            self.handle.config().standalone,
-        );
-        if !standalone && route.scope() != Scope::One {
-            // Boxing keeps the future of an ordinary command small.
-            return Box::pin(broadcast::query(&self.handle, &route)).await;
-        }
-        let (request, effect) = (route.request(&self.handle), route.effect);
-        drop(command);
-        effect.convert(self.handle.call(request).await.0)
+        query(&self.handle, Command::new(command)).await
     }
 
     /// Reads the values of `keys`, which may be in different slots. The keys of one slot are read
@@ -252,6 +256,18 @@ impl Client {
     pub async fn refresh(&self) -> Result<(), Error> {
         self.handle.refresh().await
     }
+}
+
+/// Implements [`Client::query`].
+pub(crate) async fn query<T: FromReply>(handle: &Handle, command: Command) -> Result<T, Error> {
+    let route = Route::of(handle.catalog(), &command)?;
+    if !handle.config().standalone && route.scope() != Scope::One {
+        // Boxing keeps the future of an ordinary command small.
+        return Box::pin(broadcast::query(handle, &route)).await;
+    }
+    let (request, effect) = (route.request(handle), route.effect);
+    drop(command);
+    effect.convert(handle.call(request).await.0)
 }
 
 impl fmt::Debug for Client {

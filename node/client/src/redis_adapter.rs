@@ -2,21 +2,90 @@
 
 use std::error::Error as StdError;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use redis::aio::ConnectionLike;
 use redis::{Arg, Cmd, RedisError, RedisFuture, RedisResult, Value};
+use shoal_client::{Address, Config, Destination};
 use shoal_resp::{BytesMut, Decoder, Frame, Limits, Version};
 
-use crate::{Applied, Client, Command, Error, ErrorKind};
+use crate::client::query;
+use crate::engine::Handle;
+use crate::route::Route;
+use crate::{Applied, Client, Command, Error, ErrorKind, Pipeline, Transaction};
 
 /// The depth of arrays up to which a reply is converted without being encoded again.
 const DEPTH_MAX: u32 = 8;
 
+/// The state of a [`Client`] that only the commands of the `redis` crate use.
+#[derive(Clone)]
+pub(crate) struct Adapter {
+    /// The engine for RESP2, if the client uses RESP3 only by default. It starts with the first
+    /// command. The `redis` crate defaults to RESP2, and cannot convert some replies of RESP3. Those
+    /// cannot be translated either, because a script or a module may reply differently in each.
+    resp2: Option<Arc<OnceLock<Handle>>>,
+    /// The primary on which this clone has started its last `SCAN`.
+    scanned: Option<Arc<Address>>,
+}
+
+impl Adapter {
+    pub(crate) fn new(config: &Config, names_protocol: bool) -> Self {
+        let differs = config.protocol != Version::Resp2 && !names_protocol;
+        Self {
+            resp2: differs.then(Arc::default),
+            scanned: None,
+        }
+    }
+
+    /// Returns the handle that replaces the client's `own`.
+    fn handle(&self, own: &Handle) -> Handle {
+        match &self.resp2 {
+            Some(resp2) => {
+                own.on_engine_of(resp2.get_or_init(|| own.with_protocol(Version::Resp2)))
+            }
+            None => own.clone(),
+        }
+    }
+
+    /// Sends `SCAN` to the primary of a cluster that has only one.
+    async fn scan(&mut self, handle: &Handle, command: &Command) -> Result<Frame, Error> {
+        let handle = handle.with_deadline();
+        let route = Route::of(handle.catalog(), command)?;
+        let is_start = command.args().get(1) == Some(b"0");
+        if is_start {
+            // No redirection would reveal a shard that an old slot map lacks.
+            handle.refresh().await?;
+        }
+        let map = handle.slot_map();
+        let mut primaries = map.primaries();
+        let (Some(primary), None) = (primaries.next(), primaries.next()) else {
+            return Err(route.refuse("needs a cluster with one shard; use `Client::scan`"));
+        };
+        if is_start {
+            self.scanned = Some(Arc::new(primary.clone()));
+        } else if self.scanned.as_deref().is_some_and(|node| node != primary) {
+            let message = "the cursor is from a former primary; start the scan again";
+            return Err(Error::new(ErrorKind::Unavailable, Applied::No, message));
+        }
+        let request = route.request_to(Destination::node(primary.clone()));
+        route.effect.convert(handle.call(request).await.0)
+    }
+}
+
 /// Requires the feature `redis`. See the [crate documentation](crate#the-redis-crate).
 impl ConnectionLike for Client {
     fn req_packed_command<'a>(&'a mut self, cmd: &'a Cmd) -> RedisFuture<'a, Value> {
-        Box::pin(async move { to_result(self.query(to_command(cmd)).await) })
+        Box::pin(async move {
+            let handle = self.adapter.handle(&self.handle);
+            let command = to_command(cmd);
+            let name = command.args().first().unwrap_or_default();
+            to_result(
+                match name.eq_ignore_ascii_case(b"SCAN") && !handle.config().standalone {
+                    true => Box::pin(self.adapter.scan(&handle, &command)).await,
+                    false => query(&handle, command).await,
+                },
+            )
+        })
     }
 
     fn req_packed_commands<'a>(
@@ -26,17 +95,18 @@ impl ConnectionLike for Client {
         count: usize,
     ) -> RedisFuture<'a, Vec<Value>> {
         Box::pin(async move {
+            let handle = self.adapter.handle(&self.handle);
             let commands = pipeline.cmd_iter().map(to_command);
             if pipeline.is_transaction() {
                 // The caller wants only the reply to EXEC.
-                let transaction = commands.fold(self.transaction(), |all, it| all.add(it));
+                let transaction = commands.fold(Transaction::new(handle), |all, it| all.add(it));
                 let replies = to_result(transaction.replies().await)?;
                 return Ok(vec![match replies {
                     Value::ServerError(error) => return Err(error.into()),
                     replies => replies,
                 }]);
             }
-            let mut own = self.pipeline();
+            let mut own = Pipeline::new(handle);
             commands.for_each(|command| _ = own.add(command));
             let replies = own.replies().await.map_err(to_error)?;
             let wanted = replies.as_items().unwrap_or_default().iter().skip(offset);

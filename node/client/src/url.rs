@@ -16,6 +16,8 @@ pub(crate) struct Url {
     pub(crate) uses_unix_socket: bool,
     /// Whether the URL leaves open if the server is in cluster mode.
     pub(crate) detects_mode: bool,
+    /// Whether the URL selects a protocol.
+    pub(crate) names_protocol: bool,
 }
 
 impl Url {
@@ -32,7 +34,7 @@ impl Url {
             true => Address::new(decode(parts.host)?, 0),
             false => address(parts.host)?,
         });
-        config.protocol = Version::Resp3;
+        let mut protocol = None;
         let mut detects_mode = true;
         for option in parts.options.split('&').filter(|it| !it.is_empty()) {
             match option.split_once('=').unwrap_or_default() {
@@ -44,8 +46,8 @@ impl Url {
                     // As in redis-py, a single word before the `@` is then the user.
                     parts.user = parts.user.or(parts.word.map(decode).transpose()?);
                 }
-                ("protocol", "2" | "resp2") => config.protocol = Version::Resp2,
-                ("protocol", "3" | "resp3") => config.protocol = Version::Resp3,
+                ("protocol", "2" | "resp2") => protocol = Some(Version::Resp2),
+                ("protocol", "3" | "resp3") => protocol = Some(Version::Resp3),
                 ("cluster", mode @ ("yes" | "no")) => {
                     (config.standalone, detects_mode) = (mode == "no", false);
                 }
@@ -57,6 +59,7 @@ impl Url {
                 }
             }
         }
+        config.protocol = protocol.unwrap_or(Version::Resp3);
         if !parts.database.is_empty() {
             config.database = parts
                 .database
@@ -72,6 +75,7 @@ impl Url {
             uses_tls: parts.uses_tls,
             uses_unix_socket: parts.uses_unix_socket,
             detects_mode,
+            names_protocol: protocol.is_some(),
         })
     }
 }

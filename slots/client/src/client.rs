@@ -6,7 +6,7 @@ use core::fmt;
 
 use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg32;
-use shoal_resp::Frame;
+use shoal_resp::{Frame, Version};
 use shoal_slots::{Address, Instant, SlotMap};
 
 use crate::assembly::Outcome;
@@ -89,8 +89,26 @@ impl ClusterClient {
     /// Requests may be submitted at once. Until the map arrives, they go to a seed node.
     #[must_use]
     pub fn new(config: Config, seed: u64, now: Instant) -> Self {
+        let mut client = Self::idle(config, seed, now);
+        client.query_if_due(now);
+        client
+    }
+
+    /// Creates a second client for the same nodes, whose own connections use `protocol`. It starts
+    /// with the slot map of this one, and so routes its first requests without a redirection.
+    #[must_use]
+    pub fn with_protocol(&self, protocol: Version, seed: u64, now: Instant) -> Self {
+        let mut config = self.network.config.clone();
+        config.protocol = protocol;
+        let mut client = Self::idle(config, seed, now);
+        client.network.discovery = self.network.discovery.inherited(&client.network.config);
+        client.query_if_due(now);
+        client
+    }
+
+    fn idle(config: Config, seed: u64, now: Instant) -> Self {
         let mut random = Pcg32::seed_from_u64(seed);
-        let mut client = Self {
+        Self {
             scheduler: Scheduler::new(&config, random.next_u32()),
             network: Network {
                 discovery: Discovery::new(&config, random.next_u32() as u16),
@@ -104,9 +122,7 @@ impl ClusterClient {
             dropped_pushes: 0,
             failures: VecDeque::new(),
             close_cause: None,
-        };
-        client.query_if_due(now);
-        client
+        }
     }
 
     /// Queues a request. [`poll_reply`](Self::poll_reply) later returns exactly one reply for it.

@@ -84,6 +84,18 @@ impl Discovery {
         }
     }
 
+    /// Returns the known topology for a client that has no connections yet.
+    pub(crate) fn inherited(&self, config: &Config) -> Self {
+        Self {
+            map: self.map.clone(),
+            database_slot: self.database_slot,
+            nodes: self.nodes.clone(),
+            suspects: self.suspects.clone(),
+            fallback: self.fallback.clone(),
+            ..Self::new(config, self.salt)
+        }
+    }
+
     pub(crate) const fn map(&self) -> &SlotMap {
         &self.map
     }

@@ -94,6 +94,34 @@ impl Handle {
         Self::start(engine, self.limit)
     }
 
+    /// Starts a second engine with the same settings and slot map, whose connections use `protocol`.
+    #[cfg(feature = "redis")]
+    pub(crate) fn with_protocol(&self, protocol: Version) -> Self {
+        let (first, mut config) = (self.engine(), self.config().clone());
+        config.protocol = protocol;
+        let second = Engine::new(
+            config,
+            first.catalog.clone(),
+            first.connector.clone(),
+            first.seed,
+            first.family.clone(),
+            first.runtime.clone(),
+        );
+        second.lock().machine =
+            (first.lock().machine).with_protocol(protocol, first.seed, first.now());
+        Self::start(second, Limit::None)
+    }
+
+    /// Returns a handle with the time limit and the confirmation of this one, for the engine of `other`.
+    #[cfg(feature = "redis")]
+    pub(crate) fn on_engine_of(&self, other: &Self) -> Self {
+        Self {
+            owner: other.owner.clone(),
+            limit: self.limit,
+            confirmation: self.confirmation,
+        }
+    }
+
     pub(crate) fn with_timeout(&self, timeout: Duration) -> Self {
         Self {
             limit: Limit::PerCall(timeout),

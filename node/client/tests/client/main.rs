@@ -12,6 +12,7 @@ mod network;
 mod proxy;
 mod random_runs;
 mod redis_adapter;
+mod redis_parity;
 mod scripts;
 mod service;
 mod subscriptions;

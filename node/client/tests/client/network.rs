@@ -166,13 +166,22 @@ impl Network {
     }
 
     pub(crate) fn builder(&self) -> Builder {
+        self.builder_with("")
+    }
+
+    /// Returns a builder whose URL ends with `options`.
+    pub(crate) fn builder_with(&self, options: &str) -> Builder {
         match self.setup {
-            Setup::Direct => self.builder_for(&HostId(0).ip().to_string()),
-            Setup::Sharded | Setup::Recommended => self.builder_for(PROXY),
+            Setup::Direct => self.builder_at(&HostId(0).ip().to_string(), options),
+            Setup::Sharded | Setup::Recommended => self.builder_at(PROXY, options),
         }
     }
 
     pub(crate) fn builder_for(&self, host: &str) -> Builder {
+        self.builder_at(host, "")
+    }
+
+    fn builder_at(&self, host: &str, options: &str) -> Builder {
         let dials = self.dials.0.clone();
         let connect = move |address| {
             let (sender, stream) = oneshot::channel();
@@ -183,7 +192,7 @@ impl Network {
                     .or(Err(io::ErrorKind::ConnectionRefused.into()))
             }
         };
-        let builder = Builder::from_url(&format!("redis://{host}:7000"));
+        let builder = Builder::from_url(&format!("redis://{host}:7000{options}"));
         let seed = self.world().seed();
         builder.unwrap().connector(connect).random_seed(seed)
     }

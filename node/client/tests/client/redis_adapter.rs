@@ -7,11 +7,11 @@ use redis::aio::ConnectionLike;
 use redis::{
     AsyncTypedCommands, ErrorKind, RedisResult, Script, ServerErrorKind, Value, cmd, pipe,
 };
-use shoal_client_tokio::shoal_client::Version;
 use shoal_client_tokio::{Applied, Error};
+use shoal_sim::{HostId, Options, World};
 use tokio::time::sleep;
 
-use crate::network::{TICK, simulate, simulate_setups};
+use crate::network::{Setup, TICK, drive, simulate, simulate_setups};
 
 async fn use_typed_commands(
     connection: &mut (impl ConnectionLike + Send + Sync),
@@ -39,8 +39,8 @@ async fn use_typed_commands(
 #[test]
 fn typed_commands_work_in_both_protocols() {
     simulate_setups(3, async |network| {
-        for protocol in [Version::Resp2, Version::Resp3] {
-            let builder = network.builder().configure(|it| it.protocol = protocol);
+        for options in ["", "?protocol=2", "?protocol=3"] {
+            let builder = network.builder_with(options);
             let mut client = builder.connect().await.unwrap();
             use_typed_commands(&mut client).await.unwrap();
             assert_eq!(client.get_db(), 0);
@@ -157,5 +157,53 @@ fn error_reply_in_a_pipeline_does_not_hide_an_unconfirmed_write() {
         let error = pipeline.exec_async(&mut client).await.unwrap_err();
         let kind = Error::from_redis(&error).map(Error::kind);
         assert_eq!(kind, Some(shoal_client_tokio::ErrorKind::Unconfirmed));
+    });
+}
+
+#[test]
+fn first_typed_command_needs_neither_the_seed_node_nor_a_redirection() {
+    simulate(1, 3, async |network| {
+        let mut client = network.client().await.with_timeout(20 * TICK);
+        assert_ne!(network.owner_of("a"), HostId(0));
+        network.set_reachable(HostId(0), false);
+        assert_eq!(client.incr("a", 1).await, Ok(1));
+        assert_eq!(client.query(("GET", "a")).await, Ok(1));
+    });
+}
+
+#[test]
+fn typed_scan_fails_instead_of_passing_its_cursor_to_a_new_primary() {
+    let options = Options {
+        nodes: 2,
+        conf: "repl-diskless-sync-delay 0\n".into(),
+        ..Options::default()
+    };
+    let mut world = World::preconfigured(1, options, 1).unwrap();
+    let is_ready = |world: &World| world.is_fully_healthy();
+    world.run_until(Duration::from_secs(60), is_ready).unwrap();
+    drive(world, Setup::Direct, async |network| {
+        let mut client = network.client().await;
+        for key in 0..100 {
+            client.set(key, 1).await.unwrap();
+        }
+        let mut scan = async |cursor: u64| -> RedisResult<(u64, Vec<String>)> {
+            client.set("a", 1).await?;
+            cmd("SCAN").arg(cursor).query_async(&mut client).await
+        };
+        let (cursor, _) = scan(0).await.unwrap();
+        let replica = network.replicas_of("a")[0];
+        while network.owner_of("a") != replica {
+            network.command(replica, "CLUSTER FAILOVER");
+            sleep(100 * TICK).await;
+        }
+        // The redirection of the write has refreshed the slot map by the time of the second page.
+        let _ = scan(cursor).await;
+        sleep(100 * TICK).await;
+        let error = scan(cursor).await.unwrap_err();
+        assert!(
+            error.to_string().contains("start the scan again"),
+            "{error}"
+        );
+        assert!(scan(0).await.is_ok());
     });
 }
