@@ -614,6 +614,19 @@ fn relief_closes_no_idle_client_and_spares_few_readers() {
 }
 
 #[test]
+fn one_relief_closes_half_of_many_equal_stalled_clients() {
+    let (mut rig, _, process) = measured(CACHE);
+    let request = encode_args([&b"SET"[..], b"a", &vec![b'v'; 110_000]]);
+    for _ in 0..40 {
+        let upload = rig.client();
+        rig.write(upload, &request[..100_000]);
+    }
+    process.set(&mut rig, 99, 0);
+    process.set(&mut rig, 100, 0);
+    assert!((20..40).contains(&rig.closed.len()), "{}", rig.closed.len());
+}
+
+#[test]
 fn reader_is_spared_at_any_size_behind_a_small_one() {
     let (mut rig, first, process) = measured(CACHE);
     let second = rig.client();
