@@ -410,10 +410,11 @@ impl Budget {
         self.expected.is_some_and(|it| it.offset == offset)
     }
 
-    /// Prolongs a replica's wait if the command fits into the budget only without `waste` bytes.
-    pub(crate) fn prolong_expectation(&mut self, waste: u64, now: Instant) {
-        let is_decisive = self.is_exhausted() && self.resident < self.size + waste;
-        let is_worthwhile = is_decisive && waste > self.tolerance();
+    /// Prolongs a replica's wait if the command fits into the budget only once defragmentation or
+    /// the disk has freed `returning` bytes.
+    pub(crate) fn prolong_expectation(&mut self, returning: u64, now: Instant) {
+        let is_decisive = self.is_exhausted() && self.resident < self.size + returning;
+        let is_worthwhile = is_decisive && returning > self.tolerance();
         if let Some(it) = self.expected.as_mut().filter(|_| is_worthwhile) {
             it.until = (now + PATIENCE).min(it.since + DEFRAG_PATIENCE);
         }

@@ -142,7 +142,9 @@ pub(crate) fn sample_fragmentation(plane: &mut DataPlane, stats: MemoryStats) {
     let (dataset, now) = (&mut plane.dataset, plane.outbox.now.instant);
     let urgency = dataset.budget.urgency(stats, replays);
     dataset.defrag.handle_sample(stats, urgency, now);
-    (dataset.budget).prolong_expectation(dataset.defrag.avoidable(), now);
+    let buffers = [Consumer::Snapshot, Consumer::Aof].map(|it| dataset.budget.pool.held(it));
+    let returning = dataset.defrag.avoidable() + buffers.iter().sum::<u64>();
+    dataset.budget.prolong_expectation(returning, now);
 }
 
 /// Passes their limits to the cluster bus and the tracking table, and trims the table.

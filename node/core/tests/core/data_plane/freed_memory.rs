@@ -92,6 +92,24 @@ fn replica_delays_a_large_effect_or_transaction_until_it_has_defragmented() {
 }
 
 #[test]
+fn replica_delays_a_large_effect_while_its_snapshot_holds_the_memory() {
+    let (mut net, process) = fragmented_replica(70);
+    net.expect(1, "CONFIG SET rdb-key-save-delay 1000000", OK);
+    net.ask(1, "BGSAVE");
+    net.expect(0, "FLUSHDB", OK);
+    process.set(&mut net.rigs[1], 90, 0);
+    net.expect(0, "SETRANGE large 2500000 x", ":2500001\r\n");
+    for _ in 0..5 {
+        net.advance_ms(1000);
+        process.set(&mut net.rigs[1], 90, 0);
+    }
+    net.expect(1, "EXISTS large", ":0\r\n");
+    process.set(&mut net.rigs[1], 70, 0);
+    net.advance_ms(300);
+    net.expect(1, "STRLEN large", ":2500001\r\n");
+}
+
+#[test]
 fn small_transactions_do_not_wait_for_the_memory_of_the_input_behind_them() {
     let (mut net, _) = fragmented_replica(90);
     let transaction = ["MULTI", &set(0), "INCR count", "EXEC"].map(encode);
