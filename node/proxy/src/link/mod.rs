@@ -222,6 +222,16 @@ impl Link {
         self.expected.push_back(expect);
     }
 
+    /// Queues a request that needs no permission, and whose reply is ignored. A Shoal node answers it
+    /// even while it runs a script, loads its data or pauses its clients.
+    pub(crate) fn send_probe(&mut self, is_shoal: bool) {
+        let request = match is_shoal {
+            true => wire::command(&[b"CLIENT", b"ORDERED", b"OFF"]),
+            false => wire::command(&[b"HELLO"]),
+        };
+        self.send(&request, Expect::Ignored);
+    }
+
     /// Queues the request of a part, whose last reply is the part's.
     #[inline]
     pub(crate) fn send_part(&mut self, request: &[u8], part: PartRef) {

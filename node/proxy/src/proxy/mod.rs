@@ -296,8 +296,9 @@ impl Proxy {
             for id in Vec::from_iter(due) {
                 self.clients.touch(id);
             }
-            self.sweep_links();
+            // The probes come first, because a handshake that times out delays new links to its node.
             self.probe_primaries();
+            self.sweep_links();
             self.dismiss_unserved_clients();
         }
         self.run();

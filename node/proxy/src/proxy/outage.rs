@@ -13,8 +13,7 @@ use super::Proxy;
 use crate::client::Client;
 use crate::cluster::NodeIndex;
 use crate::context::Context;
-use crate::link::{Expect, Lane, Link, Owner};
-use crate::wire;
+use crate::link::{Lane, Link, Owner};
 
 /// The silence after which a primary is probed.
 const PROBE_AFTER: Duration = Duration::from_secs(2);
@@ -70,13 +69,8 @@ fn probe(cx: &mut Context, node: NodeIndex) -> bool {
             None => return cx.topology.is_down(node, cx.now),
         },
     };
-    // Any reply will do. These commands need no permission, and also work during a long script.
-    let request = match cx.topology.is_shoal {
-        true => wire::command(&[b"CLIENT", b"ORDERED", b"OFF"]),
-        false => wire::command(&[b"HELLO"]),
-    };
     if let Some(link) = cx.links.get_mut(id) {
-        link.send(&request, Expect::Ignored);
+        link.send_probe(cx.topology.is_shoal);
         link.probed_at = (link.owner == Owner::Retired).then_some(cx.now);
     }
     cx.links.flush(id, &mut cx.outbox);

@@ -306,8 +306,7 @@ impl Session {
                 && link.probed_at.is_none()
                 && cx.now >= link.heard_at + PROBE_INTERVAL
             {
-                // This command needs no permission.
-                link.send(&wire::command(&[b"HELLO"]), Expect::Ignored);
+                link.send_probe(link.handshake.is_ordered);
                 link.probed_at = Some(cx.now);
                 cx.links.flush(it.id, &mut cx.outbox);
             }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use shoal_proxy::ConnectionId;
 
-use crate::harness::{Cluster, Driver, Fault, State};
+use crate::harness::{Cluster, Driver, Fault, State, encode};
 
 /// Starts a proxy inside the node `own`, with the timeouts of the recommended setup.
 fn inside(own: usize, cluster: Cluster) -> Driver {
@@ -141,6 +141,43 @@ fn long_wait_on_a_primary_that_answers_other_links_is_no_outage() {
     assert_eq!(net.wait(blocked, 60_000), "");
     assert_eq!(net.wait(slow, 0), "");
     assert!(net.proxy.stats().links <= 3);
+}
+
+/// Makes node 0 answer only probes for `seconds`, as during a long script. Calls `each_second` too.
+fn run_script(net: &mut Driver, seconds: u64, mut each_second: impl FnMut(&mut Driver)) {
+    let probe = encode("CLIENT ORDERED OFF");
+    net.cluster.nodes[0].state = State::Frozen;
+    for step in 0..seconds * 10 {
+        if step % 10 == 0 {
+            each_second(net);
+        }
+        net.advance(100);
+        for link in net.links.values_mut() {
+            if link.node == 0 && link.input == probe {
+                link.serve(&mut net.cluster);
+            }
+        }
+    }
+}
+
+#[test]
+fn long_script_keeps_the_clients_although_handshakes_time_out() {
+    let mut net = inside(1, one_shard());
+    let [busy, idle] = [(); 2].map(|()| net.client());
+    net.send(busy, "GET a");
+    run_script(&mut net, 25, |net| {
+        let newcomer = net.connect();
+        net.send(newcomer, "BLPOP a 0");
+    });
+    assert_eq!(net.wait(idle, 0), "");
+}
+
+#[test]
+fn long_script_keeps_a_subscriber() {
+    let mut net = inside(1, one_shard());
+    let [subscriber, _] = listeners(&mut net);
+    run_script(&mut net, 25, |_| {});
+    assert_eq!(net.wait(subscriber, 0), "");
 }
 
 #[test]

@@ -229,6 +229,8 @@ impl Gate {
             // A postponed acknowledgment would make a healthy replica time out.
             _ if is_harmless && caller.contains(Flags::REPLICA) => None,
             _ if is_harmless && is_overdue => None,
+            // A proxy probes with this command, and closes its clients if it gets no reply.
+            _ if spec.name == "client|ordered" => None,
             Some(text) => Some(Busy::Refuse(text)),
             None => Some(Busy::Hold),
         }

@@ -42,3 +42,34 @@ fn slots_are_confirmed_only_while_the_cluster_is_up() {
         rig.expect_prefix(link, "CLIENT PROXY SLOTS", reply);
     }
 }
+
+#[test]
+fn probe_is_answered_during_a_script_that_is_not_busy_yet() {
+    let rig = Rig::cluster(half_a_cluster(), "busy-reply-threshold 60000");
+    let (mut rig, [client, other]) = rig.with_clients();
+    rig.expect(client, "CONFIG SET requirepass secret", "+OK\r\n");
+    assert_eq!(rig.send(client, b"EVAL 'while true do end' 0\r\n"), "");
+    let new_link = rig.client();
+    for link in [other, new_link] {
+        rig.expect(link, "CLIENT ORDERED OFF", ":0\r\n");
+    }
+    rig.expect(other, "PING", "");
+}
+
+#[test]
+fn probe_is_answered_during_a_pause() {
+    let (mut rig, [client]) = Rig::cluster(half_a_cluster(), "").with_clients();
+    rig.expect(client, "CLIENT PAUSE 60000 ALL", "+OK\r\n");
+    let link = rig.client();
+    rig.expect(link, "CLIENT ORDERED OFF", ":0\r\n");
+    rig.expect(link, "PING", "");
+}
+
+#[test]
+fn probe_is_answered_during_a_load() {
+    let (mut rig, [client]) = Rig::standalone("enable-debug-command yes").with_clients();
+    rig.disk_stalls = true;
+    rig.expect(client, "DEBUG RELOAD", "");
+    let link = rig.client();
+    rig.expect(link, "CLIENT ORDERED OFF", ":0\r\n");
+}

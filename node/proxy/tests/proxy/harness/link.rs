@@ -24,7 +24,7 @@ type Queued = (String, Option<Fault>);
 
 pub(crate) struct Link {
     pub(crate) node: usize,
-    pub(super) input: Vec<u8>,
+    pub(crate) input: Vec<u8>,
     parser: RequestParser,
     pub(crate) output: Vec<u8>,
     /// The bytes of a generated string that follow `output`.
