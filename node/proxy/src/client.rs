@@ -327,8 +327,10 @@ impl Client {
         let leaves_at = self.leaves_at;
         let has_given_up =
             |at| self.is_overdue(cx, at) || self.session.is_blocking() || self.session.is_held();
-        if leaves_at.is_some_and(has_given_up) || self.session.waits_in_vain() {
+        if leaves_at.is_some_and(has_given_up) {
             self.session.end(cx);
+        } else if self.session.exchange.is_dismissed && self.session.is_waiting() {
+            self.session.end_hold(cx);
         }
     }
 

@@ -115,6 +115,11 @@ impl Batch {
         Some((batch, pieces))
     }
 
+    /// Returns whether the transaction has run, so that only its messages remain.
+    pub(super) const fn has_run(&self) -> bool {
+        self.pieces == 0
+    }
+
     pub(super) const fn mode(&self) -> Mode {
         match self.is_watched || self.pieces == 0 {
             true => Mode::Chain,

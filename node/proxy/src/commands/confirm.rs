@@ -17,7 +17,7 @@ const MOVED_MEANWHILE: &str =
 pub(crate) struct Confirm {
     query: u64,
     reply: Vec<u8>,
-    is_write: bool,
+    pub(super) is_write: bool,
     map: u64,
 }
 

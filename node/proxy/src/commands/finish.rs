@@ -100,6 +100,15 @@ pub(crate) enum Finish {
 }
 
 impl Finish {
+    /// Returns whether this step holds the result of a write from an earlier step.
+    pub(crate) const fn has_results(&self) -> bool {
+        match self {
+            Self::Confirm(confirm) => confirm.is_write,
+            Self::Batch(batch) => batch.has_run(),
+            _ => false,
+        }
+    }
+
     /// Returns the mode of the job that this step ends.
     pub(crate) const fn mode(&self) -> Mode {
         match self {

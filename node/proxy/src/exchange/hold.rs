@@ -16,6 +16,8 @@ pub(crate) const LONGEST_PAUSE: Duration = Duration::from_millis(200);
 pub(crate) struct Hold {
     /// The start of the hold timeout.
     pub(crate) since: Option<Instant>,
+    /// Whether the timeout counts as passed, because the client is about to be closed.
+    pub(crate) is_cut_short: bool,
     /// The number of pauses so far.
     pub(crate) pauses: u32,
     /// Whether the next attempt must be preceded by a pause.
@@ -43,7 +45,7 @@ pub(crate) struct Hold {
 impl Hold {
     /// Starts the timeout unless it is running, and returns whether it has passed.
     pub(crate) fn has_expired(&mut self, now: Instant, timeout: Duration) -> bool {
-        now >= *self.since.get_or_insert(now) + timeout
+        now >= *self.since.get_or_insert(now) + timeout || self.is_cut_short
     }
 
     /// Returns whether the job is waiting for a failover or a migration.

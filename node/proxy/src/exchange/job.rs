@@ -244,6 +244,16 @@ impl Job {
             && !(self.mode == Mode::Chain && self.parts.iter().any(is_lost))
     }
 
+    /// Returns whether the job holds a reply of a pipeline, or the result of a part that writes.
+    pub(crate) fn has_results(&self) -> bool {
+        let is_done = |part: &Part| part.state == State::Done;
+        let has_written = |part: &Part| is_done(part) && !part.is(Traits::REPEATABLE);
+        match self.is_pipeline() {
+            true => self.parts[self.head..].iter().any(is_done),
+            false => self.parts.iter().any(has_written),
+        }
+    }
+
     /// Returns the lane of the parts that are not done.
     pub(crate) fn lane(&self) -> Lane {
         let lane = |part: &Part| match part.target {

@@ -113,12 +113,6 @@ impl Session {
         self.exchange.job.hold.since.is_some()
     }
 
-    /// Returns whether a dismissed client waits for a node, with no command in flight.
-    #[inline]
-    pub(crate) const fn waits_in_vain(&self) -> bool {
-        self.exchange.is_dismissed && self.is_waiting() && self.exchange.job.in_flight == 0
-    }
-
     pub(crate) const fn receives_pushes(&self) -> bool {
         self.is_subscribed() || self.exchange.router.is_tracking()
     }
@@ -165,6 +159,21 @@ impl Session {
     pub(crate) fn dismiss(&mut self, cx: &mut Context, reason: &str) {
         if !self.has_ended() && !core::mem::replace(&mut self.exchange.is_dismissed, true) {
             self.log_closing(cx, reason);
+        }
+    }
+
+    /// Ends the hold of a dismissed client. If part of the job has run, the held parts fail at their
+    /// next attempt, so that the client gets all replies. Otherwise it is closed without one.
+    #[cold]
+    pub(crate) fn end_hold(&mut self, cx: &mut Context) {
+        let exchange = &mut self.exchange;
+        let has_results = exchange.job.has_results()
+            || (exchange.suspended.as_ref()).is_some_and(|pipeline| pipeline.has_results())
+            || self.finish.as_deref().is_some_and(Finish::has_results);
+        if has_results {
+            exchange.job.hold.is_cut_short = true;
+        } else if exchange.job.in_flight == 0 {
+            self.end(cx);
         }
     }
 

@@ -86,6 +86,50 @@ fn dismissed_client_gets_the_reply_to_its_command_in_flight() {
 }
 
 #[test]
+fn dismissed_client_gets_the_results_behind_a_held_part() {
+    for (commands, replies) in [
+        ("GET b; LPOP a", "-CLUSTERDOWN; a; closed"),
+        (
+            "GET b; GET b; LPOP a",
+            "-CLUSTERDOWN; -CLUSTERDOWN; a; closed",
+        ),
+        ("MSET a 1 b 1", "-PARTIAL; closed"),
+        ("FLUSHALL", "-PARTIAL; closed"),
+        ("MGET a b", "closed"),
+    ] {
+        let mut net = inside(0, Cluster::new(3, true));
+        let client = net.client();
+        net.cluster.nodes[1].state = State::Stalled;
+        net.send(client, commands);
+        assert_eq!(net.wait(client, 20_000), replies, "{commands}");
+    }
+}
+
+#[test]
+fn dismissed_client_gets_the_result_of_a_transaction_whose_message_is_held() {
+    let mut net = inside(1, Cluster::new(3, true));
+    let client = net.client();
+    assert_eq!(
+        net.call(client, "MULTI; LPUSH b x; PUBLISH news 1"),
+        "OK; QUEUED; QUEUED"
+    );
+    net.cluster.nodes[0].state = State::Stalled;
+    net.send(client, "EXEC");
+    assert_eq!(net.wait(client, 20_000), "[x -CLUSTERDOWN]; closed");
+}
+
+#[test]
+fn dismissed_client_learns_that_its_flush_is_unconfirmed() {
+    let mut net = inside(1, one_shard());
+    let client = net.client();
+    net.link(|it| it.last.starts_with("MGET")).is_blocked = true;
+    assert_eq!(net.call(client, "FLUSHALL"), "");
+    (0..3).for_each(|node| net.cluster.cut_off(node));
+    net.link(|it| it.is_blocked).is_blocked = false;
+    assert_eq!(net.wait(client, 8000), "-PARTIAL; closed");
+}
+
+#[test]
 fn cluster_that_is_down_for_a_failover_keeps_the_clients() {
     let mut net = inside(1, one_shard());
     let client = net.client();
