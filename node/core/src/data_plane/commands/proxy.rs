@@ -1,6 +1,6 @@
 //! `CLIENT PROXY`, with which a proxy declares its links and asks about the state of this node.
 
-use shoal_slots::ClusterState;
+use shoal_slots::{ClusterState, ClusterView, Slot};
 
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, ClientId, NOT_AN_INTEGER, Outcome, Reply, SYNTAX, SlowPath};
@@ -50,7 +50,7 @@ fn confirm_slots(plane: &mut DataPlane, client: ClientId) -> Outcome {
     if plane.is_replica() {
         return Ok(Reply::count(0));
     }
-    if view.state() == ClusterState::Fail || plane.slow_path.contains(SlowPath::YIELDING) {
+    if is_cut_off(view) || plane.slow_path.contains(SlowPath::YIELDING) {
         return Err(CANNOT_CONFIRM.into());
     }
     let slots = view.my_slots().len() as u64;
@@ -68,6 +68,14 @@ fn confirm_slots(plane: &mut DataPlane, client: ClientId) -> Outcome {
         sync.note_keyless_read();
     }
     Ok(Reply::count(slots))
+}
+
+/// Returns whether the cluster is down for another reason than failed or unassigned slots. Flagging
+/// a node takes a majority, so an isolated node only ever suspects the others.
+fn is_cut_off(view: &ClusterView) -> bool {
+    let is_served = |slot| view.owner(slot).is_some_and(|owner| !owner.failing);
+    view.state() == ClusterState::Fail
+        && (view.nodes().iter().any(|node| node.suspected) || Slot::all().all(is_served))
 }
 
 /// Ends a blocking command as if it had timed out, and returns whether there was one.

@@ -1,6 +1,8 @@
 //! The requests of `CLIENT PROXY` that end a wait, or confirm the node's slots.
 
-use crate::support::{Rig, half_a_cluster};
+use shoal_slots::{ClusterView, ViewNode};
+
+use crate::support::{Rig, half_a_cluster, node};
 
 #[test]
 fn unblock_ends_only_a_wait_on_a_private_link_of_the_same_user() {
@@ -34,11 +36,36 @@ fn unblock_ends_only_a_wait_on_a_private_link_of_the_same_user() {
 }
 
 #[test]
-fn slots_are_confirmed_only_while_the_cluster_is_up() {
+fn slots_are_not_confirmed_while_a_covered_cluster_is_down() {
     let view = half_a_cluster();
     let slots = format!(":{}\r\n", view.my_slots().len());
     for (view, reply) in [(view.to_down(), "-CLUSTERDOWN"), (view, &slots)] {
         let (mut rig, [link]) = Rig::cluster(view, "").with_clients();
+        rig.expect_prefix(link, "CLIENT PROXY SLOTS", reply);
+    }
+}
+
+#[test]
+fn slots_are_confirmed_despite_a_dead_shard_unless_the_node_is_cut_off() {
+    for (suspected, reply) in [(false, ":100\r\n"), (true, "-CLUSTERDOWN")] {
+        let mut builder = ClusterView::builder(node(0));
+        let dead = ViewNode {
+            failing: true,
+            ..node(1)
+        };
+        let third = ViewNode {
+            suspected,
+            ..node(2)
+        };
+        let owners = [
+            builder.myself(),
+            builder.add(dead).unwrap(),
+            builder.add(third).unwrap(),
+        ];
+        for (slots, owner) in ["0-99", "100-199", "200-16383"].into_iter().zip(owners) {
+            builder.table_mut().assign(&slots.parse().unwrap(), owner);
+        }
+        let (mut rig, [link]) = Rig::cluster(builder.build().to_down(), "").with_clients();
         rig.expect_prefix(link, "CLIENT PROXY SLOTS", reply);
     }
 }
