@@ -45,6 +45,8 @@ struct Node {
     heard_at: Instant,
     /// The time of the first probe since then.
     unanswered_since: Option<Instant>,
+    /// Whether the last handshake has found a Shoal node.
+    is_shoal: Option<bool>,
     readers: Vec<NodeIndex>,
 }
 
@@ -212,6 +214,7 @@ impl Topology {
             down_until: Instant::ORIGIN,
             heard_at: Instant::ORIGIN,
             unanswered_since: None,
+            is_shoal: None,
             readers: Vec::new(),
         };
         self.nodes.insert(index, node);
@@ -366,6 +369,18 @@ impl Topology {
             node.heard_at = now;
             node.unanswered_since = None;
         }
+    }
+
+    pub(crate) fn note_handshake(&mut self, index: NodeIndex, is_shoal: bool) {
+        if let Some(node) = self.nodes.get_mut(&index) {
+            node.is_shoal = Some(is_shoal);
+        }
+    }
+
+    /// Returns whether a node runs Shoal. Until its first handshake, the reporting node stands for it.
+    pub(crate) fn runs_shoal(&self, index: NodeIndex) -> bool {
+        let known = self.nodes.get(&index).and_then(|node| node.is_shoal);
+        known.unwrap_or(self.is_shoal)
     }
 
     /// Returns the primaries that have sent nothing for `time`, and are not flagged as failed.

@@ -92,6 +92,9 @@ impl Proxy {
                     self.cx.errands.push(Errand::Reclaim);
                 }
                 if let Some(verdict) = link.handle_step(step, reply) {
+                    if step == Step::Ordered && matches!(verdict, Verdict::Done) {
+                        (self.cx.topology).note_handshake(link.node, link.handshake.is_ordered);
+                    }
                     self.handle_verdict(id, &verdict, is_new);
                     // The link has logged in, so each further screening would be a failed login.
                     if step == Step::EmptyPassword && !matches!(verdict, Verdict::Done) {

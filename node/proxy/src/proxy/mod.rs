@@ -225,7 +225,7 @@ impl Proxy {
     ///
     /// The proxy assumes that a node has received none of the bytes that are not consumed, and may
     /// send them elsewhere. Report every write before any other call, and a write whose result is
-    /// unknown as complete.
+    /// unknown as complete. Consume nothing before the connection is established.
     pub fn consume_output(&mut self, now: Instant, id: ConnectionId, count: usize) {
         let cx = &mut self.cx;
         cx.now = now;
@@ -240,6 +240,9 @@ impl Proxy {
             Kind::Link => {
                 let memory = (cx.config.memory_limit(), cx.pressure >= Pressure::Tight);
                 cx.links.consume_output(id, count, memory, &mut cx.outbox);
+                if count > 0 {
+                    outage::note_write(cx, id);
+                }
                 if let Some(client) = cx.links.get(id).and_then(|it| it.uploader()) {
                     self.clients.touch(client);
                     self.run_clients();

@@ -13,6 +13,7 @@ use super::Proxy;
 use crate::client::Client;
 use crate::cluster::NodeIndex;
 use crate::context::Context;
+use crate::id::LinkId;
 use crate::link::{Lane, Link, Owner};
 
 /// The silence after which a primary is probed.
@@ -52,14 +53,29 @@ impl Proxy {
     }
 }
 
-/// Sends a request that `node` answers at once. Returns `false` if the proxy has no link to spare.
+/// Counts the first write on a new link, which shows that it has connected, as the answer to its
+/// probe. This applies only to Redis and Valkey, which postpone every command during a pause.
+pub(super) fn note_write(cx: &mut Context, id: LinkId) {
+    if let Some(link) = cx.links.get_mut(id)
+        && link.is_pending_probe()
+        && link.handshake.verified == 0
+        && !cx.topology.runs_shoal(link.node)
+    {
+        link.probed_at = None;
+        cx.topology.note_reply(link.node, cx.now);
+    }
+}
+
+/// Sends a probe to `node`. Returns `false` if the proxy has no link to spare.
 fn probe(cx: &mut Context, node: NodeIndex) -> bool {
+    let is_shoal = cx.topology.runs_shoal(node);
+    let needs_new_link = !is_shoal && cx.topology.unanswered_since(node).is_some();
     let links = || cx.links.iter().filter(|(_, link)| link.node == node);
     let is_free = |link: &Link| {
         matches!(link.owner, Owner::Pool(_)) && link.is_idle() && link.handshake.verified > 0
     };
     // A link that only screens remote clients has no login, and is itself never screened.
-    let free = links().filter(|(_, link)| is_free(link));
+    let free = links().filter(|(_, link)| is_free(link) && !needs_new_link);
     let free = free.max_by_key(|(_, link)| link.handshake.screened);
     let id = match free {
         Some((id, _)) => id,
@@ -70,7 +86,7 @@ fn probe(cx: &mut Context, node: NodeIndex) -> bool {
         },
     };
     if let Some(link) = cx.links.get_mut(id) {
-        link.send_probe(cx.topology.is_shoal);
+        link.send_probe(is_shoal);
         link.probed_at = (link.owner == Owner::Retired).then_some(cx.now);
     }
     cx.links.flush(id, &mut cx.outbox);

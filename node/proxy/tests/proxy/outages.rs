@@ -166,6 +166,25 @@ fn primary_that_only_this_proxy_cannot_reach_closes_its_clients() {
 }
 
 #[test]
+fn redis_primary_is_unreachable_only_if_it_accepts_no_connection() {
+    // A paused node behaves like a frozen one.
+    for (state, result) in [
+        (State::Frozen, ""),
+        (State::Stalled, "closed"),
+        (State::Down, "closed"),
+    ] {
+        let mut cluster = one_shard();
+        cluster.knows_ordered = false;
+        let mut net = inside(1, cluster);
+        let [reader, idle] = [(); 2].map(|()| net.client());
+        net.cluster.nodes[0].state = state;
+        net.send(reader, "GET a");
+        assert_eq!(net.wait(idle, 60_000), result, "{state:?}");
+        assert!(net.proxy.stats().links <= 4);
+    }
+}
+
+#[test]
 fn unreachable_primary_leaves_the_clients_of_other_shards_connected() {
     let mut net = inside(0, Cluster::new(3, true));
     let [affected, other] = [(); 2].map(|()| net.client());
