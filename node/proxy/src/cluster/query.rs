@@ -148,6 +148,10 @@ impl Connection {
                     self.is_shoal = error.is_none();
                 }
                 (1.., Some(error)) => return Err(String::from_utf8_lossy(error).into_owned()),
+                // Without CLUSTER INFO, a node that is cut off would pass for a healthy one.
+                (0, Some(error)) if config.is_inside_node => {
+                    return Err(String::from_utf8_lossy(error).into_owned());
+                }
                 _ => {}
             }
         }

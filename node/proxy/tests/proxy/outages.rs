@@ -293,6 +293,19 @@ fn command_for_all_shards_gets_no_result_from_a_stale_map() {
 }
 
 #[test]
+fn node_that_denies_cluster_info_confirms_no_map() {
+    let mut net = inside(1, one_shard());
+    let client = net.client();
+    (0..3).for_each(|node| net.cluster.cut_off(node));
+    for node in [0, 2] {
+        net.cluster.nodes[node].always("CLUSTER INFO", Fault::reject("NOPERM"));
+    }
+    net.send(client, "FLUSHALL");
+    assert_eq!(net.wait(client, 7000), "closed");
+    assert_eq!(net.cluster.count_received("FLUSHALL"), 0);
+}
+
+#[test]
 fn ping_waits_until_the_source_of_pushes_confirms_its_slots() {
     let mut net = inside(1, one_shard());
     let clients = listeners(&mut net);
