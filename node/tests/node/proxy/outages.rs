@@ -20,6 +20,7 @@ fn proxy_of_a_hung_primary_serves_from_the_successor() {
     wait_long("all nodes to confirm the change", || {
         admin.text(&["ACL", "SETUSER", "default", "off"]) == "OK"
     });
+    // The unit is seconds, so the node stays hung until the test kills it.
     super::send(&mut admin, &["DEBUG LOG hanging", "DEBUG SLEEP 10000"]);
     cluster.nodes[primary].wait_for_log("hanging");
     wait_long("a write through the hung node's proxy", || {
@@ -27,6 +28,16 @@ fn proxy_of_a_hung_primary_serves_from_the_successor() {
         client.try_text(&["AUTH", "admin", "secret"]);
         client.try_text(&["SET", "key", "value"]).as_deref() == Some("OK")
     });
+    // The write must have reached a successor, and not a primary that has woken up.
+    let mut others = (0..3).filter(|index| *index != primary);
+    assert!(others.any(|index| {
+        let mut client = cluster.nodes[index].client().long_timeout();
+        client.ok(&["AUTH", "admin", "secret"]);
+        client
+            .text(&["INFO", "replication"])
+            .contains("role:master")
+            && client.text(&["DBSIZE"]) == "1"
+    }));
 }
 
 #[test]
