@@ -58,6 +58,9 @@ impl Attempt {
         };
         let attempt = Self::select(cx, exchange);
         if attempt.count > 0 {
+            if attempt.some.contains(Traits::BLOCKING) {
+                exchange.identify_links(cx);
+            }
             attempt.send(cx, &mut exchange.job, exchange.router.client);
         }
     }
@@ -231,9 +234,6 @@ impl Attempt {
 #[inline]
 fn send_part(link: &mut Link, part: &Part, request: &[u8], at: PartRef) {
     let preamble = |count| Expect::Preamble { part: at, count };
-    if part.is(Traits::BLOCKING) {
-        link.identify();
-    }
     if part.is(Traits::CACHING_YES | Traits::CACHING_NO) {
         let mode: &[u8] = if part.is(Traits::CACHING_YES) {
             b"YES"

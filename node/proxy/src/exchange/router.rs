@@ -179,6 +179,10 @@ impl Router {
         self.membership.stamp
     }
 
+    pub(crate) const fn pool(&self) -> PoolId {
+        self.membership.pool
+    }
+
     pub(crate) fn profile(&self, cx: &Context) -> Profile {
         cx.links.pools.profile(self.membership.pool)
     }

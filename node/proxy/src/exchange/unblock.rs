@@ -9,6 +9,22 @@ use crate::context::Context;
 use crate::link::{Expect, Lane, Link};
 
 impl Exchange {
+    /// Asks for the IDs of the links on which blocking parts are about to be sent, unless the user
+    /// lacks the permission. Each refusal would appear in the node's ACL log.
+    pub(super) fn identify_links(&self, cx: &mut Context) {
+        if cx.links.pools.is_id_denied(self.router.pool(), cx.now) {
+            return;
+        }
+        for part in &self.job.parts {
+            if part.state == State::Sent
+                && part.is(Traits::BLOCKING)
+                && let Some(link) = cx.links.get_mut(part.link)
+            {
+                link.identify();
+            }
+        }
+    }
+
     /// Asks the nodes to end the waits in flight, unless the job is pausing after the last request.
     ///
     /// The request uses another link, and can overtake the command. It is therefore repeated after

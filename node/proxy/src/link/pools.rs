@@ -16,6 +16,8 @@ const IDLE_TIME: Duration = Duration::from_secs(10);
 const IDLE_MAX: usize = 16;
 /// The largest profile of a pool without sessions, which counts toward no memory limit.
 const IDLE_PROFILE_MAX: usize = 4 << 10;
+/// The time for which a refusal of `CLIENT ID` is remembered. The user may gain the permission.
+const ID_DENIAL_TIME: Duration = Duration::from_secs(60);
 
 struct Pool {
     profile: Profile,
@@ -24,6 +26,8 @@ struct Pool {
     /// Retired links, which can return once they are idle.
     spares: Vec<LinkId>,
     sessions: usize,
+    /// The time before which the links of these sessions do not ask for their IDs.
+    id_denied_until: Instant,
 }
 
 pub(crate) struct Pools {
@@ -50,6 +54,7 @@ impl Pools {
                 links: Vec::new(),
                 spares: Vec::new(),
                 sessions: 0,
+                id_denied_until: Instant::ORIGIN,
             })
         });
         self.idle.retain(|it| it.0 != id);
@@ -101,6 +106,17 @@ impl Pools {
     pub(crate) fn profile(&self, id: PoolId) -> Profile {
         let pool = self.pools.get(id);
         pool.map_or_else(Profile::anonymous, |it| it.profile.clone())
+    }
+
+    pub(crate) fn note_id_denial(&mut self, id: PoolId, now: Instant) {
+        if let Some(pool) = self.pools.get_mut(id) {
+            pool.id_denied_until = now + ID_DENIAL_TIME;
+        }
+    }
+
+    /// Returns whether a node has recently refused `CLIENT ID` for the pool's profile.
+    pub(crate) fn is_id_denied(&self, id: PoolId, now: Instant) -> bool {
+        (self.pools.get(id)).is_some_and(|pool| now < pool.id_denied_until)
     }
 
     /// Returns the pool's link to a node, or [`LinkId::NONE`].

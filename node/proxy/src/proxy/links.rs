@@ -9,6 +9,7 @@ use crate::id::LinkId;
 use crate::link::{Event, Expect, Link, Owner, Step, Verdict};
 use crate::rejection::Rejection;
 use crate::scanner::BadReply;
+use crate::wire;
 
 /// The unsent output from which a client has to stop using shared links, if memory is plentiful.
 const SHARED_OUTPUT_MAX: usize = 1 << 20;
@@ -85,7 +86,16 @@ impl Proxy {
         }
         match expect {
             Expect::Load if Rejection::parse(reply).is_some() => link.forget_scripts(),
-            Expect::Identity => link.handle_identity(reply),
+            Expect::Identity => {
+                link.handle_identity(reply);
+                if wire::has_code(reply, "NOPERM")
+                    && let Owner::Session(client) = link.owner
+                    && let Some(session) = self.clients.session(client)
+                {
+                    let pool = session.exchange.router.pool();
+                    self.cx.links.pools.note_id_denial(pool, self.cx.now);
+                }
+            }
             Expect::Handshake(step) => {
                 let is_new = link.handshake.verified == 0;
                 if reply.starts_with(b"-ERR max number of clients") {

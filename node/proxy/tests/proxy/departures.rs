@@ -185,3 +185,15 @@ fn shutdown_keeps_a_client_whose_wait_the_node_refuses_to_end() {
     net.link(|it| it.is_blocked).unblock("$3\r\njob\r\n");
     assert_eq!(net.wait(client, 200), "job; closed");
 }
+
+#[test]
+fn denied_client_id_is_not_repeated_for_a_minute() {
+    let mut net = redis();
+    net.cluster.nodes[1].always("CLIENT ID", Fault::reject("NOPERM now"));
+    for (delay, requests) in [(0, 1), (0, 1), (59_000, 1), (1000, 2)] {
+        net.advance(delay);
+        let client = net.connect();
+        assert_eq!(net.call(client, "BLPOP b 0"), "");
+        assert_eq!(net.cluster.count_received("CLIENT ID"), requests);
+    }
+}
