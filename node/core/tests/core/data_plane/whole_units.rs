@@ -295,6 +295,35 @@ fn transaction_loads_a_library_that_fits_and_reports_an_invalid_one() {
     assert_eq!(node.ask("FCALL l 0"), ":262145\r\n");
 }
 
+/// Sends a transaction of `removal` and a library that takes about half of the cache.
+fn remove_and_load(node: &mut Node, removal: &str, name: &str) -> String {
+    let source = format!(
+        "#!lua name={name}\nlocal t = {{}} for i = 1, 16e3 do t[i] = {{i}} end \
+        redis.register_function('{name}', function() return #t end)"
+    );
+    node.rig.multi(node.client, &[removal]);
+    node.send(&encode_args(["FUNCTION", "LOAD", &source]));
+    node.ask("EXEC")
+}
+
+#[test]
+fn transaction_replaces_a_library_that_does_not_fit_twice() {
+    let mut node = Node::new(STORE);
+    for removal in ["FUNCTION FLUSH", "FUNCTION DELETE l", "FUNCTION FLUSH"] {
+        let reply = remove_and_load(&mut node, removal, "l");
+        assert_eq!(reply, "*2\r\n+OK\r\n$1\r\nl\r\n", "{removal}");
+    }
+    assert_contains(&remove_and_load(&mut node, "SET a 1", "m"), "EXECABORT");
+}
+
+#[test]
+fn removals_that_free_nothing_do_not_let_libraries_accumulate() {
+    let mut node = Node::new(STORE);
+    let [.., last] =
+        ["a", "b", "c", "d"].map(|name| remove_and_load(&mut node, "FUNCTION DELETE none", name));
+    assert_contains(&last, "EXECABORT");
+}
+
 #[test]
 fn transaction_with_an_endless_library_has_no_effect() {
     let mut node = Node::new(STORE);

@@ -63,10 +63,19 @@ pub(crate) fn admit_queued_sources(
     let scripting =
         (transaction.commands()).filter(|request| request.spec.group == Group::Scripting);
     let sources = scripting.filter(is_new);
-    let room = match sources.map(|request| request.request().len()).sum() {
-        0 => return Ok(()),
-        len => admit_source(plane, len)?,
+    let len: usize = sources.map(|request| request.request().len()).sum();
+    if len == 0 {
+        return Ok(());
+    }
+    // The memory of a single library is unknown, so any removal counts as that of all. The cache then
+    // reaches at most twice its limit, because no source is admitted while it exceeds the limit.
+    let libraries = &plane.dataset.functions.libraries;
+    let freed = match transaction.commands().any(removes_libraries) {
+        true => libraries.cache_memory() + libraries.lua_memory(),
+        false => 0,
     };
+    let room = admit_source(plane, len.saturating_sub(freed / 2))?;
+    let room = room.map(|room| room + freed as u64);
     let writes = (transaction.commands()).filter(|it| it.spec.flags.intersects(MAY_WRITE));
     // A lone write is still free to fail when it runs.
     match room.filter(|_| writes.count() > 1) {
@@ -78,6 +87,10 @@ pub(crate) fn admit_queued_sources(
         ),
         None => Ok(()),
     }
+}
+
+fn removes_libraries(request: &OwnedRequest) -> bool {
+    matches!(request.spec.name, "function|delete" | "function|flush")
 }
 
 fn loads_libraries(request: &OwnedRequest) -> bool {
