@@ -621,8 +621,12 @@ fn one_relief_closes_half_of_many_equal_stalled_clients() {
         let upload = rig.client();
         rig.write(upload, &request[..100_000]);
     }
-    process.set(&mut rig, 99, 0);
-    process.set(&mut rig, 100, 0);
+    process.set(&mut rig, 96, 0);
+    for _ in 0..100 {
+        if rig.closed.is_empty() {
+            rig.advance_ms(20);
+        }
+    }
     assert!((20..40).contains(&rig.closed.len()), "{}", rig.closed.len());
 }
 
