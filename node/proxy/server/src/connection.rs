@@ -5,11 +5,13 @@ use std::net::SocketAddr;
 use std::os::fd::AsFd;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
+use shoal_platform::net::has_unsent;
 #[cfg(feature = "tls")]
 use shoal_platform::tls;
 use shoal_proxy::{ConnectionId, Instant, Proxy};
-use tokio::io::ReadBuf;
+use tokio::io::{AsyncWriteExt, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::task::AbortHandle;
 
@@ -18,6 +20,8 @@ use crate::task::wake_after_others;
 
 /// The maximum number of bytes written to a connection before the others are served.
 pub(crate) const WRITE_MAX: usize = 256 << 10;
+/// The interval at which a closed connection checks for unsent bytes. No event reports their end.
+const UNSENT_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(crate) enum Stream {
     Connecting(AbortHandle),
@@ -39,6 +43,41 @@ impl Stream {
 
     pub(crate) fn local_address(&mut self) -> Option<SocketAddr> {
         self.tcp_mut()?.local_addr().ok()
+    }
+
+    /// Starts to close the connection, and returns whether nothing is left to send.
+    pub(crate) fn begin_close(&mut self) -> bool {
+        let is_flushed = match self {
+            Self::Connecting(attempt) => {
+                attempt.abort();
+                true
+            }
+            Self::Tcp(_) | Self::Pipe(_) => true,
+            #[cfg(feature = "tls")]
+            Self::Tls(stream) => {
+                let (stream, waker): (Pin<&mut dyn Transport>, _) =
+                    (Pin::new(stream), Waker::noop());
+                stream
+                    .poll_shutdown(&mut Context::from_waker(waker))
+                    .is_ready()
+            }
+        };
+        is_flushed && !self.has_unsent()
+    }
+
+    /// Keeps the socket open until its last bytes are sent. The kernel answers any input on a closed
+    /// socket with a reset, and then discards them.
+    pub(crate) async fn finish_close(mut self) {
+        if let Some(mut stream) = self.transport() {
+            _ = stream.shutdown().await;
+        }
+        while self.has_unsent() {
+            tokio::time::sleep(UNSENT_INTERVAL).await;
+        }
+    }
+
+    fn has_unsent(&mut self) -> bool {
+        self.tcp_mut().is_some_and(|socket| has_unsent(socket))
     }
 
     /// Returns the socket, also if TLS runs over it.

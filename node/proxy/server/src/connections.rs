@@ -10,7 +10,6 @@ use std::time::Duration;
 use shoal_platform::gate::pool_size;
 use shoal_platform::net::{RING_SOCKETS_MAX, RING_SOCKETS_MIN, ReadyList, Ring, wait_for_input};
 use shoal_proxy::{ConnectionId, Instant, Proxy};
-use tokio::io::AsyncWriteExt;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -25,7 +24,7 @@ const LINK_READ_MAX: usize = 256 << 10;
 /// The size of each io_uring read. With a power of two, the adjacent buffers would all compete for
 /// the same CPU cache sets.
 const SHORT_READ: usize = 4096 + 64;
-/// The time that a closed client has for accepting the bytes that TLS has buffered.
+/// The time that a closed client has for accepting its last bytes.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) struct Connections {
@@ -134,24 +133,13 @@ impl Connections {
     }
 
     pub(crate) fn close(&mut self, id: ConnectionId) {
-        match self.table.remove(id).map(|it| it.stream) {
-            Some(Stream::Connecting(attempt)) => attempt.abort(),
-            Some(Stream::Tcp(_) | Stream::Pipe(_)) | None => {}
-            #[cfg_attr(not(feature = "tls"), expect(unreachable_patterns))]
-            Some(mut stream) => {
-                let cx = &mut Context::from_waker(Waker::noop());
-                let is_pending = stream
-                    .transport()
-                    .is_some_and(|it| it.poll_shutdown(cx).is_pending());
-                if is_pending && id.is_client() && self.closing.len() < pool_size() {
-                    let finish = async move {
-                        if let Some(mut stream) = stream.transport() {
-                            _ = timeout(CLOSE_TIMEOUT, stream.shutdown()).await;
-                        }
-                    };
-                    self.closing.spawn(finish);
-                }
-            }
+        let Some(Connection { mut stream, .. }) = self.table.remove(id) else {
+            return;
+        };
+        let is_finished = stream.begin_close();
+        if !is_finished && id.is_client() && self.closing.len() < pool_size() {
+            let finish = timeout(CLOSE_TIMEOUT, stream.finish_close());
+            self.closing.spawn(async { _ = finish.await });
         }
     }
 

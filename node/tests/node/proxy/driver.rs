@@ -347,6 +347,27 @@ fn sigterm_ends_blocking_pops_with_their_replies() {
 }
 
 #[test]
+fn sigterm_delivers_a_long_element_to_a_worker_that_keeps_sending() {
+    let (node, _) = lone_node(&[]);
+    let mut proxy = ProxyProcess::start(&node.address(), &["--shutdown-timeout", "600"]);
+    let (mut admin, mut idle, job) = (node.client(), connect(proxy.port), "j".repeat(200_000));
+    assert_eq!(idle.text(&["PING"]), "PONG");
+    admin.number(&["LPUSH", "jobs", &job]);
+    // The element exceeds the worker's receive buffer, but fits into the proxy's socket.
+    let mut worker = TcpStream::connect(("127.0.0.1", proxy.port)).unwrap();
+    worker.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
+    worker.write_all(&request(&["BRPOP", "jobs", "0"])).unwrap();
+    worker.peek(&mut [0]).unwrap();
+    proxy.process.signal("TERM");
+    assert!(idle.try_receive().is_none());
+    worker.write_all(&request(&["PING"])).unwrap();
+    let mut reply = vec![0; "*2\r\n$4\r\njobs\r\n$200000\r\n".len() + job.len()];
+    worker.read_exact(&mut reply).unwrap();
+    assert!(reply.ends_with(job.as_bytes()));
+    assert!(proxy.process.wait_for_exit().success());
+}
+
+#[test]
 fn process_gives_up_on_commands_in_flight_at_the_shutdown_timeout() {
     let (node, _) = lone_node(&[]);
     let mut proxy = ProxyProcess::start(&node.address(), &["--shutdown-timeout", "0"]);
