@@ -10,15 +10,14 @@ use crate::link::{Expect, Lane, Link};
 
 impl Exchange {
     /// Asks for the IDs of the links on which blocking parts are about to be sent, unless the user
-    /// lacks the permission. Each refusal would appear in the node's ACL log.
+    /// lacks the permission that Redis and Valkey require. Each refusal would appear in the ACL log.
     pub(super) fn identify_links(&self, cx: &mut Context) {
-        if cx.links.pools.is_id_denied(self.router.pool(), cx.now) {
-            return;
-        }
+        let is_denied = cx.links.pools.is_id_denied(self.router.pool(), cx.now);
         for part in &self.job.parts {
             if part.state == State::Sent
                 && part.is(Traits::BLOCKING)
                 && let Some(link) = cx.links.get_mut(part.link)
+                && (link.handshake.is_ordered || !is_denied)
             {
                 link.identify();
             }
