@@ -62,16 +62,16 @@ pub fn limit_unsent(stream: &TcpStream, bytes: Option<u32>) {
     let _ = (stream, bytes);
 }
 
-/// Returns whether the kernel has bytes that it has yet to send to a connected peer. Outside Linux,
-/// returns `false`.
+/// Returns whether the kernel has bytes that a connected peer has yet to acknowledge. Outside
+/// Linux, returns `false`.
 #[doc(hidden)]
 #[allow(unsafe_code, reason = "no safe wrapper has this request")]
-pub fn has_unsent(stream: &TcpStream) -> bool {
+pub fn has_undelivered(stream: &TcpStream) -> bool {
     #[cfg(target_os = "linux")]
     let len = {
         let (socket, mut len) = (std::os::fd::AsRawFd::as_raw_fd(stream), 0 as libc::c_int);
         // SAFETY: the socket is open, and the request writes one `int`, or nothing if it fails.
-        unsafe { libc::ioctl(socket, libc::SIOCOUTQNSD as _, &raw mut len) };
+        unsafe { libc::ioctl(socket, libc::TIOCOUTQ, &raw mut len) };
         len
     };
     #[cfg(not(target_os = "linux"))]

@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use shoal_platform::net::has_unsent;
+use shoal_platform::net::has_undelivered;
 #[cfg(feature = "tls")]
 use shoal_platform::tls;
 use shoal_proxy::{ConnectionId, Instant, Proxy};
@@ -20,8 +20,8 @@ use crate::task::wake_after_others;
 
 /// The maximum number of bytes written to a connection before the others are served.
 pub(crate) const WRITE_MAX: usize = 256 << 10;
-/// The interval at which a closed connection checks for unsent bytes. No event reports their end.
-const UNSENT_INTERVAL: Duration = Duration::from_millis(10);
+/// The interval at which a closed connection checks for delivery, which no event reports.
+const DELIVERY_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(crate) enum Stream {
     Connecting(AbortHandle),
@@ -45,7 +45,7 @@ impl Stream {
         self.tcp_mut()?.local_addr().ok()
     }
 
-    /// Starts to close the connection, and returns whether nothing is left to send.
+    /// Starts to close the connection, and returns whether nothing is left to deliver.
     pub(crate) fn begin_close(&mut self) -> bool {
         let is_flushed = match self {
             Self::Connecting(attempt) => {
@@ -62,22 +62,22 @@ impl Stream {
                     .is_ready()
             }
         };
-        is_flushed && !self.has_unsent()
+        is_flushed && !self.has_undelivered()
     }
 
-    /// Keeps the socket open until its last bytes are sent. The kernel answers any input on a closed
-    /// socket with a reset, and then discards them.
+    /// Keeps the socket open until its last bytes have arrived. The kernel answers any input on a
+    /// closed socket with a reset, and then discards them.
     pub(crate) async fn finish_close(mut self) {
         if let Some(mut stream) = self.transport() {
             _ = stream.shutdown().await;
         }
-        while self.has_unsent() {
-            tokio::time::sleep(UNSENT_INTERVAL).await;
+        while self.has_undelivered() {
+            tokio::time::sleep(DELIVERY_INTERVAL).await;
         }
     }
 
-    fn has_unsent(&mut self) -> bool {
-        self.tcp_mut().is_some_and(|socket| has_unsent(socket))
+    fn has_undelivered(&mut self) -> bool {
+        self.tcp_mut().is_some_and(|socket| has_undelivered(socket))
     }
 
     /// Returns the socket, also if TLS runs over it.

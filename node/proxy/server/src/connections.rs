@@ -132,12 +132,14 @@ impl Connections {
         }
     }
 
-    pub(crate) fn close(&mut self, id: ConnectionId) {
+    /// Closes a connection. The sockets that stay open for their last bytes are limited, unless the
+    /// server `is_stopping`, and so needs no descriptors for new clients.
+    pub(crate) fn close(&mut self, id: ConnectionId, is_stopping: bool) {
         let Some(Connection { mut stream, .. }) = self.table.remove(id) else {
             return;
         };
         let is_finished = stream.begin_close();
-        if !is_finished && id.is_client() && self.closing.len() < pool_size() {
+        if !is_finished && id.is_client() && (is_stopping || self.closing.len() < pool_size()) {
             let finish = timeout(CLOSE_TIMEOUT, stream.finish_close());
             self.closing.spawn(async { _ = finish.await });
         }

@@ -278,7 +278,7 @@ impl Driver {
             Output::Write(id) => self.batcher.add_link(id),
             Output::Pause(id) => self.connections.set_paused(id, true),
             Output::Resume(id) => self.connections.set_paused(id, false),
-            Output::Close(id) => self.connections.close(id),
+            Output::Close(id) => self.connections.close(id, self.stops_at.is_some()),
             Output::Notice(text) => self.log.write(LogLevel::Notice, &text),
             Output::Warning(text) => self.log.write(LogLevel::Warning, &text),
             Output::Audit(event) => {
