@@ -313,15 +313,9 @@ fn transaction_replaces_a_library_that_does_not_fit_twice() {
         let reply = remove_and_load(&mut node, removal, "l");
         assert_eq!(reply, "*2\r\n+OK\r\n$1\r\nl\r\n", "{removal}");
     }
-    assert_contains(&remove_and_load(&mut node, "SET a 1", "m"), "EXECABORT");
-}
-
-#[test]
-fn removals_that_free_nothing_do_not_let_libraries_accumulate() {
-    let mut node = Node::new(STORE);
-    let [.., last] =
-        ["a", "b", "c", "d"].map(|name| remove_and_load(&mut node, "FUNCTION DELETE none", name));
-    assert_contains(&last, "EXECABORT");
+    for other in ["SET a 1", "FUNCTION DELETE none"] {
+        assert_contains(&remove_and_load(&mut node, other, "m"), "EXECABORT");
+    }
 }
 
 #[test]

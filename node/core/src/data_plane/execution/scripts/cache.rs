@@ -1,7 +1,7 @@
 //! Keeps the script cache and the function libraries within their part of the pool.
 
 use shoal_keyspace::command::Group;
-use shoal_script::sha1_hex;
+use shoal_script::{Libraries, Library, sha1_hex};
 
 use super::functions::try_loading;
 use crate::data_plane::DataPlane;
@@ -67,10 +67,11 @@ pub(crate) fn admit_queued_sources(
     if len == 0 {
         return Ok(());
     }
-    // The memory of a single library is unknown, so any removal counts as that of all. The cache then
-    // reaches at most twice its limit, because no source is admitted while it exceeds the limit.
+    // The memory of a single library is unknown, so any removal counts as that of all. The cache
+    // then reaches at most twice its limit, because it admits nothing while it exceeds the limit.
     let libraries = &plane.dataset.functions.libraries;
-    let freed = match transaction.commands().any(removes_libraries) {
+    let mut before_sources = transaction.commands().take_while(|it| !is_new(it));
+    let freed = match before_sources.any(|it| removes_any(it, libraries)) {
         true => libraries.cache_memory() + libraries.lua_memory(),
         false => 0,
     };
@@ -89,8 +90,13 @@ pub(crate) fn admit_queued_sources(
     }
 }
 
-fn removes_libraries(request: &OwnedRequest) -> bool {
-    matches!(request.spec.name, "function|delete" | "function|flush")
+fn removes_any(request: &OwnedRequest, libraries: &Libraries) -> bool {
+    let is_named = |it: &Library| request.args().get(2) == Some(&it.name);
+    match request.spec.name {
+        "function|flush" => true,
+        "function|delete" => libraries.iter().any(is_named),
+        _ => false,
+    }
 }
 
 fn loads_libraries(request: &OwnedRequest) -> bool {
