@@ -18,8 +18,8 @@ pub(crate) const ROUND_TIME: Duration = Duration::from_secs(1);
 pub(crate) const PATIENCE: Duration = Duration::from_secs(3);
 /// The same for a client whose closing could lose data or affect others.
 pub(crate) const LONG_PATIENCE: Duration = Duration::from_secs(10);
-/// The same for a write that awaits defragmentation, or on a replica a snapshot. Either frees little
-/// before its end.
+/// The same for a write that awaits defragmentation, which frees few pages before the end of its
+/// pass. A replica waits as long for the buffers of its snapshot and its AOF.
 pub(crate) const DEFRAG_PATIENCE: Duration = Duration::from_secs(30);
 
 /// Returns the number of polls in `time`.
