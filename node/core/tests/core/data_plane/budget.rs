@@ -627,7 +627,8 @@ fn one_relief_closes_half_of_many_equal_stalled_clients() {
             rig.advance_ms(20);
         }
     }
-    assert!((20..40).contains(&rig.closed.len()), "{}", rig.closed.len());
+    // Five would free the excess. The node admits about 30, and the others wait.
+    assert!((10..20).contains(&rig.closed.len()), "{}", rig.closed.len());
 }
 
 #[test]
