@@ -14,7 +14,7 @@ fn unblock_ends_only_a_wait_on_a_private_link_of_the_same_user() {
     ] {
         rig.expect(helper, command, "+OK\r\n");
     }
-    let stranger = rig.client();
+    let other_user = rig.client();
     for client in [link, direct, helper] {
         rig.expect(client, "AUTH app secret", "+OK\r\n");
     }
@@ -24,9 +24,9 @@ fn unblock_ends_only_a_wait_on_a_private_link_of_the_same_user() {
         rig.block(client, "BLPOP bar 0");
         format!("CLIENT PROXY UNBLOCK {}", id[1..].trim_end())
     });
-    rig.expect_prefix(stranger, &of_link, "-ERR syntax error");
-    rig.expect(stranger, "AUTH other secret", "+OK\r\n");
-    rig.expect(stranger, &of_link, ":0\r\n");
+    rig.expect_prefix(other_user, &of_link, "-ERR syntax error");
+    rig.expect(other_user, "AUTH other secret", "+OK\r\n");
+    rig.expect(other_user, &of_link, ":0\r\n");
     rig.expect(helper, &of_direct, ":0\r\n");
     rig.expect_output(link, "");
 
