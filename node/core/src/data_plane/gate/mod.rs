@@ -19,7 +19,7 @@ mod input;
 
 use std::collections::VecDeque;
 
-use shoal_keyspace::command::{CommandFlags, CommandSpec};
+use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 use shoal_slots::{Instant, ReplOffset};
 
 use super::base::{ClientId, DiskPurpose, Followup, OwnedRequest, SlowPath};
@@ -229,8 +229,8 @@ impl Gate {
             // A postponed acknowledgment would make a healthy replica time out.
             _ if is_harmless && caller.contains(Flags::REPLICA) => None,
             _ if is_harmless && is_overdue => None,
-            // A proxy probes with this command, and closes its clients if it gets no reply.
-            _ if spec.name == "client|ordered" => None,
+            // A proxy probes with `CLIENT ORDERED`, and closes its clients if it gets no reply.
+            _ if attributes(spec).contains(Attributes::NOT_SKIPPED) => None,
             Some(text) => Some(Busy::Refuse(text)),
             None => Some(Busy::Hold),
         }
