@@ -1341,7 +1341,7 @@ macro_rules! full_table {
         group: Connection, since: "2.9.50", cost: "O(1)", flags: "admin noscript loading stale", added: "6.2.0 mode",
         history: &[("6.2.0", "Added `WRITE` and `ALL`.")],
     }
-    /// Marks a proxy's connection, reports the node's state, or ends a wait. Shoal only.
+    /// Marks a proxy's link, reports the node's state, or ends a wait. Shoal only.
     client Proxy "CLIENT PROXY mode=(PRIVATE | SHARED | PROBE | PAUSED | SLOTS | ID | UNBLOCK client-id)" => proxy::command {
         group: Connection, since: "9.0.0", cost: "O(1)", flags: "noscript loading stale no_auth allow_busy",
     } with NOT_QUEUED | QUICK | ALLOW_PAUSED
