@@ -157,6 +157,14 @@ bitflags! {
         const PAUSES_SAVES = 1 << 56;
         /// Can let the client write to a standby.
         const OPENS_STANDBY = 1 << 57;
+        /// The command would damage a cluster that its client takes for one server, so `proxy-port`
+        /// never accepts it.
+        const NEEDS_OWN_PORT = 1 << 58;
+        /// The command concerns one node, so `proxy-port` accepts it only while the cluster is one
+        /// server.
+        const NEEDS_ONE_SERVER = 1 << 59;
+        /// A proxy executes the command itself or on several nodes, and so not in a transaction.
+        const NO_PROXY_MULTI = 1 << 60;
     }
 }
 

@@ -263,7 +263,7 @@ macro_rules! full_table {
     /// Tests the HyperLogLog implementation.
     fn pfselftest "PFSELFTEST" {
         group: HyperLogLog, since: "2.8.9", cost: "N/A", flags: "admin", internal: true,
-    }
+    } with NEEDS_ONE_SERVER
     /// Deletes fields from a hash. Deleting the last field deletes the key.
     fn hdel "HDEL key field..." {
         group: Hash, since: "2.0.0", cost: "O(N) where N is the number of fields", flags: "write fast",
@@ -1152,7 +1152,7 @@ macro_rules! full_table {
         group: Generic, since: "2.8.0", cost: "O(1) per call, O(N) for all N keys", flags: "readonly",
         added: "6.0.0 TYPE", tips: &["nondeterministic_output", "request_policy:special", "response_policy:special"],
         history: &[("6.0.0", "Added `TYPE`.")],
-    } with SCANS_KEYS | COVERS_DATABASE
+    } with SCANS_KEYS | COVERS_DATABASE | NO_PROXY_MULTI
     /// Swaps the contents of two databases.
     fn swapdb "SWAPDB index1 index2" {
         group: Server, since: "4.0.0", cost: "O(N) where N is the number of clients that watch keys",
@@ -1175,7 +1175,7 @@ macro_rules! full_table {
             ("4.0.7", "Added `AUTH`."),
             ("6.0.0", "Added `AUTH2`."),
         ],
-    } with DENY_SCRIPT | MIGRATES_KEYS | SECRET_MIGRATE_OPTIONS
+    } with DENY_SCRIPT | MIGRATES_KEYS | SECRET_MIGRATE_OPTIONS | NEEDS_ONE_SERVER
     /// Creates a key from a DUMP payload.
     fn restore "RESTORE key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]" {
         group: Generic, since: "2.6.0", cost: "O(N) where N is the size of the value", flags: "write denyoom",
@@ -1224,7 +1224,7 @@ macro_rules! full_table {
         group: Connection, since: "1.0.0", cost: "O(N) where N is the number of passwords of the user",
         flags: "noscript loading stale fast no_auth allow_busy", added: "6.0.0 username",
         history: &[("6.0.0", "Added `username`.")],
-    } with SECRET_ARGS
+    } with SECRET_ARGS | NO_PROXY_MULTI
     /// Replies with the given message.
     node Echo "ECHO message" => connection::echo {
         group: Connection, since: "1.0.0", cost: "O(1)", flags: "loading stale fast",
@@ -1233,7 +1233,7 @@ macro_rules! full_table {
     node Hello "HELLO arguments=[protover [AUTH username_password=(username password)] [SETNAME clientname]]" => connection::hello {
         group: Connection, since: "6.0.0", cost: "O(1)", flags: "noscript loading stale fast no_auth allow_busy",
         history: &[("6.2.0", "`protover` is optional; without it, the command only describes the connection.")],
-    } with SECRET_HELLO_OPTIONS
+    } with SECRET_HELLO_OPTIONS | NO_PROXY_MULTI
     /// Replies with PONG or the given message, to test the connection.
     node Ping "PING [message]" => connection::ping {
         group: Connection, since: "1.0.0", cost: "O(1)", flags: "fast",
@@ -1259,15 +1259,15 @@ macro_rules! full_table {
     /// Turns key tracking on or off for the next command, in OPTIN or OPTOUT mode.
     client Caching "CLIENT CACHING mode=(YES | NO)" => tracking::caching {
         group: Connection, since: "6.0.0", cost: "O(1)", flags: "noscript loading stale",
-    }
+    } with NO_PROXY_MULTI
     /// Declares client capabilities, such as following redirections to the primary.
     client Capa "CLIENT CAPA capability..." => client::capa {
         group: Connection, since: "8.0.0", cost: "O(1)", flags: "noscript loading stale allow_busy",
-    }
+    } with NO_PROXY_MULTI
     /// Returns the name that CLIENT SETNAME gave this connection.
     client Getname "CLIENT GETNAME" => client::getname {
         group: Connection, since: "2.6.9", cost: "O(1)", flags: "noscript loading stale",
-    }
+    } with NO_PROXY_MULTI
     /// Returns the ID of the client that receives this client's invalidations.
     client Getredir "CLIENT GETREDIR" => tracking::getredir {
         group: Connection, since: "6.0.0", cost: "O(1)", flags: "noscript loading stale",
@@ -1279,20 +1279,20 @@ macro_rules! full_table {
     /// Returns the ID of this connection.
     client Id "CLIENT ID" => client::id {
         group: Connection, since: "5.0.0", cost: "O(1)", flags: "noscript loading stale",
-    }
+    } with NO_PROXY_MULTI
     /// Keeps import mode on until a timeout or a disconnection. Shoal only.
     client ImportLease "CLIENT IMPORT-LEASE action=(ACQUIRE | RENEW) lease-name milliseconds" => import_lease::command {
         group: Connection, since: "9.0.0", cost: "O(1)", flags: "admin noscript stale",
-    } with SETS_OPTIONS
+    } with SETS_OPTIONS | NEEDS_OWN_PORT
     /// Sets whether this connection can access expired keys while import-mode is on.
     client ImportSource "CLIENT IMPORT-SOURCE enabled=(ON | OFF)" => client::import_source {
         group: Connection, since: "8.1.0", cost: "O(1)", flags: "noscript loading stale",
-    } with OPENS_STANDBY
+    } with OPENS_STANDBY | NEEDS_ONE_SERVER
     /// Describes this connection, in the format of CLIENT LIST.
     client Info "CLIENT INFO" => client::info {
         group: Connection, since: "6.2.0", cost: "O(1)", flags: "noscript loading stale",
         tips: &["nondeterministic_output"],
-    }
+    } with NO_PROXY_MULTI
     /// Closes the client connections that match an address or filters.
     client Kill "CLIENT KILL filter=(ip:port | new-format=([ID client-id] | [TYPE normal_master_slave_pubsub=(NORMAL | MASTER | SLAVE | REPLICA | PUBSUB)] | [USER username] | [ADDR ip:port] | [LADDR ip:port] | [SKIPME yes/no] | [MAXAGE maxage:integer] | [NAME client-name] | [IDLE idle:integer] | [FLAGS flags] | [LIB-NAME libname] | [LIB-VER libver] | [DB db] | [CAPA capa] | [IP ip] | [NOT-ID (client-id...)] | [NOT-TYPE client-type] | [NOT-ADDR ip:port] | [NOT-LADDR ip:port] | [NOT-USER username] | [NOT-FLAGS flags] | [NOT-NAME client-name] | [NOT-LIB-NAME libname] | [NOT-LIB-VER libver] | [NOT-DB db] | [NOT-CAPA capa] | [NOT-IP ip])...)" => client_control::kill {
         group: Connection, since: "2.4.0", cost: "O(N) where N is the number of connections",
@@ -1307,7 +1307,7 @@ macro_rules! full_table {
             ("7.4.0", "Added `MAXAGE`."),
             ("9.0.0", "Accepts several IDs and the filters of `CLIENT LIST`, as in Valkey."),
         ],
-    }
+    } with NO_PROXY_MULTI
     /// Lists all client connections, or those that match filters.
     client List "CLIENT LIST [TYPE normal_master_replica_pubsub=(NORMAL | MASTER | REPLICA | PUBSUB)] [ID (client-id...)] [USER username] [ADDR ip:port] [LADDR ip:port] [SKIPME yes/no] [MAXAGE maxage:integer] [NAME client-name] [IDLE idle:integer] [FLAGS flags] [LIB-NAME libname] [LIB-VER libver] [DB db] [CAPA capa] [IP ip] [NOT-ID (client-id...)] [NOT-TYPE client-type] [NOT-ADDR ip:port] [NOT-LADDR ip:port] [NOT-USER username] [NOT-FLAGS flags] [NOT-NAME client-name] [NOT-LIB-NAME libname] [NOT-LIB-VER libver] [NOT-DB db] [NOT-CAPA capa] [NOT-IP ip]" => client::list {
         group: Connection, since: "2.4.0", cost: "O(N) where N is the number of connections",
@@ -1323,51 +1323,51 @@ macro_rules! full_table {
             ("8.0.0", "Reports `tot-net-in`, `tot-net-out` and `tot-cmds`."),
             ("9.0.0", "Accepts all filters of `CLIENT KILL`, most also negated with `NOT-`, as in Valkey."),
         ],
-    }
+    } with NO_PROXY_MULTI
     /// Sets whether this connection is exempt from client eviction.
     client NoEvict "CLIENT NO-EVICT enabled=(ON | OFF)" => client::no_evict {
         group: Connection, since: "7.0.0", cost: "O(1)", flags: "admin noscript loading stale",
-    }
+    } with NO_PROXY_MULTI
     /// Sets whether this connection leaves the LRU and LFU data of keys unchanged.
     client NoTouch "CLIENT NO-TOUCH enabled=(ON | OFF)" => client::no_touch {
         group: Connection, since: "7.2.0", cost: "O(1)", flags: "noscript loading stale",
-    }
+    } with NO_PROXY_MULTI
     /// Skips all commands behind a temporary rejection, until `OFF`. Shoal only.
     client Ordered "CLIENT ORDERED enabled=(ON | OFF)" => client::ordered {
         group: Connection, since: "9.0.0", cost: "O(1)", flags: "noscript loading stale no_auth allow_busy",
-    } with NOT_QUEUED | NOT_SKIPPED | QUICK | INTERNAL_QUERY | ALLOW_PAUSED
+    } with NOT_QUEUED | NOT_SKIPPED | QUICK | INTERNAL_QUERY | ALLOW_PAUSED | NEEDS_OWN_PORT
     /// Pauses all client commands, or only writes, for a time in milliseconds.
     client Pause "CLIENT PAUSE timeout:integer mode=[WRITE | ALL]" => client_control::pause {
         group: Connection, since: "2.9.50", cost: "O(1)", flags: "admin noscript loading stale", added: "6.2.0 mode",
         history: &[("6.2.0", "Added `WRITE` and `ALL`.")],
-    }
+    } with NEEDS_ONE_SERVER
     /// Marks a proxy's link, reports the node's state, or ends a wait. Shoal only.
-    client Proxy "CLIENT PROXY mode=(PRIVATE | SHARED | PROBE | PAUSED | SLOTS | ID | UNBLOCK client-id)" => proxy::command {
+    client Proxy "CLIENT PROXY mode=(PRIVATE | SHARED | PROBE | PAUSED | SLOTS | ID | UNBLOCK client-id | RELAY link=(version node-id))" => proxy::command {
         group: Connection, since: "9.0.0", cost: "O(1)", flags: "noscript loading stale no_auth allow_busy",
-    } with NOT_QUEUED | QUICK | ALLOW_PAUSED
+    } with NOT_QUEUED | QUICK | ALLOW_PAUSED | NEEDS_OWN_PORT
     /// Turns replies to this connection on or off, or skips the next reply.
     client Reply "CLIENT REPLY on_off_skip=(ON | OFF | SKIP)" => client::reply {
         group: Connection, since: "3.2.0", cost: "O(1)", flags: "noscript loading stale no_multi",
-    }
+    } with NO_PROXY_MULTI
     /// Records the name or version of the client library, for CLIENT LIST.
     client Setinfo "CLIENT SETINFO attr=(LIB-NAME libname | LIB-VER libver)" => client::setinfo {
         group: Connection, since: "7.2.0", cost: "O(1)", flags: "noscript loading stale",
         tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
-    }
+    } with NO_PROXY_MULTI
     /// Sets the name of this connection, for CLIENT LIST.
     client Setname "CLIENT SETNAME connection-name" => client::setname {
         group: Connection, since: "2.6.9", cost: "O(1)", flags: "noscript loading stale",
         tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
-    }
+    } with NO_PROXY_MULTI
     /// Sets whether this connection's replies wait for the sync set. Shoal only.
     client SyncReplication "CLIENT SYNC-REPLICATION enabled=(ON | OFF)" => client::sync_replication {
         group: Connection, since: "9.0.0", cost: "O(1)", flags: "noscript loading stale",
-    }
+    } with NO_PROXY_MULTI
     /// Turns invalidation messages for client-side caching on or off.
     client Tracking "CLIENT TRACKING status=(ON | OFF) [REDIRECT client-id] [PREFIX prefix]... [BCAST] [OPTIN] [OPTOUT] [NOLOOP]" => tracking::tracking {
         group: Connection, since: "6.0.0", cost: "O(1), or more with options such as PREFIX",
         flags: "noscript loading stale",
-    }
+    } with NO_PROXY_MULTI
     /// Returns the client-side caching settings of this connection.
     client Trackinginfo "CLIENT TRACKINGINFO" => tracking::trackinginfo {
         group: Connection, since: "6.2.0", cost: "O(1)", flags: "noscript loading stale",
@@ -1376,12 +1376,12 @@ macro_rules! full_table {
     client Unblock "CLIENT UNBLOCK client-id timeout_error=[TIMEOUT | ERROR]" => client_control::unblock {
         group: Connection, since: "5.0.0", cost: "O(log N) where N is the number of connections",
         flags: "admin noscript loading stale",
-    }
+    } with NEEDS_ONE_SERVER
     /// Resumes the clients that CLIENT PAUSE has paused.
     client Unpause "CLIENT UNPAUSE" => client_control::unpause {
         group: Connection, since: "6.2.0", cost: "O(N) where N is the number of paused clients",
         flags: "admin noscript loading stale",
-    } with ALLOW_PAUSED
+    } with ALLOW_PAUSED | NEEDS_ONE_SERVER
     /// Manages and describes the cluster.
     container Cluster "CLUSTER" {
         group: Cluster, since: "3.0.0", cost: "Depends on the subcommand",
@@ -1619,11 +1619,11 @@ macro_rules! full_table {
     /// Allows this connection to read from a cluster replica without redirection.
     node Readonly "READONLY" => cluster::readonly {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "loading stale fast", acl: "@connection",
-    }
+    } with NO_PROXY_MULTI
     /// Undoes READONLY, so that a cluster replica redirects reads to its primary.
     node Readwrite "READWRITE" => cluster::readwrite {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "loading stale fast", acl: "@connection",
-    }
+    } with NO_PROXY_MULTI
     /// Returns the arity, flags and key positions of all commands.
     command All "COMMAND" => command::describe {
         group: Server, since: "2.8.13", cost: "O(N) where N is the number of commands", flags: "loading stale",
@@ -1666,7 +1666,7 @@ macro_rules! full_table {
     /// Manages the logs of slow commands, large requests and large replies.
     container Commandlog "COMMANDLOG" {
         group: Server, since: "8.1.0", cost: "Depends on the subcommand",
-    }
+    } with NEEDS_ONE_SERVER
     /// Returns recent slow commands, large requests or large replies.
     commandlog Get "COMMANDLOG GET count type=(SLOW | LARGE-REQUEST | LARGE-REPLY)" => command_log::get {
         group: Server, since: "8.1.0", cost: "O(N) where N is the number of entries returned",
@@ -1703,12 +1703,12 @@ macro_rules! full_table {
     config Resetstat "CONFIG RESETSTAT" => config::resetstat {
         group: Server, since: "2.0.0", cost: "O(1)", flags: "admin noscript loading stale",
         tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
-    }
+    } with NO_PROXY_MULTI
     /// Updates the configuration file with the current option values.
     config Rewrite "CONFIG REWRITE" => config::rewrite {
         group: Server, since: "2.8.0", cost: "O(1)", flags: "admin noscript loading stale",
         tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
-    } with AWAITS_OPTIONS
+    } with AWAITS_OPTIONS | NEEDS_ONE_SERVER
     /// Changes one or more options atomically.
     config Set "CONFIG SET parameter_value=(parameter value)..." => config::set {
         group: Server, since: "2.0.0", cost: "O(N) where N is the number of options",
@@ -1757,18 +1757,18 @@ macro_rules! full_table {
     /// Replaces all users with those in the ACL file.
     acl Load "ACL LOAD" => acl::wait_for_file(AclFile::load) {
         group: Server, since: "6.0.0", cost: "O(N) where N is the number of users", flags: "admin noscript loading stale",
-    } with EDITS_SETTINGS
+    } with EDITS_SETTINGS | NEEDS_ONE_SERVER
     /// Lists or clears recent permission denials and failed authentications.
     acl Log "ACL LOG operation=[count | RESET]" => acl::log {
         group: Server, since: "6.0.0", cost: "O(N) where N is the number of entries shown",
         flags: "admin noscript loading stale",
         history: &[("7.2.0", "Entries include an ID and the times of their first and last denial.")],
-    }
+    } with NEEDS_ONE_SERVER
     /// Writes all users to the ACL file.
     acl Save "ACL SAVE" => acl::wait_for_file(AclFile::save) {
         group: Server, since: "6.0.0", cost: "O(N) where N is the number of users", flags: "admin noscript loading stale",
         tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
-    }
+    } with NEEDS_ONE_SERVER
     /// Creates a user, or applies ACL rules to an existing user.
     acl Setuser "ACL SETUSER username [rule...]" => acl::setuser {
         group: Server, since: "6.0.0", cost: "O(N) where N is the number of rules", flags: "admin noscript loading stale",
@@ -1789,7 +1789,7 @@ macro_rules! full_table {
     /// Detects the most heavily used keys.
     container Hotkeys "HOTKEYS" {
         group: Server, since: "8.6.0", cost: "Depends on the subcommand",
-    }
+    } with NEEDS_ONE_SERVER
     /// Returns the most heavily used keys that were detected.
     hotkeys Get "HOTKEYS GET" => hot_keys::get {
         group: Server, since: "8.6.0", cost: "O(K) where K is the number of keys returned", flags: "admin noscript",
@@ -1813,7 +1813,7 @@ macro_rules! full_table {
     /// Reports latency spikes and command latency.
     container Latency "LATENCY" {
         group: Server, since: "2.8.13", cost: "Depends on the subcommand",
-    }
+    } with NEEDS_ONE_SERVER
     /// Analyzes the recorded latency spikes, and suggests remedies.
     latency Doctor "LATENCY DOCTOR" => latency::doctor {
         group: Server, since: "2.8.13", cost: "O(1)", flags: "admin noscript loading stale",
@@ -1852,7 +1852,7 @@ macro_rules! full_table {
     /// Manages the slow log.
     container Slowlog "SLOWLOG" {
         group: Server, since: "2.2.12", cost: "Depends on the subcommand",
-    }
+    } with NEEDS_ONE_SERVER
     /// Returns the most recent entries of the slow log.
     slowlog Get "SLOWLOG GET [count]" => command_log::get {
         group: Server, since: "2.2.12", cost: "O(N) where N is the number of entries returned",
@@ -1881,7 +1881,7 @@ macro_rules! full_table {
     memory Doctor "MEMORY DOCTOR" => memory::doctor {
         group: Server, since: "4.0.0", cost: "O(1)",
         tips: &["nondeterministic_output", "request_policy:all_shards", "response_policy:special"],
-    } with DENY_REPLAYED_SCRIPT
+    } with DENY_REPLAYED_SCRIPT | NEEDS_ONE_SERVER
     /// Lists the subcommands of MEMORY.
     memory Help "MEMORY HELP" => help::show(help::MEMORY) {
         group: Server, since: "4.0.0", cost: "O(1)", flags: "loading stale",
@@ -1890,17 +1890,17 @@ macro_rules! full_table {
     memory MallocStats "MEMORY MALLOC-STATS" => memory::ask_allocator(AllocatorRequest::Stats) {
         group: Server, since: "4.0.0", cost: "Depends on how much memory is allocated", flags: "loading",
         tips: &["nondeterministic_output", "request_policy:all_shards", "response_policy:special"],
-    } with DENY_REPLAYED_SCRIPT
+    } with DENY_REPLAYED_SCRIPT | NEEDS_ONE_SERVER
     /// Makes the allocator return unused pages to the operating system.
     memory Purge "MEMORY PURGE" => memory::ask_allocator(AllocatorRequest::Purge) {
         group: Server, since: "4.0.0", cost: "Depends on how much memory is allocated", flags: "loading",
         tips: &["request_policy:all_shards", "response_policy:all_succeeded"],
-    } with DENY_REPLAYED_SCRIPT
+    } with DENY_REPLAYED_SCRIPT | NEEDS_ONE_SERVER
     /// Returns a breakdown of the server's memory usage.
     memory Stats "MEMORY STATS" => memory::stats {
         group: Server, since: "4.0.0", cost: "O(1)",
         tips: &["nondeterministic_output", "request_policy:all_shards", "response_policy:special"],
-    } with DENY_REPLAYED_SCRIPT
+    } with DENY_REPLAYED_SCRIPT | NEEDS_ONE_SERVER
     /// Returns the number of bytes that a key and its value occupy.
     fn memory_usage "MEMORY USAGE key [SAMPLES count]" {
         group: Server, since: "4.0.0", cost: "O(1)", flags: "readonly", keys: "RO",
@@ -1920,25 +1920,25 @@ macro_rules! full_table {
     /// Always fails, because extensions are compiled in.
     module Load "MODULE LOAD path [arg...]" => module::load {
         group: Server, since: "4.0.0", cost: "O(1)", flags: "admin noscript no_async_loading",
-    }
+    } with NEEDS_ONE_SERVER
     /// Always fails, because extensions are compiled in.
     module Loadex "MODULE LOADEX path [CONFIG configs=(name value)]... [ARGS args...]" => module::load {
         group: Server, since: "7.0.0", cost: "O(1)", flags: "admin noscript no_async_loading",
-    }
+    } with NEEDS_ONE_SERVER
     /// Always fails, because extensions are compiled in.
     module Unload "MODULE UNLOAD name" => module::unload {
         group: Server, since: "4.0.0", cost: "O(1)", flags: "admin noscript no_async_loading",
-    }
+    } with NEEDS_ONE_SERVER
     /// Starts a rewrite of the AOF in the background.
     node Bgrewriteaof "BGREWRITEAOF" => persistence::bgrewriteaof {
         group: Server, since: "1.0.0", cost: "O(1)", flags: "admin noscript no_async_loading",
-    }
+    } with NEEDS_ONE_SERVER
     /// Starts saving an RDB snapshot in the background.
     node Bgsave "BGSAVE operation=[SCHEDULE | CANCEL | PAUSE | RESUME]" => persistence::bgsave {
         group: Server, since: "1.0.0", cost: "O(1)", flags: "admin noscript no_async_loading",
         added: "3.2.2 SCHEDULE; 8.1.0 CANCEL",
         history: &[("3.2.2", "Added `SCHEDULE`."), ("8.1.0", "Added `CANCEL`.")],
-    } with PAUSES_SAVES
+    } with PAUSES_SAVES | NEEDS_ONE_SERVER
     /// Returns the Unix time at which the last RDB snapshot was saved.
     node Lastsave "LASTSAVE" => persistence::lastsave {
         group: Server, since: "1.0.0", cost: "O(1)", flags: "loading stale fast", acl: "@admin @dangerous",
@@ -1948,22 +1948,22 @@ macro_rules! full_table {
     node Save "SAVE" => persistence::save {
         group: Server, since: "1.0.0", cost: "O(N) where N is the number of keys",
         flags: "admin noscript no_async_loading no_multi",
-    }
+    } with NEEDS_ONE_SERVER
     /// Streams the commands that the server executes to this connection.
     node Monitor "MONITOR" => monitor::monitor {
         group: Server, since: "1.0.0", flags: "admin noscript loading stale",
-    }
+    } with NEEDS_ONE_SERVER
     /// Runs subcommands for testing and debugging the server.
     node Debug "DEBUG" => debug::debug {
         group: Server, since: "1.0.0", cost: "Depends on the subcommand", flags: "admin noscript loading stale", arity: -2,
         internal: true,
-    }
+    } with NEEDS_ONE_SERVER
     /// Returns the state and statistics of the server, grouped into sections.
     node Info "INFO [section...]" => info::info {
         group: Server, since: "1.0.0", cost: "O(1)", flags: "loading stale", acl: "@dangerous",
         tips: &["nondeterministic_output", "request_policy:all_shards", "response_policy:special"],
         history: &[("7.0.0", "Accepts several sections.")],
-    } with INTERNAL_QUERY
+    } with INTERNAL_QUERY | NO_PROXY_MULTI
     /// Returns a text picture and the server version.
     node Lolwut "LOLWUT [VERSION version]" => server::lolwut {
         group: Server, since: "5.0.0", flags: "readonly fast",
@@ -1973,7 +1973,7 @@ macro_rules! full_table {
         group: Server, since: "1.0.0", cost: "O(N) if data is saved, where N is the number of keys",
         flags: "admin noscript loading stale no_multi allow_busy", added: "7.0.0 NOW FORCE ABORT",
         history: &[("7.0.0", "Added `NOW`, `FORCE` and `ABORT`.")],
-    }
+    } with NEEDS_OWN_PORT
     /// Returns the server's Unix time, in seconds and microseconds.
     node Time "TIME" => server::time {
         group: Server, since: "2.6.0", cost: "O(1)", flags: "loading stale fast", tips: &["nondeterministic_output"],
@@ -1981,48 +1981,48 @@ macro_rules! full_table {
     /// Swaps the roles of this primary and one of its replicas, outside cluster mode.
     node Failover "FAILOVER [TO target=(host port [FORCE])] [ABORT] [TIMEOUT milliseconds]" => replication::failover {
         group: Server, since: "6.2.0", cost: "O(1)", flags: "admin noscript stale",
-    }
+    } with NEEDS_OWN_PORT
     /// Sent by a replica to request a partial or full resync.
     node Psync "PSYNC replicationid offset" => replication::psync {
         group: Server, since: "2.8.0", flags: "admin noscript no_async_loading no_multi", arity: -3,
-    }
+    } with NEEDS_ONE_SERVER
     /// Exchanges settings and acknowledgments between a replica and its primary.
     node Replconf "REPLCONF" => replication::replconf {
         group: Server, since: "3.0.0", cost: "O(1)", flags: "admin noscript loading stale allow_busy", arity: -1,
         internal: true,
-    } with POLLED
+    } with POLLED | NEEDS_ONE_SERVER
     /// Makes the server a replica of another server, or with NO ONE a primary.
     node Replicaof "REPLICAOF args=((host port) | (NO ONE))" => replication::replicaof {
         group: Server, since: "5.0.0", cost: "O(1)", flags: "admin noscript stale no_async_loading",
-    }
+    } with NEEDS_OWN_PORT
     /// Returns the role of the server (primary or replica) and its replication state.
     node Role "ROLE" => replication::role {
         group: Server, since: "2.8.12", cost: "O(1)", flags: "noscript loading stale fast", acl: "@admin @dangerous",
-    } with POLLED
+    } with POLLED | NO_PROXY_MULTI
     /// Makes the server a replica of another server, or with NO ONE a primary.
     node Slaveof "SLAVEOF args=((host port) | (NO ONE))" => replication::replicaof {
         group: Server, since: "1.0.0", cost: "O(1)", flags: "admin noscript stale no_async_loading",
         deprecated: Some(("5.0.0", "`REPLICAOF`")),
-    }
+    } with NEEDS_OWN_PORT
     /// Sent by a replica that does not support PSYNC to request a full resync.
     node Sync "SYNC" => replication::sync {
         group: Server, since: "1.0.0", flags: "admin noscript no_async_loading no_multi",
-    }
+    } with NEEDS_ONE_SERVER
     /// Waits until replicas have acknowledged the writes of this connection.
     node Wait "WAIT numreplicas timeout:integer" => waits::wait {
         group: Generic, since: "3.0.0", cost: "O(1)", acl: "@connection",
         tips: &["request_policy:all_shards", "response_policy:agg_min"],
-    }
+    } with NO_PROXY_MULTI
     /// Waits until this connection's writes are synced to local or replica AOFs.
     node Waitaof "WAITAOF numlocal numreplicas timeout:integer" => waits::waitaof {
         group: Generic, since: "7.2.0", cost: "O(1)", acl: "@connection",
         tips: &["request_policy:all_shards", "response_policy:agg_min"],
-    }
+    } with NO_PROXY_MULTI
     /// Subscribes to all channels that match glob patterns.
     node Psubscribe "PSUBSCRIBE pattern..." => pubsub::subscribe(Topic::Pattern) {
         group: PubSub, since: "2.0.0", cost: "O(N) for N given patterns",
         flags: "pubsub noscript loading stale",
-    } with ALLOW_SUBSCRIBED | SUBSCRIBES_PATTERNS
+    } with ALLOW_SUBSCRIBED | SUBSCRIBES_PATTERNS | NO_PROXY_MULTI
     /// Sends a message to the subscribers of a channel.
     node Publish "PUBLISH channel message" => pubsub::publish(Topic::Channel) {
         group: PubSub, since: "2.0.0",
@@ -2038,7 +2038,7 @@ macro_rules! full_table {
         group: PubSub, since: "2.8.0",
         cost: "O(N) pattern matches for N channels with subscribers",
         flags: "pubsub loading stale",
-    }
+    } with NO_PROXY_MULTI
     /// Lists the subcommands of PUBSUB.
     pubsub Help "PUBSUB HELP" => help::show(help::PUBSUB) {
         group: PubSub, since: "6.2.0", cost: "O(1)", flags: "loading stale",
@@ -2046,30 +2046,30 @@ macro_rules! full_table {
     /// Counts the distinct patterns that clients are subscribed to.
     pubsub Numpat "PUBSUB NUMPAT" => pubsub::numpat {
         group: PubSub, since: "2.8.0", cost: "O(1)", flags: "pubsub loading stale",
-    }
+    } with NO_PROXY_MULTI
     /// Counts the subscribers of each given channel.
     pubsub Numsub "PUBSUB NUMSUB [channel...]" => pubsub::numsub(Topic::Channel) {
         group: PubSub, since: "2.8.0",
         cost: "O(N) for N given channels",
         flags: "pubsub loading stale",
-    }
+    } with NO_PROXY_MULTI
     /// Lists the shard channels that have at least one subscriber.
     pubsub Shardchannels "PUBSUB SHARDCHANNELS [pattern]" => pubsub::channels(Topic::Shard) {
         group: PubSub, since: "7.0.0",
         cost: "O(N) pattern matches for N shard channels with subscribers",
         flags: "pubsub loading stale",
-    }
+    } with NO_PROXY_MULTI
     /// Counts the subscribers of each given shard channel.
     pubsub Shardnumsub "PUBSUB SHARDNUMSUB [shardchannel...]" => pubsub::numsub(Topic::Shard) {
         group: PubSub, since: "7.0.0",
         cost: "O(N) for N given shard channels",
         flags: "pubsub loading stale",
-    }
+    } with NO_PROXY_MULTI
     /// Unsubscribes from the given patterns, or from all patterns.
     node Punsubscribe "PUNSUBSCRIBE [pattern...]" => pubsub::unsubscribe(Topic::Pattern) {
         group: PubSub, since: "2.0.0", cost: "O(N) for N patterns",
         flags: "pubsub noscript loading stale",
-    } with ALLOW_SUBSCRIBED
+    } with ALLOW_SUBSCRIBED | NO_PROXY_MULTI
     /// Sends a message to the subscribers of a shard channel.
     node Spublish "SPUBLISH shardchannel message" => pubsub::publish(Topic::Shard) {
         group: PubSub, since: "7.0.0",
@@ -2080,22 +2080,22 @@ macro_rules! full_table {
     node Ssubscribe "SSUBSCRIBE shardchannel..." => pubsub::subscribe(Topic::Shard) {
         group: PubSub, since: "7.0.0", cost: "O(N) for N given shard channels",
         flags: "pubsub noscript loading stale", rules: &[KeySpec::range(1, -1, 1, KeyFlags::NOT_KEY)],
-    } with ALLOW_SUBSCRIBED | SUBSCRIBES_CHANNELS
+    } with ALLOW_SUBSCRIBED | SUBSCRIBES_CHANNELS | NO_PROXY_MULTI
     /// Subscribes to channels.
     node Subscribe "SUBSCRIBE channel..." => pubsub::subscribe(Topic::Channel) {
         group: PubSub, since: "2.0.0", cost: "O(N) for N given channels",
         flags: "pubsub noscript loading stale",
-    } with ALLOW_SUBSCRIBED | SUBSCRIBES_CHANNELS
+    } with ALLOW_SUBSCRIBED | SUBSCRIBES_CHANNELS | NO_PROXY_MULTI
     /// Unsubscribes from the given shard channels, or from all shard channels.
     node Sunsubscribe "SUNSUBSCRIBE [shardchannel...]" => pubsub::unsubscribe(Topic::Shard) {
         group: PubSub, since: "7.0.0", cost: "O(N) for N shard channels",
         flags: "pubsub noscript loading stale", rules: &[KeySpec::range(1, -1, 1, KeyFlags::NOT_KEY)],
-    } with ALLOW_SUBSCRIBED
+    } with ALLOW_SUBSCRIBED | NO_PROXY_MULTI
     /// Unsubscribes from the given channels, or from all channels.
     node Unsubscribe "UNSUBSCRIBE [channel...]" => pubsub::unsubscribe(Topic::Channel) {
         group: PubSub, since: "2.0.0", cost: "O(N) for N channels",
         flags: "pubsub noscript loading stale",
-    } with ALLOW_SUBSCRIBED
+    } with ALLOW_SUBSCRIBED | NO_PROXY_MULTI
     /// Runs a Lua script.
     node Eval "EVAL script numkeys [key...] [arg...]" => eval::eval {
         group: Scripting, since: "2.6.0", cost: "Depends on the script",
@@ -2137,7 +2137,7 @@ macro_rules! full_table {
     /// Accepts only NO, because Shoal has no Lua debugger.
     script Debug "SCRIPT DEBUG mode=(YES | SYNC | NO)" => manage::debug {
         group: Scripting, since: "3.2.0", cost: "O(1)", flags: "noscript",
-    }
+    } with NEEDS_ONE_SERVER
     /// Returns, for each SHA1 digest, whether the script is cached.
     script Exists "SCRIPT EXISTS sha1..." => manage::exists {
         group: Scripting, since: "2.6.0",
@@ -2149,7 +2149,7 @@ macro_rules! full_table {
         group: Scripting, since: "2.6.0", cost: "O(N) for N cached scripts", flags: "noscript",
         added: "6.2.0 flush-type", tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
         history: &[("6.2.0", "Added `ASYNC` and `SYNC`.")],
-    } with REPLAYED
+    } with REPLAYED | NO_PROXY_MULTI
     /// Lists the subcommands of SCRIPT.
     script Help "SCRIPT HELP" => help::show(help::SCRIPT) {
         group: Scripting, since: "5.0.0", cost: "O(1)", flags: "loading stale",
@@ -2158,7 +2158,7 @@ macro_rules! full_table {
     script Kill "SCRIPT KILL" => manage::kill {
         group: Scripting, since: "2.6.0", cost: "O(1)", flags: "noscript allow_busy",
         tips: &["request_policy:all_shards", "response_policy:one_succeeded"],
-    }
+    } with NO_PROXY_MULTI
     /// Adds a Lua script to the cache, and returns its SHA1 digest.
     script Load "SCRIPT LOAD script" => manage::load {
         group: Scripting, since: "2.6.0", cost: "O(N) for a script of N bytes",
@@ -2176,7 +2176,7 @@ macro_rules! full_table {
     function Delete "FUNCTION DELETE library-name" => functions::change(functions::delete) {
         group: Scripting, since: "7.0.0", cost: "O(1)", flags: "write noscript",
         tips: &["request_policy:all_shards", "response_policy:all_succeeded"],
-    } with EDITS_SETTINGS
+    } with EDITS_SETTINGS | NO_PROXY_MULTI
     /// Serializes all function libraries into a payload for FUNCTION RESTORE.
     function Dump "FUNCTION DUMP" => functions::dump {
         group: Scripting, since: "7.0.0", cost: "O(N) where N is the number of functions", flags: "noscript",
@@ -2185,7 +2185,7 @@ macro_rules! full_table {
     function Flush "FUNCTION FLUSH flush-type=[ASYNC | SYNC]" => functions::change(functions::flush) {
         group: Scripting, since: "7.0.0", cost: "O(N) where N is the number of functions deleted",
         flags: "write noscript", tips: &["request_policy:all_shards", "response_policy:all_succeeded"],
-    } with EDITS_SETTINGS
+    } with EDITS_SETTINGS | NO_PROXY_MULTI
     /// Lists the subcommands of FUNCTION.
     function Help "FUNCTION HELP" => help::show(help::FUNCTION) {
         group: Scripting, since: "7.0.0", cost: "O(1)", flags: "loading stale",
@@ -2194,7 +2194,7 @@ macro_rules! full_table {
     function Kill "FUNCTION KILL" => manage::kill {
         group: Scripting, since: "7.0.0", cost: "O(1)", flags: "noscript allow_busy",
         tips: &["request_policy:all_shards", "response_policy:one_succeeded"],
-    }
+    } with NO_PROXY_MULTI
     /// Lists the loaded libraries and their functions.
     function List "FUNCTION LIST [LIBRARYNAME library-name-pattern] [WITHCODE]" => functions::list {
         group: Scripting, since: "7.0.0", cost: "O(N) where N is the number of functions", flags: "noscript",
@@ -2204,12 +2204,12 @@ macro_rules! full_table {
     function Load "FUNCTION LOAD [REPLACE] function-code" => functions::change(functions::load) {
         group: Scripting, since: "7.0.0", cost: "O(1), plus the time to compile the library",
         flags: "write denyoom noscript", tips: &["request_policy:all_shards", "response_policy:all_succeeded"],
-    } with EDITS_SETTINGS
+    } with EDITS_SETTINGS | NO_PROXY_MULTI
     /// Loads function libraries from a FUNCTION DUMP payload.
     function Restore "FUNCTION RESTORE serialized-value policy=[FLUSH | APPEND | REPLACE]" => functions::change(functions::restore) {
         group: Scripting, since: "7.0.0", cost: "O(N) for N restored functions",
         flags: "write denyoom noscript", tips: &["request_policy:all_shards", "response_policy:all_succeeded"],
-    } with RESTORES_FUNCTIONS | EDITS_SETTINGS
+    } with RESTORES_FUNCTIONS | EDITS_SETTINGS | NO_PROXY_MULTI
     /// Reports the running function, and counts the loaded libraries and functions.
     function Stats "FUNCTION STATS" => functions::stats {
         group: Scripting, since: "7.0.0", cost: "O(1)", flags: "noscript allow_busy",

@@ -26,7 +26,8 @@ pub use control_plane::{
 pub use data_plane::{
     AllocatorAnswer, AllocatorRequest, CertificateInfo, ClientId, ClientInput, Concern, DataEvent,
     DataEventHandler, DataPlane, DriverOption, LogLevel, MemoryGauge, MemoryStats, NotApplied,
-    PeerInfo, PreparedInputs, PrimaryLinkInput, ProcessInfo, Rejected, ShutdownRequest, Stopwatch,
+    PeerInfo, PreparedInputs, PrimaryLinkInput, ProcessInfo, ProxyPortStats, Rejected,
+    ShutdownRequest, Stopwatch,
 };
 pub use disk::{
     DiskAnswer, DiskDone, DiskError, DiskErrorKind, DiskOperation, DiskRequest, DiskTicket,
@@ -46,6 +47,7 @@ pub use shoal_coordinator;
 pub use shoal_gossip::{self, Gossip, LinkChange, LinkId, Transmit};
 pub use shoal_keyspace::{self, Extensions, Keyspace};
 pub use shoal_migration;
+pub use shoal_relay;
 pub use shoal_replication;
 pub use shoal_slots::{
     self, ClusterView, Instant, NodeId, Now, ReplOffset, Slot, SlotSet, UnixMillis,

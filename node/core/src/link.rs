@@ -8,6 +8,21 @@
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct DataLinkId(pub u64);
 
+impl DataLinkId {
+    const RELAY: u64 = 1 << 63;
+
+    pub(crate) const fn of_relay(number: u64) -> Self {
+        Self(Self::RELAY | number)
+    }
+
+    /// Returns whether the connection relays clients to the primary. It uses TLS if `tls-replication`
+    /// is set, and needs no [`LinkInput::Written`].
+    #[must_use]
+    pub const fn is_relay(self) -> bool {
+        self.0 & Self::RELAY != 0
+    }
+}
+
 /// An event on an outbound connection of the data plane, reported by the driver.
 #[derive(Clone, Copy, Debug)]
 pub enum LinkInput<'a> {

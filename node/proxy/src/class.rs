@@ -85,6 +85,9 @@ impl Class {
         const SCRIPTS: Attributes = Attributes::RUNS_SCRIPT
             .union(Attributes::RUNS_CACHED_SCRIPT)
             .union(Attributes::RUNS_FUNCTION);
+        const OF_ONE_NODE: Attributes =
+            Attributes::NEEDS_OWN_PORT.union(Attributes::NEEDS_ONE_SERVER);
+        let attributes = Attributes::of(TABLE.number_of(command));
         let (container, own) = command.name.split_once('|').unwrap_or((command.name, ""));
         Some(match (container, own) {
             ("acl", "deluser" | "setuser")
@@ -93,20 +96,9 @@ impl Class {
             ("cluster" | "clusterscan" | "asking" | "restore-asking" | "trimslots", _) => {
                 Self::Cluster
             }
-            ("module", "help" | "list") => Self::Any,
-            (
-                "bgrewriteaof" | "bgsave" | "commandlog" | "debug" | "failover" | "hotkeys"
-                | "latency" | "migrate" | "module" | "monitor" | "pfselftest" | "psync"
-                | "replconf" | "replicaof" | "save" | "shutdown" | "slaveof" | "slowlog" | "swapdb"
-                | "sync",
-                _,
-            )
-            | ("acl", "load" | "log" | "save")
-            | ("client", "import-lease" | "import-source" | "ordered")
-            | ("client", "pause" | "proxy" | "unblock" | "unpause")
-            | ("config", "rewrite")
-            | ("memory", "doctor" | "malloc-stats" | "purge" | "stats")
-            | ("script", "debug") => Self::Refused,
+            ("module", "list") => Self::Any,
+            ("swapdb", _) => Self::Refused,
+            _ if attributes.intersects(OF_ONE_NODE) => Self::Refused,
 
             ("del" | "exists" | "mget" | "mset" | "touch" | "unlink", _) => Self::Split,
             ("publish" | "spublish", _) => Self::Publish,
@@ -163,7 +155,7 @@ impl Class {
             _ if !command.subcommands.is_empty() => Self::Any,
             ("object", _) => Self::Object,
             _ if command.key_specs.is_empty() => return None,
-            _ if Attributes::of(TABLE.number_of(command)).intersects(SCRIPTS) => Self::Script,
+            _ if attributes.intersects(SCRIPTS) => Self::Script,
             _ if command.flags.contains(CommandFlags::BLOCKING) => Self::Blocking,
             _ => Self::Keyed,
         })
@@ -180,6 +172,24 @@ mod tests {
     fn every_command_has_a_class() {
         let missing = TABLE.all().iter().filter(|it| Class::of(it).is_none());
         assert_eq!(Vec::from_iter(missing.map(|it| it.name)), [""; 0]);
+    }
+
+    /// A node counts these commands in `INFO sharding` by their attribute.
+    #[test]
+    fn attribute_marks_the_commands_that_only_a_proxy_refuses_in_a_transaction() {
+        for command in TABLE.all() {
+            let attributes = Attributes::of(TABLE.number_of(command));
+            let is_refused = match Class::of(command) {
+                Some(Class::Broadcast(Merge::ScriptExists | Merge::ScriptLoad)) => false,
+                Some(Class::Broadcast(merge)) => !merge.covers_keys(),
+                Some(Class::Setting(setting)) => setting != Setting::Database,
+                Some(Class::Scan | Class::Hello | Class::Connection | Class::Clients) => true,
+                Some(Class::Wait | Class::Subscribe | Class::Unsubscribe) => true,
+                class => matches!(class, Some(Class::Tracking | Class::Caching)),
+            };
+            let is_marked = attributes.contains(Attributes::NO_PROXY_MULTI);
+            assert_eq!(is_marked, is_refused, "{}", command.name);
+        }
     }
 
     #[test]

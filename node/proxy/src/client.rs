@@ -4,6 +4,7 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use shoal_commands::clients::ClientInfo;
+use shoal_relay::Departure;
 use shoal_resp::{Limits, Progress, RequestError, RequestParser, write_args};
 use shoal_slots::Instant;
 
@@ -15,6 +16,7 @@ use crate::exchange::Abort;
 use crate::id::ClientId;
 use crate::intake::{Demand, Intake};
 use crate::session::Session;
+use crate::session::adoption::Greeting;
 use crate::session::upload::{Start, Stop, TOO_LARGE, Upload};
 use crate::{Output, wire};
 
@@ -37,6 +39,8 @@ pub(crate) struct Client {
     parser: RequestParser,
     /// Set while the input goes to a link instead of the parser.
     upload: Option<Box<Upload>>,
+    /// Set while an adopted client's state is being repeated. Its input waits meanwhile.
+    greeting: Option<Box<Greeting>>,
     pub(crate) intake: Intake,
     pub(crate) session: Session,
     pub(crate) accepted_at: Instant,
@@ -73,6 +77,7 @@ impl Client {
             parser: RequestParser::new(Limits::unauthenticated()),
             session: Session::new(cx, id, peer),
             upload: None,
+            greeting: None,
             intake: Intake::default(),
             accepted_at: cx.now,
             used_at: cx.now,
@@ -90,6 +95,28 @@ impl Client {
         }
     }
 
+    /// Continues where a node has stopped serving the client. Call [`Self::run`] afterward.
+    pub(crate) fn adopt(&mut self, cx: &Context, mut departure: Departure) {
+        if let Some(blocked) = departure.state.blocked.take() {
+            self.input.extend(&blocked.request);
+        }
+        self.input.extend(&departure.input);
+        let greeting = (self.session).begin_adoption(cx, departure.state, &departure.output);
+        self.greeting = Some(Box::new(greeting));
+    }
+
+    /// Plans the next command of an adopted client's greeting, or ends that greeting.
+    #[cold]
+    fn plan_greeting(&mut self, cx: &mut Context, mut greeting: Box<Greeting>) {
+        let Some(command) = greeting.commands.pop() else {
+            return self.session.finish_adoption(cx, &greeting);
+        };
+        if self.plan(cx, &command) == 0 {
+            greeting.commands.push(command);
+        }
+        self.greeting = Some(greeting);
+    }
+
     /// Takes the client's input. Call [`Self::run`] afterward.
     #[inline]
     pub(crate) fn handle_input(&mut self, cx: &mut Context, mut bytes: &[u8]) {
@@ -105,7 +132,8 @@ impl Client {
         if !self.is_stalled {
             self.used_at = cx.now;
         }
-        if self.input.is_empty() && self.session.is_idle() && self.upload.is_none() {
+        let is_ready = self.upload.is_none() && self.greeting.is_none();
+        if self.input.is_empty() && self.session.is_idle() && is_ready {
             bytes = &bytes[self.plan(cx, bytes)..];
         }
         if self.session.is_open() {
@@ -297,6 +325,13 @@ impl Client {
         }
         if cx.pressure != Pressure::None {
             self.session.exchange.release_buffers();
+        }
+        if self.greeting.is_some() && !self.session.has_room(cx) {
+            return !self.session.is_open();
+        }
+        if let Some(greeting) = self.greeting.take() {
+            self.plan_greeting(cx, greeting);
+            return true;
         }
         let mut consumed = 0;
         if !self.input.is_empty() {

@@ -34,4 +34,6 @@ pub use stats::Stats;
 // The crates that appear in the public API, and their most used types.
 pub use shoal_acl;
 pub use shoal_commands::{self, Catalog};
+#[doc(hidden)]
+pub use shoal_relay;
 pub use shoal_slots::{self, Address, Instant};

@@ -119,6 +119,18 @@ impl Scripts {
         self.cache.get(sha).map(|script| &*script.text)
     }
 
+    /// Returns the text of each script, and whether it is permanent, in the order of their last use.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sources(&self) -> Vec<(&[u8], bool)> {
+        let mut all = Vec::from_iter(&self.cache);
+        all.sort_unstable_by_key(|(sha, script)| (script.used_at.get(), *sha));
+        let sources = all
+            .into_iter()
+            .map(|(_, it)| (&it.text[..], it.queued_at.is_none()));
+        sources.collect()
+    }
+
     /// Compiles a script unless it is cached, and keeps it until [`flush`](Self::flush), as
     /// `SCRIPT LOAD` does. A cached script that was evictable is no longer evictable.
     ///

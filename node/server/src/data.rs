@@ -138,6 +138,7 @@ impl Plane for DataPlane {
         }
         data.io.notifier.note_input_room(self);
         data.io.proxy.handle_view(self.view());
+        data.io.proxy.set_taken_by_node(self.serves_proxy_port());
     }
 
     fn before_unlock(&mut self, held: Duration) {
@@ -352,6 +353,10 @@ impl DataEventHandler for Handler<'_> {
         let io = &self.data.io;
         io.connections.borrow_mut().pause_input(client, paused);
         io.io_threads.borrow_mut().pause_input(client, paused);
+    }
+
+    fn move_to_proxy(&mut self, client: ClientId) {
+        clients::move_to_proxy(self.data, client);
     }
 
     fn connect_primary(&mut self, host: String, port: u16) {

@@ -118,8 +118,13 @@ impl Session {
     async fn run(&mut self, host: &str, port: u16) -> io::Result<()> {
         let (data, link) = (self.data.clone(), self.link.clone());
         let mut stream = match link.remote {
-            Remote::Server(_) => {
-                let stream = data.io.tls.dial(host, port, Purpose::Cluster).await?;
+            Remote::Server(id) => {
+                let purpose = if id.is_relay() {
+                    Purpose::Replication
+                } else {
+                    Purpose::Cluster
+                };
+                let stream = data.io.tls.dial(host, port, purpose).await?;
                 socket::tune(tls::tcp(&stream), None);
                 stream
             }
@@ -184,7 +189,7 @@ impl Protocol for Session {
     }
 
     fn sent(&mut self, bytes: usize) -> io::Result<()> {
-        if bytes > 0 && self.link.remote != Remote::Primary {
+        if bytes > 0 && matches!(self.link.remote, Remote::Server(id) if !id.is_relay()) {
             self.report(LinkInput::Written(bytes));
         }
         Ok(())

@@ -10,9 +10,11 @@ use std::time::Duration;
 
 use shoal_acl::Catalog;
 use shoal_config::Config;
+use shoal_core::shoal_relay::Departure;
 use shoal_slots::ClusterView;
 
 use crate::StartError;
+use crate::clients::ClientStream;
 use crate::data::Data;
 use crate::listeners::Ports;
 use crate::local::Connector;
@@ -31,6 +33,12 @@ impl ProxyPort {
     }
 
     pub(crate) fn accept_links(&self, _: &Rc<Data>) {}
+
+    pub(crate) fn accept_clients(&self, _: &Rc<Data>) {}
+
+    pub(crate) fn set_taken_by_node(&self, _: bool) {}
+
+    pub(crate) fn adopt(&self, _: Box<dyn ClientStream>, _: Departure) {}
 
     pub(crate) fn configure(&self, _: &Config) {}
 

@@ -277,6 +277,7 @@ impl Node {
             data.connect_manager(manager.to_manager, manager.from_manager);
             self.manager = Some(manager.thread);
         }
+        data.io.proxy.accept_clients(&data);
         self.addresses.proxy = data.io.proxy.start(&config, &mut ports)?;
         // Pin the data thread only after starting the other threads, because they would inherit its
         // CPU affinity.

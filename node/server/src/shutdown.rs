@@ -57,10 +57,22 @@ async fn shut_down(
     start: fn(&mut DataPlane, Now, ShutdownRequest),
     request: ShutdownRequest,
 ) {
-    let had_proxy = data.io.proxy.drain(DRAIN_TIMEOUT).await;
+    let (had_proxy, _) = tokio::join!(
+        data.io.proxy.drain(DRAIN_TIMEOUT),
+        tokio::time::timeout(DRAIN_TIMEOUT, dismiss_proxy_port(data))
+    );
     data.call(|plane| start(plane, data.clock.now(), request));
     if had_proxy {
         context::spawn_local(restart_proxy_if_canceled(data.clone()));
+    }
+}
+
+/// Returns once the data plane has closed its clients of `proxy-port`, including any that the proxy
+/// accepts for it meanwhile.
+async fn dismiss_proxy_port(data: &Rc<Data>) {
+    while data.plane.lock().proxy_port_stats().clients > 0 {
+        data.call(|plane| plane.dismiss_proxy_port(data.clock.now()));
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

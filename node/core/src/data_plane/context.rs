@@ -100,7 +100,7 @@ context! { &mut SlotMigrator { resharding keyspace clients replication persisten
 context! { &mut SlotReplicator { outbox pause keyspace; resharding: slot_changes; replication: primary stream upstream; env: view } }
 context! { &mut SentinelContext { sentinel clients outbox; env: view voters config } }
 context! { &mut Propagator { replication keyspace outbox; persistence: aof; telemetry: slot_stats; resharding: slot_migrations; dataset: effects; env: settings } }
-context! { &mut Publisher { clients outbox replication env sentinel; registry: pubsub; telemetry: slot_stats } }
+context! { &mut Publisher { clients outbox replication env sentinel; relays: scope; registry: pubsub; telemetry: slot_stats } }
 context! { &Router { keyspace clients outbox sentinel; env: view settings config; resharding: slot_migrations } }
 context! { &StateChecks { slow_path outbox; env: settings; replication: upstream primary; persistence: snapshots aof } }
 context! { &mut Admission { clients outbox pause; telemetry: timing; env: settings } }

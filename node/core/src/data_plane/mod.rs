@@ -21,6 +21,7 @@
 //! services      propagation, expiry, eviction, snapshots, full resyncs; never runs a command
 //! ------------- above: functions of the whole DataPlane; below: components -------------
 //! sentinel      the state of the Sentinel interface
+//! relay         the links over which the clients of proxy-port reach the primary
 //! resharding    key migration (MIGRATE), atomic slot migration, CLUSTER SETSLOT
 //! replication   the stream, both ends of a link, synchronous replication
 //! persistence   the AOF, snapshots, loading, shutdown
@@ -45,6 +46,7 @@ mod dataset;
 mod execution;
 mod gate;
 mod persistence;
+mod relay;
 mod replication;
 mod resharding;
 mod sentinel;
@@ -70,6 +72,7 @@ use execution::Executor;
 use gate::Gate;
 use persistence::Persistence;
 use persistence::aof::AofContext;
+use relay::Relays;
 use replication::Replication;
 use resharding::Resharding;
 use sentinel::Sentinel;
@@ -86,6 +89,7 @@ pub use base::{
 };
 
 pub use execution::PreparedInputs;
+pub use relay::ProxyPortStats;
 pub use stats::timing::Stopwatch;
 
 pub(crate) use base::{is_word, parse_i64};
@@ -102,6 +106,7 @@ pub const SHOAL_VERSION: &str = env!("CARGO_PKG_VERSION");
 /// - **Inputs** report an event and its time. Clients: [`connect`](Self::connect),
 ///   [`connect_with_reserve`](Self::connect_with_reserve),
 ///   [`connect_sentinel`](Self::connect_sentinel),
+///   [`connect_proxy_port`](Self::connect_proxy_port),
 ///   [`handle_input`](Self::handle_input) or the batched [`handle_inputs`](Self::handle_inputs),
 ///   [`receive_argument`](Self::receive_argument), [`output_written`](Self::output_written),
 ///   [`report_buffered_output`](Self::report_buffered_output),
@@ -173,6 +178,7 @@ pub struct DataPlane {
     persistence: Persistence,
     replication: Replication,
     resharding: Resharding,
+    relays: Relays,
     /// Present only if `sentinel-port` is set.
     sentinel: Option<Box<Sentinel>>,
     executor: Executor,
@@ -247,6 +253,7 @@ impl DataPlane {
             persistence: Persistence::new(&config, now),
             replication: Replication::new(primary),
             resharding: Resharding::default(),
+            relays: Relays::default(),
             sentinel: Sentinel::new(&config, &commands::sentinel::table::EXTRA_NAMES, seed),
             executor: Executor::new(commands::DISPATCH),
             schedule: Schedule::new(now.instant),
@@ -255,6 +262,7 @@ impl DataPlane {
         load_settings(&mut plane);
         configure_components(&mut plane);
         services::update_import_mode(&mut plane);
+        workflows::one_server::update_scope(&mut plane);
         services::budget::warn_about_limits(&mut plane);
         sentinel::standalone::warn_about_writable_replica(&plane.env.settings, &mut plane.outbox);
         let in_cluster = plane.env.settings.cluster_enabled;

@@ -38,6 +38,13 @@ impl Keyspace {
         self.call.no_touch = no_touch;
     }
 
+    /// Sets whether the client of the next commands may continue a `SCAN` on another node.
+    #[doc(hidden)]
+    #[inline]
+    pub const fn set_checks_scans(&mut self, checks_scans: bool) {
+        self.checks_scans = checks_scans;
+    }
+
     /// Lets the next commands store a large string by referencing `input` instead of copying from
     /// it. `input` is the buffer that holds the commands' arguments. Pass `None` to release the
     /// buffer.

@@ -143,6 +143,8 @@ pub struct Keyspace {
     pub(crate) replicated_room: usize,
     expirer: Expirer,
     strict_expiry: StrictExpiry,
+    /// Whether the cursors of `SCAN` in an unsharded database identify the hash seed.
+    pub(crate) checks_scans: bool,
     evictor: Evictor,
     pub(crate) options: Options,
     pub(crate) stats: KeyspaceStats,
@@ -166,6 +168,7 @@ impl Keyspace {
             replicated_room: usize::MAX,
             expirer: Expirer::default(),
             strict_expiry: StrictExpiry::default(),
+            checks_scans: false,
             evictor: Evictor::default(),
             options: config.options,
             stats: KeyspaceStats::default(),

@@ -23,7 +23,7 @@ use crate::log::Log;
 use crate::placement::Placement;
 use crate::task::wake_after_others;
 use crate::yielder::Yielder;
-use crate::{Host, Options};
+use crate::{Host, Options, Socket};
 
 /// The maximum number of clients that are accepted before the connected ones are served.
 const ACCEPTS_MAX: usize = 16;
@@ -183,6 +183,13 @@ impl Driver {
             }
             Request::Listeners(..) if self.stops_at.is_some() => {}
             Request::Listeners(sockets, report) => _ = report.send(self.listeners.replace(sockets)),
+            Request::Adopt(moved) => {
+                let (Socket(mut stream), departure) = *moved;
+                if stream.register().is_ok() {
+                    let id = self.proxy.adopt(now, departure);
+                    self.connections.add(id, stream);
+                }
+            }
             Request::RefreshTopology => self.proxy.refresh_topology(),
             Request::ShutDown(timeout) => {
                 self.stops_at = Some(self.stops_at.unwrap_or(NEVER).min(now + timeout));
@@ -201,7 +208,11 @@ impl Driver {
 
     fn accept(&mut self, cx: &mut Context<'_>, now: Instant) {
         for _ in 0..ACCEPTS_MAX {
-            match self.listeners.poll_accept(cx, &self.options) {
+            match self
+                .listeners
+                .poll_accept(cx, &self.options, self.host.as_deref())
+            {
+                Poll::Ready(Accepted::Taken) => {}
                 Poll::Ready(Accepted::Client(mut stream, peer)) => {
                     let id = self.proxy.accept(now, peer);
                     if let Some(address) = stream.local_address() {

@@ -7,9 +7,10 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use shoal_proxy::Stats;
+use shoal_proxy::shoal_relay::Departure;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::Options;
+use crate::{Options, Socket};
 
 /// Controls a [`Server`](crate::Server) from any thread. The server handles a request before any
 /// input that arrives later. Once the server has stopped, requests have no effect.
@@ -54,6 +55,14 @@ impl Handle {
         }
     }
 
+    /// Continues a connection that the [`Host`](crate::Host) has served so far.
+    #[doc(hidden)]
+    pub fn adopt(&self, socket: Socket, departure: Departure) {
+        let _ = self
+            .requests
+            .send(Request::Adopt(Box::new((socket, departure))));
+    }
+
     /// Makes the server ask for the cluster's topology soon.
     pub fn refresh_topology(&self) {
         let _ = self.requests.send(Request::RefreshTopology);
@@ -74,6 +83,7 @@ impl Handle {
 pub(crate) enum Request {
     Options(Box<Options>),
     Listeners(Vec<TcpListener>, oneshot::Sender<io::Result<()>>),
+    Adopt(Box<(Socket, Departure)>),
     RefreshTopology,
     ShutDown(Duration),
 }

@@ -2,6 +2,9 @@
 
 use shoal_proxy::shoal_slots::NodeId;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+
+use crate::connection::Stream;
 
 /// The byte stream of a connection.
 pub trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -15,4 +18,34 @@ pub trait Host: Send + Sync {
 
     /// Returns whether the server may move to the thread that runs its [`Guest`](crate::Guest).
     fn offers_thread(&self) -> bool;
+
+    /// Returns whether the host serves new clients itself.
+    fn takes_clients(&self) -> bool {
+        false
+    }
+
+    /// Gives the host a new client, before any TLS handshake.
+    fn take_client(&self, _socket: std::net::TcpStream) {}
+}
+
+/// The connection of a client that moves from the host to the server.
+pub struct Socket(pub(crate) Stream);
+
+impl From<TcpStream> for Socket {
+    fn from(stream: TcpStream) -> Self {
+        Self(Stream::Tcp(stream))
+    }
+}
+
+#[cfg(feature = "tls")]
+impl From<shoal_platform::tls::Stream> for Socket {
+    fn from(stream: shoal_platform::tls::Stream) -> Self {
+        Self(Stream::Tls(stream))
+    }
+}
+
+impl std::fmt::Debug for Socket {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Socket").finish_non_exhaustive()
+    }
 }

@@ -23,7 +23,7 @@ pub use server::Server;
 
 // Only for `shoal-server`.
 #[doc(hidden)]
-pub use {guest::Guest, host::Host, host::Transport};
+pub use {guest::Guest, host::Host, host::Socket, host::Transport};
 
 // The crates that appear in the public API, and their most used types.
 pub use shoal_config::{self, LogLevel};

@@ -10,12 +10,14 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::Options;
 use crate::connection::Stream;
 use crate::task::poll_finished;
+use crate::{Host, Options};
 
 pub(crate) enum Accepted {
     Client(Stream, SocketAddr),
+    /// The host has taken the client.
+    Taken,
     #[cfg(feature = "tls")]
     FailedHandshake(io::Error, SocketAddr),
     Failed(io::Error),
@@ -49,6 +51,7 @@ impl Listeners {
         &mut self,
         cx: &mut Context<'_>,
         options: &Options,
+        host: Option<&dyn Host>,
     ) -> Poll<Accepted> {
         loop {
             if let Poll::Ready(accepted) = poll_finished(&mut self.handshakes, cx) {
@@ -61,6 +64,10 @@ impl Listeners {
                     return Poll::Ready(Accepted::Failed(error));
                 }
             };
+            if let Some(host) = host.filter(|host| host.takes_clients()) {
+                let taken = stream.into_std().map(|socket| host.take_client(socket));
+                return Poll::Ready(taken.map_or_else(Accepted::Failed, |()| Accepted::Taken));
+            }
             net::tune(&stream, options.keepalive);
             // The kernel's queues are outside of the memory that the proxy shares with a node.
             if options.proxy.memory_share < usize::MAX {

@@ -523,6 +523,11 @@ impl Transactions {
         Next::forward(exchange, 0)
     }
 
+    /// Makes the next `EXEC` return null, because nobody has watched the client's keys for a while.
+    pub(crate) fn watch_lost_keys(&mut self, exchange: &mut Exchange) {
+        (self.watch, exchange.router.watching) = (Some(Box::default()), Some(LinkId::NONE));
+    }
+
     pub(crate) fn unwatch(&mut self, cx: &mut Context, exchange: &mut Exchange) {
         self.watch = None;
         if let Some(link) = exchange.router.watching.take() {

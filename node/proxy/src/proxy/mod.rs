@@ -11,6 +11,7 @@ use core::net::SocketAddr;
 use core::time::Duration;
 use std::collections::VecDeque;
 
+use shoal_relay::Departure;
 use shoal_slots::{Address, Instant, NodeId};
 
 use crate::client::Client;
@@ -102,6 +103,25 @@ impl Proxy {
 
     /// Registers the connection of a client at the address `peer`.
     pub fn accept(&mut self, now: Instant, peer: SocketAddr) -> ConnectionId {
+        let id = self.add_client(now, peer);
+        self.run();
+        id
+    }
+
+    /// Registers the connection of a client that the proxy's own node has served so far.
+    #[doc(hidden)]
+    pub fn adopt(&mut self, now: Instant, departure: Departure) -> ConnectionId {
+        // An unknown address must not pass for a local one.
+        let unknown = SocketAddr::from(([0; 4], 0));
+        let id = self.add_client(now, departure.state.address.parse().unwrap_or(unknown));
+        if let Some(client) = self.clients.touch(id) {
+            client.adopt(&self.cx, departure);
+        }
+        self.run();
+        id
+    }
+
+    fn add_client(&mut self, now: Instant, peer: SocketAddr) -> ConnectionId {
         let cx = &mut self.cx;
         cx.now = now;
         let is_full = self.clients.table.len() >= cx.config.max_clients;
@@ -114,7 +134,6 @@ impl Proxy {
             cx.counters().refused_connections += 1;
             session.close_with(wire::error("ERR max number of clients reached"));
         }
-        self.run();
         id
     }
 

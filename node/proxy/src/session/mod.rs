@@ -3,6 +3,7 @@
 //! A session holds the components of a client together. `dispatch` passes its requests to the
 //! `commands`, which turn them into a job, and the [`Exchange`] carries out that job.
 
+pub(crate) mod adoption;
 mod audit;
 mod describe;
 mod dispatch;

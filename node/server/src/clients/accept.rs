@@ -4,8 +4,9 @@ use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
+use shoal_config::{Config, options};
 use shoal_core::{ClientId, PeerInfo, Rejected};
-use shoal_platform::gate::{Gate, HANDSHAKE_GRACE, pool_size};
+use shoal_platform::gate::{Gate, HANDSHAKE_GRACE, Permit, pool_size};
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UnixListener};
 
@@ -28,10 +29,14 @@ pub(crate) fn admit<S: ClientStream + ?Sized>(
 ) -> Option<(ClientId, Box<S>)> {
     let now = data.clock.now();
     let admitted = data.call(|plane| {
-        let client = plane.connect_with_reserve(now, peer)?;
-        if let Some(names) = stream.certified_names(plane.config()) {
+        let names = stream.certified_names(plane.config()).unwrap_or_default();
+        let client = if is_of_proxy_port(&peer, plane.config()) {
+            plane.connect_proxy_port(now, peer, names)?
+        } else {
+            let client = plane.connect_with_reserve(now, peer)?;
             plane.authenticate_certificate(client, &names);
-        }
+            client
+        };
         if plane.has_memory_budget() {
             stream.limit_buffer();
         }
@@ -61,50 +66,80 @@ fn reject(mut stream: impl AsyncWrite + Unpin + 'static, rejected: Rejected) {
     });
 }
 
+fn is_of_proxy_port(peer: &PeerInfo, config: &Config) -> bool {
+    let local = peer.local_addr.parse::<SocketAddr>();
+    !peer.unix && local.is_ok_and(|it| it.port() == config.read(options::PROXY_PORT))
+}
+
 pub(crate) async fn accept_tcp(data: Rc<Data>, listener: TcpListener) {
-    let io_threads = &data.io.io_threads;
     let mut pace = AcceptPace::default();
     loop {
         pace.wait(&data, |_| false).await;
-        let stream = next_client(&data, &listener).await;
-        let peer = peer_info(&stream, false);
-        if !io_threads.borrow().has_active_workers() {
-            serve(&data, stream, peer);
-        } else if let Some((client, stream)) = admit(&data, Box::new(stream), peer) {
-            match stream.into_std() {
-                Ok(stream) => io_threads.borrow_mut().serve(client, stream),
-                Err(_) => data.closed(client),
-            }
+        serve_tcp(&data, next_client(&data, &listener).await);
+    }
+}
+
+fn serve_tcp(data: &Rc<Data>, stream: TcpStream) {
+    let (io_threads, peer) = (&data.io.io_threads, peer_info(&stream, false));
+    if !io_threads.borrow().has_active_workers() {
+        serve(data, stream, peer);
+    } else if let Some((client, stream)) = admit(data, Box::new(stream), peer) {
+        match stream.into_std() {
+            Ok(stream) => io_threads.borrow_mut().serve(client, stream),
+            Err(_) => data.closed(client),
         }
     }
 }
 
 /// Accepts TLS clients. Handshakes run concurrently, so a slow one blocks no other client.
 pub(crate) async fn accept_tls(data: Rc<Data>, listener: TcpListener) {
-    let io_threads = &data.io.io_threads;
     let handshakes = Gate::new(HANDSHAKE_GRACE, HANDSHAKE_TIMEOUT);
     let mut pace = AcceptPace::default();
     loop {
         pace.wait(&data, |_| true).await;
         let stream = next_client(&data, &listener).await;
-        let peer = peer_info(&stream, true);
-        let permit = handshakes.admit(pool_size()).await;
-        if io_threads.borrow().has_active_workers() {
-            if let Ok(stream) = stream.into_std() {
-                io_threads
-                    .borrow_mut()
-                    .start_handshake(stream, peer, permit);
-            }
-            continue;
+        serve_tls(&data, stream, handshakes.admit(pool_size()).await);
+    }
+}
+
+fn serve_tls(data: &Rc<Data>, stream: TcpStream, permit: Permit) {
+    let (io_threads, peer) = (&data.io.io_threads, peer_info(&stream, true));
+    if io_threads.borrow().has_active_workers() {
+        if let Ok(stream) = stream.into_std() {
+            io_threads
+                .borrow_mut()
+                .start_handshake(stream, peer, permit);
         }
-        let data = data.clone();
-        spawn_local(async move {
-            // A failed handshake needs no handling here. It has already been logged, and reported
-            // to the client by a TLS alert.
-            if let Some(Ok(stream)) = permit.run(data.io.tls.accept(stream)).await {
-                serve(&data, stream, peer);
+        return;
+    }
+    let data = data.clone();
+    spawn_local(async move {
+        // A failed handshake needs no handling here. It has already been logged, and reported
+        // to the client by a TLS alert.
+        if let Some(Ok(stream)) = permit.run(data.io.tls.accept(stream)).await {
+            serve(&data, stream, peer);
+        }
+    });
+}
+
+/// Serves the connections to `proxy-port` that the proxy's thread has accepted for the data plane.
+#[cfg(feature = "proxy")]
+pub(crate) async fn accept_proxy_port(
+    data: Rc<Data>,
+    mut sockets: tokio::sync::mpsc::Receiver<std::net::TcpStream>,
+) {
+    let handshakes = Gate::new(HANDSHAKE_GRACE, HANDSHAKE_TIMEOUT);
+    let mut pace = AcceptPace::default();
+    while let Some(socket) = sockets.recv().await {
+        if let Ok(stream) = TcpStream::from_std(socket) {
+            tune(&data, &stream);
+            let tls = prefers_tls(data.plane.lock().config());
+            match tls {
+                true => serve_tls(&data, stream, handshakes.admit(pool_size()).await),
+                false => serve_tcp(&data, stream),
             }
-        });
+        }
+        pace.wait(&data, prefers_tls).await;
     }
 }
 
@@ -140,12 +175,16 @@ fn serve_sentinel(data: &Rc<Data>, stream: impl ClientStream, peer: PeerInfo) {
 
 async fn next_client(data: &Data, listener: &TcpListener) -> TcpStream {
     let (stream, _) = socket::accept(CLIENT, || listener.accept()).await;
-    let keepalive = data.plane.lock().config().tcp_keepalive();
-    socket::tune(&stream, keepalive);
-    if data.plane.lock().has_memory_budget() {
-        socket::limit_unsent(&stream, Some(socket::UNSENT_MAX));
-    }
+    tune(data, &stream);
     stream
+}
+
+fn tune(data: &Data, stream: &TcpStream) {
+    let keepalive = data.plane.lock().config().tcp_keepalive();
+    socket::tune(stream, keepalive);
+    if data.plane.lock().has_memory_budget() {
+        socket::limit_unsent(stream, Some(socket::UNSENT_MAX));
+    }
 }
 
 /// Returns the addresses of a connection as `CLIENT LIST` formats them.

@@ -135,6 +135,12 @@ impl Connections {
         Some(self.table.remove(client)?.stream)
     }
 
+    /// Removes and returns a connection for good, unless it is closing.
+    pub(crate) fn take(&mut self, client: ClientId) -> Option<Box<dyn ClientStream>> {
+        self.table.get(client).filter(|it| it.close.is_none())?;
+        Some(self.table.remove(client)?.stream)
+    }
+
     /// Queues a client for the next [`Self::write`]. Does nothing if another thread serves the
     /// client.
     pub(crate) fn schedule_write(&mut self, client: ClientId) {

@@ -14,13 +14,17 @@ mod accept_pace;
 mod batch;
 mod connections;
 mod data_thread;
+mod moves;
 mod read_size;
 mod stream;
 mod table;
 
+#[cfg(feature = "proxy")]
+pub(crate) use accept::accept_proxy_port;
 pub(crate) use accept::{accept_sentinel, accept_tcp, accept_tls, accept_unix, admit, peer_info};
 pub(crate) use batch::{Batch, split_at_disconnects};
 pub(crate) use connections::{Close, Connections, Outputs};
 pub(crate) use data_thread::{serve, serve_ready, write};
+pub(crate) use moves::{finish_move, move_to_proxy};
 pub(crate) use stream::ClientStream;
 pub(crate) use table::ClientTable;

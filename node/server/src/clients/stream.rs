@@ -38,6 +38,12 @@ pub(crate) trait ClientStream: AsyncRead + AsyncWrite + Send + Unpin + 'static {
         None
     }
 
+    /// Converts a connection to `proxy-port` for the proxy.
+    #[cfg(feature = "proxy")]
+    fn into_socket(self: Box<Self>) -> Option<shoal_proxy_server::Socket> {
+        None
+    }
+
     /// Registers the stream with another runtime. On error the stream is unchanged.
     fn move_to(&mut self, _runtime: &Handle) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
@@ -47,6 +53,11 @@ pub(crate) trait ClientStream: AsyncRead + AsyncWrite + Send + Unpin + 'static {
 impl ClientStream for TcpStream {
     fn plain_tcp(&self) -> Option<&TcpStream> {
         Some(self)
+    }
+
+    #[cfg(feature = "proxy")]
+    fn into_socket(self: Box<Self>) -> Option<shoal_proxy_server::Socket> {
+        Some((*self).into())
     }
 
     fn move_to(&mut self, runtime: &Handle) -> io::Result<()> {

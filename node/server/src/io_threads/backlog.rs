@@ -41,6 +41,12 @@ pub(super) enum Progress {
     Done(usize),
 }
 
+impl Backlog {
+    pub(super) fn into_bytes(self) -> Vec<u8> {
+        Vec::from(self.chunks).concat()
+    }
+}
+
 impl Backlogs {
     pub(super) fn add(&mut self, client: ClientId, backlog: Backlog) {
         self.table.insert(client, backlog);

@@ -91,6 +91,8 @@ struct RemoteClient {
     /// A close request not yet sent to the worker.
     close: Option<Close>,
     merges_writes: bool,
+    /// Whether the connection has yet to be requested for the proxy.
+    wants_proxy: bool,
     /// A request to stop or resume reading that is not yet sent to the worker.
     pause_input: Option<bool>,
 }
@@ -100,6 +102,7 @@ struct RemoteClient {
 enum Destination {
     Worker(usize),
     DataThread,
+    Proxy,
 }
 
 impl IoThreads {
@@ -221,6 +224,7 @@ impl IoThreads {
             is_closed: false,
             close: None,
             merges_writes: false,
+            wants_proxy: false,
             pause_input: None,
         };
         self.clients.insert(client, remote);
@@ -246,6 +250,15 @@ impl IoThreads {
             remote.merges_writes = true;
             self.schedule_write(client);
         }
+    }
+
+    /// Starts to move a connection to the proxy. Returns `false` if no I/O thread serves it.
+    pub(crate) fn move_to_proxy(&mut self, client: ClientId) -> bool {
+        let is_remote = (self.clients.get_mut(client))
+            .map(|it| it.wants_proxy = true)
+            .is_some();
+        self.schedule_write(client);
+        is_remote
     }
 
     pub(crate) fn pause_input(&mut self, client: ClientId, paused: bool) {
@@ -302,17 +315,22 @@ impl IoThreads {
     /// Completes the move of a client's connection to another thread. `moved` is `None` if the old
     /// I/O thread kept the connection.
     ///
-    /// `local` holds the data thread's own connections.
+    /// `local` holds the data thread's own connections. Returns a connection for the proxy.
     fn finish_migration(
         &mut self,
         client: ClientId,
         moved: Option<MovedConnection>,
         local: &mut Connections,
-    ) {
-        let Some(remote) = self.clients.get_mut(client) else {
-            return;
-        };
+    ) -> Option<MovedConnection> {
+        let remote = self.clients.get_mut(client)?;
+        if matches!((remote.moves_to, &moved), (Some(Destination::Proxy), None)) {
+            remote.close = remote.close.max(Some(Close::AfterOutput));
+        }
         match remote.moves_to.take().zip(moved) {
+            Some((Destination::Proxy, moved)) => {
+                self.clients.remove(client);
+                return Some(moved);
+            }
             Some((Destination::Worker(target), moved)) => {
                 remote.thread = target;
                 self.threads[target].send(ToWorker::Adopt(client, moved));
@@ -331,6 +349,7 @@ impl IoThreads {
             None => {}
         }
         self.queue(client);
+        None
     }
 
     /// Moves the output of the queued clients from the data plane into the next message for their
@@ -356,6 +375,11 @@ impl IoThreads {
             }
             if let Some(paused) = remote.pause_input.take() {
                 thread.push(client, ClientAction::PauseInput(paused));
+            }
+            if std::mem::take(&mut remote.wants_proxy) && remote.close.is_none() {
+                remote.moves_to = Some(Destination::Proxy);
+                thread.push(client, ClientAction::Release(Handle::current()));
+                continue;
             }
             if plane.is_short_of_input_room()
                 && let missing @ 1.. = plane.missing_input_len(client)
@@ -466,9 +490,15 @@ pub(crate) async fn serve(data: Rc<Data>) {
                     }
                 }
                 FromWorker::Released(client, moved) => {
-                    let connections = &mut data.io.connections.borrow_mut();
-                    pool.borrow_mut()
-                        .finish_migration(client, moved, connections);
+                    let local = &data.io.connections;
+                    let moved = (pool.borrow_mut()).finish_migration(
+                        client,
+                        moved,
+                        &mut local.borrow_mut(),
+                    );
+                    if let Some(MovedConnection { stream, backlog }) = moved {
+                        clients::finish_move(&data, client, stream, backlog.into_bytes());
+                    }
                 }
                 FromWorker::HandshakeDone(stream, peer) => {
                     if let Some((client, stream)) = clients::admit(&data, stream, peer) {

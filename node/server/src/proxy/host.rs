@@ -1,5 +1,6 @@
 //! The node as the host of its proxy.
 
+use std::net::TcpStream;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -18,6 +19,8 @@ use crate::{clients, listeners};
 
 /// The most links that wait for the data thread to accept them. Further ones use sockets.
 const BACKLOG: usize = 1024;
+/// The most clients that wait for the data thread to accept them. Further ones are closed.
+const SOCKETS_MAX: usize = 16 * 1024;
 
 pub(super) struct OwnNode {
     pub(super) exemption: Exemption,
@@ -25,11 +28,26 @@ pub(super) struct OwnNode {
     id: Mutex<Option<NodeId>>,
     offers_thread: AtomicBool,
     backlog: mpsc::Sender<Pipe>,
+    clients: Arc<NewClients>,
+}
+
+/// The way of new connections to `proxy-port` while the data plane serves them.
+pub(super) struct NewClients {
+    pub(super) are_taken: AtomicBool,
+    sockets: mpsc::Sender<TcpStream>,
+}
+
+impl NewClients {
+    /// Also returns the queue for [`clients::accept_proxy_port`].
+    pub(super) fn new() -> (Arc<Self>, mpsc::Receiver<TcpStream>) {
+        let (are_taken, (sockets, queue)) = (AtomicBool::default(), mpsc::channel(SOCKETS_MAX));
+        (Arc::new(Self { are_taken, sockets }), queue)
+    }
 }
 
 impl OwnNode {
     /// Also returns the queue for [`accept`].
-    pub(super) fn new() -> (Arc<Self>, mpsc::Receiver<Pipe>) {
+    pub(super) fn new(clients: Arc<NewClients>) -> (Arc<Self>, mpsc::Receiver<Pipe>) {
         let ((backlog, links), exemption) = (mpsc::channel(BACKLOG), Exemption::new());
         let node = Self {
             exemption,
@@ -37,6 +55,7 @@ impl OwnNode {
             id: Mutex::default(),
             offers_thread: AtomicBool::default(),
             backlog,
+            clients,
         };
         (Arc::new(node), links)
     }
@@ -64,6 +83,14 @@ impl Host for OwnNode {
 
     fn offers_thread(&self) -> bool {
         self.offers_thread.load(Ordering::Relaxed)
+    }
+
+    fn takes_clients(&self) -> bool {
+        self.clients.are_taken.load(Ordering::Relaxed)
+    }
+
+    fn take_client(&self, socket: TcpStream) {
+        let _ = self.clients.sockets.try_send(socket);
     }
 }
 

@@ -1,4 +1,5 @@
 //! `proxy-port`, which a thread of its own serves, or the data thread while many keys are local.
+//! While the cluster is one server, the proxy only accepts connections for the data plane.
 
 mod host;
 mod membership;
@@ -6,24 +7,27 @@ mod pipe;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::io;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpStream};
 use std::rc::Rc;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use shoal_config::{Config, options};
-use shoal_core::{DataPlane, PeerInfo};
+use shoal_core::shoal_relay::Departure;
+use shoal_core::{DataPlane, PeerInfo, ProxyPortStats};
 use shoal_platform::error_text;
 use shoal_proxy_server::{Address, Catalog, Handle, LogLevel, Options, Server};
 use shoal_slots::ClusterView;
 use tokio::sync::mpsc;
 
+use crate::clients::{self, ClientStream};
 use crate::data::Data;
 use crate::listeners::{self, Ports};
 use crate::local::Connector;
 use crate::tls::Tls;
 use crate::{StartError, allocator, context, log};
-use host::OwnNode;
+use host::{NewClients, OwnNode};
 use membership::Membership;
 use pipe::Pipe;
 
@@ -35,6 +39,9 @@ pub(crate) struct ProxyPort {
     host: OnceCell<Arc<OwnNode>>,
     /// The proxy's new links to this node, until the node accepts clients.
     links: Cell<Option<mpsc::Receiver<Pipe>>>,
+    new_clients: Arc<NewClients>,
+    /// The new connections for the data plane, until the node has started.
+    sockets: Cell<Option<mpsc::Receiver<TcpStream>>>,
     stats: ProxyStats,
     /// The figures of the running proxy that the data plane has counted.
     counted: Cell<Connections>,
@@ -60,7 +67,10 @@ struct Connections {
 
 impl ProxyPort {
     pub(crate) fn new(catalog: Catalog, connector: Connector, tls: Tls) -> Self {
+        let (new_clients, sockets) = NewClients::new();
         Self {
+            new_clients,
+            sockets: Cell::new(Some(sockets)),
             running: RefCell::default(),
             host: OnceCell::new(),
             links: Cell::default(),
@@ -90,7 +100,7 @@ impl ProxyPort {
             listeners.map_err(|error| listeners::cannot_listen(port, "proxy", error))?;
         let (addresses, connector) = (listeners::addresses(&listeners), self.connector.clone());
         let host = self.host.get_or_init(|| {
-            let (host, links) = OwnNode::new();
+            let (host, links) = OwnNode::new(self.new_clients.clone());
             self.links.set(Some(links));
             host
         });
@@ -110,7 +120,7 @@ impl ProxyPort {
         };
         context::spawn_thread("shoal-proxy", config.server_cpulist(), run)
             .map_err(|error| StartError::cannot_start("the proxy thread", error))?;
-        *context::lock(&self.stats.0) = Some(handle.clone());
+        context::lock(&self.stats.0).proxy = Some(handle.clone());
         self.running.replace(Some(handle));
         log::notice(&format!("Serving the whole cluster on proxy port {port}"));
         if config.tls_port() != 0 && !listeners::prefers_tls(config) {
@@ -126,6 +136,27 @@ impl ProxyPort {
     pub(crate) fn accept_links(&self, data: &Rc<Data>) {
         if let Some(links) = self.links.take() {
             context::spawn_local(host::accept(data.clone(), links));
+        }
+    }
+
+    /// Starts to serve the connections that belong to the data plane. It can relay them even while
+    /// it is loading.
+    pub(crate) fn accept_clients(&self, data: &Rc<Data>) {
+        self.set_taken_by_node(data.plane.lock().serves_proxy_port());
+        if let Some(sockets) = self.sockets.take() {
+            context::spawn_local(clients::accept_proxy_port(data.clone(), sockets));
+        }
+    }
+
+    /// Sets whether new connections go to the data plane.
+    pub(crate) fn set_taken_by_node(&self, are_taken: bool) {
+        (self.new_clients.are_taken).store(are_taken, Ordering::Relaxed);
+    }
+
+    /// Continues a connection that the data plane has served. Without a proxy, it is closed.
+    pub(crate) fn adopt(&self, stream: Box<dyn ClientStream>, departure: Departure) {
+        if let (Some(handle), Some(socket)) = (&*self.running.borrow(), stream.into_socket()) {
+            handle.adopt(socket, departure);
         }
     }
 
@@ -155,6 +186,10 @@ impl ProxyPort {
 
     /// Counts the proxy's clients and refusals in the node's figures.
     pub(crate) fn count_connections(&self, data: &Data) {
+        if self.running.borrow().is_some() {
+            let stats = data.plane.lock().proxy_port_stats();
+            context::lock(&self.stats.0).data_plane = stats;
+        }
         let stats = self.running.borrow().as_ref().map(Handle::stats);
         let current = stats.map_or_else(Connections::default, |stats| Connections {
             clients: stats.clients,
@@ -250,22 +285,38 @@ impl ProxyPort {
 
 impl Drop for ProxyPort {
     fn drop(&mut self) {
-        if let Some(handle) = context::lock(&self.stats.0).take() {
+        if let Some(handle) = context::lock(&self.stats.0).proxy.take() {
             handle.shut_down(Duration::ZERO);
         }
     }
 }
 
-/// The figures of the proxy that was started last, for any thread.
+/// The figures of `proxy-port`, for any thread.
 #[derive(Clone, Default)]
-pub(crate) struct ProxyStats(Arc<Mutex<Option<Handle>>>);
+pub(crate) struct ProxyStats(Arc<Mutex<StatsSources>>);
+
+#[derive(Default)]
+struct StatsSources {
+    /// The proxy that was started last.
+    proxy: Option<Handle>,
+    data_plane: ProxyPortStats,
+}
 
 impl ProxyStats {
     /// Returns the fields of `INFO proxy`, or none if the node has no proxy.
     #[cfg(feature = "metrics")]
     pub(crate) fn fields(&self) -> Vec<(&'static str, u64)> {
-        let stats = context::lock(&self.0).as_ref().map(Handle::stats);
-        stats.into_iter().flat_map(|it| it.fields()).collect()
+        let sources = context::lock(&self.0);
+        let Some(mut stats) = sources.proxy.as_ref().map(Handle::stats) else {
+            return Vec::new();
+        };
+        let more = sources.data_plane;
+        stats.clients += more.clients;
+        stats.connections += more.connections;
+        stats.refused_connections += more.refused_connections;
+        stats.hold_timeouts += more.hold_timeouts;
+        stats.unknown_outcomes += more.unknown_outcomes;
+        stats.fields().collect()
     }
 }
 

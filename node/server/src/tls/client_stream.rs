@@ -35,6 +35,11 @@ impl ClientStream for TlsStream<TcpStream> {
         Some(user_names(certificate, config))
     }
 
+    #[cfg(feature = "proxy")]
+    fn into_socket(self: Box<Self>) -> Option<shoal_proxy_server::Socket> {
+        Some(shoal_platform::tls::Stream::Server(self).into())
+    }
+
     fn move_to(&mut self, runtime: &Handle) -> io::Result<()> {
         self.get_mut().0.move_to(runtime)
     }

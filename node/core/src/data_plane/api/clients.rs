@@ -5,27 +5,20 @@ use std::sync::Arc;
 
 use bytes::{BufMut, Bytes};
 use shoal_acl::{Policy, User};
+use shoal_relay::Ending;
 use shoal_slots::Now;
 
 #[cfg(doc)]
 use crate::DataEvent;
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{ClientId, ClientInput, PeerInfo, Rejected, Settings};
+use crate::data_plane::base::{ClientId, ClientInput, PeerInfo, Rejected};
 use crate::data_plane::clients::node_logins::RESERVED_CONNECTIONS;
 use crate::data_plane::clients::room::SMALL;
-use crate::data_plane::clients::{Flags, Written, key_of, reserve};
+use crate::data_plane::clients::{Flags, key_of, reserve};
 use crate::data_plane::execution::{process_input, process_inputs, turns};
 use crate::data_plane::gate::Input;
-use crate::data_plane::services::reconcile_clients;
+use crate::data_plane::services::{next_output, note_written, reconcile_clients};
 use crate::data_plane::workflows::{run_call, run_timed_call, submit};
-
-const PROTECTED_MODE: &str = "DENIED Shoal is running in protected mode because protected mode is enabled and no \
-     password is set for the default user. In this mode connections are only accepted from the loopback interface. If \
-     you want to connect from external computers you may adopt one of the following solutions: 1) Disable protected \
-     mode by sending the command 'CONFIG SET protected-mode no' from the loopback interface, and make sure the server \
-     is not publicly accessible from the internet if you do so. Use CONFIG REWRITE to make this change permanent. 2) \
-     Set the option in the configuration file, and restart. 3) Start the server with '--protected-mode no'. 4) Set up \
-     an authentication password for the default user.";
 
 impl DataPlane {
     /// Registers a new client connection.
@@ -51,7 +44,9 @@ impl DataPlane {
         self.outbox.now = now;
         let (users, settings) = (self.registry.access.users(), &self.env.settings);
         if self.clients.len() < settings.clients_max
-            || check_protected_mode(settings, users.must_authenticate(), &peer).is_err()
+            || settings
+                .check_protected_mode(users.must_authenticate(), &peer)
+                .is_err()
             || !self.clients.make_room_in_reserve(&mut self.outbox)
         {
             return self.connect(now, peer);
@@ -102,7 +97,9 @@ impl DataPlane {
     pub fn connect_internal(&mut self, now: Now, peer: PeerInfo) -> Result<ClientId, Rejected> {
         self.outbox.now = now;
         let has_password = self.registry.access.users().must_authenticate();
-        check_protected_mode(&self.env.settings, has_password, &peer).map_err(Rejected::because)?;
+        (self.env.settings)
+            .check_protected_mode(has_password, &peer)
+            .map_err(Rejected::because)?;
         let user = Arc::new(User::default_user(Policy::default()));
         let client = self.clients.connect(peer, &user, now);
         if let Some(session) = self.clients.get_mut(client) {
@@ -135,7 +132,7 @@ impl DataPlane {
         let admitted = if count >= max {
             Err(reserve::FULL)
         } else {
-            check_protected_mode(&self.env.settings, is_protected, &peer)
+            (self.env.settings).check_protected_mode(is_protected, &peer)
         };
         if let Err(error) = admitted {
             if self.clients.management.is_some()
@@ -179,7 +176,7 @@ impl DataPlane {
     /// [`Self::set_turn_budget`] has delayed. Call this before the last write to the connection,
     /// because a half-closed client still reads their replies.
     pub fn handle_end_of_input(&mut self, now: Now, client: ClientId) {
-        run_call(self, now, |plane| _ = plane.end_input(client));
+        run_call(self, now, |plane| _ = turns::end_input(plane, client));
     }
 
     /// Returns whether requests of a client are still waiting after [`Self::handle_end_of_input`],
@@ -188,14 +185,6 @@ impl DataPlane {
     #[must_use]
     pub fn has_delayed_requests(&self, client: ClientId) -> bool {
         self.clients.flags_of(client) & (Flags::INPUT_ENDED | Flags::CLOSING) == Flags::INPUT_ENDED
-    }
-
-    /// Returns whether the client's session stays until its requests have run.
-    fn end_input(&mut self, client: ClientId) -> bool {
-        turns::resume_now(self, client);
-        let max = self.env.settings.clients_max;
-        self.clients
-            .end_input(client, &self.pause, max, &mut self.outbox)
     }
 
     /// Lets a driver read the rest of a large argument from a client's socket directly into the
@@ -224,9 +213,7 @@ impl DataPlane {
     /// its length prefix. No command of the client runs until they arrive.
     #[must_use]
     pub fn missing_input_len(&self, client: ClientId) -> usize {
-        let session = self.clients.get(client);
-        let pending = session.and_then(|session| session.pending.as_deref());
-        pending.map_or(0, |it| it.discarding().unwrap_or_else(|| it.missing()))
+        (self.clients.get(client)).map_or(0, |session| session.missing_input_len())
     }
 
     /// Returns whether `maxmemory-rss` limits the node.
@@ -240,16 +227,13 @@ impl DataPlane {
     /// its last read while it waits for [`DataEvent::PauseInput`] to end.
     #[must_use]
     pub const fn is_short_of_input_room(&self) -> bool {
-        self.clients.room.is_input_short || self.clients.room.leader.is_some()
+        self.clients.room.is_short_of_input()
     }
 
     /// Returns the next bytes to write to a client. More may follow, so call this again after
     /// [`Self::output_written`].
     pub fn output(&self, client: ClientId) -> &[u8] {
-        // For a replica, pending replies come first. The replication stream follows, and is read
-        // directly from the replication backlog.
-        let output = self.clients.output(client);
-        output.unwrap_or_else(|| self.replication.primary.output(key_of(client)))
+        next_output(&self.clients, &self.replication, client)
     }
 
     /// Returns the pieces of a client's output that follow [`Self::output`], for a vectored write.
@@ -306,21 +290,7 @@ impl DataPlane {
 
     /// Reports that the first `n` bytes of [`Self::output`] were written.
     pub fn output_written(&mut self, client: ClientId, n: usize) {
-        let now = self.outbox.now;
-        match self.clients.output_written(client, n, now.instant) {
-            None => return,
-            Some(Written::Replies) => self.telemetry.stats.net_output += n as u64,
-            Some(Written::Stream) => {
-                self.telemetry.stats.repl_output += n as u64;
-                let primary = &mut self.replication.primary;
-                primary.output_written(now, key_of(client), n);
-                self.schedule.timeout_changed |= self.replication.primary.snapshot_running()
-                    || self.replication.flow.spool.is_open()
-                    || self.pause.slowdown().is_some();
-            }
-        }
-        self.telemetry.stats.writes += 1;
-        reconcile_clients(self);
+        note_written(self, client, n);
     }
 
     /// Returns `true` if `client` is a replica, whose output is the replication stream.
@@ -331,21 +301,12 @@ impl DataPlane {
 
     /// Reports that a client connection has closed for any reason, including [`DataEvent::Close`].
     pub fn handle_closed(&mut self, now: Now, client: ClientId) {
-        run_call(self, now, |plane| match plane.end_input(client) {
-            true => plane.clients.detach(client, &plane.outbox),
+        run_call(self, now, |plane| match turns::end_input(plane, client) {
+            true => {
+                plane.clients.detach(client, &plane.outbox);
+                (plane.relays.entry).end(client.to_u64(), Ending::Disconnected);
+            }
             false => submit(plane, Input::Closed(client)),
         });
     }
-}
-
-/// Rejects clients from other machines while protected mode is on and no password is required.
-fn check_protected_mode(
-    settings: &Settings,
-    has_password: bool,
-    peer: &PeerInfo,
-) -> Result<(), &'static str> {
-    if settings.protected_mode && !has_password && !peer.is_local() {
-        return Err(PROTECTED_MODE);
-    }
-    Ok(())
 }

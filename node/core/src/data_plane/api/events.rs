@@ -15,7 +15,7 @@ use crate::data_plane::commands::shared_settings;
 use crate::data_plane::gate::Input;
 use crate::data_plane::persistence::shutdown;
 use crate::data_plane::workflows::{
-    advance_key_migrations, apply_link_input, begin_shutdown, fire_timers, next_timer,
+    advance_key_migrations, apply_link_input, begin_shutdown, fire_timers, next_timer, one_server,
     options_changed, run_call, run_timed_call, submit,
 };
 use crate::disk::DiskAnswer;
@@ -39,6 +39,9 @@ impl DataPlane {
     /// Handles an event on a connection requested by [`DataEvent::LinkConnect`].
     pub fn handle_link(&mut self, now: Now, link: DataLinkId, input: LinkInput<'_>) {
         run_call(self, now, |plane| {
+            if link.is_relay() {
+                return one_server::handle_uplink(plane, link, input);
+            }
             let migrations = &mut plane.resharding.slot_migrations;
             if !migrations.handle_link(link, input, &mut plane.outbox) {
                 plane
@@ -227,7 +230,6 @@ impl DataPlane {
     /// Returns whether the driver must call [`Self::poll_timeout`] again, and clears that flag.
     /// Writing output to a replica sets the flag, because it can make the next timeout earlier.
     pub const fn take_timeout_changed(&mut self) -> bool {
-        core::mem::replace(&mut self.schedule.timeout_changed, false)
-            | core::mem::replace(&mut self.clients.room.timeout_changed, false)
+        core::mem::replace(&mut self.clients.room.timeout_changed, false)
     }
 }

@@ -8,7 +8,7 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, PeerInfo};
 use crate::data_plane::clients::Flags;
 use crate::data_plane::services::update_import_mode;
-use crate::data_plane::workflows::run_call;
+use crate::data_plane::workflows::{one_server, run_call};
 use crate::management::FromManager;
 use crate::messages::ToControl;
 
@@ -60,6 +60,7 @@ impl DataPlane {
                 FromManager::Refuse(reason) => {
                     plane.clients.refuse(reason.as_deref(), outbox);
                     update_import_mode(plane);
+                    one_server::update_role(plane);
                 }
             }
         });

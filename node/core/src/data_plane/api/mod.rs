@@ -4,4 +4,5 @@ mod clients;
 mod events;
 mod inline;
 mod management;
+mod proxy_port;
 mod state;

@@ -307,6 +307,9 @@ pub enum DataEvent {
     },
     /// Write a line to the audit log. Occurs only with the option `audit-log`.
     Audit(Box<shoal_acl::audit::Event>),
+    /// Stop serving a client of `connect_proxy_port`, call `take_moved_client`, and pass its
+    /// connection to the proxy.
+    MoveToProxy(ClientId),
 }
 
 /// A handler with one method per [`DataEvent`], so that a driver cannot overlook a new event.
@@ -364,6 +367,10 @@ pub trait DataEventHandler {
     fn audit(&mut self, _event: shoal_acl::audit::Event) {
         self.fatal("This program does not support audit-log".into());
     }
+    /// Passes a connection to the proxy. See [`DataEvent::MoveToProxy`]. By default it is closed.
+    fn move_to_proxy(&mut self, client: ClientId) {
+        self.close(client);
+    }
     /// Passes a message to the manager. See [`DataEvent::Manager`]. By default the node exits,
     /// because it would never serve a client.
     fn manager(&mut self, _message: ToManager) {
@@ -402,6 +409,7 @@ impl DataEvent {
             Self::Disk(request) => handler.disk(request),
             Self::Manager(message) => handler.manager(message),
             Self::Audit(event) => handler.audit(*event),
+            Self::MoveToProxy(client) => handler.move_to_proxy(client),
             Self::Fatal { reason } => handler.fatal(reason),
             Self::Log { level, text } => handler.log(level, text),
         }

@@ -10,6 +10,7 @@ use shoal_slots::Now;
 use super::audit::Audit;
 use super::bus_window::BusWindow;
 use super::disk_watch::DiskWatch;
+use super::diverted::Diverted;
 use super::{DataEvent, DiskPurpose, Followup, LogLevel, Redaction};
 use crate::disk::{DiskOperation, DiskRequest, DiskTicket, FileKey, Lane};
 use crate::messages::{Ticket, ToControl};
@@ -24,6 +25,7 @@ pub(crate) struct Outbox {
     pub(crate) audit: Audit,
     pub(crate) bus: BusWindow,
     pub(crate) disk_watch: DiskWatch,
+    pub(crate) diverted: Diverted,
     /// Whether the start has failed because a data file is corrupt or missing.
     pub(crate) has_damaged_files: bool,
     events: VecDeque<DataEvent>,
@@ -45,6 +47,7 @@ impl Outbox {
             audit: Audit::default(),
             bus: BusWindow::default(),
             disk_watch: DiskWatch::default(),
+            diverted: Diverted::default(),
             has_damaged_files: false,
             events: VecDeque::new(),
             to_control: VecDeque::new(),
@@ -66,6 +69,9 @@ impl Outbox {
     }
 
     pub(crate) fn push(&mut self, event: DataEvent) {
+        if self.diverted.take(&event) {
+            return;
+        }
         if matches!(
             event,
             DataEvent::ConnectPrimary { .. } | DataEvent::ClosePrimaryLink

@@ -97,6 +97,11 @@ impl OwnedRequest {
         }
     }
 
+    /// Returns a copy of the encoding.
+    pub(crate) fn to_vec(&self) -> Vec<u8> {
+        self.bytes.clone()
+    }
+
     pub(crate) fn memory(&self) -> usize {
         let ranges = usize::from(self.args.spilled()) * size_of_val::<[ArgRange]>(&self.args);
         size_of::<Self>() + self.bytes.len() + ranges

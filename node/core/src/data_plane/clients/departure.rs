@@ -28,6 +28,7 @@ impl Session {
     pub(crate) fn is_delayed(&self, pause: &Pause) -> bool {
         match self.blocked {
             _ if self.is_closing() || self.waiter.is_some() => false,
+            // The host decides for a session that only forwards.
             None => !self.is_receiving(),
             Some(_) if self.flags.intersects(RECONNECTING) => false,
             Some(Blocked::Keys { .. } | Blocked::Wait(_) | Blocked::Shutdown) => false,
@@ -93,6 +94,19 @@ impl Clients {
             |it: &Session| it.flags.contains(Flags::INPUT_ENDED) && !it.is_delayed(pause);
         if self.get(client).is_some_and(is_finished) {
             self.close_after_reply(client);
+        }
+    }
+
+    /// Drops the postponed commands of the clients of `proxy-port` that have left. After a long
+    /// outage, such a client may have sent them again on another connection.
+    pub(crate) fn drop_departed(&mut self, outbox: &mut Outbox) {
+        let has_left = |it: &&Session| {
+            it.flags.contains(Flags::ONE_SERVER | Flags::INPUT_ENDED)
+                && it.blocked == Some(Blocked::Paused)
+                && !it.flags.contains(Flags::EXECUTING)
+        };
+        for client in Vec::from_iter(self.iter().filter(has_left).map(|it| it.id)) {
+            self.close_now(client, outbox);
         }
     }
 

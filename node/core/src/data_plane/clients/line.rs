@@ -22,7 +22,7 @@ pub(crate) fn describe(session: &Session, now: Instant, request_len: usize) -> C
         false => session.id.index() + 8,
     };
     info.name = &session.info.name;
-    info.age_seconds = now.since(session.info.created).as_secs();
+    info.age_seconds = session.age(now).as_secs();
     info.idle_seconds = now.since(session.last_active).as_secs();
     info.flags = flags(session);
     info.follows_redirects = session.flags.contains(Flags::CAPA_REDIRECT);

@@ -181,7 +181,10 @@ impl Clients {
 }
 
 /// The clients that do not depend on the users of the data port.
-const NEVER_REFUSED: Flags = Flags::NODE.union(Flags::INTERNAL).union(Flags::SENTINEL);
+const NEVER_REFUSED: Flags = Flags::NODE
+    .union(Flags::INTERNAL)
+    .union(Flags::SENTINEL)
+    .union(Flags::RELAYING);
 
 fn loading_error(reason: &str) -> String {
     format!("LOADING This node does not serve clients yet: {reason}")

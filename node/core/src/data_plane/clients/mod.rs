@@ -18,9 +18,11 @@ pub(crate) mod memory;
 pub(crate) mod monitor;
 pub(crate) mod node_logins;
 mod notifier;
+mod outage;
 pub(crate) mod overrides;
 pub(crate) mod pause;
 pub(crate) mod pending;
+pub(crate) mod portable;
 pub(crate) mod pubsub;
 mod reconcile;
 pub(crate) mod redact;
@@ -134,6 +136,8 @@ pub(crate) struct Clients {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Written {
     Replies,
+    /// The output of a session with [`Flags::FORWARDS`].
+    Forwarded,
     /// Part of the replication stream, written to a replica.
     Stream,
 }
@@ -609,6 +613,10 @@ impl Clients {
         if session.unsent() == 0 && session.is_replica() {
             return Some(Written::Stream);
         }
+        let written = match session.flags.intersects(Flags::FORWARDS) {
+            true => Written::Forwarded,
+            false => Written::Replies,
+        };
         self.memory.outputs.note(now, session.unsent());
         let own = session.shared.advance(n);
         session.sent = (session.sent + own).min(session.output.len());
@@ -626,7 +634,7 @@ impl Clients {
         } else if session.sent > buffers::KEPT_BYTES_MAX.max(session.output.len() / 2) {
             self.free_sent_output(client);
         }
-        Some(Written::Replies)
+        Some(written)
     }
 
     /// Removes the sent bytes from an output buffer, which under steady load may never become
@@ -831,7 +839,7 @@ impl Clients {
         let Some(session) = self.sessions.get_mut(client) else {
             return false;
         };
-        if session.is_closing() {
+        if session.flags.intersects(Flags::CLOSING | Flags::FORWARDS) {
             return false;
         }
         let now = outbox.now.instant;

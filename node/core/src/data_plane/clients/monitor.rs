@@ -25,6 +25,10 @@ impl Monitors {
         self.clients.is_empty()
     }
 
+    pub(crate) fn add(&mut self, client: ClientId) {
+        self.clients.insert(client);
+    }
+
     pub(crate) fn forget(&mut self, client: ClientId) {
         self.clients.remove(&client);
     }
@@ -72,7 +76,7 @@ pub(crate) struct MonitorContext<'a> {
 
 /// Handles `MONITOR`.
 pub(crate) fn monitor(cx: MonitorContext<'_>, call: &Call<'_>) -> Flow {
-    cx.monitors.clients.insert(call.client);
+    cx.monitors.add(call.client);
     if let Some(session) = cx.clients.get_mut(call.client) {
         session.flags.insert(Flags::MONITOR);
     }

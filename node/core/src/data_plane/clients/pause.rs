@@ -4,6 +4,7 @@
 //! - `CLIENT PAUSE`;
 //! - `CLUSTER FAILOVER`, `FAILOVER` or a shutdown;
 //! - a cluster view that may be outdated, because the node has been frozen;
+//! - a new primary that waits for the clients of its predecessor;
 //! - flow control, for a replica, a migration or memory;
 //! - too much AOF or snapshot data waiting to be written.
 //!
@@ -13,6 +14,7 @@ use std::collections::VecDeque;
 
 use shoal_slots::{ClusterView, Instant, Role};
 
+use super::outage::Outage;
 use super::{Blocked, Clients};
 use crate::data_plane::base::{ClientId, Outbox};
 
@@ -51,6 +53,7 @@ pub(crate) struct Pause {
     shutdown: bool,
     /// The thaw after which the control plane must send a view before writes resume.
     thaw: Option<Instant>,
+    gathering: bool,
     disk: bool,
     slowdown: Option<Slowdown>,
     /// The client whose write preceded the slowdown. It resumes last, or its pipeline would starve
@@ -58,6 +61,7 @@ pub(crate) struct Pause {
     last_writer: Option<ClientId>,
     snapshot: bool,
     held: VecDeque<ClientId>,
+    pub(crate) outage: Outage,
 }
 
 impl Pause {
@@ -124,6 +128,19 @@ impl Pause {
 
     pub(crate) const fn for_thaw(&self) -> bool {
         self.thaw.is_some()
+    }
+
+    /// Sets whether writes are paused until the clients of the previous primary have arrived.
+    pub(crate) const fn by_gathering(&mut self, on: bool) {
+        self.gathering = on;
+    }
+
+    pub(crate) const fn for_gathering(&self) -> bool {
+        self.gathering
+    }
+
+    pub(crate) const fn is_only_for_gathering(&self) -> bool {
+        self.gathering && self.slowdown.is_none() && !self.for_other_than_gathering()
     }
 
     /// Sets whether writes are paused because the disk cannot keep up with the AOF.
@@ -195,6 +212,10 @@ impl Pause {
     }
 
     const fn for_other_than_slowdown(&self) -> bool {
+        self.gathering || self.for_other_than_gathering()
+    }
+
+    const fn for_other_than_gathering(&self) -> bool {
         let waits = self.shutdown || self.snapshot || self.disk;
         self.client.is_some() || self.for_failover() || self.for_thaw() || waits
     }
@@ -222,7 +243,7 @@ impl Pause {
             (self.slowdown == Some(Slowdown::Replica), "replica_lag"),
             (self.slowdown == Some(Slowdown::Migration), "migration_lag"),
             (self.slowdown == Some(Slowdown::Memory), "memory_pressure"),
-            (self.handover, FAILOVER),
+            (self.handover || self.gathering, FAILOVER),
             (self.shutdown, "shutdown_in_progress"),
         ]
         .map(|(active, reason)| active.then(|| status(reason, PauseKind::Writes, None)));
@@ -244,6 +265,11 @@ impl Pause {
 
     pub(crate) fn hold(&mut self, client: ClientId) {
         self.held.push_back(client);
+    }
+
+    /// Makes postponed `clients` resume before all others, in this order.
+    pub(crate) fn hold_first(&mut self, clients: impl Iterator<Item = ClientId>) {
+        self.held = clients.chain(self.held.drain(..)).collect();
     }
 
     /// Removes the expired pauses. Returns `true` if that ended the last active pause.

@@ -271,6 +271,30 @@ impl Pending {
         self.parser = parser;
     }
 
+    /// Appends the unconsumed input to `out`, with each detached argument back in its place.
+    pub(crate) fn write_as_received(&self, out: &mut Vec<u8>) {
+        const PLACEHOLDER: &[u8] = b"$0\r\n";
+        let complete = (self.detached.iter()).map(|(index, bytes)| (*index, &bytes[..], 0));
+        let arriving = (self.arriving.iter()).map(|it| (it.index, &it.bytes[..], it.missing));
+        let (mut rest, mut next) = (self.rest(), 0);
+        if self.has_detached() {
+            copy_header(&mut rest, out);
+        }
+        for (index, bytes, missing) in complete.chain(arriving) {
+            for _ in next..index {
+                let len = copy_header(&mut rest, out);
+                out.extend_from_slice(rest.split_off(..len + 2).unwrap_or_default());
+            }
+            out.extend_from_slice(format!("${}\r\n", bytes.len() + missing).as_bytes());
+            out.extend_from_slice(bytes);
+            rest = rest.strip_prefix(PLACEHOLDER).unwrap_or(rest);
+            // The line end may have yet to arrive.
+            out.extend_from_slice(rest.split_off(..rest.len().min(2)).unwrap_or_default());
+            next = index + 1;
+        }
+        out.extend_from_slice(rest);
+    }
+
     /// Returns the resident memory in bytes, which counts only the pages that have been written.
     pub(crate) fn memory(&self) -> usize {
         self.buffer_memory() + self.detached_len()
@@ -308,4 +332,16 @@ impl Pending {
             self.start = 0;
         }
     }
+}
+
+/// Moves a line such as `$3\r\n`, which the parser has accepted, to `out`. Returns its number.
+fn copy_header(input: &mut &[u8], out: &mut Vec<u8>) -> usize {
+    let len = input
+        .iter()
+        .position(|byte| *byte == b'\r')
+        .map_or(0, |end| end + 2);
+    let line = input.split_off(..len).unwrap_or_default();
+    out.extend_from_slice(line);
+    let digits = line.get(1..len.saturating_sub(2)).unwrap_or_default();
+    (str::from_utf8(digits).ok().and_then(|it| it.parse().ok())).unwrap_or(0)
 }

@@ -112,6 +112,11 @@ pub(crate) struct Room {
 }
 
 impl Room {
+    /// Returns whether little room is left for requests.
+    pub(crate) const fn is_short_of_input(&self) -> bool {
+        self.is_input_short || self.leader.is_some()
+    }
+
     #[inline]
     pub(crate) fn has_waiters(&self) -> bool {
         !self.readers.is_empty() || !self.senders.is_empty()
@@ -174,7 +179,8 @@ impl Session {
 
     /// Returns whether the client's next request lacks only more input.
     pub(crate) const fn is_receiving(&self) -> bool {
-        self.blocked.is_none() && !self.flags.intersects(Flags::YIELDED.union(Flags::RESUMING))
+        let waits = Flags::YIELDED.union(Flags::RESUMING).union(Flags::RELAYING);
+        self.blocked.is_none() && !self.flags.intersects(waits)
     }
 
     /// Returns whether the client waits in both directions. It may be unable to read before it has

@@ -129,6 +129,18 @@ bitflags! {
         const SCRIPT_WAITS = 1 << 48;
         /// The client's next request is a stub (`stub.rs`), which must not be executed.
         const STUB = 1 << 41;
+        /// The client has connected to `proxy-port`, and sees the cluster as one server (`relay`).
+        const ONE_SERVER = 1 << 42;
+        /// The session only forwards the bytes of such a client to its host, or waits for one.
+        const RELAYING = 1 << 43;
+        /// Another node holds the socket of such a client.
+        const GUEST = 1 << 44;
+        /// The connection carries the frames of another node's guests.
+        const RELAY_LINK = 1 << 47;
+        /// The client is about to leave this host, and no further command of it begins.
+        const LEAVING = 1 << 49;
+        /// A guest's entry may not know its current state.
+        const STATE_CHANGED = 1 << 50;
     }
 }
 
@@ -158,6 +170,7 @@ impl Flags {
         .union(Self::STUB)
         .union(Self::RESERVE)
         .union(Self::FOLLOWER)
+        .union(Self::LEAVING)
         .union(Self::SUBSCRIBED);
     /// If a client has any of these flags, at least some of its commands take the slow path, which
     /// runs every pre-execution check.
@@ -172,6 +185,21 @@ impl Flags {
         .union(Self::TRACKING)
         .union(Self::TRACKS_READS)
         .union(Self::MONITOR);
+
+    /// The sessions whose bytes are not requests and replies of their own. The limits and the reply
+    /// barrier apply to the sessions on whose behalf they forward.
+    pub(crate) const FORWARDS: Self = Self::RELAYING.union(Self::RELAY_LINK);
+
+    /// The clients that take the whole cluster for one server.
+    pub(crate) const SEES_ONE_SERVER: Self = Self::PROXIED.union(Self::ONE_SERVER);
+
+    /// Returns whether a client with the flags `caller` knows of this session. One server has no
+    /// connections from other nodes.
+    pub(crate) const fn is_visible_to(self, caller: Self) -> bool {
+        let of_cluster = Self::NODE.union(Self::REPLICA).union(Self::HANDSHAKE);
+        let is_hidden = self.intersects(of_cluster.union(Self::INTERNAL).union(Self::PROXIED));
+        !(is_hidden && caller.difference(self).contains(Self::ONE_SERVER))
+    }
 
     /// Returns whether a cluster replica may serve the client's reads.
     pub(crate) const fn reads_from_replicas(self) -> bool {
@@ -207,6 +235,10 @@ pub(crate) struct ClientInfo {
     pub(crate) lib_name: Vec<u8>,
     pub(crate) lib_version: Vec<u8>,
     pub(crate) created: Instant,
+    /// The time for which the client had been connected when this session was created.
+    pub(crate) earlier_age: Duration,
+    /// The password of the last login on `proxy-port`, in case the client moves to the proxy.
+    pub(crate) password: Option<Box<[u8]>>,
 }
 
 /// One client connection.
@@ -303,6 +335,8 @@ impl Session {
                 lib_name: Vec::new(),
                 lib_version: Vec::new(),
                 created: now.instant,
+                earlier_age: Duration::ZERO,
+                password: None,
             }),
         }
     }
@@ -336,6 +370,18 @@ impl Session {
         self.pending.as_ref().map_or(0, |pending| pending.len())
     }
 
+    /// Returns the bytes that are missing from the argument that the client is sending.
+    pub(crate) fn missing_input_len(&self) -> usize {
+        let pending = self.pending.as_deref();
+        pending.map_or(0, |it| it.discarding().unwrap_or_else(|| it.missing()))
+    }
+
+    /// Returns the time since the client has connected.
+    pub(crate) fn age(&self, now: Instant) -> Duration {
+        now.since(self.info.created)
+            .saturating_add(self.info.earlier_age)
+    }
+
     pub(crate) const fn is_replica(&self) -> bool {
         self.flags.contains(Flags::REPLICA)
     }
@@ -360,7 +406,8 @@ impl Session {
     /// Returns the idle time to compare with the `timeout` option. Returns zero for clients that
     /// are expected to be silent, such as subscribers, replicas and blocked clients.
     pub(crate) fn idle_for(&self, now: Instant) -> Duration {
-        let quiet = Flags::REPLICA | Flags::CLOSING | Flags::SUBSCRIBED | Flags::MONITOR;
+        let listens = Flags::REPLICA | Flags::SUBSCRIBED | Flags::MONITOR;
+        let quiet = listens | Flags::CLOSING | Flags::FORWARDS;
         let must_read = self.need().is_some() && self.limited_output_len() > 0;
         let waits = (self.blocked.is_some() || self.place.is_unread) && !must_read;
         if self.flags.intersects(quiet) || waits {
@@ -429,12 +476,17 @@ impl Session {
             | Flags::RESERVE
             | Flags::INPUT_ENDED
             | Flags::DETACHED
+            | Flags::ONE_SERVER
+            | Flags::GUEST
+            | Flags::STATE_CHANGED
+            | Flags::LEAVING
             | Flags::IMPORT_SOURCE;
         // After `CLIENT REPLY SKIP`, the reply to `RESET` itself must still be skipped.
         self.flags &= kept | Flags::REPLY_SKIP;
         self.version = Version::Resp2;
         self.db = 0;
         self.info.name.clear();
+        self.info.password = None;
     }
 
     /// Returns whether the client has an unfinished command that must run before any further input.

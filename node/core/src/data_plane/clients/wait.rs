@@ -87,7 +87,28 @@ impl Wait {
         writer.integer(i64::try_from(count.replicas).unwrap_or(i64::MAX));
     }
 
+    /// Writes the request with which another node continues the wait.
+    pub(super) fn write_request(&self, now: Instant, out: &mut Vec<u8>) {
+        let timeout = self.deadline.map_or(0, |at| millis_until(at, now));
+        let request = match self.kind {
+            AckKind::Applied => format!("WAIT {} {timeout}\r\n", self.replicas),
+            AckKind::Synced { local } => {
+                format!(
+                    "WAITAOF {} {} {timeout}\r\n",
+                    u8::from(local),
+                    self.replicas
+                )
+            }
+        };
+        out.extend_from_slice(request.as_bytes());
+    }
+
     pub(crate) const fn needs_local_aof(&self) -> bool {
         matches!(self.kind, AckKind::Synced { local: true })
     }
+}
+
+/// Returns a timeout that ends no earlier than `deadline`. It is never 0, which means no timeout.
+pub(super) fn millis_until(deadline: Instant, now: Instant) -> u64 {
+    u64::try_from(deadline.since(now).as_millis() + 1).unwrap_or(u64::MAX)
 }

@@ -48,7 +48,7 @@ pub(crate) fn list(cx: ListContext<'_>, call: &Call<'_>) -> Outcome {
     }
     let mut text = String::new();
     let sessions = primary.iter().chain(cx.clients.iter());
-    for session in sessions.filter(|it| access.may_manage(it)) {
+    for session in sessions.filter(|it| access.may_manage(it) && it.flags.is_visible_to(caller)) {
         let is_caller = session.id == call.client;
         let running = if is_caller { encoded_len(call.args) } else { 0 };
         let info = describe(session, call.now.instant, running);

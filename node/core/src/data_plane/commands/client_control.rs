@@ -26,6 +26,7 @@ pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         .clients
         .iter()
         .filter(|session| access.may_manage(session) && !session.is_closing())
+        .filter(|session| session.flags.is_visible_to(caller))
         .filter(|session| filter.includes(&describe(session, now, 0), session.id == call.client))
         .map(|session| session.id)
         .collect();

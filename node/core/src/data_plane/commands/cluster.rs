@@ -17,13 +17,16 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::base::{
     Call, ClientId, Flow, NO_CLUSTER, NOT_AN_INTEGER, Outcome, Reply, Settings,
 };
+use crate::data_plane::clients::Session;
 use crate::data_plane::clients::management::NOT_MANAGED;
 use crate::data_plane::clients::{Blocked, Clients, Flags};
 use crate::data_plane::dataset::dialect::REFUSAL;
+use crate::data_plane::relay::Exit;
 use crate::data_plane::replication::sync::NOT_PROMOTED;
 use crate::data_plane::resharding::slot_changes::{SlotReplicator, keys_in_named_slot};
 use crate::data_plane::sentinel::standalone::check_slot_move;
 use crate::data_plane::services::conversion;
+use crate::data_plane::workflows::one_server;
 use crate::messages::{ToControl, VoterRequest};
 
 /// The parts of the data plane for commands that read the keys of a slot, or that set a
@@ -315,8 +318,16 @@ pub(crate) fn asking(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
 }
 
 /// `READONLY`: lets a replica serve this client's reads. As in Valkey, no cluster is needed.
-pub(crate) fn readonly(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
-    cx.clients.set_flag(call.client, Flags::READONLY, true);
+pub(crate) fn readonly(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    let session = plane.clients.get(call.client);
+    if session.is_some_and(|it| it.flags.contains(Flags::ONE_SERVER)) {
+        // Only the proxy reads from replicas. Any other client keeps reading from the primary.
+        if !session.is_some_and(Session::suits_proxy) || plane.executor.scripts.is_running() {
+            return Ok(Reply::Ok);
+        }
+        one_server::ask_to_leave(plane, call.client, Exit::ToProxy);
+    }
+    plane.clients.set_flag(call.client, Flags::READONLY, true);
     Ok(Reply::Ok)
 }
 

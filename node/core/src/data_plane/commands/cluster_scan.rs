@@ -12,6 +12,7 @@ use super::cluster::SlotContext;
 use crate::data_plane::base::{
     Call, Flow, INVALID_SLOT, NO_CLUSTER, NOT_AN_INTEGER, Outcome, ReplyWriterExt, SYNTAX, is_word,
 };
+use crate::data_plane::clients::Flags;
 use crate::data_plane::services::conversion;
 
 /// The number of keys to examine per call if the `COUNT` option is absent.
@@ -75,7 +76,8 @@ const UNSHARDED: u16 = 2;
 
 /// `CLUSTERSCAN cursor [MATCH pattern] [COUNT count] [TYPE type] [SLOT slot]`.
 pub(crate) fn clusterscan(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
-    if !cx.settings.cluster_enabled {
+    if !cx.settings.cluster_enabled || cx.clients.flags_of(call.client).contains(Flags::ONE_SERVER)
+    {
         return Err(NO_CLUSTER.into());
     }
     let options = Options::parse(call)?;

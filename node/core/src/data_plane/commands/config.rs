@@ -4,6 +4,7 @@ use shoal_acl::PasswordHash;
 use shoal_config::options::Id;
 use shoal_config::{Allowed, Config, SetContext, SetError, Update, options};
 use shoal_keyspace::command::find_by_full_name;
+use shoal_resp::Args;
 use shoal_settings::managed_options::{
     UNEXPANDED, check_options, hide_secrets, unexpanded_secrets,
 };
@@ -32,7 +33,7 @@ pub(crate) fn get(cx: ConfigContext<'_>, call: &Call<'_>) -> Flow {
     let patterns: Vec<&[u8]> = call.args.slice(2..).iter().collect();
     let mut found = cx.config.get(&patterns);
     let caller = cx.clients.flags_of(call.client);
-    if caller.intersects(Flags::STANDALONE | Flags::PROXIED)
+    if caller.intersects(Flags::STANDALONE | Flags::SEES_ONE_SERVER)
         && let Some((_, value)) = found
             .iter_mut()
             .find(|(name, _)| name == b"cluster-enabled")
@@ -82,10 +83,18 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let args: Vec<&[u8]> = call.args.slice(2..).iter().collect();
     let (pairs, []) = args.as_chunks() else {
         return match plane.env.settings.cluster_enabled && call.arg_is(2, "CLUSTER") {
-            true => set_in_cluster(plane, call),
+            true => set_in_cluster(plane, call, call.args.slice(1..)),
             false => Err(SetError::Syntax.to_string()),
         };
     };
+    if plane
+        .clients
+        .flags_of(call.client)
+        .contains(Flags::ONE_SERVER)
+    {
+        // The next primary must have the same value.
+        return set_in_cluster(plane, call, call.args);
+    }
     let pairs: Vec<_> = pairs.iter().map(|&[name, value]| (name, value)).collect();
     let is_cluster_wide = |name| {
         super::cluster::VOTED_OPTIONS
@@ -144,12 +153,11 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
 }
 
 /// Executes `CLUSTER CONFIG-SET` under the name and the permission of `CONFIG SET`.
-fn set_in_cluster(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+fn set_in_cluster<'a>(plane: &mut DataPlane, call: &Call<'a>, args: Args<'a>) -> Outcome {
     if plane.clients.flags_of(call.client).contains(Flags::MULTI) {
         return Err("ERR Command not allowed inside a transaction".into());
     }
     let spec = find_by_full_name(b"cluster|config-set").ok_or(SYNTAX)?;
-    let args = call.args.slice(1..);
     super::cluster::config_set(
         plane,
         &Call {

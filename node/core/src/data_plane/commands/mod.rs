@@ -22,6 +22,7 @@ pub(crate) mod memory;
 pub(crate) mod migrate;
 mod mode;
 pub(crate) mod module;
+mod one_server;
 mod persistence;
 mod proxy;
 pub(crate) mod pubsub;
@@ -62,14 +63,18 @@ pub(crate) const DISPATCH: Handlers = Handlers {
 /// Runs the handler of a command that the keyspace crate does not execute, such as `CLIENT` or
 /// `INFO`. The caller has already checked whether the client may run it.
 fn run(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let number = number_of(call.spec);
+    let (number, caller) = (number_of(call.spec), plane.clients.flags_of(call.client));
+    if caller.contains(Flags::ONE_SERVER)
+        && let Some(flow) = one_server::intercept(plane, call, caller)
+    {
+        return flow;
+    }
     if Attributes::of(number).contains(Attributes::CLUSTER_ONLY) {
         if !plane.env.settings.cluster_enabled {
             return plane.clients.error(call.client, NO_CLUSTER);
         }
         // The source of a slot migration is a cluster node, although it sends no `CLIENT CAPA`. So
         // is a client that has yet to log in as one.
-        let caller = plane.clients.flags_of(call.client);
         let is_node = || Message::is_syncslots(call.args) || is_node_login(call.spec, call.args);
         if caller.contains(Flags::STANDALONE) && !is_node() {
             return plane.clients.error(call.client, CLUSTER_HIDDEN);

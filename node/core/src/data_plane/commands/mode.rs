@@ -16,7 +16,9 @@ impl Mode {
     pub(crate) const fn of(caller: Flags, settings: &Settings) -> Self {
         if caller.contains(Flags::SENTINEL) {
             Self::Sentinel
-        } else if settings.cluster_enabled && !caller.contains(Flags::STANDALONE) {
+        } else if settings.cluster_enabled
+            && !caller.intersects(Flags::STANDALONE.union(Flags::ONE_SERVER))
+        {
             Self::Cluster
         } else {
             Self::Standalone

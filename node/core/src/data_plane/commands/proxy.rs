@@ -1,17 +1,19 @@
 //! `CLIENT PROXY`, with which a proxy declares its links and asks about the state of this node.
 
-use shoal_slots::{ClusterState, ClusterView, Slot};
+use shoal_slots::NodeId;
 
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, ClientId, NOT_AN_INTEGER, Outcome, Reply, SYNTAX, SlowPath};
 use crate::data_plane::clients::Flags;
 use crate::data_plane::dataset::evict::OUT_OF_MEMORY;
+use crate::data_plane::relay::scope::is_cut_off;
 use crate::data_plane::services::unblock;
+use crate::data_plane::workflows::one_server;
 
 const CANNOT_CONFIRM: &str = "CLUSTERDOWN This node cannot confirm its slots";
 
-/// `CLIENT PROXY PRIVATE|SHARED|PROBE|PAUSED|SLOTS|ID|UNBLOCK client-id`. Only the first two work
-/// without a login.
+/// `CLIENT PROXY PRIVATE|SHARED|PROBE|PAUSED|SLOTS|ID|UNBLOCK client-id|RELAY version node-id`. Only
+/// the first two work without a login.
 pub(crate) fn command(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let caller = plane.clients.flags_of(call.client);
     let is_logged_in = !caller.contains(Flags::UNAUTHENTICATED);
@@ -23,6 +25,9 @@ pub(crate) fn command(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         // Unlike `CLIENT ID`, this needs no permission.
         3 if asks("ID") => super::client::id(&mut plane.clients, call),
         4 if asks("UNBLOCK") => end_wait(plane, call),
+        5 if asks("RELAY") && caller & (Flags::NODE | Flags::MULTI) == Flags::NODE => {
+            accept_relay(plane, call)
+        }
         3 => {
             let is_shared = call.arg_choice(2, &[("PRIVATE", false), ("SHARED", true)]);
             let clients = &mut plane.clients;
@@ -45,7 +50,7 @@ fn probe(plane: &DataPlane) -> Reply {
 
 /// Returns the number of slots that this node serves as a primary. The reply is as current as that
 /// of a read: with synchronous replication, it needs a lease or a commit.
-fn confirm_slots(plane: &mut DataPlane, client: ClientId) -> Outcome {
+pub(super) fn confirm_slots(plane: &mut DataPlane, client: ClientId) -> Outcome {
     let view = &plane.env.view;
     if plane.is_replica() {
         return Ok(Reply::count(0));
@@ -70,12 +75,21 @@ fn confirm_slots(plane: &mut DataPlane, client: ClientId) -> Outcome {
     Ok(Reply::count(slots))
 }
 
-/// Returns whether the cluster is down for another reason than failed or unassigned slots. Flagging
-/// a node takes a majority, so an isolated node only ever suspects the others.
-fn is_cut_off(view: &ClusterView) -> bool {
-    let is_served = |slot| view.owner(slot).is_some_and(|owner| !owner.failing);
-    view.state() == ClusterState::Fail
-        && (view.nodes().iter().any(|node| node.suspected) || Slot::all().all(is_served))
+/// Makes a node's connection the link over which it relays its clients. After `ERR`, that node leaves
+/// them to its proxy.
+fn accept_relay(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    let entry = NodeId::parse(call.arg(4).unwrap_or_default()).or(Err(SYNTAX))?;
+    if call.arg_i64(3) != Some(shoal_relay::VERSION.into()) {
+        return Err("ERR This node has another version of the relay protocol".into());
+    }
+    if !plane.relays.scope.is_one_server {
+        return Err("ERR This cluster is not one server".into());
+    }
+    if !plane.relays.is_serving {
+        return Err("TRYAGAIN This node does not serve the clients of proxy-port".into());
+    }
+    one_server::accept_link(plane, call.client, entry);
+    Ok(Reply::Ok)
 }
 
 /// Ends a blocking command as if it had timed out, and returns whether there was one.

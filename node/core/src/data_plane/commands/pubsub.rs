@@ -6,8 +6,8 @@ use shoal_keyspace::glob_matches;
 use super::registrations::{TOO_MANY_NAMES, lacks_room};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, ClientId, Flow, Outbox, Outcome, Reply, ReplyWriterExt};
-use crate::data_plane::clients::Clients;
 use crate::data_plane::clients::pubsub::{PubSub, Topic, write_confirmation};
+use crate::data_plane::clients::{Clients, Flags};
 use crate::data_plane::sentinel::standalone;
 use crate::data_plane::services::Publisher;
 use crate::messages::ToControl;
@@ -19,7 +19,10 @@ pub(crate) fn publish(mut cx: Publisher<'_>, call: &Call<'_>, topic: Topic) -> O
     let receivers = cx.deliver(topic, channel, message);
     let shard = topic == Topic::Shard;
     let caller = cx.clients.flags_of(call.client);
+    // In the stream, a message precedes any handover. On the bus, it could arrive a second time.
+    let stays_in_shard = caller.contains(Flags::ONE_SERVER) && cx.scope.has_no_spares;
     if cx.env.settings.cluster_enabled
+        && !stays_in_shard
         && !standalone::replicates_messages(caller, cx.sentinel.as_deref(), &cx.env.view)
     {
         // The cluster bus delivers the message to the replicas too, so it need not be added to the

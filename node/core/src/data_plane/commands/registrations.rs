@@ -53,7 +53,9 @@ pub(super) mod transactions {
 pub(super) mod tracking {
     use super::{Call, DataPlane, TOO_MANY_NAMES, lacks_room};
     use crate::data_plane::base::Outcome;
+    use crate::data_plane::clients::Flags;
     use crate::data_plane::clients::tracking::commands;
+    use crate::data_plane::stats::sharding::Use;
     pub(crate) use commands::{caching, getredir, trackinginfo};
 
     pub(crate) fn tracking(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
@@ -61,6 +63,13 @@ pub(super) mod tracking {
         if prefixes > 0 && lacks_room(plane, call, prefixes) {
             return Err(TOO_MANY_NAMES.into());
         }
-        commands::tracking(plane.into(), call)
+        let reply = commands::tracking(plane.into(), call)?;
+        let session = plane.clients.get(call.client);
+        let session = session.filter(|it| it.flags.contains(Flags::ONE_SERVER));
+        if let Some(db) = session.filter(|it| !it.tracks_like_proxy()).map(|it| it.db) {
+            let kind = (db, Use::ServerCommand);
+            (plane.telemetry.sharding).count(call.now.instant, kind, call.spec.name, &[]);
+        }
+        Ok(reply)
     }
 }

@@ -33,7 +33,7 @@ pub(crate) struct Admission<'a> {
     pub(crate) timing: &'a mut Timing,
     pub(crate) outbox: &'a mut Outbox,
     pub(crate) settings: &'a Settings,
-    pub(crate) pause: &'a Pause,
+    pub(crate) pause: &'a mut Pause,
 }
 
 impl Admission<'_> {
@@ -83,6 +83,9 @@ impl Admission<'_> {
         spec: &'static CommandSpec,
         text: &str,
     ) -> Flow {
+        if self.hides(client, text) {
+            return Flow::Hold;
+        }
         self.note_rejection(client, spec, text);
         if Transaction::is_exec(spec) {
             return self.abort_exec(client, text);
@@ -99,6 +102,9 @@ impl Admission<'_> {
         spec: &'static CommandSpec,
         text: &str,
     ) -> Flow {
+        if self.hides(client, text) {
+            return Flow::Hold;
+        }
         self.note_rejection(client, spec, text);
         if Transaction::is_exec(spec) {
             self.clients.end_transaction(client);
@@ -130,6 +136,16 @@ impl Admission<'_> {
         }
         self.clients.wait_for_room(client, Need::Headroom);
         Flow::Hold
+    }
+
+    /// Returns whether a client of `proxy-port` waits instead of getting the error `text`, which one
+    /// server would never send.
+    fn hides(&mut self, client: ClientId, text: &str) -> bool {
+        let code = text.split(' ').next().unwrap_or_default();
+        self.clients.flags_of(client).contains(Flags::ONE_SERVER)
+            && TEMPORARY.contains(&code)
+            && code != "BUSY"
+            && self.pause.outage.hides_error(self.outbox.now.instant)
     }
 
     /// Counts a rejection. Under `CLIENT ORDERED ON`, a temporary one stops the connection.

@@ -166,6 +166,14 @@ pub(super) fn check_and_run(
     request: Request<'_>,
 ) -> Flow {
     let args = request.args;
+    let own = plane.clients.flags_of(client);
+    let is_one_server = own.contains(Flags::ONE_SERVER);
+    if is_one_server && (own.contains(Flags::LEAVING) || plane.pause.for_gathering()) {
+        return Flow::Hold;
+    }
+    if !plane.gate.is_closed() {
+        plane.keyspace.set_checks_scans(is_one_server);
+    }
     let from_node = command_of_node(plane, client, args);
     if from_node.is_none() && plane.clients.provisional_error(client).is_some() {
         return plane.clients.reject_provisional(client);
@@ -335,6 +343,8 @@ pub(super) fn check_and_run(
     let paused = plane.slow_path.contains(SlowPath::PAUSED)
         && !is_replica
         && (from_node.is_none() || flags.intersects(MAY_WRITE))
+        // A client that is being handed over may be waiting for this write.
+        && !(caller.contains(Flags::MANAGER) && plane.pause.is_only_for_gathering())
         && !attributes(spec).contains(Attributes::ALLOW_PAUSED)
         && plane.pause.holds(flags.intersects(MAY_WRITE));
     if paused && !may_overtake(plane, client, spec, flags, args)
@@ -368,6 +378,9 @@ pub(super) fn check_and_run(
     }
     if slot.is_some() && only_key(spec).is_none() && attempt.again.is_none() {
         sharding::note_command(plane, caller, plane.clients.db_of(client), spec, args);
+    }
+    if is_one_server && slot.is_none() {
+        sharding::note_target(plane, client, spec, args);
     }
     let counted = plane.telemetry.slot_stats.is_on().then(|| {
         let unsent = plane.clients.get(client).map_or(0, Session::unsent);

@@ -73,6 +73,9 @@ fn request<'a>(parser: &'a RequestParser, input: &'a [u8], consumed: usize) -> R
 
 /// Appends `bytes` to a client's input, and executes the complete requests.
 pub(crate) fn process_input(plane: &mut DataPlane, client: ClientId, bytes: &[u8]) {
+    if plane.clients.flags_of(client).intersects(Flags::FORWARDS) {
+        return forward_input(plane, client, bytes);
+    }
     let now = plane.outbox.now;
     plane.telemetry.stats.net_input += bytes.len() as u64;
     plane.telemetry.stats.reads += 1;
@@ -119,6 +122,23 @@ pub(crate) fn process_input(plane: &mut DataPlane, client: ClientId, bytes: &[u8
     // without I/O threads.
     if plane.executor.inline != Inline::Stopped {
         plane.clients.evict(&mut plane.outbox);
+    }
+}
+
+/// Takes the input of a relayed client, or the frames of a link.
+#[inline(never)]
+fn forward_input(plane: &mut DataPlane, client: ClientId, bytes: &[u8]) {
+    let Some(session) = plane.clients.get_mut(client).filter(|it| !it.is_closing()) else {
+        return;
+    };
+    session.last_active = plane.outbox.now.instant;
+    session.traffic.input += bytes.len() as u64;
+    if session.flags.contains(Flags::RELAY_LINK) {
+        return plane.relays.host.handle_input(client, bytes);
+    }
+    plane.relays.entry.handle_input(client.to_u64(), bytes);
+    if plane.relays.is_full(client) {
+        plane.clients.hold_input(client, true, &mut plane.outbox);
     }
 }
 

@@ -9,7 +9,7 @@ use crate::data_plane::base::{ClientId, is_word};
 use crate::data_plane::clients::Flags;
 use crate::data_plane::clients::transactions::Transaction;
 use crate::data_plane::replication::sync::RUNS_SCRIPT;
-use crate::data_plane::services::is_shard_pubsub;
+use crate::data_plane::services::{Placed, is_shard_pubsub};
 use crate::data_plane::stats::sharding::Use;
 
 /// The clients that are no applications, and that group keys by the current layout.
@@ -39,7 +39,7 @@ fn check_command(
 ) {
     if caller.intersects(UNCOUNTED)
         || attributes(spec).intersects(RUNS_SCRIPT)
-        || (caller.contains(Flags::PROXIED) && is_split_by_proxy(spec))
+        || (caller.intersects(Flags::SEES_ONE_SERVER) && is_split_by_proxy(spec))
     {
         return;
     }
@@ -49,10 +49,27 @@ fn check_command(
     }
 }
 
+/// Counts a `MOVE` or `COPY` to another database, which only one server can execute.
+pub(super) fn note_target(
+    plane: &mut DataPlane,
+    client: ClientId,
+    spec: &'static CommandSpec,
+    args: Args<'_>,
+) {
+    let db = plane.clients.db_of(client);
+    if (Placed { db, spec, args }.target()).is_some_and(|(target, _)| target != db) {
+        let (stats, now) = (&mut plane.telemetry.sharding, plane.outbox.now.instant);
+        stats.count(now, (db, Use::Command), spec.name, args.get(1).as_slice());
+    }
+}
+
 /// Counts a transaction that is about to run, if sharding its database would break it.
 pub(super) fn note_transaction(plane: &mut DataPlane, client: ClientId, transaction: &Transaction) {
     if !plane.env.view.uses_databases() || plane.clients.flags_of(client).intersects(UNCOUNTED) {
         return;
+    }
+    if plane.clients.flags_of(client).contains(Flags::ONE_SERVER) {
+        note_refusal_by_proxy(plane, client, transaction);
     }
     let covers = |spec| attributes(spec).contains(Attributes::COVERS_DATABASE);
     let commands = (transaction.commands_with_db())
@@ -76,6 +93,22 @@ pub(super) fn note_transaction(plane: &mut DataPlane, client: ClientId, transact
         if let Some(keys) = foreign_pattern(command.spec, command.args()) {
             return count(command.spec.name, &keys);
         }
+    }
+}
+
+/// Counts a transaction with a command that a proxy would not queue.
+fn note_refusal_by_proxy(plane: &mut DataPlane, client: ClientId, transaction: &Transaction) {
+    let db = plane.clients.db_of(client);
+    let mut specs = transaction.commands().map(|it| it.spec);
+    let refused = specs.find(|spec| attributes(spec).contains(Attributes::NO_PROXY_MULTI));
+    let selects = transaction.selected.is_some_and(|last| last != db)
+        || transaction.commands_with_db().any(|it| it.0 != db);
+    if let Some(name) = refused
+        .map(|spec| spec.name)
+        .or(selects.then_some("select"))
+    {
+        let (stats, now) = (&mut plane.telemetry.sharding, plane.outbox.now.instant);
+        stats.count(now, (db, Use::ServerCommand), name, &[]);
     }
 }
 

@@ -7,6 +7,7 @@
 
 use core::time::Duration;
 
+use shoal_relay::Ending;
 use shoal_slots::Instant;
 
 use crate::data_plane::DataPlane;
@@ -71,12 +72,17 @@ pub(crate) fn resume_all(plane: &mut DataPlane) {
     }
 }
 
-/// Schedules a client's next turn at once, if it has yielded.
-pub(crate) fn resume_now(plane: &mut DataPlane, client: ClientId) {
+/// Handles the end of a client's input, and schedules its next turn at once. Returns whether its
+/// session stays until its requests have run.
+pub(crate) fn end_input(plane: &mut DataPlane, client: ClientId) -> bool {
     if plane.clients.flags_of(client).contains(Flags::YIELDED) {
         plane.executor.turns.yielded.retain(|it| *it != client);
         resume(plane, client);
     }
+    plane.relays.entry.end(client.to_u64(), Ending::HalfClosed);
+    let max = plane.env.settings.clients_max;
+    !plane.relays.moving.contains(&client)
+        && (plane.clients).end_input(client, &plane.pause, max, &mut plane.outbox)
 }
 
 fn resume(plane: &mut DataPlane, client: ClientId) {

@@ -1,4 +1,4 @@
-//! Logs a migration's connection in as `shoal-node`, before the migration uses it.
+//! Logs a connection to another node in as `shoal-node`, before a migration or a relay uses it.
 
 use bytes::Bytes;
 use shoal_acl::{HandshakeStep, NodeHandshake};
@@ -17,7 +17,7 @@ pub(crate) struct LinkLogin {
     /// The bytes of the login that the driver has yet to report as written.
     unwritten: usize,
     /// Whether the login has succeeded, once it has ended.
-    pub(super) succeeded: Option<bool>,
+    pub(crate) succeeded: Option<bool>,
 }
 
 impl LinkLogin {
@@ -30,12 +30,12 @@ impl LinkLogin {
     }
 
     /// Returns the host to connect to instead of the requested one.
-    pub(super) fn host(&self) -> Option<String> {
+    pub(crate) fn host(&self) -> Option<String> {
         self.member.as_ref().map(|member| member.ip.to_string())
     }
 
     /// Handles an event of `link`, and returns the event for the migration, if there is one.
-    pub(super) fn filter<'a>(
+    pub(crate) fn filter<'a>(
         &mut self,
         link: DataLinkId,
         input: LinkInput<'a>,

@@ -72,8 +72,13 @@ pub(crate) fn should_hold_input(plane: &DataPlane, client: ClientId) -> bool {
     let session = plane.clients.get(client);
     let session = session.filter(|it| !it.flags.intersects(exempt));
     session.is_some_and(|session| {
+        if session.flags.contains(Flags::RELAYING) {
+            return plane.relays.is_full(client);
+        }
         let is_slowed = match session.blocked {
-            Some(Blocked::Paused) => plane.pause.slows_writes(),
+            Some(Blocked::Paused) => {
+                plane.pause.slows_writes() || session.flags.contains(Flags::ONE_SERVER)
+            }
             Some(_) => false,
             // If the node cannot free memory, input passes between the waits. The request may be
             // the one that ends the pressure.

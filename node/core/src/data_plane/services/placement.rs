@@ -41,7 +41,7 @@ impl<'a> Placed<'a> {
     }
 
     /// Returns the database and the key to which `MOVE` or `COPY` writes, if it names a database.
-    fn target(self) -> Option<(usize, &'a [u8])> {
+    pub(crate) fn target(self) -> Option<(usize, &'a [u8])> {
         let (attributes, args) = (attributes(self.spec), self.args);
         let (db, key) = if attributes.contains(Attributes::TARGET_DATABASE_ARG) {
             (2, 1)
@@ -70,7 +70,7 @@ impl<'a> Placed<'a> {
             return Err(CLOSED.into());
         }
         // During a key-by-key migration, neither node has all keys.
-        let lists_keys = caller.contains(Flags::PROXIED)
+        let lists_keys = caller.intersects(Flags::SEES_ONE_SERVER)
             && attributes(self.spec).contains(Attributes::LISTS_KEYS);
         let listed = view
             .databases()
@@ -87,13 +87,14 @@ impl<'a> Placed<'a> {
     /// whole database. Other clients ask every primary, and expect that node's keys.
     fn whole_slot(self, view: &ClusterView, caller: Flags) -> Option<Slot> {
         let slot = view.databases().unsharded.slot_of(self.db)?;
-        (caller.contains(Flags::PROXIED) && self.covers_database()).then_some(slot)
+        (caller.intersects(Flags::SEES_ONE_SERVER) && self.covers_database()).then_some(slot)
     }
 
     /// Redirects a proxy's `PUBLISH` to the node on which proxies subscribe, because the cluster bus
     /// can lose a message.
     pub(super) fn route_message(self, view: &ClusterView, caller: Flags) -> Route<'_> {
-        let is_routed = caller & (Flags::PROXIED | Flags::MULTI) == Flags::PROXIED
+        let is_routed = caller.intersects(Flags::SEES_ONE_SERVER)
+            && !caller.contains(Flags::MULTI)
             && attributes(self.spec).contains(Attributes::PUBLISHES);
         let home = (view.databases().unsharded.slot_of(self.db)).or(Slot::new(0));
         let home = home.filter(|slot| is_routed && !view.is_mine(*slot));
@@ -114,7 +115,7 @@ impl<'a> Placed<'a> {
     /// Returns whether a script of a proxy's client would take this shard's keys for all keys.
     pub(crate) fn sees_one_shard(self, view: &ClusterView, caller: Flags) -> bool {
         self.covers_all_shards(view)
-            && caller.contains(Flags::PROXIED)
+            && caller.intersects(Flags::SEES_ONE_SERVER)
             && !view.my_slots().is_full()
     }
 }

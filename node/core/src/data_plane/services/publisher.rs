@@ -5,6 +5,7 @@ use shoal_slots::Slot;
 use crate::data_plane::base::{Env, Outbox};
 use crate::data_plane::clients::pubsub::{PubSub, Topic};
 use crate::data_plane::clients::{Clients, Flags};
+use crate::data_plane::relay::scope::Scope;
 use crate::data_plane::replication::Replication;
 use crate::data_plane::sentinel::Sentinel;
 use crate::data_plane::stats::slot_stats::SlotStats;
@@ -17,6 +18,7 @@ pub(crate) struct Publisher<'a> {
     pub(crate) slot_stats: &'a mut SlotStats,
     pub(crate) replication: &'a mut Replication,
     pub(crate) env: &'a Env,
+    pub(crate) scope: &'a Scope,
     pub(crate) sentinel: &'a Option<Box<Sentinel>>,
 }
 

@@ -75,7 +75,7 @@ impl<'a> Router<'a> {
             if caller.contains(Flags::STANDALONE) {
                 standalone::check_keyless(spec, self.sentinel.as_deref(), view)?;
             }
-            if !caller.contains(Flags::PROXIED) {
+            if !caller.intersects(Flags::SEES_ONE_SERVER) {
                 return Ok(None);
             }
             if let Some(text) = self.route_error(session, &command.route_message(view, caller)) {
@@ -115,11 +115,23 @@ impl<'a> Router<'a> {
         if self.view.serves_unconditionally(first) && slots.all(|slot| slot == first) {
             return Ok(Some(first));
         }
+        if self.serves_as_one_server(session.flags, keys.clone()) {
+            return Ok(None);
+        }
         let decision = decide();
         match self.route_error(session, &decision) {
             Some(text) => Err(text),
             None => Ok(self.slot_of_all(keys)),
         }
+    }
+
+    /// Returns whether a client of `proxy-port` may use `keys` together, whatever their slots.
+    pub(crate) fn serves_as_one_server<'k>(
+        self,
+        caller: Flags,
+        mut keys: impl Iterator<Item = (Slot, &'k [u8])>,
+    ) -> bool {
+        caller.contains(Flags::ONE_SERVER) && keys.all(|it| self.view.serves_unconditionally(it.0))
     }
 
     pub(crate) fn route_in<'k>(
@@ -288,6 +300,9 @@ impl<'a> Router<'a> {
             return Some(text);
         }
         let keys = command.keys(self.view, session.flags);
+        if self.serves_as_one_server(session.flags, keys.clone()) {
+            return None;
+        }
         let decision = self.route_in(session.db, spec, &routed, keys);
         self.route_error(session, &decision)
     }

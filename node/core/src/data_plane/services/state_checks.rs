@@ -68,7 +68,7 @@ impl StateChecks<'_> {
             || self.slow_path.contains(SlowPath::ASYNC_LOADING)
                 && flags.contains(CommandFlags::NO_ASYNC_LOADING);
         // No redirection stops a script without keys, and a proxy cannot repeat one that has started.
-        let needs_primary = caller.contains(Flags::PROXIED)
+        let needs_primary = caller.intersects(Flags::SEES_ONE_SERVER)
             && flags.contains(CommandFlags::MAY_REPLICATE)
             && !spec
                 .flags

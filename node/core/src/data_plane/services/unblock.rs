@@ -29,7 +29,8 @@ pub(crate) fn time_out(plane: &mut DataPlane, client: ClientId) {
         && plane.clients.waits_for_commit(client)
         && (plane.replication.sync.as_ref()).is_some_and(|sync| sync.is_leading());
     let later = plane.outbox.now.instant + TIMEOUT_RETRY;
-    if !(cannot_commit && plane.clients.postpone_timeout(client, later)) {
+    let is_leaving = plane.clients.flags_of(client).contains(Flags::LEAVING);
+    if !((cannot_commit || is_leaving) && plane.clients.postpone_timeout(client, later)) {
         end_wait(plane, client, None);
     }
 }
@@ -81,7 +82,9 @@ pub(crate) fn unblock_all(plane: &mut DataPlane, redirect: &str) {
         let Some(session) = plane.clients.get(client) else {
             continue;
         };
-        if !session.blocked.as_ref().is_some_and(waits) {
+        // A client of `proxy-port` goes on waiting on the next primary.
+        if !session.blocked.as_ref().is_some_and(waits) || session.flags.contains(Flags::ONE_SERVER)
+        {
             continue;
         }
         // Leave a `READONLY` client blocked in a read-only command, because this node can still
@@ -107,6 +110,7 @@ pub(crate) fn unblock_all(plane: &mut DataPlane, redirect: &str) {
 pub(crate) fn redirect_blocked(plane: &mut DataPlane) {
     for client in plane.registry.blocked_clients.clients() {
         let session = plane.clients.get(client);
+        let session = session.filter(|it| !it.flags.contains(Flags::ONE_SERVER));
         let waiter = session.and_then(|session| session.waiter.as_ref());
         let (Some(session), Some(waiter)) = (session, waiter) else {
             continue;

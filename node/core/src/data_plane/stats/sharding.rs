@@ -24,6 +24,8 @@ pub(crate) enum Use {
     ColocatedScript,
     /// A script that uses a database whose shard is independent of its own.
     CrossDatabaseScript,
+    /// A request on `proxy-port` that the proxy of a sharded cluster refuses.
+    ServerCommand,
 }
 
 impl Use {
@@ -34,6 +36,7 @@ impl Use {
             Self::Script => "scripts",
             Self::ColocatedScript => "colocated_scripts",
             Self::CrossDatabaseScript => "cross_database_scripts",
+            Self::ServerCommand => "server_commands",
         }
     }
 }

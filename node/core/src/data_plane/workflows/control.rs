@@ -7,7 +7,7 @@ use super::load::slots_with_keys;
 use super::migrations::{advance_slot_migrations, drop_slots};
 use super::role::mark_diverged;
 use super::sync::handle_sync_view;
-use super::{become_primary, close_primary_link, follow, pause_changed, poll_shutdown};
+use super::{become_primary, close_primary_link, follow, one_server, pause_changed, poll_shutdown};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::DataEvent;
 use crate::data_plane::clients::Notifier;
@@ -20,10 +20,14 @@ use crate::data_plane::services::{
     Propagator, Publisher, guard, reconcile_clients, resync, scheduler, unblock, update_slow_path,
 };
 use crate::management::ToManager;
-use crate::messages::{ToControl, ToData};
+use crate::messages::{ToControl, ToData, Topology};
 
 pub(super) fn apply_control(plane: &mut DataPlane, message: ToData) {
+    let changes_topology = Topology::of(&message).is_some();
     dispatch_control(plane, message);
+    if changes_topology {
+        one_server::update_scope(plane);
+    }
     poll_shutdown(plane);
 }
 

@@ -13,7 +13,9 @@ use super::options::share_budget;
 use super::pending_work::control_flow;
 use super::set_aside::poll_set_aside;
 use super::shutdown::shut_down_despite_script;
-use super::{advance_key_migrations, begin_shutdown, follow_up, pause_changed, poll_shutdown};
+use super::{
+    advance_key_migrations, begin_shutdown, follow_up, one_server, pause_changed, poll_shutdown,
+};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::Settings;
 use crate::data_plane::clients::blocking::next_ready_key;
@@ -164,9 +166,10 @@ timers! { |plane, now|
     },
     Always: plane.executor.turns.due(now) => turns::resume_all(plane),
     Always: plane.clients.room.due(now) => back_pressure::poll(plane),
-    // The next three timers have empty actions, because they only need to wake the data plane. Every
-    // call into the data plane ends by advancing synchronous replication, flushing the AOF and
-    // resuming the writes that waited for replicas (`pending_work.rs`).
+    // The next four timers have empty actions, because they only need to wake the data plane. Every
+    // call into the data plane ends by advancing synchronous replication, flushing the AOF,
+    // resuming the writes that waited for replicas, and relaying output (`pending_work.rs`).
+    Always: plane.relays.is_due.then_some(now) => {},
     Always: plane.replication.sync.as_ref().and_then(|sync| sync.due(&plane.pause)) => {},
     Always: plane.persistence.aof.deadline() => {},
     Always: plane.replication.flow.due(&plane.replication.primary, plane.outbox.now) => {},
@@ -266,6 +269,7 @@ fn cron(plane: &mut DataPlane) {
         share_budget(plane);
     }
     lag::advance(plane);
+    one_server::poll(plane);
     note_limits(plane);
     let migrations = &mut plane.resharding.key_migrations;
     migrations.close_idle_links(&mut plane.outbox);

@@ -5,7 +5,7 @@ use super::disk::apply_disk_result;
 use super::followup::apply_followup;
 use super::pending_work::propagate;
 use super::role::mark_diverged;
-use super::{apply_link_input, begin_shutdown, fire_timers, follow};
+use super::{apply_link_input, begin_shutdown, fire_timers, follow, one_server};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, LogLevel};
 use crate::data_plane::clients::key_of;
@@ -131,6 +131,7 @@ fn remove_client(plane: &mut DataPlane, client: ClientId) {
         return;
     };
     plane.registry.tracking.schedule_cleanup(client);
+    one_server::handle_removed(plane, client, session.flags);
     if let Some(management) = &mut plane.clients.management {
         management.handle_closed(client, &mut plane.outbox);
         let was_provisional = management.logins.handle_closed(client);

@@ -12,6 +12,7 @@ mod invariants;
 mod link;
 mod load;
 mod migrations;
+pub(crate) mod one_server;
 mod options;
 mod pending_work;
 mod replicas;

@@ -16,7 +16,7 @@ use super::invariants::check_invariants;
 use super::migrations::advance_slot_migrations;
 use super::replicas::serve_replicas;
 use super::sync::advance_sync;
-use super::{follow_up, pause_changed};
+use super::{follow_up, one_server, pause_changed};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::DataEvent;
 use crate::data_plane::execution::{run_pending, serve_ready};
@@ -41,6 +41,8 @@ enum Step {
     ReadyKeys,
     /// Executes the buffered input of clients that are no longer blocked.
     ResumedClients,
+    /// Executes the input that other nodes have relayed.
+    RelayInput,
     /// Advances atomic slot migrations, which includes sending them the writes of this call.
     SlotMigrations,
     /// Notifies the driver that replicas have new replication stream data to be sent.
@@ -59,6 +61,9 @@ enum Step {
     Sync,
     /// Writes the AOF buffer.
     Aof,
+    /// Sends the frames of relayed clients, and hands clients over. This step follows all that
+    /// release output.
+    RelayOutput,
     /// Passes deleted values to the lazy-free thread.
     LazyFree,
     /// Shrinks scratch buffers after a large command.
@@ -67,11 +72,12 @@ enum Step {
 
 impl Step {
     /// Steps that may execute commands. They must run before any later client input is executed.
-    const EXECUTE: [Self; 4] = [
+    const EXECUTE: [Self; 5] = [
         Self::Followups,
         Self::Gate,
         Self::ReadyKeys,
         Self::ResumedClients,
+        Self::RelayInput,
     ];
     /// Steps that propagate the effects of commands. No reply may be sent before them.
     const PROPAGATE: [Self; 8] = [
@@ -95,6 +101,8 @@ impl Step {
             Self::ReadyKeys => plane.keyspace.has_ready(),
             Self::ResumedClients => plane.clients.has_resumed(),
             Self::Gate => plane.gate.is_opening(),
+            Self::RelayInput => plane.relays.has_input(),
+            Self::RelayOutput => one_server::has_output(plane),
             Self::SlotMigrations => {
                 plane.resharding.slot_migrations.is_running()
                     && plane.replication.stream.has_grown()
@@ -133,6 +141,13 @@ impl Step {
                     open_gate(plane);
                 }
             }
+            Self::RelayInput => {
+                if self.is_pending(plane) {
+                    one_server::read_links(plane);
+                    serve_ready(plane);
+                }
+            }
+            Self::RelayOutput => one_server::write_links(plane),
             Self::SlotMigrations => advance_slot_migrations(plane),
             Self::Replicas => serve_replicas(plane),
             Self::FlowControl => control_flow(plane),
@@ -204,7 +219,7 @@ pub(crate) fn find_pending_work(plane: &DataPlane) -> PendingWork {
     let any = |steps: &[Step]| steps.iter().any(|step| step.is_pending(plane));
     if any(&Step::EXECUTE) {
         PendingWork::Execute
-    } else if any(&Step::PROPAGATE) {
+    } else if any(&Step::PROPAGATE) || Step::RelayOutput.is_pending(plane) {
         PendingWork::Propagate
     } else if any(&Step::CLEAN_UP) {
         PendingWork::CleanUp
@@ -286,7 +301,18 @@ fn finish_call(plane: &mut DataPlane) {
         run_steps!(plane, Step::PROPAGATE);
         // The propagation steps may have unblocked clients that were waiting for a replica or
         // an AOF fsync. If so, loop again to run their commands.
-        if !has_commands_to_resume(plane) {
+        if has_commands_to_resume(plane) {
+            continue;
+        }
+        if !(Step::RelayOutput.is_pending(plane) || plane.relays.is_waiting) {
+            break;
+        }
+        let had_unmarked_output = Step::Sync.is_pending(plane);
+        Step::RelayOutput.run(plane);
+        if !has_commands_to_resume(plane)
+            && !Step::RelayOutput.is_pending(plane)
+            && (had_unmarked_output || !Step::Sync.is_pending(plane))
+        {
             break;
         }
     }

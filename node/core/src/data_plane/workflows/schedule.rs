@@ -15,9 +15,6 @@ pub(crate) struct Schedule {
     pub(crate) thawed_at: Instant,
     /// The last result of `poll_timeout`. The driver calls `handle_timeout` by that time.
     pub(crate) polled_timeout: Cell<Option<Instant>>,
-    /// Whether `poll_timeout` may now return an earlier time. Set after output is written to a
-    /// replica, because a snapshot or paused writes may be waiting for that buffer space.
-    pub(crate) timeout_changed: bool,
     /// The stopwatch reading after the last timers, if clients' commands followed in the same call.
     pub(crate) timers_ended: Option<u64>,
     /// Set by `DEBUG PAUSE-CRON 1`.
@@ -31,7 +28,6 @@ impl Schedule {
             next_cron: now,
             thawed_at: now,
             polled_timeout: Cell::new(Some(now)),
-            timeout_changed: false,
             timers_ended: None,
             cron_paused: false,
         }

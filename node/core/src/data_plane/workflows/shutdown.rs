@@ -59,6 +59,7 @@ pub(crate) fn begin_shutdown(plane: &mut DataPlane, mut options: ShutdownOptions
         &mut plane.outbox,
     );
     plane.pause.by_shutdown();
+    super::one_server::update_role(plane);
     poll_shutdown(plane);
     if plane.persistence.shutdown.due().is_some() {
         plane.replication.primary.request_acks();

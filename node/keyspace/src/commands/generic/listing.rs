@@ -59,8 +59,10 @@ pub(crate) fn keys(ctx: &mut Ctx<'_>) {
 pub(crate) fn scan(ctx: &mut Ctx<'_>) -> Outcome {
     let cursor = Cursor::parse(ctx.arg(1))?.0;
     let options = ScanOptions::parse(ctx.args.slice(2..), Scanned::Keys, ctx.room())?;
+    let seed = (ctx.keyspace.checks_scans).then(|| ctx.keyspace.hasher().hash(b""));
     let tables = &mut ctx.keyspace.tables;
     let format = match tables.unsharded().slot_of(ctx.db) {
+        Some(slot) if seed.is_some() => CursorFormat::checked(slot.index(), seed.unwrap_or(0)),
         Some(slot) => CursorFormat::Unsharded(slot.index()),
         None if tables.is_cluster() => CursorFormat::Sharded,
         None => CursorFormat::Standalone,
@@ -134,15 +136,38 @@ enum CursorFormat {
     Sharded,
     /// Has the index of the only table.
     Unsharded(usize),
+    /// Like `Unsharded`, with a fingerprint of the hash seed between the bits of the position, so that
+    /// the scan starts again on another node. A proxy's cursors have the same form.
+    Checked {
+        table: usize,
+        fingerprint: u64,
+    },
 }
 
 impl CursorFormat {
     /// A cursor at the start of a cluster's database that, unlike 0, does not end a scan.
     const RESTART: &[u8] = b"1";
 
+    /// The bits of a position that precede the fingerprint, and the bits of that fingerprint.
+    const LOW_BITS: u32 = 14;
+    const FINGERPRINT_BITS: u32 = 15;
+    /// The bits that a JavaScript number holds. Dropping the higher ones repeats very few keys.
+    const CHECKED_BITS: u32 = 53;
+
+    /// The fingerprint is that of `CLUSTERSCAN`, without its constant lowest bit.
+    const fn checked(table: usize, seed_hash: u64) -> Self {
+        let fingerprint = (seed_hash >> 1 | 1) % (1 << Self::FINGERPRINT_BITS);
+        Self::Checked { table, fingerprint }
+    }
+
     fn encode(self, table: usize, position: u64) -> u64 {
         let reversed = reverse_cursor_bits(position);
         match self {
+            Self::Checked { fingerprint, .. } => {
+                let (high, low) = (reversed >> Self::LOW_BITS, reversed % (1 << Self::LOW_BITS));
+                let fields = (high << Self::FINGERPRINT_BITS | fingerprint) << Self::LOW_BITS | low;
+                (fields << 1 | 1) % (1 << Self::CHECKED_BITS)
+            }
             Self::Unsharded(_) => (reversed << 1 | 1) % END,
             Self::Sharded if table == 0 => (reversed << 1) % END,
             Self::Sharded | Self::Standalone => (table as u64) << POSITION_BITS | reversed,
@@ -152,6 +177,22 @@ impl CursorFormat {
     /// Returns the table and the position. A cursor from before the database was sharded or
     /// unsharded restarts the scan.
     fn decode(self, cursor: u64) -> (usize, u64) {
+        if let Self::Checked { table, fingerprint } = self {
+            let (rest, low) = (
+                cursor >> 1 >> Self::LOW_BITS,
+                (cursor >> 1) % (1 << Self::LOW_BITS),
+            );
+            let is_own = cursor % 2 == 1 && rest % (1 << Self::FINGERPRINT_BITS) == fingerprint;
+            let reversed = (rest >> Self::FINGERPRINT_BITS << Self::LOW_BITS | low) % END;
+            return (
+                table,
+                if is_own {
+                    reverse_cursor_bits(reversed)
+                } else {
+                    0
+                },
+            );
+        }
         let (table, low) = ((cursor >> POSITION_BITS) as usize, cursor % END);
         let (table, reversed) = match (self, table, low % 2) {
             (Self::Standalone, ..) | (Self::Sharded, 1.., _) => (table, low),

@@ -19,6 +19,7 @@ use shoal_acl::{
     UserFlags, Users,
 };
 use shoal_config::{Config, options, read_text};
+use shoal_relay::ClientState;
 
 use self::rollback::PasswordRollback;
 use super::pubsub::Topic;
@@ -109,7 +110,7 @@ impl Access {
     /// Returns whether a session is authenticated against these users.
     const fn governs(&self, session: &Session) -> bool {
         session.flags.contains(Flags::SENTINEL) == self.is_sentinel_port
-            && !session.flags.contains(Flags::NODE)
+            && !session.flags.intersects(Flags::NODE.union(Flags::RELAYING))
     }
 
     /// Returns whether these users may list and close a session. Those of the data port manage the
@@ -379,6 +380,9 @@ impl Access {
         if let (Some(user), Some(session)) = (user, clients.get_mut(call.client)) {
             session.become_user(&user);
             session.flags.remove(Flags::UNAUTHENTICATED);
+            if session.flags.contains(Flags::ONE_SERVER) {
+                session.info.password = Some(password.into());
+            }
             if is_node {
                 session.flags.insert(Flags::NODE);
                 session.flags.remove(Flags::STANDALONE);
@@ -424,6 +428,25 @@ impl Access {
         let line = clients.client_list_line(client, now.instant, 0);
         let entry = Entry::new(Reason::Auth, Context::Toplevel, b"", last, line, now.unix());
         self.record_denial(entry);
+    }
+
+    /// Gives a session the user with which its client has logged in on another node. As on one
+    /// server, a changed password does not end a login. Fails if the user is gone.
+    pub(crate) fn restore_login(
+        &self,
+        clients: &mut Clients,
+        client: ClientId,
+        state: &ClientState,
+    ) -> Option<()> {
+        let is_node = state.user == NodeLogin::USER.as_bytes();
+        let user = match is_node {
+            true => clients.log_in_node(client, state.password.as_ref()?)?,
+            false => Arc::clone(self.users.get(&state.user)?),
+        };
+        let session = clients.get_mut(client)?;
+        session.become_user(&user);
+        session.flags.set(Flags::NODE, is_node);
+        Some(())
     }
 
     /// Marks an event of the Sentinel port, whose users can have the same names as the data port's.

@@ -12,8 +12,10 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use shoal_keyspace::{Awaited, BlockOn, Interest, KeyName, Keyspace};
+use shoal_relay::BlockedCommand;
 use shoal_slots::{Instant, Now};
 
+use super::wait::millis_until;
 use super::{Blocked, Clients};
 use crate::data_plane::base::{ClientId, OwnedRequest};
 
@@ -60,6 +62,29 @@ impl Waiter {
             key_bytes: 0,
             number: 0,
         }
+    }
+
+    /// Creates the state of a command that has been blocked on another node, and waits for its retry.
+    pub(crate) const fn postponed(request: OwnedRequest, deadline: Option<Instant>) -> Self {
+        Self {
+            request,
+            asking: false,
+            deadline,
+            // Only a command in a queue needs these, and the retry determines them.
+            awaited: Awaited::List,
+            even_if_deleted: false,
+            keys: Vec::new(),
+            key_bytes: 0,
+            number: 0,
+        }
+    }
+
+    /// Returns what another node needs in order to continue the wait.
+    pub(super) fn describe(&self, now: Instant) -> BlockedCommand {
+        let mut blocked = BlockedCommand::default();
+        (blocked.request, blocked.rank) = (self.request.to_vec(), self.number);
+        blocked.timeout = self.deadline.map(|at| millis_until(at, now));
+        blocked
     }
 
     pub(crate) fn memory(&self) -> usize {

@@ -5,6 +5,7 @@
 //! is notified of every changed key that matches one of its prefixes.
 
 pub(crate) mod commands;
+mod portable;
 mod prefixes;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -386,7 +387,10 @@ fn send(
     let Some(tracking) = session.and_then(|session| session.tracking.as_ref()) else {
         return;
     };
-    let redirect = tracking.redirect;
+    let mut redirect = tracking.redirect;
+    if let Some((number, ClientId::REPLAY)) = redirect.filter(|_| !tracking.broken) {
+        redirect = clients.find_redirect(client, number).or(redirect);
+    }
     let target = redirect.map_or(client, |(_, target)| target);
     let Some(session) = clients.get(target).filter(|it| !it.is_closing()) else {
         return mark_redirect_broken(client, clients, outbox);

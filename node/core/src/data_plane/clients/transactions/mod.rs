@@ -100,6 +100,11 @@ impl Transaction {
         self.failed = true;
     }
 
+    /// Makes `EXEC` return null, as after a change of a watched key.
+    pub(crate) const fn touch(&mut self) {
+        self.touched = true;
+    }
+
     pub(super) fn abandon(&mut self) {
         (self.failed, self.is_abandoned) = (true, true);
         (self.queue, self.queued_bytes) = (VecDeque::new(), 0);

@@ -6,6 +6,7 @@
 
 mod memory;
 mod persistence;
+mod proxy;
 mod replication;
 mod server;
 mod stats;
@@ -18,7 +19,7 @@ use shoal_keyspace::command::resolve;
 use shoal_resp::Args;
 
 use super::mode::Mode;
-use crate::data_plane::base::{Call, Lines, Outcome, PeerInfo, Reply, is_word};
+use crate::data_plane::base::{Call, ClientId, Lines, Outcome, PeerInfo, Reply, is_word};
 use crate::data_plane::clients::Flags;
 use crate::data_plane::{DataPlane, sentinel};
 
@@ -38,6 +39,7 @@ type Section = (&'static str, Group, fn(&DataPlane, &Caller<'_>) -> Lines);
 
 /// The properties of the calling client that affect the reply.
 struct Caller<'a> {
+    id: ClientId,
     flags: Flags,
     mode: Mode,
     peer: &'a PeerInfo,
@@ -48,7 +50,7 @@ struct Caller<'a> {
 static SECTIONS: &[Section] = &[
     ("Server", Group::Default, |plane, caller| server::server(plane, caller.mode)),
     ("TLS", Group::All, |plane, _| tls::tls(plane)),
-    ("Clients", Group::Default, |plane, _| server::clients(plane)),
+    ("Clients", Group::Default, |plane, caller| server::clients(plane, caller.flags)),
     ("Memory", Group::Default, |plane, _| memory::memory(plane)),
     ("Persistence", Group::Default, |plane, _| persistence::persistence(plane)),
     ("Stats", Group::Default, |plane, caller| stats::stats(plane, caller.flags)),
@@ -89,6 +91,7 @@ pub(crate) fn info(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let hides_cluster = plane.executor.scripts.is_running_for(call.client)
         && session.is_some_and(|session| unsharded.contains(session.db));
     let caller = Caller {
+        id: call.client,
         flags,
         mode: match hides_cluster {
             true => Mode::Standalone,
@@ -105,6 +108,10 @@ pub(crate) fn info(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         if has(name) || (all && group != Group::None) || (default && group == Group::Default) {
             push_section(&mut text, name, lines(plane, &caller));
         }
+    }
+    if flags.contains(Flags::ONE_SERVER) && (has("proxy") || all || default) {
+        let lines = proxy::proxy(plane, &caller, &text);
+        push_section(&mut text, "Proxy", lines);
     }
     Ok(Reply::Text(text))
 }

@@ -74,14 +74,17 @@ pub(super) fn server(plane: &DataPlane, mode: Mode) -> Lines {
     lines
 }
 
-pub(super) fn clients(plane: &DataPlane) -> Lines {
+pub(super) fn clients(plane: &DataPlane, caller: Flags) -> Lines {
     let blocked = |session: &&Session| session.blocked.is_some_and(|blocked| blocked.is_shown());
     let outputs = plane.clients.iter().map(Session::limited_output_len);
     let largest_output = outputs.max().unwrap_or(0) as u64;
     let upstream = plane.replication.upstream.as_ref();
     let primary = usize::from(upstream.is_some_and(|primary| primary.is_up()));
-    let replicas = plane.replication.primary.count_attached();
-    let is_client = |session: &&Session| !session.info.peer.is_own_proxy();
+    let replicas = match caller.contains(Flags::ONE_SERVER) {
+        true => 0,
+        false => plane.replication.primary.count_attached(),
+    };
+    let is_client = |it: &&Session| !it.info.peer.is_own_proxy() && it.flags.is_visible_to(caller);
     let clients = plane.clients.iter().filter(is_client).count() + plane.telemetry.proxy_clients;
     let subscribes = |session: &&Session| session.flags.contains(Flags::SUBSCRIBED);
     let watches = |session: &&Session| {

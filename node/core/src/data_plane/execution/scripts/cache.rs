@@ -4,6 +4,7 @@ use shoal_keyspace::command::Group;
 use shoal_script::{Libraries, Library, sha1_hex};
 
 use super::functions::try_loading;
+use super::meter::Vm;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, Consumer, MAY_WRITE, OwnedRequest};
 use crate::data_plane::clients::transactions::Transaction;
@@ -41,6 +42,18 @@ pub(super) fn admit_source(plane: &mut DataPlane, len: usize) -> Result<Option<u
     let goal = limit.checked_sub(2 * len as u64).ok_or(FULL)?;
     let held = shrink_to(plane, goal, true);
     (held <= goal).then(|| Some(limit - held)).ok_or(FULL)
+}
+
+/// Caches a script that the primary has cached, if it fits. A client that misses it loads it again.
+pub(crate) fn add_from_host(plane: &mut DataPlane, text: &[u8], is_permanent: bool) {
+    if let Ok(room) = admit_source(plane, text.len()) {
+        Vm::Eval.limit_growth(plane, room);
+        let (scripts, sha) = (&mut plane.executor.scripts.scripts, sha1_hex(text));
+        let _ = match is_permanent {
+            true => scripts.load(sha, text),
+            false => scripts.load_evictable(sha, text).map(drop),
+        };
+    }
 }
 
 /// Makes room for all sources that a transaction is going to load.

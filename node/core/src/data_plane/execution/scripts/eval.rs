@@ -97,6 +97,9 @@ pub(crate) fn eval(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         plane.clients.reply(call.client).error_bytes(&text);
         return Flow::Next;
     }
+    if is_new {
+        plane.relays.share_script(text, false, &plane.clients);
+    }
     execute(plane, call, Code::Script(&sha), keys)
 }
 
@@ -201,7 +204,7 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
     let (keys, argv) = args.split_at_checked(keys).unwrap_or((&args, &[]));
     let mut restrictions = Restrictions {
         read_only,
-        flags: if plane.env.settings.cross_slot_keys {
+        flags: if plane.env.settings.cross_slot_keys || saved_flags.contains(Flags::ONE_SERVER) {
             flags | ScriptFlags::ALLOW_CROSS_SLOT_KEYS
         } else {
             flags

@@ -304,7 +304,7 @@ impl<'a> Host<'a> {
             is_migrate: false,
         };
         let (router, keys) = (Router::of(plane), command.keys(view, flags));
-        if keys.clone().next().is_none() {
+        if keys.clone().next().is_none() || router.serves_as_one_server(flags, keys.clone()) {
             return Ok(None);
         }
         match router

@@ -1,6 +1,7 @@
 //! `SCRIPT` and its subcommands.
 
 use shoal_keyspace::command::{Attributes, attributes};
+use shoal_relay::Frame;
 use shoal_script::sha1_hex;
 
 use super::cache::admit_source;
@@ -28,7 +29,12 @@ pub(crate) fn load(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     }
     let mut reply = plane.clients.reply(call.client);
     match plane.executor.scripts.scripts.load(sha, text) {
-        Ok(()) => reply.bulk(&sha),
+        Ok(()) => {
+            reply.bulk(&sha);
+            if !is_exempt {
+                plane.relays.share_script(text, true, &plane.clients);
+            }
+        }
         Err(error) => reply.error_bytes(&[b"ERR ", &error.0[..]].concat()),
     }
     Flow::Next
@@ -55,12 +61,14 @@ pub(crate) fn exists(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
 }
 
 /// Handles `SCRIPT FLUSH [ASYNC|SYNC]`.
-pub(crate) fn flush(cx: ScriptsContext<'_>, call: &Call<'_>) -> Outcome {
+pub(crate) fn flush(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let has_mode = call.arg_is(2, "SYNC") || call.arg_is(2, "ASYNC");
     if call.args.len() > 2 + usize::from(has_mode) {
         return Err("ERR SCRIPT FLUSH only support SYNC|ASYNC option".into());
     }
-    cx.scripts.scripts.flush();
+    plane.executor.scripts.scripts.flush();
+    plane.relays.host.broadcast(Frame::FlushScripts);
+    plane.relays.is_due = true;
     Ok(Reply::Ok)
 }
 

@@ -30,7 +30,7 @@ use crate::messages::Ticket;
 use last_slot::LastSlot;
 use meter::Meter;
 
-pub(crate) use cache::{admit_queued_sources, trim_cache};
+pub(crate) use cache::{add_from_host, admit_queued_sources, trim_cache};
 pub(crate) use replay::replay_script;
 
 /// The error for other clients once an `EVAL` script has exceeded `busy-reply-threshold`. Also
@@ -57,7 +57,7 @@ pub(crate) type Sha = [u8; 40];
 /// rebuilt each time another thread ran a script.
 #[derive(Debug)]
 pub(crate) struct Scripting {
-    scripts: Scripts,
+    pub(crate) scripts: Scripts,
     /// The SHA1 of the current request's script, cached to avoid hashing it twice.
     current_sha: Option<Sha>,
     last_slot: LastSlot,

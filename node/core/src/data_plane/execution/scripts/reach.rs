@@ -46,7 +46,7 @@ impl Reach {
             db,
             slot: keys.first().map(|key| last.of_key(key)),
             is_unsharded,
-            is_proxied: caller.contains(Flags::PROXIED),
+            is_proxied: caller.intersects(Flags::SEES_ONE_SERVER),
             watches_slot: is_unsharded || may_leave,
             watches_database: may_leave,
         };

@@ -16,6 +16,7 @@ pub(super) const HELD_MAX: usize = 8 * 1024 * 1024;
 const NEVER_WAIT: Flags = Flags::REPLICA
     .union(Flags::SLOT_IMPORT)
     .union(Flags::SENTINEL)
+    .union(Flags::FORWARDS)
     .union(Flags::INTERNAL);
 
 #[derive(Debug, Default)]
@@ -245,8 +246,9 @@ impl Clients {
             if !self.barrier.is_committed(session.write_offset) {
                 session.write_offset = ReplOffset(u64::MAX);
             }
-            // The client would miss the invalidations that the next primary's writes cause.
-            if session.flags.contains(Flags::TRACKING) {
+            // The client would miss the invalidations that the next primary's writes cause, unless
+            // it moves there.
+            if session.flags & (Flags::TRACKING | Flags::ONE_SERVER) == Flags::TRACKING {
                 self.close_now(client, outbox);
             }
         }

@@ -94,7 +94,7 @@ impl Barrier {
     #[inline]
     pub(crate) fn released(&self, session: &Session) -> usize {
         let len = session.output.len().min(session.shared.next_insert());
-        if !self.active {
+        if !self.active || session.flags.intersects(Flags::FORWARDS) {
             return len;
         }
         let released = session.held.as_ref().map_or(0, |held| held.released);
@@ -241,6 +241,7 @@ impl Clients {
     pub(crate) fn submit_output(&mut self, client: ClientId) {
         if self.barrier.active
             && let Some(session) = self.sessions.get_mut(client)
+            && !session.flags.intersects(Flags::FORWARDS)
         {
             let held = session.held.get_or_insert_default();
             if !core::mem::replace(&mut held.submitted, true) {
@@ -248,6 +249,23 @@ impl Clients {
             }
             self.recheck_barrier();
         }
+    }
+
+    /// Releases the output of a session that has revealed nothing of this node's data yet.
+    pub(crate) fn pass_output(&mut self, client: ClientId) {
+        if let Some(session) = self
+            .sessions
+            .get_mut(client)
+            .filter(|_| self.barrier.active)
+        {
+            session.held.get_or_insert_default().released = session.output.len();
+        }
+    }
+
+    /// Returns whether any of a client's output has yet to pass the barrier.
+    pub(crate) fn withholds_output(&self, client: ClientId) -> bool {
+        let held = self.get(client).and_then(|session| session.held.as_ref());
+        held.is_some_and(|held| held.submitted || !held.marks.is_empty())
     }
 
     /// Leaves the submitted output without a mark until [`Self::unpark_submitted`], because the writes
