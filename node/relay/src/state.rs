@@ -128,6 +128,15 @@ impl ClientState {
         self.flags.contains(ClientFlags::MONITOR) || names.iter().any(|list| !list.is_empty())
     }
 
+    /// Returns whether a proxy can continue with the client. It would subscribe anew, while messages
+    /// pass. It can repeat a login only with a password, and sends invalidations only as pushes.
+    #[must_use]
+    pub fn suits_proxy(&self) -> bool {
+        let has_login = self.password.is_some() || self.user.is_empty() || self.user == b"default";
+        let pushes = self.redirect == 0 && self.flags.contains(ClientFlags::RESP3);
+        has_login && !self.is_listening() && (pushes || !self.flags.contains(ClientFlags::TRACKING))
+    }
+
     /// Returns the state as it appears in a frame. The caller must check
     /// [`STATE_MAX`](crate::STATE_MAX).
     #[must_use]

@@ -311,6 +311,7 @@ targets! {
         proxy "../../../fuzz_targets/node/proxy.rs"
         rdb_restore "../../../fuzz_targets/node/rdb_restore.rs"
         redis_conf "../../../fuzz_targets/node/redis_conf.rs"
+        relay "../../../fuzz_targets/node/relay.rs"
         script_libraries "../../../fuzz_targets/node/script_libraries.rs"
         script_values "../../../fuzz_targets/node/script_values.rs"
         sentinel "../../../fuzz_targets/node/sentinel.rs"
