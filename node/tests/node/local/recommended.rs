@@ -59,6 +59,7 @@ fn nodes_run_the_shipped_file_and_act_as_one_server_across_a_restart() {
     for command in ["SELECT 15", "SET a 1", "RENAME a b"] {
         client.ok(&words(command));
     }
+    assert_contains!(client.text(&["INFO", "proxy"]), "proxy_path:relayed");
     for port in first..first + 3 {
         let mut proxied = Client::try_connect(port + PROXY).unwrap();
         proxied.ok(&["SELECT", "15"]);

@@ -4,6 +4,7 @@
 //! ordinary commands, or by the nodes themselves with `--autopilot` or `--recommended`. Every
 //! step polls for a condition with a deadline instead of sleeping.
 
+mod balancer;
 mod changes;
 mod conf;
 mod cut;
@@ -210,9 +211,14 @@ async fn serve(
 ) -> Result<(), String> {
     form::form(options, nodes).await?;
     let page = open_dashboard(nodes).await;
-    let proxy_port = proxy::open(options.proxy_port, nodes)?;
+    let proxy = proxy::open(options, nodes)?;
+    if let Some(balancer) = proxy.as_ref().and_then(|it| it.balancer.as_ref()) {
+        let view = nodes.view().await;
+        balancer.update(nodes, &view);
+    }
+    let proxy_port = proxy.as_ref().map(|it| it.port);
     table::show(options, nodes, started.elapsed(), proxy_port, &page).await;
-    watch::watch(launcher, nodes, proxy_port).await
+    watch::watch(launcher, nodes, proxy).await
 }
 
 /// Starts the dashboard, and returns its URL. A failure is not fatal for the cluster, so in that

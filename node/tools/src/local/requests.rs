@@ -39,10 +39,7 @@ pub(super) fn spawn(proxy_port: u16, args: &[Vec<u8>]) -> JoinHandle<()> {
         };
         print(&match result {
             Ok(reply) => describe(&reply),
-            Err(error) => format!(
-                "No reply from the proxy: {}. The command may have run",
-                error_text(&error)
-            ),
+            Err(error) => format!("No reply: {}. The command may have run", error_text(&error)),
         });
     })
 }

@@ -63,8 +63,8 @@ pub(crate) async fn show(
     );
 }
 
-/// Prints how to connect to the recommended setup. The URL is that of this process's proxy, which
-/// takes the place of a load balancer, because a node's own proxy ends with the node.
+/// Prints how to connect to the recommended setup. The URL is that of this process's load balancer,
+/// because a node's own port ends with the node.
 fn show_recommended(view: &[NodeLine], proxy_port: u16, page: &str) {
     let list = |offset: u16| {
         let ports = view.iter().filter(|line| line.port != 0);

@@ -17,6 +17,7 @@ use super::changes::Changes;
 use super::cut::Cut;
 use super::input::{AUTOPILOT_HELP, HELP, UserCommand};
 use super::nodes::{Launcher, Node, Nodes, POLL, State};
+use super::proxy::ProxyPort;
 use super::{print, requests, table};
 use crate::remote::{Access, Address, Watcher};
 
@@ -41,7 +42,7 @@ struct Outage {
 
 struct Watch<'a> {
     launcher: &'a Launcher,
-    proxy_port: Option<u16>,
+    proxy: Option<ProxyPort>,
     /// The `set` or `get` that awaits its reply, and the time at which it was sent.
     request: Option<(JoinHandle<()>, Instant)>,
     /// The commands that have yet to run.
@@ -60,7 +61,7 @@ struct Watch<'a> {
 pub(super) async fn watch(
     launcher: &Launcher,
     nodes: &mut Nodes,
-    proxy_port: Option<u16>,
+    proxy: Option<ProxyPort>,
 ) -> Result<(), String> {
     let mut child_exits = signal(SignalKind::child()).map_err(|error| error.to_string())?;
     let mut lines = crate::terminal::lines();
@@ -69,7 +70,7 @@ pub(super) async fn watch(
     let mut watcher = Watcher::new(Access::default(), &addresses);
     let mut watch = Watch {
         launcher,
-        proxy_port,
+        proxy,
         request: None,
         commands: VecDeque::new(),
         began: Instant::now(),
@@ -151,6 +152,9 @@ impl Watch<'_> {
             self.degraded |= self.view.keys().any(|id| self.view.is_flagged(*id));
             // After a manual failover, the former primary must synchronize.
             self.degraded |= (before.owners()).any(|line| self.view.shard(line.id) != line.id);
+        }
+        if let Some(balancer) = self.proxy.as_ref().and_then(|it| it.balancer.as_ref()) {
+            balancer.update(nodes, &self.view);
         }
         self.report_failovers(nodes).await;
         if self.degraded && self.lost.is_empty() && is_healthy(nodes, &self.view).await {
@@ -243,7 +247,7 @@ impl Watch<'_> {
             UserCommand::Show => return table::show_state(nodes).await,
             UserCommand::Revive(port) => return self.revive(port, nodes),
             UserCommand::Request(args) => {
-                return match self.proxy_port {
+                return match self.proxy.as_ref().map(|it| it.port) {
                     Some(port) => {
                         self.request = Some((requests::spawn(port, &args), Instant::now()))
                     }
