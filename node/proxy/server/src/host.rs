@@ -26,6 +26,11 @@ pub trait Host: Send + Sync {
 
     /// Gives the host a new client, before any TLS handshake.
     fn take_client(&self, _socket: std::net::TcpStream) {}
+
+    /// Gives back a new client that the host has failed to serve.
+    fn return_client(&self) -> Option<std::net::TcpStream> {
+        None
+    }
 }
 
 /// The connection of a client that moves from the host to the server.

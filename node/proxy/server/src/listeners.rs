@@ -57,7 +57,7 @@ impl Listeners {
             if let Poll::Ready(accepted) = poll_finished(&mut self.handshakes, cx) {
                 return Poll::Ready(accepted);
             }
-            let (stream, peer) = match ready!(self.poll_sockets(cx)) {
+            let (stream, peer) = match ready!(self.poll_sockets(cx, host)) {
                 Ok(accepted) => accepted,
                 Err(error) => {
                     self.delay = Some(Box::pin(sleep(ACCEPT_PAUSE)));
@@ -84,10 +84,18 @@ impl Listeners {
         }
     }
 
-    fn poll_sockets(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<(TcpStream, SocketAddr)>> {
+    fn poll_sockets(
+        &mut self,
+        cx: &mut Context<'_>,
+        host: Option<&dyn Host>,
+    ) -> Poll<io::Result<(TcpStream, SocketAddr)>> {
         if let Some(delay) = &mut self.delay {
             ready!(delay.as_mut().poll(cx));
             self.delay = None;
+        }
+        if let Some(socket) = host.and_then(Host::return_client) {
+            let peer = socket.peer_addr();
+            return Poll::Ready(peer.and_then(|peer| Ok((TcpStream::from_std(socket)?, peer))));
         }
         for (index, socket) in self.sockets.iter().enumerate() {
             if let Poll::Ready(result) = socket.poll_accept(cx) {

@@ -4,6 +4,7 @@ use shoal_relay::{ClientFlags, ClientState};
 use shoal_resp::Version;
 
 use super::Session;
+use crate::commands::Access;
 use crate::context::Context;
 use crate::exchange::{Abort, Replies};
 use crate::wire;
@@ -54,7 +55,8 @@ impl Greeting {
         add(flags.contains(ClientFlags::MULTI), &[b"MULTI"]);
         // An upload would take its rest from the client's own input.
         let queued = core::mem::take(&mut state.queued);
-        match queued.iter().map(Vec::len).sum::<usize>() < cx.streamed_sizes.start {
+        let len: usize = queued.iter().map(Vec::len).sum();
+        match cx.streamed_sizes.is_empty() || len < cx.streamed_sizes.start {
             true => commands.extend(queued),
             false => state.flags |= ClientFlags::MULTI_FAILED,
         }
@@ -105,7 +107,9 @@ impl Session {
         let (state, exchange) = (&greeting.state, &mut self.exchange);
         let has = |flag| state.flags.contains(flag);
         let profile = exchange.router.profile(cx);
-        if (state.password.is_some() && self.connection.user != state.user)
+        let connection = &self.connection;
+        let is_logged_in = connection.access == Access::Granted && connection.user == state.user;
+        if (state.password.is_some() && !is_logged_in)
             || profile.database != state.database
             || (profile.version == Version::Resp3) != has(ClientFlags::RESP3)
             || exchange.router.is_tracking() != has(ClientFlags::TRACKING)

@@ -21,41 +21,43 @@ use crate::{neighbors, socket};
 /// The text that identifies the kind of connection in the log line for a failed `accept`.
 const CLIENT: &str = "a client connection";
 
-/// Registers a connection with the data plane, or sends the error reply if it is rejected.
-pub(crate) fn admit<S: ClientStream + ?Sized>(
+/// Registers a connection with the data plane and passes it to `serve`, or sends the error reply if
+/// it is rejected. `serve` precedes the client's first event, and must not call the data plane.
+pub(crate) fn admit<S: ClientStream + ?Sized, T>(
     data: &Rc<Data>,
     mut stream: Box<S>,
     peer: PeerInfo,
-) -> Option<(ClientId, Box<S>)> {
+    serve: impl FnOnce(ClientId, Box<S>) -> T,
+) -> Option<T> {
     let now = data.clock.now();
-    let admitted = data.call(|plane| {
+    data.call(|plane| {
         let names = stream.certified_names(plane.config()).unwrap_or_default();
-        let client = if is_of_proxy_port(&peer, plane.config()) {
-            plane.connect_proxy_port(now, peer, names)?
+        let admitted = if is_of_proxy_port(&peer, plane.config()) {
+            plane.connect_proxy_port(now, peer, names)
         } else {
-            let client = plane.connect_with_reserve(now, peer)?;
-            plane.authenticate_certificate(client, &names);
-            client
+            let admitted = plane.connect_with_reserve(now, peer);
+            admitted.inspect(|client| plane.authenticate_certificate(*client, &names))
         };
-        if plane.has_memory_budget() {
-            stream.limit_buffer();
+        match admitted {
+            Ok(client) => {
+                if plane.has_memory_budget() {
+                    stream.limit_buffer();
+                }
+                Some(serve(client, stream))
+            }
+            Err(rejected) => {
+                reject(stream, rejected);
+                None
+            }
         }
-        Ok(client)
-    });
-    match admitted {
-        Ok(client) => Some((client, stream)),
-        Err(rejected) => {
-            reject(stream, rejected);
-            None
-        }
-    }
+    })
 }
 
 /// Serves a connection on the data thread.
 fn serve(data: &Rc<Data>, stream: impl ClientStream, peer: PeerInfo) {
-    if let Some((client, stream)) = admit(data, Box::new(stream), peer) {
+    admit(data, Box::new(stream), peer, |client, stream| {
         data.io.connections.borrow_mut().add(client, stream);
-    }
+    });
 }
 
 /// Sends the error reply on a best-effort basis and closes the connection.
@@ -82,12 +84,15 @@ pub(crate) async fn accept_tcp(data: Rc<Data>, listener: TcpListener) {
 fn serve_tcp(data: &Rc<Data>, stream: TcpStream) {
     let (io_threads, peer) = (&data.io.io_threads, peer_info(&stream, false));
     if !io_threads.borrow().has_active_workers() {
-        serve(data, stream, peer);
-    } else if let Some((client, stream)) = admit(data, Box::new(stream), peer) {
-        match stream.into_std() {
-            Ok(stream) => io_threads.borrow_mut().serve(client, stream),
-            Err(_) => data.closed(client),
-        }
+        return serve(data, stream, peer);
+    }
+    let served = admit(data, Box::new(stream), peer, |client, stream| {
+        let stream = stream.into_std().or(Err(client))?;
+        io_threads.borrow_mut().serve(client, stream);
+        Ok(())
+    });
+    if let Some(Err(client)) = served {
+        data.closed(client);
     }
 }
 
@@ -126,12 +131,12 @@ fn serve_tls(data: &Rc<Data>, stream: TcpStream, permit: Permit) {
 #[cfg(feature = "proxy")]
 pub(crate) async fn accept_proxy_port(
     data: Rc<Data>,
-    mut sockets: tokio::sync::mpsc::Receiver<std::net::TcpStream>,
+    sockets: std::sync::Arc<crate::proxy::NewClients>,
 ) {
     let handshakes = Gate::new(HANDSHAKE_GRACE, HANDSHAKE_TIMEOUT);
     let mut pace = AcceptPace::default();
-    while let Some(socket) = sockets.recv().await {
-        if let Ok(stream) = TcpStream::from_std(socket) {
+    loop {
+        if let Ok(stream) = TcpStream::from_std(sockets.next().await) {
             tune(&data, &stream);
             let tls = prefers_tls(data.plane.lock().config());
             match tls {

@@ -122,7 +122,18 @@ impl Connections {
         client: ClientId,
         runtime: &Handle,
     ) -> Option<Box<dyn ClientStream>> {
-        let connection = self.table.get_mut(client).filter(|it| it.accepts_input())?;
+        self.table.get(client).filter(|it| it.accepts_input())?;
+        self.take(client, runtime)
+    }
+
+    /// Like [`Self::release`], even if the input is paused or has ended. The next reader finds
+    /// that end again.
+    pub(crate) fn take(
+        &mut self,
+        client: ClientId,
+        runtime: &Handle,
+    ) -> Option<Box<dyn ClientStream>> {
+        let connection = self.table.get_mut(client).filter(|it| it.close.is_none())?;
         connection.stream.move_to(runtime).ok()?;
         // Remove the client from both queues. If the connection later migrates back to this thread,
         // a stale entry would queue it twice.
@@ -132,12 +143,6 @@ impl Connections {
         if connection.in_write_queue {
             self.to_write.retain(|queued| *queued != client);
         }
-        Some(self.table.remove(client)?.stream)
-    }
-
-    /// Removes and returns a connection for good, unless it is closing.
-    pub(crate) fn take(&mut self, client: ClientId) -> Option<Box<dyn ClientStream>> {
-        self.table.get(client).filter(|it| it.close.is_none())?;
         Some(self.table.remove(client)?.stream)
     }
 

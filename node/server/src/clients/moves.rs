@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use shoal_core::ClientId;
+use tokio::runtime::Handle;
 
 use super::{ClientStream, Close};
 use crate::context::spawn_local;
@@ -16,7 +17,10 @@ pub(crate) fn move_to_proxy(data: &Rc<Data>, client: ClientId) {
     // Between two tasks, no input has been read but not yet passed to the data plane.
     let data = data.clone();
     spawn_local(async move {
-        let stream = data.io.connections.borrow_mut().take(client);
+        if data.io.io_threads.borrow_mut().move_to_proxy(client) {
+            return;
+        }
+        let stream = (data.io.connections.borrow_mut()).take(client, &Handle::current());
         match stream {
             Some(stream) => finish_move(&data, client, stream, Vec::new()),
             None => (data.io.connections.borrow_mut()).close(client, Close::AfterOutput),

@@ -94,6 +94,8 @@ enum ClientAction {
     /// Give up the client's connection, so that it can migrate to another I/O thread. The `Handle`
     /// is that thread's tokio runtime.
     Release(Handle),
+    /// Give up the connection, even if its input has ended, so that the proxy can continue it.
+    ReleaseForProxy(Handle),
     /// Give up a replica's connection, so that it can migrate to the data thread. The I/O thread
     /// keeps the connection if it still has unsent output.
     ReleaseIfDrained(Handle),

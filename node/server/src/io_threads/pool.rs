@@ -378,7 +378,7 @@ impl IoThreads {
             }
             if std::mem::take(&mut remote.wants_proxy) && remote.close.is_none() {
                 remote.moves_to = Some(Destination::Proxy);
-                thread.push(client, ClientAction::Release(Handle::current()));
+                thread.push(client, ClientAction::ReleaseForProxy(Handle::current()));
                 continue;
             }
             if plane.is_short_of_input_room()
@@ -491,6 +491,8 @@ pub(crate) async fn serve(data: Rc<Data>) {
                 }
                 FromWorker::Released(client, moved) => {
                     let local = &data.io.connections;
+                    let wants_proxy =
+                        (pool.borrow().clients.get(client)).is_some_and(|it| it.wants_proxy);
                     let moved = (pool.borrow_mut()).finish_migration(
                         client,
                         moved,
@@ -498,14 +500,16 @@ pub(crate) async fn serve(data: Rc<Data>) {
                     );
                     if let Some(MovedConnection { stream, backlog }) = moved {
                         clients::finish_move(&data, client, stream, backlog.into_bytes());
+                    } else if wants_proxy {
+                        clients::move_to_proxy(&data, client);
                     }
                 }
                 FromWorker::HandshakeDone(stream, peer) => {
-                    if let Some((client, stream)) = clients::admit(&data, stream, peer) {
+                    clients::admit(&data, stream, peer, |client, stream| {
                         let backlog = Backlog::default();
                         let message = ToWorker::Adopt(client, MovedConnection { stream, backlog });
                         pool.borrow_mut().add(client, thread, message);
-                    }
+                    });
                 }
             }
         }

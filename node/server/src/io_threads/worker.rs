@@ -219,6 +219,10 @@ impl Worker {
             ClientAction::PauseInput(paused) => self.connections.pause_input(client, paused),
             ClientAction::ExpectInput(missing) => self.connections.expect_input(client, missing),
             ClientAction::Release(runtime) => self.release(client, &runtime),
+            ClientAction::ReleaseForProxy(runtime) => {
+                let stream = self.connections.take(client, &runtime);
+                self.report_released(client, stream);
+            }
             ClientAction::ReleaseIfDrained(runtime) => {
                 self.write();
                 if self.backlogs.output(client).is_empty() {
@@ -232,6 +236,10 @@ impl Worker {
 
     fn release(&mut self, client: ClientId, runtime: &Handle) {
         let stream = self.connections.release(client, runtime);
+        self.report_released(client, stream);
+    }
+
+    fn report_released(&mut self, client: ClientId, stream: Option<Box<dyn ClientStream>>) {
         let moved = stream.map(|stream| MovedConnection {
             stream,
             backlog: self.backlogs.remove(client),

@@ -11,6 +11,7 @@ use shoal_proxy_server::{Host, Transport};
 use shoal_slots::NodeId;
 use tokio::sync::mpsc;
 
+use super::NewClients;
 use super::pipe::{Pipe, Pipes};
 use crate::allocator::Exemption;
 use crate::context::lock;
@@ -19,8 +20,6 @@ use crate::{clients, listeners};
 
 /// The most links that wait for the data thread to accept them. Further ones use sockets.
 const BACKLOG: usize = 1024;
-/// The most clients that wait for the data thread to accept them. Further ones are closed.
-const SOCKETS_MAX: usize = 16 * 1024;
 
 pub(super) struct OwnNode {
     pub(super) exemption: Exemption,
@@ -29,20 +28,6 @@ pub(super) struct OwnNode {
     offers_thread: AtomicBool,
     backlog: mpsc::Sender<Pipe>,
     clients: Arc<NewClients>,
-}
-
-/// The way of new connections to `proxy-port` while the data plane serves them.
-pub(super) struct NewClients {
-    pub(super) are_taken: AtomicBool,
-    sockets: mpsc::Sender<TcpStream>,
-}
-
-impl NewClients {
-    /// Also returns the queue for [`clients::accept_proxy_port`].
-    pub(super) fn new() -> (Arc<Self>, mpsc::Receiver<TcpStream>) {
-        let (are_taken, (sockets, queue)) = (AtomicBool::default(), mpsc::channel(SOCKETS_MAX));
-        (Arc::new(Self { are_taken, sockets }), queue)
-    }
 }
 
 impl OwnNode {
@@ -86,11 +71,15 @@ impl Host for OwnNode {
     }
 
     fn takes_clients(&self) -> bool {
-        self.clients.are_taken.load(Ordering::Relaxed)
+        self.clients.are_taken()
     }
 
     fn take_client(&self, socket: TcpStream) {
-        let _ = self.clients.sockets.try_send(socket);
+        self.clients.add(socket);
+    }
+
+    fn return_client(&self) -> Option<TcpStream> {
+        self.clients.take_back()
     }
 }
 
@@ -102,8 +91,8 @@ pub(super) async fn accept(data: Rc<Data>, mut links: mpsc::Receiver<Pipe>) {
         let mut peer = PeerInfo::of_own_proxy(number);
         // Redirections must name the ports to which the proxy connects.
         peer.tls = listeners::prefers_tls(data.plane.lock().config());
-        if let Some((client, link)) = clients::admit(&data, Box::new(link), peer) {
+        clients::admit(&data, Box::new(link), peer, |client, link| {
             data.io.connections.borrow_mut().add(client, link);
-        }
+        });
     }
 }

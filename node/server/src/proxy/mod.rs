@@ -3,13 +3,13 @@
 
 mod host;
 mod membership;
+mod new_clients;
 mod pipe;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::io;
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::rc::Rc;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
@@ -27,8 +27,9 @@ use crate::listeners::{self, Ports};
 use crate::local::Connector;
 use crate::tls::Tls;
 use crate::{StartError, allocator, context, log};
-use host::{NewClients, OwnNode};
+use host::OwnNode;
 use membership::Membership;
+pub(crate) use new_clients::NewClients;
 use pipe::Pipe;
 
 /// The data thread's handle to the proxy, which runs only if `proxy-port` is set. Dropping the
@@ -40,8 +41,6 @@ pub(crate) struct ProxyPort {
     /// The proxy's new links to this node, until the node accepts clients.
     links: Cell<Option<mpsc::Receiver<Pipe>>>,
     new_clients: Arc<NewClients>,
-    /// The new connections for the data plane, until the node has started.
-    sockets: Cell<Option<mpsc::Receiver<TcpStream>>>,
     stats: ProxyStats,
     /// The figures of the running proxy that the data plane has counted.
     counted: Cell<Connections>,
@@ -67,10 +66,8 @@ struct Connections {
 
 impl ProxyPort {
     pub(crate) fn new(catalog: Catalog, connector: Connector, tls: Tls) -> Self {
-        let (new_clients, sockets) = NewClients::new();
         Self {
-            new_clients,
-            sockets: Cell::new(Some(sockets)),
+            new_clients: Arc::default(),
             running: RefCell::default(),
             host: OnceCell::new(),
             links: Cell::default(),
@@ -143,14 +140,13 @@ impl ProxyPort {
     /// it is loading.
     pub(crate) fn accept_clients(&self, data: &Rc<Data>) {
         self.set_taken_by_node(data.plane.lock().serves_proxy_port());
-        if let Some(sockets) = self.sockets.take() {
-            context::spawn_local(clients::accept_proxy_port(data.clone(), sockets));
-        }
+        let sockets = self.new_clients.clone();
+        context::spawn_local(clients::accept_proxy_port(data.clone(), sockets));
     }
 
     /// Sets whether new connections go to the data plane.
     pub(crate) fn set_taken_by_node(&self, are_taken: bool) {
-        (self.new_clients.are_taken).store(are_taken, Ordering::Relaxed);
+        self.new_clients.set_taken(are_taken);
     }
 
     /// Continues a connection that the data plane has served. Without a proxy, it is closed.
@@ -184,9 +180,13 @@ impl ProxyPort {
         }
     }
 
-    /// Counts the proxy's clients and refusals in the node's figures.
+    /// Counts the proxy's clients and refusals in the node's figures. The periodic call also shows
+    /// that the data thread is not hung.
     pub(crate) fn count_connections(&self, data: &Data) {
         if self.running.borrow().is_some() {
+            let node_timeout = data.plane.lock().config().cluster_node_timeout();
+            // Timers are coarse on an idle node. A hung primary has been replaced by then.
+            (self.new_clients).note_progress(Duration::from_secs(2).max(2 * node_timeout));
             let stats = data.plane.lock().proxy_port_stats();
             context::lock(&self.stats.0).data_plane = stats;
         }

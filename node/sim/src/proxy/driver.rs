@@ -12,6 +12,7 @@ use shoal_simworld::{Connection, Draw, SimError, World};
 use shoal_slots::Instant;
 
 use super::Pipe;
+use super::served::Served;
 
 /// The number of timeouts at one instant from which a proxy counts as spinning.
 const TIMEOUTS_MAX: u32 = 100;
@@ -22,6 +23,7 @@ pub(super) struct Driver {
     hides_ordered: bool,
     sockets: BTreeMap<ConnectionId, Socket>,
     backlog: Vec<Rc<RefCell<Pipe>>>,
+    pub(super) served: Served,
     /// Set whenever a connection to a node is closed.
     pub(super) has_closed_link: bool,
     pub(super) is_stopping: bool,
@@ -86,6 +88,7 @@ impl Driver {
             hides_ordered,
             sockets: BTreeMap::new(),
             backlog: Vec::new(),
+            served: Served::default(),
             has_closed_link: false,
             is_stopping: false,
         }
@@ -115,7 +118,7 @@ impl Driver {
                 Peer::Client(pipe) => Some(pipe),
                 Peer::Node(_) | Peer::Home(_) => None,
             });
-        for pipe in accepted.chain(&self.backlog) {
+        for pipe in accepted.chain(&self.backlog).chain(self.served.pipes()) {
             pipe.borrow_mut().is_stopping = true;
         }
     }
@@ -135,7 +138,12 @@ impl Driver {
         }
     }
 
+    pub(super) fn has_clients(&self) -> bool {
+        self.stats().clients > 0 || self.served.pipes().next().is_some()
+    }
+
     pub(super) fn close_all(self, world: &mut World) {
+        self.served.close_all(world);
         let waiting = self.backlog.into_iter().map(Peer::Client).map(Socket::new);
         for socket in self.sockets.into_values().chain(waiting) {
             socket.close(world, self.host);
@@ -149,9 +157,18 @@ impl Driver {
         draw: &mut Draw,
         now: Instant,
     ) -> Result<(), SimError> {
+        let (home, peer) = (self.home(), SocketAddr::from((Ipv4Addr::LOCALHOST, 50000)));
         for pipe in self.backlog.drain(..) {
-            let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 50000));
-            let id = self.proxy.accept(now, peer);
+            if !home.is_some_and(|home| self.served.offer(world, (home, peer), &pipe)) {
+                let id = self.proxy.accept(now, peer);
+                self.sockets.insert(id, Socket::new(Peer::Client(pipe)));
+            }
+        }
+        if let Some(home) = home.filter(|_| self.is_stopping) {
+            world.dismiss_proxy_port(home);
+        }
+        for (pipe, departure) in self.served.step(world, draw) {
+            let id = self.proxy.adopt(now, departure);
             self.sockets.insert(id, Socket::new(Peer::Client(pipe)));
         }
         self.receive(world);
@@ -323,7 +340,7 @@ fn read(proxy: &mut Proxy, id: ConnectionId, socket: &mut Socket, draw: &mut Dra
 }
 
 /// Returns how many of `available` bytes one system call transfers.
-fn transfer_size(available: usize, draw: &mut Draw) -> usize {
+pub(super) fn transfer_size(available: usize, draw: &mut Draw) -> usize {
     match draw.one_in(4) {
         true => draw.below(available as u32 + 1) as usize,
         false => available,

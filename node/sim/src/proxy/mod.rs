@@ -1,6 +1,7 @@
 //! Runs a [`shoal_proxy::Proxy`] on the simulated network.
 
 mod driver;
+mod served;
 
 use core::cell::RefCell;
 use core::time::Duration;
@@ -27,7 +28,8 @@ pub(crate) struct Pipe {
 /// A machine that runs a proxy.
 ///
 /// A proxy inside a node has an address of its own, because the network cannot connect a host to
-/// itself. It shares the crashes, freezes and partitions of that node, its *home*.
+/// itself. It shares the crashes, freezes and partitions of that node, its *home*. As in production,
+/// a home with `proxy-port` serves the clients itself while the cluster is one server.
 pub(crate) struct ProxyHost {
     pub(crate) host: HostId,
     home: Option<HostId>,
@@ -67,6 +69,11 @@ impl ProxyHost {
         self.driver.as_ref().map(Driver::stats).unwrap_or_default()
     }
 
+    /// Returns the numbers of clients that the home has served itself, and has given to the proxy.
+    pub(crate) fn served_totals(&self) -> [u64; 2] {
+        self.driver.as_ref().map_or([0; 2], |it| it.served.totals)
+    }
+
     /// Returns whether a connection to a node was closed since the last call.
     pub(crate) fn take_closed_link(&mut self) -> bool {
         (self.driver.as_mut()).is_some_and(|it| core::mem::take(&mut it.has_closed_link))
@@ -89,7 +96,7 @@ impl ProxyHost {
             Driver::new(self.host, config, self.hides_ordered, now, seed)
         });
         driver.step(world, draw, now)?;
-        if driver.is_stopping && driver.stats().clients == 0 {
+        if driver.is_stopping && !driver.has_clients() {
             self.kill(world);
         }
         Ok(())

@@ -12,6 +12,8 @@ pub(crate) mod recommended;
 
 mod balancer;
 
+mod one_server;
+
 mod rights;
 
 mod settings;

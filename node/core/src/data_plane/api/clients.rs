@@ -302,11 +302,11 @@ impl DataPlane {
     /// Reports that a client connection has closed for any reason, including [`DataEvent::Close`].
     pub fn handle_closed(&mut self, now: Now, client: ClientId) {
         run_call(self, now, |plane| match turns::end_input(plane, client) {
-            true => {
+            true if !plane.relays.moving.contains(&client) => {
                 plane.clients.detach(client, &plane.outbox);
                 (plane.relays.entry).end(client.to_u64(), Ending::Disconnected);
             }
-            false => submit(plane, Input::Closed(client)),
+            _ => submit(plane, Input::Closed(client)),
         });
     }
 }

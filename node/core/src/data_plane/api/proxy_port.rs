@@ -70,6 +70,8 @@ impl DataPlane {
     /// Returns the figures of the connections from [`Self::connect_proxy_port`].
     #[must_use]
     pub const fn proxy_port_stats(&self) -> ProxyPortStats {
-        self.relays.stats
+        let mut stats = self.relays.stats;
+        stats.hold_timeouts += self.pause.outage.timeouts;
+        stats
     }
 }

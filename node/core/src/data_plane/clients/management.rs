@@ -29,6 +29,8 @@ pub(crate) struct Management {
     pub(crate) settings: SharedSettings,
     /// The user of the connections that have [`Flags::NODE`].
     pub(crate) node_user: Arc<User>,
+    /// The user of the sessions that have [`Flags::RELAYING`]. Only their host knows the real one.
+    pub(crate) relayed_user: Arc<User>,
     pub(crate) logins: NodeLogins,
     pub(crate) lock: LockTokens,
     /// The connected clients that have sent a command to the manager.
@@ -44,6 +46,7 @@ impl Management {
             quarantined: None,
             settings: SharedSettings::default(),
             node_user: Arc::new(user),
+            relayed_user: Arc::new(User::new(b"(relayed)", Policy::default())),
             logins: NodeLogins::default(),
             lock: LockTokens::default(),
             callers: BTreeSet::new(),

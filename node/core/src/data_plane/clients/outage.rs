@@ -15,12 +15,15 @@ pub(crate) struct Outage {
     period: Option<(Instant, Instant)>,
     /// Whether `proxy-hold-timeout` has passed.
     has_timed_out: bool,
+    /// The total of errors that clients have got after that.
+    pub(crate) timeouts: u64,
 }
 
 impl Outage {
     /// Records a temporary error. Returns whether to postpone the command instead.
     pub(crate) fn hides_error(&mut self, now: Instant) -> bool {
         self.period = Some((self.period.map_or(now, |it| it.0), now));
+        self.timeouts += u64::from(self.has_timed_out);
         !self.has_timed_out
     }
 

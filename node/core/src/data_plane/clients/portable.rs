@@ -1,6 +1,7 @@
 //! Converts between a session and the [`ClientState`] in which it moves to another node.
 
 use core::time::Duration;
+use std::sync::Arc;
 
 use shoal_relay::{ClientFlags, ClientState};
 use shoal_resp::{RequestParser, Version};
@@ -58,6 +59,11 @@ impl Session {
         for (own, portable) in FLAGS {
             state.flags.set(portable, self.flags.contains(own));
         }
+        // The next host runs a waiting command again.
+        let is_waiting = self.waiter.is_some() || matches!(self.blocked, Some(Blocked::Wait(_)));
+        if is_waiting && self.flags.contains(Flags::REPLY_SKIP) {
+            state.flags.insert(ClientFlags::REPLY_SKIP);
+        }
         state.flags.set(ClientFlags::TLS, info.peer.tls);
         state.flags.set(ClientFlags::OUTSIDE, info.peer.outside);
         (state.flags).set(ClientFlags::RESP3, self.version == Version::Resp3);
@@ -96,6 +102,9 @@ impl Session {
         for (own, portable) in FLAGS {
             self.flags.set(own, state.flags.contains(portable));
         }
+        if state.blocked.is_some() && state.flags.contains(ClientFlags::REPLY_SKIP) {
+            self.flags = (self.flags - Flags::REPLY_SKIP_NEXT) | Flags::REPLY_SKIP;
+        }
         self.version = match state.flags.contains(ClientFlags::RESP3) {
             true => Version::Resp3,
             false => Version::Resp2,
@@ -112,17 +121,6 @@ impl Session {
     /// Returns whether [`Self::state`] and [`Self::unexecuted_input`] could ever describe the client.
     pub(crate) const fn is_movable(&self) -> bool {
         !self.flags.intersects(IMMOVABLE)
-    }
-
-    /// Returns whether a proxy could continue with the client, and nothing would be lost.
-    pub(crate) fn suits_proxy(&self) -> bool {
-        let has_login = self.info.password.is_some() || self.user.name() == b"default";
-        has_login
-            && self.is_movable()
-            && !self
-                .flags
-                .intersects(Flags::SUBSCRIBED | Flags::MONITOR | Flags::MULTI)
-            && self.tracks_like_proxy()
     }
 
     /// Returns whether tracking is off, or sends its invalidations as a proxy does.
@@ -176,6 +174,9 @@ impl Clients {
     pub(crate) fn begin_relaying(&mut self, client: ClientId) {
         self.deregister(client);
         if let Some(session) = self.sessions.get_mut(client) {
+            if let Some(management) = &self.management {
+                session.user = Arc::clone(&management.relayed_user);
+            }
             session.flags = session.flags & LOCAL | Flags::RELAYING;
             (session.pending, session.held, session.info.password) = (None, None, None);
         }

@@ -124,7 +124,7 @@ impl Clients {
         let management = self.management.as_mut().ok_or(NOT_MANAGED)?;
         // A waiting transaction closes the gate, at which the manager's own commands would wait.
         // The transaction may have queued the command before the settings were shared.
-        if flags.contains(Flags::MULTI) {
+        if flags & (Flags::MULTI | Flags::ONE_SERVER) == Flags::MULTI {
             return Err("ERR Command not allowed inside a transaction".into());
         }
         let len = args.iter().map(|arg| arg.len()).sum();

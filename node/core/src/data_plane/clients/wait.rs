@@ -6,7 +6,7 @@
 
 use shoal_replication::Primary;
 use shoal_resp::ReplyWriter;
-use shoal_slots::Instant;
+use shoal_slots::{Instant, ReplOffset};
 
 use super::Clients;
 use crate::data_plane::base::ClientId;
@@ -67,7 +67,8 @@ impl Wait {
         };
         Count {
             replicas: replicas as u64,
-            local: has_synced(position),
+            // This offset stands for a write that a failover may have lost.
+            local: offset != ReplOffset(u64::MAX) && has_synced(position),
         }
     }
 

@@ -17,7 +17,6 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::base::{
     Call, ClientId, Flow, NO_CLUSTER, NOT_AN_INTEGER, Outcome, Reply, Settings,
 };
-use crate::data_plane::clients::Session;
 use crate::data_plane::clients::management::NOT_MANAGED;
 use crate::data_plane::clients::{Blocked, Clients, Flags};
 use crate::data_plane::dataset::dialect::REFUSAL;
@@ -320,9 +319,13 @@ pub(crate) fn asking(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
 /// `READONLY`: lets a replica serve this client's reads. As in Valkey, no cluster is needed.
 pub(crate) fn readonly(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let session = plane.clients.get(call.client);
-    if session.is_some_and(|it| it.flags.contains(Flags::ONE_SERVER)) {
+    if let Some(session) = session.filter(|it| it.flags.contains(Flags::ONE_SERVER)) {
+        let history = plane.replication.primary.replid();
+        let may_move = session.is_movable()
+            && !session.flags.contains(Flags::MULTI)
+            && session.state(history, call.now.instant).suits_proxy();
         // Only the proxy reads from replicas. Any other client keeps reading from the primary.
-        if !session.is_some_and(Session::suits_proxy) || plane.executor.scripts.is_running() {
+        if !may_move || plane.executor.scripts.is_running() {
             return Ok(Reply::Ok);
         }
         one_server::ask_to_leave(plane, call.client, Exit::ToProxy);

@@ -5,6 +5,7 @@ use shoal_config::options::Id;
 use shoal_config::{Allowed, Config, SetContext, SetError, Update, options};
 use shoal_keyspace::command::find_by_full_name;
 use shoal_resp::Args;
+use shoal_settings::document::can_share;
 use shoal_settings::managed_options::{
     UNEXPANDED, check_options, hide_secrets, unexpanded_secrets,
 };
@@ -87,21 +88,22 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
             false => Err(SetError::Syntax.to_string()),
         };
     };
-    if plane
-        .clients
-        .flags_of(call.client)
-        .contains(Flags::ONE_SERVER)
-    {
-        // The next primary must have the same value.
-        return set_in_cluster(plane, call, call.args);
-    }
-    let pairs: Vec<_> = pairs.iter().map(|&[name, value]| (name, value)).collect();
-    let is_cluster_wide = |name| {
-        super::cluster::VOTED_OPTIONS
-            .iter()
-            .chain([&super::cluster::UNSHARDED_OPTION])
-            .any(|it| is_word(name, it))
+    let mut pairs: Vec<_> = pairs.iter().map(|&[name, value]| (name, value)).collect();
+    let is_fixed = |name| {
+        options::find(name).is_some_and(|it| it.0.flags.contains(shoal_config::Flags::IMMUTABLE))
+            && !is_cluster_wide(name)
     };
+    if (plane.clients.flags_of(call.client)).contains(Flags::ONE_SERVER) {
+        let is_in_force = (pairs.iter()).all(|it| has_local_value(&plane.env.config, it.0, it.1));
+        // An option that cannot change gets its usual error below.
+        pairs.retain(|(name, _)| is_fixed(name));
+        if pairs.is_empty() && is_in_force {
+            return Ok(Reply::Ok);
+        } else if pairs.is_empty() {
+            // The next primary must have the same value.
+            return set_in_cluster(plane, call, call.args);
+        }
+    }
     if let Some((name, _)) = pairs.iter().find(|(name, _)| is_cluster_wide(name)) {
         return Err(cluster_wide_error(name, "can't set immutable config. "));
     }
@@ -152,9 +154,23 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     Flow::Stop.into()
 }
 
+/// Returns whether an option that the cluster never stores already has `value` on this node.
+fn has_local_value(config: &Config, name: &[u8], value: &[u8]) -> bool {
+    options::find(name).is_some_and(|(option, _)| {
+        let is_local = !can_share(option.id) && !is_cluster_wide(name);
+        is_local && !option.is_sensitive() && config.display(option.id) == value
+    })
+}
+
+fn is_cluster_wide(name: &[u8]) -> bool {
+    let mut names =
+        (super::cluster::VOTED_OPTIONS.iter()).chain([&super::cluster::UNSHARDED_OPTION]);
+    names.any(|it| is_word(name, it))
+}
+
 /// Executes `CLUSTER CONFIG-SET` under the name and the permission of `CONFIG SET`.
 fn set_in_cluster<'a>(plane: &mut DataPlane, call: &Call<'a>, args: Args<'a>) -> Outcome {
-    if plane.clients.flags_of(call.client).contains(Flags::MULTI) {
+    if plane.clients.flags_of(call.client) & (Flags::MULTI | Flags::ONE_SERVER) == Flags::MULTI {
         return Err("ERR Command not allowed inside a transaction".into());
     }
     let spec = find_by_full_name(b"cluster|config-set").ok_or(SYNTAX)?;

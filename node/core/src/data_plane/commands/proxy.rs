@@ -82,9 +82,6 @@ fn accept_relay(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     if call.arg_i64(3) != Some(shoal_relay::VERSION.into()) {
         return Err("ERR This node has another version of the relay protocol".into());
     }
-    if !plane.relays.scope.is_one_server {
-        return Err("ERR This cluster is not one server".into());
-    }
     if !plane.relays.is_serving {
         return Err("TRYAGAIN This node does not serve the clients of proxy-port".into());
     }

@@ -20,7 +20,7 @@ use super::monitor::{CommandSource, feed_monitors};
 use super::overtaking::{may_overtake, overtake};
 use super::run::{run_blocking, run_on_keyspace, run_server_command};
 use super::scripts::eval::admit_directly;
-use super::shared_settings::checked_as;
+use super::shared_settings::{checked_as, may_queue};
 use super::sync_checks::Verdict;
 use super::{Admission, Holds, KnownKeys, SyncChecks, only_key, serve_ready, sharding};
 use crate::data_plane::DataPlane;
@@ -235,9 +235,7 @@ pub(super) fn check_and_run(
         return reject_stub(plane, client, spec);
     }
     let checked = checked_as(plane, caller, spec, args);
-    if caller.contains(Flags::MULTI)
-        && (spec.flags | checked.flags).contains(CommandFlags::NO_MULTI)
-    {
+    if caller.contains(Flags::MULTI) && !may_queue(caller, spec, checked) {
         let text = "ERR Command not allowed inside a transaction";
         return Admission::of(plane).reject(client, spec, text);
     }

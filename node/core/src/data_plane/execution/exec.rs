@@ -20,6 +20,7 @@ use super::monitor::{CommandSource, feed_monitors};
 use super::operation::suspend_operation;
 use super::run::{run_nested_server_command, run_on_keyspace};
 use super::scripts::admit_queued_sources;
+use super::shared_settings::{check_edits_come_last, splits_transaction};
 use super::{Admission, KnownKeys, Recorder, serve_ready, sharding};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, ClientId, Flow, MAY_WRITE, OwnedRequest, UnitState};
@@ -78,7 +79,8 @@ pub(crate) fn exec(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         plane.clients.reply(client).null_array();
         return Flow::Next;
     }
-    if let Err(text) = admit_queued_sources(plane, client, &transaction) {
+    let checked = check_edits_come_last(plane.clients.flags_of(client), &transaction);
+    if let Err(text) = checked.and_then(|()| admit_queued_sources(plane, client, &transaction)) {
         return Admission::of(plane).abort_exec(client, text);
     }
     plane.clients.reply(client).array(transaction.queue.len());
@@ -126,7 +128,8 @@ fn execute_queued(
         };
         plane.clients.set_flag(client, Flags::EXECUTING, true);
         // The commands that change the cluster are those that a script may not call.
-        let changes_cluster = attributes(spec).contains(Attributes::DENY_SCRIPT);
+        let changes_cluster = attributes(spec).contains(Attributes::DENY_SCRIPT)
+            || splits_transaction(plane.clients.flags_of(client), spec);
         match blocked {
             Blocked::Script => plane.gate.keep(running),
             Blocked::Admin(ticket) | Blocked::Driver(ticket) if !changes_cluster => {

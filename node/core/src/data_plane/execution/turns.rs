@@ -81,8 +81,7 @@ pub(crate) fn end_input(plane: &mut DataPlane, client: ClientId) -> bool {
     }
     plane.relays.entry.end(client.to_u64(), Ending::HalfClosed);
     let max = plane.env.settings.clients_max;
-    !plane.relays.moving.contains(&client)
-        && (plane.clients).end_input(client, &plane.pause, max, &mut plane.outbox)
+    (plane.clients).end_input(client, &plane.pause, max, &mut plane.outbox)
 }
 
 fn resume(plane: &mut DataPlane, client: ClientId) {

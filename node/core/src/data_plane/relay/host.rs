@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use shoal_relay::{Frame, Guest, STATE_MAX};
-use shoal_slots::NodeId;
+use shoal_slots::{Instant, NodeId};
 
 use crate::data_plane::base::ClientId;
 use crate::data_plane::clients::Clients;
@@ -45,6 +45,8 @@ pub(crate) struct Seat {
     /// Whether the entry must close the client after its output.
     pub(crate) is_closing: bool,
     pub(crate) is_stalled: bool,
+    /// The time since which output has waited for credit.
+    pub(crate) unread_since: Option<Instant>,
 }
 
 impl Link {

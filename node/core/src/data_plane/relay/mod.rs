@@ -90,7 +90,7 @@ pub struct ProxyPortStats {
     pub connections: u64,
     /// The total of connections that `maxclients` has refused.
     pub refused_connections: u64,
-    /// The total of clients that were closed because no primary served them.
+    /// The total of commands that have failed because no primary served them in time.
     pub hold_timeouts: u64,
     /// The total of clients that were closed because their link was lost at a bad moment.
     pub unknown_outcomes: u64,

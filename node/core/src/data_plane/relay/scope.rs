@@ -30,7 +30,8 @@ impl Scope {
             true => (0..databases).all(|db| layout.unsharded.contains(db)),
             // The cluster is being founded. Its first clients must not end up at the proxy for good.
             false => {
-                config.read(options::CLUSTER_START_UNSHARDED)
+                index.is_none()
+                    && config.read(options::CLUSTER_START_UNSHARDED)
                     && (config.read(options::CLUSTER_AUTOPILOT_SHARDS)).is_none_or(|it| it == 1)
             }
         };

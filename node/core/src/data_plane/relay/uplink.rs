@@ -64,11 +64,19 @@ impl Uplink {
         self.is_unsupported
     }
 
+    /// Forgets [`Self::is_unsupported`], which says nothing about a later host.
+    pub(crate) const fn forget_refusal(&mut self) {
+        self.is_unsupported = false;
+    }
+
     /// Connects to `host`, unless there is a connection, or the last attempt was too recent.
     pub(crate) fn connect(&mut self, host: NodeId, env: &mut Env, outbox: &mut Outbox) {
         let now = outbox.now.instant;
         if self.connection.is_some() || self.retry.is_some_and(|it| it.0 == host && now < it.1) {
             return;
+        }
+        if self.retry.is_some_and(|it| it.0 != host) {
+            self.forget_refusal();
         }
         let Some((_, node)) = env.view.find(&host) else {
             return;
@@ -134,7 +142,6 @@ impl Uplink {
                 self.write(greeting, outbox);
                 Progress::None
             }
-            Some(LinkInput::Connected) => self.give_up(env, outbox),
             Some(LinkInput::Bytes(bytes)) => {
                 self.input.extend_from_slice(bytes);
                 self.silent_ticks = 0;
@@ -143,7 +150,7 @@ impl Uplink {
                     false => self.read_answer(env, outbox),
                 }
             }
-            Some(LinkInput::Closed) => {
+            Some(LinkInput::Connected | LinkInput::Closed) => {
                 self.close(outbox);
                 Progress::Closed
             }

@@ -19,6 +19,7 @@ mod damage;
 mod durability;
 mod full;
 mod memory;
+mod one_server;
 mod thaw;
 
 mod races;

@@ -195,6 +195,12 @@ impl DataEventHandler for Driver<'_, '_> {
         self.process.data.handle_closed(self.world.now, client);
     }
 
+    fn move_to_proxy(&mut self, client: ClientId) {
+        if !(self.local).move_to_proxy(&mut self.process.data, self.world.now, client) {
+            DataEventHandler::close(self, client);
+        }
+    }
+
     fn connect_primary(&mut self, host: String, port: u16) {
         self.close_primary_link();
         match self.world.addresses.resolve_client(&host, port) {

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use shoal_core::{ClientId, DataPlane};
+use shoal_core::shoal_relay::Departure;
+use shoal_core::{ClientId, DataPlane, Now};
 
 use super::{Node, NodeContext};
 
@@ -26,6 +27,8 @@ struct LocalClient {
     input: Vec<u8>,
     is_paused: bool,
     output: Vec<u8>,
+    /// Set once the node has given the client to its proxy.
+    departure: Option<Departure>,
 }
 
 impl LocalClient {
@@ -51,6 +54,19 @@ impl LocalClients {
             client.is_paused = paused;
             client.is_readable()
         })
+    }
+
+    /// Takes a client of `proxy-port` out of the data plane. Returns `false` if it must be closed.
+    pub(super) fn move_to_proxy(&mut self, data: &mut DataPlane, now: Now, id: ClientId) -> bool {
+        let Some(client) = self.clients.values_mut().find(|it| it.id == Some(id)) else {
+            return false;
+        };
+        client.departure = data.take_moved_client(now, id);
+        if let Some(departure) = &mut client.departure {
+            departure.input.append(&mut client.input);
+            client.id = None;
+        }
+        client.departure.is_some()
     }
 
     /// Closes the node's end of each connection for which `selected` returns `true`. The client can
@@ -83,6 +99,10 @@ impl Node {
     /// Returns the ID of a client that is still connected.
     pub(crate) fn client_id(&self, number: u64) -> Option<ClientId> {
         self.local.clients.get(&number)?.id
+    }
+
+    pub(crate) fn take_departure(&mut self, number: u64) -> Option<Departure> {
+        self.local.clients.get_mut(&number)?.departure.take()
     }
 
     pub(crate) fn is_data_suspended(&self) -> bool {

@@ -2,6 +2,7 @@
 
 use core::net::SocketAddr;
 
+use shoal_core::shoal_relay::Departure;
 use shoal_core::{ClientId, DataPlane, PeerInfo, Rejected};
 use shoal_resp::write_command;
 use shoal_simnet::HostId;
@@ -60,6 +61,47 @@ impl World {
     ) -> Option<Result<Connection, Rejected>> {
         let peer = self.peer_info(peer, host, self.data(host)?.config().sentinel_port());
         self.open(host, |data, now| data.connect_sentinel(now, peer))
+    }
+
+    /// Like [`Self::connect_from`], for a client of `proxy-port`. Also returns `None` if the node leaves
+    /// new clients to its proxy, or its data plane is suspended.
+    pub fn connect_proxy_port(
+        &mut self,
+        host: HostId,
+        peer: SocketAddr,
+    ) -> Option<Result<Connection, Rejected>> {
+        let data = self.data(host).filter(|it| it.serves_proxy_port())?;
+        let port = data
+            .config()
+            .read(shoal_core::shoal_config::options::PROXY_PORT);
+        if port == 0 || self.node(host)?.is_data_suspended() {
+            return None;
+        }
+        let peer = self.peer_info(peer, host, port);
+        let opened = self.open(host, |data, now| {
+            data.connect_proxy_port(now, peer, Vec::new())
+        });
+        self.with(host, |node, world| node.flush(world));
+        opened
+    }
+
+    /// Returns the state of a client of `proxy-port` that the node has given to its proxy, once.
+    /// Earlier output remains readable.
+    pub fn take_departure(&mut self, connection: Connection) -> Option<Departure> {
+        self.with(connection.host, |node, _| {
+            node.take_departure(connection.number)
+        })?
+    }
+
+    /// Closes the clients of `proxy-port` as a node does before its shutdown.
+    pub fn dismiss_proxy_port(&mut self, host: HostId) {
+        self.with(host, |node, world| {
+            let is_running = !node.is_data_suspended();
+            if let Some(process) = node.process.as_mut().filter(|_| is_running) {
+                process.data.dismiss_proxy_port(world.now);
+                node.flush(world);
+            }
+        });
     }
 
     fn peer_info(&self, peer: SocketAddr, host: HostId, port: u16) -> PeerInfo {

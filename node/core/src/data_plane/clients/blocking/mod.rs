@@ -65,17 +65,22 @@ impl Waiter {
     }
 
     /// Creates the state of a command that has been blocked on another node, and waits for its retry.
-    pub(crate) const fn postponed(request: OwnedRequest, deadline: Option<Instant>) -> Self {
+    pub(crate) const fn postponed(
+        request: OwnedRequest,
+        deadline: Option<Instant>,
+        rank: u64,
+    ) -> Self {
         Self {
             request,
             asking: false,
             deadline,
+            // The next handover may precede the retry.
+            number: rank,
             // Only a command in a queue needs these, and the retry determines them.
             awaited: Awaited::List,
             even_if_deleted: false,
             keys: Vec::new(),
             key_bytes: 0,
-            number: 0,
         }
     }
 

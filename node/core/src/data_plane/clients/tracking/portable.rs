@@ -64,9 +64,14 @@ impl Tracking {
 }
 
 impl Clients {
-    /// Tells a tracking client to drop its whole cache.
+    /// Tells a tracking client to drop its whole cache. Closes it if the target of its redirection is
+    /// not here, because that target may still be connected.
     pub(crate) fn invalidate_cache(&mut self, client: ClientId, outbox: &mut Outbox) {
         send(client, self, outbox, |reply| reply.null());
+        let tracking = self.get(client).and_then(|it| it.tracking.as_deref());
+        if tracking.is_some_and(|it| it.broken) {
+            self.close_after_reply(client);
+        }
     }
 
     /// Redirects the invalidations of `client` to the client with the ID `number`, if it is here.

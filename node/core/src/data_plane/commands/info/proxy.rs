@@ -4,6 +4,7 @@ use super::Caller;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Lines, lines};
 
+const NODES_MAX: usize = 16;
 /// The fields that a proxy repeats for each primary.
 const OF_PRIMARY: [&str; 8] = [
     "role",
@@ -25,7 +26,7 @@ pub(super) fn proxy(plane: &DataPlane, caller: &Caller<'_>, earlier: &str) -> Li
     );
     let link = (host.guests.get(&caller.id)).and_then(|seat| host.links.get(&seat.link));
     let working = plane.env.view.nodes().iter().filter(|it| !it.failing);
-    let nodes = working.map(|node| {
+    let nodes = working.take(NODES_MAX).map(|node| {
         // A node that has met no other one does not know its address.
         let host = Some(&*node.ip).filter(|it| !it.is_empty());
         let host = host.unwrap_or(caller.peer.local_ip());
@@ -42,7 +43,7 @@ pub(super) fn proxy(plane: &DataPlane, caller: &Caller<'_>, earlier: &str) -> Li
         "proxy_refused_connections": stats.connections_rejected,
         "proxy_commands": stats.commands,
         "proxy_retries": 0,
-        "proxy_hold_timeouts": own.hold_timeouts,
+        "proxy_hold_timeouts": own.hold_timeouts + plane.pause.outage.timeouts,
         "proxy_unknown_outcomes": own.unknown_outcomes,
         "proxy_evictions": plane.clients.memory.evicted,
         "proxy_nodes": Vec::from_iter(nodes).join(","),

@@ -1,5 +1,7 @@
 //! The node that holds a client's socket.
 
+use std::sync::Arc;
+
 use rand_core::Rng;
 use shoal_config::options;
 use shoal_keyspace::command::CommandFlags;
@@ -39,8 +41,11 @@ pub(crate) fn add_client(plane: &mut DataPlane, peer: PeerInfo, names: Vec<Vec<u
     state.flags.set(ClientFlags::TLS, peer.tls);
     state.flags.set(ClientFlags::OUTSIDE, peer.outside);
     (state.address, state.local_address) = (peer.addr.clone(), peer.local_addr.clone());
-    let user = plane.registry.access.users().default_user();
-    let client = plane.clients.connect(peer, user, now);
+    let user = match &plane.clients.management {
+        Some(management) => Arc::clone(&management.relayed_user),
+        None => Arc::clone(plane.registry.access.users().default_user()),
+    };
+    let client = plane.clients.connect(peer, &user, now);
     if let Some(session) = plane.clients.get_mut(client) {
         (session.flags, session.number) = (Flags::ONE_SERVER | Flags::RELAYING, state.id);
     }
@@ -78,9 +83,8 @@ fn place(plane: &mut DataPlane, client: ClientId) {
         return;
     };
     if relays.needs_proxy() || state.flags.contains(ClientFlags::READONLY) {
-        // The proxy would subscribe anew, and messages could pass meanwhile.
         let is_lost = plane.clients.flags_of(client).contains(Flags::DETACHED);
-        if state.is_listening() || state.redirect != 0 || is_lost {
+        if !state.suits_proxy() || is_lost {
             return close(plane, client);
         }
         relays.moving.insert(client);
@@ -158,7 +162,9 @@ pub(super) fn expects_handover(plane: &DataPlane) -> bool {
 /// Makes the link lead to the owner of the slots.
 pub(super) fn follow_host(plane: &mut DataPlane) {
     let (relays, now) = (&mut plane.relays, plane.outbox.now.instant);
-    if relays.is_serving || plane.env.config.read(options::PROXY_PORT) == 0 {
+    // The successor takes a new link as the arrival of all clients of this node.
+    let has_clients_to_release = relays.is_serving || relays.handover_deadline.is_some();
+    if has_clients_to_release || plane.env.config.read(options::PROXY_PORT) == 0 {
         return;
     }
     let owner = relays.scope.owner.filter(|_| relays.scope.is_one_server);

@@ -150,22 +150,27 @@ fn handle_frame(plane: &mut DataPlane, id: ClientId, frame: Frame<'_>) -> Result
     let Some(link) = plane.relays.host.links.get_mut(&id) else {
         return Ok(());
     };
-    let key = match frame {
-        Frame::Ping => return Ok(Frame::Pong.write(&mut link.frames)),
-        Frame::EndOfBatch => return Ok(plane.relays.gathering.note_arrival(link.entry)),
+    match frame {
+        Frame::Ping => Frame::Pong.write(&mut link.frames),
+        Frame::EndOfBatch => plane.relays.gathering.note_arrival(link.entry),
         Frame::Attach { client, state } if !link.guests.contains_key(&client) => {
-            return Ok(attach(plane, id, client, &ClientState::decode(state)?));
+            attach(plane, id, client, &ClientState::decode(state)?);
         }
         Frame::Credit { client, .. }
         | Frame::Dismiss { client }
         | Frame::EndOfInput { client }
-        | Frame::Disconnect { client } => client,
+        | Frame::Disconnect { client } => {
+            // The guest may have been closed or released meanwhile.
+            if let Some(guest) = link.guests.get(&client).copied() {
+                handle_guest_frame(plane, guest, frame);
+            }
+        }
         _ => return Err(Error::Unexpected),
-    };
-    // The guest may have been closed or released meanwhile.
-    let Some(guest) = link.guests.get(&key).copied() else {
-        return Ok(());
-    };
+    }
+    Ok(())
+}
+
+fn handle_guest_frame(plane: &mut DataPlane, guest: ClientId, frame: Frame<'_>) {
     match frame {
         Frame::Credit { len, .. } => {
             if let Some(seat) = plane.relays.host.guests.get_mut(&guest) {
@@ -185,7 +190,8 @@ fn handle_frame(plane: &mut DataPlane, id: ClientId, frame: Frame<'_>) -> Result
     }
     plane.outbox.diverted.events.push((guest, false));
     reconcile_clients(plane);
-    Ok(())
+    // The commands in later frames must not find a client that has left.
+    serve_guests(plane);
 }
 
 fn attach(plane: &mut DataPlane, link: ClientId, key: u64, state: &ClientState) {
@@ -204,6 +210,7 @@ fn attach(plane: &mut DataPlane, link: ClientId, key: u64, state: &ClientState) 
         windows: Guest::default(),
         is_closing: false,
         is_stalled: false,
+        unread_since: None,
     };
     plane.relays.host.guests.insert(guest, seat);
     if let Some(link) = plane.relays.host.links.get_mut(&link) {
@@ -253,6 +260,8 @@ fn serve_guest(plane: &mut DataPlane, guest: ClientId, closes: bool) {
         let len = seat
             .windows
             .take_credit(if seat.is_stalled { 0 } else { output.len() });
+        let since = seat.unread_since.unwrap_or(plane.outbox.now.instant);
+        seat.unread_since = (len == 0 && !output.is_empty() && !seat.is_stalled).then_some(since);
         if len == 0 {
             return report_progress(plane, guest);
         }

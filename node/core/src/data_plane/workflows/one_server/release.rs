@@ -64,6 +64,12 @@ fn is_ready(plane: &DataPlane, client: ClientId) -> bool {
     })
 }
 
+/// Returns whether a guest is not worth waiting for in a handover, which delays all other clients.
+fn has_stopped_reading(plane: &DataPlane, client: ClientId) -> bool {
+    let since = (plane.relays.host.guests.get(&client)).and_then(|it| it.unread_since);
+    since.is_some_and(|it| plane.outbox.now.instant.since(it) > role::tick_period(plane) / 5)
+}
+
 pub(super) fn release_ready(plane: &mut DataPlane) {
     if plane.relays.leaving.is_empty() && plane.relays.handover_deadline.is_none() {
         return;
@@ -80,8 +86,11 @@ pub(super) fn release_ready(plane: &mut DataPlane) {
     if let Some(deadline) = plane.relays.handover_deadline {
         // A link that is closed too early would lose the last replies of the closing guests.
         let mut guests = plane.relays.host.guests.keys();
-        let has_closing = guests.any(|it| plane.clients.flags_of(*it).contains(Flags::CLOSING));
-        let are_ready = served(plane).into_iter().all(|it| is_ready(plane, it));
+        let has_closing = guests.any(|it| {
+            plane.clients.flags_of(*it).contains(Flags::CLOSING) && !has_stopped_reading(plane, *it)
+        });
+        let is_settled = |client| is_ready(plane, client) || has_stopped_reading(plane, client);
+        let are_ready = served(plane).into_iter().all(is_settled);
         if (are_ready && !has_closing && !plane.gate.is_closed())
             || deadline <= plane.outbox.now.instant
         {

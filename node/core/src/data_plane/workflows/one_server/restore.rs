@@ -13,6 +13,7 @@ use crate::data_plane::clients::blocking::Waiter;
 use crate::data_plane::clients::pubsub::Topic;
 use crate::data_plane::clients::{Blocked, Flags, reserve};
 use crate::data_plane::execution::Admission;
+use crate::data_plane::stats::sharding::Use;
 
 /// Makes the session `client` continue from `state` with `input`, or closes it if it cannot.
 pub(super) fn restore(plane: &mut DataPlane, client: ClientId, state: &ClientState, input: &[u8]) {
@@ -55,6 +56,10 @@ fn admit(plane: &mut DataPlane, client: ClientId, state: &ClientState) -> bool {
     plane.telemetry.stats.connections_received += 1;
     let names = &state.certified_names;
     access.authenticate_certificate(&mut plane.clients, client, names, &mut plane.outbox);
+    if (plane.clients.get(client)).is_some_and(|it| it.user.name() != b"default") {
+        let (kind, now) = ((0, Use::ServerCommand), plane.outbox.now.instant);
+        (plane.telemetry.sharding).count(now, kind, "tls-auth-clients-user", &[]);
+    }
     true
 }
 
@@ -64,7 +69,9 @@ fn resume(plane: &mut DataPlane, client: ClientId, state: &ClientState) -> Optio
     let is_own = history == primary.replid().as_bytes();
     let is_inherited = history == primary.replid2().as_bytes();
     let is_gathered = plane.relays.gathering.is_active() && (is_own || is_inherited);
-    if (state.is_listening() && !is_gathered) || state.database >= plane.env.settings.databases {
+    // The target of a redirection may arrive later, and would then miss invalidations.
+    let needs_gathering = state.is_listening() || state.redirect != 0;
+    if (needs_gathering && !is_gathered) || state.database >= plane.env.settings.databases {
         return None;
     }
     (plane.registry.access).restore_login(&mut plane.clients, client, state)?;
@@ -156,7 +163,8 @@ fn block(plane: &mut DataPlane, client: ClientId, blocked: &BlockedCommand) -> O
     let copy = |_: &mut DataPlane, spec, it: Request<'_>| Some(OwnedRequest::new(spec, it.args));
     let request = with_request(plane, &blocked.request, copy)?;
     let deadline = (blocked.timeout).map(|it| plane.outbox.now.instant + Duration::from_millis(it));
-    plane.clients.get_mut(client)?.waiter = Some(Box::new(Waiter::postponed(request, deadline)));
+    plane.clients.get_mut(client)?.waiter =
+        Some(Box::new(Waiter::postponed(request, deadline, blocked.rank)));
     if plane.relays.gathering.is_active() {
         plane.clients.block(client, Blocked::Paused);
         plane.pause.hold(client);

@@ -63,6 +63,7 @@ fn begin_serving(plane: &mut DataPlane) {
         relays.unserved_since,
         relays.has_given_up,
     ) = (true, None, false);
+    relays.uplink.forget_refusal();
     let is_recent = |at| now.since(at) < tick * SILENT_TICKS_MAX;
     if relays.gathering.last_handover().is_some_and(is_recent) || entry::expects_handover(plane) {
         // The predecessor waits for its clients for one tick.

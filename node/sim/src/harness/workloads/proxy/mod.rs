@@ -385,6 +385,10 @@ impl Workload for Proxied {
         for (name, count) in &self.history.counts {
             totals.add(name, *count);
         }
+        for [served, moved] in cluster.proxies.iter().map(ProxyHost::served_totals) {
+            totals.add("proxy-port: clients of one server", served);
+            totals.add("proxy-port: clients moved to the proxy", moved);
+        }
         let retries = cluster.proxies.iter().map(|it| it.stats().retries);
         totals.add("proxy: retries", retries.sum());
         let streamed = cluster.proxies.iter().map(|it| it.stats().streamed);

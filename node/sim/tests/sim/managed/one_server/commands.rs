@@ -1,0 +1,230 @@
+//! A direct and a relayed client get what one server gives.
+
+use core::time::Duration;
+
+use shoal_core::shoal_relay::ClientFlags;
+
+use super::super::unfounded;
+use super::{CLOSED, CONF, Client, cluster, encode, roles, text, wait_for};
+
+#[test]
+fn every_node_presents_the_primary_as_a_standalone_server() {
+    let mut world = cluster(1, "");
+    let world = &mut world;
+    for (host, path) in roles(world).into_iter().zip(["direct", "relayed"]) {
+        let mut client = Client::prepare(world, host, &["CLIENT SETNAME app", "FLUSHALL"]);
+        let info = client.ask(world, "INFO");
+        for field in ["redis_mode:standalone", "role:master", "cluster_enabled:0"] {
+            assert!(info.contains(field), "{field}");
+        }
+        assert!(info.contains(&format!("proxy_path:{path}")), "{info}");
+        assert!(info.contains("connected_clients:1\r"), "{info}");
+        let list = client.ask(world, "CLIENT LIST");
+        assert_eq!(list.trim().lines().count(), 1, "{list}");
+        assert!(list.contains("addr=127.0.0.9:50000 ") && list.contains(" name=app "));
+        client.expect(
+            world,
+            &[
+                ("SET a 1", "OK"),
+                ("MOVE a 3", "1"),
+                ("MULTI", "OK"),
+                ("SELECT 3", "QUEUED"),
+                ("COPY a b DB 4", "QUEUED"),
+                ("EVAL return(redis.call('MOVE','a',5)) 0", "QUEUED"),
+                ("SELECT 4", "QUEUED"),
+                ("INCR b", "QUEUED"),
+                ("EXEC", "OK 1 1 OK 2"),
+                (
+                    "CLUSTER INFO",
+                    "-ERR This instance has cluster support disabled",
+                ),
+            ],
+        );
+        for command in [
+            "SHUTDOWN",
+            "REPLICAOF NO ONE",
+            "FAILOVER",
+            "CLIENT ORDERED ON",
+        ] {
+            let reply = client.ask(world, command);
+            assert!(reply.contains("is not available on proxy-port"), "{reply}");
+        }
+        assert_eq!(client.ask(world, "QUIT"), "OK");
+        assert_eq!(client.next(world), CLOSED);
+    }
+}
+
+#[test]
+fn client_that_connects_during_the_founding_waits_for_the_server() {
+    let mut world = unfounded(8, 3, 3, CONF);
+    let (hosts, world) = (world.hosts(), &mut world);
+    for host in &hosts {
+        world.restart(*host).unwrap();
+    }
+    let mut clients = Vec::from_iter(hosts.iter().map(|host| Client::connect(world, *host)));
+    for (count, client) in (1..).zip(&mut clients) {
+        // A founding can take longer than a client waits.
+        while client.ask(world, "INCR a") != count.to_string() {
+            assert!(world.take_departure(client.connection).is_none());
+            *client = Client::connect(world, hosts[count - 1]);
+        }
+    }
+}
+
+#[test]
+fn options_and_users_apply_to_all_nodes() {
+    let mut world = cluster(2, "");
+    let (hosts, world) = (roles(&world), &mut world);
+    let edits = [
+        "CONFIG SET maxmemory-samples 7",
+        "ACL SETUSER app on >pw +get ~*",
+    ];
+    let mut admin = Client::prepare(world, hosts[1], &edits);
+    for host in hosts {
+        wait_for(world, "the option", |world| {
+            text(world, host, &["CONFIG", "GET", "maxmemory-samples"]).ends_with('7')
+        });
+    }
+    admin.expect(world, &[("CONFIG SET appendonly yes", "OK")]);
+    assert!(
+        admin
+            .ask(world, "CONFIG SET appendonly no")
+            .contains("cannot be shared")
+    );
+    let mut app = Client::prepare(world, hosts[2], &["AUTH app pw", "GET a"]);
+    assert!(app.ask(world, "SET a 1").starts_with("-NOPERM"));
+    assert!(admin.ask(world, "ACL LOG").contains("addr=127.0.0.9:50000"));
+    admin.expect(world, &[("ACL DELUSER app", "1")]);
+    assert_eq!(app.next(world), CLOSED);
+}
+
+#[test]
+fn transaction_edits_the_shared_settings_after_its_last_access_to_data() {
+    for lines in ["", super::SYNCHRONOUS] {
+        let mut world = cluster(2, lines);
+        let (hosts, world) = (roles(&world), &mut world);
+        for (count, host) in (1..).zip(hosts) {
+            let set = format!("CONFIG SET maxmemory-samples {count}");
+            let user = format!("ACL SETUSER user{count}");
+            let queued = [
+                "MULTI",
+                "INCR a",
+                &set,
+                &user,
+                "CONFIG GET maxmemory-samples",
+            ];
+            let mut client = Client::prepare(world, host, &queued);
+            let replies = format!("{count} OK OK maxmemory-samples {count}");
+            client.expect(world, &[("EXEC", &replies)]);
+            for host in hosts {
+                assert!(text(world, host, &["ACL", "USERS"]).contains(&format!("user{count}")));
+            }
+
+            let queued = ["MULTI", "INCR a", "ACL SETUSER no", "INCR a"];
+            let reply = Client::prepare(world, host, &queued).ask(world, "EXEC");
+            assert!(reply.starts_with("-EXECABORT") && reply.contains("must follow all"));
+            client.expect(world, &[("GET a", &count.to_string())]);
+            assert!(
+                client
+                    .ask(world, "CONFIG SET daemonize yes")
+                    .contains("immutable")
+            );
+        }
+    }
+}
+
+#[test]
+fn client_that_has_left_is_not_listed() {
+    let mut world = cluster(2, "");
+    let (hosts, world) = (roles(&world), &mut world);
+    let mut observer = Client::prepare(world, hosts[1], &["PING"]);
+    let leaving = Client::prepare(world, hosts[1], &["CLIENT SETNAME leaving"]);
+    world.disconnect(leaving.connection);
+    assert!(!observer.ask(world, "CLIENT LIST").contains("leaving"));
+}
+
+#[test]
+fn info_sharding_counts_what_a_second_shard_would_take_away() {
+    let mut world = cluster(3, "");
+    let (hosts, world) = (roles(&world), &mut world);
+    let commands = ["SET a 1", "MOVE a 1", "SLOWLOG LEN", "CLIENT TRACKING ON"];
+    let mut client = Client::prepare(world, hosts[1], &commands);
+    client.expect(
+        world,
+        &[("MULTI", "OK"), ("SCRIPT FLUSH", "QUEUED"), ("EXEC", "OK")],
+    );
+    let info = client.ask(world, "INFO sharding");
+    for line in ["db0_commands:count=1,", "db0_server_commands:count=3,"] {
+        assert!(info.contains(line), "{info}");
+    }
+}
+
+#[test]
+fn relayed_client_that_never_reads_is_bounded_and_delays_no_other() {
+    const VALUE_LEN: usize = 100_000;
+    let mut world = cluster(4, "");
+    let (entry, world) = (roles(&world)[1], &mut world);
+    let set = format!("SET big {}", "x".repeat(VALUE_LEN));
+    let mut stalled = Client::prepare(world, entry, &[&set, "CLIENT SETNAME stalled"]);
+    world.send(stalled.connection, &encode("GET big").repeat(100));
+    world.run_for(Duration::from_secs(1)).unwrap();
+    Client::connect(world, entry).expect(world, &[("INCR other", "1")]);
+    let id = world.client_id(stalled.connection).unwrap();
+    let buffered = world.data(entry).unwrap().output(id).len();
+    assert!((1..=320 * 1024).contains(&buffered), "{buffered}");
+    for _ in 0..100 {
+        assert_eq!(stalled.next(world).len(), VALUE_LEN);
+    }
+}
+
+#[test]
+fn stopping_node_delivers_a_popped_element_and_ends_other_waits() {
+    for place in 0..2 {
+        let mut world = cluster(5, "");
+        let (hosts, world) = (roles(&world), &mut world);
+        let [mut served, mut waiting] = [(); 2].map(|()| Client::connect(world, hosts[place]));
+        served.send(world, "BLPOP jobs 0");
+        waiting.send(world, "BLPOP other 0");
+        world.run_for(Duration::from_millis(200)).unwrap();
+        text(world, hosts[0], &["RPUSH", "jobs", "first", "second"]);
+        served.send(world, "BLPOP none 0");
+        world.dismiss_proxy_port(hosts[place]);
+        assert_eq!(served.next(world), "jobs first");
+        for client in [&mut served, &mut waiting] {
+            assert_eq!([client.next(world), client.next(world)], ["(nil)", CLOSED]);
+        }
+    }
+}
+
+#[test]
+fn readonly_gives_the_client_to_the_proxy_with_its_login_and_later_input() {
+    let mut world = cluster(6, "");
+    let (hosts, world) = (roles(&world), &mut world);
+    Client::prepare(world, hosts[0], &["ACL SETUSER app on >pw +@all ~*"]);
+    for host in &hosts[..2] {
+        let mut client = Client::prepare(world, *host, &["AUTH app pw", "SELECT 2"]);
+        world.send(
+            client.connection,
+            &[encode("READONLY"), encode("GET a")].concat(),
+        );
+        wait_for(world, "the move", |it| !it.is_connected(client.connection));
+        let departure = world.take_departure(client.connection).unwrap();
+        client.input.extend(world.receive(client.connection));
+        client.input.extend(departure.output);
+        assert_eq!(client.input, "+OK\r\n");
+        let state = departure.state;
+        assert!(state.flags.contains(ClientFlags::READONLY));
+        assert_eq!((state.password, state.database), (Some(b"pw".into()), 2));
+        assert_eq!(departure.input, encode("GET a"));
+    }
+}
+
+#[test]
+fn maxclients_of_the_primary_counts_relayed_clients() {
+    let mut world = cluster(7, "maxclients 20\n");
+    let (hosts, world) = (roles(&world), &mut world);
+    let replies = (0..20).map(|it| Client::connect(world, hosts[1 + it % 2]).ask(world, "PING"));
+    let replies = Vec::from_iter(replies);
+    assert_eq!(replies[0], "PONG");
+    assert_eq!(replies[19], "-ERR max number of clients reached");
+}
