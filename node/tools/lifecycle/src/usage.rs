@@ -13,6 +13,8 @@ use crate::step::Step;
 
 /// The number of examples that a plan shows per database and kind of use.
 const EXAMPLES_MAX: usize = 3;
+/// The kind of use that ends when any database is sharded, because all clients move to the proxy.
+const ANY_DATABASE: &str = "server_commands";
 
 /// Returns the warnings for the conversions among `steps`. Fails if a node cannot convert the
 /// databases, or if the goal does not accept that counted use breaks.
@@ -86,7 +88,9 @@ impl Usage {
                 usage.periods.insert(seconds);
             }
             let all = CountedUse::parse_all(&info).into_iter();
-            for counted in all.filter(|it| databases.contains(it.db)) {
+            let is_affected =
+                |it: &CountedUse| databases.contains(it.db) || it.kind == ANY_DATABASE;
+            for counted in all.filter(is_affected) {
                 let key = (counted.db, printable(counted.kind.as_bytes()));
                 usage.counts.entry(key).or_default().push(counted);
             }
@@ -104,8 +108,12 @@ impl Usage {
             let idle = counts.iter().map(|it| it.idle_seconds).min();
             let examples = counts.iter().flat_map(|it| &it.examples);
             let examples = BTreeSet::from_iter(examples.map(|it| printable(it.as_bytes())));
+            let sharded = match kind.as_str() {
+                ANY_DATABASE => "any database".into(),
+                _ => format!("database {db}"),
+            };
             lines.push(format!(
-                "Sharding database {db} breaks {} ({total} counted, the last {} ago), such as: {}",
+                "Sharding {sharded} breaks {} ({total} counted, the last {} ago), such as: {}",
                 kind.replace('_', " "),
                 period(idle),
                 Vec::from_iter(examples.into_iter().take(EXAMPLES_MAX)).join("; ")
