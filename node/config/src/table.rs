@@ -616,7 +616,7 @@ options! {
     (PROTECTED_MODE: bool, "protected-mode", "", BOOL, "yes", MUTABLE),
     /// Maximum size of one request argument, and of a string value.
     (PROTO_MAX_BULK_LEN: u64, "proto-max-bulk-len", "", memory(1 << 20, LONG_MAX), "536870912", MUTABLE) => proto_max_bulk_len,
-    /// Milliseconds for which the proxy lets a command wait for a failover or a migration.
+    /// Milliseconds for which a command on `proxy-port` may wait for a failover or a migration.
     (PROXY_HOLD_TIMEOUT: Duration, "proxy-hold-timeout", "", millis(0, INT_MAX), "30000", MUTABLE),
     /// Limit for all buffers and cached scripts of the proxy. A request may take a third of it.
     (PROXY_MAXMEMORY: u64, "proxy-maxmemory", "", memory(1 << 20, LONG_MAX), "268435456", MUTABLE),
@@ -624,7 +624,7 @@ options! {
     /// all (`strict`).
     (PROXY_ORDER: &str, "proxy-order", "", PROXY_ORDERS, "slot", MUTABLE),
     /// Port on which the node presents its whole cluster as one standalone server, on the `bind`
-    /// addresses. `0` disables the proxy.
+    /// addresses. `0` disables the port.
     (PROXY_PORT: u16, "proxy-port", "", int(0, 65535), "0", IMMUTABLE),
     /// What the proxy does with a transaction whose keys are in several slots: refuses it
     /// (`atomic`), or runs one transaction per slot unless it watches keys (`split`).
