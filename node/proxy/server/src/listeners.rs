@@ -93,9 +93,11 @@ impl Listeners {
             ready!(delay.as_mut().poll(cx));
             self.delay = None;
         }
-        if let Some(socket) = host.and_then(Host::return_client) {
-            let peer = socket.peer_addr();
-            return Poll::Ready(peer.and_then(|peer| Ok((TcpStream::from_std(socket)?, peer))));
+        while let Some(socket) = host.and_then(Host::return_client) {
+            // A connection that was reset meanwhile has no address.
+            if let Ok(peer) = socket.peer_addr() {
+                return Poll::Ready(TcpStream::from_std(socket).map(|stream| (stream, peer)));
+            }
         }
         for (index, socket) in self.sockets.iter().enumerate() {
             if let Poll::Ready(result) = socket.poll_accept(cx) {

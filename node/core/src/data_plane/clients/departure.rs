@@ -38,7 +38,10 @@ impl Session {
                     .is_some_and(|it| it.flags.intersects(CANCELABLE));
                 !pause.is_deliberate() && (!is_cancelable || self.flags.contains(Flags::MULTI))
             }
-            Some(_) => self.unread() > 0 || self.flags.contains(Flags::INPUT_ENDED),
+            // The rest of a split transaction counts like unread input.
+            Some(_) => {
+                self.unread() > 0 || self.flags.intersects(Flags::INPUT_ENDED | Flags::EXECUTING)
+            }
         }
     }
 }

@@ -93,8 +93,16 @@ impl Session {
         }
         state.blocked = self.waiter.as_ref().map(|waiter| waiter.describe(now));
         state.history = history.as_bytes().to_vec();
-        state.write_offset = self.write_offset.0;
+        state.write_offset = self.portable_write_offset();
         state
+    }
+
+    /// Returns the offset up to which another node must have the history for `WAIT` to succeed.
+    pub(crate) const fn portable_write_offset(&self) -> u64 {
+        match self.has_lost_write {
+            true => u64::MAX,
+            false => self.write_offset.0,
+        }
     }
 
     /// Applies the parts of `state` that concern no other component.

@@ -263,6 +263,8 @@ pub(crate) struct Session {
     pub(crate) last_command: Option<&'static CommandSpec>,
     /// The replication offset after the client's last write, for `WAIT`.
     pub(crate) write_offset: ReplOffset,
+    /// Whether a failover may have lost one of the client's writes, and no `WAIT` has reported that.
+    pub(crate) has_lost_write: bool,
     /// The AOF position after the client's last write, for `WAITAOF`.
     pub(crate) write_position: u64,
     /// The time of the last read or write on the connection.
@@ -316,6 +318,7 @@ impl Session {
             in_driver: 0,
             last_command: None,
             write_offset: ReplOffset::default(),
+            has_lost_write: false,
             write_position: 0,
             last_active: now.instant,
             traffic: Traffic::default(),

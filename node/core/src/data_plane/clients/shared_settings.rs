@@ -30,6 +30,9 @@ pub(crate) struct SharedSettings {
     pub(crate) applying: Option<(Ticket, Vec<String>)>,
     /// Present once the users of the node's files are loaded.
     pub(crate) overrides: Option<Overrides>,
+    /// Whether the last document had other libraries than this node, and `APPLY-LIBRARIES` has not
+    /// followed. A replica gets that request only after its promotion.
+    pub(crate) awaits_libraries: bool,
     /// The clients that wait for the reply to an edit.
     editors: BTreeMap<Ticket, Editor>,
 }

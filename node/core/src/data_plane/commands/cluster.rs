@@ -323,7 +323,7 @@ pub(crate) fn readonly(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         let history = plane.replication.primary.replid();
         let may_move = session.is_movable()
             && !session.flags.contains(Flags::MULTI)
-            && session.state(history, call.now.instant).suits_proxy();
+            && one_server::suits_proxy(plane, &session.state(history, call.now.instant));
         // Only the proxy reads from replicas. Any other client keeps reading from the primary.
         if !may_move || plane.executor.scripts.is_running() {
             return Ok(Reply::Ok);

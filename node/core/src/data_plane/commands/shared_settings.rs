@@ -130,6 +130,7 @@ pub(super) fn apply(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         overrides.update(options, &users, is_starting, &mut plane.outbox);
     }
     management.settings.options = Some(changes.shared);
+    management.settings.awaits_libraries = !plane.dataset.functions.are(document.libraries());
     if plane.outbox.audit.selection.is_some() {
         let (old, options) = (access.users(), changes.updates.iter());
         let all = users
@@ -243,6 +244,9 @@ pub(super) fn apply_libraries(plane: &mut DataPlane, call: &Call<'_>) -> Outcome
     if !plane.dataset.functions.are(document.libraries()) {
         functions::replace_all(plane, call.client, document.libraries())?;
         record_applied(call, &[b"libraries".to_vec()], &mut plane.outbox);
+    }
+    if let Some(management) = &mut plane.clients.management {
+        management.settings.awaits_libraries = false;
     }
     Ok(Reply::Ok)
 }

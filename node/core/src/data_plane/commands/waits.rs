@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use shoal_slots::Instant;
+use shoal_slots::{Instant, ReplOffset};
 
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, ClientId, Flow, NOT_AN_INTEGER};
@@ -80,12 +80,19 @@ fn deadline(call: &Call<'_>, index: usize) -> Result<Option<Instant>, &'static s
 }
 
 fn wait_for(plane: &mut DataPlane, client: ClientId, wait: Wait) -> Flow {
+    // The report of a lost write stands until the next write, and waiting cannot change it.
+    let is_lost = plane.clients.get_mut(client).is_some_and(|session| {
+        if core::mem::take(&mut session.has_lost_write) {
+            session.write_offset = ReplOffset(u64::MAX);
+        }
+        session.flags.contains(Flags::ONE_SERVER) && session.write_offset == ReplOffset(u64::MAX)
+    });
     let count = unblock::count_acks(plane, client, wait);
     // Within a transaction or script, the command does not block. It replies with the current
     // count.
     let waits = !plane.clients.flags_of(client).contains(Flags::MULTI)
         && !plane.executor.scripts.is_running();
-    if wait.is_met(count) || !waits {
+    if wait.is_met(count) || !waits || is_lost {
         wait.answer(count, &mut plane.clients.reply(client));
         return Flow::Next;
     }

@@ -20,7 +20,7 @@ use super::monitor::{CommandSource, feed_monitors};
 use super::overtaking::{may_overtake, overtake};
 use super::run::{run_blocking, run_on_keyspace, run_server_command};
 use super::scripts::eval::admit_directly;
-use super::shared_settings::{checked_as, may_queue};
+use super::shared_settings::{checked_as, may_queue, splits_transaction};
 use super::sync_checks::Verdict;
 use super::{Admission, Holds, KnownKeys, SyncChecks, only_key, serve_ready, sharding};
 use crate::data_plane::DataPlane;
@@ -464,7 +464,9 @@ pub(super) fn recheck_queued(
     let flags = scripts
         .declared_flags(spec, args, &plane.dataset.functions)
         .unwrap_or(spec.flags);
-    if !accesses_data(spec, flags) {
+    let caller = plane.clients.flags_of(client);
+    let is_forwarded = splits_transaction(caller, spec) && plane.clients.forwards_edits(caller);
+    if !accesses_data(spec, flags) || is_forwarded {
         return Ok(true);
     }
     if Holds::of(plane).awaits_slot_state(client, spec, args) {
@@ -473,7 +475,6 @@ pub(super) fn recheck_queued(
     if let Some(text) = Router::of(plane).reroute(client, request, asking) {
         return Err(text.into());
     }
-    let caller = plane.clients.flags_of(client);
     if let Some(text) = StateChecks::of(plane).of_command(caller, spec, flags) {
         return Err(text);
     }

@@ -75,6 +75,15 @@ pub(super) fn admit_waiting(
     place(plane, client);
 }
 
+/// Returns whether the proxy can continue with a client. One that has connected before the default
+/// user got a password could not log in there.
+pub(crate) fn suits_proxy(plane: &DataPlane, state: &ClientState) -> bool {
+    let is_logged_in = !(state.flags).intersects(ClientFlags::NEW | ClientFlags::UNAUTHENTICATED);
+    let lacks_password =
+        state.password.is_none() && plane.registry.access.users().must_authenticate();
+    state.suits_proxy() && !(is_logged_in && lacks_password)
+}
+
 /// Gives a waiting client to the proxy, to this node or to the link, or leaves it waiting.
 fn place(plane: &mut DataPlane, client: ClientId) {
     let (relays, key) = (&mut plane.relays, client.to_u64());
@@ -84,10 +93,10 @@ fn place(plane: &mut DataPlane, client: ClientId) {
     };
     if relays.needs_proxy() || state.flags.contains(ClientFlags::READONLY) {
         let is_lost = plane.clients.flags_of(client).contains(Flags::DETACHED);
-        if !state.suits_proxy() || is_lost {
+        if !suits_proxy(plane, &state) || is_lost {
             return close(plane, client);
         }
-        relays.moving.insert(client);
+        plane.relays.moving.insert(client);
         plane.clients.hold_input(client, false, &mut plane.outbox);
         plane.outbox.push(DataEvent::MoveToProxy(client));
     } else if !relays.is_serving {

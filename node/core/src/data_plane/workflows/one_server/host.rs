@@ -301,7 +301,7 @@ fn report_progress(plane: &mut DataPlane, guest: ClientId) {
         let checkpoint = Frame::Checkpoint {
             client,
             consumed,
-            write_offset: offset.0,
+            write_offset: session.portable_write_offset(),
             state: &state,
         };
         if state.len() > shoal_relay::STATE_MAX {

@@ -83,6 +83,7 @@ fn resume(plane: &mut DataPlane, client: ClientId, state: &ClientState) -> Optio
         true => offset,
         false => ReplOffset(u64::MAX),
     };
+    session.has_lost_write = session.write_offset == ReplOffset(u64::MAX);
     session.write_position = plane.persistence.aof.position();
     let registry = &mut plane.registry;
     for (topic, names) in [

@@ -97,7 +97,10 @@ pub(super) fn advance_gathering(plane: &mut DataPlane) {
     }
     let can_commit = (plane.replication.sync.as_ref()).is_none_or(|it| it.refusal().is_none());
     let is_hopeless = gathering.last_handover().is_none() && !plane.relays.uplink.is_open();
-    if (can_commit && gathering.is_complete(plane.env.view.me().id))
+    // An edit counts as applied on a replica, even if the primary has not loaded its libraries.
+    let management = plane.clients.management.as_ref();
+    let has_libraries = management.is_none_or(|it| !it.settings.awaits_libraries);
+    if (can_commit && has_libraries && gathering.is_complete(plane.env.view.me().id))
         || is_hopeless
         || gathering.is_overdue(plane.outbox.now.instant)
     {

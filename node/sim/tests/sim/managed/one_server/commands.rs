@@ -134,6 +134,30 @@ fn transaction_edits_the_shared_settings_after_its_last_access_to_data() {
 }
 
 #[test]
+fn transaction_with_edits_finishes_after_its_client_has_left() {
+    let mut world = cluster(2, "");
+    let (hosts, world) = (roles(&world), &mut world);
+    for (index, host) in hosts.into_iter().enumerate() {
+        let last = format!("ACL SETUSER last{index}");
+        let client = Client::prepare(world, host, &["MULTI", "ACL SETUSER first on", &last]);
+        client.send(world, "EXEC");
+        world.disconnect(client.connection);
+        wait_for(world, "the last edit", |world| {
+            text(world, host, &["ACL", "USERS"]).contains(&format!("last{index}"))
+        });
+    }
+}
+
+#[test]
+fn readonly_keeps_a_client_that_could_not_log_in_at_the_proxy() {
+    let mut world = cluster(2, "");
+    let (hosts, world) = (roles(&world), &mut world);
+    let setup = ["ACL SETUSER default >password", "READONLY", "GET a"];
+    let client = Client::prepare(world, hosts[1], &setup);
+    assert!(world.take_departure(client.connection).is_none());
+}
+
+#[test]
 fn client_that_has_left_is_not_listed() {
     let mut world = cluster(2, "");
     let (hosts, world) = (roles(&world), &mut world);

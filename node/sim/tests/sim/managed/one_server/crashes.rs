@@ -59,7 +59,9 @@ fn wait_counts_no_replica_for_a_write_that_the_successor_lacks() {
         hosts[2],
         &[&format!("SET later {}", "x".repeat(999)), "WAIT 1 0"],
     );
+    lost.expect(world, &[("SET next 1", "OK"), ("WAIT 1 0", "0")]);
     lost.expect(world, &[("WAIT 1 100", "0"), ("WAITAOF 1 0 3000", "0 0")]);
+    lost.expect(world, &[("SET last 1", "OK"), ("WAIT 1 0", "1")]);
 }
 
 #[test]

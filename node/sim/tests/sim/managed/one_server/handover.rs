@@ -128,6 +128,33 @@ fn failovers_without_a_pause_keep_the_order_of_waiters() {
 }
 
 #[test]
+fn library_can_be_called_after_a_load_that_crosses_a_failover() {
+    let mut world = cluster(11, "");
+    let world = &mut world;
+    let entry = roles(world)[2];
+    let mut client = Client::connect(world, entry);
+    for round in 0..24 {
+        let body = format!("redis.register_function('f',function()return({round})end)");
+        let source = format!("#!lua name=library\n{body}");
+        let mut load = Vec::new();
+        shoal_resp::write_command(
+            &mut load,
+            &["FUNCTION", "LOAD", "REPLACE", &source].map(str::as_bytes),
+        );
+        client.expect(world, &[("MULTI", "OK"), ("ACL SETUSER app", "QUEUED")]);
+        world.send(client.connection, &load);
+        assert_eq!(client.next(world), "QUEUED");
+        client.send(world, "EXEC");
+        client.send(world, "FCALL f 0");
+        world.run_for(Duration::from_millis(round)).unwrap();
+        let successor = roles(world)[1];
+        fail_over(world, successor);
+        assert_eq!(client.next(world), "OK library");
+        assert_eq!(client.next(world), round.to_string());
+    }
+}
+
+#[test]
 fn skipped_reply_of_a_blocked_command_stays_skipped() {
     let mut world = cluster(10, "");
     let (hosts, world) = (roles(&world), &mut world);
