@@ -39,18 +39,12 @@ fn haproxy_prefers_the_primary_and_falls_back_to_the_other_nodes() {
     command.args(["-db", "-q", "-f"]).arg(file.path());
     let _haproxy = Process::spawn(command.stdout(Stdio::null()));
 
-    // The proxy of node `n` gets `10 * n` idle clients, so that a connection can tell them apart.
-    let idle = (0..3).flat_map(|n| std::iter::repeat_n(cluster.proxies[n], 10 * n));
-    let mut idle = Vec::from_iter(idle.map(|it| Client::try_connect(it).unwrap()));
-    for client in &mut idle {
-        client.text(&["PING"]);
-    }
+    // Without a failover, a replica answers only after this time.
+    cluster.share("proxy-hold-timeout", "5000");
+    let proxies = cluster.proxies.clone();
     let reached = || {
-        let info = Client::try_connect(port)?.try_text(&["INFO", "proxy"])?;
-        let clients = info
-            .lines()
-            .find_map(|it| it.strip_prefix("proxy_clients:"))?;
-        Some(clients.parse::<usize>().ok()? / 10).filter(|it| *it < 3)
+        let info = Client::try_connect(port)?.try_text(&["CLIENT", "INFO"])?;
+        (proxies.iter()).position(|port| info.contains(&format!("laddr=127.0.0.1:{port} ")))
     };
     let wait_for_primary = |cluster: &Recommended| {
         wait_long("all new connections to reach the primary", || {
@@ -89,7 +83,8 @@ fn haproxy_prefers_the_primary_and_falls_back_to_the_other_nodes() {
     );
     cluster.nodes[primary].kill();
     wait_long("a replica to get connections", || {
-        reached() == Some(replica)
+        let reply = Client::try_connect(port)?.try_text(&["GET", "key"]);
+        reply.filter(|it| it.starts_with("-CLUSTERDOWN"))
     });
     forbid_failover(&cluster, "no");
     assert_ne!(wait_for_primary(&cluster), primary);

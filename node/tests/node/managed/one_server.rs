@@ -214,6 +214,21 @@ fn stopping_node_answers_its_blocked_client_and_leaves_later_elements() {
 
 #[test]
 #[ignore = "slow"]
+fn stopping_primary_hands_its_clients_over_although_one_waits_for_an_edit() {
+    let mut cluster = Recommended::found("");
+    let primary = primary(&cluster);
+    let [mut subscriber, mut editor] = [(); 2].map(|()| connect(&cluster, (primary + 1) % 3));
+    subscriber.text(&["SUBSCRIBE", "news"]);
+    cluster.nodes[(primary + 2) % 3].kill();
+    editor.send(&request(&["ACL", "SETUSER", "late"]));
+    (cluster.nodes[primary].client()).wait_for_text(&["ACL", "USERS"], "late");
+    cluster.nodes[primary].terminate();
+    cluster.nodes[(primary + 2) % 3].restart();
+    assert_contains!(subscriber.text(&["PING"]), "pong");
+}
+
+#[test]
+#[ignore = "slow"]
 fn clients_move_to_the_proxy_when_the_second_shard_is_added() {
     let mut cluster = Recommended::found("");
     let mut client = connect(&cluster, 0);

@@ -22,6 +22,9 @@ pub(crate) struct Gathering {
     pub(crate) blocked: Vec<(u64, ClientId)>,
     /// The arrived clients whose caches have yet to be invalidated.
     pub(crate) trackers: Vec<ClientId>,
+    /// The deadline of a manual failover that waits for the end of the gathering. The next host could
+    /// not tell that the clients that have yet to arrive have missed nothing.
+    pub(crate) deferred_failover: Option<Instant>,
 }
 
 impl Gathering {

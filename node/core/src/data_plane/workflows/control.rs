@@ -164,6 +164,9 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
         // has already chosen a replica to promote. The requesting replica will follow the new
         // primary or retry.
         ToData::PauseWrites { .. } if plane.persistence.shutdown.is_handing_over() => {}
+        ToData::PauseWrites { until } if plane.relays.gathering.is_active() => {
+            plane.relays.gathering.deferred_failover = Some(until);
+        }
         ToData::PauseWrites { until } if plane.resharding.slot_migrations.defer_failover(until) => {
         }
         ToData::PauseWrites { until } => {
@@ -185,6 +188,7 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
             }
         }
         ToData::ResumeWrites => {
+            plane.relays.gathering.deferred_failover = None;
             plane.resharding.slot_migrations.cancel_deferred_failover();
             plane.pause.end_by_failover();
             pause_changed(plane);

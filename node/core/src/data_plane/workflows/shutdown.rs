@@ -152,6 +152,10 @@ pub(crate) fn run_shutdown_step(plane: &mut DataPlane, step: ShutdownStep) {
             run_shutdown_step(plane, ShutdownStep::Save);
         }
         ShutdownStep::Save => {
+            // An exit in the middle of a handover would look like a crash to all clients.
+            if let Some(deadline) = &mut plane.relays.handover_deadline {
+                (*deadline, plane.relays.is_due) = (plane.outbox.now.instant, true);
+            }
             if serves_slots(plane)
                 && let Some(step) = plane.persistence.shutdown.refuse_if_safe(&mut plane.outbox)
             {

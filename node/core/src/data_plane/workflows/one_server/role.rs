@@ -8,8 +8,10 @@ use shoal_slots::Instant;
 use super::{entry, host, release};
 use crate::data_plane::DataPlane;
 use crate::data_plane::clients::Flags;
+use crate::data_plane::gate::Input;
 use crate::data_plane::relay::scope::Scope;
-use crate::data_plane::workflows::pause_changed;
+use crate::data_plane::workflows::{pause_changed, submit};
+use crate::messages::ToData;
 
 /// The number of ticks in a node timeout. An entry sends a ping at each.
 pub(super) const TICKS_PER_NODE_TIMEOUT: u32 = 5;
@@ -30,7 +32,15 @@ pub(super) fn before(now: Instant, duration: Duration) -> Instant {
 /// Reacts to a new view, or to changed options.
 pub(crate) fn update_scope(plane: &mut DataPlane) {
     let env = &plane.env;
-    plane.relays.scope = Scope::of(&env.view, &env.config, env.settings.databases);
+    let scope = Scope::of(&env.view, &env.config, env.settings.databases);
+    let had_owner = core::mem::replace(&mut plane.relays.scope, scope)
+        .owner
+        .is_some();
+    if had_owner && scope.owner.is_none() && env.view.nodes().len() == 1 {
+        // This node has left its cluster, so its clients wait in vain.
+        let patience = tick_period(plane) * SILENT_TICKS_MAX;
+        plane.relays.unserved_since = Some(before(plane.outbox.now.instant, patience));
+    }
     update_role(plane);
 }
 
@@ -125,6 +135,12 @@ fn end_gathering(plane: &mut DataPlane) {
     plane.pause.hold_first(blocked.iter().map(|it| it.1));
     plane.pause.by_gathering(false);
     pause_changed(plane);
+    let deferred = plane.relays.gathering.deferred_failover.take();
+    if let Some(until) =
+        deferred.filter(|it| *it > plane.outbox.now.instant && plane.relays.is_serving)
+    {
+        submit(plane, Input::Control(ToData::PauseWrites { until }));
+    }
 }
 
 /// Does the periodic work.

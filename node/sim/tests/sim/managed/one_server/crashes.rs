@@ -65,6 +65,17 @@ fn wait_counts_no_replica_for_a_write_that_the_successor_lacks() {
 }
 
 #[test]
+fn node_that_leaves_the_cluster_closes_its_clients_without_waiting_for_a_primary() {
+    let mut world = cluster(4, "");
+    let (hosts, world) = (roles(&world), &mut world);
+    let mut client = Client::prepare(world, hosts[2], &["PING"]);
+    assert_eq!(text(world, hosts[2], &["CLUSTER", "RESET"]), "OK");
+    let start = world.elapsed();
+    assert_eq!(client.next(world), CLOSED);
+    assert!(world.elapsed() - start < Options::default().node_timeout);
+}
+
+#[test]
 fn isolated_node_closes_its_clients_within_three_node_timeouts() {
     for place in 0..2 {
         let mut world = cluster(3, "");

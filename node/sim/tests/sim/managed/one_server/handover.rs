@@ -98,7 +98,7 @@ fn twenty_synchronous_failovers_lose_no_reply_message_or_place_in_a_queue() {
 }
 
 #[test]
-fn failovers_without_a_pause_keep_the_order_of_waiters() {
+fn failovers_without_a_pause_keep_subscribers_and_the_order_of_waiters() {
     for lines in ["", SYNCHRONOUS] {
         let mut world = cluster(9, lines);
         let (hosts, world) = (roles(&world), &mut world);
@@ -108,6 +108,7 @@ fn failovers_without_a_pause_keep_the_order_of_waiters() {
             world.run_for(Duration::from_millis(100)).unwrap();
             waiter
         });
+        let mut subscribers = hosts.map(|it| Client::prepare(world, it, &["SUBSCRIBE news"]));
         for successor in hosts.into_iter().cycle().skip(1).take(6) {
             for attempt in 0.. {
                 assert!(attempt < 20_000, "no failover");
@@ -120,7 +121,14 @@ fn failovers_without_a_pause_keep_the_order_of_waiters() {
             }
         }
         settle(world);
-        Client::prepare(world, hosts[0], &["RPUSH jobs 0 1 2 3 4 5"]);
+        Client::prepare(
+            world,
+            hosts[0],
+            &["RPUSH jobs 0 1 2 3 4 5", "PUBLISH news 1"],
+        );
+        for subscriber in &mut subscribers {
+            assert_eq!(subscriber.next(world), "message news 1");
+        }
         for (index, waiter) in waiters.iter_mut().enumerate() {
             assert_eq!(waiter.next(world), format!("jobs {index}"));
         }
