@@ -23,6 +23,7 @@ const DIRECTIVES: [&str; 5] = [
     "sentinel",
 ];
 /// The normalized edit similarity from which a word counts as a misspelling of an option.
+#[cfg(feature = "suggestions")]
 const SIMILARITY_MIN: f64 = 0.7;
 
 /// A valid configuration file. `Debug` shows no secret.
@@ -218,6 +219,12 @@ fn explain(error: FatalError, root: &[u8], current: &[u8]) -> Error {
     })
 }
 
+#[cfg(not(feature = "suggestions"))]
+const fn suggestion(_: &str) -> Option<&'static str> {
+    None
+}
+
+#[cfg(feature = "suggestions")]
 fn suggestion(word: &str) -> Option<&'static str> {
     let names = options::all().iter().flat_map(|it| [it.name, it.alias]);
     let rated = (names.chain(DIRECTIVES).filter(|it| !it.is_empty()))
