@@ -84,6 +84,8 @@ pub(crate) struct Defragmenter {
     last_moved: Option<u64>,
     /// The waste at the start of the last pass, which says nothing about waste that arose later.
     examined: u64,
+    /// The allocated bytes at that time. What has been freed since then is later waste.
+    allocated_before: u64,
     /// The waste that a futile pass left behind, such as the padding of large allocations. Only
     /// waste beyond this amount starts another pass.
     unavoidable: u64,
@@ -131,7 +133,10 @@ impl Defragmenter {
         }
         let waste = stats.active.saturating_sub(stats.allocated);
         self.unavoidable = match self.last_moved.take() {
-            Some(moved) if moved.saturating_mul(FUTILE_FACTOR) < waste => waste.min(self.examined),
+            Some(moved) if moved.saturating_mul(FUTILE_FACTOR) < waste => {
+                let freed = self.allocated_before.saturating_sub(stats.allocated);
+                waste.saturating_sub(freed).min(self.examined)
+            }
             _ => self.unavoidable.min(waste),
         };
         self.avoidable = waste - self.unavoidable;
@@ -142,14 +147,15 @@ impl Defragmenter {
             usual.max(urgent.map(|it| it.effort))
         };
         let Some(effort) = effort_for(self.avoidable) else {
-            // The gap to the thresholds keeps passes from starting and ending with every sample.
-            if effort_for(self.avoidable.saturating_mul(2)).is_none() {
+            // The gap to the thresholds keeps passes from starting and ending with every sample. All
+            // waste counts here, because only a whole pass shows how much of it is unavoidable.
+            if effort_for(waste.saturating_mul(2)).is_none() {
                 self.end_pass(now);
             }
             return;
         };
         if self.pass.is_none() {
-            self.examined = waste;
+            (self.examined, self.allocated_before) = (waste, stats.allocated);
         }
         let pass = self.pass.get_or_insert_with(|| Pass {
             cursor: DefragCursor::default(),

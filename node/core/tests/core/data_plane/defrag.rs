@@ -129,6 +129,25 @@ fn waste_that_arises_during_a_futile_pass_starts_another() {
 }
 
 #[test]
+fn deletions_during_a_pass_leave_no_unavoidable_waste() {
+    let (mut rig, client) = populated("", false);
+    assert_eq!(sample(&mut rig, client, 50, 50), 25);
+    rig.advance_ms(1000);
+    assert_eq!(rig.stat(client, "active_defrag_running"), 0);
+    // The pass has removed the waste that it found, and deletions have caused almost as much again.
+    assert_eq!(sample(&mut rig, client, 5, 45), 25);
+}
+
+#[test]
+fn pass_does_not_end_at_the_waste_that_a_futile_one_has_left() {
+    let (mut rig, client) = populated("", false);
+    sample(&mut rig, client, 100, 100);
+    rig.advance_ms(1000);
+    assert_eq!(sample(&mut rig, client, 100, 200), 25);
+    assert_eq!(sample(&mut rig, client, 100, 100), 25);
+}
+
+#[test]
 fn disabling_activedefrag_ends_the_pass() {
     let (mut rig, client) = populated("", true);
     sample(&mut rig, client, 100, 100);
