@@ -3,7 +3,7 @@
 //! A loss needs a *handover*, in which slots pass from one track to another. Each is judged by the
 //! archived states directly around it, so later writes and the follower's lag do not matter.
 
-mod census;
+mod key_counts;
 
 use std::rc::Rc;
 
@@ -19,7 +19,7 @@ use crate::replay::Place;
 use crate::restore::RestoreConfig;
 use crate::standby::Marker;
 use crate::target::Target;
-use census::Census;
+use key_counts::KeyCounts;
 
 /// The number of indexes after a migration within which the former owner reports it.
 const REPORT_DELAY_MAX: u64 = 2;
@@ -230,19 +230,19 @@ impl Search<'_> {
         // A standby is cheaper to read than the old state, but may have keys that the source had deleted.
         let archived = handover.old.as_ref().filter(|_| self.standby.is_none());
         let (mut new, mut import) = (vec![handover.new.clone()], handover.import);
-        let mut census = Census::take(self, archived, &new, import).await;
-        if census.as_ref().is_err_and(Error::is_break) {
+        let mut counts = KeyCounts::take(self, archived, &new, import).await;
+        if counts.as_ref().is_err_and(Error::is_break) {
             new = Vec::from_iter(self.head.latest.parts.iter().map(|it| Part {
                 slots: it.slots.intersection(&handover.new.slots),
                 ..it.clone()
             }));
             new.retain(|it| !it.slots.is_empty());
             import = None;
-            census = Census::take(self, archived, &new, import).await;
+            counts = KeyCounts::take(self, archived, &new, import).await;
         }
-        match (handover.evidence(&census?), &handover.old) {
+        match (handover.evidence(&counts?), &handover.old) {
             (Some(evidence), Some(old)) if archived.is_none() => {
-                let exact = Census::take(self, Some(old), &new, import).await;
+                let exact = KeyCounts::take(self, Some(old), &new, import).await;
                 Ok(unless_broken(exact)?.map_or(Some(evidence), |it| handover.evidence(&it)))
             }
             (evidence, _) => Ok(evidence),
@@ -257,13 +257,13 @@ impl Handover {
             .is_some_and(|it| it.point.mark.node == self.new.point.mark.node)
     }
 
-    fn evidence(&self, census: &Census) -> Option<String> {
-        let others = if self.is_foreign { 0 } else { census.new };
-        let kept = others.max(census.old - census.missing);
-        (kept < Lineage::Unrelated.keys_min(census.old)).then(|| {
+    fn evidence(&self, counts: &KeyCounts) -> Option<String> {
+        let others = if self.is_foreign { 0 } else { counts.new };
+        let kept = others.max(counts.old - counts.missing);
+        (kept < Lineage::Unrelated.keys_min(counts.old)).then(|| {
             format!(
                 "a new replication history lacks {} of {} keys",
-                census.missing, census.old
+                counts.missing, counts.old
             )
         })
     }

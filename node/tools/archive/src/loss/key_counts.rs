@@ -13,13 +13,13 @@ use crate::standby::leftovers::{self, Names, Side};
 use crate::store::Store;
 
 /// The numbers of keys in both states, and of those that only the old state has.
-pub(super) struct Census {
+pub(super) struct KeyCounts {
     pub(super) old: u64,
     pub(super) new: u64,
     pub(super) missing: u64,
 }
 
-impl Census {
+impl KeyCounts {
     /// Compares `old`, or else the standby, with `new`. A key that was written between `import` and
     /// `new` is not missing. Clears the temporary storage.
     pub(super) async fn take(
