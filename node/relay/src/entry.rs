@@ -10,8 +10,6 @@ const UNSENT_MAX: u64 = 32 * 1024;
 const KEPT_MAX: u64 = 64 * 1024;
 /// The output for which credit is returned at once, and below which a client counts as reading.
 const CREDIT_STEP: usize = OUTPUT_WINDOW / 2;
-/// The capacity that an empty log keeps, which suffices for most requests.
-const LOG_CAPACITY_KEPT: usize = 256;
 
 /// The way in which a client's input has ended. A later variant replaces an earlier one.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
@@ -56,7 +54,10 @@ pub struct Departure {
 /// the current link, or *waiting*.
 #[derive(Default)]
 pub struct Entry {
-    clients: BTreeMap<u64, Client>,
+    /// The boxes keep the map small, whose nodes are often half empty.
+    clients: BTreeMap<u64, Box<Client>>,
+    /// The bytes of the `Unread` frames of the clients whose `Release` has yet to arrive.
+    unread: BTreeMap<u64, Vec<u8>>,
     is_linked: bool,
     frames: Vec<u8>,
 }
@@ -64,6 +65,8 @@ pub struct Entry {
 struct Client {
     /// The encoded state at the last checkpoint or release.
     state: Box<[u8]>,
+    /// The write offset at that point, which can be newer than the one in `state`.
+    write_offset: u64,
     /// The input from the offset `log_start` on.
     log: VecDeque<u8>,
     log_start: u64,
@@ -77,17 +80,13 @@ struct Attachment {
     sent: u64,
     /// The offset up to which input may be sent.
     limit: u64,
-    /// The write offset of the last checkpoint, which is newer than that in the state.
-    write_offset: Option<u64>,
     /// Whether the state no longer belongs to the start of the log, or output has followed it.
     has_left_checkpoint: bool,
     /// Whether the host has sent any frame for the client.
     is_acknowledged: bool,
     /// The bytes of output for which the host has no credit yet.
-    uncredited: usize,
+    uncredited: u32,
     sent_ending: Option<Ending>,
-    /// The bytes of the `Unread` frames so far.
-    unread: Vec<u8>,
 }
 
 impl Entry {
@@ -95,12 +94,13 @@ impl Entry {
     pub fn add(&mut self, client: u64, state: &ClientState, input: Vec<u8>) {
         let new = Client {
             state: state.encode().into(),
+            write_offset: state.write_offset,
             log: input.into(),
             log_start: 0,
             ending: None,
             attachment: None,
         };
-        self.clients.insert(client, new);
+        self.clients.insert(client, Box::new(new));
     }
 
     /// Attaches a waiting client, if there is a link.
@@ -133,6 +133,7 @@ impl Entry {
 
     /// Forgets a client at once, with its unsent input.
     pub fn remove(&mut self, client: u64) {
+        self.unread.remove(&client);
         if (self.clients.remove(&client)).is_some_and(|it| it.attachment.is_some()) {
             Frame::Disconnect { client }.write(&mut self.frames);
         }
@@ -181,11 +182,11 @@ impl Entry {
     /// waits for its socket. Returns whether credit is withheld until more of that has left.
     pub fn return_credit(&mut self, client: u64, unwritten: usize) -> bool {
         let attachment = (self.clients.get_mut(&client)).and_then(|it| it.attachment.as_mut());
-        let Some(attachment) = attachment.filter(|it| it.uncredited >= CREDIT_STEP) else {
+        let Some(attachment) = attachment.filter(|it| it.uncredited as usize >= CREDIT_STEP) else {
             return false;
         };
         if unwritten < CREDIT_STEP {
-            let len = core::mem::take(&mut attachment.uncredited);
+            let len = core::mem::take(&mut attachment.uncredited) as usize;
             Frame::Credit { client, len }.write(&mut self.frames);
         }
         unwritten >= CREDIT_STEP
@@ -215,6 +216,7 @@ impl Entry {
     /// `is_repeatable` decides whether input that the host may have executed can run again.
     pub fn close_link(&mut self, is_repeatable: impl Fn(&[u8]) -> bool) -> Vec<u64> {
         (self.is_linked, self.frames) = (false, Vec::new());
+        self.unread.clear();
         let lost = (self.clients).extract_if(.., |_, known| !known.rewind(&is_repeatable));
         lost.map(|(client, _)| client).collect()
     }
@@ -253,9 +255,12 @@ impl Entry {
         let Some(known) = self.clients.get_mut(&client) else {
             return Ok(None);
         };
-        let event = known.handle_frame(frame)?;
+        let event = known.handle_frame(frame, &mut self.unread)?;
         match event {
-            Some(Event::Close { .. }) => _ = self.clients.remove(&client),
+            Some(Event::Close { .. }) => {
+                self.clients.remove(&client);
+                self.unread.remove(&client);
+            }
             Some(_) => {}
             None => known.send(client, &mut self.frames),
         }
@@ -316,14 +321,18 @@ impl Client {
         }
     }
 
-    fn handle_frame<'a>(&mut self, frame: Frame<'a>) -> Result<Option<Event<'a>>, Error> {
+    fn handle_frame<'a>(
+        &mut self,
+        frame: Frame<'a>,
+        unread: &mut BTreeMap<u64, Vec<u8>>,
+    ) -> Result<Option<Event<'a>>, Error> {
         let attachment = self.attachment.as_mut().ok_or(Error::Unexpected)?;
         attachment.is_acknowledged = true;
         // Any frame shows that the host has gone on, even one that is about to be refused.
         let had_left = core::mem::replace(&mut attachment.has_left_checkpoint, true);
         match frame {
             Frame::Output { client, bytes } => {
-                attachment.uncredited += bytes.len();
+                attachment.uncredited = attachment.uncredited.saturating_add(bytes.len() as u32);
                 return Ok(Some(Event::Output { client, bytes }));
             }
             Frame::Grant {
@@ -346,21 +355,21 @@ impl Client {
                     self.state = state.into();
                 }
                 attachment.limit = attachment.limit.max(consumed + INPUT_WINDOW_MIN);
-                attachment.write_offset = Some(write_offset);
+                self.write_offset = write_offset;
                 attachment.has_left_checkpoint = consumed < self.log_start;
                 self.drop_log(consumed);
             }
             Frame::Close { client, discards } => {
                 return Ok(Some(Event::Close { client, discards }));
             }
-            Frame::Unread { bytes, .. } => attachment.unread.extend_from_slice(bytes),
+            Frame::Unread { client, bytes } => unread.entry(client).or_default().extend(bytes),
             Frame::Release {
                 client,
                 received,
                 state,
             } if (self.log_start..=attachment.sent).contains(&received) => {
-                ClientState::decode(state)?;
-                let mut input = VecDeque::from(core::mem::take(&mut attachment.unread));
+                self.write_offset = ClientState::decode(state)?.write_offset;
+                let mut input = VecDeque::from(unread.remove(&client).unwrap_or_default());
                 self.drop_log(received);
                 input.append(&mut self.log);
                 (self.state, self.log, self.log_start) = (state.into(), input, 0);
@@ -377,7 +386,7 @@ impl Client {
         self.log
             .drain(..offset.saturating_sub(self.log_start) as usize);
         self.log_start = self.log_start.max(offset);
-        if self.log.is_empty() && self.log.capacity() > LOG_CAPACITY_KEPT {
+        if self.log.is_empty() {
             self.log = VecDeque::new();
         }
     }
@@ -391,7 +400,7 @@ impl Client {
         let Ok(mut state) = ClientState::decode(&self.state) else {
             return false;
         };
-        state.write_offset = attachment.write_offset.unwrap_or(state.write_offset);
+        state.write_offset = self.write_offset;
         self.state = state.encode().into();
         // The host may have served the blocked command, or have sent a message.
         !attachment.has_left_checkpoint

@@ -10,10 +10,12 @@ pub struct Guest {
     limit: u64,
     /// The value of `received` at the last call to [`Self::grant`].
     reviewed: u64,
-    /// The offset of the last checkpoint, unless output has followed it.
-    checkpoint: Option<u64>,
+    /// The offset of the last checkpoint.
+    checkpoint: u64,
+    /// Whether there has been a checkpoint, and no output since.
+    is_at_checkpoint: bool,
     /// The bytes of output that the entry has room for.
-    credit: usize,
+    credit: u32,
 }
 
 impl Default for Guest {
@@ -22,8 +24,9 @@ impl Default for Guest {
             received: 0,
             limit: INPUT_WINDOW_MIN,
             reviewed: 0,
-            checkpoint: None,
-            credit: OUTPUT_WINDOW,
+            checkpoint: 0,
+            is_at_checkpoint: false,
+            credit: OUTPUT_WINDOW as u32,
         }
     }
 }
@@ -49,15 +52,15 @@ impl Guest {
 
     /// Handles a [`Frame::Credit`](crate::Frame::Credit).
     pub fn handle_credit(&mut self, len: usize) {
-        self.credit = self.credit.saturating_add(len).min(OUTPUT_WINDOW);
+        self.credit = len.saturating_add(self.credit as usize).min(OUTPUT_WINDOW) as u32;
     }
 
     /// Returns how many of `len` bytes the next [`Frame::Output`](crate::Frame::Output) may carry,
     /// and counts them as sent.
     pub fn take_credit(&mut self, len: usize) -> usize {
-        let len = len.min(self.credit).min(CHUNK_MAX);
-        self.credit -= len;
-        self.checkpoint = self.checkpoint.filter(|_| len == 0);
+        let len = len.min(self.credit as usize).min(CHUNK_MAX);
+        self.credit -= len as u32;
+        self.is_at_checkpoint &= len == 0;
         len
     }
 
@@ -66,7 +69,9 @@ impl Guest {
     pub fn checkpoint(&mut self, unread: usize) -> Option<u64> {
         let consumed = self.received.checked_sub(unread as u64)?;
         self.limit = self.limit.max(consumed + INPUT_WINDOW_MIN);
-        (self.checkpoint.replace(consumed) != Some(consumed)).then_some(consumed)
+        let is_known = self.is_at_checkpoint && self.checkpoint == consumed;
+        (self.checkpoint, self.is_at_checkpoint) = (consumed, true);
+        (!is_known).then_some(consumed)
     }
 
     /// Returns the limit for a [`Frame::Grant`](crate::Frame::Grant) if the entry needs one. At least

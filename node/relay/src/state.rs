@@ -102,7 +102,7 @@ pub struct ClientState {
     pub queued: Vec<Vec<u8>>,
     /// The command in which the client waits for keys.
     pub blocked: Option<BlockedCommand>,
-    /// The replication ID of the last host.
+    /// The start of the last host's replication ID.
     pub history: Vec<u8>,
     /// The offset in that history after the client's last write.
     pub write_offset: u64,

@@ -41,6 +41,12 @@ const IMMOVABLE: Flags = Flags::REPLICA
     .union(Flags::STUB)
     .union(Flags::CLOSING);
 
+/// Returns the part of a replication ID that a state carries. Its 64 random bits tell the histories of
+/// one shard apart, and an entry stores them for every client.
+pub(crate) fn short_history(history: &ReplId) -> &[u8] {
+    &history.as_bytes()[..16]
+}
+
 /// Returns the addresses of the client with `state`.
 pub(crate) fn peer_of(state: &ClientState) -> PeerInfo {
     PeerInfo {
@@ -92,7 +98,7 @@ impl Session {
             state.queued = transaction.commands().map(|it| it.to_vec()).collect();
         }
         state.blocked = self.waiter.as_ref().map(|waiter| waiter.describe(now));
-        state.history = history.as_bytes().to_vec();
+        state.history = short_history(&history).to_vec();
         state.write_offset = self.portable_write_offset();
         state
     }

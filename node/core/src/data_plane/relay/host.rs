@@ -17,7 +17,8 @@ const UNSENT_SCRIPTS_MAX: usize = 16 * UNSENT_MAX;
 #[derive(Default)]
 pub(crate) struct Host {
     pub(crate) links: BTreeMap<ClientId, Link>,
-    pub(crate) guests: BTreeMap<ClientId, Seat>,
+    /// The boxes keep the map small, whose nodes are often half empty.
+    pub(crate) guests: BTreeMap<ClientId, Box<Seat>>,
     has_input: bool,
 }
 

@@ -25,11 +25,7 @@ const CAPACITY_KEPT: usize = 128 * 1024;
 pub(crate) fn accept_link(plane: &mut DataPlane, link: ClientId, entry: NodeId) {
     // The entry has given up its earlier link, whose commands must not run after their repetition.
     let links = &plane.relays.host.links;
-    if let Some(earlier) = links
-        .iter()
-        .find(|(_, it)| it.entry == entry)
-        .map(|it| *it.0)
-    {
+    if let Some((&earlier, _)) = links.iter().find(|(_, it)| it.entry == entry) {
         close_link(plane, earlier);
     }
     plane.clients.begin_link(link);
@@ -212,7 +208,7 @@ fn attach(plane: &mut DataPlane, link: ClientId, key: u64, state: &ClientState) 
         is_stalled: false,
         unread_since: None,
     };
-    plane.relays.host.guests.insert(guest, seat);
+    plane.relays.host.guests.insert(guest, Box::new(seat));
     if let Some(link) = plane.relays.host.links.get_mut(&link) {
         link.guests.insert(key, guest);
     }
