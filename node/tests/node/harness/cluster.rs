@@ -116,10 +116,10 @@ impl Node {
         info.get(name).map(Into::into)
     }
 
-    /// Returns this node's view of the cluster, or `None` if it does not reply.
+    /// Returns this node's view of the cluster, or `None` if it does not give one.
     pub(crate) fn view(&self) -> Option<View> {
         let answer = self.try_client()?.try_ask(&["CLUSTER", "NODES"])?;
-        Some(View::parse(&super::text_of(&answer)))
+        (answer.as_error().is_none()).then(|| View::parse(&super::text_of(&answer)))
     }
 
     /// Returns `true` if this node replies, and suspects no other node.

@@ -43,7 +43,7 @@ use crate::harness::cluster::Node;
 use crate::harness::netns::Host;
 use crate::harness::{free_port, shoal};
 
-const SECRET: &str = "0123456789abcdef0123456789abcdef";
+pub(crate) const SECRET: &str = "0123456789abcdef0123456789abcdef";
 
 /// Starts a managed node that also has `lines`. It may still refuse clients.
 fn start_node(lines: &[&str]) -> Node {

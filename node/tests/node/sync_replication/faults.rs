@@ -11,7 +11,7 @@ const BUS_PORT: u16 = PORT + 10_000;
 /// The duration of a fault that may go unnoticed. It exceeds the node timeout.
 const SILENT_FAULT: Duration = Duration::from_secs(3);
 
-/// A fault of one node. A killed node restarts without data.
+/// A fault of one node. A killed node without an AOF restarts without data.
 #[derive(Clone, Copy, Debug)]
 enum Fault {
     Kill,
@@ -109,6 +109,25 @@ fn single_failure_loses_no_write() {
 #[ignore = "needs root, for network namespaces"]
 fn single_failure_with_io_threads_loses_no_write() {
     single_failures(IO_THREADS);
+}
+
+#[test]
+#[ignore = "needs root, for network namespaces"]
+fn histories_through_relays_are_linearizable() {
+    let mut shard = Shard::start_recommended();
+    for fault in [Fault::Kill, Fault::Pause, Fault::Cut, Fault::DropOutgoing] {
+        replace_primary(&mut shard, fault);
+    }
+    lose_replica(&mut shard, Fault::Kill);
+    restart_primary(&mut shard);
+    shard.check("Planned failover", |shard, primary, workload| {
+        let successor = &shard.cluster.nodes[(primary + 1) % 3];
+        wait_long("a planned failover", || {
+            successor.text(&["CLUSTER", "FAILOVER"]);
+            !successor.is_replica()
+        });
+        workload.pace();
+    });
 }
 
 fn one_way_faults(options: &[&str]) {

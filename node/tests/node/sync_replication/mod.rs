@@ -14,9 +14,12 @@ use shoal_observer::Info;
 use crate::harness::cluster::{Cluster, Node, wait_long};
 use crate::harness::netns::Namespaces;
 use crate::harness::shoal;
+use crate::managed::SECRET;
 use workload::{Outcome, Workload};
 
 const PORT: u16 = 6379;
+/// The `proxy-port` of `recommended.conf`.
+const PROXY_PORT: u16 = 6380;
 const CONF: [&str; 5] = [
     "cluster-node-timeout 2000",
     "sync-replication yes",
@@ -30,6 +33,8 @@ struct Shard {
     /// The data nodes, followed by the arbiters.
     cluster: Cluster,
     data_nodes: usize,
+    /// The port to which the clients of a workload connect.
+    client_port: u16,
     netns: Rc<Namespaces>,
 }
 
@@ -49,6 +54,28 @@ impl Shard {
         Self {
             cluster: Cluster::form_with_voters(nodes, data_nodes - 1),
             data_nodes,
+            client_port: PORT,
+            netns,
+        }
+    }
+
+    /// Founds a cluster on `recommended.conf`, whose clients are direct or relayed.
+    fn start_recommended() -> Self {
+        let netns = Namespaces::new(3);
+        let addresses = [0, 1, 2].map(|index| format!("{}:{PORT}", netns.host(index).ip()));
+        let (addresses, root) = (addresses.join(" "), env!("CARGO_MANIFEST_DIR"));
+        let file = format!(
+            "include '{root}/packaging/recommended.conf'\nmaxmemory-rss 1gb\nappendfsync always\n\
+             cluster-name orders\ncluster-auth-secret {SECRET}\n\
+             cluster-seeds {addresses}\ncluster-founders {addresses}"
+        );
+        let lines = [&[&*file], &CONF[..]].concat();
+        let start = |index| Node::start_at(shoal(), netns.host(index), PORT, &lines);
+        let nodes = (0..3).map(start).collect();
+        Self {
+            cluster: Cluster { nodes },
+            data_nodes: 3,
+            client_port: PROXY_PORT,
             netns,
         }
     }
@@ -62,7 +89,11 @@ impl Shard {
     fn wait_until_healthy(&self) -> usize {
         let size = self.data_nodes.to_string();
         let is_in_sync = |node: &Node| {
-            let info = Info::from(&node.client().ask(&["INFO", "replication"]));
+            // A managed node closes its connections when it begins to serve.
+            let Some(reply) = node.client().try_ask(&["INFO", "replication"]) else {
+                return false;
+            };
+            let info = Info::from(&reply);
             let is_linked = info.get("master_link_status") != Some("down");
             is_linked
                 && info.get("sync_state").is_none_or(|state| {
@@ -100,9 +131,9 @@ impl Shard {
     /// Runs `disturb` under a workload on `key`, and waits for the shard to recover. `disturb`
     /// receives the primary's index, and must repair the faults that it injects.
     fn run(&mut self, key: &str, disturb: impl FnOnce(&mut Self, usize, &Workload)) -> Outcome {
-        self.wait_until_healthy();
-        let workload = Workload::start(self.data_nodes(), key);
-        let primary = workload.warm_up();
+        let primary = self.wait_until_healthy();
+        let workload = Workload::start(self.data_nodes(), self.client_port, key);
+        workload.warm_up();
         disturb(self, primary, &workload);
         self.wait_until_healthy();
         workload.wait_for_write(|_| true);

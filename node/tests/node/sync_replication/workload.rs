@@ -63,8 +63,8 @@ pub(super) struct Workload {
 }
 
 impl Workload {
-    /// Starts one client of each role for each of `nodes`.
-    pub(super) fn start(nodes: &[Node], key: &str) -> Self {
+    /// Starts one client of each role for `port` of each of `nodes`.
+    pub(super) fn start(nodes: &[Node], port: u16, key: &str) -> Self {
         let shared = Arc::new(Shared {
             key: key.to_owned(),
             start: Instant::now(),
@@ -81,20 +81,19 @@ impl Workload {
                 Role::Writer,
                 Role::WaitingWriter,
             ] {
-                let (shared, address) = (shared.clone(), node.address());
+                let (shared, address) = (shared.clone(), format!("{}:{port}", node.host.ip()));
                 clients.push(node.host.spawn(move || shared.run(role, index, &address)));
             }
         }
         Self { shared, clients }
     }
 
-    /// Waits for the first reads and writes. Returns the index of the node that serves them.
-    pub(super) fn warm_up(&self) -> usize {
+    /// Waits for the first reads and writes.
+    pub(super) fn warm_up(&self) {
         wait_long("the first reads and writes", || {
             let records = self.shared.records.lock().unwrap();
-            let is_warm = records.acks.len() >= WARM_UP_WRITES && records.reads > 0;
-            records.acks.last().filter(|_| is_warm).map(|ack| ack.node)
-        })
+            records.acks.len() >= WARM_UP_WRITES && records.reads > 0
+        });
     }
 
     /// Slows the clients down. Call this once the fault is injected.
