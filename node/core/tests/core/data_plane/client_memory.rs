@@ -89,6 +89,17 @@ fn client_no_evict_prevents_client_eviction() {
 }
 
 #[test]
+fn replicas_do_not_count_toward_maxmemory_clients() {
+    let (mut rig, client) = rig("");
+    for _ in 0..40 {
+        rig.replica();
+    }
+    rig.expect(client, "CONFIG SET maxmemory-clients 16kb", "+OK\r\n");
+    rig.expect(client, "PING", "+PONG\r\n");
+    assert_eq!(rig.stat(client, "evicted_clients"), 0);
+}
+
+#[test]
 fn partly_received_argument_counts_toward_client_memory_at_its_full_length() {
     let (mut rig, client) = rig("maxmemory-clients 250kb");
     let (modest, greedy) = (rig.client(), rig.client());
