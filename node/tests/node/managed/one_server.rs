@@ -171,8 +171,9 @@ fn readonly_moves_a_client_to_the_proxy_with_its_pipeline() {
             client.ok(&["SELECT", "3"]);
             assert_contains!(client.text(&["INFO", "proxy"]), "proxy_path:");
             let increments = request(&["INCR", &format!("key:{node}")]).repeat(5000);
-            client.send(&[request(&["READONLY"]), increments].concat());
+            client.send(&[b"READONLY\r\nGET missing\r\n", &increments[..]].concat());
             assert_eq!(text_of(&client.receive()), "OK");
+            assert_eq!(text_of(&client.receive()), "(nil)");
             for count in 1..=5000 {
                 assert_eq!(client.receive().as_integer(), Some(count));
             }
@@ -189,10 +190,10 @@ fn commands_after_readonly_run_although_the_input_has_ended() {
         for count in 1..=30 {
             let stream = TcpStream::connect(("127.0.0.1", cluster.proxies[count % 3])).unwrap();
             let mut client = Client::over(stream.try_clone().unwrap()).long_timeout();
-            client.send(b"READONLY\r\nINCR key\r\n");
+            client.send(b"READONLY\r\nEXISTS missing\r\nINCR key\r\n");
             stream.shutdown(Shutdown::Write).unwrap();
-            let replies = [(); 2].map(|()| text_of(&client.receive()));
-            assert_eq!(replies, ["OK".into(), count.to_string()]);
+            let replies = [(); 3].map(|()| text_of(&client.receive()));
+            assert_eq!(replies, ["OK".into(), "0".into(), count.to_string()]);
         }
     }
 }

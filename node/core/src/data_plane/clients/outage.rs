@@ -22,7 +22,8 @@ pub(crate) struct Outage {
 impl Outage {
     /// Records a temporary error. Returns whether to postpone the command instead.
     pub(crate) fn hides_error(&mut self, now: Instant) -> bool {
-        self.period = Some((self.period.map_or(now, |it| it.0), now));
+        let first = self.period.map_or(now, |(first, _)| first);
+        self.period = Some((first, now));
         self.timeouts += u64::from(self.has_timed_out);
         !self.has_timed_out
     }

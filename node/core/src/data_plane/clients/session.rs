@@ -141,6 +141,8 @@ bitflags! {
         const LEAVING = 1 << 49;
         /// A guest's entry may not know its current state.
         const STATE_CHANGED = 1 << 50;
+        /// A client of `proxy-port` has sent `READONLY`, so its next read moves it to the proxy.
+        const SEEKS_REPLICA = 1 << 51;
     }
 }
 
@@ -171,6 +173,7 @@ impl Flags {
         .union(Self::RESERVE)
         .union(Self::FOLLOWER)
         .union(Self::LEAVING)
+        .union(Self::SEEKS_REPLICA)
         .union(Self::SUBSCRIBED);
     /// If a client has any of these flags, at least some of its commands take the slow path, which
     /// runs every pre-execution check.
@@ -482,8 +485,7 @@ impl Session {
             | Flags::ONE_SERVER
             | Flags::GUEST
             | Flags::STATE_CHANGED
-            | Flags::LEAVING
-            | Flags::IMPORT_SOURCE;
+            | Flags::LEAVING;
         // After `CLIENT REPLY SKIP`, the reply to `RESET` itself must still be skipped.
         self.flags &= kept | Flags::REPLY_SKIP;
         self.version = Version::Resp2;

@@ -89,6 +89,15 @@ impl Clients {
         self.shares_settings() || (is_member && !flags.contains(Flags::NODE))
     }
 
+    /// Returns whether a transaction waits for one of its edits.
+    pub(crate) fn has_editing_transaction(&self) -> bool {
+        let mut editors = self
+            .management
+            .iter()
+            .flat_map(|it| it.settings.editors.values());
+        editors.any(|it| self.flags_of(it.client).contains(Flags::EXECUTING))
+    }
+
     /// Returns whether the cluster determines the option.
     pub(crate) fn shares_option(&self, id: Id) -> bool {
         let management = self.management.as_ref();

@@ -20,12 +20,10 @@ use crate::data_plane::base::{
 use crate::data_plane::clients::management::NOT_MANAGED;
 use crate::data_plane::clients::{Blocked, Clients, Flags};
 use crate::data_plane::dataset::dialect::REFUSAL;
-use crate::data_plane::relay::Exit;
 use crate::data_plane::replication::sync::NOT_PROMOTED;
 use crate::data_plane::resharding::slot_changes::{SlotReplicator, keys_in_named_slot};
 use crate::data_plane::sentinel::standalone::check_slot_move;
 use crate::data_plane::services::conversion;
-use crate::data_plane::workflows::one_server;
 use crate::messages::{ToControl, VoterRequest};
 
 /// The parts of the data plane for commands that read the keys of a slot, or that set a
@@ -318,19 +316,10 @@ pub(crate) fn asking(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
 
 /// `READONLY`: lets a replica serve this client's reads. As in Valkey, no cluster is needed.
 pub(crate) fn readonly(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
-    let session = plane.clients.get(call.client);
-    if let Some(session) = session.filter(|it| it.flags.contains(Flags::ONE_SERVER)) {
-        let history = plane.replication.primary.replid();
-        let may_move = session.is_movable()
-            && !session.flags.contains(Flags::MULTI)
-            && one_server::suits_proxy(plane, &session.state(history, call.now.instant));
-        // Only the proxy reads from replicas. Any other client keeps reading from the primary.
-        if !may_move || plane.executor.scripts.is_running() {
-            return Ok(Reply::Ok);
-        }
-        one_server::ask_to_leave(plane, call.client, Exit::ToProxy);
-    }
-    plane.clients.set_flag(call.client, Flags::READONLY, true);
+    let mut flags = Flags::READONLY;
+    let caller = plane.clients.flags_of(call.client);
+    flags.set(Flags::SEEKS_REPLICA, caller.contains(Flags::ONE_SERVER));
+    plane.clients.set_flag(call.client, flags, true);
     Ok(Reply::Ok)
 }
 

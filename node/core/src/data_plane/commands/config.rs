@@ -90,13 +90,17 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     };
     let mut pairs: Vec<_> = pairs.iter().map(|&[name, value]| (name, value)).collect();
     let is_fixed = |name| {
-        options::find(name).is_some_and(|it| it.0.flags.contains(shoal_config::Flags::IMMUTABLE))
+        let flags = options::find(name).map(|(option, _)| option.flags);
+        flags.is_some_and(|it| it.contains(shoal_config::Flags::IMMUTABLE))
             && !is_cluster_wide(name)
     };
     if (plane.clients.flags_of(call.client)).contains(Flags::ONE_SERVER) {
-        let is_in_force = (pairs.iter()).all(|it| has_local_value(&plane.env.config, it.0, it.1));
-        // An option that cannot change gets its usual error below.
-        pairs.retain(|(name, _)| is_fixed(name));
+        let config = &plane.env.config;
+        let is_in_force = (pairs.iter()).all(|(name, value)| has_local_value(config, name, value));
+        if !pairs.iter().all(|(name, _)| suits_primary_alone(name)) {
+            // An option that cannot change gets its usual error below.
+            pairs.retain(|(name, _)| is_fixed(name));
+        }
         if pairs.is_empty() && is_in_force {
             return Ok(Reply::Ok);
         } else if pairs.is_empty() {
@@ -152,6 +156,17 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
             .push(DataEvent::OptionsChanged { ticket, names });
     }
     Flow::Stop.into()
+}
+
+/// Returns whether an option cannot be shared, but does no harm if only the current primary has it.
+fn suits_primary_alone(name: &[u8]) -> bool {
+    options::find(name).is_some_and(|(option, _)| {
+        let is_harmless = matches!(
+            option.id,
+            Id::AVAILABILITY_ZONE | Id::IMPORT_MODE | Id::RDB_VERSION_CHECK
+        );
+        !can_share(option.id) && (is_harmless || !option.is_implemented())
+    })
 }
 
 /// Returns whether an option that the cluster never stores already has `value` on this node.

@@ -70,7 +70,7 @@ impl Functions {
         Ok(())
     }
 
-    /// Removes all libraries before the dataset is replaced.
+    /// Removes all libraries, and frees their Lua state.
     pub(crate) fn forget(&mut self) {
         self.libraries.flush();
     }

@@ -24,7 +24,9 @@ use super::shared_settings::{checked_as, may_queue, splits_transaction};
 use super::sync_checks::Verdict;
 use super::{Admission, Holds, KnownKeys, SyncChecks, only_key, serve_ready, sharding};
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{ClientId, Flow, MAY_WRITE, OwnedRequest, Request, SlowPath};
+use crate::data_plane::base::{
+    ClientId, Flow, Followup, MAY_WRITE, OwnedRequest, Request, SlowPath,
+};
 use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::blocking::Attempt;
 use crate::data_plane::clients::node_logins::{is_management_traffic, is_node_login};
@@ -127,6 +129,11 @@ pub(super) fn execute_slow(plane: &mut DataPlane, client: ClientId, request: Req
     }
     if matches!(session.blocked, Some(Blocked::Keys { .. })) {
         return Flow::Stop;
+    }
+    let is_read = |spec: &CommandSpec| spec.flags.contains(CommandFlags::READONLY);
+    if session.flags.contains(Flags::SEEKS_REPLICA) && session.last_command.is_some_and(is_read) {
+        session.flags.remove(Flags::SEEKS_REPLICA);
+        plane.outbox.then(Followup::SeekReplica(client));
     }
     let closed = finish_command(plane, client, start);
     serve_ready(plane);

@@ -102,7 +102,7 @@ fn note_refusal_by_proxy(plane: &mut DataPlane, client: ClientId, transaction: &
     let mut specs = transaction.commands().map(|it| it.spec);
     let refused = specs.find(|spec| attributes(spec).contains(Attributes::NO_PROXY_MULTI));
     let selects = transaction.selected.is_some_and(|last| last != db)
-        || transaction.commands_with_db().any(|it| it.0 != db);
+        || transaction.commands_with_db().any(|(other, _)| other != db);
     if let Some(name) = refused
         .map(|spec| spec.name)
         .or(selects.then_some("select"))

@@ -69,7 +69,7 @@ pub(crate) struct Relays {
 /// The reason for which one client leaves its host.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Exit {
-    /// The client has sent `READONLY`.
+    /// The client has read after `READONLY`.
     ToProxy,
     /// The client's entry is stopping.
     Dismissed,
@@ -121,7 +121,7 @@ impl Relays {
     }
 
     /// Returns whether new connections to `proxy-port` belong to the data plane. After an outage has
-    /// begun, the proxy takes them, because it can read from replicas and describe the cluster.
+    /// begun, the proxy takes them, because its `INFO` names the other nodes.
     pub(crate) const fn takes_clients(&self) -> bool {
         let is_down = self.has_given_up && self.scope.owner.is_some();
         !self.needs_proxy() && !is_down

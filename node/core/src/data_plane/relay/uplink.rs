@@ -20,8 +20,7 @@ const REPLY_MAX: usize = 1024;
 pub(crate) struct Uplink {
     connection: Option<Connection>,
     attempts: u64,
-    /// The node of the last attempt, and the time of the next one to it.
-    retry: Option<(NodeId, Instant)>,
+    retry: Option<Retry>,
     /// Whether the last answer was that the node cannot take clients, as from an earlier release.
     is_unsupported: bool,
     /// The bytes of the frames that have yet to be handled.
@@ -34,6 +33,13 @@ struct Connection {
     host: NodeId,
     /// Present until the host has accepted the greeting.
     login: Option<Box<LinkLogin>>,
+}
+
+/// The node of the last attempt, and the time of the next one to it.
+#[derive(Clone, Copy)]
+struct Retry {
+    host: NodeId,
+    at: Instant,
 }
 
 /// The meaning of an event on the connection.
@@ -72,10 +78,11 @@ impl Uplink {
     /// Connects to `host`, unless there is a connection, or the last attempt was too recent.
     pub(crate) fn connect(&mut self, host: NodeId, env: &mut Env, outbox: &mut Outbox) {
         let now = outbox.now.instant;
-        if self.connection.is_some() || self.retry.is_some_and(|it| it.0 == host && now < it.1) {
+        let is_too_early = self.retry.is_some_and(|it| it.host == host && now < it.at);
+        if self.connection.is_some() || is_too_early {
             return;
         }
-        if self.retry.is_some_and(|it| it.0 != host) {
+        if self.retry.is_some_and(|it| it.host != host) {
             self.forget_refusal();
         }
         let Some((_, node)) = env.view.find(&host) else {
@@ -105,7 +112,8 @@ impl Uplink {
     pub(crate) fn close(&mut self, outbox: &mut Outbox) {
         if let Some(Connection { id, host, .. }) = self.connection.take() {
             outbox.push(DataEvent::LinkClose { link: id });
-            self.retry = Some((host, outbox.now.instant + RETRY_PAUSE));
+            let at = outbox.now.instant + RETRY_PAUSE;
+            self.retry = Some(Retry { host, at });
             self.input = Vec::new();
         }
     }
@@ -181,8 +189,8 @@ impl Uplink {
     /// Leaves the clients to the proxy, and asks the same node again only after a node timeout.
     fn give_up(&mut self, env: &Env, outbox: &mut Outbox) -> Progress {
         self.close(outbox);
-        if let Some((_, at)) = &mut self.retry {
-            *at += env.config.cluster_node_timeout();
+        if let Some(retry) = &mut self.retry {
+            retry.at += env.config.cluster_node_timeout();
         }
         self.is_unsupported = true;
         Progress::Closed

@@ -213,6 +213,8 @@ pub(crate) fn evict_keys(plane: &mut DataPlane) -> EvictResult {
     // Compute the amount to free once, before evicting. The notifications that eviction
     // produces use memory too, and must not cause further eviction.
     let (excess, limit) = match (maxmemory_excess(plane), budget_excess(plane)) {
+        // As on one server, a `maxmemory` that a transaction sets applies once that has ended.
+        (_, 0) if plane.clients.has_editing_transaction() => return EvictResult::Done,
         (excess, over_budget) if excess > over_budget => (excess, Limit::Maxmemory),
         (_, excess) => (excess, Limit::Budget),
     };

@@ -131,7 +131,8 @@ impl<'a> Router<'a> {
         caller: Flags,
         mut keys: impl Iterator<Item = (Slot, &'k [u8])>,
     ) -> bool {
-        caller.contains(Flags::ONE_SERVER) && keys.all(|it| self.view.serves_unconditionally(it.0))
+        caller.contains(Flags::ONE_SERVER)
+            && keys.all(|(slot, _)| self.view.serves_unconditionally(slot))
     }
 
     pub(crate) fn route_in<'k>(

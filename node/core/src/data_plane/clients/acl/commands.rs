@@ -11,7 +11,7 @@ use crate::data_plane::base::{
     Call, Flow, Names, Outbox, Outcome, ProcessInfo, Reply, ReplyWriterExt, Settings,
 };
 use crate::data_plane::clients::management::RESERVED_USER;
-use crate::data_plane::clients::{Blocked, Clients};
+use crate::data_plane::clients::{Blocked, Clients, Flags};
 
 /// The default number of entries that `ACL LOG` returns.
 const LOG_SHOWN: i64 = 10;
@@ -105,7 +105,9 @@ pub(crate) fn deluser(cx: AclContext<'_>, call: &Call<'_>) -> Outcome {
 
 /// Handles `ACL GETUSER name`.
 pub(crate) fn getuser(cx: AclContext<'_>, call: &Call<'_>) -> Flow {
-    let (users, several) = (&cx.access.users, cx.settings.has_cluster_databases());
+    let is_one_server = cx.clients.flags_of(call.client).contains(Flags::ONE_SERVER);
+    let several = cx.settings.has_cluster_databases() && !is_one_server;
+    let users = &cx.access.users;
     let mut reply = cx.clients.reply(call.client);
     match users.get(call.arg(2).unwrap_or_default()) {
         Some(user) => reply::user(&mut reply, user, users.policy(), several),

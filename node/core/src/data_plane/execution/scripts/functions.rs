@@ -199,7 +199,11 @@ pub(crate) fn replace_all(
     client: ClientId,
     sources: &document::Libraries,
 ) -> Result<(), String> {
-    plane.dataset.functions.libraries = compile_shared(plane, sources)?;
+    match sources.is_empty() {
+        // Like `FUNCTION FLUSH`, this frees the Lua state.
+        true => plane.dataset.functions.forget(),
+        false => plane.dataset.functions.libraries = compile_shared(plane, sources)?,
+    }
     let sources = sources.values().map(Vec::as_slice);
     let payload = dump_functions::write(PROPAGATED_RDB_VERSION, true, sources);
     let name = plane.env.names.new_name_of(b"FUNCTION");

@@ -77,21 +77,28 @@ pub(super) fn admit_waiting(
 
 /// Returns whether the proxy can continue with a client. One that has connected before the default
 /// user got a password could not log in there.
-pub(crate) fn suits_proxy(plane: &DataPlane, state: &ClientState) -> bool {
+pub(super) fn suits_proxy(plane: &DataPlane, state: &ClientState) -> bool {
     let is_logged_in = !(state.flags).intersects(ClientFlags::NEW | ClientFlags::UNAUTHENTICATED);
     let lacks_password =
         state.password.is_none() && plane.registry.access.users().must_authenticate();
     state.suits_proxy() && !(is_logged_in && lacks_password)
 }
 
+/// Returns whether a client should move to the proxy, in order to read from replicas.
+fn prefers_proxy(plane: &DataPlane, state: &ClientState) -> bool {
+    state.flags.contains(ClientFlags::READONLY) && suits_proxy(plane, state)
+}
+
 /// Gives a waiting client to the proxy, to this node or to the link, or leaves it waiting.
 fn place(plane: &mut DataPlane, client: ClientId) {
-    let (relays, key) = (&mut plane.relays, client.to_u64());
-    let state = relays.entry.state_of_waiting(key);
-    let Some(state) = state.filter(|_| !relays.moving.contains(&client)) else {
+    let key = client.to_u64();
+    let state = plane.relays.entry.state_of_waiting(key);
+    let Some(state) = state.filter(|_| !plane.relays.moving.contains(&client)) else {
         return;
     };
-    if relays.needs_proxy() || state.flags.contains(ClientFlags::READONLY) {
+    let prefers_proxy = prefers_proxy(plane, &state);
+    let relays = &mut plane.relays;
+    if relays.needs_proxy() || prefers_proxy {
         let is_lost = plane.clients.flags_of(client).contains(Flags::DETACHED);
         if !suits_proxy(plane, &state) || is_lost {
             return close(plane, client);
@@ -339,7 +346,8 @@ fn handle_event(plane: &mut DataPlane, event: Event<'_>) {
         // The other clients of a handover are placed together, at its end.
         Event::Released { client } => {
             let state = plane.relays.entry.state_of_waiting(client);
-            if state.is_some_and(|it| it.flags.contains(ClientFlags::READONLY)) {
+            if state.is_some_and(|it| it.flags.contains(ClientFlags::READONLY) && it.suits_proxy())
+            {
                 place(plane, ClientId::from_u64(client));
             }
         }

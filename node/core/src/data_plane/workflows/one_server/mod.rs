@@ -10,9 +10,9 @@ mod restore;
 mod role;
 mod script_cache;
 
-pub(crate) use entry::{add_client, dismiss_clients, handle_uplink, suits_proxy, take_moved};
+pub(crate) use entry::{add_client, dismiss_clients, handle_uplink, take_moved};
 pub(crate) use host::{accept_link, read_links};
-pub(crate) use release::ask_to_leave;
+pub(crate) use release::seek_replica;
 pub(crate) use role::{poll, update_role, update_scope};
 
 use crate::data_plane::DataPlane;

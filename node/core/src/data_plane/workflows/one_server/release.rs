@@ -17,7 +17,7 @@ use crate::data_plane::services::{
 const LAST_OUTPUT_MAX: usize = 4 * 1024 * 1024;
 
 /// Stops executing a client's input, and lets the client leave once it is ready.
-pub(crate) fn ask_to_leave(plane: &mut DataPlane, client: ClientId, exit: Exit) {
+pub(super) fn ask_to_leave(plane: &mut DataPlane, client: ClientId, exit: Exit) {
     if !plane
         .clients
         .flags_of(client)
@@ -26,6 +26,27 @@ pub(crate) fn ask_to_leave(plane: &mut DataPlane, client: ClientId, exit: Exit) 
         plane.clients.set_flag(client, Flags::LEAVING, true);
         plane.relays.leaving.push((client, exit));
         plane.relays.is_due = true;
+    }
+}
+
+/// Moves a `READONLY` client to the proxy, which reads from replicas. A client that would lose
+/// something by that keeps reading from this node, and is examined again after its next read.
+pub(crate) fn seek_replica(plane: &mut DataPlane, client: ClientId) {
+    let is_reader = |it: &&Session| it.flags.contains(Flags::READONLY);
+    let Some(session) = plane.clients.get(client).filter(is_reader) else {
+        return;
+    };
+    let (history, now) = (plane.replication.primary.replid(), plane.outbox.now.instant);
+    let is_watching = (session.transaction.as_ref()).is_some_and(|it| it.watched() > 0);
+    if session.is_movable()
+        && session.blocked.is_none()
+        && !is_watching
+        && !session.flags.intersects(Flags::MULTI | LISTENING)
+        && entry::suits_proxy(plane, &session.state(history, now))
+    {
+        ask_to_leave(plane, client, Exit::ToProxy);
+    } else {
+        plane.clients.set_flag(client, Flags::SEEKS_REPLICA, true);
     }
 }
 
@@ -114,7 +135,10 @@ fn hand_over(plane: &mut DataPlane) {
     let (mut entries, mut released, mut closed) = (Vec::<NodeId>::new(), 0, 0);
     plane.relays.handover_deadline = None;
     let leaving = core::mem::take(&mut plane.relays.leaving);
-    for (client, _) in leaving.into_iter().filter(|it| it.1 == Exit::Dismissed) {
+    for (client, _) in leaving
+        .into_iter()
+        .filter(|(_, exit)| *exit == Exit::Dismissed)
+    {
         plane.clients.close_after_reply(client);
     }
     for client in served(plane) {

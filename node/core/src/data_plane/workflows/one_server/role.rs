@@ -132,7 +132,9 @@ fn end_gathering(plane: &mut DataPlane) {
     }
     gathering.blocked.sort_unstable();
     let blocked = core::mem::take(&mut gathering.blocked);
-    plane.pause.hold_first(blocked.iter().map(|it| it.1));
+    plane
+        .pause
+        .hold_first(blocked.iter().map(|(_, client)| *client));
     plane.pause.by_gathering(false);
     pause_changed(plane);
     let deferred = plane.relays.gathering.deferred_failover.take();

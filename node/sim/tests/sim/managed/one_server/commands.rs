@@ -120,9 +120,14 @@ fn transaction_edits_the_shared_settings_after_its_last_access_to_data() {
                 assert!(text(world, host, &["ACL", "USERS"]).contains(&format!("user{count}")));
             }
 
-            let queued = ["MULTI", "INCR a", "ACL SETUSER no", "INCR a"];
-            let reply = Client::prepare(world, host, &queued).ask(world, "EXEC");
-            assert!(reply.starts_with("-EXECABORT") && reply.contains("must follow all"));
+            for queued in [
+                ["MULTI", "INCR a", "ACL SETUSER no", "INCR a"],
+                ["WATCH b", "MULTI", "ACL SETUSER no", "INCR a"],
+                ["MULTI", "ACL SETUSER no", "INCR a", "EVAL return(1) 0"],
+            ] {
+                let reply = Client::prepare(world, host, &queued).ask(world, "EXEC");
+                assert!(reply.starts_with("-EXECABORT") && reply.contains("must follow all"));
+            }
             client.expect(world, &[("GET a", &count.to_string())]);
             assert!(
                 client
@@ -131,6 +136,82 @@ fn transaction_edits_the_shared_settings_after_its_last_access_to_data() {
             );
         }
     }
+}
+
+#[test]
+fn commands_that_follow_an_edit_in_a_transaction_wait_together() {
+    for lines in ["", super::SYNCHRONOUS] {
+        let mut world = cluster(2, lines);
+        let (hosts, world) = (roles(&world), &mut world);
+        let queued = ["MULTI", "ACL SETUSER first", "GET a", "INCR a"];
+        let mut client = Client::prepare(world, hosts[1], &queued);
+        let mut other = Client::prepare(world, hosts[0], &["PING"]);
+        let pause = ["MULTI", "CLIENT PAUSE 60000 WRITE"];
+        let mut pauser = Client::prepare(world, hosts[0], &pause);
+        client.send(world, "EXEC");
+        wait_for(world, "the edit to begin", |world| {
+            text(world, hosts[0], &["CLIENT", "LIST"]).contains("cmd=exec")
+        });
+        pauser.expect(world, &[("EXEC", "OK")]);
+        other.send(world, "INCR a");
+        world.run_for(Duration::from_secs(1)).unwrap();
+        pauser.expect(world, &[("CLIENT UNPAUSE", "OK")]);
+        let replies = [client.next(world), other.next(world)];
+        assert!(
+            replies == ["OK 1 2", "1"] || replies == ["OK (nil) 1", "2"],
+            "{replies:?}"
+        );
+    }
+}
+
+#[test]
+fn maxmemory_that_a_transaction_sets_evicts_only_after_it() {
+    let mut world = cluster(2, "maxmemory-policy allkeys-random\n");
+    let (hosts, world) = (roles(&world), &mut world);
+    let queued = [
+        "MULTI",
+        "SET a 1",
+        "CONFIG SET maxmemory 1",
+        "CLIENT PAUSE 60000 WRITE",
+    ];
+    let mut client = Client::prepare(world, hosts[1], &queued);
+    client.expect(world, &[("EXEC", "OK OK OK"), ("DBSIZE", "1")]);
+    client.expect(world, &[("CLIENT UNPAUSE", "OK"), ("DBSIZE", "0")]);
+}
+
+#[test]
+fn harmless_local_options_apply_to_the_primary_alone() {
+    let mut world = cluster(2, "");
+    let (hosts, world) = (roles(&world), &mut world);
+    let set = "CONFIG SET import-mode yes rdb-version-check relaxed availability-zone a";
+    let mut client = Client::prepare(world, hosts[1], &[set, "CLIENT IMPORT-SOURCE ON"]);
+    let values = hosts.map(|host| text(world, host, &["CONFIG", "GET", "import-mode"]));
+    assert_eq!(values.map(|it| it.ends_with("yes")), [true, false, false]);
+    client.expect(world, &[("RESET", "RESET")]);
+    assert!(client.ask(world, "CLIENT INFO").contains(" flags=N "));
+    let mixed = client.ask(world, "CONFIG SET import-mode no appendonly no");
+    assert!(mixed.contains("cannot be shared"), "{mixed}");
+}
+
+#[test]
+fn users_and_functions_show_nothing_of_the_cluster() {
+    let mut world = cluster(2, "");
+    let (hosts, world) = (roles(&world), &mut world);
+    let mut client = Client::connect(world, hosts[1]);
+    let user = client.ask(world, "ACL GETUSER default");
+    assert!(
+        user.contains("channels") && !user.contains("databases"),
+        "{user}"
+    );
+
+    let library = "#!lua name=lib\nredis.register_function('f', function() return 1 end)";
+    assert_eq!(text(world, hosts[0], &["FUNCTION", "LOAD", library]), "lib");
+    client.expect(world, &[("FCALL f 0", "1"), ("FUNCTION FLUSH", "OK")]);
+    assert!(
+        client
+            .ask(world, "INFO memory")
+            .contains("used_memory_vm_functions:0\r")
+    );
 }
 
 #[test]
@@ -221,25 +302,26 @@ fn stopping_node_delivers_a_popped_element_and_ends_other_waits() {
 }
 
 #[test]
-fn readonly_gives_the_client_to_the_proxy_with_its_login_and_later_input() {
+fn readonly_gives_the_client_to_the_proxy_with_its_login_after_a_read() {
     let mut world = cluster(6, "");
     let (hosts, world) = (roles(&world), &mut world);
     Client::prepare(world, hosts[0], &["ACL SETUSER app on >pw +@all ~*"]);
     for host in &hosts[..2] {
         let mut client = Client::prepare(world, *host, &["AUTH app pw", "SELECT 2"]);
-        world.send(
-            client.connection,
-            &[encode("READONLY"), encode("GET a")].concat(),
-        );
+        client.expect(world, &[("READONLY", "OK"), ("WATCH a", "OK")]);
+        client.expect(world, &[("GET a", "(nil)"), ("UNWATCH", "OK")]);
+        let listed = client.ask(world, "CLIENT LIST FLAGS r");
+        assert_eq!(listed.matches("flags=r").count(), 1, "{listed}");
+        world.send(client.connection, &[&encode("GET a")[..], b"*1"].concat());
         wait_for(world, "the move", |it| !it.is_connected(client.connection));
         let departure = world.take_departure(client.connection).unwrap();
         client.input.extend(world.receive(client.connection));
         client.input.extend(departure.output);
-        assert_eq!(client.input, "+OK\r\n");
+        assert_eq!(client.input, "$-1\r\n");
         let state = departure.state;
         assert!(state.flags.contains(ClientFlags::READONLY));
         assert_eq!((state.password, state.database), (Some(b"pw".into()), 2));
-        assert_eq!(departure.input, encode("GET a"));
+        assert_eq!(departure.input, b"*1");
     }
 }
 
