@@ -57,6 +57,8 @@ bitflags! {
         const NO_LOOP = 1 << 21;
         /// `CLIENT CACHING` applies to the next command.
         const CACHING = 1 << 22;
+        /// The host has released the client, so that a proxy sends its reads to replicas.
+        const FOR_PROXY = 1 << 23;
     }
 }
 
@@ -102,10 +104,13 @@ pub struct ClientState {
     pub queued: Vec<Vec<u8>>,
     /// The command in which the client waits for keys.
     pub blocked: Option<BlockedCommand>,
-    /// The start of the last host's replication ID.
-    pub history: Vec<u8>,
+    /// A digest of the last host's replication ID.
+    pub history: u64,
     /// The offset in that history after the client's last write.
     pub write_offset: u64,
+    /// The copies of that write when the host released the client: the replicas that had applied it,
+    /// 1 if the host had synced it to disk, and the replicas that had. A proxy cannot ask for more.
+    pub confirmations: [u64; 3],
 }
 
 /// A command that waits for keys.
@@ -168,8 +173,11 @@ impl ClientState {
             put_number(out, blocked.timeout.unwrap_or(0));
             put_number(out, blocked.rank);
         }
-        put_string(out, &self.history);
+        put_number(out, self.history);
         put_number(out, self.write_offset);
+        for count in self.confirmations {
+            put_number(out, count);
+        }
         bytes
     }
 
@@ -206,8 +214,9 @@ impl ClientState {
                 }),
                 false => None,
             },
-            history: fields.string()?,
+            history: fields.number()?,
             write_offset: fields.number()?,
+            confirmations: [fields.number()?, fields.number()?, fields.number()?],
         };
         fields.finish()?;
         Ok(state)

@@ -71,6 +71,11 @@ impl Written {
         }
     }
 
+    /// Records the writes that the client has made before it came to the proxy.
+    pub(crate) fn note_earlier(&mut self, confirmations: [u64; 3]) {
+        self.lost = Some(confirmations.map(|it| i64::try_from(it).unwrap_or(0)));
+    }
+
     pub(crate) const fn note_new_profile(&mut self) {
         self.has_former_user |= !self.links.is_empty();
     }

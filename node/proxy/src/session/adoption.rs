@@ -128,6 +128,9 @@ impl Session {
         if has(ClientFlags::WATCHING) {
             self.transactions.watch_lost_keys(exchange);
         }
+        if state.write_offset != 0 {
+            exchange.written.note_earlier(state.confirmations);
+        }
         exchange.invalidate_cache();
     }
 }

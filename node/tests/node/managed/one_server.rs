@@ -171,9 +171,8 @@ fn readonly_moves_a_client_to_the_proxy_with_its_pipeline() {
             client.ok(&["SELECT", "3"]);
             assert_contains!(client.text(&["INFO", "proxy"]), "proxy_path:");
             let increments = request(&["INCR", &format!("key:{node}")]).repeat(5000);
-            client.send(&[b"READONLY\r\nGET missing\r\n", &increments[..]].concat());
+            client.send(&[request(&["READONLY"]), increments].concat());
             assert_eq!(text_of(&client.receive()), "OK");
-            assert_eq!(text_of(&client.receive()), "(nil)");
             for count in 1..=5000 {
                 assert_eq!(client.receive().as_integer(), Some(count));
             }
@@ -184,16 +183,35 @@ fn readonly_moves_a_client_to_the_proxy_with_its_pipeline() {
 }
 
 #[test]
+fn wait_counts_only_the_known_copies_of_a_write_from_before_a_move_to_the_proxy() {
+    let cluster = Recommended::found("");
+    let primary = primary(&cluster);
+    let [mut confirmed, mut unconfirmed] = [(); 2].map(|()| connect(&cluster, primary));
+    confirmed.ok(&["SET", "first", "value"]);
+    assert_eq!(confirmed.number(&["WAIT", "2", "0"]), 2);
+    cluster.nodes[(primary + 1) % 3].signal("STOP");
+    unconfirmed.ok(&["SET", "second", "value"]);
+    assert_eq!(unconfirmed.number(&["WAIT", "1", "0"]), 1);
+    for (mut client, is_met) in [(unconfirmed, false), (confirmed, true)] {
+        client.ok(&["READONLY"]);
+        // This write changes nothing, and needs no replica.
+        assert_eq!(client.number(&["DEL", "missing"]), 0);
+        assert!(!client.text(&["INFO", "proxy"]).contains("proxy_path:"));
+        assert_eq!(client.number(&["WAIT", "2", "100"]) == 2, is_met);
+    }
+}
+
+#[test]
 fn commands_after_readonly_run_although_the_input_has_ended() {
     for lines in ["", THREADS] {
         let cluster = Recommended::found_with("", lines);
         for count in 1..=30 {
             let stream = TcpStream::connect(("127.0.0.1", cluster.proxies[count % 3])).unwrap();
             let mut client = Client::over(stream.try_clone().unwrap()).long_timeout();
-            client.send(b"READONLY\r\nEXISTS missing\r\nINCR key\r\n");
+            client.send(b"READONLY\r\nINCR key\r\n");
             stream.shutdown(Shutdown::Write).unwrap();
-            let replies = [(); 3].map(|()| text_of(&client.receive()));
-            assert_eq!(replies, ["OK".into(), "0".into(), count.to_string()]);
+            let replies = [(); 2].map(|()| text_of(&client.receive()));
+            assert_eq!(replies, ["OK".into(), count.to_string()]);
         }
     }
 }

@@ -17,8 +17,6 @@ pub(crate) enum Followup {
     },
     /// Close the client after its reply is sent.
     CloseAfterReply(ClientId),
-    /// Move a client of `proxy-port` that has read after `READONLY` to the proxy, if possible.
-    SeekReplica(ClientId),
     /// Retry the client commands that were postponed, for example by a pause or a key migration.
     ReleaseHeld,
     /// Start the write pause of a manual failover that had to wait for a slot migration.

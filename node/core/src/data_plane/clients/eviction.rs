@@ -32,14 +32,15 @@ impl Clients {
     }
 
     fn evict_above(&mut self, max: u64, outbox: &mut Outbox) {
-        if self.memory.limited(self.len()) <= max {
+        if self.memory.limited(self.len()) <= max.saturating_add(self.cluster_memory) {
             return;
         }
         // The connections of the cluster itself do not count, as replicas do not in Valkey.
         let of_cluster = Flags::NODE | Flags::REPLICA | Flags::INTERNAL;
         let own = (self.iter()).filter(|it| it.flags.intersects(of_cluster) && !it.is_closing());
         let own = own.map(|it| Session::FIXED_MEMORY as u64 + it.counted.total());
-        let max = max.saturating_add(own.sum());
+        self.cluster_memory = own.sum();
+        let max = max.saturating_add(self.cluster_memory);
         while self.memory.limited(self.len()) > max {
             let exempt = EXEMPT | of_cluster | Flags::CLOSING;
             let others = self.iter().filter(|it| !it.flags.intersects(exempt));

@@ -107,6 +107,8 @@ pub(crate) struct Clients {
     output_limits: [BufferLimit; 3],
     /// `maxmemory-clients`, in bytes.
     pub(crate) memory_max: Option<u64>,
+    /// The memory of the connections that this limit exempts, if it was counted in this cron tick.
+    cluster_memory: u64,
     pub(crate) reply_limits: ReplyLimits,
     pub(crate) room: room::Room,
     barrier: Barrier,
@@ -918,6 +920,7 @@ impl Clients {
     ) {
         let now = outbox.now.instant;
         self.memory.advance(now);
+        self.cluster_memory = 0;
         self.reject_overdue(now, outbox);
         self.dismiss_idle_guests(outbox);
         let slab_len = self.sessions.slab_len();

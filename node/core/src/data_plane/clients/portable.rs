@@ -3,6 +3,7 @@
 use core::time::Duration;
 use std::sync::Arc;
 
+use shoal_rdb::Crc64;
 use shoal_relay::{ClientFlags, ClientState};
 use shoal_resp::{RequestParser, Version};
 use shoal_slots::{Instant, ReplId};
@@ -41,10 +42,9 @@ const IMMOVABLE: Flags = Flags::REPLICA
     .union(Flags::STUB)
     .union(Flags::CLOSING);
 
-/// Returns the part of a replication ID that a state carries. Its 64 random bits tell the histories of
-/// one shard apart, and an entry stores them for every client.
-pub(crate) fn short_history(history: &ReplId) -> &[u8] {
-    &history.as_bytes()[..16]
+/// Returns the digest of a replication ID that a state carries. An entry stores it for every client.
+pub(crate) fn digest_of(history: ReplId) -> u64 {
+    Crc64::of(history.as_bytes())
 }
 
 /// Returns the addresses of the client with `state`.
@@ -98,7 +98,7 @@ impl Session {
             state.queued = transaction.commands().map(|it| it.to_vec()).collect();
         }
         state.blocked = self.waiter.as_ref().map(|waiter| waiter.describe(now));
-        state.history = short_history(&history).to_vec();
+        state.history = digest_of(history);
         state.write_offset = self.portable_write_offset();
         state
     }
@@ -116,6 +116,8 @@ impl Session {
         for (own, portable) in FLAGS {
             self.flags.set(own, state.flags.contains(portable));
         }
+        self.flags
+            .set(Flags::SEEKS_REPLICA, self.flags.contains(Flags::READONLY));
         if state.blocked.is_some() && state.flags.contains(ClientFlags::REPLY_SKIP) {
             self.flags = (self.flags - Flags::REPLY_SKIP_NEXT) | Flags::REPLY_SKIP;
         }
@@ -217,5 +219,21 @@ impl Clients {
     pub(crate) fn end_relaying(&mut self, client: ClientId) {
         self.set_flag(client, Flags::RELAYING, false);
         self.pass_output(client);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Two successors of one primary have IDs that begin alike.
+    #[test]
+    fn every_digit_of_a_history_changes_its_digest() {
+        let id = |digits: [u8; 40]| digest_of(ReplId::parse(&digits).unwrap());
+        for at in 0..40 {
+            let mut digits = [b'0'; 40];
+            digits[at] = b'1';
+            assert_ne!(id(digits), id([b'0'; 40]));
+        }
     }
 }

@@ -141,7 +141,7 @@ bitflags! {
         const LEAVING = 1 << 49;
         /// A guest's entry may not know its current state.
         const STATE_CHANGED = 1 << 50;
-        /// A client of `proxy-port` has sent `READONLY`, so its next read moves it to the proxy.
+        /// A client of `proxy-port` has sent `READONLY`, so it moves to the proxy before it uses data.
         const SEEKS_REPLICA = 1 << 51;
     }
 }

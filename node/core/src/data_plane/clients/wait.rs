@@ -109,6 +109,25 @@ impl Wait {
     }
 }
 
+/// Returns what `WAIT` and `WAITAOF` would report now, as in [`shoal_relay::ClientState`].
+pub(crate) fn confirmations(
+    clients: &Clients,
+    client: ClientId,
+    primary: &Primary,
+    has_synced: impl Fn(u64) -> bool,
+) -> [u64; 3] {
+    let [applied, synced] = [AckKind::Applied, AckKind::Synced { local: true }].map(|kind| {
+        let (replicas, deadline) = (0, None);
+        let wait = Wait {
+            replicas,
+            kind,
+            deadline,
+        };
+        wait.count(clients, client, primary, &has_synced)
+    });
+    [applied.replicas, synced.local.into(), synced.replicas]
+}
+
 /// Returns a timeout that ends no earlier than `deadline`. It is never 0, which means no timeout.
 pub(super) fn millis_until(deadline: Instant, now: Instant) -> u64 {
     u64::try_from(deadline.since(now).as_millis() + 1).unwrap_or(u64::MAX)

@@ -325,6 +325,7 @@ pub(crate) fn readonly(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
 
 /// `READWRITE`: reverts `READONLY`.
 pub(crate) fn readwrite(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
-    cx.clients.set_flag(call.client, Flags::READONLY, false);
+    cx.clients
+        .set_flag(call.client, Flags::READONLY | Flags::SEEKS_REPLICA, false);
     Ok(Reply::Ok)
 }

@@ -123,6 +123,13 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     for warning in changes.iter().filter_map(|it| it.warning.as_deref()) {
         plane.outbox.log(LogLevel::Warning, warning);
     }
+    if plane
+        .clients
+        .flags_of(call.client)
+        .contains(Flags::ONE_SERVER)
+    {
+        plane.relays.note_local_changes(&changes);
+    }
     let default_user = plane.registry.access.users().default_user().clone();
     options_changed(plane, &changes);
     let names = driver_option_names(&changes, &plane.env.config);

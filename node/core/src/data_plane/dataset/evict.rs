@@ -54,6 +54,8 @@ pub(crate) struct Evictor {
     over_for: Duration,
     /// The time at which a key was last evicted.
     pub(crate) evicted_at: Option<Instant>,
+    /// `maxmemory` at the last `EXEC`, for a transaction that waits for an edit.
+    pub(crate) limit_before_edits: u64,
 }
 
 impl Evictor {

@@ -24,9 +24,7 @@ use super::shared_settings::{checked_as, may_queue, splits_transaction};
 use super::sync_checks::Verdict;
 use super::{Admission, Holds, KnownKeys, SyncChecks, only_key, serve_ready, sharding};
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{
-    ClientId, Flow, Followup, MAY_WRITE, OwnedRequest, Request, SlowPath,
-};
+use crate::data_plane::base::{ClientId, Flow, MAY_WRITE, OwnedRequest, Request, SlowPath};
 use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::blocking::Attempt;
 use crate::data_plane::clients::node_logins::{is_management_traffic, is_node_login};
@@ -41,6 +39,7 @@ use crate::data_plane::services::back_pressure::input::TOO_LARGE;
 use crate::data_plane::services::command_room::Retry;
 use crate::data_plane::services::exec_room;
 use crate::data_plane::services::flow_control::throttle_writers;
+use crate::data_plane::services::leaving::seek_replica;
 use crate::data_plane::services::{
     Router, StateChecks, delete_expired_before_ask, is_out_of_memory, standby_room,
 };
@@ -78,6 +77,13 @@ pub(super) fn execute_slow(plane: &mut DataPlane, client: ClientId, request: Req
         && let Some(flow) = execute_internal_query(plane, client, request.args)
     {
         return flow;
+    }
+    if plane
+        .clients
+        .flags_of(client)
+        .contains(Flags::SEEKS_REPLICA)
+    {
+        seek_replica(plane, client, request.args);
     }
     let Some(session) = plane.clients.get_mut(client) else {
         return Flow::Stop;
@@ -129,11 +135,6 @@ pub(super) fn execute_slow(plane: &mut DataPlane, client: ClientId, request: Req
     }
     if matches!(session.blocked, Some(Blocked::Keys { .. })) {
         return Flow::Stop;
-    }
-    let is_read = |spec: &CommandSpec| spec.flags.contains(CommandFlags::READONLY);
-    if session.flags.contains(Flags::SEEKS_REPLICA) && session.last_command.is_some_and(is_read) {
-        session.flags.remove(Flags::SEEKS_REPLICA);
-        plane.outbox.then(Followup::SeekReplica(client));
     }
     let closed = finish_command(plane, client, start);
     serve_ready(plane);

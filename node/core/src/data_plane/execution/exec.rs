@@ -20,7 +20,7 @@ use super::monitor::{CommandSource, feed_monitors};
 use super::operation::suspend_operation;
 use super::run::{run_nested_server_command, run_on_keyspace};
 use super::scripts::admit_queued_sources;
-use super::shared_settings::{check_edit_positions, splits_transaction};
+use super::shared_settings::{check_edits_come_last, splits_transaction};
 use super::{Admission, KnownKeys, Recorder, serve_ready, sharding};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, ClientId, Flow, MAY_WRITE, OwnedRequest, UnitState};
@@ -64,7 +64,6 @@ pub(crate) fn exec(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     sharding::note_transaction(plane, client, &transaction);
     exec_room::note_keys(plane, &transaction);
     let expired = transaction.watches_expired_key(&plane.keyspace, call.now.unix());
-    let is_watching = transaction.watched() > 0;
     let watched_keys = &mut plane.registry.watched_keys;
     watched_keys.forget(client, &mut transaction, &mut plane.keyspace);
     if transaction.failed {
@@ -80,9 +79,12 @@ pub(crate) fn exec(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         plane.clients.reply(client).null_array();
         return Flow::Next;
     }
-    let checked = check_edit_positions(plane.clients.flags_of(client), &transaction, is_watching);
+    let checked = check_edits_come_last(plane.clients.flags_of(client), &transaction);
     if let Err(text) = checked.and_then(|()| admit_queued_sources(plane, client, &transaction)) {
         return Admission::of(plane).abort_exec(client, text);
+    }
+    if !plane.clients.has_editing_transaction() {
+        plane.dataset.evictor.limit_before_edits = plane.env.settings.maxmemory;
     }
     plane.clients.reply(client).array(transaction.queue.len());
     let writes = transaction.commands().any(OwnedRequest::may_change_data);
@@ -256,7 +258,7 @@ fn execute_one(plane: &mut DataPlane, client: ClientId, queued: &Queued, asking:
 
 /// Continues a transaction after the command that split it has completed.
 pub(super) fn resume_split_transaction(plane: &mut DataPlane, client: ClientId) {
-    if plane.gate.is_closed() || would_wait_halfway(plane, client) {
+    if plane.gate.is_closed() {
         plane.clients.block(client, Blocked::Paused);
         return plane.pause.hold(client);
     }
@@ -269,22 +271,6 @@ pub(super) fn resume_split_transaction(plane: &mut DataPlane, client: ClientId) 
         resume_transaction(plane, client, running);
         serve_ready(plane);
     }
-}
-
-/// Returns whether one of the commands that follow an edit on `proxy-port` would have to wait. They
-/// must run together.
-fn would_wait_halfway(plane: &mut DataPlane, client: ClientId) -> bool {
-    let session = plane.clients.get_mut(client);
-    let session = session.filter(|it| it.flags.contains(Flags::ONE_SERVER));
-    let Some(transaction) = session.and_then(|it| it.transaction.take()) else {
-        return false;
-    };
-    let must_wait = |it| recheck_queued(plane, client, it, false) == Ok(false);
-    let would_wait = transaction.commands().any(must_wait);
-    if let Some(session) = plane.clients.get_mut(client) {
-        session.transaction = Some(transaction);
-    }
-    would_wait
 }
 
 /// Executes the remaining commands of a transaction that has waited.

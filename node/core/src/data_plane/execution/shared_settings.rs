@@ -11,7 +11,6 @@ use crate::data_plane::base::{OwnedRequest, is_word};
 use crate::data_plane::clients::Flags;
 use crate::data_plane::clients::transactions::Transaction;
 use crate::data_plane::replication::sync::accesses_data;
-use crate::data_plane::services::exec_room::mixes_script_and_writes;
 
 /// Returns the command whose flags determine the checks of a request.
 ///
@@ -59,24 +58,15 @@ pub(super) fn splits_transaction(caller: Flags, spec: &CommandSpec) -> bool {
     caller.contains(Flags::ONE_SERVER) && attributes(spec).intersects(edits)
 }
 
-/// Checks that the edits of a transaction leave its accesses to data atomic. No edit may come between
-/// them. Nor may one precede them if `EXEC` has decided something that could be outdated by then: that
-/// the watched keys are unchanged, or that the node has room for a script and other writes.
-pub(super) fn check_edit_positions(
+/// Checks that no edit precedes an access to data, so that those accesses stay atomic.
+pub(super) fn check_edits_come_last(
     caller: Flags,
     transaction: &Transaction,
-    is_watching: bool,
 ) -> Result<(), &'static str> {
-    let is_edit = |it: &OwnedRequest| splits_transaction(caller, it.spec);
-    let uses_data = |it: &OwnedRequest| !is_edit(it) && accesses_data(it.spec, it.spec.flags);
+    let is_edit = |it: &&OwnedRequest| splits_transaction(caller, it.spec);
     let mut later = transaction.commands().skip_while(|it| !is_edit(it));
-    if !caller.contains(Flags::ONE_SERVER) || !later.any(uses_data) {
-        return Ok(());
-    }
-    let from_first_use = transaction.commands().skip_while(|it| !uses_data(it));
-    let is_divided = from_first_use.skip_while(|it| !is_edit(it)).any(uses_data);
-    let uses = transaction.commands().filter(|it| uses_data(it));
-    match is_divided || is_watching || mixes_script_and_writes(uses) {
+    let is_late = |it: &OwnedRequest| !is_edit(&it) && accesses_data(it.spec, it.spec.flags);
+    match caller.contains(Flags::ONE_SERVER) && later.any(is_late) {
         true => Err(
             "ERR Changes of options, users and libraries must follow all commands that use data",
         ),

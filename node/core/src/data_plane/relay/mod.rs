@@ -13,6 +13,7 @@ pub(crate) mod uplink;
 
 use std::collections::{BTreeSet, VecDeque};
 
+use shoal_config::Update;
 use shoal_relay::Entry;
 use shoal_slots::{Instant, ReplId};
 
@@ -60,6 +61,8 @@ pub(crate) struct Relays {
     /// The replication ID with which this node has stopped serving. A replica soon has another.
     pub(crate) last_history: Option<ReplId>,
     pub(crate) gathering: Gathering,
+    /// The first change of each local option that clients of `proxy-port` have made on this host.
+    pub(crate) local_changes: Vec<Update>,
 
     /// The last `CLIENT ID` that this entry has allocated.
     pub(crate) last_number: Option<u64>,
@@ -69,7 +72,7 @@ pub(crate) struct Relays {
 /// The reason for which one client leaves its host.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Exit {
-    /// The client has read after `READONLY`.
+    /// The client has sent `READONLY`.
     ToProxy,
     /// The client's entry is stopping.
     Dismissed,
@@ -113,6 +116,15 @@ impl Relays {
     pub(crate) fn is_full(&self, client: ClientId) -> bool {
         // A driver cannot move a paused connection between threads.
         self.entry.is_full(client.to_u64()) && !self.moving.contains(&client)
+    }
+
+    /// Remembers changes to undo when this node stops serving, because no client could do so then.
+    pub(crate) fn note_local_changes(&mut self, changes: &[Update]) {
+        for change in changes {
+            if self.local_changes.iter().all(|it| it.id != change.id) {
+                self.local_changes.push(change.clone());
+            }
+        }
     }
 
     /// Gives every entry a newly cached script.

@@ -7,7 +7,7 @@ use super::command_room::{Retry, propagation_memory, seek_room};
 use super::headroom::{self, begin_using_keys};
 use super::read_retry::reserve_reply;
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{ClientId, MAY_WRITE, OwnedRequest};
+use crate::data_plane::base::{ClientId, MAY_WRITE};
 use crate::data_plane::clients::Flags;
 use crate::data_plane::clients::transactions::Transaction;
 use crate::data_plane::dataset::command_room::GROWTH_MIN;
@@ -21,19 +21,10 @@ pub(crate) fn could_stop_halfway(plane: &DataPlane, client: ClientId, spec: &Com
         return false;
     }
     let transaction = plane.clients.transaction_to_execute(client, spec);
-    transaction.is_some_and(|it| mixes_script_and_writes(it.commands()))
-}
-
-/// Returns whether `commands` have a script that may write, and another writer.
-pub(crate) fn mixes_script_and_writes<'a>(
-    commands: impl Iterator<Item = &'a OwnedRequest>,
-) -> bool {
-    let (mut writers, mut has_script) = (0, false);
-    for request in commands.filter(|it| it.spec.flags.intersects(MAY_WRITE)) {
-        writers += 1;
-        has_script |= attributes(request.spec).intersects(RUNS_SCRIPT);
-    }
-    has_script && writers > 1
+    let commands = transaction.into_iter().flat_map(Transaction::commands);
+    let mut writers = commands.filter(|request| request.spec.flags.intersects(MAY_WRITE));
+    writers.clone().count() > 1
+        && writers.any(|request| attributes(request.spec).intersects(RUNS_SCRIPT))
 }
 
 /// Returns when a command may run, which is at once unless it is an `EXEC` without room.

@@ -212,9 +212,10 @@ pub(crate) fn evict_keys(plane: &mut DataPlane) -> EvictResult {
     }
     // Compute the amount to free once, before evicting. The notifications that eviction
     // produces use memory too, and must not cause further eviction.
-    let (excess, limit) = match (maxmemory_excess(plane), budget_excess(plane)) {
-        // As on one server, a `maxmemory` that a transaction sets applies once that has ended.
-        (_, 0) if plane.clients.has_editing_transaction() => return EvictResult::Done,
+    let excess = maxmemory_excess(plane);
+    let deferred = deferred_excess(plane).min(excess);
+    let (excess, limit) = match (excess - deferred, budget_excess(plane)) {
+        (0, 0) if deferred > 0 => return EvictResult::Done,
         (excess, over_budget) if excess > over_budget => (excess, Limit::Maxmemory),
         (_, excess) => (excess, Limit::Budget),
     };
@@ -242,6 +243,16 @@ pub(crate) fn evict_keys(plane: &mut DataPlane) -> EvictResult {
     }
     plane.dataset.evictor.finish_step(result, now.instant);
     result
+}
+
+/// Returns the bytes by which a transaction that waits for an edit has lowered `maxmemory`. As on one
+/// server, the new limit applies once the transaction has ended.
+fn deferred_excess(plane: &DataPlane) -> u64 {
+    match plane.dataset.evictor.limit_before_edits {
+        _ if !plane.clients.has_editing_transaction() => 0,
+        0 => u64::MAX,
+        limit => limit.saturating_sub(plane.env.settings.maxmemory),
+    }
 }
 
 /// Returns whether keys may be evicted now. Eviction is disabled during a pause, during

@@ -13,6 +13,7 @@ pub(crate) mod guard;
 pub(crate) mod headroom;
 mod import_mode;
 pub(crate) mod lag;
+pub(crate) mod leaving;
 mod maxmemory;
 mod output;
 mod placement;

@@ -64,7 +64,6 @@ pub(super) fn apply_followup(plane: &mut DataPlane, followup: Followup) {
             }
         }
         Followup::CloseAfterReply(client) => plane.clients.close_after_reply(client),
-        Followup::SeekReplica(client) => super::one_server::seek_replica(plane, client),
         Followup::ReleaseHeld => plane.pause.release(&mut plane.clients, &plane.outbox),
         Followup::PauseForFailover { until } => {
             apply_control(plane, ToData::PauseWrites { until });

@@ -9,7 +9,6 @@ use shoal_relay::{ClientFlags, ClientState, Departure, Ending, Error, Event, Fra
 use shoal_resp::{Progress as Parsed, RequestParser};
 use shoal_slots::NodeId;
 
-use super::release::ask_to_leave;
 use super::restore::restore;
 use super::role::{HANDOVER_SILENCE, SILENT_TICKS_MAX, before, tick_period};
 use crate::data_plane::DataPlane;
@@ -21,6 +20,7 @@ use crate::data_plane::clients::transactions::Transaction;
 use crate::data_plane::gate::Input;
 use crate::data_plane::relay::uplink::Progress;
 use crate::data_plane::relay::{Exit, ScriptChange};
+use crate::data_plane::services::leaving::{ask_to_leave, suits_proxy};
 use crate::data_plane::workflows::submit;
 use crate::link::{DataLinkId, LinkInput};
 
@@ -75,30 +75,14 @@ pub(super) fn admit_waiting(
     place(plane, client);
 }
 
-/// Returns whether the proxy can continue with a client. One that has connected before the default
-/// user got a password could not log in there.
-pub(super) fn suits_proxy(plane: &DataPlane, state: &ClientState) -> bool {
-    let is_logged_in = !(state.flags).intersects(ClientFlags::NEW | ClientFlags::UNAUTHENTICATED);
-    let lacks_password =
-        state.password.is_none() && plane.registry.access.users().must_authenticate();
-    state.suits_proxy() && !(is_logged_in && lacks_password)
-}
-
-/// Returns whether a client should move to the proxy, in order to read from replicas.
-fn prefers_proxy(plane: &DataPlane, state: &ClientState) -> bool {
-    state.flags.contains(ClientFlags::READONLY) && suits_proxy(plane, state)
-}
-
 /// Gives a waiting client to the proxy, to this node or to the link, or leaves it waiting.
 fn place(plane: &mut DataPlane, client: ClientId) {
-    let key = client.to_u64();
-    let state = plane.relays.entry.state_of_waiting(key);
-    let Some(state) = state.filter(|_| !plane.relays.moving.contains(&client)) else {
+    let (relays, key) = (&mut plane.relays, client.to_u64());
+    let state = relays.entry.state_of_waiting(key);
+    let Some(state) = state.filter(|_| !relays.moving.contains(&client)) else {
         return;
     };
-    let prefers_proxy = prefers_proxy(plane, &state);
-    let relays = &mut plane.relays;
-    if relays.needs_proxy() || prefers_proxy {
+    if relays.needs_proxy() || state.flags.contains(ClientFlags::FOR_PROXY) {
         let is_lost = plane.clients.flags_of(client).contains(Flags::DETACHED);
         if !suits_proxy(plane, &state) || is_lost {
             return close(plane, client);
@@ -346,8 +330,7 @@ fn handle_event(plane: &mut DataPlane, event: Event<'_>) {
         // The other clients of a handover are placed together, at its end.
         Event::Released { client } => {
             let state = plane.relays.entry.state_of_waiting(client);
-            if state.is_some_and(|it| it.flags.contains(ClientFlags::READONLY) && it.suits_proxy())
-            {
+            if state.is_some_and(|it| it.flags.contains(ClientFlags::FOR_PROXY)) {
                 place(plane, ClientId::from_u64(client));
             }
         }

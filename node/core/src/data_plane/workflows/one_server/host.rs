@@ -3,7 +3,6 @@
 use shoal_relay::{ClientFlags, ClientState, Error, Frame, Guest};
 use shoal_slots::{NodeId, ReplOffset};
 
-use super::release::ask_to_leave;
 use super::restore::restore;
 use super::role::SILENT_TICKS_MAX;
 use super::script_cache;
@@ -15,6 +14,7 @@ use crate::data_plane::execution::{process_inputs, turns};
 use crate::data_plane::gate::Input;
 use crate::data_plane::relay::Exit;
 use crate::data_plane::relay::host::{Link, Seat};
+use crate::data_plane::services::leaving::ask_to_leave;
 use crate::data_plane::services::{next_output, note_written, reconcile_clients, update_slow_path};
 use crate::data_plane::workflows::submit;
 

@@ -12,7 +12,6 @@ mod script_cache;
 
 pub(crate) use entry::{add_client, dismiss_clients, handle_uplink, take_moved};
 pub(crate) use host::{accept_link, read_links};
-pub(crate) use release::seek_replica;
 pub(crate) use role::{poll, update_role, update_scope};
 
 use crate::data_plane::DataPlane;

@@ -1,13 +1,13 @@
 //! Gives clients back to their entries: all at once in a handover, or one by one.
 
-use shoal_relay::{CHUNK_MAX, Frame, STATE_MAX};
+use shoal_relay::{CHUNK_MAX, ClientFlags, Frame, STATE_MAX};
 use shoal_slots::{Instant, NodeId};
 
 use super::{entry, host, role};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, LogLevel};
 use crate::data_plane::clients::room::LISTENING;
-use crate::data_plane::clients::{Flags, Session};
+use crate::data_plane::clients::{Flags, Session, wait};
 use crate::data_plane::relay::Exit;
 use crate::data_plane::services::{
     back_pressure, next_output, note_written, reconcile_clients, unblock,
@@ -15,40 +15,6 @@ use crate::data_plane::services::{
 
 /// The most unsent output with which a guest is released. Its entry takes that beyond the window.
 const LAST_OUTPUT_MAX: usize = 4 * 1024 * 1024;
-
-/// Stops executing a client's input, and lets the client leave once it is ready.
-pub(super) fn ask_to_leave(plane: &mut DataPlane, client: ClientId, exit: Exit) {
-    if !plane
-        .clients
-        .flags_of(client)
-        .intersects(Flags::LEAVING | Flags::CLOSING)
-    {
-        plane.clients.set_flag(client, Flags::LEAVING, true);
-        plane.relays.leaving.push((client, exit));
-        plane.relays.is_due = true;
-    }
-}
-
-/// Moves a `READONLY` client to the proxy, which reads from replicas. A client that would lose
-/// something by that keeps reading from this node, and is examined again after its next read.
-pub(crate) fn seek_replica(plane: &mut DataPlane, client: ClientId) {
-    let is_reader = |it: &&Session| it.flags.contains(Flags::READONLY);
-    let Some(session) = plane.clients.get(client).filter(is_reader) else {
-        return;
-    };
-    let (history, now) = (plane.replication.primary.replid(), plane.outbox.now.instant);
-    let is_watching = (session.transaction.as_ref()).is_some_and(|it| it.watched() > 0);
-    if session.is_movable()
-        && session.blocked.is_none()
-        && !is_watching
-        && !session.flags.intersects(Flags::MULTI | LISTENING)
-        && entry::suits_proxy(plane, &session.state(history, now))
-    {
-        ask_to_leave(plane, client, Exit::ToProxy);
-    } else {
-        plane.clients.set_flag(client, Flags::SEEKS_REPLICA, true);
-    }
-}
 
 /// Returns the sessions that run the commands of clients of `proxy-port`.
 fn served(plane: &DataPlane) -> Vec<ClientId> {
@@ -100,7 +66,7 @@ pub(super) fn release_ready(plane: &mut DataPlane) {
         match exit {
             _ if is_served != Flags::LEAVING => {}
             _ if !is_ready(plane, client) => plane.relays.leaving.push((client, exit)),
-            Exit::ToProxy => release(plane, client),
+            Exit::ToProxy => release(plane, client, ClientFlags::FOR_PROXY),
             Exit::Dismissed => dismiss(plane, client),
         }
     }
@@ -145,7 +111,7 @@ fn hand_over(plane: &mut DataPlane) {
         let seat = plane.relays.host.seat_of(client);
         let entry = seat.map_or(plane.env.view.me().id, |(_, link)| link.entry);
         if is_ready(plane, client) {
-            release(plane, client);
+            release(plane, client, ClientFlags::empty());
             entries.extend((!entries.contains(&entry)).then_some(entry));
             released += 1;
         } else {
@@ -190,7 +156,7 @@ fn finish_guest(plane: &mut DataPlane, guest: ClientId) {
 }
 
 /// Gives a client that is ready back to its entry, or closes it if it cannot move.
-fn release(plane: &mut DataPlane, client: ClientId) {
+fn release(plane: &mut DataPlane, client: ClientId, flags: ClientFlags) {
     let Some(session) = plane.clients.get(client) else {
         return;
     };
@@ -199,7 +165,13 @@ fn release(plane: &mut DataPlane, client: ClientId) {
         .relays
         .last_history
         .filter(|_| !plane.relays.is_serving);
-    let state = session.state(last.unwrap_or(plane.replication.primary.replid()), now);
+    let primary = &plane.replication.primary;
+    let mut state = session.state(last.unwrap_or(primary.replid()), now);
+    state.flags |= flags;
+    if !plane.is_replica() {
+        let has_synced = |position| plane.persistence.aof.has_synced(position);
+        state.confirmations = wait::confirmations(&plane.clients, client, primary, has_synced);
+    }
     let encoded = state.encode();
     if !session.is_movable() || encoded.len() > STATE_MAX {
         return plane.clients.close_after_reply(client);

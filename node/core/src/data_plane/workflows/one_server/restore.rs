@@ -10,7 +10,7 @@ use shoal_slots::ReplOffset;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, OwnedRequest, Request};
 use crate::data_plane::clients::blocking::Waiter;
-use crate::data_plane::clients::portable::short_history;
+use crate::data_plane::clients::portable::digest_of;
 use crate::data_plane::clients::pubsub::Topic;
 use crate::data_plane::clients::{Blocked, Flags, reserve};
 use crate::data_plane::execution::Admission;
@@ -66,9 +66,9 @@ fn admit(plane: &mut DataPlane, client: ClientId, state: &ClientState) -> bool {
 
 fn resume(plane: &mut DataPlane, client: ClientId, state: &ClientState) -> Option<()> {
     let (now, primary) = (plane.outbox.now.instant, &plane.replication.primary);
-    let (offset, history) = (ReplOffset(state.write_offset), &state.history[..]);
-    let is_own = history == short_history(&primary.replid());
-    let is_inherited = history == short_history(&primary.replid2());
+    let (offset, history) = (ReplOffset(state.write_offset), state.history);
+    let is_own = history == digest_of(primary.replid());
+    let is_inherited = history == digest_of(primary.replid2());
     let is_gathered = plane.relays.gathering.is_active() && (is_own || is_inherited);
     // The target of a redirection may arrive later, and would then miss invalidations.
     let needs_gathering = state.is_listening() || state.redirect != 0;

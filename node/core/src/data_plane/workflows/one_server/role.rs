@@ -10,7 +10,7 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::clients::Flags;
 use crate::data_plane::gate::Input;
 use crate::data_plane::relay::scope::Scope;
-use crate::data_plane::workflows::{pause_changed, submit};
+use crate::data_plane::workflows::{options_changed, pause_changed, submit};
 use crate::messages::ToData;
 
 /// The number of ticks in a node timeout. An entry sends a ping at each.
@@ -159,6 +159,12 @@ pub(crate) fn poll(plane: &mut DataPlane) {
         update_scope(plane);
     }
     update_role(plane);
+    if !plane.relays.is_serving && !plane.relays.local_changes.is_empty() && !plane.gate.is_closed()
+    {
+        let changes = core::mem::take(&mut plane.relays.local_changes);
+        plane.env.config.revert(changes.clone());
+        options_changed(plane, &changes);
+    }
     let timeout = plane.env.config.read(options::PROXY_HOLD_TIMEOUT);
     if let Some(duration) = plane.pause.outage.poll(now, timeout) {
         if duration >= tick_period(plane) {

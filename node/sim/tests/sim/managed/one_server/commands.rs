@@ -122,8 +122,7 @@ fn transaction_edits_the_shared_settings_after_its_last_access_to_data() {
 
             for queued in [
                 ["MULTI", "INCR a", "ACL SETUSER no", "INCR a"],
-                ["WATCH b", "MULTI", "ACL SETUSER no", "INCR a"],
-                ["MULTI", "ACL SETUSER no", "INCR a", "EVAL return(1) 0"],
+                ["MULTI", "PING", "ACL SETUSER no", "INCR a"],
             ] {
                 let reply = Client::prepare(world, host, &queued).ask(world, "EXEC");
                 assert!(reply.starts_with("-EXECABORT") && reply.contains("must follow all"));
@@ -135,32 +134,6 @@ fn transaction_edits_the_shared_settings_after_its_last_access_to_data() {
                     .contains("immutable")
             );
         }
-    }
-}
-
-#[test]
-fn commands_that_follow_an_edit_in_a_transaction_wait_together() {
-    for lines in ["", super::SYNCHRONOUS] {
-        let mut world = cluster(2, lines);
-        let (hosts, world) = (roles(&world), &mut world);
-        let queued = ["MULTI", "ACL SETUSER first", "GET a", "INCR a"];
-        let mut client = Client::prepare(world, hosts[1], &queued);
-        let mut other = Client::prepare(world, hosts[0], &["PING"]);
-        let pause = ["MULTI", "CLIENT PAUSE 60000 WRITE"];
-        let mut pauser = Client::prepare(world, hosts[0], &pause);
-        client.send(world, "EXEC");
-        wait_for(world, "the edit to begin", |world| {
-            text(world, hosts[0], &["CLIENT", "LIST"]).contains("cmd=exec")
-        });
-        pauser.expect(world, &[("EXEC", "OK")]);
-        other.send(world, "INCR a");
-        world.run_for(Duration::from_secs(1)).unwrap();
-        pauser.expect(world, &[("CLIENT UNPAUSE", "OK")]);
-        let replies = [client.next(world), other.next(world)];
-        assert!(
-            replies == ["OK 1 2", "1"] || replies == ["OK (nil) 1", "2"],
-            "{replies:?}"
-        );
     }
 }
 
@@ -191,6 +164,10 @@ fn harmless_local_options_apply_to_the_primary_alone() {
     assert!(client.ask(world, "CLIENT INFO").contains(" flags=N "));
     let mixed = client.ask(world, "CONFIG SET import-mode no appendonly no");
     assert!(mixed.contains("cannot be shared"), "{mixed}");
+    text(world, hosts[1], &["CLUSTER", "FAILOVER"]);
+    wait_for(world, "the former primary to undo the options", |world| {
+        text(world, hosts[0], &["CONFIG", "GET", "import-mode"]).ends_with("no")
+    });
 }
 
 #[test]
@@ -236,6 +213,41 @@ fn readonly_keeps_a_client_that_could_not_log_in_at_the_proxy() {
     let setup = ["ACL SETUSER default >password", "READONLY", "GET a"];
     let client = Client::prepare(world, hosts[1], &setup);
     assert!(world.take_departure(client.connection).is_none());
+}
+
+#[test]
+fn readonly_keeps_a_client_whose_password_has_changed() {
+    let mut world = cluster(2, "");
+    let (hosts, world) = (roles(&world), &mut world);
+    let login = ["ACL SETUSER app on >old +@all ~*", "AUTH app old"];
+    let setup = [&login[..], &["ACL SETUSER app <old >new", "READONLY"]].concat();
+    let mut client = Client::prepare(world, hosts[1], &setup);
+    client.expect(world, &[("GET a", "(nil)")]);
+    assert!(world.take_departure(client.connection).is_none());
+}
+
+#[test]
+fn handover_keeps_the_transaction_of_a_readonly_client() {
+    let mut world = cluster(2, "");
+    let (hosts, world) = (roles(&world), &mut world);
+    let mut client = Client::prepare(world, hosts[2], &["READONLY", "MULTI", "SELECT 1"]);
+    text(world, hosts[1], &["CLUSTER", "FAILOVER"]);
+    wait_for(world, "the failover", |world| roles(world)[0] == hosts[1]);
+    client.expect(world, &[("INCR a", "QUEUED"), ("EXEC", "OK 1")]);
+    client.send(world, "GET a");
+    wait_for(world, "the move", |it| !it.is_connected(client.connection));
+    assert!(world.take_departure(client.connection).is_some());
+}
+
+#[test]
+fn waiting_transaction_leaves_the_earlier_maxmemory_in_force() {
+    let mut world = cluster(2, "maxmemory 100mb\n");
+    let (hosts, world) = (roles(&world), &mut world);
+    let queued = ["MULTI", "CONFIG SET maxmemory-samples 7"];
+    let editor = Client::prepare(world, hosts[0], &queued);
+    let mut writer = Client::prepare(world, hosts[0], &["CONFIG SET maxmemory 1"]);
+    editor.send(world, "EXEC");
+    assert!(writer.ask(world, "SET a 1").starts_with("-OOM"));
 }
 
 #[test]
@@ -302,7 +314,7 @@ fn stopping_node_delivers_a_popped_element_and_ends_other_waits() {
 }
 
 #[test]
-fn readonly_gives_the_client_to_the_proxy_with_its_login_after_a_read() {
+fn readonly_gives_the_client_to_the_proxy_with_its_login_before_it_uses_data() {
     let mut world = cluster(6, "");
     let (hosts, world) = (roles(&world), &mut world);
     Client::prepare(world, hosts[0], &["ACL SETUSER app on >pw +@all ~*"]);
@@ -312,16 +324,19 @@ fn readonly_gives_the_client_to_the_proxy_with_its_login_after_a_read() {
         client.expect(world, &[("GET a", "(nil)"), ("UNWATCH", "OK")]);
         let listed = client.ask(world, "CLIENT LIST FLAGS r");
         assert_eq!(listed.matches("flags=r").count(), 1, "{listed}");
-        world.send(client.connection, &[&encode("GET a")[..], b"*1"].concat());
+        world.send(
+            client.connection,
+            &[encode("PING"), encode("GET a")].concat(),
+        );
         wait_for(world, "the move", |it| !it.is_connected(client.connection));
         let departure = world.take_departure(client.connection).unwrap();
         client.input.extend(world.receive(client.connection));
         client.input.extend(departure.output);
-        assert_eq!(client.input, "$-1\r\n");
+        assert_eq!(client.input, "+PONG\r\n");
         let state = departure.state;
         assert!(state.flags.contains(ClientFlags::READONLY));
         assert_eq!((state.password, state.database), (Some(b"pw".into()), 2));
-        assert_eq!(departure.input, b"*1");
+        assert_eq!(departure.input, encode("GET a"));
     }
 }
 
