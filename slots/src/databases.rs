@@ -40,8 +40,13 @@ impl DatabaseSet {
 
     /// Returns the numbers in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = usize> + use<> {
-        let set = *self;
-        (0..=u8::MAX.into()).filter(move |db| set.contains(*db))
+        let mut words = self.0;
+        core::iter::from_fn(move || {
+            let index = words.iter().position(|word| *word != 0)?;
+            let bit = words[index].trailing_zeros() as usize;
+            words[index] &= words[index] - 1;
+            Some(index * 64 + bit)
+        })
     }
 
     /// Returns the databases that are in exactly one of the two sets.

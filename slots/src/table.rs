@@ -53,6 +53,18 @@ pub struct SlotTable {
     importing: BTreeMap<Slot, NodeIndex>,
 }
 
+/// Returns the number of equal owners at the start of `owners`, which must not be empty.
+fn run_len(owners: &[u16]) -> usize {
+    // Whole blocks are compared with vector instructions.
+    let block = [owners[0]; 32];
+    let blocks = owners.chunks_exact(block.len());
+    let len = blocks.take_while(|it| *it == block).count() * block.len();
+    len + owners[len..]
+        .iter()
+        .take_while(|it| **it == block[0])
+        .count()
+}
+
 impl SlotTable {
     /// Creates a table with all slots unassigned.
     #[must_use]
@@ -178,15 +190,15 @@ impl SlotTable {
     /// Returns the ranges of consecutive slots with the same owner, in ascending order as in
     /// CLUSTER SLOTS. Unassigned slots are omitted.
     pub fn ranges(&self) -> impl Iterator<Item = (RangeInclusive<Slot>, NodeIndex)> + '_ {
-        let mut slots = Slot::all().peekable();
+        let mut next = 0;
         core::iter::from_fn(move || {
-            let (start, owner) =
-                slots.find_map(|slot| self.owner(slot).map(|owner| (slot, owner)))?;
-            let mut end = start;
-            while let Some(next) = slots.next_if(|&slot| self.owner(slot) == Some(owner)) {
-                end = next;
+            loop {
+                let start = Slot::new(next)?;
+                next += run_len(&self.owners[start.index()..]) as u16;
+                if let Some(owner) = self.owner(start) {
+                    return Some((start..=Slot::new(next - 1)?, owner));
+                }
             }
-            Some((start..=end, owner))
         })
     }
 
