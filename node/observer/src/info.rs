@@ -4,6 +4,7 @@ use core::fmt;
 use core::ops::Range;
 use core::str::FromStr;
 
+use memchr::memchr;
 use shoal_config::info_fields::MAXMEMORY_EFFECTIVE;
 use shoal_resp::Frame;
 
@@ -31,9 +32,12 @@ impl Info {
     /// Parses the text of a reply.
     pub fn new(text: impl Into<String>) -> Self {
         let (text, mut fields, mut start) = (text.into(), Vec::new(), 0);
-        for line in text.split('\n') {
-            if let Some(colon) = line.bytes().position(|byte| byte == b':') {
-                let (colon, end) = (start + colon, start + line.trim_end().len());
+        // Managed nodes parse these replies all the time, and this crate is built without optimization.
+        while start < text.len() {
+            let rest = &text.as_bytes()[start..];
+            let line = &rest[..memchr(b'\n', rest).unwrap_or(rest.len())];
+            if let Some(colon) = memchr(b':', line) {
+                let (colon, end) = (start + colon, start + line.trim_ascii_end().len());
                 fields.push((start..colon, colon + 1..end));
             }
             start += line.len() + 1;
