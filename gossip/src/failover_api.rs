@@ -191,6 +191,7 @@ impl Gossip {
             // it.
             self.cluster.update_state();
             self.sender.broadcast_pong(&mut self.cluster, false);
+            self.sender.ping_unconnected(&mut self.cluster);
         }
         self.end();
         is_replica

@@ -660,6 +660,8 @@ impl Gossip {
         gossip_section::apply_extensions(&mut self.cluster, header, &heartbeat.extensions);
         if is_answer {
             tick::cancel_ping_timer(&mut self.cluster, &sender);
+        } else if kind == kind::PING {
+            tick::postpone_ping_timer(&mut self.cluster, &sender);
         }
     }
 
@@ -756,9 +758,12 @@ impl Gossip {
         let ping_ticks = rosters.ping_ticks();
         tick::keep_connections(&mut self.cluster, &due, self.ticker.next());
         if self.ticker.every(ping_ticks) {
-            let Cluster { cx, nodes, .. } = &mut self.cluster;
+            let Cluster {
+                cx, nodes, slots, ..
+            } = &mut self.cluster;
             let draws = cx.config.timing.random_ping_draws;
-            if let Some(link) = nodes.draw_for_ping(&mut cx.rng, draws) {
+            let is_pinged = |nodes: &_, peer: &_| tick::is_watched(nodes, slots, peer);
+            if let Some(link) = nodes.draw_for_ping(&mut cx.rng, draws, is_pinged) {
                 self.sender.heartbeat(&mut self.cluster, kind::PING, link);
             }
         }

@@ -193,7 +193,12 @@ impl NodeTable {
     /// Chooses the target of the periodic random ping, as Redis does: samples `draws` nodes and
     /// returns the outbound link of the one with the oldest pong. Skips nodes that are in handshake
     /// or have a pending ping.
-    pub(crate) fn draw_for_ping(&mut self, rng: &mut impl Rng, draws: u32) -> Option<LinkId> {
+    pub(crate) fn draw_for_ping(
+        &mut self,
+        rng: &mut impl Rng,
+        draws: u32,
+        is_pinged: impl Fn(&Self, &Peer) -> bool,
+    ) -> Option<LinkId> {
         // Sort the sampled nodes by the pong times in `last_seen`, which is compact. This usually
         // avoids loading any large `Peer` struct except that of the node to ping.
         let mut drawn: Vec<(Millis, usize)> = Vec::new();
@@ -206,8 +211,10 @@ impl NodeTable {
         drawn.into_iter().find_map(|(_, index)| {
             self.recent = index;
             let peer = self.peers.get(index);
-            peer.filter(|peer| peer.ping_sent.is_none() && !peer.handshake)?
-                .outbound
+            peer.filter(|peer| {
+                peer.ping_sent.is_none() && !peer.handshake && !is_pinged(self, peer)
+            })?
+            .outbound
         })
     }
 
@@ -394,6 +401,14 @@ impl NodeTable {
             if peer.redial.reset() && index != self.me {
                 self.timers.set(index, now);
             }
+        }
+    }
+
+    /// Moves the check of the node to `at`, unless it is already due.
+    pub(crate) fn reschedule(&mut self, id: &NodeId, at: Instant, now: Instant) {
+        if let Some(index) = self.index_of(id).filter(|index| *index != self.me) {
+            self.timers.cancel(index, now);
+            self.timers.set(index, at);
         }
     }
 

@@ -176,6 +176,18 @@ impl Sender {
         }
     }
 
+    /// Reaches the peers that a broadcast misses, if they have opened a link of their own. A node
+    /// that has just restarted could otherwise learn of a demotion before the promotion, and find
+    /// slots without an owner. On such a link, a PONG would pass for an answer.
+    pub(crate) fn ping_unconnected(&self, cluster: &mut Cluster) {
+        let is_missed =
+            |peer: &&Peer| !peer.handshake && cluster.links.connected_to(peer).is_none();
+        let missed = cluster.nodes.iter().filter(is_missed);
+        for link in Vec::from_iter(missed.filter_map(|peer| peer.inbound)) {
+            self.heartbeat(cluster, kind::PING, link);
+        }
+    }
+
     fn send(&self, cluster: &mut Cluster, link: LinkId, mflags: MessageFlags, body: Body) {
         if !self.silent && cluster.links.is_connected(link) {
             let (kind, header) = (body.kind(), header(cluster, mflags));

@@ -12,9 +12,11 @@ use shoal_slots::{Instant, NodeId};
 use crate::cluster::Cluster;
 use crate::event::LinkId;
 use crate::handshake;
+use crate::nodes::NodeTable;
 use crate::notice::Notice;
 use crate::peer::Peer;
 use crate::rosters::unanswered_ping_time;
+use crate::slot_table::SlotTable;
 
 /// Added to each timer deadline. A timeout expires only when the elapsed time is strictly greater
 /// than its limit, so a check exactly at the deadline would be too early.
@@ -26,7 +28,9 @@ const DIALS_MAX: usize = 100;
 
 /// The maximum ping interval for a watched peer. The node timeout starts with the first unanswered
 /// ping, so this interval adds to the time of a failover.
-const WATCHED_PING_INTERVAL: Duration = Duration::from_millis(200);
+const WATCHED_PING_INTERVAL: Duration = Duration::from_millis(300);
+/// The time by which the ping of a watched peer may be late.
+const PING_GRACE: Duration = Duration::from_millis(50);
 
 /// The action that a tick must take for a node.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -163,7 +167,7 @@ fn needed_action(cluster: &Cluster, peer: &Peer) -> Action {
         && peer.ping_sent.is_none()
     {
         let last = nodes.last_pong(peer, config);
-        if last.is_none_or(|at| cx.since(at) > ping_interval(cluster, peer)) {
+        if last.is_none_or(|at| cx.now.instant > ping_due(cluster, peer, at)) {
             return if links.is_connected(link) {
                 Action::Ping(link)
             } else {
@@ -199,21 +203,29 @@ fn needed_action(cluster: &Cluster, peer: &Peer) -> Action {
 
 /// Returns whether the time of a failover in voter mode depends on how soon this node suspects
 /// `peer`. That applies between a voter and a slot owner, and within this node's shard.
-fn is_watched(cluster: &Cluster, peer: &Peer) -> bool {
-    let (me, slots) = (cluster.nodes.me(), &cluster.slots);
+pub(crate) fn is_watched(nodes: &NodeTable, slots: &SlotTable, peer: &Peer) -> bool {
+    let me = nodes.me();
     let pairs = |voter, owner| slots.is_voter(voter) && slots.has_slots(owner);
     slots.authority.voters().is_some()
-        && (cluster.nodes.is_in_my_shard(peer)
-            || pairs(&me.id, &peer.id)
-            || pairs(&peer.id, &me.id))
+        && (nodes.is_in_my_shard(peer) || pairs(&me.id, &peer.id) || pairs(&peer.id, &me.id))
 }
 
-fn ping_interval(cluster: &Cluster, peer: &Peer) -> Duration {
-    let usual = cluster.cx.config.ping_interval();
-    if is_watched(cluster, peer) {
-        usual.min(WATCHED_PING_INTERVAL)
-    } else {
+/// Returns the time after which to ping `peer`, whose last PONG arrived at `pong`.
+///
+/// A node pings its watched peers together, so that it wakes only once. One exchange shows both nodes
+/// that the other is alive, so a peer that is expected to ping is pinged only if it falls silent.
+fn ping_due(cluster: &Cluster, peer: &Peer, pong: Instant) -> Instant {
+    let (me, slots) = (cluster.nodes.me(), &cluster.slots);
+    let usual = pong + cluster.cx.config.ping_interval();
+    if !is_watched(&cluster.nodes, slots, peer) {
         usual
+    } else if !slots.has_slots(&peer.id) && (slots.has_slots(&me.id) || peer.id < me.id) {
+        let heard = peer.data_received.map_or(pong, |at| at.max(pong));
+        usual.min(heard + WATCHED_PING_INTERVAL + PING_GRACE)
+    } else {
+        // These times are ticks, because those also count from the node's creation.
+        let passed = pong.since(me.created).as_micros() % WATCHED_PING_INTERVAL.as_micros();
+        usual.min(pong + (WATCHED_PING_INTERVAL - EPSILON - Duration::from_micros(passed as u64)))
     }
 }
 
@@ -264,11 +276,26 @@ pub(crate) fn cancel_ping_timer(cluster: &mut Cluster, id: &NodeId) {
     }
 }
 
+/// Moves the check of a healthy, watched peer that has sent a PING, which has postponed this node's
+/// own ping. The earlier check would only wake the node.
+pub(crate) fn postpone_ping_timer(cluster: &mut Cluster, id: &NodeId) {
+    let peer = cluster.nodes.get(id).filter(|peer| {
+        is_answering(cluster, peer)
+            && peer.lookups.is_none()
+            && is_watched(&cluster.nodes, &cluster.slots, peer)
+    });
+    if let Some(next) = peer.map(|peer| next_check(cluster, peer)) {
+        cluster.nodes.reschedule(id, next, cluster.cx.now.instant);
+    }
+}
+
+fn is_answering(cluster: &Cluster, peer: &Peer) -> bool {
+    cluster.links.connected_to(peer).is_some() && peer.ping_sent.is_none() && peer.is_alive()
+}
+
 fn may_idle(cluster: &Cluster, peer: &Peer) -> bool {
-    cluster.links.connected_to(peer).is_some()
-        && peer.ping_sent.is_none()
-        && peer.is_alive()
-        && !is_watched(cluster, peer)
+    is_answering(cluster, peer)
+        && !is_watched(&cluster.nodes, &cluster.slots, peer)
         && cluster
             .nodes
             .is_covered_by_rosters(peer, &cluster.cx.config)
@@ -284,7 +311,6 @@ fn next_check(cluster: &Cluster, peer: &Peer) -> Instant {
     } = cluster;
     let (now, config) = (cx.now.instant, &cx.config);
     let (timeout, half) = (config.node_timeout, config.node_timeout / 2);
-    let interval = ping_interval(cluster, peer);
     let link = peer.outbound.and_then(|link| links.get(link));
     // Find the time from which the node timeout counts while a ping is pending. It is the later of
     // two times: when the ping was sent, and when the peer's last packet arrived.
@@ -315,14 +341,14 @@ fn next_check(cluster: &Cluster, peer: &Peer) -> Instant {
         // they have not seen it either. The confirmation can arrive at any time, and the peer is
         // then flagged PFAIL.
         others_decide.then(|| now + config.timing.tick / 2),
-        waits.is_none().then(|| pong + interval),
+        waits.is_none().then(|| ping_due(cluster, peer, pong)),
         gone.map(|(since, limit)| since.max(peer.data_received.unwrap_or(since)) + limit),
     ]
     .into_iter()
     .flatten()
     .map(|at| at + EPSILON)
     .filter(|at| *at > now)
-    .fold(now + half.min(interval), Instant::min)
+    .fold(ping_due(cluster, peer, now).min(now + half), Instant::min)
 }
 
 #[cfg(test)]

@@ -242,3 +242,25 @@ fn failed_replica_loses_fail_flag_when_promoted() {
         });
     }
 }
+
+#[test]
+fn watching_nodes_share_their_pings_and_hear_from_each_other_within_350_ms() {
+    let mut cluster = Cluster::with_replicas(1, 1, Faults::default());
+    for n in 0..2 {
+        let voters = shoal_gossip::Authority::Record(vec![cluster.id(0), cluster.id(1)]);
+        cluster.call(n, |g, now| g.set_authority(now, voters));
+    }
+    cluster.configure_all(|config| config.node_timeout = 100 * T);
+    cluster.run_for(2 * T);
+    cluster.record(1);
+    let end = cluster.clock().instant + Duration::from_secs(6);
+    while cluster.step(end) {
+        for (n, other) in [(0, 1), (1, 0)] {
+            let heard = cluster.peer(n, other).data_received.unwrap();
+            assert!(cluster.clock().instant.since(heard) <= Duration::from_millis(350));
+        }
+    }
+    // The replica gets only the answers to its own pings.
+    let packets = cluster.recorded().len();
+    assert!((19..=21).contains(&packets), "{packets}");
+}

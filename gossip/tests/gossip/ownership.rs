@@ -479,3 +479,21 @@ fn former_primary_follows_its_successor_that_has_another_shard_id() {
     }
     assert!(mismatches > 0);
 }
+
+#[test]
+fn promotion_reaches_a_restarted_node_that_has_not_been_dialed_yet() {
+    let mut undialed = 0;
+    for seed in 0..8 {
+        let mut cluster = Cluster::with_replicas(seed, 3, Faults::default());
+        cluster.kill(0);
+        cluster.run_for(T / 4);
+        cluster.restart(0);
+        cluster.run_until("a link", |it| it.peer(4, 0).inbound.is_some());
+        undialed += usize::from(cluster.peer(4, 0).outbound.is_none());
+        let slot = cluster.first_slot(1);
+        cluster.promote(4);
+        cluster.run_for(core::time::Duration::from_millis(10));
+        assert_eq!(cluster.gossip(0).slot_owner(slot), Some(cluster.id(4)));
+    }
+    assert!(undialed > 0);
+}

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use shoal_gossip::wire::{Body, NodeFlags, kind};
 use shoal_gossip::{Authority, Event, LinkChange, Liveness};
+use shoal_slots::Instant;
 
 use super::harness::draw::Draw;
 use super::harness::packets::with_entry;
@@ -136,18 +137,25 @@ impl Run {
         self.health.check(&self.node, has_majority);
     }
 
-    fn ping_interval(&self, who: usize) -> Duration {
+    /// Returns whether `who` must be pinged now, unless a ping is pending.
+    fn is_ping_due(&self, who: usize) -> bool {
         let (state, config) = (&self.node.state, self.node.gossip.config());
         let watches = |voter, owner| self.voters.contains(&voter) && state.has_slots(owner);
         let usual = config
             .timing
             .ping_interval
             .unwrap_or(config.node_timeout / 2);
-        match self.has_record && (state.is_in_my_shard(who) || watches(ME, who) || watches(who, ME))
-        {
-            true => usual.min(Duration::from_millis(200)),
-            false => usual,
-        }
+        let (watch, node) = (&self.watches[who], &self.node);
+        let is_watched =
+            self.has_record && (state.is_in_my_shard(who) || watches(ME, who) || watches(who, ME));
+        let pings_me =
+            !state.has_slots(who) && (state.has_slots(ME) || node.ids[who] < node.ids[ME]);
+        let round = |at: Instant| at.since(node.peer(ME).created).as_millis() / 300;
+        let is_silent = match pings_me {
+            true => node.since(watch.packet.max(watch.pong)) > Duration::from_millis(350),
+            false => round(node.now.instant) > round(watch.pong),
+        };
+        node.since(watch.pong) > usual || (is_watched && is_silent)
     }
 
     fn tick(&mut self) {
@@ -159,7 +167,7 @@ impl Run {
             self.node.timeout(),
         );
         for (who, link) in links.into_iter().enumerate().skip(1) {
-            let (interval, node) = (self.ping_interval(who), &self.node);
+            let (is_ping_due, node) = (self.is_ping_due(who), &self.node);
             let watch = &mut self.watches[who];
             if node.dialed(who).is_some() {
                 assert!(
@@ -183,8 +191,7 @@ impl Run {
                 assert!(!must_close, "a stalled connection stays open");
             }
 
-            let is_due =
-                watch.dialed.is_some() && watch.ping.is_none() && now.since(watch.pong) > interval;
+            let is_due = watch.dialed.is_some() && watch.ping.is_none() && is_ping_due;
             if pinged.contains(&who) {
                 assert_eq!(watch.ping.replace(now), None);
                 random_pings += usize::from(!is_due);

@@ -376,19 +376,24 @@ fn lost_meet_is_repeated() {
 
 #[test]
 fn node_that_has_crashed_in_its_handshake_joins() {
-    let mut world = founded(23, 4, 3, NO_DELAY);
     let (host, member) = (HostId(3), HostId(0));
-    start(&mut world, &[host]);
     let has_met = |world: &World| {
         world
             .nodes_conf(host)
             .is_some_and(|it| it.contains("10.0.0.1:"))
     };
-    world.run_until(Duration::from_secs(30), has_met).unwrap();
-    let id = world.id_of(host).unwrap();
-    world.crash(host, Loss::Nothing);
-    run_secs(&mut world, 4);
-    assert!(world.gossip(member).unwrap().node(&id).is_none());
+    // The member may finish its half of the handshake before the host has saved its own.
+    let crash_in_handshake = |seed| {
+        let mut world = founded(seed, 4, 3, NO_DELAY);
+        start(&mut world, &[host]);
+        world.run_until(Duration::from_secs(30), has_met).unwrap();
+        let id = world.id_of(host).unwrap();
+        world.crash(host, Loss::Nothing);
+        run_secs(&mut world, 4);
+        let is_unknown = world.gossip(member).unwrap().node(&id).is_none();
+        is_unknown.then_some(world)
+    };
+    let mut world = (0..40).find_map(crash_in_handshake).unwrap();
     start(&mut world, &[host]);
     await_joined(&mut world, host, member);
 }
