@@ -140,6 +140,7 @@ impl Plane for ControlPlane {
     type Io = ControlIo;
 
     const YIELD_THRESHOLD: Duration = Duration::ZERO;
+    const POSTPONES_TIMER: bool = true;
 
     fn deadline(&self) -> Option<Instant> {
         self.poll_timeout()

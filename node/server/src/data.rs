@@ -183,12 +183,18 @@ impl Data {
         self.take_output(|plane| {
             plane.before_call(&self.io);
             plane.handle_inputs(self.clock.now(), buffer, inputs);
-            self.drain(plane);
+            let has_news = !plane.has_only_read();
+            if has_news {
+                plane.drain(self);
+            }
             let mut connections = self.io.connections.borrow_mut();
             for input in inputs {
-                connections.schedule_write(input.client);
+                connections.queue_reply(input.client);
             }
             connections.write(plane);
+            if has_news {
+                self.follow_deadline(plane);
+            }
         });
     }
 

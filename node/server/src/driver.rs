@@ -30,6 +30,10 @@ pub(crate) trait Plane: Sized + 'static {
     /// short wait, yielding is faster than arming the timer.
     const YIELD_THRESHOLD: Duration;
 
+    /// Whether to set the timer again when the deadline becomes later. That costs a system call, and
+    /// saves a wake-up.
+    const POSTPONES_TIMER: bool = false;
+
     /// Returns the time at which the state machine next needs [`Self::handle_deadline`].
     fn deadline(&self) -> Option<Instant>;
 
@@ -104,8 +108,8 @@ pub(crate) struct Driver<P: Plane> {
     pub(crate) plane: Shared<P>,
     pub(crate) clock: Clock,
     pub(crate) io: P::Io,
-    /// The deadline that the timer is set to.
-    armed: Cell<Instant>,
+    /// The deadline that the timer is set to, or `None` if its task is about to read the next one.
+    armed: Cell<Option<Instant>>,
     rearm: Notify,
 }
 
@@ -115,7 +119,7 @@ impl<P: Plane> Driver<P> {
             plane,
             clock,
             io,
-            armed: Cell::new(Instant::from_micros(u64::MAX)),
+            armed: Cell::new(None),
             rearm: Notify::new(),
         })
     }
@@ -148,9 +152,13 @@ impl<P: Plane> Driver<P> {
     /// moved earlier.
     pub(crate) fn drain(self: &Rc<Self>, plane: &mut P) {
         plane.drain(self);
-        if plane
-            .deadline()
-            .is_some_and(|deadline| deadline < self.armed.get())
+        self.follow_deadline(plane);
+    }
+
+    /// Re-arms the timer if the state machine's next deadline requires that.
+    pub(crate) fn follow_deadline(&self, plane: &P) {
+        if let (Some(deadline), Some(armed)) = (plane.deadline(), self.armed.get())
+            && (deadline < armed || (P::POSTPONES_TIMER && deadline > armed))
         {
             self.rearm_timer();
         }
@@ -184,8 +192,6 @@ impl<P: Plane> Driver<P> {
         loop {
             let deadline = self.plane.lock().deadline();
             let deadline = deadline.into_iter().chain(P::io_deadline(&self.io)).min();
-            self.armed
-                .set(deadline.unwrap_or(Instant::from_micros(u64::MAX)));
             let near = self.clock.now().instant + P::YIELD_THRESHOLD;
             if let Some(deadline) = deadline.filter(|deadline| *deadline <= near) {
                 yield_to_others().await;
@@ -195,9 +201,15 @@ impl<P: Plane> Driver<P> {
                 }
                 continue;
             }
-            tokio::select! {
-                () = timer.wait(deadline) => P::handle_deadline(&self),
-                () = self.rearm.notified() => {}
+            let never = Instant::from_micros(u64::MAX);
+            self.armed.set(Some(deadline.unwrap_or(never)));
+            let has_fired = tokio::select! {
+                () = timer.wait(deadline) => true,
+                () = self.rearm.notified() => false,
+            };
+            self.armed.set(None);
+            if has_fired {
+                P::handle_deadline(&self);
             }
         }
     }

@@ -157,6 +157,13 @@ impl Connections {
         }
     }
 
+    /// Like [`Self::schedule_write`], for a caller that is about to write.
+    pub(crate) fn queue_reply(&mut self, client: ClientId) {
+        if let Some(connection) = self.table.get_mut(client) {
+            connection.queue_write(&mut self.to_write);
+        }
+    }
+
     /// Queues a replica for the next [`Self::write`], ahead of all other clients, so that the
     /// replication stream is written before the replies that acknowledge the commands in it.
     pub(crate) fn schedule_write_first(&mut self, client: ClientId) {

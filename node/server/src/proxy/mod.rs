@@ -45,7 +45,7 @@ pub(crate) struct ProxyPort {
     /// The figures of the running proxy that the data plane has counted.
     counted: Cell<Connections>,
     /// The last view that the proxy was notified of.
-    view: Cell<Weak<ClusterView>>,
+    view: RefCell<Weak<ClusterView>>,
     /// The last limits from [`DataPlane::share_memory_with_proxy`] that the proxy has received.
     memory_limits: Cell<[usize; 3]>,
     /// The last options of this kind that the proxy has received.
@@ -73,7 +73,7 @@ impl ProxyPort {
             links: Cell::default(),
             stats: ProxyStats::default(),
             counted: Cell::default(),
-            view: Cell::default(),
+            view: RefCell::default(),
             memory_limits: Cell::new([usize::MAX; 3]),
             membership: RefCell::default(),
             catalog,
@@ -227,12 +227,12 @@ impl ProxyPort {
 
     /// Makes the proxy ask for the topology if `view` is new.
     pub(crate) fn handle_view(&self, view: &Arc<ClusterView>) {
-        if let Some(handle) = &*self.running.borrow() {
-            let previous = self.view.replace(Arc::downgrade(view));
-            if previous.as_ptr() != Arc::as_ptr(view) {
-                self.host.get().inspect(|it| it.set_id(view.me().id));
-                handle.refresh_topology();
-            }
+        if self.view.borrow().as_ptr() != Arc::as_ptr(view)
+            && let Some(handle) = &*self.running.borrow()
+        {
+            self.view.replace(Arc::downgrade(view));
+            self.host.get().inspect(|it| it.set_id(view.me().id));
+            handle.refresh_topology();
         }
     }
 

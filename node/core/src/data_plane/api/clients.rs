@@ -18,7 +18,7 @@ use crate::data_plane::clients::{Flags, key_of, reserve};
 use crate::data_plane::execution::{process_input, process_inputs, turns};
 use crate::data_plane::gate::Input;
 use crate::data_plane::services::{next_output, note_written, reconcile_clients};
-use crate::data_plane::workflows::{run_call, run_timed_call, submit};
+use crate::data_plane::workflows::{run_call, run_input_call, submit};
 
 impl DataPlane {
     /// Registers a new client connection.
@@ -152,13 +152,21 @@ impl DataPlane {
 
     /// Executes the complete requests in a client's input. [`Self::output`] returns the replies.
     pub fn handle_input(&mut self, now: Now, client: ClientId, bytes: &[u8]) {
-        run_timed_call(self, now, |plane| process_input(plane, client, bytes));
+        run_input_call(self, now, |plane| process_input(plane, client, bytes));
     }
 
     /// Like [`Self::handle_input`] for each of `inputs` in order, but faster, because the keys of
     /// all commands are prefetched together.
     pub fn handle_inputs(&mut self, now: Now, buffer: &[u8], inputs: &[ClientInput]) {
-        run_timed_call(self, now, |plane| process_inputs(plane, buffer, inputs));
+        run_input_call(self, now, |plane| process_inputs(plane, buffer, inputs));
+    }
+
+    /// Returns whether the last call was [`Self::handle_input`] or [`Self::handle_inputs`], and has
+    /// only read keys. Apart from the replies, the driver then has nothing new to poll.
+    #[must_use]
+    #[inline]
+    pub const fn has_only_read(&self) -> bool {
+        self.schedule.has_only_read
     }
 
     /// Limits the time for which one client's pipeline runs in one call. By default, there is no

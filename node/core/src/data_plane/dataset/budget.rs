@@ -62,10 +62,11 @@ pub(crate) struct Account {
 /// The counters that show cheaply whether the input of clients has changed the [`Account`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Activity {
-    /// The number of changes to the dataset.
+    /// The number of changes to the dataset, or 0 if `bytes` shows all their effects.
     pub(crate) changes: u64,
-    /// The bytes of all input so far, of the clients' buffers, and of their output.
-    pub(crate) bytes: [u64; 3],
+    /// The bytes of the clients' buffers, of their output and of the keys, and all bytes so far of
+    /// the input, the replication stream and the AOF.
+    pub(crate) bytes: [u64; 6],
 }
 
 /// The large command or transaction that a replica applies next.
@@ -505,13 +506,17 @@ impl Budget {
                 && !self.is_under_pressure())
     }
 
-    /// Returns whether only a few small reads have run since [`Self::checked`].
+    /// Returns whether only a few small commands have run since [`Self::checked`].
     #[inline]
     pub(crate) fn has_checked(&self, now: Activity) -> bool {
         self.checked.is_some_and(|then| {
             let moved = (0..now.bytes.len()).map(|it| now.bytes[it].abs_diff(then.bytes[it]));
             now.changes == then.changes && moved.sum::<u64>() < self.size / 16384
         })
+    }
+
+    pub(crate) fn watched_database(&self) -> Option<usize> {
+        self.watched.map(|(db, _)| db)
     }
 
     /// Lets database `db`, which has `len` bytes, grow a little without a check.

@@ -49,7 +49,7 @@ pub(crate) struct Replication {
     pub(crate) orphaned_lease_end: Instant,
     pub(crate) lineage: Lineage,
     /// The last replication status sent to the control plane, and when it was sent.
-    pub(crate) reported: Option<(ReplicationStatus, Instant)>,
+    pub(crate) reported: Option<status::Reported>,
     /// The last [`ToControl::RefuseFailover`].
     pub(crate) reported_refusal: bool,
     /// The last command applied from the primary or the AOF.

@@ -14,9 +14,18 @@ use crate::messages::{PrimaryLinkStatus, ReplicationStatus, ToControl};
 /// changed.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The last status that the control plane has been sent.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Reported {
+    status: ReplicationStatus,
+    at: Instant,
+    /// The offset at the last check for changes.
+    polled_offset: ReplOffset,
+}
+
 /// Sends the replication status to the control plane.
 pub(crate) struct StatusReporter<'a> {
-    pub(crate) reported: &'a mut Option<(ReplicationStatus, Instant)>,
+    pub(crate) reported: &'a mut Option<Reported>,
     pub(crate) outbox: &'a mut Outbox,
     pub(crate) primary: &'a Primary,
     pub(crate) upstream: &'a Option<Box<PrimaryLink>>,
@@ -30,18 +39,30 @@ impl StatusReporter<'_> {
     pub(crate) fn report(self) {
         if self.settings.cluster_enabled {
             let status = self.status();
-            *self.reported = Some((status, self.outbox.now.instant));
+            *self.reported = Some(Reported {
+                status,
+                at: self.outbox.now.instant,
+                polled_offset: status.offset,
+            });
             self.outbox.send_to_control(ToControl::Replication(status));
         }
     }
 
     /// Sends the replication status only if it has changed or [`REPORT_INTERVAL`] has passed,
-    /// because each report wakes the control plane's thread.
+    /// because each report wakes the control plane's thread. An offset that is still advancing
+    /// would be outdated at once, so it waits for the interval too.
     pub(crate) fn report_if_changed(self) {
-        let is_known = self.reported.is_some_and(|(reported, at)| {
-            reported == self.status() && self.outbox.now.instant.since(at) < REPORT_INTERVAL
-        });
-        if !is_known {
+        let (status, now) = (self.status(), self.outbox.now.instant);
+        let Some(reported) = self.reported else {
+            return self.report();
+        };
+        let mut known = reported.status;
+        let last_offset = core::mem::replace(&mut reported.polled_offset, status.offset);
+        // Other nodes list a replica only once it has an offset.
+        if known.offset.0 > 0 && status.offset > last_offset {
+            known.offset = status.offset;
+        }
+        if known != status || now.since(reported.at) >= REPORT_INTERVAL {
             self.report();
         }
     }

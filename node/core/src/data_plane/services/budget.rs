@@ -21,10 +21,18 @@ pub(crate) fn check_budget_after_write(plane: &mut DataPlane, db: usize) {
         let len = plane.keyspace.database_memory(db) as u64;
         if plane.dataset.budget.needs_check(db, len) {
             check_budget(plane, false);
-            let keyspace = plane.keyspace.memory_used() as u64;
-            plane.dataset.budget.watch(db, len, keyspace);
+            watch(plane, db);
         }
     }
+}
+
+/// Lets the writes to `db` skip their checks for a while. The budget must have just been checked.
+fn watch(plane: &mut DataPlane, db: usize) {
+    let (len, all) = (
+        plane.keyspace.database_memory(db),
+        plane.keyspace.memory_used(),
+    );
+    plane.dataset.budget.watch(db, len as u64, all as u64);
 }
 
 /// Checks the budget after a client's input, if that input can have mattered. A check costs more
@@ -35,13 +43,28 @@ pub(crate) fn check_budget_after_input(plane: &mut DataPlane) {
         return;
     }
     let (input, clients) = (plane.telemetry.stats.net_input, &plane.clients.memory);
+    // A write can make a snapshot or a migration copy a whole value.
+    let copies_values =
+        plane.persistence.snapshots.is_writing() || plane.resharding.slot_migrations.is_running();
     let activity = Activity {
-        changes: plane.persistence.dirty,
-        bytes: [input, clients.held(), clients.output()],
+        changes: plane.persistence.dirty * u64::from(copies_values),
+        bytes: [
+            input,
+            clients.held(),
+            clients.output(),
+            plane.keyspace.memory_used() as u64,
+            plane.replication.primary.offset().0,
+            plane.persistence.aof.position(),
+        ],
     };
     if !(plane.dataset.budget.has_checked(activity) && has_ample_room(plane)) {
+        let watched = plane.dataset.budget.watched_database();
         apply_budget(plane, false);
-        plane.dataset.budget.checked = has_ample_room(plane).then_some(activity);
+        if has_ample_room(plane) {
+            plane.dataset.budget.checked = Some(activity);
+            // The check after the next write would otherwise cause another one here.
+            watched.into_iter().for_each(|db| watch(plane, db));
+        }
     }
 }
 

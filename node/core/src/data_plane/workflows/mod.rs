@@ -30,7 +30,7 @@ pub(crate) use load::reload_snapshot;
 pub(crate) use migrations::advance_key_migrations;
 pub(crate) use options::{concerns_control, configure_components, load_settings, options_changed};
 pub(crate) use pending_work::{
-    PendingWork, begin_call, catch_up, find_pending_work, run_call, run_timed_call,
+    PendingWork, begin_call, catch_up, find_pending_work, run_call, run_input_call, run_timed_call,
 };
 pub(crate) use role::{become_primary, follow};
 pub(crate) use schedule::Schedule;

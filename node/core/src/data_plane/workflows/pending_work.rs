@@ -10,6 +10,7 @@
 
 use shoal_slots::Now;
 
+use super::cron::next_timer;
 use super::disk::flush_aof;
 use super::gate::{open_gate, submit};
 use super::invariants::check_invariants;
@@ -18,11 +19,11 @@ use super::replicas::serve_replicas;
 use super::sync::advance_sync;
 use super::{follow_up, one_server, pause_changed};
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::DataEvent;
+use crate::data_plane::base::{DataEvent, SlowPath};
 use crate::data_plane::execution::{run_pending, serve_ready};
 use crate::data_plane::gate::Input;
 use crate::data_plane::services::{
-    back_pressure, flow_control, reconcile_clients, update_slow_path,
+    back_pressure, budget, flow_control, reconcile_clients, update_slow_path,
 };
 use crate::messages::{HEARTBEAT_INTERVAL_MAX, ToControl};
 
@@ -198,6 +199,16 @@ macro_rules! run_steps {
     };
 }
 
+/// Tests a constant array of steps, like [`run_steps`] without a loop.
+macro_rules! is_any_pending {
+    ($plane:ident, $steps:expr) => {
+        is_any_pending!($plane, $steps, 0 1 2 3 4 5 6 7)
+    };
+    ($plane:ident, $steps:expr, $($index:literal)*) => {
+        $($steps.get($index).is_some_and(|step| step.is_pending($plane)))||*
+    };
+}
+
 /// The most urgent kind of work that an I/O thread has left for the data thread after executing
 /// commands itself.
 #[derive(Clone, Copy, Debug, Default, Eq, Ord, PartialEq, PartialOrd)]
@@ -216,12 +227,11 @@ pub(crate) enum PendingWork {
 
 /// Returns the work that [`finish_call`] would perform now.
 pub(crate) fn find_pending_work(plane: &DataPlane) -> PendingWork {
-    let any = |steps: &[Step]| steps.iter().any(|step| step.is_pending(plane));
-    if any(&Step::EXECUTE) {
+    if is_any_pending!(plane, Step::EXECUTE) {
         PendingWork::Execute
-    } else if any(&Step::PROPAGATE) || Step::RelayOutput.is_pending(plane) {
+    } else if is_any_pending!(plane, Step::PROPAGATE) || Step::RelayOutput.is_pending(plane) {
         PendingWork::Propagate
-    } else if any(&Step::CLEAN_UP) {
+    } else if is_any_pending!(plane, Step::CLEAN_UP) {
         PendingWork::CleanUp
     } else {
         PendingWork::None
@@ -230,7 +240,53 @@ pub(crate) fn find_pending_work(plane: &DataPlane) -> PendingWork {
 
 /// Runs `work` as one call into the data plane on the data thread, and then all pending work.
 pub(crate) fn run_call(plane: &mut DataPlane, now: Now, work: impl FnOnce(&mut DataPlane)) {
-    // The replies of an I/O thread need their commit marker before `work` can pause the stream.
+    begin_on_data_thread(plane, now);
+    work(plane);
+    finish_call(plane);
+}
+
+/// Like [`run_timed_call`] for the input of clients. Most such calls only read some keys, and then
+/// skip the steps.
+#[inline]
+pub(crate) fn run_input_call(plane: &mut DataPlane, now: Now, work: impl FnOnce(&mut DataPlane)) {
+    begin_on_data_thread(plane, now);
+    plane.telemetry.begin_iteration();
+    let (changes, due) = (
+        plane.persistence.dirty,
+        cfg!(debug_assertions).then(|| next_timer(plane)),
+    );
+    plane.executor.has_left_fast_path = false;
+    work(plane);
+    reconcile_clients(plane);
+    if plane.executor.has_left_fast_path || plane.persistence.dirty != changes || !is_calm(plane) {
+        return finish_call(plane);
+    }
+    debug_assert!(
+        due <= Some(next_timer(plane)),
+        "a read has advanced a timer"
+    );
+    (plane.schedule.deferred, plane.schedule.has_only_read) = (PendingWork::None, true);
+    plane.telemetry.end_iteration(now.instant);
+    check_invariants(plane);
+}
+
+/// Returns whether no step has work, and none watches a condition that a read could have changed.
+#[inline]
+fn is_calm(plane: &DataPlane) -> bool {
+    let room = &plane.clients.room;
+    find_pending_work(plane) == PendingWork::None
+        && !plane.outbox.has_queued()
+        && (plane.slow_path - SlowPath::REPLICA).is_empty()
+        && plane.executor.turns.due(plane.outbox.now.instant).is_none()
+        && budget::has_ample_room(plane)
+        && !(room.is_due || room.leader.is_some() || plane.relays.is_waiting)
+        && plane.clients.held_input().is_empty()
+        && plane.replication.sync.is_none()
+        && !plane.persistence.aof.holds_output()
+}
+
+fn begin_on_data_thread(plane: &mut DataPlane, now: Now) {
+    // The replies of an I/O thread need their commit marker before a call can pause the stream.
     let deferred = plane.schedule.deferred;
     if deferred == PendingWork::Execute
         || (deferred == PendingWork::Propagate && Step::Sync.is_pending(plane))
@@ -238,14 +294,12 @@ pub(crate) fn run_call(plane: &mut DataPlane, now: Now, work: impl FnOnce(&mut D
         catch_up(plane, now);
     }
     begin_call(plane, now);
-    work(plane);
-    finish_call(plane);
 }
 
 /// Records the time of a call that may execute commands, and pauses writes after a freeze.
 #[inline]
 pub(crate) fn begin_call(plane: &mut DataPlane, now: Now) {
-    plane.outbox.now = now;
+    (plane.outbox.now, plane.schedule.has_only_read) = (now, false);
     if now.instant.since(plane.schedule.next_cron) > HEARTBEAT_INTERVAL_MAX {
         pause_if_thawed(plane);
     }

@@ -10,6 +10,8 @@ use super::PendingWork;
 pub(crate) struct Schedule {
     /// Work that an I/O thread has left for the data thread after executing commands itself.
     pub(crate) deferred: PendingWork,
+    /// Whether the last call has only read keys, and has left no work, event or earlier timer.
+    pub(crate) has_only_read: bool,
     pub(crate) next_cron: Instant,
     /// The time of the first call after the last freeze.
     pub(crate) thawed_at: Instant,
@@ -25,6 +27,7 @@ impl Schedule {
     pub(crate) const fn new(now: Instant) -> Self {
         Self {
             deferred: PendingWork::None,
+            has_only_read: false,
             next_cron: now,
             thawed_at: now,
             polled_timeout: Cell::new(Some(now)),

@@ -86,6 +86,7 @@ mod transactions;
 mod turns;
 mod valkey_dialect;
 mod waitaof;
+mod wake_ups;
 mod wall_clock;
 mod watch;
 mod whole_units;
