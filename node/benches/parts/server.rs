@@ -2,6 +2,7 @@
 
 use std::error::Error;
 use std::io;
+use std::process::Command;
 use std::time::Duration;
 
 use shoal_resp::Frame;
@@ -56,17 +57,46 @@ impl Server {
 
     /// Like [`Self::start_alone`], on a port that other servers must know in advance.
     pub(crate) fn start_on(program: Program, port: u16, options: &[&str]) -> Self {
-        let (mut command, home) = (program.command(), tempfile::tempdir());
+        Self::start_command(program, program.command(), port, options)
+    }
+
+    /// Like [`Self::start_on`], with another `command` that runs the program.
+    pub(crate) fn start_command(
+        program: Program,
+        mut command: Command,
+        port: u16,
+        options: &[&str],
+    ) -> Self {
+        let home = tempfile::tempdir();
         command.args(options).args(["--port", &port.to_string()]);
         command.args(["--logfile", "log.txt", "--bind", "127.0.0.1"]);
         let server = shoal_testkit::Server::spawn(command, port, home.expect("a directory"));
         Self { program, server }
     }
 
-    /// Starts the program as a Sentinel whose configuration file contains `conf`.
-    pub(crate) fn start_sentinel(program: Program, conf: &str) -> Self {
+    /// Starts three Sentinels for the primary on `port`, and waits until they know each other and two
+    /// replicas. They suspect a server after `timeout` milliseconds.
+    pub(crate) fn start_sentinels(
+        program: Program,
+        port: u16,
+        timeout: &str,
+    ) -> Result<Vec<Self>, Box<dyn Error>> {
+        // After a split vote, Sentinel waits for twice `failover-timeout`, by default six minutes.
+        let conf = format!(
+            "sentinel monitor mymaster 127.0.0.1 {port} 2\n\
+             sentinel down-after-milliseconds mymaster {timeout}\n\
+             sentinel failover-timeout mymaster 5000\n"
+        );
         let files = [("sentinel.conf", conf.as_bytes())];
-        Self::start_with(program, &["sentinel.conf", "--sentinel"], &files)
+        let start = |_| Self::start_with(program, &["sentinel.conf", "--sentinel"], &files);
+        let sentinels = Vec::from_iter((0..3).map(start));
+        for sentinel in &sentinels {
+            sentinel.wait_until("the replicas and the other Sentinels", |admin| {
+                let master = admin.info("sentinel", "master0")?;
+                Ok(master.ends_with("slaves=2,sentinels=3"))
+            })?;
+        }
+        Ok(sentinels)
     }
 
     fn start_with(program: Program, args: &[&str], files: &[(&str, &[u8])]) -> Self {

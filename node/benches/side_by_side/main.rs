@@ -13,8 +13,8 @@
 //!
 //! - `SIDE_BY_SIDE=GET,zset` selects rows by a part of their name. The filters `commands`,
 //!   `families`, `reporting`, `memory`, `threads`, `scenarios`, `sync-replication`, `read-leases`,
-//!   `self-management`, `proxy`, `proxy-port`, `recommended`, `replicas`, `values` and `json` each
-//!   select a whole section.
+//!   `self-management`, `proxy`, `proxy-port`, `recommended`, `wake-ups`, `replicas`, `values` and
+//!   `json` each select a whole section.
 //! - `SIDE_BY_SIDE_SHOAL=path` measures another build.
 //! - `SIDE_BY_SIDE_PEER=redis8,valkey` lists the servers to compare with. Each is `redis` (the
 //!   default), `redis8`, `valkey` or a path. An empty list measures only Shoal.
@@ -147,6 +147,7 @@ fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
         cluster_proxy::compare,
         proxy_port::compare,
         recommended::compare,
+        recommended::wake_ups::compare,
         replicas::compare,
         values::compare,
     ];

@@ -5,6 +5,7 @@
 
 mod pool;
 mod trio;
+pub(crate) mod wake_ups;
 
 use std::error::Error;
 use std::time::{Duration, Instant};
@@ -29,7 +30,7 @@ const PACES: [Pace; 4] = [
 ];
 /// Long enough to include one periodic fsync.
 const RUN_TIME: Duration = Duration::from_secs(1);
-const RUNS_MAX: usize = 5;
+const RUNS_MAX: usize = 7;
 
 struct Route<'a> {
     name: String,
@@ -50,16 +51,23 @@ fn compare_variant(name: &str, is_synchronous: bool, scale: Scale) -> Result<(),
     let (pinned, keys) = (OneCore::pin()?, scale.keys / 10);
     let mut peers = Vec::new();
     for program in Program::peers() {
-        let trio = Trio::peer(program, is_synchronous)?;
+        let trio = Trio::peer(&Program::command, program, is_synchronous)?;
         trio.fill(keys)?;
         peers.push((program.label(), trio.start_haproxy()?, trio));
+    }
+    let mut watched = Vec::new();
+    if let Some(program) = Program::peers().last().filter(|_| !is_synchronous) {
+        let mut trio = Trio::peer(&Program::command, program, false)?;
+        trio.add_sentinels(program)?;
+        trio.fill(keys)?;
+        watched.push((format!("{}, Sentinel", program.label()), trio));
     }
     let mut shoals = Vec::new();
     for (name, options) in [
         ("Shoal", &[][..]),
         ("Shoal without io_uring", &["--io-uring", "no"]),
     ] {
-        let trio = Trio::shoal(is_synchronous, options)?;
+        let trio = Trio::shoal(&Program::command, is_synchronous, options)?;
         trio.fill(keys)?;
         shoals.push((name, trio));
     }
@@ -71,6 +79,11 @@ fn compare_variant(name: &str, is_synchronous: bool, scale: Scale) -> Result<(),
     let pool = |port, write| Pool::connect(port, scale.connections, keys, write);
     let mut routes = Vec::new();
     for (name, _, trio) in &peers {
+        routes.push(Route::new(name, pool(trio.port(), Write::Set)?, || {
+            trio.cpu_nanos()
+        }));
+    }
+    for (name, trio) in &watched {
         routes.push(Route::new(name, pool(trio.port(), Write::Set)?, || {
             trio.cpu_nanos()
         }));
@@ -93,8 +106,8 @@ fn compare_variant(name: &str, is_synchronous: bool, scale: Scale) -> Result<(),
     for (name, trio) in &shoals {
         for (way, port) in [
             ("data port", trio.port()),
-            ("primary's proxy", trio.proxies[0]),
-            ("replica's proxy", trio.proxies[1]),
+            ("direct", trio.proxies[0]),
+            ("relayed", trio.proxies[1]),
         ] {
             routes.push(Route::new(
                 format!("{name}, {way}"),

@@ -20,14 +20,22 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) struct Trio {
     /// The primary comes first.
-    nodes: Vec<Server>,
+    pub(super) nodes: Vec<Server>,
+    sentinels: Vec<Server>,
     /// Shoal's proxy ports, in the order of `nodes`.
     pub(super) proxies: Vec<u16>,
 }
 
+/// Returns the command that runs a program.
+pub(super) type Launcher<'a> = &'a dyn Fn(Program) -> Command;
+
 impl Trio {
     /// Founds a cluster on the recommended file.
-    pub(super) fn shoal(is_synchronous: bool, options: &[&str]) -> Result<Self, Box<dyn Error>> {
+    pub(super) fn shoal(
+        launch: Launcher<'_>,
+        is_synchronous: bool,
+        options: &[&str],
+    ) -> Result<Self, Box<dyn Error>> {
         let [ports, mut proxies] = [(); 2].map(|()| Vec::from_iter((0..3).map(|_| free_port())));
         let file = NamedTempFile::new()?;
         fs::write(&file, recommended::file(&ports, is_synchronous))?;
@@ -36,28 +44,51 @@ impl Trio {
             let proxy = proxy.to_string();
             let own = [&path, "--maxmemory-rss", "1gb", "--proxy-port", &proxy];
             let options = [&own[..], &NO_SNAPSHOTS, options].concat();
-            Server::start_on(Program::Shoal, *port, &options)
+            Server::start_command(Program::Shoal, launch(Program::Shoal), *port, &options)
         };
         let mut nodes = Vec::from_iter(ports.iter().zip(&proxies).map(start));
         let primary = find_primary(&nodes)?;
         nodes.swap(0, primary);
         proxies.swap(0, primary);
-        Ok(Self { nodes, proxies })
+        let sentinels = Vec::new();
+        Ok(Self {
+            nodes,
+            sentinels,
+            proxies,
+        })
     }
 
     /// Starts standalone servers. In the synchronous variant, they sync every write to disk.
-    pub(super) fn peer(program: Program, is_synchronous: bool) -> Result<Self, Box<dyn Error>> {
+    pub(super) fn peer(
+        launch: Launcher<'_>,
+        program: Program,
+        is_synchronous: bool,
+    ) -> Result<Self, Box<dyn Error>> {
         let fsync = if is_synchronous { "always" } else { "everysec" };
         let mut options = vec!["--appendonly", "yes", "--appendfsync", fsync];
         options.extend(["--repl-diskless-sync-delay", "0"]);
         options.extend(NO_SNAPSHOTS);
-        let mut nodes = vec![Server::start_standalone(program, &options)?];
+        let start = |options: &[&str]| {
+            Server::start_command(program, launch(program), free_port(), options)
+        };
+        let mut nodes = vec![start(&options)];
+        nodes[0].wait_for_keys(0)?;
         let port = nodes[0].port().to_string();
         options.extend(["--replicaof", "127.0.0.1", &port]);
-        nodes.extend((0..2).map(|_| Server::start_alone(program, &options)));
+        nodes.extend((0..2).map(|_| start(&options)));
         find_primary(&nodes)?;
-        let proxies = Vec::new();
-        Ok(Self { nodes, proxies })
+        let (sentinels, proxies) = Default::default();
+        Ok(Self {
+            nodes,
+            sentinels,
+            proxies,
+        })
+    }
+
+    /// Lets a peer fail over, after the node timeout of the recommended file.
+    pub(super) fn add_sentinels(&mut self, program: Program) -> Result<(), Box<dyn Error>> {
+        self.sentinels = Server::start_sentinels(program, self.port(), "5000")?;
+        Ok(())
     }
 
     pub(super) fn fill(&self, keys: u32) -> Result<(), Box<dyn Error>> {
@@ -72,7 +103,11 @@ impl Trio {
     }
 
     pub(super) fn cpu_nanos(&self) -> io::Result<u64> {
-        self.nodes.iter().map(Server::cpu_nanos).sum()
+        self.nodes
+            .iter()
+            .chain(&self.sentinels)
+            .map(Server::cpu_nanos)
+            .sum()
     }
 
     /// Starts HAProxy in TCP mode, in front of the primary.

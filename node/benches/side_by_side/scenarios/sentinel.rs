@@ -96,21 +96,11 @@ fn with_sentinels(program: Program, timeout: &str) -> Result<Deployment, Box<dyn
         })?;
         servers.push(replica);
     }
-    // After a split vote, Sentinel waits for twice `failover-timeout`, by default six minutes.
-    let conf = format!(
-        "sentinel monitor mymaster 127.0.0.1 {port} 2\n\
-         sentinel down-after-milliseconds mymaster {timeout}\n\
-         sentinel failover-timeout mymaster 5000\n"
-    );
-    for _ in 0..3 {
-        servers.push(Server::start_sentinel(program, &conf));
-    }
-    for sentinel in &servers[3..] {
-        sentinel.wait_until("the replicas and the other Sentinels", |admin| {
-            let master = admin.info("sentinel", "master0")?;
-            Ok(master.ends_with("slaves=2,sentinels=3"))
-        })?;
-    }
+    servers.extend(Server::start_sentinels(
+        program,
+        servers[0].port(),
+        timeout,
+    )?);
     Ok(Deployment {
         sentinel_ports: servers[3..].iter().map(Server::port).collect(),
         servers,
