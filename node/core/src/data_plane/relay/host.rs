@@ -6,7 +6,7 @@ use shoal_relay::{Frame, Guest, STATE_MAX};
 use shoal_slots::{Instant, NodeId};
 
 use crate::data_plane::base::ClientId;
-use crate::data_plane::clients::Clients;
+use crate::data_plane::clients::{Clients, Flags};
 
 /// The unsent bytes of a link above which it takes no more output from guests.
 const UNSENT_MAX: usize = 512 * 1024;
@@ -128,6 +128,15 @@ impl Host {
             }
         }
         !self.links.is_empty()
+    }
+
+    /// Panics if a guest has output that could have been sent, because nothing would send it later.
+    pub(crate) fn check_invariants(&self, clients: &Clients) {
+        for (guest, seat) in &self.guests {
+            let has_output = clients.output(*guest).is_some_and(|it| !it.is_empty());
+            let is_detached = clients.flags_of(*guest).contains(Flags::DETACHED);
+            assert!(!has_output || is_detached || seat.is_stalled || seat.unread_since.is_some());
+        }
     }
 
     /// Sends `frame` to every entry.

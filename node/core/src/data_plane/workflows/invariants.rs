@@ -26,6 +26,7 @@ pub(super) fn check_invariants(plane: &DataPlane) {
         return;
     }
     clients.check_invariants();
+    plane.relays.host.check_invariants(clients);
     registry.blocked_clients.check_invariants(clients);
     let ordinary = clients
         .iter()

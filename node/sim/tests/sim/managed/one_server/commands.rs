@@ -2,10 +2,11 @@
 
 use core::time::Duration;
 
-use shoal_core::shoal_relay::ClientFlags;
+use shoal_core::shoal_relay::{ClientFlags, ClientState, Frame, VERSION};
 
-use super::super::unfounded;
-use super::{CLOSED, CONF, Client, cluster, encode, roles, text, wait_for};
+use super::super::login::log_in;
+use super::super::{SECRET, unfounded};
+use super::{CLOSED, CONF, Client, SYNCHRONOUS, cluster, encode, roles, text, wait_for};
 
 #[test]
 fn every_node_presents_the_primary_as_a_standalone_server() {
@@ -258,6 +259,26 @@ fn client_that_has_left_is_not_listed() {
     let leaving = Client::prepare(world, hosts[1], &["CLIENT SETNAME leaving"]);
     world.disconnect(leaving.connection);
     assert!(!observer.ask(world, "CLIENT LIST").contains("leaving"));
+}
+
+#[test]
+fn reply_that_needs_no_commit_is_relayed_although_another_frame_follows_its_request() {
+    let mut world = cluster(2, SYNCHRONOUS);
+    let (hosts, world) = (roles(&world), &mut world);
+    // The simulated network never merges two writes, so the test itself acts as the entry.
+    let link = log_in(world, hosts[0], SECRET);
+    let (version, entry) = (VERSION.to_string(), "e".repeat(40));
+    let greeting = ["CLIENT", "PROXY", "RELAY", &version, &entry];
+    assert!(world.request(link, &greeting).starts_with(b"+OK"));
+    let (client, state, bytes) = (1, &ClientState::default().encode(), &encode("PING"));
+    let mut frames = Vec::new();
+    Frame::Attach { client, state }.write(&mut frames);
+    Frame::Input { client, bytes }.write(&mut frames);
+    Frame::Credit { client, len: 0 }.write(&mut frames);
+    world.send(link, &frames);
+    world.run_for(Duration::from_millis(100)).unwrap();
+    let output = world.receive(link);
+    assert!(String::from_utf8_lossy(&output).contains("+PONG"));
 }
 
 #[test]

@@ -351,7 +351,7 @@ impl Clients {
             let Some(offset) = (if waits { offset } else { Some(ReplOffset(0)) }) else {
                 return true;
             };
-            let was_holding = !held.marks.is_empty();
+            let (was_holding, released) = (!held.marks.is_empty(), held.released);
             let mark = |end, offset| Mark {
                 end,
                 point: Point {
@@ -375,6 +375,10 @@ impl Clients {
             );
             (held.submitted, held.has_waited, held.exempt) = (false, false, 0);
             held.has_deferred_push = false;
+            // The driver writes after the call, but a guest may already have been served in it.
+            if held.released > released && session.flags.contains(Flags::GUEST) {
+                outbox.push(DataEvent::Output(*client));
+            }
             if held.marks.is_empty() {
                 if core::mem::take(&mut held.defers_close) {
                     outbox.push(DataEvent::Close(*client));
