@@ -270,9 +270,12 @@ fn reply_that_needs_no_commit_is_relayed_although_another_frame_follows_its_requ
     let (version, entry) = (VERSION.to_string(), "e".repeat(40));
     let greeting = ["CLIENT", "PROXY", "RELAY", &version, &entry];
     assert!(world.request(link, &greeting).starts_with(b"+OK"));
-    let (client, state, bytes) = (1, &ClientState::default().encode(), &encode("PING"));
+    let mut state = ClientState::default();
+    (state.flags, state.address) = (ClientFlags::NEW, "127.0.0.9:50000".into());
+    let (client, state, bytes) = (1, &state.encode(), &encode("PING"));
     let mut frames = Vec::new();
     Frame::Attach { client, state }.write(&mut frames);
+    world.send(link, &core::mem::take(&mut frames));
     Frame::Input { client, bytes }.write(&mut frames);
     Frame::Credit { client, len: 0 }.write(&mut frames);
     world.send(link, &frames);
