@@ -129,6 +129,8 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         .contains(Flags::ONE_SERVER)
     {
         plane.relays.note_local_changes(&changes);
+    } else {
+        plane.relays.keep_local_changes(&changes);
     }
     let default_user = plane.registry.access.users().default_user().clone();
     options_changed(plane, &changes);

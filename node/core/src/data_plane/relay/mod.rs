@@ -118,13 +118,19 @@ impl Relays {
         self.entry.is_full(client.to_u64()) && !self.moving.contains(&client)
     }
 
-    /// Remembers changes to undo when this node stops serving, because no client could do so then.
+    /// Remembers changes to undo when another node takes over, because no client could do so then.
     pub(crate) fn note_local_changes(&mut self, changes: &[Update]) {
         for change in changes {
             if self.local_changes.iter().all(|it| it.id != change.id) {
                 self.local_changes.push(change.clone());
             }
         }
+    }
+
+    /// Keeps the options that an operator has changed on the node's own port from being undone.
+    pub(crate) fn keep_local_changes(&mut self, changes: &[Update]) {
+        self.local_changes
+            .retain(|local| changes.iter().all(|change| change.id != local.id));
     }
 
     /// Gives every entry a newly cached script.

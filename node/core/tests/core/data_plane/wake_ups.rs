@@ -24,7 +24,7 @@ fn driver_need_not_poll_after_a_plain_read() {
 fn replica_has_stored(net: &Net, key: &str) -> bool {
     let mut files =
         (1..4).filter_map(|it| net.rigs[1].disk.file(&aof_path(&format!("{it}.incr.aof"))));
-    files.any(|it| String::from_utf8_lossy(&it).contains(key))
+    files.any(|it| String::from_utf8_lossy(it).contains(key))
 }
 
 fn replicated(fsync: &str) -> Net {

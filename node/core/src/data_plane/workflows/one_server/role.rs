@@ -159,8 +159,8 @@ pub(crate) fn poll(plane: &mut DataPlane) {
         update_scope(plane);
     }
     update_role(plane);
-    if !plane.relays.is_serving && !plane.relays.local_changes.is_empty() && !plane.gate.is_closed()
-    {
+    let has_left = plane.is_replica() || !plane.relays.scope.is_one_server;
+    if has_left && !plane.relays.local_changes.is_empty() && !plane.gate.is_closed() {
         let changes = core::mem::take(&mut plane.relays.local_changes);
         plane.env.config.revert(changes.clone());
         options_changed(plane, &changes);

@@ -6,7 +6,7 @@ use shoal_core::shoal_relay::{ClientFlags, ClientState, Frame, VERSION};
 
 use super::super::login::log_in;
 use super::super::{SECRET, unfounded};
-use super::{CLOSED, CONF, Client, SYNCHRONOUS, cluster, encode, roles, text, wait_for};
+use super::{CLOSED, CONF, Client, SYNCHRONOUS, cluster, encode, roles, settle, text, wait_for};
 
 #[test]
 fn every_node_presents_the_primary_as_a_standalone_server() {
@@ -165,10 +165,23 @@ fn harmless_local_options_apply_to_the_primary_alone() {
     assert!(client.ask(world, "CLIENT INFO").contains(" flags=N "));
     let mixed = client.ask(world, "CONFIG SET import-mode no appendonly no");
     assert!(mixed.contains("cannot be shared"), "{mixed}");
+
+    // A primary that is only cut off for a while keeps them.
+    hosts[1..].iter().for_each(|it| world.suspend_process(*it));
+    world.run_for(Duration::from_secs(30)).unwrap();
+    assert!(text(world, hosts[0], &["CONFIG", "GET", "import-mode"]).ends_with("yes"));
+    for replica in &hosts[1..] {
+        world.resume_process(*replica).unwrap();
+    }
+    settle(world);
+
+    let by_operator = ["CONFIG", "SET", "availability-zone", "b"];
+    assert_eq!(text(world, hosts[0], &by_operator), "OK");
     text(world, hosts[1], &["CLUSTER", "FAILOVER"]);
     wait_for(world, "the former primary to undo the options", |world| {
         text(world, hosts[0], &["CONFIG", "GET", "import-mode"]).ends_with("no")
     });
+    assert!(text(world, hosts[0], &["CONFIG", "GET", "availability-zone"]).ends_with('b'));
 }
 
 #[test]
