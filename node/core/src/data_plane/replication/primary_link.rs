@@ -40,7 +40,6 @@ pub(crate) struct PrimaryLink {
     /// primary's identity over the cluster bus. `None` if no such request was sent for this
     /// connection.
     confirmation: Option<Ticket>,
-    has_sent: bool,
     /// The check of the former shard's primary that this connection's full resync has requested.
     pub(crate) former_primary: Option<FormerPrimary>,
     /// Whether the I/O driver was asked to stop reading from the primary, because too much input is
@@ -107,7 +106,6 @@ impl PrimaryLink {
             incoming: None,
             awaited: None,
             confirmation: None,
-            has_sent: false,
             former_primary: None,
             paused: false,
             sync_times: None,
@@ -191,11 +189,6 @@ impl PrimaryLink {
         self.link.poll_event()
     }
 
-    /// Returns whether the link has sent anything, such as an acknowledgment, since the last call.
-    pub(crate) const fn take_has_sent(&mut self) -> bool {
-        core::mem::replace(&mut self.has_sent, false)
-    }
-
     /// Passes the link's outgoing bytes to the I/O driver.
     ///
     /// If the handshake could not verify the primary's node ID, also asks the control plane to
@@ -205,7 +198,6 @@ impl PrimaryLink {
             && let Some(bytes) = self.link.poll_transmit()
         {
             outbox.push(DataEvent::PrimaryLinkWrite(bytes));
-            self.has_sent = true;
         }
         if let Some(primary) = self.link.unconfirmed_primary()
             && self.confirmation.is_none()

@@ -96,14 +96,7 @@ pub(super) fn flush_aof(plane: &mut DataPlane) {
     plane
         .replication
         .record_position(&mut plane.persistence, &plane.env.settings, false);
-    // A command that a replica acknowledges must survive the crash of its process.
-    let (replication, aof) = (&mut plane.replication, &mut plane.persistence.aof);
-    let is_silent = replication
-        .upstream
-        .as_mut()
-        .is_some_and(|it| !it.take_has_sent() && it.is_up());
-    let may_wait = is_silent && replication.sync.is_none() && plane.env.settings.replica_read_only;
-    if !aof.defer(may_wait) && aof.wants_flush() {
+    if plane.persistence.aof.wants_flush() {
         let context = plane.aof_context();
         plane.persistence.aof.flush(context, &mut plane.outbox);
         if plane.outbox.has_followups() {

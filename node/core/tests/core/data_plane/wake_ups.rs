@@ -21,53 +21,18 @@ fn driver_need_not_poll_after_a_plain_read() {
     }
 }
 
-fn replica_has_stored(net: &Net, key: &str) -> bool {
-    let mut files =
-        (1..4).filter_map(|it| net.rigs[1].disk.file(&aof_path(&format!("{it}.incr.aof"))));
-    files.any(|it| String::from_utf8_lossy(it).contains(key))
-}
-
-fn replicated(fsync: &str) -> Net {
+/// Saving that system call would let a crash of all processes lose writes that the replicas had.
+#[test]
+fn replica_appends_a_write_when_it_applies_it() {
     let mut net = Net::replicated("");
-    // After a slow fsync, group commit has a deadline, which must not apply to a deferred write.
-    net.rigs[1].disk_latency = core::time::Duration::from_millis(2);
-    net.expect(
-        1,
-        &format!("CONFIG SET appendonly yes appendfsync {fsync}"),
-        "+OK\r\n",
-    );
+    net.expect(1, "CONFIG SET appendonly yes", "+OK\r\n");
     net.advance_ms(1000);
     net.ask(0, "SET first 1");
     net.advance_ms(2000);
-    net
-}
-
-#[test]
-fn replica_writes_its_aof_before_an_acknowledgment_and_otherwise_at_the_next_tick() {
-    let mut net = replicated("everysec");
-    net.ask(0, "SET deferred 1");
-    assert!(!replica_has_stored(&net, "deferred"));
-    assert!(net.rigs[1].plane.poll_timeout() > Some(net.rigs[1].now.instant));
-    net.advance_ms(100);
-    assert!(replica_has_stored(&net, "deferred"));
-
-    net.ask(0, "SET acknowledged 1");
-    net.expect(0, "WAIT 1 0", ":1\r\n");
-    assert!(replica_has_stored(&net, "acknowledged"));
-
-    net.ask(0, &format!("SET large {}", "x".repeat(40_000)));
-    assert!(replica_has_stored(&net, "large"));
-
-    net.ask(0, "SET promoted 1");
-    net.ask(1, "REPLICAOF NO ONE");
-    assert!(replica_has_stored(&net, "promoted"));
-}
-
-#[test]
-fn replica_defers_nothing_with_appendfsync_always() {
-    let mut net = replicated("always");
-    net.ask(0, "SET synced 1");
-    assert!(replica_has_stored(&net, "synced"));
+    net.ask(0, "SET second 1");
+    let mut files =
+        (1..4).filter_map(|it| net.rigs[1].disk.file(&aof_path(&format!("{it}.incr.aof"))));
+    assert!(files.any(|it| String::from_utf8_lossy(it).contains("second")));
 }
 
 #[test]

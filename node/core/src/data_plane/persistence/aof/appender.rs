@@ -15,9 +15,6 @@
 //! back nor acknowledged, unless the [`Reserve`] makes room. With other policies, client writes
 //! are refused until the disk recovers, and the buffer is kept.
 //!
-//! A replica has no reply that must follow its write. Unless it syncs or acknowledges the commands, it
-//! *defers* a small write until the next cron tick, which saves a system call for each command.
-//!
 //! After a full resync, nothing is durable until a rewrite has ended. With `always`, a replica that is
 //! promoted before then pauses client writes, and refuses them if the rewrite fails.
 //!
@@ -62,8 +59,6 @@ const UNSYNCED_MAX: Duration = Duration::from_secs(2);
 /// The largest write or fsync, in bytes, that may run on the data plane's own thread, where it
 /// blocks all clients. A larger one runs on a background thread.
 const INLINE_MAX: usize = 1024 * 1024;
-/// The buffer size in bytes at which a replica no longer defers its write.
-const DEFERRED_MAX: usize = 32 * 1024;
 /// The minimum interval between log messages about write errors.
 const ERROR_LOG_INTERVAL: Duration = Duration::from_secs(30);
 const NO_BASE: &str = "the rewrite after a full resync has failed";
@@ -101,8 +96,6 @@ pub(super) struct Appender {
     /// Whether the AOF was on, and how many bytes were synced, at the previous call to
     /// `take_sync_progress`.
     reported_sync: (bool, u64),
-    /// Whether the buffered bytes wait for the next cron tick.
-    is_deferred: bool,
     /// Whether client writes are paused because the disk is too slow.
     writes_paused: bool,
     /// Whether a full resync has replaced the dataset, and no rewrite has stored it yet.
@@ -341,20 +334,7 @@ impl Appender {
 
     /// Returns `true` if appended commands can be written to the file now.
     pub(super) fn has_unwritten(&self) -> bool {
-        self.output.ready() > 0 && !self.is_deferred
-    }
-
-    /// Decides whether a replica's next [`Self::flush`] can wait. `may_wait` is `false` if
-    /// anything outside the AOF depends on the write.
-    #[inline]
-    pub(super) fn defer(&mut self, may_wait: bool) -> bool {
-        self.is_deferred = may_wait
-            && self.state == State::On
-            && self.fsync != AppendFsync::Always
-            && self.output.buffered() < DEFERRED_MAX
-            && !self.awaits_sync(self.sync_requested)
-            && !(self.writes_paused || self.shutting_down);
-        self.is_deferred
+        self.output.ready() > 0
     }
 
     /// Returns whether `flush` has work to do: some bytes are not yet synced, or the pause of client
@@ -445,7 +425,7 @@ impl Appender {
     /// Returns the time at which a write that is delayed for group commit must start.
     pub(super) fn deadline(&self) -> Option<Instant> {
         let deadline = self.group.deadline()?;
-        let waits = self.output.syncing().is_none() && self.has_unwritten();
+        let waits = self.output.syncing().is_none() && self.output.ready() > 0;
         waits.then_some(deadline)
     }
 

@@ -355,14 +355,6 @@ impl Aof {
         self.appender.flush(context, outbox);
     }
 
-    /// Returns whether a replica can leave [`Self::flush`] to the next cron tick, provided that it
-    /// `may_wait`.
-    #[inline]
-    pub(crate) fn defer(&mut self, may_wait: bool) -> bool {
-        self.appender
-            .defer(may_wait && !self.rewrite.is_running() && !self.is_loading())
-    }
-
     /// Returns `true` if appended commands can be written to the file now.
     pub(crate) fn has_unwritten(&self) -> bool {
         self.appender.has_unwritten()
