@@ -114,6 +114,11 @@ impl Incident {
                     .unwrap();
                 target.call(OTHER, &format!("CLUSTER SETSLOT {slot} IMPORTING {from}"));
                 target.call(PRIMARY, &format!("CLUSTER SETSLOT {slot} MIGRATING {to}"));
+                // Otherwise a fast tool could finish before the commands take effect.
+                target.skip_until(|it| {
+                    let view = |host| it.world.data(host).unwrap().view();
+                    view(PRIMARY).migrating(slot).is_some() && view(OTHER).importing(slot).is_some()
+                });
                 self.open_slot = Some(slot);
             }
             _ => {}
