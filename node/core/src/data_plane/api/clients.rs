@@ -184,15 +184,22 @@ impl DataPlane {
     /// [`Self::set_turn_budget`] has delayed. Call this before the last write to the connection,
     /// because a half-closed client still reads their replies.
     pub fn handle_end_of_input(&mut self, now: Now, client: ClientId) {
-        run_call(self, now, |plane| _ = turns::end_input(plane, client));
+        run_call(self, now, |plane| {
+            if !turns::end_input(plane, client) {
+                let max = plane.env.settings.clients_max;
+                plane.clients.close_after_withheld_output(client, max);
+            }
+        });
     }
 
     /// Returns whether requests of a client are still waiting after [`Self::handle_end_of_input`],
-    /// for example for memory or the disk. They run in any case. To deliver their replies, keep the
-    /// connection open until [`DataEvent::Close`].
+    /// for example for memory or the disk, or their replies for an fsync or a commit. They run in
+    /// any case. To deliver their replies, keep the connection open until [`DataEvent::Close`].
     #[must_use]
     pub fn has_delayed_requests(&self, client: ClientId) -> bool {
-        self.clients.flags_of(client) & (Flags::INPUT_ENDED | Flags::CLOSING) == Flags::INPUT_ENDED
+        let flags = self.clients.flags_of(client);
+        flags.contains(Flags::INPUT_ENDED)
+            && (!flags.contains(Flags::CLOSING) || self.clients.withholds_output(client))
     }
 
     /// Lets a driver read the rest of a large argument from a client's socket directly into the

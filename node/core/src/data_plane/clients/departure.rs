@@ -60,11 +60,9 @@ impl Clients {
         let Some(session) = self.get(client).filter(|it| it.is_delayed(pause)) else {
             return false;
         };
-        let has_ended = |it: &&Session| it.flags.contains(Flags::INPUT_ENDED);
         if session.blocked.is_some()
-            && !has_ended(&session)
-            && self.len() > clients_max / 2
-            && self.iter().filter(has_ended).count() > clients_max.saturating_sub(self.len())
+            && !session.flags.contains(Flags::INPUT_ENDED)
+            && self.has_too_many_ended(clients_max)
         {
             let text =
                 "Dropping the waiting commands of a closed client, to stay within maxclients";
@@ -73,6 +71,24 @@ impl Clients {
         }
         self.set_flag(client, Flags::INPUT_ENDED, true);
         true
+    }
+
+    /// Keeps a client without further requests until its replies have passed the barrier.
+    pub(crate) fn close_after_withheld_output(&mut self, client: ClientId, clients_max: usize) {
+        if self.withholds_output(client)
+            && !self.flags_of(client).intersects(RECONNECTING)
+            && !self.has_too_many_ended(clients_max)
+        {
+            self.set_flag(client, Flags::INPUT_ENDED, true);
+            self.close_after_reply(client);
+        }
+    }
+
+    /// Returns whether the sessions whose input has ended take half of the free connections.
+    fn has_too_many_ended(&self, clients_max: usize) -> bool {
+        let has_ended = |it: &&Session| it.flags.contains(Flags::INPUT_ENDED);
+        self.len() > clients_max / 2
+            && self.iter().filter(has_ended).count() > clients_max.saturating_sub(self.len())
     }
 
     /// Discards all present and future replies of a session that stays without a connection.

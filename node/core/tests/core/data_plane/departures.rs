@@ -105,3 +105,53 @@ fn closed_clients_leave_half_of_the_free_connections() {
     rig.resume_disk();
     rig.expect(probe, "GET n", &bulk(10));
 }
+
+/// Returns a node whose replies wait for an fsync that does not end.
+fn with_stalled_fsync(text: &str) -> Rig {
+    let text = format!("appendonly yes\nappendfsync always\n{text}");
+    let mut rig = Rig::boot(&text, MemoryDisk::default());
+    rig.disk_stalls = true;
+    rig
+}
+
+/// Sends `commands` and ends the input. Returns the client if the driver must keep its connection.
+fn send_and_half_close(rig: &mut Rig, commands: &[&str]) -> Option<ClientId> {
+    let client = rig.client();
+    rig.ask_all(client, commands);
+    rig.plane.handle_end_of_input(rig.now, client);
+    rig.drain();
+    if rig.plane.has_delayed_requests(client) {
+        return Some(client);
+    }
+    rig.disconnect(client);
+    None
+}
+
+#[test]
+fn half_closed_client_gets_the_replies_that_wait_for_an_fsync() {
+    for (commands, replies) in [
+        (&["INCR n"][..], ":1\r\n"),
+        (&["INCR n", "QUIT"], ":1\r\n+OK\r\n"),
+        (&["INCR n", "BLPOP list 0", "INCR n"], ":1\r\n"),
+    ] {
+        let mut rig = with_stalled_fsync("");
+        let client = send_and_half_close(&mut rig, commands).unwrap();
+        let pusher = rig.client();
+        rig.ask(pusher, "RPUSH list a");
+        rig.expect_output(client, "");
+        assert!(rig.closed.is_empty());
+        rig.resume_disk();
+        rig.advance_ms(100);
+        rig.expect_output(client, replies);
+        assert_eq!(Vec::from_iter(&rig.closed), [&client]);
+        rig.expect_output(pusher, ":1\r\n");
+        rig.expect(pusher, "LLEN list", ":1\r\n");
+    }
+}
+
+#[test]
+fn half_closed_clients_that_wait_for_an_fsync_leave_half_of_the_free_connections() {
+    let mut rig = with_stalled_fsync("maxclients 21\n");
+    let kept = (0..50).filter_map(|_| send_and_half_close(&mut rig, &["INCR n"]));
+    assert_eq!(kept.count(), 11);
+}
