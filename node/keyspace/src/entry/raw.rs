@@ -182,6 +182,12 @@ impl Entry {
         self.base().wrapping_add(offset).cast()
     }
 
+    /// Returns whether [`Self::prefetch`] covers the whole entry.
+    #[inline]
+    pub(crate) fn is_short(&self) -> bool {
+        self.capacity() <= PrefetchAddress::LEN
+    }
+
     /// Prefetches the start of the entry, which takes one or two cache lines.
     #[inline]
     pub(crate) fn prefetch(&self) {

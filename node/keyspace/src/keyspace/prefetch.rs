@@ -3,8 +3,8 @@
 //! In a large dataset, a lookup is dominated by three dependent cache misses: the hash table of the
 //! slot, the table cells that the hash selects, and the entry. The keys of a pipeline are known in
 //! advance, so they are prefetched in three rounds, one for each of these misses. Within a round,
-//! the cache misses of all keys overlap. Prefetching changes no state and is not needed for
-//! correctness.
+//! the cache misses of all keys overlap. Further rounds prefetch the values. Prefetching changes no
+//! state and is not needed for correctness.
 
 use shoal_prefetch::{prefetch, prefetch_all};
 use shoal_resp::Args;
@@ -25,6 +25,9 @@ const PIPELINE_BATCH: usize = 64;
 /// Number of keys of one command that are prefetched together: enough to hide the memory latency,
 /// and few enough to stay in the cache.
 const COMMAND_BATCH: usize = 16;
+
+/// Number of bytes of a string that are prefetched. The CPU's own prefetcher follows a longer copy.
+const STRING_LEN_MAX: usize = 512;
 
 /// The precomputed slot and hash of a key.
 #[derive(Clone, Copy, Debug, Default)]
@@ -86,6 +89,9 @@ impl KeyHashing {
 pub struct PrefetchAddress(usize);
 
 impl PrefetchAddress {
+    /// The number of bytes that [`Self::prefetch`] covers at least.
+    pub(crate) const LEN: usize = 48;
+
     #[inline]
     pub(crate) fn of<T>(start: *const T) -> Self {
         Self(start.addr())
@@ -94,12 +100,10 @@ impl PrefetchAddress {
     /// Prefetches the memory into the CPU cache.
     #[inline]
     pub fn prefetch(self) {
-        /// Byte offset of a second prefetch, for entries that span two cache lines. An entry is
-        /// aligned to 4, so the two prefetches cover at least its first 48 bytes.
-        const NEXT: usize = 44;
         let start = core::ptr::without_provenance::<u8>(self.0);
         prefetch(start);
-        prefetch(start.wrapping_add(NEXT));
+        // An entry is aligned to 4, and its start can span two cache lines.
+        prefetch(start.wrapping_add(Self::LEN - 4));
     }
 }
 
@@ -210,7 +214,7 @@ impl Keyspace {
         PrefetchHint { db, key, element }
     }
 
-    /// Prefetches the tables, entries and collection elements that upcoming commands will access.
+    /// Prefetches the tables, entries and values that upcoming commands will access.
     pub fn prefetch(&self, keys: &[PrefetchHint]) {
         for keys in keys.chunks(PIPELINE_BATCH) {
             for hint in keys {
@@ -237,11 +241,14 @@ impl Keyspace {
             let mut collections = [None; PIPELINE_BATCH];
             let mut count = 0;
             for (entry, hint) in entries.iter().zip(keys) {
-                if let Some(collection) = entry.zip(hint.element)
+                let Some(entry) = *entry else { continue };
+                if let Some(element) = hint.element
                     && let Some(target) = collections.get_mut(count)
                 {
-                    *target = Some(collection);
+                    *target = Some((entry, element));
                     count += 1;
+                } else {
+                    prefetch_string(entry);
                 }
             }
             prefetch_collections(collections.get(..count).unwrap_or_default());
@@ -334,6 +341,16 @@ impl Ctx<'_> {
             self.keyspace.prefetch_entry(self.db, key);
         }
         &group[..count]
+    }
+}
+
+/// Prefetches the start of a string value, unless it shares the cache lines of the entry's start.
+#[inline]
+fn prefetch_string(entry: &Entry) {
+    if !entry.is_short()
+        && let View::Bytes(bytes) = entry.view()
+    {
+        prefetch_all(bytes.get(..STRING_LEN_MAX).unwrap_or(bytes));
     }
 }
 

@@ -95,8 +95,12 @@ impl Batch {
     /// Prefetches the keys of the parsed requests in `db`.
     #[inline]
     pub(crate) fn prefetch_pipeline(&mut self, input: &[u8], db: usize, keyspace: &Keyspace) {
-        // Prefetching does not speed up a single request.
-        if self.resolved.len() > 1 {
+        if let [only] = self.resolved[..] {
+            // After a wake-up, this cache miss overlaps with those of the code before the lookup.
+            if let Some(key) = only.and_then(|it| it.key) {
+                keyspace.prefetch_cells(db, key);
+            }
+        } else if !self.resolved.is_empty() {
             let requests = self.requests.iter(input).zip(&self.resolved);
             let keys = requests.filter_map(|(request, found)| {
                 key_to_prefetch(found.as_ref(), db, request.args, keyspace)
