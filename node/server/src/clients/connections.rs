@@ -29,8 +29,8 @@ use crate::{context, log, socket};
 /// Larger reads would delay other clients, because storing the bytes causes page faults. Each fault
 /// can take 15 µs in a virtual machine. Smaller reads cost more turns of the event loop.
 const DIRECT_READ_PER_POLL: usize = 256 * 1024;
-/// Maximum number of pieces of output in one vectored write.
-const WRITE_PIECES_MAX: usize = 64;
+/// Maximum number of pieces of output in one vectored write. Linux and macOS accept 1,024.
+const WRITE_PIECES_MAX: usize = 512;
 
 /// A source of pending client output.
 pub(crate) trait Outputs {
