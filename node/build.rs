@@ -1,5 +1,5 @@
 //! Determines the commit that the binary is built from, and passes it to the compiler as
-//! `SHOAL_BUILD_COMMIT` and `SHOAL_BUILD_DIRTY`.
+//! `SHOAL_BUILD_COMMIT` and `SHOAL_BUILD_DIRTY`. In a release build, also passes a linker script.
 //!
 //! Only this crate has the commit compiled in, so that a new commit rebuilds no library.
 
@@ -13,6 +13,9 @@ use std::{env, fs};
 const ID_LEN: usize = 8;
 /// The directory of this package in Shoal's repository.
 const PACKAGE_PREFIX: &str = "node/";
+/// The linker script that puts the functions of frequent wake-ups next to each other. A wake-up
+/// then touches fewer pages of code, each of which is likely to miss the TLB.
+const LINKER_SCRIPT: &str = "hot_functions.ld";
 /// The pathspecs of the files that can affect the binary. A change to any other file neither marks
 /// the build as dirty nor causes a rebuild.
 const SOURCES: [&str; 10] = [
@@ -59,6 +62,29 @@ fn main() {
         println!("cargo::rustc-env=SHOAL_BUILD_COMMIT=");
         println!("cargo::rustc-env=SHOAL_BUILD_DIRTY=false");
     }
+    if let Some(argument) = linker_argument() {
+        println!("cargo::rustc-link-arg-bins={argument}");
+    }
+}
+
+/// Returns the argument for [`LINKER_SCRIPT`], if this is a release build whose linker accepts it.
+/// Some linkers, such as mold and that of macOS, do not.
+fn linker_argument() -> Option<String> {
+    let variable = |name| env::var(name).ok();
+    variable("PROFILE").filter(|profile| profile == "release")?;
+    let script = env::current_dir().ok()?.join(LINKER_SCRIPT);
+    watch(&script);
+    let argument = format!("-T{}", script.to_str()?);
+    let directory = PathBuf::from(env::var_os("OUT_DIR")?);
+    let source = directory.join("link_probe.rs");
+    fs::write(&source, "fn main() {}").ok()?;
+    let mut rustc = Command::new(env::var_os("RUSTC")?);
+    rustc.arg(source).arg("--out-dir").arg(directory);
+    rustc.args(["--target", &variable("TARGET")?]);
+    rustc.args(variable("RUSTC_LINKER").map(|linker| format!("-Clinker={linker}")));
+    rustc.args(variable("CARGO_ENCODED_RUSTFLAGS")?.split_terminator('\x1f'));
+    let output = rustc.arg(format!("-Clink-arg={argument}")).output().ok()?;
+    output.status.success().then_some(argument)
 }
 
 /// Parses `HASH` or `HASH-dirty`, and fails the build for any other text.

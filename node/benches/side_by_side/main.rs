@@ -20,6 +20,7 @@
 //!   default), `redis8`, `valkey` or a path. An empty list measures only Shoal.
 //! - `SIDE_BY_SIDE_JSON_MODULE=path` names the library of valkey-json, the peer in `json`.
 //! - `SIDE_BY_SIDE_CHART=path` writes an SVG chart of the command benchmarks.
+//! - `SIDE_BY_SIDE_HOT_FUNCTIONS=path` only writes a new `node/hot_functions.ld` to that path.
 
 #![allow(clippy::print_stdout)]
 
@@ -137,6 +138,9 @@ fn main() -> ExitCode {
 }
 
 fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
+    if let Some(path) = std::env::var_os("SIDE_BY_SIDE_HOT_FUNCTIONS") {
+        return recommended::hot_functions::write(path.as_ref());
+    }
     scenarios::compare(scale)?;
     threads::compare(scale)?;
     sync_replication::compare(scale)?;

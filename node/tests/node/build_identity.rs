@@ -1,4 +1,5 @@
-//! The commit of a build: how the build script finds it, and where a node reports it.
+//! The commit of a build: how the build script finds it, and where a node reports it. The same
+//! script passes the linker script.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -198,4 +199,17 @@ fn commit_appears_in_the_version_info_log_and_metrics() {
     server.wait_for_log(&format!(" commit={id}, modified={dirty}, "));
     let labels = format!("commit=\"{id}\",dirty=\"{dirty}\"}} 1\n");
     assert_contains!(get(port, "/metrics").1, &labels);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+#[ignore = "needs git"]
+fn release_build_uses_the_linker_script_only_if_the_linker_accepts_it() {
+    let sandbox = Sandbox::with_workspace("with, space");
+    let script = include_str!("../../hot_functions.ld");
+    for (script, is_used) in [(script, true), ("UNKNOWN SYNTAX", false)] {
+        sandbox.write("with, space/node/hot_functions.ld", script);
+        let output = succeed(&mut sandbox.cargo("with, space", "run --release --verbose"));
+        assert_eq!(output.contains("hot_functions.ld'`"), is_used, "{output}");
+    }
 }

@@ -48,6 +48,8 @@ mod embedded;
 mod faulty_targets;
 mod handover;
 mod hostnames;
+#[cfg(target_os = "linux")]
+mod hot_functions;
 mod idle_connections;
 mod import;
 mod io_threads;

@@ -3,6 +3,8 @@
 //! All servers share one core, and the client has another. A *route* is one way to reach a setup.
 //! Each cell has a route's median, and its ratio to the best peer. Training skips this section.
 
+mod callgrind;
+pub(crate) mod hot_functions;
 mod pool;
 mod trio;
 pub(crate) mod wake_ups;

@@ -1,18 +1,14 @@
 //! Counts the code that one wake-up of a data thread runs, in the recommended setup.
 //!
 //! At ordinary rates, a request finds the CPU caches cold, so its cost follows the number of distinct
-//! cache lines of code. Valgrind counts them without noise. It writes one profile for each call of
-//! `epoll_wait`, and so for each wake-up.
+//! cache lines and pages of code. Valgrind counts them without noise.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
-use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::Duration;
-use std::{fs, io, thread};
+use std::fs;
+use std::path::PathBuf;
 
-use shoal_testkit::{Connection, find_program};
-
+use super::callgrind::Callgrind;
 use super::pool::{VALUE, key};
 use super::trio::Trio;
 use crate::parts;
@@ -20,9 +16,7 @@ use crate::program::Program;
 use crate::{Scale, chosen};
 
 const CACHE_LINE: u64 = 64;
-const REQUESTS: usize = 30;
-/// Long enough for every node to write its profile, and to wait for the next request.
-const PAUSE: Duration = Duration::from_millis(15);
+const LINES_PER_PAGE: u64 = 4096 / CACHE_LINE;
 /// Each layer, with the text that the names of its functions contain. The first match counts.
 const LAYERS: [(&str, &[&str]); 4] = [
     ("Driver", &["shoal_server", "shoal_platform"]),
@@ -35,17 +29,15 @@ pub(crate) fn compare(_: Scale) -> Result<(), Box<dyn Error>> {
     if !chosen("wake-ups", "wake-ups") || parts::is_training() {
         return Ok(());
     }
-    let missing = "this benchmark needs Valgrind: install it with `apt-get install valgrind`";
-    let valgrind = find_program("valgrind").ok_or(missing)?;
     let mut rows = Vec::new();
     for program in Program::all() {
-        let profiles = tempfile::tempdir()?;
-        let launch = |program| under_valgrind(&valgrind, profiles.path(), program);
+        let callgrind = Callgrind::new()?;
+        let launch = |program| callgrind.command(program, true);
         let trio = match program {
             Program::Shoal => Trio::shoal(&launch, false, &[])?,
             _ => Trio::peer(&launch, program, false)?,
         };
-        for (name, wake_up) in measure(&trio, profiles.path())? {
+        for (name, wake_up) in measure(&trio, &callgrind)? {
             rows.push(format!(
                 "| {}, {name} | {} |",
                 program.label(),
@@ -54,65 +46,29 @@ pub(crate) fn compare(_: Scale) -> Result<(), Box<dyn Error>> {
         }
     }
     let layers = LAYERS.map(|(name, _)| name).join(" | ");
-    println!("\n| Wake-up | Instructions | Cache lines | {layers} | Other |");
+    println!("\n| Wake-up | Instructions | Pages | Cache lines | {layers} | Other |");
     println!(
         "| --- |{}\n{}",
-        " ---: |".repeat(LAYERS.len() + 3),
+        " ---: |".repeat(LAYERS.len() + 4),
         rows.join("\n")
     );
     Ok(())
 }
 
-fn under_valgrind(valgrind: &Path, profiles: &Path, program: Program) -> Command {
-    let (inner, mut command) = (program.command(), Command::new(valgrind));
-    command.args(["--quiet", "--tool=callgrind", "--fair-sched=yes"]);
-    command.args(["--instr-atstart=no", "--dump-before=epoll_wait"]);
-    command.args([
-        "--separate-threads=yes",
-        "--dump-instr=yes",
-        "--dump-line=no",
-    ]);
-    command.args(["--compress-pos=no", "--compress-strings=no"]);
-    command.arg(format!("--callgrind-out-file={}/%p", profiles.display()));
-    command.envs(
-        inner
-            .get_envs()
-            .filter_map(|(name, value)| Some((name, value?))),
-    );
-    command.arg(inner.get_program());
-    command
-}
-
-fn measure(trio: &Trio, profiles: &Path) -> Result<Vec<(&'static str, WakeUp)>, Box<dyn Error>> {
+fn measure(
+    trio: &Trio,
+    callgrind: &Callgrind,
+) -> Result<Vec<(&'static str, WakeUp)>, Box<dyn Error>> {
     let [primary, replica] = [0, 1].map(|index| trio.nodes[index].pid());
-    for pid in [primary, replica] {
-        let args = [&format!("--pid={pid}"), "instrumentation", "on"];
-        let output = Command::new("vgdb").args(args).output()?;
-        if !output.status.success() {
-            return Err(String::from_utf8_lossy(&output.stderr).into());
-        }
-    }
-    let port = trio.proxies.first().copied().unwrap_or(trio.port());
-    let (mut connection, key) = (Connection::open(port)?, key(0));
-    let mut run = |args: &[&str]| -> io::Result<Vec<PathBuf>> {
-        let before = list(profiles)?;
-        for _ in 0..REQUESTS {
-            connection.run_all(&[args])?;
-            thread::sleep(PAUSE);
-        }
-        Ok(list(profiles)?.difference(&before).cloned().collect())
-    };
-    let writes = run(&["SET", &key, str::from_utf8(&VALUE)?])?;
-    let reads = run(&["GET", &key])?;
+    callgrind.start(&trio.nodes[..2])?;
+    let (port, key) = (trio.proxies.first().copied().unwrap_or(trio.port()), key(0));
+    let writes = callgrind.repeat(port, &["SET", &key, str::from_utf8(&VALUE)?])?;
+    let reads = callgrind.repeat(port, &["GET", &key])?;
     Ok(vec![
         ("`GET`", typical(&reads, primary)?),
         ("`SET`", typical(&writes, primary)?),
         ("replicated `SET`", typical(&writes, replica)?),
     ])
-}
-
-fn list(directory: &Path) -> io::Result<BTreeSet<PathBuf>> {
-    fs::read_dir(directory)?.map(|it| Ok(it?.path())).collect()
 }
 
 /// Returns the usual wake-up in which the first thread of process `pid` has read a socket. A few
@@ -170,9 +126,11 @@ impl WakeUp {
     fn cells(&self) -> String {
         let count = |layer| self.lines.values().filter(|it| **it == layer).count();
         let layers = Vec::from_iter((0..=LAYERS.len()).map(|layer| count(layer).to_string()));
+        let pages = (self.lines.keys()).map(|(object, line)| (object, line / LINES_PER_PAGE));
         format!(
-            "{} | {} | {}",
+            "{} | {} | {} | {}",
             self.instructions,
+            BTreeSet::from_iter(pages).len(),
             self.lines.len(),
             layers.join(" | ")
         )
