@@ -130,7 +130,8 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     {
         plane.relays.note_local_changes(&changes);
     } else {
-        plane.relays.keep_local_changes(&changes);
+        let named = pairs.iter().filter_map(|(name, _)| options::find(name));
+        named.for_each(|(option, _)| plane.relays.keep_local_change(option.id));
     }
     let default_user = plane.registry.access.users().default_user().clone();
     options_changed(plane, &changes);

@@ -14,6 +14,7 @@ pub(crate) mod uplink;
 use std::collections::{BTreeSet, VecDeque};
 
 use shoal_config::Update;
+use shoal_config::options::Id;
 use shoal_relay::Entry;
 use shoal_slots::{Instant, ReplId};
 
@@ -127,10 +128,9 @@ impl Relays {
         }
     }
 
-    /// Keeps the options that an operator has changed on the node's own port from being undone.
-    pub(crate) fn keep_local_changes(&mut self, changes: &[Update]) {
-        self.local_changes
-            .retain(|local| changes.iter().all(|change| change.id != local.id));
+    /// Keeps an option that an operator has set on the node's own port from being undone.
+    pub(crate) fn keep_local_change(&mut self, option: Id) {
+        self.local_changes.retain(|local| local.id != option);
     }
 
     /// Gives every entry a newly cached script.
