@@ -47,6 +47,21 @@ fn simultaneous_requests_and_half_closes_all_get_replies() {
 }
 
 #[test]
+fn half_closed_client_gets_a_reply_that_exceeds_its_socket_buffers() {
+    let value = "v".repeat(20 << 20);
+    for server in servers() {
+        server.client().ok(&["SET", "large", &value]);
+        let socket = TcpStream::connect(("127.0.0.1", server.port)).unwrap();
+        let mut client = Client::over(socket.try_clone().unwrap());
+        client.send(&request(&["GET", "large"]));
+        socket.shutdown(Shutdown::Write).unwrap();
+        (server.client()).wait_for_text(&["CLIENT", "LIST"], "flags=c");
+        assert!(client.receive().as_bytes() == Some(value.as_bytes()));
+        assert!(client.try_receive().is_none());
+    }
+}
+
+#[test]
 fn values_of_changing_sizes_return_intact() {
     const SIZES: [usize; 9] = [10, 3000, 3300, 17_000, 19_000, 30_000, 600_000, 140_000, 9];
     for server in servers() {

@@ -216,6 +216,29 @@ fn commands_after_readonly_run_although_the_input_has_ended() {
     }
 }
 
+/// The long node timeout removes the link's probes, which would also return the credit.
+#[test]
+fn relayed_client_of_an_io_thread_gets_credit_once_it_reads_again() {
+    let cluster = Recommended::found_with("", THREADS);
+    for node in &cluster.nodes {
+        node.ok(&["CONFIG", "SET", "cluster-node-timeout", "3600000"]);
+    }
+    let (primary, value) = (primary(&cluster), "v".repeat(1 << 20));
+    connect(&cluster, primary).ok(&["SET", "large", &value]);
+    let entry = &cluster.nodes[(primary + 1) % 3];
+    let mut client = connect(&cluster, (primary + 1) % 3);
+    for _ in 0..5 {
+        client.send(&request(&["GET", "large"]).repeat(10));
+        wait_long("a full socket", || {
+            let list = entry.text(&["CLIENT", "LIST"]);
+            list.lines().any(|it| !it.contains(" omem=0 "))
+        });
+        for _ in 0..10 {
+            assert!(client.receive().as_bytes() == Some(value.as_bytes()));
+        }
+    }
+}
+
 #[test]
 fn stopping_node_answers_its_blocked_client_and_leaves_later_elements() {
     let mut cluster = Recommended::found("");

@@ -17,7 +17,7 @@ use crate::data_plane::clients::room::SMALL;
 use crate::data_plane::clients::{Flags, key_of, reserve};
 use crate::data_plane::execution::{process_input, process_inputs, turns};
 use crate::data_plane::gate::Input;
-use crate::data_plane::services::{next_output, note_written, reconcile_clients};
+use crate::data_plane::services::{next_output, note_forwarded, note_written, reconcile_clients};
 use crate::data_plane::workflows::{run_call, run_input_call, submit};
 
 impl DataPlane {
@@ -187,19 +187,19 @@ impl DataPlane {
         run_call(self, now, |plane| {
             if !turns::end_input(plane, client) {
                 let max = plane.env.settings.clients_max;
-                plane.clients.close_after_withheld_output(client, max);
+                (plane.clients).close_after_last_replies(client, max, &mut plane.outbox);
             }
         });
     }
 
     /// Returns whether requests of a client are still waiting after [`Self::handle_end_of_input`],
-    /// for example for memory or the disk, or their replies for an fsync or a commit. They run in
-    /// any case. To deliver their replies, keep the connection open until [`DataEvent::Close`].
+    /// for example for memory or the disk, or whether their replies are unsent. The requests run in
+    /// any case. To deliver the replies, keep the connection open until [`DataEvent::Close`].
     #[must_use]
     pub fn has_delayed_requests(&self, client: ClientId) -> bool {
         let flags = self.clients.flags_of(client);
         flags.contains(Flags::INPUT_ENDED)
-            && (!flags.contains(Flags::CLOSING) || self.clients.withholds_output(client))
+            && (!flags.contains(Flags::CLOSING) || self.clients.has_last_replies(client))
     }
 
     /// Lets a driver read the rest of a large argument from a client's socket directly into the
@@ -290,7 +290,8 @@ impl DataPlane {
         run_call(self, now, |plane| {
             plane
                 .clients
-                .report_buffered_output(client, len, &mut plane.outbox)
+                .report_buffered_output(client, len, &mut plane.outbox);
+            note_forwarded(plane, client);
         });
     }
 

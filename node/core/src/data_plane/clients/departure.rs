@@ -9,7 +9,7 @@ use shoal_keyspace::command::CommandFlags;
 use super::pause::Pause;
 use super::room::Need;
 use super::{Blocked, Clients, Flags, Session};
-use crate::data_plane::base::{ClientId, Outbox};
+use crate::data_plane::base::{ClientId, DataEvent, Outbox};
 
 /// The clients that repeat their work on a new connection, which a late write could overwrite.
 const RECONNECTING: Flags = Flags::REPLICA
@@ -60,9 +60,11 @@ impl Clients {
         let Some(session) = self.get(client).filter(|it| it.is_delayed(pause)) else {
             return false;
         };
-        if session.blocked.is_some()
-            && !session.flags.contains(Flags::INPUT_ENDED)
-            && self.has_too_many_ended(clients_max)
+        // Replies must not take the place of writes.
+        let has_commands = |it: &Session| it.flags.contains(Flags::INPUT_ENDED) && !it.is_closing();
+        if (session.blocked.is_some() || session.flags.contains(Flags::RELAYING))
+            && !has_commands(session)
+            && self.take_half_of_free_connections(has_commands, clients_max)
         {
             let text =
                 "Dropping the waiting commands of a closed client, to stay within maxclients";
@@ -73,22 +75,51 @@ impl Clients {
         true
     }
 
-    /// Keeps a client without further requests until its replies have passed the barrier.
-    pub(crate) fn close_after_withheld_output(&mut self, client: ClientId, clients_max: usize) {
-        if self.withholds_output(client)
-            && !self.flags_of(client).intersects(RECONNECTING)
-            && !self.has_too_many_ended(clients_max)
-        {
-            self.set_flag(client, Flags::INPUT_ENDED, true);
-            self.close_after_reply(client);
+    /// Closes a client without further requests once it has read its replies. Does nothing if it has
+    /// none, or if it may not stay. Returns whether it stays.
+    pub(crate) fn close_after_last_replies(
+        &mut self,
+        client: ClientId,
+        clients_max: usize,
+        outbox: &mut Outbox,
+    ) -> bool {
+        if !self.has_last_replies(client) {
+            return false;
         }
+        let has_ended = |it: &Session| it.flags.contains(Flags::INPUT_ENDED);
+        if self.take_half_of_free_connections(has_ended, clients_max) {
+            let text = "Dropping the unsent replies of a closed client, to stay within maxclients";
+            self.warn_rate_limited(text, outbox);
+            return false;
+        }
+        self.set_flag(client, Flags::INPUT_ENDED, true);
+        self.close_after_reply(client);
+        true
     }
 
-    /// Returns whether the sessions whose input has ended take half of the free connections.
-    fn has_too_many_ended(&self, clients_max: usize) -> bool {
-        let has_ended = |it: &&Session| it.flags.contains(Flags::INPUT_ENDED);
-        self.len() > clients_max / 2
-            && self.iter().filter(has_ended).count() > clients_max.saturating_sub(self.len())
+    /// Returns whether a client has replies that wait for the barrier or for room in its socket.
+    pub(crate) fn has_last_replies(&self, client: ClientId) -> bool {
+        self.get(client).is_some_and(|session| {
+            !(session.flags).intersects(RECONNECTING | Flags::DISCARD_OUTPUT)
+                && session.limited_output_len() > 0
+        })
+    }
+
+    fn take_half_of_free_connections(
+        &self,
+        is_counted: impl Fn(&Session) -> bool,
+        clients_max: usize,
+    ) -> bool {
+        let free = clients_max.saturating_sub(self.len());
+        self.len() > clients_max / 2 && self.iter().filter(|it| is_counted(it)).count() > free
+    }
+
+    /// Like [`Self::close_now`], also if the driver is already waiting to write the last replies.
+    pub(crate) fn force_close(&mut self, client: ClientId, outbox: &mut Outbox) {
+        if self.flags_of(client).contains(Flags::CLOSING) {
+            outbox.push(DataEvent::Close(client));
+        }
+        self.close_now(client, outbox);
     }
 
     /// Discards all present and future replies of a session that stays without a connection.

@@ -9,7 +9,7 @@ use super::line::logged_client_line;
 use super::room::LISTENING;
 use super::{Clients, Flags, LARGE_CHUNK, Session};
 use crate::data_plane::base::memory_times::{LONG_PATIENCE, URGENT_STALL, polls};
-use crate::data_plane::base::{ClientId, DataEvent, LogLevel, Outbox};
+use crate::data_plane::base::{ClientId, LogLevel, Outbox};
 
 const EXEMPT: Flags = Flags::NO_EVICT
     .union(Flags::NODE)
@@ -138,11 +138,7 @@ impl Clients {
         if let Some(line) = self.get(client).map(|it| logged_client_line(it, outbox)) {
             outbox.log(LogLevel::Notice, format!("Evicting client: {line}"));
             self.memory.evicted += 1;
-            if self.flags_of(client).contains(Flags::CLOSING) {
-                // The driver is still waiting to write the last replies.
-                outbox.push(DataEvent::Close(client));
-            }
-            self.close_now(client, outbox);
+            self.force_close(client, outbox);
         }
     }
 }

@@ -25,13 +25,14 @@ pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let victims: Vec<_> = plane
         .clients
         .iter()
-        .filter(|session| access.may_manage(session) && !session.is_closing())
+        .filter(|session| !session.is_closing() || plane.clients.has_last_replies(session.id))
+        .filter(|session| access.may_manage(session))
         .filter(|session| session.flags.is_visible_to(caller))
         .filter(|session| filter.includes(&describe(session, now, 0), session.id == call.client))
         .map(|session| session.id)
         .collect();
     for id in victims.iter().filter(|id| **id != call.client) {
-        plane.clients.close_now(*id, &mut plane.outbox);
+        plane.clients.force_close(*id, &mut plane.outbox);
     }
     let upstream = plane.replication.upstream.as_deref();
     let primary = !caller.contains(Flags::SENTINEL)

@@ -40,7 +40,7 @@ pub(crate) use maxmemory::{
     check_maxmemory, drains_queue, effective_limit, evict_keys, import_spares_keys,
     is_out_of_memory, memory_usage,
 };
-pub(crate) use output::{next_output, note_written};
+pub(crate) use output::{next_output, note_forwarded, note_written};
 pub(crate) use placement::Placed;
 pub(crate) use propagation::{
     Propagator, note_offset, propagate_background_effects, propagate_effects,

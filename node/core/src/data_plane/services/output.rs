@@ -41,7 +41,7 @@ pub(crate) fn note_written(plane: &mut DataPlane, client: ClientId, len: usize) 
 }
 
 /// Schedules the credit or the output that has waited for a client or a link to drain.
-fn note_forwarded(plane: &mut DataPlane, client: ClientId) {
+pub(crate) fn note_forwarded(plane: &mut DataPlane, client: ClientId) {
     let relays = &mut plane.relays;
     let has_waited = match plane.clients.flags_of(client).contains(Flags::RELAY_LINK) {
         true => (relays.host.links.get(&client)).is_some_and(|link| !link.stalled.is_empty()),

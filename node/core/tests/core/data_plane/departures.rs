@@ -154,4 +154,14 @@ fn half_closed_clients_that_wait_for_an_fsync_leave_half_of_the_free_connections
     let mut rig = with_stalled_fsync("maxclients 21\n");
     let kept = (0..50).filter_map(|_| send_and_half_close(&mut rig, &["INCR n"]));
     assert_eq!(kept.count(), 11);
+    assert!(rig.logged("Dropping the unsent replies of a closed client"));
+}
+
+#[test]
+fn half_closed_client_that_waits_for_its_replies_can_be_killed() {
+    let mut rig = with_stalled_fsync("");
+    let client = send_and_half_close(&mut rig, &["INCR n"]).unwrap();
+    let killer = rig.client();
+    rig.ask(killer, "CLIENT KILL TYPE normal");
+    assert!(rig.closed.contains(&client));
 }

@@ -181,13 +181,23 @@ fn handle_guest_frame(plane: &mut DataPlane, guest: ClientId, frame: Frame<'_>) 
             (true, true) => plane.clients.detach(guest, &plane.outbox),
             (true, false) => {}
             (false, true) => submit(plane, Input::Closed(guest)),
-            (false, false) => plane.clients.close_after_reply(guest),
+            (false, false) => close_half_closed(plane, guest),
         },
     }
     plane.outbox.diverted.events.push((guest, false));
     reconcile_clients(plane);
     // The commands in later frames must not find a client that has left.
     serve_guests(plane);
+}
+
+/// Closes a guest without further requests. It waits for a commit only if `maxclients` allows that.
+fn close_half_closed(plane: &mut DataPlane, guest: ClientId) {
+    let (clients, max) = (&mut plane.clients, plane.env.settings.clients_max);
+    if !clients.withholds_output(guest) {
+        clients.close_after_reply(guest);
+    } else if !clients.close_after_last_replies(guest, max, &mut plane.outbox) {
+        clients.close_now(guest, &mut plane.outbox);
+    }
 }
 
 fn attach(plane: &mut DataPlane, link: ClientId, key: u64, state: &ClientState) {

@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use shoal_core::shoal_relay::{ClientFlags, ClientState, Frame, VERSION};
+use shoal_sim::{Connection, HostId, World};
 
 use super::super::login::log_in;
 use super::super::{SECRET, unfounded};
@@ -175,13 +176,15 @@ fn harmless_local_options_apply_to_the_primary_alone() {
     }
     settle(world);
 
-    let by_operator = ["CONFIG", "SET", "availability-zone", "b"];
-    assert_eq!(text(world, hosts[0], &by_operator), "OK");
+    for (name, value) in [("availability-zone", "b"), ("rdb-version-check", "relaxed")] {
+        assert_eq!(text(world, hosts[0], &["CONFIG", "SET", name, value]), "OK");
+    }
     text(world, hosts[1], &["CLUSTER", "FAILOVER"]);
     wait_for(world, "the former primary to undo the options", |world| {
         text(world, hosts[0], &["CONFIG", "GET", "import-mode"]).ends_with("no")
     });
     assert!(text(world, hosts[0], &["CONFIG", "GET", "availability-zone"]).ends_with('b'));
+    assert!(text(world, hosts[0], &["CONFIG", "GET", "rdb-version-check"]).ends_with("relaxed"));
 }
 
 #[test]
@@ -274,21 +277,64 @@ fn client_that_has_left_is_not_listed() {
     assert!(!observer.ask(world, "CLIENT LIST").contains("leaving"));
 }
 
+/// Opens a link to `host`, on which the test itself acts as the entry.
+fn open_link(world: &mut World, host: HostId) -> Connection {
+    let link = log_in(world, host, SECRET);
+    let (version, entry) = (VERSION.to_string(), "e".repeat(40));
+    let greeting = ["CLIENT", "PROXY", "RELAY", &version, &entry];
+    assert!(world.request(link, &greeting).starts_with(b"+OK"));
+    link
+}
+
+fn attach(world: &mut World, link: Connection, client: u64) {
+    let mut state = ClientState::default();
+    (state.flags, state.address) = (ClientFlags::NEW, "127.0.0.9:50000".into());
+    let (state, mut frames) = (&state.encode(), Vec::new());
+    Frame::Attach { client, state }.write(&mut frames);
+    world.send(link, &frames);
+}
+
+fn connected_clients(world: &mut World, host: HostId) -> usize {
+    text(world, host, &["CLIENT", "LIST"]).lines().count()
+}
+
+#[test]
+fn half_closed_guests_that_wait_for_a_commit_leave_connections_free() {
+    let mut world = cluster(2, &format!("{SYNCHRONOUS}maxclients 60\n"));
+    let (hosts, world) = (roles(&world), &mut world);
+    let link = open_link(world, hosts[0]);
+    hosts[1..].iter().for_each(|it| world.suspend_process(*it));
+    for client in 1..=100 {
+        attach(world, link, client);
+        let (bytes, mut frames) = (&encode("INCR n"), Vec::new());
+        Frame::Input { client, bytes }.write(&mut frames);
+        Frame::EndOfInput { client }.write(&mut frames);
+        world.send(link, &frames);
+    }
+    assert!((20..45).contains(&connected_clients(world, hosts[0])));
+}
+
+#[test]
+fn closed_clients_of_an_entry_whose_host_hangs_leave_connections_free() {
+    let mut world = cluster(2, "maxclients 60\n");
+    let (hosts, world) = (roles(&world), &mut world);
+    world.suspend_process(hosts[0]);
+    for _ in 0..100 {
+        let client = Client::connect(world, hosts[1]);
+        client.send(world, "INCR n");
+        world.disconnect(client.connection);
+    }
+    assert_eq!(text(world, hosts[1], &["PING"]), "PONG");
+}
+
 #[test]
 fn reply_that_needs_no_commit_is_relayed_although_another_frame_follows_its_request() {
     let mut world = cluster(2, SYNCHRONOUS);
     let (hosts, world) = (roles(&world), &mut world);
-    // The simulated network never merges two writes, so the test itself acts as the entry.
-    let link = log_in(world, hosts[0], SECRET);
-    let (version, entry) = (VERSION.to_string(), "e".repeat(40));
-    let greeting = ["CLIENT", "PROXY", "RELAY", &version, &entry];
-    assert!(world.request(link, &greeting).starts_with(b"+OK"));
-    let mut state = ClientState::default();
-    (state.flags, state.address) = (ClientFlags::NEW, "127.0.0.9:50000".into());
-    let (client, state, bytes) = (1, &state.encode(), &encode("PING"));
-    let mut frames = Vec::new();
-    Frame::Attach { client, state }.write(&mut frames);
-    world.send(link, &core::mem::take(&mut frames));
+    // The simulated network never merges two writes, so a real entry would not do.
+    let link = open_link(world, hosts[0]);
+    let (client, bytes, mut frames) = (1, &encode("PING"), Vec::new());
+    attach(world, link, client);
     Frame::Input { client, bytes }.write(&mut frames);
     Frame::Credit { client, len: 0 }.write(&mut frames);
     world.send(link, &frames);
