@@ -4,6 +4,9 @@ use std::net::{Shutdown, TcpStream};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 
+use tokio::net::TcpSocket;
+use tokio::runtime::Builder;
+
 use super::recommended::Recommended;
 use crate::harness::cluster::wait_long;
 use crate::harness::{Client, expect_success, request, run_shoal, text_of};
@@ -219,23 +222,31 @@ fn commands_after_readonly_run_although_the_input_has_ended() {
 /// The long node timeout removes the link's probes, which would also return the credit.
 #[test]
 fn relayed_client_of_an_io_thread_gets_credit_once_it_reads_again() {
-    let cluster = Recommended::found_with("", THREADS);
+    const MESSAGES: usize = 3000;
+    let cluster = Recommended::found_with("", &format!("{THREADS}\nmaxmemory-rss 1gb"));
     for node in &cluster.nodes {
         node.ok(&["CONFIG", "SET", "cluster-node-timeout", "3600000"]);
     }
-    let (primary, value) = (primary(&cluster), "v".repeat(1 << 20));
-    connect(&cluster, primary).ok(&["SET", "large", &value]);
-    let entry = &cluster.nodes[(primary + 1) % 3];
-    let mut client = connect(&cluster, (primary + 1) % 3);
-    for _ in 0..5 {
-        client.send(&request(&["GET", "large"]).repeat(10));
-        wait_long("a full socket", || {
-            let list = entry.text(&["CLIENT", "LIST"]);
-            list.lines().any(|it| !it.contains(" omem=0 "))
-        });
-        for _ in 0..10 {
-            assert!(client.receive().as_bytes() == Some(value.as_bytes()));
-        }
+    let primary = primary(&cluster);
+    let subscribe = |_| {
+        // A small buffer fills again and again.
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.set_recv_buffer_size(16 * 1024).unwrap();
+        let address = ([127, 0, 0, 1], cluster.proxies[(primary + 1) % 3]).into();
+        let runtime = Builder::new_current_thread().enable_io().build().unwrap();
+        let stream = runtime.block_on(socket.connect(address)).unwrap();
+        let stream = stream.into_std().unwrap();
+        stream.set_nonblocking(false).unwrap();
+        let mut subscriber = Client::over(stream);
+        subscriber.text(&["SUBSCRIBE", "news"]);
+        subscriber
+    };
+    let subscribers = Vec::from_iter((0..15).map(subscribe));
+    let mut publisher = connect(&cluster, primary);
+    publisher.send(&request(&["PUBLISH", "news", &"m".repeat(1000)]).repeat(MESSAGES));
+    (0..MESSAGES).for_each(|_| assert_eq!(publisher.receive().as_integer(), Some(15)));
+    for mut subscriber in subscribers {
+        (0..MESSAGES).for_each(|_| assert_contains!(text_of(&subscriber.receive()), "message"));
     }
 }
 
