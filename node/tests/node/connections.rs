@@ -47,17 +47,19 @@ fn simultaneous_requests_and_half_closes_all_get_replies() {
 }
 
 #[test]
-fn half_closed_client_gets_a_reply_that_exceeds_its_socket_buffers() {
-    let value = "v".repeat(20 << 20);
+fn memory_budget_does_not_shorten_the_last_reply_of_a_half_closed_client() {
+    let value = "v".repeat(500_000);
     for server in servers() {
-        server.client().ok(&["SET", "large", &value]);
+        let mut observer = server.client();
+        observer.ok(&["CONFIG", "SET", "maxmemory-rss", "1gb"]);
+        observer.ok(&["SET", "large", &value]);
         let socket = TcpStream::connect(("127.0.0.1", server.port)).unwrap();
         let mut client = Client::over(socket.try_clone().unwrap());
         client.send(&request(&["GET", "large"]));
+        observer.wait_for_text(&["CLIENT", "LIST"], "cmd=get");
         socket.shutdown(Shutdown::Write).unwrap();
-        (server.client()).wait_for_text(&["CLIENT", "LIST"], "flags=c");
+        observer.wait_for_text(&["INFO", "clients"], "connected_clients:1\r");
         assert!(client.receive().as_bytes() == Some(value.as_bytes()));
-        assert!(client.try_receive().is_none());
     }
 }
 

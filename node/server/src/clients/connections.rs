@@ -355,6 +355,7 @@ impl Connections {
                 connection.in_write_queue = false;
                 if connection.close == Some(Close::Now) && !outputs.output(client).is_empty() {
                     connection.lift_unsent_limit();
+                    connection.write_despite_readiness(outputs);
                 }
                 let (was_blocked, written) =
                     (connection.is_blocked, connection.poll_write(outputs));
@@ -477,6 +478,16 @@ impl Connection {
     fn lift_unsent_limit(&self) {
         if let Some(tcp) = self.stream.tcp() {
             socket::limit_unsent(tcp, None);
+        }
+    }
+
+    /// Fills a plain TCP socket that has just gained room, which tokio still considers full.
+    fn write_despite_readiness(&self, outputs: &mut impl Outputs) {
+        let Some(socket) = self.socket() else { return };
+        while let output @ [_, ..] = outputs.output(self.client)
+            && let Ok(len @ 1..) = rustix::io::write(socket, output)
+        {
+            outputs.written(self.client, len);
         }
     }
 

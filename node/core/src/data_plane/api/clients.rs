@@ -187,14 +187,15 @@ impl DataPlane {
         run_call(self, now, |plane| {
             if !turns::end_input(plane, client) {
                 let max = plane.env.settings.clients_max;
-                (plane.clients).close_after_last_replies(client, max, &mut plane.outbox);
+                (plane.clients).close_after_barrier(client, max, &mut plane.outbox);
             }
         });
     }
 
     /// Returns whether requests of a client are still waiting after [`Self::handle_end_of_input`],
-    /// for example for memory or the disk, or whether their replies are unsent. The requests run in
-    /// any case. To deliver the replies, keep the connection open until [`DataEvent::Close`].
+    /// for example for memory or the disk, or their replies for an fsync or a commit. The
+    /// requests run in any case. To deliver the replies, keep the connection open until
+    /// [`DataEvent::Close`].
     #[must_use]
     pub fn has_delayed_requests(&self, client: ClientId) -> bool {
         let flags = self.clients.flags_of(client);

@@ -62,7 +62,7 @@ impl Clients {
         };
         // Replies must not take the place of writes.
         let has_commands = |it: &Session| it.flags.contains(Flags::INPUT_ENDED) && !it.is_closing();
-        if (session.blocked.is_some() || session.flags.contains(Flags::RELAYING))
+        if session.blocked.is_some()
             && !has_commands(session)
             && self.take_half_of_free_connections(has_commands, clients_max)
         {
@@ -75,20 +75,20 @@ impl Clients {
         true
     }
 
-    /// Closes a client without further requests once it has read its replies. Does nothing if it has
-    /// none, or if it may not stay. Returns whether it stays.
-    pub(crate) fn close_after_last_replies(
+    /// Closes a client without further requests once its replies have passed the barrier. Does
+    /// nothing if none are withheld, or if it may not stay. Returns whether it stays.
+    pub(crate) fn close_after_barrier(
         &mut self,
         client: ClientId,
         clients_max: usize,
         outbox: &mut Outbox,
     ) -> bool {
-        if !self.has_last_replies(client) {
+        if !self.withholds_output(client) || !self.has_last_replies(client) {
             return false;
         }
         let has_ended = |it: &Session| it.flags.contains(Flags::INPUT_ENDED);
         if self.take_half_of_free_connections(has_ended, clients_max) {
-            let text = "Dropping the unsent replies of a closed client, to stay within maxclients";
+            let text = "Dropping the waiting replies of a closed client, to stay within maxclients";
             self.warn_rate_limited(text, outbox);
             return false;
         }

@@ -154,7 +154,7 @@ fn half_closed_clients_that_wait_for_an_fsync_leave_half_of_the_free_connections
     let mut rig = with_stalled_fsync("maxclients 21\n");
     let kept = (0..50).filter_map(|_| send_and_half_close(&mut rig, &["INCR n"]));
     assert_eq!(kept.count(), 11);
-    assert!(rig.logged("Dropping the unsent replies of a closed client"));
+    assert!(rig.logged("Dropping the waiting replies of a closed client"));
 }
 
 #[test]

@@ -195,7 +195,7 @@ fn close_half_closed(plane: &mut DataPlane, guest: ClientId) {
     let (clients, max) = (&mut plane.clients, plane.env.settings.clients_max);
     if !clients.withholds_output(guest) {
         clients.close_after_reply(guest);
-    } else if !clients.close_after_last_replies(guest, max, &mut plane.outbox) {
+    } else if !clients.close_after_barrier(guest, max, &mut plane.outbox) {
         clients.close_now(guest, &mut plane.outbox);
     }
 }

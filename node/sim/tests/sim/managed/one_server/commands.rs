@@ -315,16 +315,18 @@ fn half_closed_guests_that_wait_for_a_commit_leave_connections_free() {
 }
 
 #[test]
-fn closed_clients_of_an_entry_whose_host_hangs_leave_connections_free() {
+fn burst_of_closed_relayed_clients_loses_no_write() {
     let mut world = cluster(2, "maxclients 60\n");
     let (hosts, world) = (roles(&world), &mut world);
-    world.suspend_process(hosts[0]);
-    for _ in 0..100 {
-        let client = Client::connect(world, hosts[1]);
-        client.send(world, "INCR n");
+    let clients = Vec::from_iter((0..40).map(|_| Client::prepare(world, hosts[1], &["PING"])));
+    for client in clients {
+        // The pipeline exceeds the input that an entry may send without credit.
+        world.send(client.connection, &encode("INCR n").repeat(1000));
         world.disconnect(client.connection);
     }
-    assert_eq!(text(world, hosts[1], &["PING"]), "PONG");
+    wait_for(world, "all writes", |world| {
+        text(world, hosts[0], &["GET", "n"]) == "40000"
+    });
 }
 
 #[test]
