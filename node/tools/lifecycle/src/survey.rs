@@ -174,13 +174,20 @@ impl Replies {
         named: &[Address],
     ) -> Cluster {
         let is_named = |id| named.iter().any(|it| self.ids.get(it) == Some(&Ok(id)));
+        // A member can be the last to learn of a `root` that has just joined.
+        let knows_root = |id: &&NodeId| {
+            (self.nodes.get(id)).is_some_and(|(_, status)| status.view.contains_key(&root))
+        };
+        let witnesses = Vec::from_iter(listed.keys().filter(knows_root).copied());
+        let knows_cluster =
+            |status: &Status| witnesses.iter().any(|it| status.view.contains_key(it));
         let mut nodes = Vec::new();
         for (id, (address, status)) in self.nodes {
             let Some(own) = status.view.get(&id).cloned() else {
                 continue;
             };
             let (state, mut peer) = match listed.remove(&id) {
-                Some(_) if status.view.contains_key(&root) => (State::Up, own),
+                Some(_) if knows_cluster(&status) => (State::Up, own),
                 Some(peer) => (State::Detached, peer),
                 None if is_named(id) => (State::Outside, own),
                 None => continue,

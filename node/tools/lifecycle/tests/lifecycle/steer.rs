@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use shoal_lifecycle::{Action, Change, Error, Failure, Instant, NodeId, Operation};
+use shoal_resp::Frame;
 use shoal_sim::HostId;
 
 use crate::harness::{A, B, C, D, E, F, Harness, address};
@@ -151,4 +152,32 @@ fn replica_resumes_its_saves_if_its_batch_fails_after_the_pause() {
     let results = steer_after(&mut harness, changes.to_vec(), |it| it.kill(C));
     assert!(results[0].is_err());
     assert!(harness.command(E, "BGSAVE").starts_with('+'));
+}
+
+#[test]
+fn member_that_has_yet_to_learn_of_the_surveyed_node_is_up() {
+    let mut harness = Harness::new(1);
+    let (root, member) = (id(&harness, A).to_string(), id(&harness, B));
+    let mut operation = Operation::steer(address(A), harness.config.clone());
+    loop {
+        let now = Instant::ORIGIN + harness.world.elapsed();
+        match operation.poll(now) {
+            Action::Send(requests) => {
+                let mut responses = Vec::from_iter(requests.iter().map(|it| harness.exchange(it)));
+                let position = requests.iter().position(|it| *it.address() == address(B));
+                if let Some(Ok(frames)) = position.map(|index| &mut responses[index]) {
+                    let nodes = str::from_utf8(frames[0].as_bytes().unwrap()).unwrap();
+                    let others = nodes
+                        .split_inclusive('\n')
+                        .filter(|it| !it.starts_with(&root));
+                    frames[0] = Frame::Bulk(String::from_iter(others).into());
+                }
+                operation.handle_responses(responses);
+            }
+            Action::Sleep(until) => harness.advance(until.since(now)),
+            Action::Surveyed(cluster) => return assert!(cluster.node(member).unwrap().is_up()),
+            Action::Finished(result) => panic!("no survey: {result:?}"),
+            _ => {}
+        }
+    }
 }
