@@ -21,6 +21,19 @@ fn driver_need_not_poll_after_a_plain_read() {
     }
 }
 
+#[test]
+fn driver_polls_after_the_few_reads_that_check_the_budget() {
+    let (mut rig, [client]) = Rig::standalone("maxmemory-rss 1gb").with_clients();
+    rig.ask(client, "SET kept 1");
+    let must_poll = |_: &usize| {
+        rig.plane.handle_input(rig.now, client, &encode("GET kept"));
+        let must_poll = !rig.plane.has_only_read();
+        rig.expect_output(client, "$1\r\n1\r\n");
+        must_poll
+    };
+    assert!((1..20).contains(&(0..10_000).filter(must_poll).count()));
+}
+
 /// Saving that system call would let a crash of all processes lose writes that the replicas had.
 #[test]
 fn replica_appends_a_write_when_it_applies_it() {
