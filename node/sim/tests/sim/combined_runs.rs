@@ -29,7 +29,6 @@ const COVERED: &[&str] = &[
     "check: CLIENT REPLY",
     "check: a set-aside file loads",
     "check: cache after PING",
-    "check: client of a stopping proxy",
     "check: idle timeout",
     "check: messages after PING",
     "check: order of a message",

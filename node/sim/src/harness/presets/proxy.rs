@@ -158,3 +158,15 @@ impl ProxyRun {
         plan
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Only a run without outages can tell that a pop's element was lost by a stopping proxy.
+    #[test]
+    fn some_run_checks_the_clients_of_a_stopping_proxy() {
+        let mut runs = (0..300).map(|seed| ProxyRun::from_seed(seed).plan().execute());
+        assert!(runs.any(|totals| totals.get("check: client of a stopping proxy") > 0));
+    }
+}
