@@ -56,6 +56,7 @@ const COVERED: &[&str] = &[
     "copy: finite memory on both sides",
     "copy: imported keys",
     "copy: keys of a backup",
+    "copy: replicas checked",
     "fault: CrashShard",
     "fault: LimitDisk",
     "manager: CLUSTER MIGRATESLOTS",

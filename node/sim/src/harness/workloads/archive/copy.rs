@@ -12,6 +12,8 @@ use crate::harness::cluster::Cluster;
 
 /// The time after the last write at which a fault hits a copy that only waits.
 const IDLE_TIME: Duration = Duration::from_millis(300);
+/// The time for which a replica may lag. Most copies have sent all their writes by then.
+const LAG_TIME: Duration = Duration::from_millis(400);
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Fault {
@@ -30,7 +32,8 @@ enum Fault {
 
 /// Runs a `task` to its end. If the fault has taken the target's memory, the task may fail once.
 ///
-/// Checks that each key that a client could read at the time of the fault was complete.
+/// Checks that each key that a client could read at the time of the fault was complete, and that the
+/// replicas have the data at the moment when the task reports success.
 pub(super) fn run(
     cluster: &mut Cluster,
     target: &mut Target,
@@ -67,8 +70,21 @@ pub(super) fn run(
     }
 
     let (mut visible, mut last_write) = (None, (process.writes_left, target.world.now()));
+    // A replica that lags for a while shows whether the task waits for it.
+    let lags = process.writes_left.is_none() && draw.one_in(2);
+    let mut lag_ends = lags.then(|| target.world.now() + LAG_TIME);
+    if lags {
+        target.world.suspend_replication(replica);
+    }
     let mut result = target.finish(&mut process, store, |target, process, store| {
         let (left, now) = (process.writes_left, target.world.now());
+        if process.result == Some(Ok(())) {
+            target.check_replicas()?;
+            cluster.count("copy: replicas checked");
+        }
+        if lag_ends.take_if(|end| *end <= now).is_some() {
+            target.world.resume_replication(replica)?;
+        }
         if left != last_write.0 {
             last_write = (left, now);
         }

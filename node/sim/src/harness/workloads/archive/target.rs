@@ -4,7 +4,9 @@ use core::time::Duration;
 
 use shoal_archive::{Error, MemoryStore, Task};
 use shoal_simnet::HostId;
-use shoal_simworld::{Draw, Keys, MANAGED, Options, SimError, World, keys_by_slot, libraries};
+use shoal_simworld::{
+    Draw, Keys, MANAGED, Options, SimError, World, difference, keys_by_slot, libraries,
+};
 use shoal_slots::{DatabaseSet, Instant, SyncMode};
 
 use crate::archive::ArchiveProcess;
@@ -175,16 +177,38 @@ impl Target {
 
     /// Describes the keys that clients can read.
     pub(super) fn keys(&self) -> Keys {
-        let mut keys = Keys::new();
-        for host in self.primaries() {
-            let slots = self.world.data(host).map(|it| keys_by_slot(it.keyspace()));
-            let owned = slots
-                .into_iter()
-                .flatten()
-                .filter(|it| self.world.owner_of_slot(it.0) == Some(host));
-            keys.extend(owned.flat_map(|it| it.1));
+        let primaries = self.primaries().into_iter();
+        primaries
+            .flat_map(|host| self.keys_of(host, host))
+            .collect()
+    }
+
+    /// Checks that each connected replica has the keys that clients can read on its primary.
+    pub(super) fn check_replicas(&self) -> Result<(), SimError> {
+        let world = &self.world;
+        let replicas = world.replicas();
+        for (replica, primary) in replicas.filter(|(replica, _)| world.is_in_sync(*replica)) {
+            let difference = difference(
+                &self.keys_of(primary, primary),
+                &self.keys_of(replica, primary),
+            );
+            ensure!(
+                difference.is_none(),
+                "a copy has succeeded before the replica {replica} had it: {difference:?}"
+            );
         }
-        keys
+        Ok(())
+    }
+
+    /// Describes the keys that `host` has in the slots of `owner`.
+    fn keys_of(&self, host: HostId, owner: HostId) -> Keys {
+        let slots = self
+            .world
+            .data(host)
+            .map(|data| keys_by_slot(data.keyspace()));
+        let slots = slots.into_iter().flatten();
+        let owned = slots.filter(|(slot, _)| self.world.owner_of_slot(*slot) == Some(owner));
+        owned.flat_map(|(_, keys)| keys).collect()
     }
 
     /// Returns a new RDB file of a node.
