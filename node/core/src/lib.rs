@@ -20,6 +20,8 @@ pub use cluster_request::{ClusterCall, ClusterRequest};
 #[doc(hidden)]
 #[expect(deprecated, reason = "kept for compatibility")]
 pub use compat::{AdminRequest, Graveyard, MemoryFacts, ProcessFacts, ShellOption};
+#[doc(hidden)]
+pub use control_plane::Decision;
 pub use control_plane::{
     ControlEvent, ControlEventHandler, ControlPlane, Generation, Lookup, Save, StartError,
 };

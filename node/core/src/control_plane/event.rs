@@ -1,7 +1,9 @@
 //! Requests from the control plane to its driver.
 
+use shoal_coordinator::Notice;
 use shoal_gossip::LinkId;
 use shoal_gossip::nodes_conf::NodesConfText;
+use shoal_replication::ManualKind;
 
 use super::lookup::Lookup;
 use crate::data_plane::LogLevel;
@@ -54,6 +56,37 @@ pub enum ControlEvent {
     },
     /// Log this message and stop the node.
     Fatal(String),
+    /// Reports a decision to the simulator. It needs no action.
+    #[doc(hidden)]
+    Decided(Decision),
+}
+
+/// A decision of a replica that determines which writes its shard may lose.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[doc(hidden)]
+#[non_exhaustive]
+pub enum Decision {
+    /// The replica takes over once it has all writes of its primary.
+    PlannedFailover,
+    /// The replica takes over with the writes that it has.
+    ForcedFailover,
+    /// The replica leaves its shard for a primary without replicas.
+    Migration,
+    /// The replica takes over a synchronous shard, although no copy is provably complete.
+    NewestCopy,
+}
+
+impl Decision {
+    pub(super) const fn of(notice: &Notice) -> Option<Self> {
+        Some(match notice {
+            Notice::ManualAccepted(ManualKind::Plain) | Notice::InheritanceAccepted => {
+                Self::PlannedFailover
+            }
+            Notice::ManualAccepted(_) => Self::ForcedFailover,
+            Notice::Migrates { .. } => Self::Migration,
+            _ => return None,
+        })
+    }
 }
 
 /// A handler with one method per [`ControlEvent`], so that a driver cannot miss a new event.
@@ -70,6 +103,9 @@ pub trait ControlEventHandler {
     fn log(&mut self, level: LogLevel, text: String);
     /// Logs `reason` and stops the node. See [`ControlEvent::Fatal`].
     fn fatal(&mut self, reason: String);
+    /// Observes a decision. Only the simulator needs this method.
+    #[doc(hidden)]
+    fn decided(&mut self, _: Decision) {}
 }
 
 impl ControlEvent {
@@ -86,6 +122,7 @@ impl ControlEvent {
             } => handler.save(generation, text, fsync),
             Self::Log { level, text } => handler.log(level, text),
             Self::Fatal(reason) => handler.fatal(reason),
+            Self::Decided(decision) => handler.decided(decision),
         }
     }
 }

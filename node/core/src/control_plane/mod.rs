@@ -49,7 +49,7 @@ use crate::messages::{
 };
 use barrier::Barrier;
 use bus_drain::BusDrain;
-pub use event::{ControlEvent, ControlEventHandler, Generation, Save};
+pub use event::{ControlEvent, ControlEventHandler, Decision, Generation, Save};
 use history::EventHistory;
 pub use lookup::Lookup;
 use primary_probe::{PrimaryProbe, Progress};
@@ -893,6 +893,8 @@ impl ControlPlane {
                         text.push_str(" (implied by replica-priority 0)");
                     }
                     self.log(level(&notice), text);
+                    self.events
+                        .extend(Decision::of(&notice).map(ControlEvent::Decided));
                 }
             }
         }

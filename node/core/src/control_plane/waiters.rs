@@ -6,7 +6,7 @@ use shoal_coordinator::{RequestError, RequestId, VoterEvent};
 use shoal_gossip::Authority;
 use shoal_migration::{MigrationId, Plan};
 
-use super::ControlPlane;
+use super::{ControlEvent, ControlPlane, Decision};
 use crate::data_plane::LogLevel;
 use crate::messages::{Ticket, ToData};
 
@@ -54,6 +54,8 @@ impl ControlPlane {
                     let text = "No copy is provably complete. Promoting the newest copy, which is \
                                 on this node. Acknowledged writes may be lost";
                     self.log(LogLevel::Warning, text.into());
+                    self.events
+                        .push_back(ControlEvent::Decided(Decision::NewestCopy));
                 }
                 VoterEvent::RecordRefused => {
                     let text = "Not joining a cluster with voters, because this node knows other slot owners. \

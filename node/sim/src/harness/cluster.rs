@@ -4,6 +4,7 @@ use core::fmt::Display;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
+use shoal_core::Decision;
 use shoal_resp::Frame;
 use shoal_simnet::HostId;
 use shoal_simworld::{Draw, Loss, NodeEvent, Outcome, SimError, World};
@@ -307,27 +308,10 @@ impl Cluster {
     pub(super) fn run_for(&mut self, time: Duration) -> Result<(), SimError> {
         self.world.run_for(time)?;
         for (_, event) in self.world.log_mut().take_recorded() {
-            let NodeEvent::Noted(host, text) = event else {
-                continue;
-            };
-            self.succession.read_log(host, &text);
-            if text.contains("keys are deleted, because set-aside-max-files is 0") {
-                self.ledger.waive(host, !0);
-            } else if text.contains("Migrating to orphaned master")
-                && matches!(self.setup.persistence, Persistence::Snapshots(_))
-                && let Some(primary) = self.primary_of(host)
-            {
-                self.ledger.leave_saving_to(primary, host);
-            } else if text.contains("Promoting the newest copy") {
-                // The election may be over already, and have made `host` a member.
-                let mut proven = self.proven_members(host);
-                proven.retain(|it| *it != host);
-                ensure!(
-                    proven.is_empty(),
-                    "{host} starts an unclean failover despite {proven:?}"
-                );
-                self.count("cluster: promotes the newest copy");
-                self.machine_mut(host).is_unclean = true;
+            match event {
+                NodeEvent::Decided(host, decision) => self.follow_decision(host, decision)?,
+                NodeEvent::Discards(host) if !self.setup.sets_aside => self.ledger.waive(host, !0),
+                _ => {}
             }
         }
         for (host, machine) in (0..).map(HostId).zip(&mut self.machines) {
@@ -340,6 +324,31 @@ impl Cluster {
         self.follow_evictions();
         self.follow_succession();
         self.ledger.check(&self.world, &self.setup)
+    }
+
+    fn follow_decision(&mut self, host: HostId, decision: Decision) -> Result<(), SimError> {
+        match decision {
+            Decision::PlannedFailover => self.succession.note_request(host, true),
+            Decision::ForcedFailover => self.succession.note_request(host, false),
+            Decision::Migration if matches!(self.setup.persistence, Persistence::Snapshots(_)) => {
+                if let Some(primary) = self.primary_of(host) {
+                    self.ledger.leave_saving_to(primary, host);
+                }
+            }
+            Decision::NewestCopy => {
+                // The election may be over already, and have made `host` a member.
+                let mut proven = self.proven_members(host);
+                proven.retain(|member| *member != host);
+                ensure!(
+                    proven.is_empty(),
+                    "{host} starts an unclean failover despite {proven:?}"
+                );
+                self.count("cluster: promotes the newest copy");
+                self.machine_mut(host).is_unclean = true;
+            }
+            _ => {}
+        }
+        Ok(())
     }
 
     /// Adopts a newer layout, and counts the databases that it converts with their keys.

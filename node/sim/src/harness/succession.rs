@@ -67,16 +67,8 @@ struct Node {
 }
 
 impl Succession {
-    /// Follows the requests for failovers in a node's log.
-    pub(super) fn read_log(&mut self, host: HostId, line: &str) {
-        let is_planned = match line {
-            "Manual failover user request accepted."
-            | "Forced failover primary request accepted." => true,
-            "Forced failover user request accepted." | "Taking over the master (user request)." => {
-                false
-            }
-            _ => return,
-        };
+    /// Records that a replica has accepted a request for a failover.
+    pub(super) fn note_request(&mut self, host: HostId, is_planned: bool) {
         if let Some(node) = self.nodes.get_mut(host.0 as usize) {
             node.is_planned = is_planned;
         }

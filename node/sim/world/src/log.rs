@@ -4,6 +4,7 @@ use core::time::Duration;
 use std::collections::VecDeque;
 use std::fmt;
 
+use shoal_core::Decision;
 use shoal_simnet::HostId;
 use shoal_slots::Instant;
 
@@ -35,6 +36,10 @@ pub enum NodeEvent {
     Voted([HostId; 2]),
     /// The autopilot on this node has a new goal, or a new reason to wait.
     Autopilot(HostId, String),
+    /// The control plane of this node has made a decision.
+    Decided(HostId, Decision),
+    /// The manager of a former member has begun to discard the node's keys.
+    Discards(HostId),
 }
 
 #[derive(Clone, Debug, Eq, PartialEq)]

@@ -7,9 +7,9 @@ use bytes::Bytes;
 use shoal_acl::audit::{Event, Queue};
 use shoal_core::management::ToManager;
 use shoal_core::{
-    AllocatorRequest, ClientId, ControlEventHandler, DataEventHandler, DataLinkId, DiskRequest,
-    DriverOption, Generation, Lane, LazyFreeQueue, LinkInput, LogLevel, Lookup, PrimaryLinkInput,
-    ShutdownRequest, Ticket, ToData,
+    AllocatorRequest, ClientId, ControlEventHandler, DataEventHandler, DataLinkId, Decision,
+    DiskRequest, DriverOption, Generation, Lane, LazyFreeQueue, LinkInput, LogLevel, Lookup,
+    PrimaryLinkInput, ShutdownRequest, Ticket, ToData,
 };
 use shoal_gossip::nodes_conf::NodesConfText;
 use shoal_gossip::{LinkChange, LinkId, Transmit};
@@ -363,6 +363,11 @@ impl ControlEventHandler for Driver<'_, '_> {
 
     fn fatal(&mut self, reason: String) {
         self.die(reason);
+    }
+
+    fn decided(&mut self, decision: Decision) {
+        let event = || NodeEvent::Decided(self.host, decision);
+        self.world.log.emit(self.world.true_now, event);
     }
 
     fn look_up(&mut self, lookup: Lookup) {

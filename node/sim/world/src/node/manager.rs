@@ -34,6 +34,8 @@ const TOPOLOGY_COMMANDS: [&str; 12] = [
     "RESETVOTERS",
     "SETSLOT",
 ];
+/// The request with which a former member begins to discard its keys.
+const SET_ASIDE: &[u8] = b"*3\r\n$7\r\nCLUSTER\r\n$7\r\nMANAGER\r\n$9\r\nSET-ASIDE\r\n";
 /// The number of [`SentCommand`]s that a manager keeps.
 const SENT_MAX: usize = 1024;
 
@@ -218,6 +220,10 @@ impl Driver<'_, '_> {
             },
             Output::Write(link, bytes) => {
                 thread.record_commands(link, &bytes);
+                if bytes.ends_with(SET_ASIDE) {
+                    let event = || NodeEvent::Discards(self.host);
+                    self.world.log.emit(self.world.true_now, event);
+                }
                 if let Some(client) = thread.client_of(link) {
                     data.handle_input(now, client, &bytes);
                 } else if let Some(conn) = self.process.wires.manager(link) {

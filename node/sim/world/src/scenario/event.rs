@@ -88,13 +88,15 @@ impl fmt::Display for ScenarioEvent {
 }
 
 impl ScenarioEvent {
-    pub(super) fn from_node(event: NodeEvent) -> Self {
-        match event {
+    pub(super) fn from_node(event: NodeEvent) -> Option<Self> {
+        Some(match event {
             NodeEvent::Noted(host, text) => Self::Noted(host, text),
             NodeEvent::Stands(host) => Self::Stands(host),
             NodeEvent::Voted(hosts) => Self::Voted(hosts),
             NodeEvent::Autopilot(host, text) => Self::Autopilot(host, text),
-        }
+            // The log has a line for each of these.
+            NodeEvent::Decided(..) | NodeEvent::Discards(_) => return None,
+        })
     }
 
     /// Converts a change reported by [`shoal_observer::Snapshot::changes_since`] to a scenario

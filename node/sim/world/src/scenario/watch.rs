@@ -271,8 +271,9 @@ impl<'a> Watch<'a> {
     /// Reports the log lines and votes recorded since the last call.
     fn emit_recorded(&mut self, world: &mut World) {
         for (at, event) in world.log_mut().take_recorded() {
-            let what = ScenarioEvent::from_node(event);
-            self.pass_on(&TimedEvent { at, what });
+            if let Some(what) = ScenarioEvent::from_node(event) {
+                self.pass_on(&TimedEvent { at, what });
+            }
         }
     }
 
