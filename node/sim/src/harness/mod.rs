@@ -8,9 +8,10 @@
 //! Each module imports only from the rows below it:
 //!
 //! ```text
+//! drills                        the tests of single events
 //! presets                       the public types
 //! plan                          executes and minimizes a run
-//! procedures drills             incidents that take several steps, and those after the recovery
+//! procedures                    incidents that take several steps
 //! liveness                      the check in which a machine stays broken
 //! recovery full_disks           the operator's work after the last fault, and a last check
 //! run                           the loop that advances a run by one tick
@@ -42,6 +43,7 @@ macro_rules! ensure {
 mod checks;
 mod cluster;
 mod defect;
+#[cfg(test)]
 mod drills;
 mod fault;
 mod full_disks;

@@ -90,6 +90,7 @@ impl Run {
     }
 
     /// Advances by `time`, and fails as soon as `problem` returns a text.
+    #[cfg(test)]
     pub(super) fn advance_without(
         &mut self,
         time: Duration,

@@ -91,61 +91,6 @@ const COVERED: &[&str] = &[
     "write: to a slot that is moving",
     "write: to a value that is being copied",
 ];
-/// The number of runs in which each drill must occur. Some suit only one run in a hundred.
-const DRILL_RUNS: u64 = 500;
-const DRILLS: &[&str] = &[
-    "abandon_handover",
-    "apply_files",
-    "break_all_links",
-    "cancel_migration",
-    "convert",
-    "cut_one_link",
-    "damage_file",
-    "delay_syncs",
-    "depose_primary",
-    "drain_node",
-    "edit_concurrently",
-    "expire",
-    "fail_over_behind_proxy",
-    "fail_primary_disk",
-    "fail_writes",
-    "flush_behind_proxy",
-    "flush_during_migration",
-    "hand_over",
-    "hold_autopilot",
-    "interrupt_commit",
-    "isolate_primary",
-    "kill_primary",
-    "leave_machine_broken",
-    "leave_unfit_replicas",
-    "lose_good_replicas",
-    "lose_majority",
-    "lose_unconfirmed_link",
-    "migrate_atomically",
-    "migrate_behind_proxy",
-    "migrate_key_by_key",
-    "open_unsharded_slot",
-    "outgrow_aof",
-    "promote_outdated_replica",
-    "propagate_units",
-    "publish",
-    "reach_save_point",
-    "read_stream_slowly",
-    "reconnect",
-    "recreate_user",
-    "replace_dead_node",
-    "replace_voters",
-    "restart_all",
-    "restart_primary",
-    "revoke_password",
-    "rewrite_slowly",
-    "roll_primary_back",
-    "stall_subscriber",
-    "stall_sync_member",
-    "steal_slot",
-    "write_during_migration",
-    "write_during_resync",
-];
 
 /// Runs the even (`parity` 0) or odd (1) seeds, and lists all that fail.
 fn run(parity: u64) {
@@ -177,12 +122,6 @@ fn run(parity: u64) {
     );
     for name in COVERED.iter().copied().filter(|_| runs >= SEEDS / 2) {
         assert!(counts.get(name) > Some(&0), "no run had the event {name}");
-    }
-    for name in DRILLS.iter().filter(|_| runs >= DRILL_RUNS) {
-        assert!(
-            counts.contains_key(&format!("drill: {name}")),
-            "no run had the drill {name}"
-        );
     }
     // An archive that consisted of gaps would pass every other check.
     let [checked, refused] = ["checked", "refused in a gap"].map(|it| {

@@ -7,7 +7,6 @@ use shoal_lifecycle::{Members, NodeRef};
 use shoal_simworld::{SECRET, SimError};
 use shoal_slots::{NodeId, SyncMode};
 
-use super::autopilot::is_at_target;
 use super::shard::{KEY_PREFIX, Performed, Shard, ask, check_reply, text};
 use crate::harness::cluster::{Cluster, TAGS, TIMEOUT};
 use crate::harness::operator::members;
@@ -38,9 +37,6 @@ struct File {
 pub(super) fn apply_files(run: &mut Run, _: &Shard) -> Performed {
     let (setup, world) = (&run.cluster.setup, &run.cluster.world);
     let shards = world.newest_record().map_or(0, |it| it.shards().len());
-    if !is_at_target(run) || shards > 2 {
-        return Ok(false);
-    }
     let policy = Policy {
         shards: Some(shards),
         balance: "slots",
@@ -85,7 +81,7 @@ pub(super) fn apply_files(run: &mut Run, _: &Shard) -> Performed {
         let value = text(&drill.run.cluster.ask_key(&format!("GET {}", key(index)))?);
         ensure!(value == "1", "the acknowledged write {index} is lost");
     }
-    reach_target(run).map(|()| true)
+    reach_target(run)
 }
 
 fn key(index: usize) -> String {
@@ -100,7 +96,7 @@ struct Drill<'a> {
 
 impl Drill<'_> {
     /// Starts the nodes that both `file` and the present layout need.
-    fn add_nodes(&mut self, file: &File) -> Result<(), SimError> {
+    fn add_nodes(&mut self, file: &File) -> Performed {
         let Run {
             cluster, operator, ..
         } = &mut *self.run;
@@ -120,7 +116,7 @@ impl Drill<'_> {
     }
 
     /// Applies `file` until an operation succeeds, or until `kills` operations have been killed.
-    fn apply(&mut self, file: &File, kills: Option<u32>) -> Result<(), SimError> {
+    fn apply(&mut self, file: &File, kills: Option<u32>) -> Performed {
         let operator = &mut self.run.operator;
         operator.policy = file.policy;
         operator.drains.extend(file.drained.map(|id| (id, true)));
@@ -185,7 +181,7 @@ impl Drill<'_> {
     }
 
     /// Checks that the administrator, once created, has one password and all rights on each member.
-    fn check_administrator(&mut self) -> Result<(), SimError> {
+    fn check_administrator(&mut self) -> Performed {
         let cluster = &mut self.run.cluster;
         for host in cluster.hosts_where(|it, _| cluster.is_member(it)) {
             let users = ask(cluster, host, "ACL LIST")?;
@@ -202,7 +198,7 @@ impl Drill<'_> {
         Ok(())
     }
 
-    fn check_in_force(&mut self, file: &File) -> Result<(), SimError> {
+    fn check_in_force(&mut self, file: &File) -> Performed {
         let (cluster, number) = (&mut self.run.cluster, file.number);
         let shards = cluster.world.newest_record().map(|it| it.shards().len());
         ensure!(
@@ -248,7 +244,7 @@ impl Drill<'_> {
 }
 
 /// Checks that each member accepts the secret with which each other member signs.
-fn check_secrets(cluster: &Cluster) -> Result<(), SimError> {
+fn check_secrets(cluster: &Cluster) -> Performed {
     let hosts = cluster.hosts_where(|it, _| cluster.is_member(it));
     let configs = Vec::from_iter(
         hosts

@@ -3,15 +3,14 @@
 use core::time::Duration;
 
 use shoal_simnet::HostId;
-use shoal_simworld::{Loss, SimError};
+use shoal_simworld::Loss;
 
-use super::shard::{Performed, Shard, check_reply, replicas_of, stall, stores};
+use super::shard::{Performed, Shard, check_reply, id_of, replicas_of, stall, stores};
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::harness::machine::is_primary;
 use crate::harness::operator::members;
 use crate::harness::recovery::reach_target;
 use crate::harness::run::Run;
-use crate::harness::setup::Persistence;
 use crate::harness::survival::may_lose_nodes;
 use crate::harness::{set_aside, target};
 
@@ -24,10 +23,7 @@ const VOTE_MOVE_TIME: Duration = Duration::from_secs(30);
 pub(super) fn drain_node(run: &mut Run, shard: &Shard) -> Performed {
     let cluster = &mut run.cluster;
     let leaving = run.draw.pick(&cluster.shard_of(shard.primary));
-    let Some(id) = cluster.world.id_of(leaving).filter(|_| is_at_target(run)) else {
-        return Ok(false);
-    };
-    let cluster = &mut run.cluster;
+    let id = id_of(&cluster.world, leaving);
     let (copies, marker) = (target::copies(cluster, &run.operator), shard.key("marker"));
     run.operator.drains.insert(id, true);
     check_reply(
@@ -46,22 +42,16 @@ pub(super) fn drain_node(run: &mut Run, shard: &Shard) -> Performed {
             .count();
         (holders < copies).then(|| format!("the shard has {holders} of {copies} copies"))
     })?;
-    reach_target(run).map(|()| true)
+    reach_target(run)
 }
 
 /// A dead node stays a member for the grace period, and is then replaced. If it returns, it saves
 /// its keys before it joins again, also if its former shard has no replica then.
 pub(super) fn replace_dead_node(run: &mut Run, shard: &Shard) -> Performed {
     let dead = run.draw.pick(&run.cluster.shard_of(shard.primary));
-    let is_suitable = is_at_target(run) && !shard.successors(&run.cluster.world).is_empty();
     let cluster = &mut run.cluster;
-    let (Some(id), Some(management), true) = (
-        cluster.world.id_of(dead),
-        cluster.setup.management,
-        is_suitable,
-    ) else {
-        return Ok(false);
-    };
+    let id = id_of(&cluster.world, dead);
+    let management = cluster.setup.management.expect("the cluster is managed");
     cluster.crash(dead, Loss::Nothing);
     let new = cluster.add_machine();
     cluster.start(new)?;
@@ -77,10 +67,6 @@ pub(super) fn replace_dead_node(run: &mut Run, shard: &Shard) -> Performed {
             )
         })
     })?;
-    if run.cluster.setup.persistence == Persistence::None {
-        run.cluster.switch_off(dead);
-        return Ok(true);
-    }
     if run.draw.one_in(2) {
         stop_last_replica(run, shard)?;
     }
@@ -99,17 +85,14 @@ pub(super) fn replace_dead_node(run: &mut Run, shard: &Shard) -> Performed {
     })?;
     let (cluster, file) = (&run.cluster, (dead, format!("forgotten-{id}.rdb")));
     ensure!(
-        !has_keys
-            || !cluster.setup.sets_aside
-            || cluster.machine(dead).is_gone
-            || set_aside::files(cluster).contains(&file),
+        !has_keys || cluster.machine(dead).is_gone || set_aside::files(cluster).contains(&file),
         "{dead} has rejoined without saving its keys"
     );
-    Ok(true)
+    Ok(())
 }
 
 /// Leaves an asynchronous shard of two nodes without its replica, until the recovery.
-fn stop_last_replica(run: &mut Run, shard: &Shard) -> Result<(), SimError> {
+fn stop_last_replica(run: &mut Run, shard: &Shard) -> Performed {
     reach_target(run)?;
     let cluster = &mut run.cluster;
     let owner = cluster.world.owner_of_slot(shard.slot);
@@ -124,11 +107,6 @@ fn stop_last_replica(run: &mut Run, shard: &Shard) -> Result<(), SimError> {
 
 /// Voters can be replaced one after another, as soon as each new node is ready.
 pub(super) fn replace_voters(run: &mut Run, _: &Shard) -> Performed {
-    // A vote does not move early into a zone that has one.
-    let has_zones = run.cluster.setup.management.is_some_and(|it| it.zones > 0);
-    if !is_at_target(run) || has_zones || target::copies(&run.cluster, &run.operator) < 2 {
-        return Ok(false);
-    }
     let (hosts, world) = (run.cluster.shuffled(&mut run.draw), &run.cluster.world);
     let votes = |host: &HostId| {
         world
@@ -149,7 +127,7 @@ pub(super) fn replace_voters(run: &mut Run, _: &Shard) -> Performed {
                 .then(|| format!("{new} is not ready{}", target::describe(&mut it.world)))
         })?;
     }
-    reach_target(run).map(|()| true)
+    reach_target(run)
 }
 
 /// Returns whether a node would pass `shoal ping --cluster`.
@@ -166,11 +144,7 @@ fn is_ready(cluster: &mut Cluster, host: HostId) -> bool {
 
 /// A replica replaces a primary whose disk is full.
 pub(super) fn fail_primary_disk(run: &mut Run, shard: &Shard) -> Performed {
-    let is_suitable = is_at_target(run) && run.cluster.setup.persistence != Persistence::None;
     let (cluster, primary) = (&mut run.cluster, shard.primary);
-    if !is_suitable || shard.successors(&cluster.world).is_empty() {
-        return Ok(false);
-    }
     cluster.world.limit_disk(primary, Some(0));
     cluster.note_fault_until(&[primary], Duration::MAX);
     run.advance_until(Duration::from_secs(60), |Cluster { world, .. }| {
@@ -179,15 +153,11 @@ pub(super) fn fail_primary_disk(run: &mut Run, shard: &Shard) -> Performed {
             .owner_of_slot(shard.slot)
             .is_none_or(|it| it == primary)
             .then(|| format!("{primary} is not replaced"))
-    })?;
-    Ok(true)
+    })
 }
 
 /// The autopilot changes nothing while it is off, or while an operator has the topology lock.
 pub(super) fn hold_autopilot(run: &mut Run, shard: &Shard) -> Performed {
-    if !is_at_target(run) {
-        return Ok(false);
-    }
     let cluster = &mut run.cluster;
     if run.draw.one_in(2) {
         run.operator
@@ -206,10 +176,5 @@ pub(super) fn hold_autopilot(run: &mut Run, shard: &Shard) -> Performed {
     run.advance_without(REACTION_TIME, |Cluster { world, .. }| {
         (!is_primary(world, new) || world.owns_slots(new))
             .then(|| format!("{new} has been given a role"))
-    })?;
-    Ok(true)
-}
-
-pub(super) fn is_at_target(run: &Run) -> bool {
-    target::find_problem(&run.cluster, &run.operator).is_none()
+    })
 }

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use shoal_simworld::{Contents, SimError};
+use shoal_simworld::Contents;
 use shoal_slots::SlotSet;
 
 use super::shard::{KEY_PREFIX, Performed, Shard, ask, check_reply};
@@ -51,21 +51,15 @@ const CHANGES: &[&str] = &[
 
 /// A full resync includes each write once, and sets nothing aside.
 pub(super) fn write_during_resync(run: &mut Run, shard: &Shard) -> Performed {
-    if shard.replicas.is_empty() || run.cluster.setup.is_synchronous() {
-        return Ok(false);
-    }
     churn(run, shard, &[(0, shard.tag)], |cluster| {
         cluster.send(shard.primary, "DEBUG CHANGE-REPL-ID");
         cluster.send(shard.primary, "CLIENT KILL TYPE replica");
-    })?;
-    Ok(true)
+    })
 }
 
 /// The keys of a migrated slot equal those of a slot that has stayed.
 pub(super) fn write_during_migration(run: &mut Run, shard: &Shard) -> Performed {
-    let Some(target) = shard.migration_target(run) else {
-        return Ok(false);
-    };
+    let target = shard.migration_target(run);
     // If database 0 is unsharded, only the keys of another database stay.
     let twin = (run.cluster.probes()[2].0, TWIN_TAG);
     let (tags, slots) = ([(0, shard.tag), twin], SlotSet::from_iter([shard.slot]));
@@ -79,7 +73,7 @@ pub(super) fn write_during_migration(run: &mut Run, shard: &Shard) -> Performed 
         KEYS.map(|name| contents.keys.remove(&(db, key(name, tag).into_bytes())))
     });
     ensure!(moved == twin, "{KEYS:?} are {moved:?}, and not {twin:?}");
-    Ok(true)
+    Ok(())
 }
 
 /// Fills the keys, and changes them after `begin` has started a slow copy.
@@ -88,7 +82,7 @@ fn churn(
     shard: &Shard,
     tags: &[(usize, &str)],
     begin: impl FnOnce(&mut Cluster),
-) -> Result<(), SimError> {
+) -> Performed {
     let cluster = &mut run.cluster;
     for command in [
         &format!("DEL @{}", KEYS.join(" @")),
@@ -126,7 +120,7 @@ fn churn(
 
 /// Executes a command once for each database and hash tag.
 /// `/` stands for a space within an argument.
-fn write(cluster: &mut Cluster, tags: &[(usize, &str)], command: &str) -> Result<(), SimError> {
+fn write(cluster: &mut Cluster, tags: &[(usize, &str)], command: &str) -> Performed {
     for &(db, tag) in tags {
         let expand = |word: &str| {
             word.strip_prefix('@')

@@ -36,7 +36,7 @@ pub(super) fn publish(run: &mut Run, shard: &Shard) -> Performed {
             );
         }
     }
-    Ok(true)
+    Ok(())
 }
 
 /// A subscriber that does not read is closed at its own limit, or at that of all clients.
@@ -74,7 +74,7 @@ pub(super) fn stall_subscriber(run: &mut Run, shard: &Shard) -> Performed {
     run.cluster
         .world
         .exchange(primary, &["CONFIG", "SET", name, usual])?;
-    Ok(true)
+    Ok(())
 }
 
 /// Returns a shard channel and its primary. It has the slot of its name even in an unsharded database.

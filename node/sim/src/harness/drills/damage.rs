@@ -8,17 +8,11 @@ use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::harness::recovery::reach_target;
 use crate::harness::run::Run;
 use crate::harness::setup::Persistence;
-use crate::harness::target;
 
 /// The node keeps the damaged file under another name, and rejoins by itself. Only damaged settings
 /// leave it its ID.
 pub(super) fn damage_file(run: &mut Run, shard: &Shard) -> Performed {
     let cluster = &mut run.cluster;
-    if target::find_problem(cluster, &run.operator).is_some()
-        || shard.successors(&cluster.world).is_empty()
-    {
-        return Ok(false);
-    }
     let host = run.draw.pick(&cluster.shard_of(shard.primary));
     let old = cluster.world.id_of(host);
     cluster.crash(host, Loss::Nothing);
@@ -45,7 +39,7 @@ pub(super) fn damage_file(run: &mut Run, shard: &Shard) -> Performed {
         (world.files(host).iter()).any(|it| world.file(host, &it.0) == Some(&damaged)),
         "{host} has not kept its damaged {path}"
     );
-    reach_target(run).map(|()| true)
+    reach_target(run)
 }
 
 /// Returns the paths of the files that a node needs for its next start.

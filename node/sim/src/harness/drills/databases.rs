@@ -1,23 +1,14 @@
 //! Drills of unsharded databases.
 
-use shoal_simworld::SimError;
-
-use super::shard::{Performed, Shard, ask};
+use super::shard::{Performed, Shard, ask, id_of};
 use crate::harness::checks::check_slots;
 use crate::harness::operation::Operation::{Convert, ShardOrUnshard};
 use crate::harness::recovery::{reach_target, recover};
 use crate::harness::run::Run;
-use crate::harness::target;
 
 /// A cluster with one shard converts databases, and keeps their keys.
 pub(super) fn convert(run: &mut Run, shard: &Shard) -> Performed {
     let cluster = &mut run.cluster;
-    if cluster.setup.convertible.is_empty()
-        || run.operator.policy.shards != Some(1)
-        || target::find_problem(cluster, &run.operator).is_some()
-    {
-        return Ok(false);
-    }
     let (before, operation) = (
         cluster.layout.unsharded,
         run.draw.pick(&[Convert, ShardOrUnshard]),
@@ -29,23 +20,18 @@ pub(super) fn convert(run: &mut Run, shard: &Shard) -> Performed {
         "{operation:?} has changed nothing"
     );
     check_slots(&run.cluster)?;
-    reach_target(run).map(|()| true)
+    reach_target(run)
 }
 
 /// The slot of an unsharded database does not migrate key by key.
 pub(super) fn open_unsharded_slot(run: &mut Run, shard: &Shard) -> Performed {
     let target = shard.migration_target(run);
     let (cluster, slot) = (&mut run.cluster, shard.slot);
-    let Some(target) =
-        target.filter(|_| cluster.layout.unsharded.contains(0) && !cluster.setup.is_synchronous())
-    else {
-        return Ok(false);
-    };
     for (host, state, peer) in [
         (target, "IMPORTING", shard.primary),
         (shard.primary, "MIGRATING", target),
     ] {
-        let id = cluster.world.id_of(peer).ok_or(SimError::TimedOut)?;
+        let id = id_of(&cluster.world, peer);
         let reply = ask(
             cluster,
             host,
@@ -56,5 +42,5 @@ pub(super) fn open_unsharded_slot(run: &mut Run, shard: &Shard) -> Performed {
             "{state} gets {reply}"
         );
     }
-    Ok(true)
+    Ok(())
 }

@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use shoal_simnet::HostId;
 use shoal_simworld::{Contents, DiskFault, Loss};
 
 use super::shard::{Performed, SHORT_STALL, Shard, ask, check_reply};
@@ -9,16 +10,12 @@ use crate::harness::checks;
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::harness::recovery::recover;
 use crate::harness::run::Run;
-use crate::harness::setup::Persistence;
 
 /// The time within which a node saves or rewrites the few keys of a run, or retries a write.
 const SAVE_TIME: Duration = Duration::from_secs(10);
 
 /// Cuts the power of all machines, or without an AOF, shuts them down.
 pub(super) fn restart_all(run: &mut Run, shard: &Shard) -> Performed {
-    if run.cluster.setup.persistence == Persistence::None {
-        return Ok(false);
-    }
     let (hosts, delay) = (run.cluster.hosts(), run.cluster.setup.sync_delay());
     // A replica that changes its shard meanwhile would still have its former files.
     run.cluster
@@ -101,19 +98,12 @@ pub(super) fn restart_all(run: &mut Run, shard: &Shard) -> Performed {
     let mut pairs = old_users.into_iter().zip(users(&mut run.cluster));
     let changed = pairs.find(|(old, new)| old.is_some() && new.is_some() && old != new);
     ensure!(changed.is_none(), "the users have changed: {changed:?}");
-    Ok(true)
+    Ok(())
 }
 
 /// A primary refuses writes after it has failed to store some, and recovers by itself.
 pub(super) fn fail_writes(run: &mut Run, shard: &Shard) -> Performed {
-    let (cluster, primary) = (&mut run.cluster, shard.primary);
-    let is_suitable = matches!(
-        cluster.setup.persistence,
-        Persistence::Aof("everysec") | Persistence::Snapshots("2 1")
-    );
-    if !is_suitable || cluster.setup.management.is_some() {
-        return Ok(false);
-    }
+    let primary = shard.primary;
     let (write, room) = (
         format!("INCR {}", shard.key("stored")),
         run.draw.below(30) as usize,
@@ -135,17 +125,12 @@ pub(super) fn fail_writes(run: &mut Run, shard: &Shard) -> Performed {
             }
         }
     }
-    Ok(true)
+    Ok(())
 }
 
 /// With `appendfsync everysec`, writes wait once an earlier one has been unsynced for two seconds.
 pub(super) fn delay_syncs(run: &mut Run, shard: &Shard) -> Performed {
     let (cluster, primary) = (&mut run.cluster, shard.primary);
-    if cluster.setup.persistence != Persistence::Aof("everysec")
-        || cluster.setup.management.is_some()
-    {
-        return Ok(false);
-    }
     let write = ["INCR", &shard.key("stored")];
     cluster.world.suspend_disk(primary);
     cluster.world.send_commands(primary, &[&write]);
@@ -157,12 +142,12 @@ pub(super) fn delay_syncs(run: &mut Run, shard: &Shard) -> Performed {
         world.digest_of(primary) == before,
         "{primary} keeps writing without a sync"
     );
-    Ok(true)
+    Ok(())
 }
 
 /// An AOF that has doubled is rewritten, and its old files are deleted.
 pub(super) fn outgrow_aof(run: &mut Run, shard: &Shard) -> Performed {
-    let (cluster, primary) = (&mut run.cluster, shard.primary);
+    let primary = shard.primary;
     let size = |cluster: &Cluster| {
         let files = cluster.world.files(primary).into_iter();
         files
@@ -170,9 +155,8 @@ pub(super) fn outgrow_aof(run: &mut Run, shard: &Shard) -> Performed {
             .map(|it| it.1)
             .sum::<usize>()
     };
-    if !checks::has_complete_aof(&mut cluster.world, primary) {
-        return Ok(false);
-    }
+    await_complete_aof(run, primary)?;
+    let cluster = &mut run.cluster;
     // Without the preamble, a rewrite stores the bytes that `SETRANGE` has only implied.
     let keys = cluster
         .world
@@ -201,20 +185,15 @@ pub(super) fn outgrow_aof(run: &mut Run, shard: &Shard) -> Performed {
     run.advance(SHORT_STALL)?;
     run.advance_until(SAVE_TIME, |it| {
         (size(it) > limit).then(|| format!("the AOF keeps {} bytes", size(it)))
-    })?;
-    Ok(true)
+    })
 }
 
 /// The last write before a rewrite reaches the disk in the usual time, although the rewrite is slow.
 pub(super) fn rewrite_slowly(run: &mut Run, shard: &Shard) -> Performed {
+    await_complete_aof(run, shard.primary)?;
     let (cluster, primary) = (&mut run.cluster, shard.primary);
-    let is_complete = checks::has_complete_aof(&mut cluster.world, primary);
-    let Some(delay) = cluster.setup.sync_delay().filter(|_| is_complete) else {
-        return Ok(false);
-    };
-    let Some(witness) = cluster.ledger.add(0, shard.tag) else {
-        return Ok(false);
-    };
+    let delay = cluster.setup.sync_delay().expect("the nodes have an AOF");
+    let witness = shard.add_witness(cluster);
     let data = cluster.world.data(primary);
     let keys = data.map_or(0, |it| it.keyspace().total_keys()) as u128;
     let slow = (delay.as_micros() * 2 / (keys + 1)).to_string();
@@ -228,22 +207,20 @@ pub(super) fn rewrite_slowly(run: &mut Run, shard: &Shard) -> Performed {
     })?;
     run.cluster.send(primary, &format!("CONFIG SET {option}"));
     run.cluster.ask_key(&format!("DEL {}", witness.key))?;
-    run.advance_until(SAVE_TIME, |it| {
-        (!checks::has_complete_aof(&mut it.world, primary))
-            .then(|| format!("the rewrite of {primary} does not end"))
-    })?;
-    Ok(true)
+    await_complete_aof(run, primary)
+}
+
+fn await_complete_aof(run: &mut Run, host: HostId) -> Performed {
+    run.advance_until(SAVE_TIME, |cluster| {
+        (!checks::has_complete_aof(&mut cluster.world, host))
+            .then(|| format!("the rewrite of {host} does not end"))
+    })
 }
 
 /// A write during a snapshot counts toward the next save point, on all nodes of the shard.
 pub(super) fn reach_save_point(run: &mut Run, shard: &Shard) -> Performed {
     let cluster = &mut run.cluster;
-    if cluster.setup.persistence != Persistence::Snapshots("2 1") {
-        return Ok(false);
-    }
-    let Some(witness) = cluster.ledger.add(0, shard.tag) else {
-        return Ok(false);
-    };
+    let witness = shard.add_witness(cluster);
     cluster.send(shard.primary, "BGSAVE");
     cluster.ask_key(&format!("SET {0} {0}", witness.key))?;
     run.advance_until(SAVE_TIME, |cluster| {
@@ -252,5 +229,5 @@ pub(super) fn reach_save_point(run: &mut Run, shard: &Shard) -> Performed {
         Some(format!("{host} does not save {}", witness.key))
     })?;
     run.cluster.ask_key(&format!("DEL {}", witness.key))?;
-    Ok(true)
+    Ok(())
 }

@@ -18,9 +18,6 @@ use crate::harness::tool::open_session;
 /// The replica with the newest data takes over.
 pub(super) fn kill_primary(run: &mut Run, shard: &Shard) -> Performed {
     let mut successors = shard.successors(&run.cluster.world);
-    if successors.is_empty() {
-        return Ok(false);
-    }
     let newest = successors.remove(run.draw.below(successors.len() as u32) as usize);
     stall(&mut run.cluster, &successors[..successors.len().min(1)]);
     write_last(run, shard, &[newest])?;
@@ -31,9 +28,6 @@ pub(super) fn kill_primary(run: &mut Run, shard: &Shard) -> Performed {
 
 /// The primary stops serving. With voters, a restart does not change that.
 pub(super) fn isolate_primary(run: &mut Run, shard: &Shard) -> Performed {
-    if shard.successors(&run.cluster.world).is_empty() {
-        return Ok(false);
-    }
     isolate(&mut run.cluster, shard.primary);
     await_successor(run, shard, FAILOVER_MARGIN)?;
     if run.cluster.world.newest_record().is_some() && run.draw.one_in(2) {
@@ -44,14 +38,12 @@ pub(super) fn isolate_primary(run: &mut Run, shard: &Shard) -> Performed {
                 .then(|| "the isolated primary serves after a restart".into())
         })?;
     }
-    Ok(true)
+    Ok(())
 }
 
 /// A planned failover, or a shutdown with one, waits for a replica that lags.
 pub(super) fn hand_over(run: &mut Run, shard: &Shard) -> Performed {
-    let Some(&replica) = shard.successors(&run.cluster.world).first() else {
-        return Ok(false);
-    };
+    let replica = shard.successors(&run.cluster.world)[0];
     if !run.cluster.setup.is_synchronous() {
         stall(&mut run.cluster, &shard.replicas);
     }
@@ -89,9 +81,6 @@ pub(super) fn hand_over(run: &mut Run, shard: &Shard) -> Performed {
 
 /// A primary that returns at once with older files gives way to its replicas.
 pub(super) fn restart_primary(run: &mut Run, shard: &Shard) -> Performed {
-    if shard.successors(&run.cluster.world).is_empty() {
-        return Ok(false);
-    }
     write_last(run, shard, &shard.replicas)?;
     run.cluster.crash(shard.primary, Loss::Unsynced);
 
@@ -102,13 +91,7 @@ pub(super) fn restart_primary(run: &mut Run, shard: &Shard) -> Performed {
 /// A planned failover to a replica that does not catch up ends, and the writes resume.
 pub(super) fn abandon_handover(run: &mut Run, shard: &Shard) -> Performed {
     let cluster = &mut run.cluster;
-    let Some(&replica) = shard
-        .replicas
-        .first()
-        .filter(|_| !cluster.setup.is_synchronous())
-    else {
-        return Ok(false);
-    };
+    let replica = shard.replicas[0];
     cluster.send_all(
         &[shard.primary, replica],
         "CONFIG SET cluster-manual-failover-timeout 500",
@@ -129,16 +112,12 @@ pub(super) fn abandon_handover(run: &mut Run, shard: &Shard) -> Performed {
         it.world
             .owns_slots(replica)
             .then(|| format!("{replica} takes over after its timeout"))
-    })?;
-    Ok(true)
+    })
 }
 
 /// No replica takes over that has lost its data, or has `cluster-replica-no-failover`.
 pub(super) fn leave_unfit_replicas(run: &mut Run, shard: &Shard) -> Performed {
     let cluster = &mut run.cluster;
-    if shard.successors(&cluster.world).is_empty() {
-        return Ok(false);
-    }
     isolate(cluster, shard.primary);
     for &replica in &shard.replicas {
         if run.draw.one_in(2) {
@@ -166,18 +145,12 @@ pub(super) fn leave_unfit_replicas(run: &mut Run, shard: &Shard) -> Performed {
                 .iter()
                 .find(|it| cluster.world.owns_slots(**it))?
         ))
-    })?;
-    Ok(true)
+    })
 }
 
 /// A member of the sync set replaces a primary that cannot commit for lack of replication links.
 pub(super) fn break_all_links(run: &mut Run, shard: &Shard) -> Performed {
     let cluster = &mut run.cluster;
-    let options = cluster.world.newest_record().map(|it| it.sync_options());
-    let needs_replica = options.is_some_and(|it| it.mode.is_on() && it.min_replicas == 1);
-    if !needs_replica || shard.successors(&cluster.world).len() < 2 {
-        return Ok(false);
-    }
     for replica in &shard.replicas {
         cluster.world.reset_replication_link(*replica)?;
         stall(cluster, &[*replica]);
@@ -188,39 +161,26 @@ pub(super) fn break_all_links(run: &mut Run, shard: &Shard) -> Performed {
         cluster.run_for(Duration::from_millis(run.draw.pick(&[0, 1200])))?;
     }
     cluster.note_fault(&[shard.primary]);
-    await_successor(run, shard, FAILOVER_MARGIN * 2).map(|()| true)
+    await_successor(run, shard, FAILOVER_MARGIN * 2)
 }
 
 /// One node's suspicion causes no failover.
 pub(super) fn cut_one_link(run: &mut Run, shard: &Shard) -> Performed {
     let cluster = &mut run.cluster;
     let other = cluster.pick(&mut run.draw, |it| it != shard.primary);
-    let is_suitable = !cluster.setup.is_synchronous()
-        && cluster.setup.management.is_none()
-        && !shard.successors(&cluster.world).is_empty();
-    // The operator may have removed all voters but one, whose suspicion is then the majority's.
-    let decides_alone = |host: &HostId| {
-        let gossip = cluster.world.gossip(*host);
-        gossip.is_some_and(|it| it.quorum() == 1 && it.is_voter(&it.my_id()))
-    };
-    let Some(other) = other.filter(|it| is_suitable && !decides_alone(it)) else {
-        return Ok(false);
-    };
+    let other = other.expect("the cluster has other nodes");
     cluster.world.network_mut().isolate(shard.primary, [other]);
     run.advance_without(FAILOVER_MARGIN, |it| {
         (it.world.owner_of_slot(shard.slot) != Some(shard.primary))
             .then(|| format!("{other} alone has deposed the primary"))
-    })?;
-    Ok(true)
+    })
 }
 
 /// Replaces an isolated primary by force, while it has a write that no replica has. With
 /// synchronous replication, it must neither acknowledge that write nor serve a stale read.
 pub(super) fn depose_primary(run: &mut Run, shard: &Shard) -> Performed {
     let (cluster, primary) = (&mut run.cluster, shard.primary);
-    let Some(&replica) = shard.successors(&cluster.world).first() else {
-        return Ok(false);
-    };
+    let replica = shard.successors(&cluster.world)[0];
     isolate(cluster, primary);
     let writes =
         Vec::from_iter((!run.draw.one_in(3)).then(|| format!("SET {} 1", shard.key("undone"))));
@@ -262,21 +222,22 @@ pub(super) fn depose_primary(run: &mut Run, shard: &Shard) -> Performed {
             "the replaced {primary} has replied {reply:?}"
         );
     }
-    Ok(true)
+    Ok(())
 }
 
 /// Cuts the voters' leader off while it commits a change that one voter has missed. That voter then
 /// asks for another change, which must not replace the first.
 pub(super) fn interrupt_commit(run: &mut Run, _: &Shard) -> Performed {
     let cluster = &mut run.cluster;
-    let Some(record) = cluster.world.newest_record() else {
-        return Ok(false);
-    };
+    let record = cluster
+        .world
+        .newest_record()
+        .expect("the cluster has voters");
     let leader = record.leader().and_then(|it| cluster.host_of(it));
     let voters = record.voters().keys().filter_map(|it| cluster.host_of(*it));
     let others = Vec::from_iter(voters.filter(|it| Some(*it) != leader));
     let (Some(leader), &[lagging, current]) = (leader, &others[..]) else {
-        return Ok(false);
+        panic!("the cluster needs a leader and two other voters");
     };
     cluster.note_fault_until(&cluster.hosts(), Duration::MAX);
     let rest = cluster.hosts_where(|it, _| it != leader && it != current);
@@ -303,11 +264,11 @@ pub(super) fn interrupt_commit(run: &mut Run, _: &Shard) -> Performed {
         "CLUSTER CONFIG-SET sync-read-lease 120",
     );
     run.advance(FAILOVER_MARGIN)?;
-    Ok(true)
+    Ok(())
 }
 
 /// Writes the key `last`, and waits until `holders` have it.
-fn write_last(run: &mut Run, shard: &Shard, holders: &[HostId]) -> Result<(), SimError> {
+fn write_last(run: &mut Run, shard: &Shard, holders: &[HostId]) -> Performed {
     let key = shard.key("last");
     run.cluster.ask_key(&format!("SET {key} 1"))?;
     run.advance_until(TIMEOUT, |cluster| {
@@ -324,11 +285,11 @@ fn read_last(run: &mut Run, shard: &Shard) -> Performed {
     recover(run)?;
     let value = run.cluster.ask_key(&format!("GET {}", shard.key("last")))?;
     ensure!(text(&value) == "1", "the last write is lost");
-    Ok(true)
+    Ok(())
 }
 
 /// Checks that only another node serves the shard, after the node timeout and `margin`.
-fn await_successor(run: &mut Run, shard: &Shard, margin: Duration) -> Result<(), SimError> {
+fn await_successor(run: &mut Run, shard: &Shard, margin: Duration) -> Performed {
     let (limit, primary) = (run.cluster.setup.node_timeout() + margin, shard.primary);
     run.advance_until(limit, |Cluster { world, .. }| {
         let serving = Vec::from_iter(

@@ -3,9 +3,9 @@
 
 use core::time::Duration;
 
-use shoal_simworld::{Loss, SimError, World};
+use shoal_simworld::{Loss, World};
 
-use super::shard::{Performed, Shard, check_reply, stall};
+use super::shard::{Performed, Shard, check_reply, id_of, stall};
 use super::slots::await_sole_owner;
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::harness::recovery::{STARTUP, recover};
@@ -15,9 +15,6 @@ use crate::harness::setup::Persistence;
 
 /// Restarts a primary once or twice with older data or none, while no replica may take over.
 pub(super) fn roll_primary_back(run: &mut Run, shard: &Shard) -> Performed {
-    if !is_suitable(&run.cluster) || shard.replicas.is_empty() {
-        return Ok(false);
-    }
     let (primary, hosts) = (shard.primary, run.cluster.shard_of(shard.primary));
     run.cluster
         .send_all(&hosts, "CONFIG SET cluster-replica-no-failover yes");
@@ -57,17 +54,13 @@ pub(super) fn roll_primary_back(run: &mut Run, shard: &Shard) -> Performed {
         run.advance(Duration::from_secs(1))?;
         recover(run)?;
     }
-    set_aside::bring_back(&mut run.cluster, 0).map(|()| true)
+    set_aside::bring_back(&mut run.cluster, 0)
 }
 
 /// Promotes a replica that has long missed a write, or has lost one in a restart.
 pub(super) fn promote_outdated_replica(run: &mut Run, shard: &Shard) -> Performed {
     let cluster = &mut run.cluster;
-    let successors = shard.successors(&cluster.world);
-    let is_suitable = cluster.setup.sets_aside && !cluster.setup.is_synchronous();
-    let (Some(&replica), true) = (successors.first(), is_suitable) else {
-        return Ok(false);
-    };
+    let replica = shard.successors(&cluster.world)[0];
     let has_restarted = cluster.setup.persistence != Persistence::None && run.draw.one_in(2);
     if has_restarted {
         write_witness(cluster, shard)?;
@@ -76,7 +69,8 @@ pub(super) fn promote_outdated_replica(run: &mut Run, shard: &Shard) -> Performe
     }
     stall(cluster, &[replica]);
     cluster.note_fault_until(&[replica], Duration::MAX);
-    if !has_restarted && let Some(witness) = cluster.ledger.add(0, shard.tag) {
+    if !has_restarted {
+        let witness = shard.add_witness(cluster);
         cluster.ask_key(&format!("SET {0} {0}", witness.key))?;
         run.advance(run.cluster.setup.settling_time())?;
         run.cluster.ledger.replicated |= witness.bit;
@@ -88,17 +82,14 @@ pub(super) fn promote_outdated_replica(run: &mut Run, shard: &Shard) -> Performe
         .send(&mut run.cluster.world, replica, "CLUSTER FAILOVER FORCE");
     run.advance(Duration::from_secs(1))?;
     recover(run)?;
-    set_aside::bring_back(&mut run.cluster, 0).map(|()| true)
+    set_aside::bring_back(&mut run.cluster, 0)
 }
 
 /// Assigns a slot to another shard without its keys.
 pub(super) fn steal_slot(run: &mut Run, shard: &Shard) -> Performed {
     let (thief, cluster, slot) = (shard.migration_target(run), &mut run.cluster, shard.slot);
-    let thief = thief.filter(|_| is_suitable(cluster) && set_aside::files(cluster).is_empty());
-    let ids = [thief, Some(shard.primary)].map(|it| cluster.world.id_of(it?));
-    let (Some(thief), [Some(id), Some(owner)]) = (thief, ids) else {
-        return Ok(false);
-    };
+    let id = id_of(&cluster.world, thief);
+    let owner = id_of(&cluster.world, shard.primary);
     write_witness(cluster, shard)?;
     cluster.ledger.undo(cluster.ledger.select(|it| it == slot));
     check_reply(
@@ -118,22 +109,16 @@ pub(super) fn steal_slot(run: &mut Run, shard: &Shard) -> Performed {
         !set_aside::files(&run.cluster).is_empty(),
         "the keys of slot {slot} were not set aside"
     );
-    set_aside::bring_back(&mut run.cluster, 0).map(|()| true)
-}
-
-const fn is_suitable(cluster: &Cluster) -> bool {
-    let setup = &cluster.setup;
-    setup.sets_aside && !setup.is_synchronous() && setup.management.is_none()
+    set_aside::bring_back(&mut run.cluster, 0)
 }
 
 /// Writes a key of which the ledger demands a copy.
-fn write_witness(cluster: &mut Cluster, shard: &Shard) -> Result<(), SimError> {
-    if let Some(witness) = cluster.ledger.add(0, shard.tag) {
-        cluster.ask_key(&format!("SET {0} {0}", witness.key))?;
-        cluster
-            .world
-            .run_until(TIMEOUT, World::replicas_caught_up)?;
-        cluster.ledger.replicated |= witness.bit;
-    }
+fn write_witness(cluster: &mut Cluster, shard: &Shard) -> Performed {
+    let witness = shard.add_witness(cluster);
+    cluster.ask_key(&format!("SET {0} {0}", witness.key))?;
+    cluster
+        .world
+        .run_until(TIMEOUT, World::replicas_caught_up)?;
+    cluster.ledger.replicated |= witness.bit;
     cluster.run_for(Duration::ZERO)
 }

@@ -10,7 +10,6 @@ use super::shard::{Performed, Shard};
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::harness::recovery::reach_target;
 use crate::harness::run::Run;
-use crate::harness::target;
 use crate::harness::tool::Tool;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -18,11 +17,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// `shoal failover --reset-voters` restores the voters, their options and the autopilot, also if its
 /// first run is interrupted. The lost nodes are replaced, or return together and start over.
 pub(super) fn lose_majority(run: &mut Run, _: &Shard) -> Performed {
-    let is_suitable =
-        run.cluster.setup.has_aof() && target::find_problem(&run.cluster, &run.operator).is_none();
-    let Some(lost) = is_suitable.then(|| draw_majority(run)).flatten() else {
-        return Ok(false);
-    };
+    let lost = draw_majority(run).expect("each shard has a node besides most voters");
     let options = |it: &Cluster| it.world.newest_record().map(|it| it.sync_options());
     let cluster = &mut run.cluster;
     let before = options(cluster);
@@ -55,7 +50,7 @@ pub(super) fn lose_majority(run: &mut Run, _: &Shard) -> Performed {
             lost.iter().find(is_former)?
         ))
     })?;
-    reach_target(run).map(|()| true)
+    reach_target(run)
 }
 
 /// Returns a majority of the voters, if every shard has another node.

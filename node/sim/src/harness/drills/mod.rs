@@ -1,18 +1,18 @@
-//! *Drills*: single events in the recovered cluster, whose outcome and duration the manual promises.
+//! *Drills*: scripted tests of single events whose outcome and duration the manual promises.
 //!
-//! No other fault interferes, so a drill must succeed in time. It must change no data except its
-//! own keys, and must set none aside.
+//! No other fault interferes, so a drill must succeed in time. Each runs in the kinds of cluster
+//! that its row lists. `SHOAL_DRILL_SEED` selects other timings, nodes and variants.
 
 mod apply;
 mod autopilot;
 mod churn;
 mod clients;
+mod clusters;
 mod damage;
 mod databases;
 mod disks;
 mod failovers;
 mod last_copies;
-mod liveness;
 mod majority;
 mod proxy;
 mod replication;
@@ -20,188 +20,129 @@ mod settings;
 mod shard;
 mod slots;
 
-use shoal_simnet::HostId;
-use shoal_simworld::{Contents, SimError, check_convergence};
+use shoal_simworld::{Contents, Draw, check_convergence};
 
 use super::cluster::Cluster;
-use super::full_disks::check_full_disks;
-use super::known::KnownFailure;
+use super::plan::Plan;
 use super::recovery::recover;
 use super::run::Run;
 use super::set_aside;
-use super::setup::Persistence;
+use super::workloads::{Collections, Specimens, Witnesses};
+use clusters::Kind;
 use shard::{KEY_PREFIX, Performed, Shard};
 
-type Drill = (&'static str, fn(&mut Run, &Shard) -> Performed);
+type Drill = fn(&mut Run, &Shard) -> Performed;
 
+/// Defines a test for each drill, which `$perform` runs in each of its kinds of cluster.
 macro_rules! drills {
-    ($($module:ident::$name:ident),* $(,)?) => { &[$((stringify!($name), $module::$name)),*] };
-}
-
-/// The drills that need no election. In each list, repeated elements are more likely.
-const QUICK: &[Drill] = drills![
-    churn::write_during_migration,
-    churn::write_during_resync,
-    clients::publish,
-    clients::stall_subscriber,
-    disks::delay_syncs,
-    disks::fail_writes,
-    disks::outgrow_aof,
-    disks::reach_save_point,
-    disks::rewrite_slowly,
-    proxy::lose_unconfirmed_link,
-    proxy::migrate_behind_proxy,
-    replication::expire,
-    replication::lose_good_replicas,
-    replication::propagate_units,
-    replication::read_stream_slowly,
-    replication::reconnect,
-    replication::stall_sync_member,
-    settings::edit_concurrently,
-    settings::recreate_user,
-    settings::revoke_password,
-    slots::cancel_migration,
-    slots::migrate_atomically,
-    slots::migrate_key_by_key,
-];
-const SLOW: &[Drill] = drills![
-    disks::restart_all,
-    disks::restart_all,
-    disks::restart_all,
-    disks::restart_all,
-    failovers::abandon_handover,
-    failovers::break_all_links,
-    failovers::break_all_links,
-    failovers::break_all_links,
-    failovers::cut_one_link,
-    failovers::depose_primary,
-    failovers::depose_primary,
-    failovers::hand_over,
-    failovers::interrupt_commit,
-    failovers::isolate_primary,
-    failovers::kill_primary,
-    failovers::leave_unfit_replicas,
-    failovers::restart_primary,
-    proxy::fail_over_behind_proxy,
-];
-const MANAGED: &[Drill] = drills![
-    autopilot::drain_node,
-    autopilot::fail_primary_disk,
-    autopilot::hold_autopilot,
-    autopilot::replace_dead_node,
-    autopilot::replace_voters,
-    autopilot::replace_voters,
-    majority::lose_majority,
-    damage::damage_file,
-    damage::damage_file,
-];
-const APPLY: &[Drill] = drills![apply::apply_files];
-const DATABASES: &[Drill] = drills![databases::convert, databases::open_unsharded_slot];
-const LIVENESS: &[Drill] = drills![liveness::leave_machine_broken];
-/// The drills that take data from the clients, and so come last.
-const LOSSY: &[Drill] = drills![
-    last_copies::promote_outdated_replica,
-    last_copies::roll_primary_back,
-    last_copies::roll_primary_back,
-    last_copies::steal_slot,
-    slots::flush_during_migration,
-    proxy::flush_behind_proxy
-];
-
-/// Performs some of the drills, and the checks that must come last.
-pub(super) fn perform_some(run: &mut Run) -> Result<(), SimError> {
-    run.cluster.memory.enlarge(&mut run.cluster.world);
-    if run.cluster.layout.version > 0 && run.draw.one_in(2) {
-        perform_harmless(run, DATABASES, 1)?;
-    }
-    perform_harmless(run, QUICK, 2)?;
-    let drills = match run.cluster.setup.management {
-        Some(_) if run.cluster.setup.has_aof() => {
-            run.draw.pick(&[SLOW, MANAGED, LIVENESS, LIVENESS])
+    ($perform:ident: $($module:ident::$name:ident: $($kind:ident),+;)*) => {$(
+        #[test]
+        fn $name() {
+            run_in(&[$(Kind::$kind),+], |run| $perform(run, $module::$name));
         }
-        Some(_) => run.draw.pick(&[SLOW, SLOW, MANAGED]),
-        None => SLOW,
-    };
-    perform_harmless(run, drills, 1)?;
-    if run.cluster.setup.management.is_some() && run.draw.one_in(3) {
-        perform_harmless(run, APPLY, 1)?;
-    }
-    if run.draw.one_in(3) && perform_one(run, LOSSY)?.is_some() {
-        return Ok(());
-    }
-    check_full_disks(run)
+    )*};
 }
 
-fn perform_harmless(run: &mut Run, drills: &[Drill], count: usize) -> Result<(), SimError> {
+drills! {
+    perform_without_loss:
+    apply::apply_files: Recommended, Managed, RecommendedSync;
+    autopilot::drain_node: Recommended, Managed, RecommendedSync;
+    autopilot::fail_primary_disk: Recommended, Managed, RecommendedSync;
+    autopilot::hold_autopilot: Managed, Recommended;
+    autopilot::replace_dead_node: Managed, RecommendedSync;
+    autopilot::replace_voters: Recommended, Managed, RecommendedSync;
+    churn::write_during_migration: Plain, Synchronous, Managed;
+    churn::write_during_resync: Recommended, Plain;
+    clients::publish: Plain, RecommendedSync;
+    clients::stall_subscriber: Recommended, Synchronous;
+    damage::damage_file: Recommended, Managed, RecommendedSync;
+    databases::convert: Recommended, RecommendedSync;
+    databases::open_unsharded_slot: Managed;
+    disks::delay_syncs: Voters;
+    disks::fail_writes: Voters, Plain;
+    disks::outgrow_aof: Recommended, Synchronous;
+    disks::reach_save_point: Plain;
+    disks::restart_all: Recommended, Plain, Voters, Synchronous, Managed, RecommendedSync;
+    disks::rewrite_slowly: Voters, RecommendedSync;
+    failovers::abandon_handover: Voters, Plain;
+    failovers::break_all_links: Synchronous, RecommendedSync;
+    failovers::cut_one_link: Plain, Voters;
+    failovers::depose_primary: Synchronous, Plain, Recommended;
+    failovers::hand_over: Recommended, Plain, Voters, Synchronous;
+    failovers::interrupt_commit: Voters, RecommendedSync;
+    failovers::isolate_primary: Recommended, Plain, Voters, Synchronous;
+    failovers::kill_primary: Recommended, Plain, Voters, Synchronous;
+    failovers::leave_unfit_replicas: Voters, Plain, Synchronous;
+    failovers::restart_primary: Recommended, Plain, Voters, Synchronous;
+    majority::lose_majority: Recommended, RecommendedSync;
+    proxy::fail_over_behind_proxy: Voters, Plain, Synchronous, Managed;
+    proxy::lose_unconfirmed_link: Plain, Recommended;
+    proxy::migrate_behind_proxy: Plain, Synchronous, Managed;
+    replication::expire: Recommended, Plain, Synchronous;
+    replication::lose_good_replicas: Plain, Voters;
+    replication::propagate_units: Recommended, Synchronous;
+    replication::read_stream_slowly: Recommended, Plain;
+    replication::reconnect: Recommended, Plain, Synchronous;
+    replication::stall_sync_member: RecommendedSync, Synchronous;
+    settings::edit_concurrently: Recommended, Managed;
+    settings::recreate_user: Recommended, Managed;
+    settings::revoke_password: Recommended, Managed;
+    slots::cancel_migration: Plain, Synchronous, Managed;
+    slots::migrate_atomically: Plain, Voters, Synchronous, Managed;
+    slots::migrate_key_by_key: Plain, Voters;
+}
+
+// These drills take data from the clients.
+drills! {
+    perform:
+    last_copies::promote_outdated_replica: Recommended, Plain, Voters;
+    last_copies::roll_primary_back: Plain, Voters;
+    last_copies::steal_slot: Plain, Voters;
+    proxy::flush_behind_proxy: Plain, Managed;
+    slots::flush_during_migration: Plain, Synchronous, Managed;
+}
+
+fn run_in(kinds: &[Kind], drill: fn(&mut Run) -> Performed) {
+    let first = std::env::var("SHOAL_DRILL_SEED").map_or(0, |text| {
+        text.parse().expect("SHOAL_DRILL_SEED is a number")
+    });
+    for (seed, kind) in (first..).zip(kinds) {
+        let setup = kind.setup(&mut Draw::new(seed));
+        let mut plan = Plan::new(seed, setup, Vec::new(), |cluster, draw| {
+            Ok(vec![
+                Box::new(Witnesses::start(cluster, draw, None, false)?),
+                Box::new(Collections::new(cluster, draw)),
+                Box::new(Specimens::new(draw)),
+            ])
+        });
+        plan.finish = drill;
+        let outcome = plan.execute().outcome;
+        if let Err(error) = outcome.result {
+            panic!("{}\n{kind:?}: {error}", outcome.log);
+        }
+    }
+}
+
+fn perform(run: &mut Run, drill: Drill) -> Performed {
     // A voter votes for a shard at most once in two node timeouts.
     run.advance(run.cluster.setup.node_timeout() * 2)?;
-    if !run.cluster.is_settled() {
-        return Ok(());
-    }
-    let (before, files) = (served(&mut run.cluster), set_aside::files(&run.cluster));
-    let shards = Vec::from_iter(run.cluster.machines.iter().map(|it| it.shard));
-    let (mut names, began) = (Vec::new(), run.cluster.world.elapsed());
-    for _ in 0..count {
-        names.extend(perform_one(run, drills)?);
-    }
-    let cluster = &mut run.cluster;
-    let difference = before.difference_at(&served(cluster), cluster.unix_time());
-    ensure!(
-        difference.is_none(),
-        "drills {names:?}: the data has changed: {difference:?}"
-    );
-    let mut new = set_aside::files(cluster);
-    new.retain(|it| !files.contains(it) && !it.1.starts_with("forgotten-"));
-    new.retain(|it| !it.1.starts_with(set_aside::MOVED));
-    // A crash can bring back the keys of a slot that has just migrated.
-    new.retain(|it| cluster.last_loss < began || !it.1.starts_with("lost-slots-"));
-    let has_migrated = |(host, _): &mut (HostId, _)| {
-        cluster.setup.management.is_none()
-            && shards.get(host.0 as usize) != Some(&cluster.machine(*host).shard)
-    };
-    for (host, _) in Vec::from_iter(new.extract_if(.., has_migrated)) {
-        cluster.tolerate(host, KnownFailure::MigratingReplicaSetsDataAside);
-    }
-    if names == ["isolate_primary"]
-        && cluster.last_loss > began
-        && let Some((host, _)) = new.pop()
-    {
-        cluster.tolerate(host, KnownFailure::IsolatedPrimarySetsOldDataAside);
-    }
-    // After a crash of all nodes, only the voters' sync set can prove that a copy is complete.
-    let may_crash_all =
-        names == ["restart_all"] || cluster.totals.get("defect: DeadAfterOutage") > 0;
-    let has_proof =
-        cluster.setup.is_synchronous() && cluster.setup.persistence == Persistence::Aof("always");
-    ensure!(
-        new.is_empty() || may_crash_all && !has_proof,
-        "drills {names:?}: data was set aside in {new:?}"
-    );
-    Ok(())
+    let shard = Shard::draw(run)?;
+    drill(run, &shard)?;
+    recover(run)?;
+    check_convergence(&mut run.cluster.world)
 }
 
-/// Performs a random one of the drills that suit the cluster, and returns its name.
-fn perform_one(run: &mut Run, drills: &[Drill]) -> Result<Option<&'static str>, SimError> {
-    let Some(shard) = Shard::draw(run)? else {
-        return Ok(None);
-    };
-    let mut drills = drills.to_vec();
-    drills.sort_by_cached_key(|_| run.draw.below(1 << 16));
-    for (name, drill) in drills {
-        let with_name = |error| match error {
-            SimError::Wrong(text) => SimError::Wrong(format!("drill {name}: {text}")),
-            other => other,
-        };
-        run.cluster
-            .note(shard.primary, format_args!("> trying the drill {name}"));
-        if drill(run, &shard).map_err(with_name)? {
-            recover(run).map_err(with_name)?;
-            check_convergence(&mut run.cluster.world).map_err(with_name)?;
-            run.cluster.count(&format!("drill: {name}"));
-            return Ok(Some(name));
-        }
-    }
-    Ok(None)
+/// Also checks that the drill changes no data except its own keys, and sets none aside.
+fn perform_without_loss(run: &mut Run, drill: Drill) -> Performed {
+    let before = served(&mut run.cluster);
+    perform(run, drill)?;
+    let cluster = &mut run.cluster;
+    let difference = before.difference_at(&served(cluster), cluster.unix_time());
+    ensure!(difference.is_none(), "the data has changed: {difference:?}");
+    let mut files = set_aside::files(cluster);
+    files.retain(|(_, path)| !path.starts_with("forgotten-"));
+    ensure!(files.is_empty(), "data was set aside in {files:?}");
+    Ok(())
 }
 
 /// Returns the keys of all slots, except those of the drills.

@@ -27,9 +27,6 @@ type Client = Rc<RefCell<Pipe>>;
 
 /// `WAIT` does not confirm a write whose connection to the node is lost.
 pub(super) fn lose_unconfirmed_link(run: &mut Run, shard: &Shard) -> Performed {
-    if shard.replicas.is_empty() || run.cluster.setup.is_synchronous() {
-        return Ok(false);
-    }
     let mut proxy = Endpoint::start(run, shard)?;
     let client = proxy.connect()?;
     stall(&mut run.cluster, &shard.replicas);
@@ -47,9 +44,7 @@ pub(super) fn lose_unconfirmed_link(run: &mut Run, shard: &Shard) -> Performed {
 
 /// A slot moves while a command for all shards has reached only one end of the migration.
 pub(super) fn migrate_behind_proxy(run: &mut Run, shard: &Shard) -> Performed {
-    let Some(target) = shard.migration_target(run) else {
-        return Ok(false);
-    };
+    let target = shard.migration_target(run);
     change_owner(run, shard, |run, proxy| {
         let (client, marker) = (proxy.connect()?, shard.key("marker"));
         proxy.check_reply(run, &client, &format!("KEYS {marker}"), &marker)?;
@@ -109,9 +104,7 @@ pub(super) fn flush_behind_proxy(run: &mut Run, shard: &Shard) -> Performed {
 /// Writes during a failover are held, and each runs once.
 pub(super) fn fail_over_behind_proxy(run: &mut Run, shard: &Shard) -> Performed {
     let successors = shard.successors(&run.cluster.world);
-    let Some(&replica) = successors.first() else {
-        return Ok(false);
-    };
+    let replica = successors[0];
     let may_crash = successors.len() > 1 || !run.cluster.setup.is_synchronous();
     change_owner(run, shard, |run, proxy| {
         if may_crash && run.draw.one_in(2) {
@@ -148,7 +141,7 @@ pub(super) fn fail_over_behind_proxy(run: &mut Run, shard: &Shard) -> Performed 
 fn change_owner(
     run: &mut Run,
     shard: &Shard,
-    change: impl FnOnce(&mut Run, &mut Endpoint) -> Result<(), SimError>,
+    change: impl FnOnce(&mut Run, &mut Endpoint) -> Performed,
 ) -> Performed {
     let (mut proxy, key) = (Endpoint::start(run, shard)?, shard.key("proxied"));
     let [writer, watcher, tracker, subscriber] = [
@@ -208,7 +201,7 @@ impl Endpoint {
         self.0.connect().ok_or(SimError::TimedOut)
     }
 
-    fn advance(&mut self, run: &mut Run, time: Duration) -> Result<(), SimError> {
+    fn advance(&mut self, run: &mut Run, time: Duration) -> Performed {
         let end = run.cluster.world.now() + time;
         while run.cluster.world.now() < end {
             self.0.step(&mut run.cluster.world, &mut run.draw)?;
@@ -248,7 +241,7 @@ impl Endpoint {
         client: &Client,
         command: &str,
         expected: &str,
-    ) -> Result<(), SimError> {
+    ) -> Performed {
         let reply = self.call(run, client, command)?;
         ensure!(
             reply == expected,
@@ -259,6 +252,6 @@ impl Endpoint {
 
     fn stop(mut self, run: &mut Run) -> Performed {
         self.0.kill(&mut run.cluster.world);
-        Ok(true)
+        Ok(())
     }
 }

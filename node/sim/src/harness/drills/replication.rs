@@ -15,9 +15,8 @@ const EXPIRY_TIME: Duration = Duration::from_secs(10);
 
 /// A broken link costs no full resync.
 pub(super) fn reconnect(run: &mut Run, shard: &Shard) -> Performed {
-    let (cluster, Some(&replica)) = (&mut run.cluster, shard.replicas.first()) else {
-        return Ok(false);
-    };
+    let cluster = &mut run.cluster;
+    let replica = shard.replicas[0];
     let resyncs = cluster.world.full_resyncs(replica);
     // The stream continues in the database that it has selected.
     let key = shard.key("missed");
@@ -34,7 +33,7 @@ pub(super) fn reconnect(run: &mut Run, shard: &Shard) -> Performed {
         cluster.world.full_resyncs(replica) == resyncs,
         "{replica} has needed a full resync"
     );
-    Ok(true)
+    Ok(())
 }
 
 /// A key and a field expire without an access. A replica hides them, but waits for its primary to
@@ -81,19 +80,12 @@ pub(super) fn expire(run: &mut Run, shard: &Shard) -> Performed {
             let key = keys.iter().find(|it| stores(world, host, it))?;
             Some(format!("{host} keeps the expired {key}"))
         })
-    })?;
-    Ok(true)
+    })
 }
 
 /// `min-replicas-to-write` does not count a replica that lags.
 pub(super) fn lose_good_replicas(run: &mut Run, shard: &Shard) -> Performed {
     let (cluster, primary) = (&mut run.cluster, shard.primary);
-    if shard.replicas.is_empty()
-        || cluster.setup.is_synchronous()
-        || cluster.setup.management.is_some()
-    {
-        return Ok(false);
-    }
     check_reply(
         cluster,
         primary,
@@ -114,15 +106,12 @@ pub(super) fn lose_good_replicas(run: &mut Run, shard: &Shard) -> Performed {
         "CONFIG SET min-replicas-to-write 0",
         "OK",
     )?;
-    Ok(true)
+    Ok(())
 }
 
 /// Writers wait for a slow reader of the stream, but not for one that has stopped.
 pub(super) fn read_stream_slowly(run: &mut Run, shard: &Shard) -> Performed {
     let (cluster, primary) = (&mut run.cluster, shard.primary);
-    if shard.replicas.is_empty() || cluster.setup.is_synchronous() {
-        return Ok(false);
-    }
     check_reply(
         cluster,
         primary,
@@ -176,7 +165,7 @@ pub(super) fn read_stream_slowly(run: &mut Run, shard: &Shard) -> Performed {
     cluster
         .world
         .exchange(primary, &limit("replica 256mb 64mb 60"))?;
-    Ok(true)
+    Ok(())
 }
 
 /// Nobody sees a write that one member of the sync set lacks. The shard then continues without that
@@ -187,10 +176,8 @@ pub(super) fn stall_sync_member(run: &mut Run, shard: &Shard) -> Performed {
     let record = cluster
         .world
         .newest_record()
-        .filter(|_| cluster.setup.is_synchronous());
-    let (Some(record), Some((&stalled, others))) = (record, members.split_first()) else {
-        return Ok(false);
-    };
+        .expect("the cluster has voters");
+    let (&stalled, others) = members.split_first().expect("the sync set has a replica");
     let has_enough = others.len() >= record.sync_options().min_replicas.into();
     cluster.ask_key(&format!("DEL {key}"))?;
     let reader = follow_stream(&mut cluster.world, primary)?;
@@ -242,7 +229,7 @@ pub(super) fn stall_sync_member(run: &mut Run, shard: &Shard) -> Performed {
             (!is_member(it)).then(|| "the sync set is below its minimum".into())
         })?;
     }
-    Ok(true)
+    Ok(())
 }
 
 /// Transactions and scripts are transactions in the stream, however few writes they have.
@@ -252,9 +239,6 @@ pub(super) fn propagate_units(run: &mut Run, shard: &Shard) -> Performed {
         shard.key("unit"),
         run.draw.pick(&[2, 2, 3]),
     );
-    if shard.replicas.is_empty() {
-        return Ok(false);
-    }
     let reader = follow_stream(&mut cluster.world, shard.primary)?;
     let script = format!(
         "EVAL {} 1 {key}",
@@ -282,7 +266,7 @@ pub(super) fn propagate_units(run: &mut Run, shard: &Shard) -> Performed {
             == 2,
         "the stream has {stream:?}"
     );
-    Ok(true)
+    Ok(())
 }
 
 /// Opens a connection that receives the primary's further writes.

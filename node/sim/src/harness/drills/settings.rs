@@ -12,9 +12,6 @@ use crate::harness::tool::{Command, open_session};
 /// Every node changes the same user. A change is on all nodes when it is acknowledged, and stays.
 pub(super) fn edit_concurrently(run: &mut Run, _: &Shard) -> Performed {
     let (hosts, cluster) = (run.cluster.hosts(), &mut run.cluster);
-    if cluster.setup.management.is_none() {
-        return Ok(false);
-    }
     let (mut pending, mut passwords) = (Vec::new(), Vec::new());
     for host in &hosts {
         let password = run.draw.below(u32::MAX).to_string();
@@ -49,20 +46,16 @@ pub(super) fn edit_concurrently(run: &mut Run, _: &Shard) -> Performed {
         }
     }
     ensure!(!passwords.is_empty(), "no change has succeeded");
-    Ok(true)
+    Ok(())
 }
 
 /// A deleted user loses its connections even on a node that sees only the user's re-creation.
 pub(super) fn recreate_user(run: &mut Run, _: &Shard) -> Performed {
     let (hosts, cluster) = (run.cluster.shuffled(&mut run.draw), &mut run.cluster);
-    let (Some(_), &[slow, first, second, ..]) = (cluster.setup.management, &hosts[..]) else {
-        return Ok(false);
-    };
+    let [slow, first, second] = [hosts[0], hosts[1], hosts[2]];
     check_reply(cluster, first, "ACL SETUSER recreated reset on >old", "OK")?;
-    let Some(session) = open_session(&mut cluster.world, slow, &["AUTH recreated old".into()])
-    else {
-        return Ok(false);
-    };
+    let session = open_session(&mut cluster.world, slow, &["AUTH recreated old".into()]);
+    let session = session.expect("the node runs");
     cluster.world.suspend_data_plane(slow);
     for (host, command) in [
         (first, "ACL DELUSER recreated"),
@@ -76,19 +69,13 @@ pub(super) fn recreate_user(run: &mut Run, _: &Shard) -> Performed {
         (session.is_open(&it.world)).then(|| format!("a deleted user stays connected to {slow}"))
     })?;
     session.disconnect(&mut run.cluster.world);
-    Ok(true)
+    Ok(())
 }
 
 /// Deleting a user closes its connections, and a node that was down never accepts it again.
 pub(super) fn revoke_password(run: &mut Run, shard: &Shard) -> Performed {
     let (cluster, primary) = (&mut run.cluster, shard.primary);
-    let Some(&absent) = shard
-        .replicas
-        .first()
-        .filter(|_| cluster.setup.management.is_some())
-    else {
-        return Ok(false);
-    };
+    let absent = shard.replicas[0];
     let login = ["AUTH", "revoked", "password"];
     check_reply(cluster, primary, "ACL SETUSER revoked on >password", "OK")?;
     let hosts = cluster.hosts().into_iter();
@@ -118,5 +105,5 @@ pub(super) fn revoke_password(run: &mut Run, shard: &Shard) -> Performed {
         );
         cluster.run_for(Duration::from_millis(4))?;
     }
-    Ok(true)
+    Ok(())
 }

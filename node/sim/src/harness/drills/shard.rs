@@ -5,18 +5,18 @@ use core::time::Duration;
 use shoal_resp::Frame;
 use shoal_simnet::HostId;
 use shoal_simworld::{Session, SimError, World};
-use shoal_slots::{Slot, UnixMillis};
+use shoal_slots::{NodeId, Slot, UnixMillis};
 
 use crate::harness::cluster::{Cluster, FAILOVER_MARGIN, TAGS, TIMEOUT};
 use crate::harness::layout::Place;
+use crate::harness::ledger::Witness;
 pub(super) use crate::harness::liveness::KEY_PREFIX;
 use crate::harness::run::Run;
 
 /// A delay of replication that is shorter than every timeout.
 pub(super) const SHORT_STALL: Duration = Duration::from_millis(80);
 
-/// `Ok(false)` if a drill does not suit the cluster, and has done nothing.
-pub(super) type Performed = Result<bool, SimError>;
+pub(super) type Performed = Result<(), SimError>;
 
 pub(super) struct Shard {
     pub(super) tag: &'static str,
@@ -26,8 +26,8 @@ pub(super) struct Shard {
 }
 
 impl Shard {
-    /// Writes the key `marker` to a random shard. Returns `None` if the cluster is changing.
-    pub(super) fn draw(run: &mut Run) -> Result<Option<Self>, SimError> {
+    /// Writes the key `marker` to a random shard.
+    pub(super) fn draw(run: &mut Run) -> Result<Self, SimError> {
         let (tag, cluster) = (run.draw.pick(&TAGS), &mut run.cluster);
         let slot = cluster.slot_of(Place::of(0, tag));
         cluster.ask_key(&format!("SET {KEY_PREFIX}marker{{{tag}}} 1"))?;
@@ -37,13 +37,13 @@ impl Shard {
         let primary = cluster
             .world
             .owner_of_slot(slot)
-            .filter(|_| cluster.is_settled());
-        Ok(primary.map(|primary| Self {
+            .expect("every slot has an owner");
+        Ok(Self {
             tag,
             slot,
             primary,
             replicas: replicas_of(&cluster.world, primary),
-        }))
+        })
     }
 
     pub(super) fn key(&self, name: &str) -> String {
@@ -69,16 +69,21 @@ impl Shard {
             .collect()
     }
 
-    /// Returns another primary to which the slot can move, while this shard keeps other slots.
-    pub(super) fn migration_target(&self, run: &mut Run) -> Option<HostId> {
+    /// Returns the primary of another shard.
+    pub(super) fn migration_target(&self, run: &mut Run) -> HostId {
         let cluster = &run.cluster;
-        let gossip = cluster.world.gossip(self.primary)?;
-        let target = cluster.pick(&mut run.draw, |it| {
-            it != self.primary && cluster.world.owns_slots(it)
-        });
-        target.filter(|_| {
-            cluster.node_with_open_slot().is_none() && gossip.slot_count_of(&gossip.my_id()) > 1
-        })
+        let is_other = |host| host != self.primary && cluster.world.owns_slots(host);
+        cluster
+            .pick(&mut run.draw, is_other)
+            .expect("the cluster has a second shard")
+    }
+
+    /// Returns a new key in this shard that the ledger follows.
+    pub(super) fn add_witness(&self, cluster: &mut Cluster) -> Witness {
+        cluster
+            .ledger
+            .add(0, self.tag)
+            .expect("the ledger has room")
     }
 }
 
@@ -110,6 +115,10 @@ impl Blocked {
         self.0.disconnect(&mut run.cluster.world);
         Ok(())
     }
+}
+
+pub(super) fn id_of(world: &World, host: HostId) -> NodeId {
+    world.id_of(host).expect("the node runs")
 }
 
 pub(super) fn replicas_of(world: &World, primary: HostId) -> Vec<HostId> {

@@ -1,12 +1,12 @@
 //! Drills of slot migrations.
 
 use shoal_simnet::HostId;
-use shoal_simworld::{CLIENT_PORT, SimError};
+use shoal_simworld::{CLIENT_PORT, World};
 use shoal_slots::{Slot, SlotSet};
 
 use super::shard::{
-    Blocked, KEY_PREFIX, Performed, SHORT_STALL, Shard, ask, check_reply, replicas_of, stall,
-    stores,
+    Blocked, KEY_PREFIX, Performed, SHORT_STALL, Shard, ask, check_reply, id_of, replicas_of,
+    stall, stores,
 };
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::harness::recovery::recover;
@@ -15,28 +15,17 @@ use crate::harness::setup::Persistence;
 
 /// The target waits for its replicas and its disk, and the source's shard then deletes the keys.
 pub(super) fn migrate_atomically(run: &mut Run, shard: &Shard) -> Performed {
-    let Some(target) = shard.migration_target(run) else {
-        return Ok(false);
-    };
+    let target = shard.migration_target(run);
     let blocked = Blocked::start(&mut run.cluster.world, shard)?;
-    let is_held = begin_held(run, shard, target)?;
-    let world = &mut run.cluster.world;
-    if is_held {
-        world.resume_disk(target)?;
-        replicas_of(world, target)
-            .into_iter()
-            .try_for_each(|it| world.resume_replication(it))?;
-    }
+    begin_held(run, shard, target)?;
+    release(&mut run.cluster.world, target)?;
     await_sole_owner(run, shard.slot, target)?;
-    blocked.await_end(run).map(|()| true)
+    blocked.await_end(run)
 }
 
 /// The target's shard deletes its copies.
 pub(super) fn cancel_migration(run: &mut Run, shard: &Shard) -> Performed {
     let target = shard.migration_target(run);
-    let Some(target) = target.filter(|it| !replicas_of(&run.cluster.world, *it).is_empty()) else {
-        return Ok(false);
-    };
     begin_held(run, shard, target)?;
     let is_canceled = ask(
         &mut run.cluster,
@@ -44,11 +33,7 @@ pub(super) fn cancel_migration(run: &mut Run, shard: &Shard) -> Performed {
         "CLUSTER CANCELSLOTMIGRATIONS",
     )? == "OK";
     run.advance(SHORT_STALL)?;
-    let world = &mut run.cluster.world;
-    world.resume_disk(target)?;
-    replicas_of(world, target)
-        .into_iter()
-        .try_for_each(|it| world.resume_replication(it))?;
+    release(&mut run.cluster.world, target)?;
     await_sole_owner(
         run,
         shard.slot,
@@ -59,9 +44,6 @@ pub(super) fn cancel_migration(run: &mut Run, shard: &Shard) -> Performed {
 /// Keys that the source flushes during a migration do not return on the target.
 pub(super) fn flush_during_migration(run: &mut Run, shard: &Shard) -> Performed {
     let target = shard.migration_target(run);
-    let Some(target) = target.filter(|it| !replicas_of(&run.cluster.world, *it).is_empty()) else {
-        return Ok(false);
-    };
     begin_held(run, shard, target)?;
     run.cluster.ledger.release(!0);
     run.cluster
@@ -75,7 +57,7 @@ pub(super) fn flush_during_migration(run: &mut Run, shard: &Shard) -> Performed 
         !is_flushed || exists.as_integer() == Some(0),
         "a flushed key has returned"
     );
-    Ok(true)
+    Ok(())
 }
 
 /// The source redirects for the keys that have moved, which keep their TTLs.
@@ -83,20 +65,12 @@ pub(super) fn migrate_key_by_key(run: &mut Run, _: &Shard) -> Performed {
     let cluster = &mut run.cluster;
     let [one, other] = ["one", "other"].map(|it| format!("{KEY_PREFIX}{it}{{open}}"));
     let (slot, world) = (Slot::of_key(one.as_bytes()), &cluster.world);
-    let is_empty = |host: &HostId| {
-        world
-            .data(*host)
-            .is_some_and(|it| it.keyspace().count_keys_in_slot(slot) == 0)
-    };
-    let source = world.owner_of_slot(slot).filter(is_empty);
-    let target = cluster.pick(&mut run.draw, |it| {
-        Some(it) != source && world.owns_slots(it)
+    let source = world.owner_of_slot(slot).expect("every slot has an owner");
+    let target = cluster.pick(&mut run.draw, |host| {
+        host != source && world.owns_slots(host)
     });
-    let ends = [source, target].map(|host| Some((host?, world.id_of(host?)?)));
-    let is_suitable = !cluster.setup.is_synchronous() && cluster.setup.management.is_none();
-    let ([Some((source, source_id)), Some((target, target_id))], true) = (ends, is_suitable) else {
-        return Ok(false);
-    };
+    let target = target.expect("the cluster has a second shard");
+    let [source_id, target_id] = [source, target].map(|host| id_of(world, host));
     let migrate = |key| format!("MIGRATE {target} {CLIENT_PORT} {key} 0 5000");
     let steps = [
         (source, format!("SET {one} 1 EX 3600"), "OK"),
@@ -136,8 +110,8 @@ pub(super) fn migrate_key_by_key(run: &mut Run, _: &Shard) -> Performed {
 }
 
 /// Starts a migration while the target's replicas or its disk stall, and checks that the target
-/// neither takes the slot nor shows its keys. Returns `false` if it has neither.
-fn begin_held(run: &mut Run, shard: &Shard, target: HostId) -> Result<bool, SimError> {
+/// neither takes the slot nor shows its keys.
+fn begin_held(run: &mut Run, shard: &Shard, target: HostId) -> Performed {
     let (cluster, slot) = (&mut run.cluster, shard.slot);
     let mut replicas = replicas_of(&cluster.world, target);
     // A synchronous target waits only for its sync set.
@@ -145,8 +119,7 @@ fn begin_held(run: &mut Run, shard: &Shard, target: HostId) -> Result<bool, SimE
         let [state] = cluster.world.peek_replication_info(*it, ["sync_state"]);
         state.is_none_or(|it| it == "member")
     });
-    let stalls_disk = cluster.setup.persistence != Persistence::None
-        && (replicas.is_empty() || run.draw.one_in(2));
+    let stalls_disk = cluster.setup.persistence != Persistence::None && run.draw.one_in(2);
     match stalls_disk {
         true => cluster.world.suspend_disk(target),
         false => stall(cluster, &replicas),
@@ -155,9 +128,6 @@ fn begin_held(run: &mut Run, shard: &Shard, target: HostId) -> Result<bool, SimE
         cluster.migrate(shard.primary, target, &SlotSet::from_iter([slot])),
         "the source refuses to migrate"
     );
-    if !stalls_disk && replicas.is_empty() {
-        return Ok(false);
-    }
     cluster.run_for(SHORT_STALL)?;
     ensure!(
         cluster.world.owner_of_slot(slot) == Some(shard.primary),
@@ -170,7 +140,14 @@ fn begin_held(run: &mut Run, shard: &Shard, target: HostId) -> Result<bool, SimE
         keys.is_none_or(|it| it.as_items().is_none_or(<[_]>::is_empty)),
         "{target} shows keys that it imports"
     );
-    Ok(true)
+    Ok(())
+}
+
+/// Ends the stall of [`begin_held`].
+fn release(world: &mut World, target: HostId) -> Performed {
+    world.resume_disk(target)?;
+    let mut replicas = replicas_of(world, target).into_iter();
+    replicas.try_for_each(|replica| world.resume_replication(replica))
 }
 
 /// Waits until only the shard of `owner` has the slot, and its keys.
@@ -185,6 +162,5 @@ pub(super) fn await_sole_owner(run: &mut Run, slot: Slot, owner: HostId) -> Perf
         });
         (world.owner_of_slot(slot) != Some(owner) || holder.is_some())
             .then(|| format!("slot {slot} is not only at {owner}, but at {holder:?}"))
-    })?;
-    Ok(true)
+    })
 }

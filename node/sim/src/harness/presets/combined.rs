@@ -9,8 +9,8 @@ use shoal_slots::SyncMode;
 
 use super::conversions::{draw_conversions, draw_convertible};
 use crate::harness::cluster::Cluster;
-use crate::harness::drills;
 use crate::harness::fault::Fault::*;
+use crate::harness::full_disks::check_full_disks;
 use crate::harness::operation::Operation::*;
 use crate::harness::plan::Plan;
 use crate::harness::schedule::Procedure::Forget;
@@ -156,7 +156,7 @@ pub(super) fn combine(
     let mut plan = Plan::new(seed, setup, schedule, move |cluster, draw| {
         start_workloads(cluster, draw, sizes, has_proxies)
     });
-    plan.finish = drills::perform_some;
+    plan.finish = check_full_disks;
     plan
 }
 

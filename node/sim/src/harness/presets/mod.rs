@@ -23,6 +23,8 @@ pub use migration::{MigrationOutcome, MigrationRun};
 pub use operator::OperatorRun;
 pub use proxy::{ProxyOutcome, ProxyRun};
 pub use recommended::RecommendedRun;
+#[cfg(test)]
+pub(super) use recommended::recommended_setup;
 pub use sync::{SyncOutcome, SyncRun};
 pub use voters::VoterRun;
 

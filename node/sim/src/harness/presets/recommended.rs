@@ -171,6 +171,12 @@ fn shipped_file(is_synchronous: bool) -> String {
     )
 }
 
+/// Describes a cluster of one shard with the file as it is shipped.
+#[cfg(test)]
+pub(crate) fn recommended_setup(draw: &mut Draw, is_synchronous: bool) -> Setup {
+    draw_setup(draw, &shipped_file(is_synchronous), Growth::Unplanned)
+}
+
 /// Describes the cluster that `file` configures.
 fn draw_setup(draw: &mut Draw, file: &str, growth: Growth) -> Setup {
     // If the file is invalid, the nodes report that when they start.
