@@ -10,6 +10,7 @@ use shoal_simnet::HostId;
 use shoal_simworld::{Draw, Loss, NodeEvent, Outcome, SimError, World};
 use shoal_slots::{DatabaseLayout, DatabaseSet, NodeId, ShardId, Slot, SlotSet, UnixMillis};
 
+use super::damage::Damage;
 use super::known::KnownFailure;
 use super::layout::{Place, Stage};
 use super::ledger::Ledger;
@@ -38,6 +39,7 @@ pub(super) struct Cluster {
     pub(super) proxies: Vec<ProxyHost>,
     pub(super) ledger: Ledger,
     pub(super) losses: Losses,
+    pub(super) damage: Damage,
     succession: Succession,
     pub(super) memory: Memory,
     /// The slots of the shards that have had an unclean failover.
@@ -119,7 +121,7 @@ impl Cluster {
             machines: Vec::new(),
             proxies: Vec::new(),
             ledger: Ledger::default(),
-
+            damage: Damage::default(),
             succession: Succession::default(),
             abandoned: SlotSet::new(),
             deletions: Vec::new(),
@@ -316,7 +318,11 @@ impl Cluster {
         }
         for (host, machine) in (0..).map(HostId).zip(&mut self.machines) {
             machine.lag.poll(&mut self.world, host, self.setup.lag)?;
-            self.totals.outcome.promoted += u64::from(machine.observe(&self.world, host));
+        }
+        (0..self.machines.len() as u32).for_each(|index| self.observe(HostId(index)));
+        let repairs = self.damage.check(&self.world)?;
+        if repairs > 0 {
+            self.totals.add("check: repair of a damaged file", repairs);
         }
         self.follow_layout();
         self.count_moves();
@@ -324,6 +330,15 @@ impl Cluster {
         self.follow_evictions();
         self.follow_succession();
         self.ledger.check(&self.world, &self.setup)
+    }
+
+    fn observe(&mut self, host: HostId) {
+        let machine = &mut self.machines[host.0 as usize];
+        self.totals.outcome.promoted += u64::from(machine.observe(&self.world, host));
+        // A node runs under its former ID until it reaches the damage in its data.
+        if self.damage.is_watched(host) {
+            (machine.id, machine.shard) = (None, None);
+        }
     }
 
     fn follow_decision(&mut self, host: HostId, decision: Decision) -> Result<(), SimError> {
@@ -581,7 +596,14 @@ impl Cluster {
     pub(super) fn wipe(&mut self, host: HostId) {
         self.crash(host, Loss::Unsynced);
         self.world.replace_disk(host, None);
+        self.damage.forget(host);
+        self.retire(host);
+    }
+
+    /// Records that the node of a stopped machine will never return, and accepts the loss of its files.
+    pub(super) fn retire(&mut self, host: HostId) {
         self.ledger.excuse(&self.world);
+        self.ledger.waive(host, !0);
         let machine = self.machine_mut(host);
         (machine.id, machine.shard, machine.may_lack_proof) = (None, None, true);
         self.has_changed_members = true;
@@ -597,7 +619,10 @@ impl Cluster {
 
     /// Starts a node if it is down. Deletes data that it has refused to load after a loss of files.
     pub(super) fn start(&mut self, host: HostId) -> Result<(), SimError> {
-        if self.world.is_running(host) || self.machine(host).is_gone {
+        let repairs_itself = self.damage.is_watched(host);
+        let is_busy =
+            self.world.is_running(host) || repairs_itself && self.world.is_repairing(host);
+        if is_busy || self.machine(host).is_gone {
             return Ok(());
         }
         let (now, has_claim) = (self.world.elapsed(), self.has_claim(host));
@@ -605,7 +630,7 @@ impl Cluster {
         (machine.started, machine.had_majority, machine.disturbed) = (now, now, now);
         (machine.lacked_majority, machine.skips_save) = (None, false);
         machine.may_lack_proof |= !has_claim;
-        let has_failed = self.world.has_failed_to_load(host);
+        let has_failed = self.world.has_failed_to_load(host) && !repairs_itself;
         if has_failed {
             self.world.lose_files(host, |path| {
                 !path.starts_with("nodes.conf") || path == INCARNATION_FILE
@@ -624,7 +649,7 @@ impl Cluster {
             id.is_none_or(|it| self.machine(host).ids.contains(&it)),
             "{host} has restarted with a new ID, although its nodes.conf was not deleted"
         );
-        self.machines[host.0 as usize].observe(&self.world, host);
+        self.observe(host);
         Ok(())
     }
 

@@ -7,6 +7,7 @@ use shoal_simnet::HostId;
 use shoal_simworld::{DiskFault, Draw, EXACT, Jump, Loss, SimError, World};
 
 use super::cluster::{Cluster, INCARNATION_FILE, Removed};
+use super::damage::{corrupt, essential_files, has_renamed_files};
 use super::setup::Caution;
 use super::survival::{may_crash, may_lose_data, may_remove};
 
@@ -25,6 +26,8 @@ pub(super) enum Fault {
     /// Kills a node, and deletes a random subset of its files.
     LoseFiles,
     TruncateFile,
+    /// Kills a managed node, and corrupts a file that it needs to start.
+    DamageFile,
     /// Restarts a node without its cluster record, as after a downgrade and an upgrade.
     LoseRecord,
     /// Kills a managed node, and empties its disk.
@@ -67,7 +70,7 @@ impl Fault {
         cluster.note_fault_until(&hosts, if is_lasting { Duration::MAX } else { end });
         cluster.memory.ignore_sizes();
         let start = match self {
-            LoseFiles | TruncateFile => Duration::ZERO,
+            LoseFiles | TruncateFile | DamageFile => Duration::ZERO,
             FailDisk | LimitDisk | SlowDisks | StallDisk => cluster.world.elapsed(),
             _ => return,
         };
@@ -120,8 +123,18 @@ impl Fault {
         match self {
             Self::Crash | Self::CrashShard | Self::PowerLoss => may_crash(cluster, victims, draw),
             Self::RestartShard => victims.iter().all(|it| cluster.has_claim(*it)),
-            Self::LoseFiles | Self::TruncateFile => may_lose_data(cluster, victims, draw),
+            // The loss of a damaged file would bring back a node that the run has given up.
+            Self::LoseFiles | Self::TruncateFile => {
+                !victims.iter().any(|host| cluster.damage.is_watched(*host))
+                    && may_lose_data(cluster, victims, draw)
+            }
             Self::Wipe | Self::Destroy => may_remove(cluster, victims, draw),
+            Self::DamageFile => {
+                let is_intact = |host: &HostId| {
+                    cluster.is_member(*host) && !has_renamed_files(&cluster.world, *host)
+                };
+                victims.iter().all(is_intact) && may_remove(cluster, victims, draw)
+            }
             // Two such faults could leave no record at all.
             Self::LoseRecord => cluster.totals.get("fault: LoseRecord") == 0,
             Self::DisturbProxy => !cluster.proxies.is_empty(),
@@ -152,6 +165,7 @@ impl Fault {
             Self::Shutdown => shut_down(cluster, host, draw),
             Self::LoseFiles => lose_files(cluster, host, draw),
             Self::TruncateFile => truncate_file(cluster, host, draw),
+            Self::DamageFile => damage_file(cluster, host, draw),
             Self::LoseRecord => {
                 cluster.crash(host, Loss::Nothing);
                 let text = cluster.world.nodes_conf(host).unwrap_or_default();
@@ -248,6 +262,7 @@ impl Fault {
                 | Self::Shutdown
                 | Self::LoseFiles
                 | Self::TruncateFile
+                | Self::DamageFile
                 | Self::Wipe
                 | Self::FailDisk
                 | Self::LimitDisk
@@ -347,6 +362,15 @@ fn truncate_file(cluster: &mut Cluster, host: HostId, draw: &mut Draw) {
         cluster.world.truncate_file(host, path, kept);
         cluster.machine_mut(host).truncated.push(path.clone());
     }
+}
+
+fn damage_file(cluster: &mut Cluster, host: HostId, draw: &mut Draw) {
+    cluster.crash(host, Loss::Nothing);
+    let paths = essential_files(&cluster.world, &cluster.setup, host);
+    let path = &paths[draw.below(paths.len() as u32) as usize];
+    corrupt(&mut cluster.world, host, path);
+    cluster.damage.watch(&cluster.world, host);
+    cluster.retire(host);
 }
 
 /// Separates `victims` from the other machines, or from most of them. Clients still reach all.

@@ -26,6 +26,7 @@
 //! cluster                       the world, and what the harness knows about it
 //! succession memory             the events that may lose writes, and the memory limits
 //! machine ledger migration      other parts of that knowledge
+//! damage                        the corrupt files, and the check of their repair
 //! losses known                  the lost writes and the failures that a run tolerates
 //! setup generator lag layout    the inputs, and the slots of keys
 //! ```
@@ -42,6 +43,7 @@ macro_rules! ensure {
 
 mod checks;
 mod cluster;
+mod damage;
 mod defect;
 #[cfg(test)]
 mod drills;

@@ -15,6 +15,12 @@ const PREFIXES: [&str; 4] = ["set-aside-", "lost-slots-", "forgotten-", MOVED];
 
 /// Returns the set-aside files of all machines.
 pub(super) fn files(cluster: &Cluster) -> Vec<(HostId, String)> {
+    let mut files = all_files(cluster);
+    files.retain(|(_, path)| PREFIXES.iter().any(|prefix| path.starts_with(prefix)));
+    files
+}
+
+fn all_files(cluster: &Cluster) -> Vec<(HostId, String)> {
     let of_host = |host| {
         cluster
             .world
@@ -22,9 +28,7 @@ pub(super) fn files(cluster: &Cluster) -> Vec<(HostId, String)> {
             .into_iter()
             .map(move |it| (host, it.0))
     };
-    let all = cluster.hosts().into_iter().flat_map(of_host);
-    all.filter(|(_, path)| PREFIXES.iter().any(|it| path.starts_with(it)))
-        .collect()
+    cluster.hosts().into_iter().flat_map(of_host).collect()
 }
 
 /// Raises `set-aside-max-files`, or moves the files away if the node serves no clients.
@@ -47,7 +51,12 @@ pub(super) fn make_room(cluster: &mut Cluster, host: HostId) {
 /// Starts a server from each file as a power loss would leave it, and copies the `missing`
 /// witnesses from there into the cluster.
 pub(super) fn bring_back(cluster: &mut Cluster, missing: Set) -> Result<(), SimError> {
-    for (host, path) in files(cluster) {
+    // A node that repairs itself also renames a sound RDB file.
+    let mut renamed = all_files(cluster);
+    renamed.retain(|(host, path)| {
+        path.contains(".rdb.damaged-") && load(cluster, *host, path).is_ok()
+    });
+    for (host, path) in [files(cluster), renamed].concat() {
         let mut server = match load(cluster, host, &path) {
             Ok(server) => server,
             Err(_) if cluster.machine(host).truncated.contains(&path) => continue,

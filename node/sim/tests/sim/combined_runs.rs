@@ -32,6 +32,7 @@ const COVERED: &[&str] = &[
     "check: idle timeout",
     "check: messages after PING",
     "check: order of a message",
+    "check: repair of a damaged file",
     "check: the autopilot's target",
     "check: write confirmed by WAIT",
     "check: write of a departed client",

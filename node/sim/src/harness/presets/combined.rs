@@ -228,7 +228,9 @@ pub(super) fn draw_schedule(setup: &Setup, draw: &mut Draw) -> Vec<Entry> {
     }
     if setup.management.is_some() {
         planned.extend(incidents![Drain, Retarget, AddNode].repeat(4));
-        faults.extend(incidents![Wipe, Destroy, Shutdown, Shutdown, CrashShard]);
+        faults.extend(incidents![
+            Wipe, Destroy, DamageFile, DamageFile, Shutdown, Shutdown, CrashShard
+        ]);
     } else {
         planned.extend(incidents![RemoveShard, RemoveReplica, Replace]);
         faults.extend(incidents![Forget]);

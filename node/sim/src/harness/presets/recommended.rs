@@ -134,7 +134,7 @@ impl RecommendedRun {
 }
 
 fn unattended(seed: u64, mut setup: Setup, draw: &mut Draw) -> Plan {
-    use crate::harness::fault::Fault::{Destroy, LoseFiles, Wipe};
+    use crate::harness::fault::Fault::{DamageFile, Destroy, LoseFiles, Wipe};
     use crate::harness::operation::Operation::{Drain, MergeShard, Replicate, Retarget};
     use crate::harness::schedule::Incident::{Fault, Operation};
     setup.is_unattended = true;
@@ -143,7 +143,7 @@ fn unattended(seed: u64, mut setup: Setup, draw: &mut Draw) -> Plan {
     schedule.retain(|it| {
         !matches!(
             it.incident,
-            Fault(LoseFiles | Wipe | Destroy)
+            Fault(LoseFiles | DamageFile | Wipe | Destroy)
                 | Operation(Drain | MergeShard | Replicate | Retarget)
         )
     });

@@ -211,6 +211,12 @@ impl World {
         self.node(host).is_some_and(|node| node.has_failed_to_load)
     }
 
+    /// Returns whether a managed node is waiting to move its damaged files aside, or is moving them.
+    #[doc(hidden)]
+    pub fn is_repairing(&self, host: HostId) -> bool {
+        self.node(host).is_some_and(|node| node.repair.is_some())
+    }
+
     /// Injects a disk fault, or repairs the disk if `fault` is `None`. While its disk is faulty, a
     /// node may exit with a fatal error without failing the simulation.
     pub fn set_disk_fault(&mut self, host: HostId, fault: Option<DiskFault>) {
