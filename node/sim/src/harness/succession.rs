@@ -2,7 +2,7 @@
 //!
 //! | Event | Writes that may be lost |
 //! | --- | --- |
-//! | A replica is promoted without a planned failover. | Those that it has not received |
+//! | A replica is promoted without a planned failover. | Those that the newest reachable replica has not received |
 //! | A primary restarts. | Those that neither its files nor its undisturbed replicas must have |
 //! | A replaced primary still claims its slots. | Those that it accepts meanwhile |
 //!
@@ -60,6 +60,10 @@ struct Node {
     resyncs: (u64, Duration),
     /// Whether a promotion would complete a planned failover.
     is_planned: bool,
+    /// Whether the node has been asked to take over, so that it need not be the newest replica.
+    is_chosen: bool,
+    /// The last time at which the node was down or loading.
+    unready_at: Duration,
     /// The end of the previous process, until the node serves again or follows another one.
     stopped_at: Option<Duration>,
     /// The time from which the node may accept writes although it has been replaced.
@@ -71,6 +75,7 @@ impl Succession {
     pub(super) fn note_request(&mut self, host: HostId, is_planned: bool) {
         if let Some(node) = self.nodes.get_mut(host.0 as usize) {
             node.is_planned = is_planned;
+            node.is_chosen = true;
         }
     }
 
@@ -205,6 +210,8 @@ impl Succession {
             .and_then(|id| machines.iter().position(|it| it.id == Some(id)));
         let former = core::mem::replace(&mut node.primary, primary);
         node.milestone.take_if(|_| former != primary);
+        let is_chosen = node.is_chosen;
+        node.is_chosen &= former == primary;
         (node.slots, node.epoch) = (slots.clone(), me.config_epoch);
         let was_replica = core::mem::replace(&mut node.is_replica, !me.is_primary());
         if gained.is_empty() {
@@ -213,7 +220,10 @@ impl Succession {
             return self.moves.push((world.elapsed(), gained));
         }
         if !core::mem::take(&mut node.is_planned) {
-            let since = node.current_at;
+            let mut since = node.current_at;
+            if let Some(former) = former.filter(|_| !is_chosen) {
+                since = since.max(self.newest_rival(world, machines, setup, [index, former]));
+            }
             if let Some(former) = former.map(|it| &self.nodes[it]) {
                 // A target can fail before it learns of its takeover. It has waited for every replica
                 // that was connected a node timeout earlier.
@@ -233,6 +243,31 @@ impl Succession {
             }
             rollbacks.extend(self.roll_back(slots, since, index, "an unplanned promotion"));
         }
+    }
+
+    /// Returns the time up to which another replica of `former` has its writes, if that replica could
+    /// have won the election that `winner` has just won.
+    fn newest_rival(
+        &self,
+        world: &World,
+        machines: &[Machine],
+        setup: &Setup,
+        [winner, former]: [usize; 2],
+    ) -> Duration {
+        // The replicas learn each other's offsets within this time.
+        let start = world.elapsed().saturating_sub(setup.node_timeout());
+        let is_fair = machines.iter().enumerate().all(|(index, machine)| {
+            // The winner's own fault, such as a stalled link, is the reason why it lags.
+            index == former
+                || index == winner && machine.disturbed < start
+                || machine.is_undisturbed_since(start)
+        });
+        // Without an AOF, a replica that has long been disconnected does not stand.
+        let rivals = self.nodes.iter().filter(|node| {
+            is_fair && setup.has_aof() && node.primary == Some(former) && node.unready_at < start
+        });
+        let newest = rivals.map(|node| node.current_at.min(start)).max();
+        newest.unwrap_or_default()
     }
 
     fn find_conflicts(&mut self) {
@@ -327,6 +362,9 @@ impl Node {
         if machine.id.is_none() {
             *self = Self::default();
         }
+        if !world.is_running(host) || !world.has_loaded(host) {
+            self.unready_at = now;
+        }
         if self.resyncs.0 != resyncs || self.shard != machine.shard {
             (self.resyncs, self.shard) = ((resyncs, now), machine.shard);
             (self.current_at, self.milestone) = (Duration::ZERO, None);
@@ -337,6 +375,7 @@ impl Node {
             let unsaved = setup.sync_delay().filter(|_| is_rewritten);
             self.current_at = self.current_at.saturating_sub(unsaved.unwrap_or(now));
             (self.milestone, self.is_planned) = (None, false);
+            self.is_chosen = false;
             self.stopped_at.get_or_insert(now);
         }
         if let Some(start) = self.stopped_at.and(machine.disk_faulted) {
