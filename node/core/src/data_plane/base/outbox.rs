@@ -28,6 +28,8 @@ pub(crate) struct Outbox {
     pub(crate) diverted: Diverted,
     /// Whether the start has failed because a data file is corrupt or missing.
     pub(crate) has_damaged_files: bool,
+    /// Whether the current input has done more than run commands on the fast path.
+    pub(crate) has_left_fast_path: bool,
     events: VecDeque<DataEvent>,
     to_control: VecDeque<ToControl>,
     followups: VecDeque<Followup>,
@@ -49,6 +51,7 @@ impl Outbox {
             disk_watch: DiskWatch::default(),
             diverted: Diverted::default(),
             has_damaged_files: false,
+            has_left_fast_path: false,
             events: VecDeque::new(),
             to_control: VecDeque::new(),
             followups: VecDeque::new(),

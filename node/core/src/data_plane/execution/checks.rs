@@ -73,7 +73,7 @@ fn command_with_wrong_arity(
 }
 
 pub(super) fn execute_slow(plane: &mut DataPlane, client: ClientId, request: Request<'_>) -> Flow {
-    plane.executor.has_left_fast_path = true;
+    plane.outbox.has_left_fast_path = true;
     if plane.clients.flags_of(client).contains(Flags::INTERNAL)
         && let Some(flow) = execute_internal_query(plane, client, request.args)
     {

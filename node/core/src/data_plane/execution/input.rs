@@ -166,7 +166,7 @@ fn run_in_place(plane: &mut DataPlane, client: ClientId, bytes: &[u8], limits: L
 /// To complete a partial request, the bytes are appended to the query buffer in pieces. Once that
 /// request has run, the remaining bytes are parsed in place.
 fn continue_pending(plane: &mut DataPlane, client: ClientId, bytes: &[u8]) {
-    plane.executor.has_left_fast_path = true;
+    plane.outbox.has_left_fast_path = true;
     let session = plane.clients.get_mut(client);
     let pending = session.and_then(|session| session.pending.as_mut());
     let bytes = match pending.map_or(Ok(bytes), |pending| pending.discard(bytes)) {

@@ -91,8 +91,6 @@ pub(crate) struct Executor {
     /// The requests that an I/O thread has parsed. Empty outside of `with_prepared`.
     prepared: PreparedRequests,
     pub(crate) inline: Inline,
-    /// Whether the current input has done more than run commands on the fast path.
-    pub(crate) has_left_fast_path: bool,
     pub(crate) turns: Turns,
     pub(crate) slots_cache: SlotsCache,
     pub(crate) command_cache: CommandCache,
@@ -108,7 +106,6 @@ impl Executor {
             lookahead: Lookahead::default(),
             prepared: PreparedRequests::default(),
             inline: Inline::Off,
-            has_left_fast_path: false,
             turns: Turns::unlimited(),
             slots_cache: SlotsCache::default(),
             command_cache: CommandCache::default(),

@@ -89,7 +89,7 @@ pub(crate) fn check_budget(plane: &mut DataPlane, is_forced: bool) {
 #[inline(never)]
 fn apply_budget(plane: &mut DataPlane, is_forced: bool) {
     // The check can start work that needs a timer, such as defragmentation.
-    plane.executor.has_left_fast_path = true;
+    plane.outbox.has_left_fast_path = true;
     let usage = memory_usage(plane);
     count_consumers(plane, &usage);
     back_pressure::count(plane);

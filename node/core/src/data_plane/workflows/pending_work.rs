@@ -255,10 +255,10 @@ pub(crate) fn run_input_call(plane: &mut DataPlane, now: Now, work: impl FnOnce(
         plane.persistence.dirty,
         cfg!(debug_assertions).then(|| next_timer(plane)),
     );
-    plane.executor.has_left_fast_path = false;
+    plane.outbox.has_left_fast_path = false;
     work(plane);
     reconcile_clients(plane);
-    if plane.executor.has_left_fast_path || plane.persistence.dirty != changes || !is_calm(plane) {
+    if plane.outbox.has_left_fast_path || plane.persistence.dirty != changes || !is_calm(plane) {
         return finish_call(plane);
     }
     debug_assert!(
