@@ -533,7 +533,10 @@ impl Cluster {
     }
 
     pub(super) fn tolerate(&mut self, host: HostId, failure: KnownFailure) {
-        self.record(host, &format!("known failure: {failure:?}"));
+        let name = failure.name();
+        self.note(host, format_args!("> {name}"));
+        // Its rate is that of runs, and not of occurrences.
+        self.totals.counts.insert(name, 1);
     }
 
     fn count_moves(&mut self) {

@@ -105,7 +105,7 @@ fn run(parity: u64) {
         }
         if let Err(error) = result.outcome.result {
             println!("seed {seed}: {error}");
-            if failed.is_empty() {
+            if is_replay {
                 print_minimized(&CombinedRun::from_seed(seed));
             }
             failed.push(seed);
@@ -121,6 +121,7 @@ fn run(parity: u64) {
         "failed seeds: {failed:?}\n{}",
         replay_hint("<n>")
     );
+    assert_eq!(CombinedRun::find_excess(&counts, runs), None);
     for name in COVERED.iter().copied().filter(|_| runs >= SEEDS / 2) {
         assert!(counts.get(name) > Some(&0), "no run had the event {name}");
     }

@@ -11,6 +11,7 @@ use super::conversions::{draw_conversions, draw_convertible};
 use crate::harness::cluster::Cluster;
 use crate::harness::fault::Fault::*;
 use crate::harness::full_disks::check_full_disks;
+use crate::harness::known;
 use crate::harness::operation::Operation::*;
 use crate::harness::plan::Plan;
 use crate::harness::schedule::Procedure::Forget;
@@ -83,6 +84,13 @@ impl CombinedRun {
             outcome: totals.outcome,
             counts: totals.counts,
         }
+    }
+
+    /// Describes a known failure that is too frequent in the summed `counts` of some `runs`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn find_excess(counts: &BTreeMap<String, u64>, runs: u64) -> Option<String> {
+        known::find_excess(counts, runs)
     }
 
     pub(super) fn plan(&self) -> Plan {
