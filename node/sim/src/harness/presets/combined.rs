@@ -7,22 +7,17 @@ use shoal_simnet::HostId;
 use shoal_simworld::{Draw, Outcome, SimError};
 use shoal_slots::SyncMode;
 
-use super::conversions::{draw_conversions, draw_convertible};
+use super::conversions::draw_convertible;
+use super::rounds::{GRACE, draw_schedule};
 use crate::harness::cluster::Cluster;
-use crate::harness::fault::Fault::*;
 use crate::harness::full_disks::check_full_disks;
 use crate::harness::known;
-use crate::harness::operation::Operation::*;
 use crate::harness::plan::Plan;
-use crate::harness::schedule::Procedure::Forget;
-use crate::harness::schedule::{Entry, Incident, Mix, Role, Trigger, consequence, incidents};
 use crate::harness::setup::{Caution, Management, Persistence, Policy, Setup};
 use crate::harness::workloads::{
     self, Archived, Backups, Collections, Edits, Filler, Lists, PROXY_USER, Proxied, Scratch,
     Sizes, Specimens, Tally, Units, Unsharded, Witnesses, Workloads,
 };
-
-const GRACE: Duration = Duration::from_secs(1);
 
 /// A randomized run that combines all features, and checks that no node destroys the last copy of
 /// a write.
@@ -219,95 +214,6 @@ fn draw_setup(draw: &mut Draw) -> Setup {
         });
     }
     setup
-}
-
-/// Draws a few kinds of incidents (swarm testing), and a schedule of them.
-pub(super) fn draw_schedule(setup: &Setup, draw: &mut Draw) -> Vec<Entry> {
-    let mut planned = incidents![PlannedFailover, Promote, AddNode, Snapshot, FullResync];
-    let mut faults = incidents! {
-        Crash, Crash, Crash, CrashShard, CrashShard, PowerLoss, Shutdown, Shutdown, LoseFiles,
-        ForcedFailover, FailDisk, LimitDisk, StallDisk, StallReplication, StallProcess, Partition,
-        CutLink, DisturbProxy, ResetReplication, DelayControlPlane,
-    };
-    if setup.shards > 1 || setup.management.is_some() {
-        planned.extend(incidents! {
-            MigrateSlot, MigrateSlot, MigrateSlot, MergeShard, Replicate, Rebalance, MoveSlots,
-        });
-    }
-    if setup.management.is_some() {
-        planned.extend(incidents![Drain, Retarget, AddNode].repeat(4));
-        faults.extend(incidents![
-            Wipe, Destroy, DamageFile, DamageFile, Shutdown, Shutdown, CrashShard
-        ]);
-    } else {
-        planned.extend(incidents![RemoveShard, RemoveReplica, Replace]);
-        faults.extend(incidents![Forget]);
-    }
-    let mut mix = Mix::new(Vec::new(), setup.node_timeout());
-    mix.follow_ups = incidents![PlannedFailover, PlannedFailover, AddNode];
-    let fault_kinds = draw.pick(&[0, 1, 2, 2, 4]);
-    if fault_kinds > 0 {
-        mix.follow_ups.extend(incidents![Crash, Crash, CrashShard]);
-    }
-    for (pool, count) in [(planned, draw.pick(&[1, 2, 3])), (faults, fault_kinds)] {
-        mix.incidents.extend((0..count).map(|_| draw.pick(&pool)));
-    }
-    mix.triggers = vec![None, Some(Trigger::Success), Some(Trigger::Success)];
-    mix.triggers.push(Some(draw.pick(&[
-        Trigger::Loading,
-        Trigger::Disconnected,
-        Trigger::Success,
-    ])));
-    if setup.management.is_some() {
-        mix.durations.extend([GRACE * 12; 2]);
-        mix.roles.extend([Role::Itself, Role::Leader]);
-    }
-    // Most clusters have been saved at some time.
-    let is_saved = setup.persistence != Persistence::None && !draw.one_in(4);
-    let first = is_saved.then(|| Entry {
-        trigger: None,
-        pause: Duration::ZERO,
-        ..mix.entry(SnapshotAll, draw)
-    });
-    let mut schedule = Vec::from_iter(first);
-    let mut count = 3 + draw.below(6);
-    if !setup.convertible.is_empty() {
-        // The other incidents often add a shard, which prevents conversions.
-        schedule.extend(draw_conversions(setup, draw));
-        mix.incidents.extend(incidents![Convert]);
-        count /= 2;
-    }
-    for mut entry in mix.draw(count, draw) {
-        // A handover is at risk only if a replica lags behind at that moment.
-        let is_handover = matches!(
-            entry.incident,
-            Incident::Operation(PlannedFailover | Promote | MigrateSlot)
-                | Incident::Fault(Shutdown)
-        );
-        if is_handover && fault_kinds > 0 && draw.one_in(4) {
-            let lasts = setup.node_timeout() * draw.pick(&[1, 2]);
-            schedule.push(Entry {
-                incident: StallReplication.into(),
-                lasts,
-                ..entry
-            });
-            (entry.trigger, entry.pause) = (None, lasts / 2);
-        }
-        schedule.push(entry);
-        // Other faults rarely hit the short steps of a migration or a full resync.
-        if let Some(trigger) =
-            consequence(entry.incident, draw).filter(|_| fault_kinds > 0 && draw.one_in(2))
-        {
-            let fault = draw.pick(&[Crash, Crash, CutLink, Partition, StallProcess]);
-            schedule.push(Entry {
-                trigger: Some(trigger),
-                pause: Duration::ZERO,
-                focus: entry.focus,
-                ..mix.entry(fault, draw)
-            });
-        }
-    }
-    schedule
 }
 
 fn start_workloads(

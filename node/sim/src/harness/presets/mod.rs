@@ -11,6 +11,7 @@ mod migration;
 mod operator;
 mod proxy;
 mod recommended;
+mod rounds;
 mod sync;
 mod voters;
 

@@ -5,8 +5,9 @@ use core::time::Duration;
 use shoal_config::Config;
 use shoal_simworld::{SECRET, parse};
 
-use super::combined::{combine, draw_schedule, draw_sizes};
+use super::combined::{combine, draw_sizes};
 use super::conversions::draw_convertible;
+use super::rounds::draw_schedule;
 use super::*;
 use crate::harness::setup::SEED_NAME;
 use crate::harness::workloads::{PROXY_USER, Sizes, Tally, Witnesses};
