@@ -230,7 +230,13 @@ fn start_workloads(
     let mut all: Workloads = vec![Box::new(Witnesses::start(cluster, draw, memory, is_idle)?)];
     // The check of the plans' sizes needs data and buffers that hardly change.
     let has_room = memory.is_none_or(|it| it.is_shared);
-    let archived = Archived::start(cluster)?;
+    // The archive and the copies take longer than everything else.
+    let has_archive = draw.one_in(if cluster.setup.convertible.is_empty() {
+        4
+    } else {
+        2
+    });
+    let archived = has_archive.then(|| Archived::start(cluster)).transpose()?;
     let is_busy = has_room && !is_idle;
     let has_proxies = has_proxies && is_busy;
     let [has_lists, has_commands, has_collections] =
@@ -270,14 +276,17 @@ fn start_workloads(
     if is_managed && !is_idle && draw.one_in(2) {
         all.push(Box::new(Edits::default()));
     }
-    all.push(Box::new(archived));
+    if let Some(archived) = archived {
+        all.push(Box::new(archived));
+    }
     let setup = &cluster.setup;
     let features = [
         ("full memory", is_full),
         (
             "full memory, archive, proxies and commands",
-            is_full && has_proxies && has_commands,
+            is_full && has_archive && has_proxies && has_commands,
         ),
+        ("archive", has_archive),
         ("managed", is_managed),
         ("no voters", setup.voters == 0 && !is_managed),
         ("synchronous", setup.is_synchronous()),

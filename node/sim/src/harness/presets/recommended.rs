@@ -35,7 +35,7 @@ const TIMERS: [&str; 14] = [
 /// A randomized run of nodes that load `recommended.conf`, the configuration for production.
 ///
 /// Odd seeds enable the file's lines for synchronous replication. Every node has a memory budget,
-/// and most runs have proxies and an archive. The faults, the other clients and the checks are those
+/// and most runs have proxies. The faults, the other clients and the checks are those
 /// of a [`CombinedRun`].
 ///
 /// A quarter of the seeds each convert databases, state a number of shards after the founding, and

@@ -1,4 +1,8 @@
 //! The schedule of the combined and the recommended runs.
+//!
+//! A schedule consists of *rounds*, each with a few kinds of incidents (swarm testing). The first
+//! aims its faults at the steps of operations, and waits for those. In the further rounds, faults
+//! overlap and follow each other closely, so that one founding and one final check serve for many.
 
 use core::time::Duration;
 
@@ -14,13 +18,28 @@ use crate::harness::setup::{Persistence, Setup};
 /// The autopilot's grace period in a combined run.
 pub(super) const GRACE: Duration = Duration::from_secs(1);
 
-/// Draws a few kinds of incidents (swarm testing), and a schedule of them.
 pub(super) fn draw_schedule(setup: &Setup, draw: &mut Draw) -> Vec<Entry> {
+    let fault_kinds = draw.pick(&[0, 1, 2, 2, 4]);
+    let mut schedule = draw_aimed_round(setup, fault_kinds, draw);
+    // Runs without any fault have stricter checks.
+    let rounds = if fault_kinds > 0 {
+        draw.pick(&[1, 3, 4, 6])
+    } else {
+        0
+    };
+    for _ in 0..rounds {
+        schedule.extend(draw_dense_round(setup, draw));
+    }
+    schedule
+}
+
+/// Returns the operations and the faults that suit a cluster. Repeated elements are more likely.
+fn pools(setup: &Setup) -> (Vec<Incident>, Vec<Incident>) {
     let mut planned = incidents![PlannedFailover, Promote, AddNode, Snapshot, FullResync];
     let mut faults = incidents! {
         Crash, Crash, Crash, CrashShard, CrashShard, PowerLoss, Shutdown, Shutdown, LoseFiles,
         ForcedFailover, FailDisk, LimitDisk, StallDisk, StallReplication, StallProcess, Partition,
-        CutLink, DisturbProxy, ResetReplication, DelayControlPlane,
+        CutLink, DisturbProxy, ResetReplication, DelayControlPlane, SlowDisks,
     };
     if setup.shards > 1 || setup.management.is_some() {
         planned.extend(incidents! {
@@ -36,9 +55,13 @@ pub(super) fn draw_schedule(setup: &Setup, draw: &mut Draw) -> Vec<Entry> {
         planned.extend(incidents![RemoveShard, RemoveReplica, Replace]);
         faults.extend(incidents![Forget]);
     }
+    (planned, faults)
+}
+
+fn draw_aimed_round(setup: &Setup, fault_kinds: u32, draw: &mut Draw) -> Vec<Entry> {
+    let (planned, faults) = pools(setup);
     let mut mix = Mix::new(Vec::new(), setup.node_timeout());
     mix.follow_ups = incidents![PlannedFailover, PlannedFailover, AddNode];
-    let fault_kinds = draw.pick(&[0, 1, 2, 2, 4]);
     if fault_kinds > 0 {
         mix.follow_ups.extend(incidents![Crash, Crash, CrashShard]);
     }
@@ -101,4 +124,41 @@ pub(super) fn draw_schedule(setup: &Setup, draw: &mut Draw) -> Vec<Entry> {
         }
     }
     schedule
+}
+
+fn draw_dense_round(setup: &Setup, draw: &mut Draw) -> Vec<Entry> {
+    let (planned, faults) = pools(setup);
+    let mut mix = Mix::new(Vec::new(), setup.node_timeout());
+    mix.add_some(&faults, 3 + draw.below(3), draw);
+    mix.add_some(&planned, draw.below(2), draw);
+    let mut round = Vec::new();
+    for mut entry in mix.draw(4 + draw.below(6), draw) {
+        // The cluster gets time to react before each round, and little within it.
+        if round.is_empty() {
+            entry.trigger = Some(Trigger::Success);
+        } else {
+            entry.pause /= 2;
+        }
+        round.push(entry);
+        if can_flap(entry.incident) && draw.one_in(3) {
+            // No single symptom lasts long enough for a timeout.
+            let lasts = setup.node_timeout() * (20 + draw.below(70)) / 100;
+            let repetition = Entry {
+                trigger: None,
+                pause: lasts * 5 / 4,
+                lasts,
+                ..entry
+            };
+            round.extend((0..2 + draw.below(4)).map(|_| repetition));
+        }
+    }
+    round
+}
+
+/// Returns whether a fault can come and go, as with a flapping link or a starved process.
+const fn can_flap(incident: Incident) -> bool {
+    matches!(
+        incident,
+        Incident::Fault(CutLink | Partition | StallProcess | StallDisk)
+    )
 }
