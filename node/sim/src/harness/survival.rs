@@ -109,7 +109,8 @@ pub(super) fn shard_survives(cluster: &Cluster, victim: HostId, victims: &[HostI
 pub(super) fn may_lose_nodes(cluster: &Cluster, victims: &[HostId]) -> bool {
     let world = &cluster.world;
     let Some(record) = world.newest_record() else {
-        return cluster.setup.management.is_none();
+        // The nodes that know the voters may all be down.
+        return cluster.setup.management.is_none() && cluster.setup.voters == 0;
     };
     let voters = Vec::from_iter(record.voters().keys().map(|id| cluster.host_of(*id)));
     let is_lost = |voter: &&Option<HostId>| voter.is_none_or(|it| victims.contains(&it));
