@@ -382,8 +382,9 @@ impl Coordinator {
             self.manual.poll_timeout(),
             self.voters()
                 .and_then(|voters| voters.poll_timeout(self.now.instant)),
-            // The election does not run without a known primary, so ignore its timer.
-            election.filter(|_| self.gossip.my_primary().is_some()),
+            // The election runs neither without a known primary nor on a stuck node, so nothing
+            // would advance its timer.
+            election.filter(|_| self.gossip.my_primary().is_some() && !self.is_stuck()),
         ];
         timeouts.into_iter().flatten().min()
     }

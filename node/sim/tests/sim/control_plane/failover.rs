@@ -437,3 +437,15 @@ fn former_primary_follows_a_successor_that_has_gained_a_slot() {
     world.restart(A).unwrap();
     world.wait_for(10_000, |world| world.follows(A, D));
 }
+
+/// The world reports a timer that fires endlessly at one instant.
+#[test]
+fn replica_whose_data_plane_hangs_during_an_election_does_not_spin() {
+    let mut world = cluster(&[A]);
+    world.network_mut().isolate(D, [A, B, C]);
+    world.cmd(D, "CLUSTER FAILOVER FORCE");
+    world.advance_ms(10);
+    assert!(world.logged(D, "Starting a failover election"));
+    world.suspend_data_plane(D);
+    assert_eq!(world.run_for(Duration::from_secs(30)), Ok(()));
+}
