@@ -71,6 +71,10 @@ pub(super) fn reach_target(run: &mut Run) -> Result<(), SimError> {
         if now > start + management.grace + PATIENCE && cluster.memory.enlarge(&mut cluster.world) {
             cluster.record(HostId(0), "operator: add memory");
         }
+        // The recovery may have lowered `min-sync-replicas`, on which the target depends.
+        if cluster.setup.caution != Caution::Survival {
+            restore_sync_options(cluster);
+        }
         repair_all(cluster)?;
         run.advance(POLL_INTERVAL)?;
     }
