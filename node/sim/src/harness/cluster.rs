@@ -333,6 +333,9 @@ impl Cluster {
     }
 
     fn observe(&mut self, host: HostId) {
+        if !self.world.is_running(host) {
+            self.strand_keys_of(host);
+        }
         let machine = &mut self.machines[host.0 as usize];
         self.totals.outcome.promoted += u64::from(machine.observe(&self.world, host));
         // A node runs under its former ID until it reaches the damage in its data.
@@ -582,17 +585,22 @@ impl Cluster {
 
     pub(super) fn crash(&mut self, host: HostId, loss: Loss) {
         self.machine_mut(host).power_losses += u32::from(loss != Loss::Nothing);
-        // A node that has handed its keys to this one cannot know that they are lost now.
-        let (is_owner, shard) = (self.world.owns_slots(host), self.shard_of(host));
-        let visible = self.ledger.visible(host);
-        for other in self.hosts_where(|it, _| !shard.contains(&it)) {
-            self.ledger
-                .strand(other, if is_owner { visible } else { 0 });
-        }
+        self.strand_keys_of(host);
         self.world.crash(host, loss);
         self.note_fault(&[host]);
         self.last_loss = self.world.elapsed();
         self.ledger.excuse(&self.world);
+    }
+
+    /// Records that `host` stops. If it owns slots, a node that has handed their keys over cannot
+    /// know whether they are lost now.
+    fn strand_keys_of(&mut self, host: HostId) {
+        if self.world.owns_slots(host) || self.machine(host).was_serving() {
+            let (shard, keys) = (self.shard_of(host), self.ledger.visible(host));
+            for other in self.hosts_where(|other, _| !shard.contains(&other)) {
+                self.ledger.strand(other, keys);
+            }
+        }
     }
 
     /// Kills a node, and empties its disk.

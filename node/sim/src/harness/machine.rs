@@ -59,6 +59,11 @@ impl Machine {
         self.faulted < Some(time) && (self.is_gone || self.disturbed < time)
     }
 
+    /// Returns whether the node was running and owned slots when it was last observed.
+    pub(super) const fn was_serving(&self) -> bool {
+        self.is_running && self.owns_slots
+    }
+
     /// Updates the record from the node's state. Returns whether the node has just been promoted.
     pub(super) fn observe(&mut self, world: &World, host: HostId) -> bool {
         if !is_active(world, host) || world.network().is_partitioned() {
