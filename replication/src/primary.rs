@@ -565,7 +565,11 @@ impl Primary {
     /// Returns the number of online replicas that have acknowledged `offset`.
     #[must_use]
     pub fn count_acked(&self, offset: ReplOffset) -> usize {
-        self.online().filter(|peer| peer.acked >= offset).count()
+        // A replica is online once its RDB file is sent. Writes that precede the backlog can have
+        // offset 0, so its initial offset would confirm them before it has loaded that file.
+        self.online()
+            .filter(|peer| !peer.is_loading && peer.acked >= offset)
+            .count()
     }
 
     /// Returns the number of online replicas that have synced `offset` to disk.

@@ -439,3 +439,20 @@ fn later_output_continues_the_stream_up_to_the_consumer_limit() {
     primary.set_consumer_limit(None);
     assert!(gather(&primary) == stream[40_000..]);
 }
+
+#[test]
+fn replica_acknowledges_no_write_before_it_has_loaded_its_snapshot() {
+    let mut primary = primary(false);
+    primary.feed(0, SET);
+    let written = primary.offset();
+    attach(&mut primary, at(0), A, None);
+    primary.full_sync_started(at(0)).unwrap();
+    primary.snapshot_length(3);
+    primary.snapshot_chunk(Bytes::from_static(b"RDB"));
+    primary.snapshot_done(at(0));
+    output(&mut primary, at(0), A);
+    assert_eq!(stage(&primary, A), Some(ReplicaStage::Online));
+    assert_eq!(primary.count_acked(written), 0);
+    replconf(&mut primary, A, &["ack", &written.0.to_string()]);
+    assert_eq!(primary.count_acked(written), 1);
+}

@@ -90,7 +90,9 @@ impl Model {
         for offset in offsets.chain([0]).map(|it| around(draw, it)) {
             assert_eq!(
                 primary.count_acked(ReplOffset(offset)),
-                online().filter(|it| offset <= it.acked).count()
+                online()
+                    .filter(|it| !it.is_loading && offset <= it.acked)
+                    .count()
             );
             assert_eq!(
                 primary.count_fsynced(ReplOffset(offset)),
