@@ -300,7 +300,12 @@ impl Copies {
                 is_importing,
             )
         });
-        if (process, version) != (self.process, self.version) {
+        // Without a replica, the offset need not advance, and two writes can cancel out.
+        let is_alone = data.is_some_and(|data| {
+            let status = data.replication_status();
+            status.primary.is_none() && status.replicas_online == 0
+        });
+        if is_alone || (process, version) != (self.process, self.version) {
             (self.process, self.version) = (process, version);
             let keyspace = data.map(|it| it.keyspace());
             self.memory = select(keys, |Witness { db, key, .. }| {
