@@ -116,11 +116,11 @@ impl Cluster {
         }
         let mut cluster = Self {
             losses: Losses::new(setup.evicts),
+            ledger: Ledger::new(&setup),
             world,
             setup,
             machines: Vec::new(),
             proxies: Vec::new(),
-            ledger: Ledger::default(),
             damage: Damage::default(),
             succession: Succession::default(),
             abandoned: SlotSet::new(),

@@ -35,7 +35,7 @@ struct Replay {
 
 impl Files {
     /// Returns the witnesses on the disk of `host`, and reads only what has changed.
-    pub(super) fn read(&mut self, world: &World, host: HostId) -> Set {
+    pub(super) fn read(&mut self, world: &World, host: HostId, has_aof: bool) -> Set {
         let version = (world.disk_replacements(host), world.disk_syncs(host));
         let known = self.version.replace(version);
         if known != self.version {
@@ -58,7 +58,7 @@ impl Files {
             {
                 self.aof = Replay::default();
             }
-            if self.read_aof(world, host).is_none() {
+            if !has_aof || self.read_aof(world, host).is_none() {
                 self.aof = Replay::default();
             }
         }

@@ -37,6 +37,8 @@ pub(super) struct Witness {
 
 #[derive(Default)]
 pub(super) struct Ledger {
+    /// Whether the nodes load an AOF. `BGREWRITEAOF` writes one even if they do not.
+    has_aof: bool,
     keys: Vec<Witness>,
     unsharded: DatabaseSet,
     machines: Vec<Copies>,
@@ -79,6 +81,13 @@ struct Excused {
 }
 
 impl Ledger {
+    pub(super) fn new(setup: &Setup) -> Self {
+        Self {
+            has_aof: setup.has_aof(),
+            ..Self::default()
+        }
+    }
+
     /// Gives the witnesses the slots of a new layout.
     pub(super) fn set_unsharded(&mut self, unsharded: DatabaseSet) {
         self.unsharded = unsharded;
@@ -271,7 +280,8 @@ impl Ledger {
         (self.machines).resize(world.options().nodes as usize, Copies::default());
         for (host, copies) in (0..).map(HostId).zip(&mut self.machines) {
             let (memory, on_disk, process) = (copies.memory, copies.on_disk, copies.process);
-            copies.read(world, host, &self.keys);
+            copies.on_disk = copies.files.read(world, host, self.has_aof);
+            copies.read_memory(world, host, &self.keys);
             let waived = if is_fault { Set::MAX } else { copies.waived };
             let exited = if process == copies.process { 0 } else { memory };
             let files = on_disk & !copies.on_disk & waived;
@@ -286,8 +296,7 @@ impl Ledger {
 }
 
 impl Copies {
-    fn read(&mut self, world: &World, host: HostId, keys: &[Witness]) {
-        self.on_disk = self.files.read(world, host);
+    fn read_memory(&mut self, world: &World, host: HostId, keys: &[Witness]) {
         let data = world.data(host);
         let process = data.and(world.starts_of(host));
         let version = data.map(|data| {
