@@ -234,11 +234,9 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         Some(_) => Upstream::None,
         None => upstream_state(&plane.into()),
     };
-    // In a cluster, offset 0 stands for no data, so a copy with keys needs a higher one.
-    if plane.env.settings.cluster_enabled
-        && (source, successor) == (Upstream::None, None)
-        && plane.keyspace.total_keys() > 0
-    {
+    // Offset 0 stands for no data, as in a replica that has yet to load its snapshot. A copy with
+    // keys needs a higher one.
+    if (source, successor) == (Upstream::None, None) && plane.keyspace.total_keys() > 0 {
         plane.replication.primary.begin_stream();
         plane.replication.stream.note_growth();
     }

@@ -279,6 +279,17 @@ fn shutdown_waits_for_lagging_replica_until_timeout() {
 }
 
 #[test]
+fn shutdown_waits_until_the_first_replica_has_loaded_earlier_writes() {
+    let (mut rig, [client]) = rig("shutdown-timeout 3").with_clients();
+    rig.ask(client, "SET a b");
+    let replica = rig.client();
+    rig.ask_and_run(replica, "PSYNC ? -1");
+    rig.ask(client, "SHUTDOWN");
+    rig.advance(Duration::from_secs(1));
+    assert!(!rig.has_exited());
+}
+
+#[test]
 fn shutdown_writes_rdb_only_if_save_points_are_configured() {
     for (text, saves) in [("save 3600 1", true), ("", false)] {
         let (mut rig, [client]) = rig(text).with_clients();
