@@ -13,7 +13,7 @@ use shoal_slots::{DatabaseLayout, DatabaseSet, NodeId, ShardId, Slot, SlotSet, U
 use super::damage::Damage;
 use super::known::KnownFailure;
 use super::layout::{Place, Stage};
-use super::ledger::Ledger;
+use super::ledger::{Ledger, Set};
 use super::losses::Losses;
 use super::machine::{Machine, moving_slots};
 use super::memory::Memory;
@@ -333,8 +333,8 @@ impl Cluster {
     }
 
     fn observe(&mut self, host: HostId) {
-        if !self.world.is_running(host) {
-            self.strand_keys_of(host);
+        if !self.world.is_running(host) && self.machine(host).was_serving() {
+            self.strand(host, self.ledger.visible(host) & !self.ledger.on_disk(host));
         }
         let machine = &mut self.machines[host.0 as usize];
         self.totals.outcome.promoted += u64::from(machine.observe(&self.world, host));
@@ -585,21 +585,20 @@ impl Cluster {
 
     pub(super) fn crash(&mut self, host: HostId, loss: Loss) {
         self.machine_mut(host).power_losses += u32::from(loss != Loss::Nothing);
-        self.strand_keys_of(host);
+        if self.world.owns_slots(host) {
+            self.strand(host, self.ledger.visible(host));
+        }
         self.world.crash(host, loss);
         self.note_fault(&[host]);
         self.last_loss = self.world.elapsed();
         self.ledger.excuse(&self.world);
     }
 
-    /// Records that `host` stops. If it owns slots, a node that has handed their keys over cannot
-    /// know whether they are lost now.
-    fn strand_keys_of(&mut self, host: HostId) {
-        if self.world.owns_slots(host) || self.machine(host).was_serving() {
-            let (shard, keys) = (self.shard_of(host), self.ledger.visible(host));
-            for other in self.hosts_where(|other, _| !shard.contains(&other)) {
-                self.ledger.strand(other, keys);
-            }
+    /// Records that an owner of slots may lose `keys`. A node that has handed them over cannot know that.
+    fn strand(&mut self, owner: HostId, keys: Set) {
+        let shard = self.shard_of(owner);
+        for other in self.hosts_where(|other, _| !shard.contains(&other)) {
+            self.ledger.strand(other, keys);
         }
     }
 

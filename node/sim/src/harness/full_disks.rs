@@ -9,6 +9,7 @@ use super::run::Run;
 /// other shard must keep serving.
 pub(super) fn check_full_disks(run: &mut Run) -> Result<(), SimError> {
     let (cluster, draw) = (&mut run.cluster, &mut run.draw);
+    // A full node would refuse the writes of this check for another reason.
     cluster.memory.enlarge(&mut cluster.world);
     let victim = cluster.pick(draw, |it| cluster.world.owns_slots(it));
     let Some(victim) = victim.filter(|_| cluster.is_settled() && draw.one_in(3)) else {

@@ -1,8 +1,8 @@
 //! The faults of the product that the checks find, and that are not fixed yet.
 //!
-//! A run tolerates only these, and counts each as `known failure: …`. A sweep fails if one becomes
-//! more frequent than it is known to be, because the excuse could then hide a new fault. The fix of a
-//! fault deletes its variant, and with it the code that works around the fault.
+//! A run tolerates only these, and counts each as `known failure: …`. A sweep of the combined runs
+//! fails if one exceeds its rate, because the excuse could then hide a new fault. The fix of a fault
+//! deletes its variant, and with it the code that works around the fault.
 
 use std::collections::BTreeMap;
 

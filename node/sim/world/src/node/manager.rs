@@ -34,8 +34,8 @@ const TOPOLOGY_COMMANDS: [&str; 12] = [
     "RESETVOTERS",
     "SETSLOT",
 ];
-/// The request with which a former member begins to discard its keys.
-const SET_ASIDE: &[u8] = b"*3\r\n$7\r\nCLUSTER\r\n$7\r\nMANAGER\r\n$9\r\nSET-ASIDE\r\n";
+/// The command with which a former member discards its keys. A manager has no other use for it.
+const DISCARD: &[u8] = b"*1\r\n$8\r\nFLUSHALL\r\n";
 /// The number of [`SentCommand`]s that a manager keeps.
 const SENT_MAX: usize = 1024;
 
@@ -220,7 +220,7 @@ impl Driver<'_, '_> {
             },
             Output::Write(link, bytes) => {
                 thread.record_commands(link, &bytes);
-                if bytes.ends_with(SET_ASIDE) {
+                if bytes.ends_with(DISCARD) {
                     let event = || NodeEvent::Discards(self.host);
                     self.world.log.emit(self.world.true_now, event);
                 }
