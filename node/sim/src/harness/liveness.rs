@@ -84,14 +84,14 @@ fn is_copy(cluster: &mut Cluster, host: HostId) -> bool {
         })
 }
 
-pub(super) struct Broken {
+struct Broken {
     host: HostId,
     defect: Defect,
 }
 
 impl Broken {
     /// Gives `host` a random defect, and checks that every shard accepts writes within its bound.
-    pub(super) fn start(run: &mut Run, host: HostId) -> Result<Self, SimError> {
+    fn start(run: &mut Run, host: HostId) -> Result<Self, SimError> {
         let defect = Defect::draw(&mut run.draw);
         let (broken, limit) = (Self { host, defect }, defect.outage_max(&run.cluster, host));
         run.cluster.run_for(Duration::ZERO)?;

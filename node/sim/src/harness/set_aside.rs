@@ -10,7 +10,7 @@ use super::cluster::Cluster;
 use super::ledger::Set;
 
 /// Precedes the name of a file that the operator has moved away, and that its node no longer counts.
-pub(super) const MOVED: &str = "moved-";
+const MOVED: &str = "moved-";
 const PREFIXES: [&str; 4] = ["set-aside-", "lost-slots-", "forgotten-", MOVED];
 
 /// Returns the set-aside files of all machines.
