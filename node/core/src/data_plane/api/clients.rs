@@ -180,6 +180,13 @@ impl DataPlane {
         self.executor.turns.set_budget(budget);
     }
 
+    /// Shrinks the batches and buffers that the bits of `selection` choose to about `len` bytes, for
+    /// simulations with little data. Call this before any other method.
+    #[doc(hidden)]
+    pub fn shrink_sizes(&mut self, selection: u32, len: usize) {
+        self.outbox.sizes.shrink(selection, len);
+    }
+
     /// Reports that a client sends no more input, and executes the requests that
     /// [`Self::set_turn_budget`] has delayed. Call this before the last write to the connection,
     /// because a half-closed client still reads their replies.

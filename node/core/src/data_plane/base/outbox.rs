@@ -11,7 +11,7 @@ use super::audit::Audit;
 use super::bus_window::BusWindow;
 use super::disk_watch::DiskWatch;
 use super::diverted::Diverted;
-use super::{DataEvent, DiskPurpose, Followup, LogLevel, Redaction};
+use super::{DataEvent, DiskPurpose, Followup, LogLevel, Redaction, Sizes};
 use crate::disk::{DiskOperation, DiskRequest, DiskTicket, FileKey, Lane};
 use crate::messages::{Ticket, ToControl};
 
@@ -26,6 +26,7 @@ pub(crate) struct Outbox {
     pub(crate) bus: BusWindow,
     pub(crate) disk_watch: DiskWatch,
     pub(crate) diverted: Diverted,
+    pub(crate) sizes: Box<Sizes>,
     /// Whether the start has failed because a data file is corrupt or missing.
     pub(crate) has_damaged_files: bool,
     /// Whether the current input has done more than run commands on the fast path.
@@ -50,6 +51,7 @@ impl Outbox {
             bus: BusWindow::default(),
             disk_watch: DiskWatch::default(),
             diverted: Diverted::default(),
+            sizes: Box::new(Sizes::PRODUCTION),
             has_damaged_files: false,
             has_left_fast_path: false,
             events: VecDeque::new(),

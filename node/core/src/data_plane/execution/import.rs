@@ -72,7 +72,9 @@ fn apply(plane: &mut DataPlane, client: ClientId, request: Request<'_>) -> Resul
                 return Err(describe(spec, args, reason));
             }
             // Valkey would keep sending, and fill the query buffer instead.
-            if job.machine.has_extensions() && plane.persistence.aof.hold_import() {
+            if job.machine.has_extensions()
+                && plane.persistence.aof.hold_import(&plane.outbox.sizes)
+            {
                 return Ok(Flow::Hold);
             }
             job.has_unsaved_changes = true;

@@ -5,13 +5,11 @@ use std::collections::BTreeMap;
 use shoal_relay::{Frame, Guest, STATE_MAX};
 use shoal_slots::{Instant, NodeId};
 
-use crate::data_plane::base::ClientId;
+use crate::data_plane::base::{ClientId, Sizes};
 use crate::data_plane::clients::{Clients, Flags};
 
-/// The unsent bytes of a link above which it takes no more output from guests.
-const UNSENT_MAX: usize = 512 * 1024;
 /// The unsent bytes of a link above which it skips the scripts of `EVAL`, which clients can repeat.
-const UNSENT_SCRIPTS_MAX: usize = 16 * UNSENT_MAX;
+const UNSENT_SCRIPTS_MAX: usize = 8 * 1024 * 1024;
 
 /// The links, by the ID of the session that carries each, and their guests.
 #[derive(Default)]
@@ -64,8 +62,8 @@ impl Link {
     }
 
     /// Returns whether the link `id` takes more output.
-    pub(crate) fn has_room(&self, id: ClientId, clients: &Clients) -> bool {
-        self.unsent(id, clients) < UNSENT_MAX
+    pub(crate) fn has_room(&self, id: ClientId, clients: &Clients, sizes: &Sizes) -> bool {
+        self.unsent(id, clients) < sizes.relay_unsent
     }
 
     fn unsent(&self, id: ClientId, clients: &Clients) -> usize {

@@ -8,9 +8,9 @@ use shoal_slots::{ClusterView, Slot, SlotSet};
 
 use crate::data_plane::DataPlane;
 
+use crate::data_plane::base::Sizes;
+
 const CONVERTING: &str = "TRYAGAIN A database is being sharded or unsharded";
-/// The number of keys that one step places. Clients wait during a step.
-const KEYS_PER_STEP: usize = 2048;
 
 /// Fails while a conversion forbids slots to move.
 pub(crate) fn check_none(view: &ClusterView, keyspace: &Keyspace) -> Result<(), &'static str> {
@@ -68,8 +68,8 @@ pub(crate) fn is_due(keyspace: &Keyspace) -> bool {
 }
 
 /// Places the next keys.
-pub(crate) fn advance(keyspace: &mut Keyspace) {
+pub(crate) fn advance(keyspace: &mut Keyspace, sizes: &Sizes) {
     if is_due(keyspace) {
-        keyspace.place_keys(KEYS_PER_STEP);
+        keyspace.place_keys(sizes.conversion_step_keys);
     }
 }

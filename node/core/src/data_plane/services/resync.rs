@@ -47,6 +47,7 @@ pub(crate) fn begin(plane: &mut DataPlane, len: Option<u64>, history: Option<His
         len,
         history,
         started: now,
+        sizes: *plane.outbox.sizes,
         mode,
         has_data: !empty,
         same_history: history

@@ -146,7 +146,7 @@ timers! { |plane, now|
             evict_keys(plane);
         }
     },
-    Gated: conversion::is_due(&plane.keyspace).then_some(now) => conversion::advance(&mut plane.keyspace),
+    Gated: conversion::is_due(&plane.keyspace).then_some(now) => conversion::advance(&mut plane.keyspace, &plane.outbox.sizes),
     Gated: plane.dataset.defrag.due() => plane.dataset.defrag.advance(&mut plane.keyspace, &mut plane.telemetry.timing, plane.outbox.now),
     Always: plane.persistence.snapshots.due(&plane.replication.primary, &plane.env.settings.saving) => scheduler::advance_snapshot(plane),
     Always: plane.persistence.snapshots.transfer.due(&plane.replication.primary, now) => {

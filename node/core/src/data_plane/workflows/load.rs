@@ -78,7 +78,8 @@ pub(super) fn load_due(plane: &DataPlane) -> Option<Instant> {
 pub(super) fn advance_load(plane: &mut DataPlane) {
     let now = plane.outbox.now;
     let loading = &mut plane.persistence.loading;
-    let Some(piece) = loading.next_chunk(now.instant, &plane.env.settings.saving) else {
+    let step_len = plane.outbox.sizes.load_step;
+    let Some(piece) = loading.next_chunk(now.instant, &plane.env.settings.saving, step_len) else {
         return;
     };
     let LoadChunk {

@@ -189,6 +189,8 @@ pub(crate) struct Node {
     pub(crate) clock: Clock,
     /// The memory limit of the node's container, in bytes.
     pub(crate) container_memory: Option<u64>,
+    /// The arguments of [`DataPlane::shrink_sizes`].
+    pub(crate) small_sizes: (u32, usize),
     /// How long the simulated data thread takes to wake up after an I/O thread has executed
     /// commands.
     pub(crate) wake_delay: Duration,
@@ -218,6 +220,7 @@ impl Node {
             changed: Instant::ORIGIN,
             clock: Clock::default(),
             container_memory: None,
+            small_sizes: (0, 0),
             wake_delay: Duration::ZERO,
             starts: 0,
             full_resyncs: 0,
@@ -282,6 +285,8 @@ impl Node {
         let extensions = self.extensions.clone();
         let data = DataPlane::from_disk_with_extensions(config, extensions, seed, world.now);
         let mut data = Box::new(data);
+        let (selection, len) = self.small_sizes;
+        data.shrink_sizes(selection, len);
         let acl_file = data.acl_path().map(|_| Err("no such file".to_owned()));
         data.load_acl_users(acl_file)?;
         data.load_sentinel_acl_users(|_| Err("no such file".to_owned()))?;

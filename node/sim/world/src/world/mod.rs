@@ -79,6 +79,9 @@ pub struct World {
     /// Whether nodes start with `Node::shorten_turns`.
     #[doc(hidden)]
     pub has_short_turns: bool,
+    /// The arguments of `DataPlane::shrink_sizes` for each node that starts.
+    #[doc(hidden)]
+    pub small_sizes: (u32, usize),
     log: EventLog,
     traffic: Traffic,
     views: u64,
@@ -158,6 +161,7 @@ impl World {
             checker: Checker::default(),
             allows_fatal_errors: false,
             has_short_turns: false,
+            small_sizes: (0, 0),
             log: EventLog::default(),
             traffic: Traffic::default(),
             views: 0,
@@ -341,6 +345,8 @@ impl World {
         // The machine may be in the middle of a repair.
         self.crash(host, Loss::Nothing);
         let timeout = self.options.node_timeout;
+        let small_sizes = self.small_sizes;
+        self.with(host, |node, _| node.small_sizes = small_sizes);
         let started = self.with(host, |node, world| match node.start(world, timeout) {
             Err(_) if node.begin_repair(world, timeout) => Ok(()),
             result => result,

@@ -39,7 +39,7 @@ use super::output::{Output, Retry};
 use super::reserve::Reserve;
 use super::unsynced::{SyncedOffsetTracker, UnsyncedAges};
 use crate::data_plane::base::{
-    AofPurpose, DataEvent, DiskPurpose, DiskResult, Followup, Lines, LogLevel, Outbox, lines,
+    AofPurpose, DataEvent, DiskPurpose, DiskResult, Followup, Lines, LogLevel, Outbox, Sizes, lines,
 };
 use crate::data_plane::clients::replies::barrier::{Position, Progress};
 use crate::data_plane::persistence::position::ReplPosition;
@@ -49,16 +49,11 @@ use crate::disk::{DiskError, DiskOperation, FileKey, Lane};
 const BUFFERED_MAX: usize = 64 * 1024 * 1024;
 /// The lowest value to which the memory budget reduces [`BUFFERED_MAX`].
 const BUFFERED_MIN: usize = 256 * 1024;
-/// The buffer size in bytes above which a slot import waits.
-const IMPORT_BUFFERED_MAX: usize = 1024 * 1024;
 /// The maximum number of bytes that a replica buffers while AOF writes are failing. Above this
 /// limit, the replica discards the buffer and later repairs the AOF with a rewrite.
 const UNWRITABLE_MAX: usize = 16 * 1024 * 1024;
 /// The maximum age of an unsynced change with `appendfsync everysec`.
 const UNSYNCED_MAX: Duration = Duration::from_secs(2);
-/// The largest write or fsync, in bytes, that may run on the data plane's own thread, where it
-/// blocks all clients. A larger one runs on a background thread.
-const INLINE_MAX: usize = 1024 * 1024;
 /// The minimum interval between log messages about write errors.
 const ERROR_LOG_INTERVAL: Duration = Duration::from_secs(30);
 const NO_BASE: &str = "the rewrite after a full resync has failed";
@@ -398,7 +393,7 @@ impl Appender {
         let Some(file) = self.output.file().map(|file| file.key) else {
             return;
         };
-        let small = self.output.written() - self.output.synced() <= INLINE_MAX as u64;
+        let small = self.output.written() - self.output.synced() <= outbox.sizes.aof_inline as u64;
         let target = self.output.begin_sync();
         self.synced_at = outbox.now.instant;
         self.group.sync_began();
@@ -446,7 +441,9 @@ impl Appender {
         let Some(bytes) = self.output.piece() else {
             return;
         };
-        let lane = if self.output.syncing().is_some() || self.output.write_len() > INLINE_MAX {
+        let lane = if self.output.syncing().is_some()
+            || self.output.write_len() > outbox.sizes.aof_inline
+        {
             Lane::Append
         } else {
             Lane::Now
@@ -506,19 +503,19 @@ impl Appender {
 
     /// Returns whether a slot import must wait for the disk. If so, [`Followup::PauseForDisk`] ends
     /// the wait.
-    pub(super) fn hold_import(&mut self) -> bool {
-        let waits = self.is_behind_import();
+    pub(super) fn hold_import(&mut self, sizes: &Sizes) -> bool {
+        let waits = self.is_behind_import(sizes);
         self.import_waits |= waits;
         waits
     }
 
     /// Returns `false` after a disk error, so that the import fails instead of waiting.
-    fn is_behind_import(&self) -> bool {
-        self.is_appending() && self.buffered() > IMPORT_BUFFERED_MAX && self.error().is_none()
+    fn is_behind_import(&self, sizes: &Sizes) -> bool {
+        self.is_appending() && self.buffered() > sizes.import_buffered && self.error().is_none()
     }
 
     fn set_writes_paused(&mut self, writes_paused: bool, outbox: &mut Outbox) {
-        let resumes_import = self.import_waits && !self.is_behind_import();
+        let resumes_import = self.import_waits && !self.is_behind_import(&outbox.sizes);
         self.import_waits &= !resumes_import;
         if core::mem::replace(&mut self.writes_paused, writes_paused) != writes_paused
             || resumes_import

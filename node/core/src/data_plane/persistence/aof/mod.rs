@@ -33,7 +33,7 @@ use super::loading::LoadOutcome;
 use super::position::ReplPosition;
 use super::snapshots::Snapshots;
 use crate::data_plane::base::{
-    AofPurpose, DiskResult, Followup, IgnoredFile, Lines, LogLevel, Outbox, lines,
+    AofPurpose, DiskResult, Followup, IgnoredFile, Lines, LogLevel, Outbox, Sizes, lines,
 };
 use crate::data_plane::clients::replies::barrier;
 use crate::disk::{DiskOperation, FileKey};
@@ -368,8 +368,8 @@ impl Aof {
     }
 
     /// Returns whether a slot import must wait for the disk, and if so arranges for it to resume.
-    pub(crate) fn hold_import(&mut self) -> bool {
-        self.appender.hold_import()
+    pub(crate) fn hold_import(&mut self, sizes: &Sizes) -> bool {
+        self.appender.hold_import(sizes)
     }
 
     /// Runs the AOF's periodic tasks: retrying a failed write, flushing the buffer, and starting a

@@ -15,11 +15,6 @@ use crate::data_plane::persistence::snapshots::Pace;
 use crate::disk::{DiskDone, DiskError, DiskErrorKind, DiskOperation, FileKey, Lane};
 use crate::messages::Ticket;
 
-/// The size of one disk read, in bytes.
-const READ_LEN: usize = 1024 * 1024;
-/// The maximum number of bytes that are parsed in one step. Clients are served between steps.
-const STEP_LEN_MAX: usize = 128 * 1024;
-
 /// The reason for loading a file.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum LoadFor {
@@ -242,7 +237,7 @@ impl FileLoad {
             }
             (LoadStep::Read, Ok(DiskDone::Read { bytes })) => {
                 self.reading -= 1;
-                self.ended |= bytes.len() < READ_LEN;
+                self.ended |= bytes.len() < outbox.sizes.load_read;
                 self.chunks.push(bytes);
             }
             (LoadStep::Opened, Err(error)) if error.kind == DiskErrorKind::NotFound => {
@@ -260,10 +255,10 @@ impl FileLoad {
             let read = DiskOperation::ReadAt {
                 file: self.key,
                 offset: self.next_read,
-                len: READ_LEN,
+                len: outbox.sizes.load_read,
             };
             submit(self.key, read, LoadStep::Read, outbox);
-            self.next_read += READ_LEN as u64;
+            self.next_read += outbox.sizes.load_read as u64;
             self.reading += 1;
         }
     }
@@ -285,13 +280,17 @@ impl FileLoad {
 
     /// Returns the next bytes to parse, together with the parser. The caller must give the parser
     /// back through [`Self::loaded`].
-    pub(super) fn next_chunk(&mut self, saving: &PersistenceSettings) -> Option<LoadChunk> {
+    pub(super) fn next_chunk(
+        &mut self,
+        saving: &PersistenceSettings,
+        step_len: usize,
+    ) -> Option<LoadChunk> {
         let content = self.content.take()?;
         self.keys = content.keys();
         let mut bytes = Bytes::new();
         if !self.unfinished {
-            let wanted = usize::try_from(saving.load_interval_bytes).unwrap_or(STEP_LEN_MAX);
-            bytes = self.chunks.take(STEP_LEN_MAX.min(wanted));
+            let wanted = usize::try_from(saving.load_interval_bytes).unwrap_or(step_len);
+            bytes = self.chunks.take(step_len.min(wanted));
             self.taken += bytes.len() as u64;
         }
         let budget = if saving.load_delay > 0 { 1 } else { usize::MAX };

@@ -22,21 +22,18 @@ use shoal_slots::{Instant, Now};
 use super::chunks::Chunks;
 use super::probe::Validator;
 use super::{Accepted, Duplicates, LoadError, LoadProgress, RdbLoader};
-use crate::data_plane::base::{DiskResult, LogLevel, Outbox, PersistenceSettings, SnapshotStep};
+use crate::data_plane::base::{
+    DiskResult, LogLevel, Outbox, PersistenceSettings, Sizes, SnapshotStep,
+};
 use crate::data_plane::persistence::provenance::Offer;
 use crate::data_plane::persistence::snapshots::{Pace, SnapshotFile};
 use crate::disk::FileKey;
 
 /// The reason for a full resync that has failed because of the replica's disk.
 pub(crate) const UNWRITABLE_SNAPSHOT: &str = "the DB dump file cannot be written";
-/// A snapshot of up to this many bytes is buffered and then loaded all at once.
-const SMALL_SNAPSHOT_MAX: usize = 1024 * 1024;
 /// With `swapdb`, a snapshot that is still incomplete after this time is parsed as it arrives,
 /// whatever its size. `async_loading` then shows the resync, as in Redis.
 const SMALL_SNAPSHOT_WAIT: Duration = Duration::from_secs(1);
-/// The limit on snapshot bytes that are received but not yet processed. At this limit, the replica
-/// stops reading from the primary.
-const WAITING_MAX: usize = 1024 * 1024;
 /// The number of bytes parsed at a time when `key-load-delay` is set.
 const DELAYED_STEP_LEN: usize = 16 * 1024;
 
@@ -61,6 +58,7 @@ pub(crate) struct ResyncPlan {
     /// The path of the temporary file, which is renamed to `target` when complete.
     pub(crate) temp_path: String,
     pub(crate) target: String,
+    pub(crate) sizes: Sizes,
 }
 
 impl ResyncPlan {
@@ -74,8 +72,8 @@ impl ResyncPlan {
 
     /// Returns whether a snapshot of `len` bytes is small enough to be loaded all at once. Always
     /// `false` if `key-load-delay` is set.
-    const fn is_small(len: usize, saving: &PersistenceSettings) -> bool {
-        len <= SMALL_SNAPSHOT_MAX && saving.load_delay == 0
+    const fn is_small(&self, len: usize, saving: &PersistenceSettings) -> bool {
+        len <= self.sizes.small_file && saving.load_delay == 0
     }
 
     /// Describes a snapshot that `loader` has parsed completely.
@@ -207,7 +205,7 @@ struct Stored {
 /// keeps its old RDB file, dataset and replication history until this check has passed.
 #[derive(Debug)]
 enum Validation {
-    /// The bytes received so far. If the whole snapshot fits in `SMALL_SNAPSHOT_MAX`, it is
+    /// The bytes received so far. If the whole snapshot is small, it is
     /// validated by loading it in one step.
     Small(Chunks),
     /// The snapshot is too large to load in one step. It is parsed only to detect errors, and the
@@ -265,7 +263,7 @@ impl IncomingSnapshot {
     /// Returns whether more input can be accepted.
     pub(crate) fn has_room(&self) -> bool {
         match &self.destination {
-            Destination::Parsed(_) => self.chunks.len() < WAITING_MAX,
+            Destination::Parsed(_) => self.chunks.len() < self.plan.sizes.resync_waiting,
             Destination::Stored(stored) => stored.file.has_room(),
             Destination::Buffered => self.offer.is_none(),
             Destination::InFile { .. } | Destination::Loaded(_) => true,
@@ -350,7 +348,7 @@ impl IncomingSnapshot {
                 validation: Validation::Small(Chunks::default()),
                 failure: None,
             }));
-        } else if is_async && is_slow || !ResyncPlan::is_small(self.chunks.len(), saving) {
+        } else if is_async && is_slow || !self.plan.is_small(self.chunks.len(), saving) {
             let swap = mode == DisklessLoad::SwapDb;
             if !swap && self.plan.has_data && !self.is_approved {
                 return self.preview().map(Some);
@@ -381,7 +379,7 @@ impl IncomingSnapshot {
             let mut probe = Validator::new(&self.plan.accepted, self.plan.databases);
             self.chunks.iter().try_for_each(|bytes| probe.feed(bytes))?;
             let keys = probe.keys.max(probe.announced_keys);
-            if keys == 0 && !self.complete && self.chunks.len() < WAITING_MAX {
+            if keys == 0 && !self.complete && self.chunks.len() < self.plan.sizes.resync_waiting {
                 return Ok(ResyncStep::Wait);
             }
             self.offer = Some(Offer {
@@ -452,7 +450,7 @@ impl IncomingSnapshot {
             match &mut stored.validation {
                 Validation::Small(chunks) => {
                     chunks.push(bytes.clone());
-                    if !ResyncPlan::is_small(chunks.len(), saving) {
+                    if !self.plan.is_small(chunks.len(), saving) {
                         let mut probe = Validator::new(&self.plan.accepted, self.plan.databases);
                         chunks.iter().try_for_each(|bytes| probe.feed(bytes))?;
                         stored.validation = Validation::Validator(Box::new(probe));

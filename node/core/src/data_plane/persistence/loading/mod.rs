@@ -25,9 +25,6 @@ pub(crate) use incoming::{
 };
 pub(crate) use rdb::{Accepted, Duplicates, LoadCounts, LoadError, RdbLoader};
 
-/// Files up to this size, in bytes, are loaded before the node accepts clients.
-const SMALL_FILE_MAX: u64 = 1024 * 1024;
-
 /// The startup state, the file being loaded, and the key counts of the last load.
 #[derive(Debug, Default)]
 pub(crate) struct Loading {
@@ -126,9 +123,10 @@ impl Loading {
         &mut self,
         now: Instant,
         saving: &PersistenceSettings,
+        step_len: usize,
     ) -> Option<LoadChunk> {
         self.due(saving).filter(|due| *due <= now)?;
-        self.file.as_mut()?.next_chunk(saving)
+        self.file.as_mut()?.next_chunk(saving, step_len)
     }
 
     /// Finishes loading the chunk that [`Self::next_chunk`] returned, and takes back the file's
@@ -167,7 +165,8 @@ impl Loading {
         if let Err(end) = file.step_done(step, result, outbox) {
             return Some(self.file.take()?.end(Err(end), outbox));
         }
-        if step == LoadStep::Opened && (file.total() > SMALL_FILE_MAX || saving.load_delay != 0) {
+        let is_large = file.total() > outbox.sizes.small_file as u64;
+        if step == LoadStep::Opened && (is_large || saving.load_delay != 0) {
             self.accept_clients(outbox);
         }
         None

@@ -31,7 +31,7 @@ use shoal_resp::Args;
 use shoal_slots::{Instant, Now};
 
 use super::culprits::{Culprits, fingerprint, runs_writing_script};
-use super::{Job, OUTPUT_LEN_MIN, Snapshots};
+use super::{Job, Snapshots};
 use crate::data_plane::base::{
     ClientId, Consumer, LogLevel, MAY_WRITE, Outbox, Settings, SlowPath,
 };
@@ -453,7 +453,7 @@ impl CowLimiter<'_> {
         };
         // Pass the bytes on in small buffers, so that each can be freed as soon as it has been
         // written.
-        if self.keyspace.snapshot_buffered() >= OUTPUT_LEN_MIN {
+        if self.keyspace.snapshot_buffered() >= self.outbox.sizes.snapshot_output {
             let mut bytes = self.keyspace.take_snapshot_bytes();
             bytes.shrink_to_fit();
             job.cow_buffer.from_writes += bytes.len();

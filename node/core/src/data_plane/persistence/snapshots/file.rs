@@ -7,13 +7,6 @@ use bytes::Bytes;
 use crate::data_plane::base::{DiskPurpose, Outbox, PersistenceSettings, SnapshotStep};
 use crate::disk::{DiskError, DiskOperation, FileKey, Lane};
 
-/// The limit on snapshot bytes that wait to be written to disk. At this limit, the snapshot stops
-/// serializing keys until the disk catches up.
-const OUTSTANDING_MAX: usize = 8 * 1024 * 1024;
-/// The number of bytes between incremental fsyncs (`rdb-save-incremental-fsync`,
-/// `aof-rewrite-incremental-fsync`), which keep the final fsync short.
-const SYNC_EVERY: usize = 4 * 1024 * 1024;
-
 /// A snapshot file that is being written.
 #[derive(Debug)]
 pub(crate) struct SnapshotFile {
@@ -23,6 +16,7 @@ pub(crate) struct SnapshotFile {
     /// The final path, or `None` for an AOF base file, which the rewrite renames.
     target: Option<String>,
     outstanding: usize,
+    outstanding_max: usize,
     unsynced: usize,
     incremental: bool,
 }
@@ -56,6 +50,7 @@ impl SnapshotFile {
             temp_path,
             target,
             outstanding: 0,
+            outstanding_max: outbox.sizes.snapshot_outstanding,
             unsynced: 0,
             incremental,
         };
@@ -69,7 +64,7 @@ impl SnapshotFile {
 
     /// Returns whether the write queue can accept more bytes.
     pub(crate) const fn has_room(&self) -> bool {
-        self.outstanding < OUTSTANDING_MAX
+        self.outstanding < self.outstanding_max
     }
 
     /// Returns the number of bytes queued for the disk.
@@ -91,7 +86,7 @@ impl SnapshotFile {
         self.unsynced += len;
         let write = DiskOperation::Write { file, bytes };
         self.submit(write, SnapshotStep::Written(len), outbox);
-        if self.incremental && self.unsynced >= SYNC_EVERY {
+        if self.incremental && self.unsynced >= outbox.sizes.snapshot_unsynced {
             self.unsynced = 0;
             self.submit(
                 DiskOperation::Sync { file },

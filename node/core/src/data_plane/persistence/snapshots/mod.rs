@@ -36,11 +36,6 @@ pub(crate) use file::SnapshotFile;
 pub(crate) use header::{CLUSTER_AUX, Header, JOURNAL_AUX};
 pub(crate) use pace::Pace;
 
-/// Serialized data is passed to the disk or the replicas once this many bytes have accumulated.
-const OUTPUT_LEN_MIN: usize = 64 * 1024;
-/// The largest single write to a snapshot file, in bytes. A large value is split into several
-/// writes, so that a slow disk still shows progress and is not mistaken for a stalled one.
-const WRITE_MAX: usize = 1024 * 1024;
 /// The delay before an automatic save is retried after a failure.
 const RETRY_DELAY_SECS: u64 = 5;
 /// Once a command has waited this long for a large value to be saved, the snapshot saves the value
@@ -194,7 +189,8 @@ impl Job {
         match &mut self.file {
             Some(file) => {
                 while !bytes.is_empty() {
-                    file.write(bytes.split_to(bytes.len().min(WRITE_MAX)), outbox);
+                    let len = bytes.len().min(outbox.sizes.snapshot_write);
+                    file.write(bytes.split_to(len), outbox);
                 }
             }
             None if bytes.is_empty() => {}
@@ -518,7 +514,7 @@ impl Snapshots {
         job.pace
             .spend(done.saturating_sub(job.paced), saving.key_delay);
         job.paced = done;
-        if keyspace.snapshot_buffered() >= OUTPUT_LEN_MIN || !more {
+        if keyspace.snapshot_buffered() >= outbox.sizes.snapshot_output || !more {
             let bytes = keyspace.take_snapshot_bytes();
             if job.has_room(primary) {
                 job.cow_buffer.scan_advanced();

@@ -6,9 +6,6 @@ use shoal_slots::Instant;
 use crate::data_plane::base::{DiskPurpose, DiskResult, LogLevel, Outbox, TransferStep};
 use crate::disk::{DiskDone, DiskOperation, FileKey, Lane};
 
-/// The size of one disk read, in bytes.
-const CHUNK: usize = 256 * 1024;
-
 /// Sends an RDB file to replicas. The file stays open during the transfer, so a later save that
 /// replaces it has no effect on the data sent.
 #[derive(Debug, Default)]
@@ -61,7 +58,7 @@ impl Transfer {
             let read = DiskOperation::ReadAt {
                 file: file.key,
                 offset: file.sent,
-                len: left.min(CHUNK),
+                len: left.min(outbox.sizes.transfer_read),
             };
             submit(file.key, read, TransferStep::Read, outbox);
         }

@@ -35,7 +35,7 @@ impl SlotMigrator<'_> {
     pub(crate) fn step(&mut self) {
         let (now, key_delay) = (self.outbox.now, self.env.settings.saving.key_delay);
         for job in &mut self.resharding.slot_migrations.exports {
-            job.send_keys(now, self.keyspace, key_delay);
+            job.send_keys(now, self.keyspace, self.outbox.sizes.export_step, key_delay);
         }
         if self.resharding.slot_migrations.copies.due().is_some() {
             self.delete_copies();

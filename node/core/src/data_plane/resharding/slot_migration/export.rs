@@ -18,8 +18,6 @@ use crate::messages::Ticket;
 /// The maximum time that `CLUSTER MIGRATESLOTS` waits for the target to accept or refuse the
 /// migration. If the target has not answered by then, the command replies `OK`.
 const ACCEPT_WAIT_MAX: Duration = Duration::from_secs(1);
-/// The number of bytes that one step serializes. Clients wait during a step.
-const STEP_LEN: usize = 64 * 1024;
 
 /// A running export, or one that has ended but whose connection is still open.
 #[derive(Debug)]
@@ -201,9 +199,15 @@ impl ExportJob {
         }
     }
 
-    /// Serializes and sends the next keys, if the connection has room for them. `key_delay` is the
-    /// value of `rdb-key-save-delay`.
-    pub(super) fn send_keys(&mut self, now: Now, keyspace: &Keyspace, key_delay: i64) {
+    /// Serializes and sends about `step_len` bytes of keys, if the connection has room for them.
+    /// `key_delay` is the value of `rdb-key-save-delay`.
+    pub(super) fn send_keys(
+        &mut self,
+        now: Now,
+        keyspace: &Keyspace,
+        step_len: usize,
+        key_delay: i64,
+    ) {
         if !self.wants_step() || self.pace.next(key_delay) > now.instant {
             return;
         }
@@ -216,8 +220,8 @@ impl ExportJob {
             self.pace = Pace::from(now.instant);
             self.pace.spend(done.saturating_sub(before), key_delay);
         } else {
-            commands.reserve(STEP_LEN + STEP_LEN / 2);
-            self.exporter.advance(keyspace, STEP_LEN, &mut commands);
+            commands.reserve(step_len + step_len / 2);
+            self.exporter.advance(keyspace, step_len, &mut commands);
         }
         self.machine.send_snapshot(commands.into());
     }

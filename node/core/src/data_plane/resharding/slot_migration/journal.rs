@@ -17,10 +17,6 @@ const SYNCSLOTS_MAJOR_MIN: u32 = 9;
 /// The time in which a promotion reaches the target of an export, and an earlier claim of that target
 /// reaches this node.
 const CLAIM_DELAY: Duration = Duration::from_secs(1);
-/// The maximum number of keys in one propagated `UNLINK`.
-const KEYS_PER_COMMAND: usize = 128;
-/// The number of copies that one step deletes. Clients wait during a step.
-const KEYS_PER_STEP: usize = 2048;
 
 impl SlotMigrator<'_> {
     /// Applies `message` to the journal, and appends it to the replication stream and the AOF.
@@ -244,7 +240,7 @@ impl SlotMigrator<'_> {
         if may_delete {
             let rest = self.delete_keys(
                 self.resharding.slot_migrations.copies.deleting(),
-                KEYS_PER_STEP,
+                self.outbox.sizes.deletion_step_keys,
             );
             if rest.is_empty() {
                 self.outbox.then(Followup::ReleaseHeld);
@@ -272,8 +268,8 @@ impl SlotMigrator<'_> {
                     let mut keys = Vec::new();
                     let mut writer = ReplyWriter::new(&mut keys, Version::Resp2);
                     let mut add = |key: &[u8]| writer.bulk(key);
-                    let count =
-                        (self.keyspace).delete_from_slot(db, slot, KEYS_PER_COMMAND, &mut add);
+                    let most = self.outbox.sizes.deletion_command_keys;
+                    let count = self.keyspace.delete_from_slot(db, slot, most, &mut add);
                     let mut command = Vec::with_capacity(keys.len() + 32);
                     let mut writer = ReplyWriter::new(&mut command, Version::Resp2);
                     writer.array(1 + count);

@@ -230,7 +230,7 @@ fn attach(plane: &mut DataPlane, link: ClientId, key: u64, state: &ClientState) 
 pub(super) fn serve_guests(plane: &mut DataPlane) {
     let mut waiting = Vec::new();
     for (id, link) in &mut plane.relays.host.links {
-        if !link.stalled.is_empty() && link.has_room(*id, &plane.clients) {
+        if !link.stalled.is_empty() && link.has_room(*id, &plane.clients, &plane.outbox.sizes) {
             waiting.append(&mut link.stalled);
         }
     }
@@ -259,7 +259,10 @@ fn serve_guest(plane: &mut DataPlane, guest: ClientId, closes: bool) {
             (plane.relays.host).remove_guest(guest, |client| Frame::Close { client, discards });
             return remove_session(plane, guest);
         }
-        if !output.is_empty() && !seat.is_stalled && !link.has_room(seat.link, &plane.clients) {
+        if !output.is_empty()
+            && !seat.is_stalled
+            && !link.has_room(seat.link, &plane.clients, &plane.outbox.sizes)
+        {
             seat.is_stalled = true;
             link.stalled.push(guest);
         }

@@ -9,9 +9,6 @@ use super::{Barrier, HeldOutput, Mark, Progress};
 use crate::data_plane::base::{ClientId, Outbox};
 use crate::data_plane::clients::{Clients, Flags, Session};
 
-/// The withheld output in bytes above which a client's further commands are postponed.
-pub(super) const HELD_MAX: usize = 8 * 1024 * 1024;
-
 /// Connections that never wait, because the commit itself or the node's monitoring depends on them.
 const NEVER_WAIT: Flags = Flags::REPLICA
     .union(Flags::SLOT_IMPORT)

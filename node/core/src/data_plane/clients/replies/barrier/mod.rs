@@ -388,7 +388,7 @@ impl Clients {
             if !was_holding {
                 barrier.holding.push(*client);
             }
-            if waits && session.output.len() - held.released > commit::HELD_MAX {
+            if waits && session.output.len() - held.released > outbox.sizes.held_output {
                 session.flags.insert(Flags::THROTTLED);
             }
             needs_commit |= waits;
