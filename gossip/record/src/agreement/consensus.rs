@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use shoal_slots::NodeId;
 
 use super::Output;
+use super::invariants::check_successor;
 use crate::change::Proposal;
 use crate::message::Message;
 use crate::record::{Record, Stamp, Token};
@@ -320,6 +321,7 @@ impl Consensus<'_> {
             return false;
         }
         round.replies = BTreeMap::from([(self.me, self.token)]);
+        check_successor(self.me, latest, &copy);
         let copy = Arc::new(copy);
         self.replica.store(&copy);
         self.outputs.push_back(Output::Save);

@@ -2,6 +2,7 @@
 //! versions. Elections and commits are in `consensus.rs`.
 
 mod consensus;
+mod invariants;
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
@@ -198,6 +199,7 @@ impl Agreement {
     /// - A proposal with another key is undecided.
     /// - The change is [`Change::Enable`], and a member has not accepted the record.
     pub fn propose(&mut self, via: NodeId, epoch: Epoch, change: Change) -> bool {
+        let checkpoint = self.checkpoint();
         let key = change.key();
         if self.undecided().is_some_and(|undecided| undecided != key) {
             return false;
@@ -223,6 +225,7 @@ impl Agreement {
         } else if let Some(mut consensus) = self.consensus() {
             consensus.handle_proposal(proposal);
         }
+        self.check_step(checkpoint);
         self.check_invariants();
         true
     }
@@ -234,6 +237,7 @@ impl Agreement {
     /// [outcome](Write::outcome). A write is not stored and never counts as
     /// [undecided](Self::undecided), so it does not block proposals.
     pub fn send_write(&mut self, via: NodeId, write: &Write) {
+        let checkpoint = self.checkpoint();
         if self.record().is_none_or(|it| it.id != write.base.id) {
             return;
         }
@@ -243,14 +247,17 @@ impl Agreement {
         } else if let Some(mut consensus) = self.consensus() {
             consensus.handle_write(write.clone());
         }
+        self.check_step(checkpoint);
         self.check_invariants();
     }
 
     /// Repeats or gives up the unfinished work for which [`Self::needs_retry`] returned `true`.
     pub fn retry(&mut self) {
+        let checkpoint = self.checkpoint();
         if let Some(mut consensus) = self.consensus() {
             consensus.retry();
         }
+        self.check_step(checkpoint);
         self.check_invariants();
     }
 
@@ -336,6 +343,7 @@ impl Agreement {
         message: Message,
         accept: impl FnOnce(&Record) -> bool,
     ) {
+        let checkpoint = self.checkpoint();
         match message {
             Message::Probe => {
                 // The reply reveals the token, which must not change in a restart from then on.
@@ -367,6 +375,7 @@ impl Agreement {
             | Message::Stored { id, .. }
             | Message::Reject { id, .. } => self.forward(from, id, message),
         }
+        self.check_step(checkpoint);
         self.check_invariants();
     }
 
