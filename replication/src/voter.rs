@@ -200,6 +200,7 @@ impl Voter {
         self.actions.push_back(VoterAction::Persist {
             epoch: context.current_epoch,
         });
+        self.check_invariants();
         Ok(())
     }
 
@@ -213,6 +214,7 @@ impl Voter {
                 self.unsaved.push((to, voted));
             }
         }
+        self.check_invariants();
     }
 
     /// Reports that `lastVoteEpoch` could not be saved to disk. The votes that were waiting for the
@@ -233,6 +235,10 @@ impl Voter {
     }
 
     fn send(&mut self, to: NodeId, epoch: Epoch) {
+        debug_assert!(
+            self.sent == Some((to, epoch)) || self.sent.is_none_or(|(_, voted)| voted < epoch),
+            "two votes in one epoch could elect two primaries"
+        );
         self.sent = Some((to, epoch));
         self.actions.push_back(VoterAction::SendVote { to, epoch });
     }
@@ -285,6 +291,23 @@ impl Voter {
             return Err(VoteError::VotedRecently { ago });
         }
         Ok(())
+    }
+
+    /// In debug builds, panics if the state contradicts itself.
+    fn check_invariants(&self) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        let epochs = || {
+            self.sent
+                .iter()
+                .chain(&self.unsaved)
+                .map(|(_, epoch)| epoch)
+        };
+        // A repeated request must not obtain a vote that is still unsaved.
+        assert!(epochs().is_sorted_by(|earlier, later| earlier < later));
+        // Only `last_vote_epoch` survives a restart, so it must cover every vote.
+        assert!(epochs().all(|epoch| *epoch <= self.last_vote_epoch));
     }
 }
 

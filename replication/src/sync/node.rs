@@ -143,6 +143,7 @@ impl SyncNode {
         if let Some(set) = &mut self.set {
             set.handle_shard(now, &self.shard);
         }
+        self.check_invariants();
     }
 
     /// Reports a replica's [`offset`](crate::Replica::offset) and
@@ -223,6 +224,7 @@ impl SyncNode {
         } else if !self.shard.members.is_empty() {
             self.request(SyncRequest::Resign);
         }
+        self.check_invariants();
     }
 
     /// Returns the next request for the voters, with the revision for which it was made. The driver
@@ -261,5 +263,13 @@ impl SyncNode {
         if self.set.take().is_some() {
             self.retired = self.shard.epoch;
         }
+    }
+
+    /// In debug builds, panics if the state contradicts itself.
+    fn check_invariants(&self) {
+        debug_assert!(
+            self.set.is_none() || self.shard.primary == self.me && !self.shard.is_vacant,
+            "a replaced or resigned primary must not lead, or the shard could have two leaders"
+        );
     }
 }

@@ -292,6 +292,8 @@ impl SyncSet {
         stored: ReplOffset,
         timeout: Duration,
     ) {
+        let was_committed = self.committed;
+        let had_proposal = self.proposed.is_some();
         self.update_replicas(now, end, timeout);
         // S10: an earlier primary with a lease is still a member, and blocks commits until it follows
         // this one. It must not be removed before its lease has ended.
@@ -324,6 +326,12 @@ impl SyncSet {
             .filter(|at| *at > now)
             .chain(self.promise_end)
             .min();
+        if self.committed > was_committed {
+            self.check_commit(stored);
+        }
+        if !had_proposal {
+            self.check_proposal();
+        }
         self.check_invariants();
     }
 
@@ -444,5 +452,41 @@ impl SyncSet {
         }
         self.markers.check_invariants(self.committed);
         self.lease.check_invariants();
+    }
+
+    /// In debug builds, panics if the commit offset has just risen too far.
+    fn check_commit(&self, stored: ReplOffset) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        // A primary that restarts with its incarnation must have every committed write.
+        assert!(self.committed <= stored);
+        // S1: any current or proposed member can be elected, and so needs every committed write.
+        let mut electable = self.members.iter().chain(self.proposed.iter().flatten());
+        assert!(electable.all(|(node, incarnation)| self.has_committed_data(node, incarnation)));
+    }
+
+    /// In debug builds, panics if a new proposal is unsafe.
+    fn check_proposal(&self) {
+        let Some(proposed) = self.proposed.as_ref().filter(|_| cfg!(debug_assertions)) else {
+            return;
+        };
+        // S5: a new member can be elected as soon as the voters have committed the proposal.
+        assert!(proposed.iter().all(|(node, incarnation)| {
+            self.members.get(node) == Some(incarnation)
+                || self.has_committed_data(node, incarnation)
+        }));
+        // S6: below the minimum, the committed data would have too few electable copies.
+        assert!(proposed.len() > self.min_replicas || proposed.len() >= self.members.len());
+    }
+
+    /// Returns whether a node is this primary, or has acknowledged the commit offset.
+    fn has_committed_data(&self, node: &NodeId, incarnation: &Incarnation) -> bool {
+        let is_current = |follower: &Follower| {
+            follower.node == *node
+                && follower.incarnation == *incarnation
+                && follower.acked >= self.committed
+        };
+        *node == self.me.0 || self.replicas.iter().any(is_current)
     }
 }
