@@ -135,6 +135,7 @@ impl Backlog {
             chunk.extend_from_slice(now);
             bytes = later;
         }
+        self.check_invariants();
     }
 
     /// Like [`Backlog::append`], but copies only the bytes that do not fill a chunk. The whole
@@ -183,6 +184,7 @@ impl Backlog {
             {
                 self.chunks.shrink_to(self.chunks.len() * 2);
             }
+            self.check_invariants();
         }
     }
 
@@ -201,6 +203,18 @@ impl Backlog {
             Some(chunk) => chunk.bytes().get(distance % CHUNK_LEN..),
             None => Some(&[]),
         }
+    }
+
+    /// In debug builds, panics if the state contradicts itself.
+    #[inline]
+    fn check_invariants(&self) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        let full_len = self.chunks.len().saturating_sub(1) * CHUNK_LEN;
+        let last_len = self.chunks.back().map_or(0, |chunk| chunk.bytes().len());
+        // `read` computes positions from offsets, so a mismatch would send a replica other bytes.
+        assert!(self.len() == (full_len + last_len) as u64 || self.end == u64::MAX);
     }
 }
 

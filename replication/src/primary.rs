@@ -491,6 +491,7 @@ impl Primary {
         self.close_over_hard_limit();
         self.is_near_lag_limit = self.pause_lag().is_some_and(|max| self.slowest_lag() > max);
         self.stream.trim(self.slowest());
+        self.check_invariants();
     }
 
     /// Returns the attached replicas, except the [passive](crate::ReplicaConfig::passive) ones.
@@ -699,6 +700,7 @@ impl Primary {
             // also trim it, but may not come for a long time.
             if self.stream.is_overfull() {
                 self.stream.trim(self.slowest());
+                self.check_invariants();
             }
             return;
         };
@@ -886,6 +888,7 @@ impl Primary {
             self.drop_history();
             self.events.push_back(PrimaryEvent::HistoryDropped);
         }
+        self.check_invariants();
     }
 
     fn tick(&mut self, now: Now) {
@@ -989,6 +992,23 @@ impl Primary {
     fn start_backlog_ttl(&mut self, now: Now) {
         if self.no_replicas_since.is_none() {
             self.restart_backlog_ttl(now);
+        }
+    }
+
+    /// In debug builds, panics if the state of a replica contradicts the stream.
+    #[inline]
+    fn check_invariants(&self) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        let end = self.offset();
+        for peer in self.attached() {
+            // An offset beyond the stream would confirm later writes that the replica lacks.
+            assert!(peer.acked <= end && peer.fsynced <= Some(end));
+            // The backlog or the spool must keep all unsent bytes, or the stream would have a gap.
+            let is_kept =
+                |backlog: &Backlog| backlog.start() <= peer.cursor || self.spooled().is_some();
+            assert!(!peer.reads_stream() || self.backlog().is_some_and(is_kept));
         }
     }
 }

@@ -662,6 +662,10 @@ impl Replica {
         // Besides its parts, a long transaction costs several buffers of this size.
         let part_len = self.config.buffer_len_max / 4;
         while matches!(self.phase, Phase::Streaming) {
+            debug_assert!(
+                self.offset() <= stream.offset(),
+                "the offset must not decrease, or a partial resync would apply commands twice"
+            );
             match stream.advance(scope, part_len) {
                 Ok(Advance::Command) => {
                     // Advance the replication offset past any PING or SELECT that preceded this
@@ -811,6 +815,10 @@ impl Replica {
     /// Sends `REPLCONF ACK`, except after a plain SYNC, which provides no offset.
     fn acknowledge(&mut self) {
         let Some(history) = self.history else { return };
+        debug_assert!(
+            matches!(self.phase, Phase::Streaming),
+            "until the link is up, the offset may belong to another primary's stream"
+        );
         let mut ack = Vec::new();
         let offset = *self.sync.acked.insert(self.sync.limit(history.offset));
         write_ack(&mut ack, offset, self.fsynced);

@@ -181,6 +181,10 @@ impl Primary {
         };
         for key in &snapshot.members {
             if let Some(peer) = self.peers.get_mut(key) {
+                debug_assert!(
+                    peer.stage == Some(ReplicaStage::Receiving) && !peer.payload_done,
+                    "a replica would parse late snapshot bytes as commands"
+                );
                 peer.push(chunk.clone());
                 self.events.push_back(PrimaryEvent::Output(*key));
             }
@@ -378,6 +382,10 @@ impl Primary {
         peer.payload_marked = mark.is_some();
         peer.payload_len = None;
         peer.payload_done = false;
+        debug_assert!(
+            peer.sync_identity().is_none() || history.offset == self.stream.offset(),
+            "S9: an earlier snapshot could roll back data that a member has acknowledged"
+        );
         peer.cursor = history.offset;
         peer.waiting_since = now.instant;
         peer.last_activity = now.instant;

@@ -182,6 +182,7 @@ impl Primary {
         peer.last_activity = now.instant;
         self.start_timers(now);
         self.events.push_back(PrimaryEvent::Online(key));
+        self.check_invariants();
     }
 
     fn attach_waiting(&mut self, now: Now, key: ReplicaKey, legacy_sync: bool) -> PsyncOutcome {
@@ -196,6 +197,7 @@ impl Primary {
         peer.waiting_since = now.instant;
         self.start_timers(now);
         self.join_or_request(now, key);
+        self.check_invariants();
         PsyncOutcome::FullSync
     }
 
@@ -226,6 +228,7 @@ impl Primary {
             self.events.push_back(PrimaryEvent::Online(key));
             self.events.push_back(PrimaryEvent::Output(key));
         }
+        self.check_invariants();
         ReplconfReply::Acked
     }
 

@@ -220,6 +220,7 @@ impl Stream {
         part_len: usize,
     ) -> Result<Advance, StreamError> {
         loop {
+            self.check_invariants();
             if self.current.is_some() {
                 return Ok(Advance::Command);
             }
@@ -433,6 +434,20 @@ impl Stream {
         }
         self.offset = self.offset.advance((end - self.processed) as u64);
         self.processed = end;
+    }
+
+    /// In debug builds, panics if the positions in the input contradict each other.
+    #[inline]
+    fn check_invariants(&self) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        // The offset must not cover bytes that are unapplied, because a resync would skip them.
+        let positions = [self.processed, self.next, self.position(), self.input.len()];
+        assert!(positions.is_sorted());
+        // Outside a complete transaction, a skipped byte would be missing from the offset.
+        let is_applying = matches!(self.transaction, Transaction::Complete { .. });
+        assert!(is_applying || self.next == self.processed);
     }
 }
 
