@@ -166,6 +166,7 @@ impl Import {
             (Message::Abort(reason), _) => self.fail(Failure::AbortedBySource(reason.clone())),
             (other, _) => self.fail(Failure::Protocol(format!("unexpected {}", other.name()))),
         }
+        self.check_invariants();
     }
 
     /// Completes the latest [`ImportEvent::Replicate`].
@@ -218,6 +219,7 @@ impl Import {
         } else if !self.connected {
             self.handle_closed();
         }
+        self.check_invariants();
     }
 
     /// Handles a change of this node's slot map.
@@ -237,6 +239,7 @@ impl Import {
                 self.fail("Slots are no longer owned by source node".into());
             }
         }
+        self.check_invariants();
     }
 
     /// Handles the loss of the connection.
@@ -247,6 +250,7 @@ impl Import {
             Stage::Unconfirmed { .. } if !self.extensions => self.close(),
             _ => self.fail(Failure::SourceLost),
         }
+        self.check_invariants();
     }
 
     /// Fails the import. Does nothing once the takeover has begun.
@@ -257,6 +261,10 @@ impl Import {
     }
 
     fn abort(&mut self, failure: Failure) {
+        debug_assert!(
+            self.outcome.is_none(),
+            "ABORT lets the source resume writes, so it must not follow a takeover"
+        );
         if self.extensions {
             self.send(Message::Abort(failure.to_string()));
         }
@@ -291,6 +299,7 @@ impl Import {
             _ if self.idle_deadline() <= now.instant => self.fail(Failure::Idle),
             _ => {}
         }
+        self.check_invariants();
         if !self.sends_keepalives() {
             return;
         }
@@ -408,5 +417,20 @@ impl Import {
 
     fn emit(&mut self, event: ImportEvent) {
         self.events.push_back(event);
+    }
+
+    /// In debug builds, panics if the state contradicts itself.
+    fn check_invariants(&self) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        // A revocation could not arrive without the connection, so no takeover may begin then.
+        assert!(self.connected || !self.accepts_data());
+        // An import that has failed must not go on to take the slots, nor succeed without them.
+        assert!(match self.stage {
+            Stage::Unconfirmed { .. } => self.outcome == Some(Outcome::Success),
+            Stage::Closed => self.outcome.is_some(),
+            _ => self.outcome.is_none(),
+        });
     }
 }

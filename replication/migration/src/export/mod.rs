@@ -154,6 +154,7 @@ impl Export {
                 && let Some(input) = self.link.next_input()
             {
                 self.handle_input(now, input);
+                self.check_invariants();
             }
         }
     }
@@ -266,6 +267,7 @@ impl Export {
             Stage::Fencing => {}
             _ => self.end(now, outcome),
         }
+        self.check_invariants();
     }
 
     /// Ends the export with the reason for which the grant was revoked, or else with `failure`.
@@ -276,6 +278,10 @@ impl Export {
 
     fn end(&mut self, now: Now, outcome: Outcome) {
         if self.outcome().is_none() {
+            debug_assert!(
+                outcome != Outcome::Success || self.is_granted(),
+                "without a grant, the target may lack writes"
+            );
             self.send_outcome(&outcome);
             self.outcome = Some(outcome);
             let close_at = now.instant + LINGER;
@@ -319,6 +325,7 @@ impl Export {
     /// Handles timeouts, sends keepalives, and enters the next stage if `status` allows it.
     pub fn advance(&mut self, now: Now, status: SourceStatus) {
         let at = now.instant;
+        let was_granted = self.is_granted();
         let backlog = self.link.unsent_changes();
         if self.is_before_grant() {
             if self.idle_deadline() <= at {
@@ -375,6 +382,11 @@ impl Export {
             self.next_keepalive = at + KEEPALIVE_INTERVAL;
             self.link.send_message(&Message::Ack);
         }
+        debug_assert!(
+            !was_granted || self.is_granted(),
+            "a timeout must not resume writes, because the target may own the slots"
+        );
+        self.check_invariants();
     }
 
     /// Returns `true` if client writes should be slowed, because the target makes progress but falls
@@ -533,6 +545,25 @@ impl Export {
 
     fn idle_deadline(&self) -> Instant {
         self.last_received + self.config.idle_timeout
+    }
+
+    /// In debug builds, panics if the state contradicts itself.
+    fn check_invariants(&self) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        // A closed link discards changes, so it must never lead to a grant.
+        assert!(!self.link.is_closed() || !self.is_before_grant());
+        let is_revoked_or_ended = matches!(
+            self.stage,
+            Stage::Granted {
+                revoke_at: None,
+                ..
+            } | Stage::Fencing
+                | Stage::Ended { .. }
+        );
+        // The source fences only after revoking its grant, and grants nothing after an outcome.
+        assert_eq!(self.outcome.is_some(), is_revoked_or_ended);
     }
 }
 
