@@ -354,6 +354,7 @@ impl Coordinator {
                         && !self.advance_voters()
                         && !self.resume_if_revoked()
                     {
+                        self.check_invariants();
                         return None;
                     }
                 }
@@ -765,6 +766,10 @@ impl Coordinator {
     }
 
     fn take_over(&mut self, epoch: Epoch) {
+        debug_assert!(
+            !self.has_voters(),
+            "with voters, a promotion outside the record would give the shard two primaries"
+        );
         self.gossip.promote_self(self.now, epoch);
         self.finish_promotion(epoch);
     }
@@ -786,6 +791,27 @@ impl Coordinator {
             Ok(()) => Notice::InheritanceAccepted,
             Err(why) => Notice::InheritanceRefused(why),
         });
+    }
+
+    /// In debug builds, panics if the state machines contradict each other. They agree only once
+    /// all outputs are drained.
+    fn check_invariants(&self) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        // nodes.conf must have the last vote, or a restart would allow another in its epoch.
+        assert!(self.voter.last_vote_epoch() <= self.gossip.last_vote_epoch());
+        // A full resync from its former primary would replace the data of a promoted node.
+        assert!(self.gossip.my_role() == Role::Replica || self.replicated.is_none());
+        // The PAUSED flag declares the offset final, which holds only during a manual failover.
+        let is_pausing = self.manual.awaits_pause() || self.manual.paused_offset().is_some();
+        assert!(is_pausing || !self.gossip.is_paused());
+        // The primary's pause in one manual failover proves nothing for the next.
+        assert!(self.manual.is_active() || self.pause_notice.version().is_none());
+        if let Some(voters) = &self.voters {
+            // A bound node that followed gossip could give a slot a second owner.
+            assert_eq!(self.has_voters(), voters.agreement().is_bound());
+        }
     }
 }
 

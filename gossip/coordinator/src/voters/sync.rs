@@ -192,5 +192,9 @@ impl SyncTracker {
             myself: me.id,
             shard,
         });
+        debug_assert!(
+            self.staged.is_empty() || matches!(self.entry, Some((_, None))),
+            "only the voters may decide the sync set of a shard with slots"
+        );
     }
 }
