@@ -251,6 +251,16 @@ impl Editor {
         self.step = Step::Idle;
         cx.push(Output::Finish(result));
     }
+
+    pub(super) fn check_invariants(&self) {
+        let is_proposing = matches!(self.step, Step::Proposing(_) | Step::Fencing(_));
+        self.proposer.check_invariants(is_proposing);
+        if let Step::Confirming(version, _) = self.step {
+            // Answers to another question would acknowledge an edit that is not in force.
+            let question = Question::Confirm(version, self.part);
+            assert!(self.proposer.poll.question() == Some(&question));
+        }
+    }
 }
 
 impl Edited {

@@ -121,4 +121,10 @@ impl Gate {
             self.phase = Phase::Settled;
         }
     }
+
+    pub(super) fn check_invariants(&self) {
+        self.poll.check_invariants();
+        // Until the read ends or is overdue, the stored document may have revoked passwords.
+        assert!(self.refusal.is_some() || self.phase >= Phase::Overdue);
+    }
 }

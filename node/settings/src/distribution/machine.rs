@@ -345,10 +345,18 @@ impl Distribution {
         self.users.check_invariants(self.keeper.current());
         self.libraries.check_invariants(None);
         assert!(self.cx.facts.is_primary || self.libraries.applied.is_none());
-        self.gate.poll.check_invariants();
+        self.gate.check_invariants();
         self.fetcher.poll.check_invariants();
-        self.editor.proposer.poll.check_invariants();
-        self.publisher.proposer.poll.check_invariants();
+        self.editor.check_invariants();
+        self.publisher.check_invariants();
         self.withdrawal.poll.check_invariants();
+        if let Some(cluster) = &self.cx.facts.cluster {
+            let store = self.keeper.store();
+            // The users of another cluster must never be in force.
+            assert_eq!(store.cluster, *cluster);
+            // A committed document that stayed a candidate could be discarded with its last copy.
+            let stored = self.cx.facts.committed().and_then(|named| store.get(named));
+            assert!(stored.is_none() || stored == self.keeper.current());
+        }
     }
 }

@@ -139,6 +139,24 @@ impl Proposer {
         self.poll.ask(record.online_voters.iter().chain([&me]), cx);
     }
 
+    /// Checks the state, and that an attempt is running exactly if the owner `is_proposing`.
+    pub(super) fn check_invariants(&self, is_proposing: bool) {
+        self.poll.check_invariants();
+        // An attempt without an owner could commit an edit whose failure was already reported.
+        assert_eq!(self.attempt.is_some(), is_proposing);
+        let Some(attempt) = &self.attempt else {
+            return;
+        };
+        // Answers to another question would let the register name a document that no voter has.
+        assert!(matches!(
+            self.poll.question(),
+            Some(Question::Stage(base, edition))
+                if *base == attempt.base && edition.revision() == attempt.revision
+        ));
+        // Only the outcome of a pending write ends this step.
+        assert!(attempt.step != Step::Writing || self.is_writing);
+    }
+
     fn step(&self) -> Option<Step> {
         self.attempt.as_ref().map(|it| it.step)
     }

@@ -151,6 +151,10 @@ impl Publisher {
         self.proposer.stop();
         self.step = Step::Paused;
     }
+
+    pub(super) fn check_invariants(&self) {
+        self.proposer.check_invariants(self.step == Step::Proposing);
+    }
 }
 
 /// Returns a fetched offer with the next version.
