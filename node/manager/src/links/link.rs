@@ -167,6 +167,10 @@ impl Link {
     }
 
     fn open(&mut self, outbox: &mut Outbox) {
+        debug_assert!(
+            self.channel.target == Target::Local || matches!(self.state, State::LoggingIn(_)),
+            "commands can contain secrets, so a peer must get none without a login"
+        );
         self.state = State::Ready;
         let bytes = core::mem::take(&mut self.unsent);
         outbox.push(Output::Write(self.id, bytes.into()));

@@ -64,6 +64,7 @@ impl Links {
         call: Call,
         outbox: &mut Outbox,
     ) -> Id {
+        self.check_invariants();
         let link = *self.ids.entry(channel).or_insert_with(|| {
             let link = outbox.new_id();
             let peer = match channel.target {
@@ -152,6 +153,15 @@ impl Links {
             let failed = |call| Input::Response(call, Err(error.clone()));
             inputs.extend(link.into_calls().map(failed));
         }
+        self.check_invariants();
+    }
+
+    /// In debug builds, panics if the indexes do not match the links.
+    fn check_invariants(&self) {
+        debug_assert!(
+            self.ids.len() == self.links.len() && self.deadlines.len() <= self.links.len(),
+            "a stale entry would direct calls or timeouts to a closed connection"
+        );
     }
 }
 

@@ -162,7 +162,9 @@ impl<N: Copy + Eq, C: Copy + Eq> Grantor<N, C> {
             }
             Input::Resume => self.is_paused = false,
         }
+        let was_writing = self.write != Write::None;
         self.advance(view, &mut out);
+        self.check_invariants(view, was_writing, &out);
         out
     }
 
@@ -225,6 +227,25 @@ impl<N: Copy + Eq, C: Copy + Eq> Grantor<N, C> {
         }
         if abandoned.is_none() || self.write == Write::None {
             out.extend(self.releasing.drain(..).map(Output::Released));
+        }
+    }
+
+    /// In debug builds, panics if the state or the outputs of a call contradict `view`.
+    fn check_invariants(&self, view: &View<N>, was_writing: bool, out: &[Output<N, C>]) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        let held = self.holder.map(|(_, grant)| grant);
+        // A holder that the register does not name would share the lock with another client.
+        assert!(held.is_none() || held == view.grant);
+        let writes = out
+            .iter()
+            .filter(|output| matches!(output, Output::Write(_)));
+        // `Input::Written` names no write, so only one may be pending.
+        assert!(writes.count() <= usize::from(!was_writing));
+        if out.contains(&Output::Write(None)) {
+            // Only the granting node can know that no client holds a grant.
+            assert!(held.is_none() && view.grant.is_some_and(|grant| grant.node == self.me));
         }
     }
 }
