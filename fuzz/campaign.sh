@@ -103,6 +103,9 @@ fuzz() {
         cluster_commands) options+=(-len_control=0 -max_len=4096 -timeout=120) ;;
         combined_run) options+=(-len_control=0 -max_len=400 -timeout=600) ;;
         archive | memory_budget | sentinel | set_aside) options+=(-timeout=120) ;;
+        bus_detection | bus_membership | bus_ownership | coordinator_api | record_rules | \
+            client_rules | failover_rules | primary_rules | sync_rules | rdb_reader | rdb_writer | \
+            resp_values | slot_routing | slot_values) options+=(-len_control=0) ;;
         slot_export) options+=(-len_control=0 -max_len=2048) ;;
     esac
     # These targets keep a Lua state between inputs, so they can be checked for leaks only at exit.

@@ -1,28 +1,51 @@
 //! Pseudorandom choices with a bias to boundaries, for targets that generate their own values.
 //!
-//! The seed is a hash of the whole input. The input therefore keeps its meaning as raw bytes for
-//! the decoder, and every mutation also yields a new generated value.
+//! The choices come from a seed, so that even a short input reaches deep states. A target whose
+//! input has no other meaning also lets single bytes of it change single choices, so that the fuzzer
+//! can refine a scenario that has found new code.
 #![allow(dead_code, reason = "each target uses only some of the methods")]
 
+/// The number of bytes at the start of an input that [`Draw::guided`] uses as the seed.
+const SEED_LEN: usize = 32;
+
 /// A SplitMix64 generator.
-pub struct Draw(u64);
+pub struct Draw {
+    state: u64,
+    /// The numbers to add to the next words.
+    changes: std::vec::IntoIter<u8>,
+}
 
 impl Draw {
+    /// Uses a hash of the whole input as the seed. The input thus keeps its meaning as raw bytes for
+    /// a decoder, and every mutation also yields a new generated value.
     pub fn new(input: &[u8]) -> Self {
-        let mut draw = Self(input.len() as u64);
+        let mut draw = Self {
+            state: input.len() as u64,
+            changes: Default::default(),
+        };
         for chunk in input.chunks(8) {
             let mut word = [0; 8];
             word[..chunk.len()].copy_from_slice(chunk);
-            draw.0 = draw.word() ^ u64::from_le_bytes(word);
+            draw.state = draw.word() ^ u64::from_le_bytes(word);
         }
         draw
     }
 
+    /// Uses the start of the input as the seed. Each further byte changes one choice, in their order,
+    /// unless it is zero.
+    pub fn guided(input: &[u8]) -> Self {
+        let (seed, changes) = input.split_at(input.len().min(SEED_LEN));
+        Self {
+            changes: Vec::from(changes).into_iter(),
+            ..Self::new(seed)
+        }
+    }
+
     pub fn word(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let word = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let word = (self.state ^ (self.state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let word = (word ^ (word >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        word ^ (word >> 31)
+        (word ^ (word >> 31)).wrapping_add(self.changes.next().unwrap_or(0).into())
     }
 
     pub fn below(&mut self, bound: usize) -> usize {

@@ -18,7 +18,7 @@ use libfuzzer_sys::fuzz_target;
 use harness::draw::Draw;
 
 fuzz_target!(|data: &[u8]| {
-    let mut draw = Draw::new(data);
+    let mut draw = Draw::guided(data);
     match draw.below(64) {
         0 => crowd::reconnect(draw),
         1..=3 => health::coverage(draw),

@@ -39,6 +39,6 @@ const SCENARIOS: &[fn(Draw)] = &[
 ];
 
 fuzz_target!(|data: &[u8]| {
-    let mut draw = Draw::new(data);
+    let mut draw = Draw::guided(data);
     draw.pick(SCENARIOS)(draw);
 });

@@ -168,7 +168,7 @@ impl Run {
 }
 
 fuzz_target!(|data: &[u8]| {
-    let mut run = Run::new(Draw::new(data));
+    let mut run = Run::new(Draw::guided(data));
     (0..STEPS).for_each(|_| run.step());
     run.node.check_restart();
     run.reset();

@@ -57,7 +57,7 @@ thread_local! {
 }
 
 fuzz_target!(|data: &[u8]| {
-    let draw = &mut Draw::new(data);
+    let draw = &mut Draw::guided(data);
     let mode = draw.pick(&[0, 0, 1, 1, 1]);
     let scenarios = [IN_BOTH_MODES, [WITHOUT_VOTERS, WITH_VOTERS][mode]].concat();
     draw.pick(&scenarios)(&mut FORMED.with(|it| it[mode].clone()), draw);

@@ -19,7 +19,7 @@ use libfuzzer_sys::fuzz_target;
 use draw::Draw;
 
 fuzz_target!(|data: &[u8]| {
-    let draw = &mut Draw::new(data);
+    let draw = &mut Draw::guided(data);
     codec::check(draw);
     match draw.below(16) {
         0 => group::run(draw),

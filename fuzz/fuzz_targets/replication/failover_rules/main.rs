@@ -19,7 +19,7 @@ mod voter;
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|data: &[u8]| {
-    let draw = &mut draw::Draw::new(data);
+    let draw = &mut draw::Draw::guided(data);
     timing::check_presets(draw);
     eligibility::check(draw);
     candidate::check(draw);

@@ -25,7 +25,7 @@ mod timers;
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|data: &[u8]| {
-    let draw = &mut draw::Draw::new(data);
+    let draw = &mut draw::Draw::guided(data);
     model::check(draw);
     replconf::check_refusals(draw);
     match draw.below(6) {

@@ -21,7 +21,7 @@ mod source;
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|data: &[u8]| {
-    let draw = &mut draw::Draw::new(data);
+    let draw = &mut draw::Draw::guided(data);
     file::check(draw);
     file::check_header(draw);
     payload::check(draw);

@@ -22,7 +22,7 @@ mod values;
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|data: &[u8]| {
-    let draw = &mut draw::Draw::new(data);
+    let draw = &mut draw::Draw::guided(data);
     match draw.below(60) {
         0 => long_strings::check(draw),
         1..30 => session::check(draw),

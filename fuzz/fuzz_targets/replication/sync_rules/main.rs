@@ -18,7 +18,7 @@ mod roles;
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|data: &[u8]| {
-    let draw = &mut draw::Draw::new(data);
+    let draw = &mut draw::Draw::guided(data);
     claims::check(draw);
     leases::check(draw);
     members::check(draw);

@@ -16,7 +16,7 @@ mod writer;
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|data: &[u8]| {
-    let draw = &mut draw::Draw::new(data);
+    let draw = &mut draw::Draw::guided(data);
     frames::check(draw);
     numbers::check(draw);
     requests::check(draw);

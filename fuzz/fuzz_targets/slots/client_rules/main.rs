@@ -31,7 +31,7 @@ const TICK: Duration = Duration::from_micros(1);
 const SECOND: Duration = Duration::from_secs(1);
 
 fuzz_target!(|data: &[u8]| {
-    let draw = &mut draw::Draw::new(data);
+    let draw = &mut draw::Draw::guided(data);
     let rules = [
         cancellation::RULES,
         confirmation::RULES,

@@ -12,7 +12,7 @@ mod view;
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|data: &[u8]| {
-    let draw = &mut draw::Draw::new(data);
+    let draw = &mut draw::Draw::guided(data);
     let cluster = view::Cluster::generate(draw);
     let view = cluster.build(draw);
     cluster.check(draw, &view);

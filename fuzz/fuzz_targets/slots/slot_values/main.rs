@@ -16,7 +16,7 @@ use libfuzzer_sys::fuzz_target;
 use shoal_slots::Slot;
 
 fuzz_target!(|data: &[u8]| {
-    let draw = &mut draw::Draw::new(data);
+    let draw = &mut draw::Draw::guided(data);
     values::check(draw);
     draw.pick(&[
         set::check,

@@ -107,7 +107,7 @@ const GENERATING: &[&str] = &[
 ];
 /// Number of short inputs that serve only as seeds for each of those targets.
 const GENERATED_VALUES: usize = 500;
-/// The targets whose input only seeds a scenario, which takes longer than a generated value.
+/// The targets whose input seeds a scenario, which takes longer than a generated value.
 const SEEDED: &[&str] = &[
     "bus_detection",
     "bus_membership",
