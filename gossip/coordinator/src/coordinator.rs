@@ -284,6 +284,13 @@ impl Coordinator {
         self.slot_report.is_distrusted = true;
     }
 
+    /// Makes this node drop the loaded keys of slots that another shard owns, instead of marking the
+    /// slots as importing. The driver must set those keys aside, because they may be the only copies.
+    #[doc(hidden)]
+    pub const fn drop_foreign_keys(&mut self) {
+        self.slot_report.drops_foreign_keys = true;
+    }
+
     /// Records that `target` has agreed to import `slots`: [`Gossip::expect_claim`].
     pub fn expect_claim(&mut self, target: &NodeId, slots: &SlotSet) {
         self.gossip.expect_claim(target, slots);
@@ -744,7 +751,7 @@ impl Coordinator {
             lost.union_with(&voters.moved_slots(&self.gossip, loaded));
         }
         let (outdated, current) = (loaded.intersection(&lost), loaded.difference(&lost));
-        if may_adopt {
+        if may_adopt || self.slot_report.drops_foreign_keys && self.has_voters() {
             let unadopted = self.slot_report.unadopted.get_or_insert_default();
             unadopted.union_with(&current);
             self.adopt_loaded_slots();
@@ -760,9 +767,24 @@ impl Coordinator {
     /// replica would inherit the importing state of slots in which it has no keys.
     fn adopt_loaded_slots(&mut self) {
         let is_final = !self.has_lost_data;
-        if let Some(slots) = self.slot_report.unadopted.take_if(|_| is_final) {
-            self.gossip.adopt_loaded_slots(self.now, &slots);
+        let Some(mut slots) = self.slot_report.unadopted.take_if(|_| is_final) else {
+            return;
+        };
+        if self.slot_report.drops_foreign_keys && self.gossip.my_role() == Role::Primary {
+            let open: SlotSet = self.gossip.importing().map(|(slot, _)| slot).collect();
+            let me = self.gossip.my_id();
+            let is_foreign = |slot: &_| {
+                self.gossip
+                    .slot_owner(*slot)
+                    .is_some_and(|owner| owner != me)
+            };
+            let foreign: SlotSet = slots.difference(&open).iter().filter(is_foreign).collect();
+            slots.subtract(&foreign);
+            if !foreign.is_empty() {
+                self.outputs.push_back(Output::DropSlots(Box::new(foreign)));
+            }
         }
+        self.gossip.adopt_loaded_slots(self.now, &slots);
     }
 
     fn take_over(&mut self, epoch: Epoch) {

@@ -13,6 +13,8 @@ pub(crate) struct SlotReport {
     is_outstanding: bool,
     /// Whether the keys may be an outdated copy of another node's data.
     pub(crate) is_distrusted: bool,
+    /// Whether keys in the slots of other shards are dropped, and not offered to their owners.
+    pub(crate) drops_foreign_keys: bool,
     lost: Option<Box<SlotSet>>,
     /// The reported slots, while a replica may have newer data than this node has loaded.
     pub(crate) unadopted: Option<Box<SlotSet>>,

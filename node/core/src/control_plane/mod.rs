@@ -602,7 +602,8 @@ impl ControlPlane {
     /// slots that have keys.
     ///
     /// An unassigned slot is claimed, and another node's slot is marked as importing. Both cases
-    /// are logged, because an operator may have restored the wrong file.
+    /// are logged, because an operator may have restored the wrong file. A managed node instead sets
+    /// the keys of another node's slot aside.
     ///
     /// A node without slots does neither with the files of a cluster member. It has probably lost
     /// nodes.conf, and would become a second primary.
@@ -611,6 +612,10 @@ impl ControlPlane {
         let before = self.gossip().slots_of(&me);
         if self.config.sync_options().mode.is_on() {
             self.coordinator.distrust_loaded_keys();
+        }
+        // An open slot would stop the autopilot until an operator closes it.
+        if self.management.is_some() {
+            self.coordinator.drop_foreign_keys();
         }
         self.report(Input::Loaded(loaded));
         let ours = self.gossip().slots_of(&me);

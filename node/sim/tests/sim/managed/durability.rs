@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use shoal_sim::{DiskFault, HostId, Loss, World};
+use shoal_slots::Slot;
 
 use super::autopilot::*;
 use super::{text, wait_for};
@@ -135,4 +136,46 @@ fn saved_keys_survive_a_power_failure_after_the_cluster_has_grown_or_shrunk() {
         await_target(&mut world, |it| sizes(it).len() == count);
         assert_survives_power_failure(&mut world);
     }
+}
+
+#[test]
+fn keys_of_a_migrated_slot_that_a_crash_brings_back_are_set_aside() {
+    let conf = "cluster-autopilot-shards 2\ncluster-autopilot-replicas 0\nsave 3600 1";
+    let mut world = piloted(3, 3, conf);
+    await_target(&mut world, |world| shards(world).len() == 2);
+    save_all(&mut world);
+    let source = world.owner_of(b"0").unwrap();
+    let mut primaries = shards(&world).into_iter().map(|shard| shard[0]);
+    let target = primaries.find(|host| *host != source).unwrap();
+    let (slot, node) = (
+        Slot::of_key(b"0").to_string(),
+        id(&world, target).to_string(),
+    );
+    let migrate = [
+        "CLUSTER",
+        "MIGRATESLOTS",
+        "SLOTSRANGE",
+        &slot,
+        &slot,
+        "NODE",
+        &node,
+    ];
+    assert_eq!(text(&mut world, source, &migrate), "OK");
+    wait_for(&mut world, "the takeover", |world| {
+        world.owner_of(b"0") == Some(target)
+    });
+    await_idle(&mut world);
+
+    for host in members(&world).into_iter().filter(|host| *host != target) {
+        world.crash(host, Loss::Nothing);
+        world.restart(host).unwrap();
+    }
+    let has_file = |world: &World| {
+        let mut files = world.hosts().into_iter().flat_map(|host| world.files(host));
+        files.any(|(path, _)| path.starts_with("lost-slots-"))
+    };
+    wait_for(&mut world, "a set-aside file", |world| has_file(world));
+    await_idle(&mut world);
+    assert_eq!(world.gossip(source).unwrap().importing().count(), 0);
+    assert_eq!(text(&mut world, target, &["GET", "0"]), "0");
 }
