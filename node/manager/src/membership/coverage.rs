@@ -44,10 +44,20 @@ fn check(cx: &Context, cluster: &Cluster) -> Result<(), String> {
     // A shard may lack a replica until this node has joined.
     let owners = cluster.nodes().iter().filter(|it| is_serving(it));
     let served = owners.fold(SlotSet::new(), |all, it| all.union(&it.slots));
-    match usize::from(SLOT_COUNT) - served.len() {
-        0 => Ok(()),
-        count => Err(format!("{count} slots have no serving primary")),
+    let unserved = usize::from(SLOT_COUNT) - served.len();
+    if unserved > 0 {
+        return Err(format!("{unserved} slots have no serving primary"));
     }
+    // For a node timeout, the members still count this node's former vote toward their majority.
+    let voters = cluster.nodes().iter().filter(|node| node.is_voter());
+    let (all, running) = (
+        voters.clone().count(),
+        voters.filter(|node| node.is_up()).count(),
+    );
+    if running * 2 <= all {
+        return Err(format!("only {running} of {all} voters are running"));
+    }
+    Ok(())
 }
 
 /// A primary that has lost its data, or reaches no majority, reports the state `fail`.

@@ -185,6 +185,18 @@ fn nodes_that_are_all_damaged_keep_their_files_for_the_operator() {
 }
 
 #[test]
+fn damaged_voter_keeps_its_id_while_the_majority_needs_its_vote() {
+    let (mut world, [_, host, other]) = counted("");
+    world.kill(other);
+    pass(&mut world, Duration::from_secs(10));
+    restart_with(&mut world, host, append_zeros);
+    pass(&mut world, Duration::from_secs(10));
+    assert!(!has_file(&world, host, "damaged"), "{}", world.log());
+    world.restart(other).unwrap();
+    await_rejoined(&mut world, host);
+}
+
+#[test]
 #[ignore = "slow"]
 fn damaged_primary_keeps_its_files_until_a_replica_has_taken_over() {
     for damage in [append_zeros, World::remove_nodes_conf] {
