@@ -11,11 +11,11 @@ use shoal_simworld::{Draw, Loss, NodeEvent, Outcome, SimError, World};
 use shoal_slots::{DatabaseLayout, DatabaseSet, NodeId, ShardId, Slot, SlotSet, UnixMillis};
 
 use super::damage::Damage;
-use super::known::KnownFailure;
+use super::known::Excuse;
 use super::layout::{Place, Stage};
 use super::ledger::{Ledger, Set};
 use super::losses::Losses;
-use super::machine::{Machine, moving_slots};
+use super::machine::Machine;
 use super::memory::Memory;
 use super::migration::{Migration, Step};
 use super::setup::{Persistence, SEED_NAME, Setup};
@@ -29,8 +29,6 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(150);
 /// The time that a failover may take beyond the node timeout.
 pub(super) const FAILOVER_MARGIN: Duration = Duration::from_secs(2);
 pub(super) const INCARNATION_FILE: &str = "nodes.conf.incarnation";
-/// The name under which operations on a disconnected replica are counted.
-pub(super) const UNSYNCHRONIZED: &str = "cluster: uses an unsynchronized replica";
 
 pub(super) struct Cluster {
     pub(super) world: World,
@@ -50,6 +48,8 @@ pub(super) struct Cluster {
     pub(super) removed: Option<Removed>,
     /// The time of the last fault that may have destroyed data.
     pub(super) last_loss: Duration,
+    /// The reason for which nodes may have set data aside, if there has been one.
+    pub(super) excuse_for_files: Option<Excuse>,
     /// Whether nodes may have left their shards, or the cluster.
     pub(super) has_changed_members: bool,
     /// The groups of places that workloads write to, and whose slots the operator migrates.
@@ -108,6 +108,7 @@ impl Cluster {
     pub(super) fn new(seed: u64, setup: Setup) -> Self {
         let mut world = World::stopped(seed, setup.options.clone());
         world.has_short_turns = setup.has_short_turns;
+        world.small_sizes = setup.small_sizes;
         // The cause of a wrong state can be anywhere in the run.
         world.log_mut().extra_entries = 4000;
         world.log_mut().record();
@@ -128,6 +129,7 @@ impl Cluster {
             memory: Memory::default(),
             removed: None,
             last_loss: Duration::ZERO,
+            excuse_for_files: None,
             has_changed_members: false,
             busy: Vec::new(),
             layout: DatabaseLayout::default(),
@@ -272,15 +274,6 @@ impl Cluster {
         members.iter().all(is_ready) && self.autopilot().is_none_or(is_idle)
     }
 
-    pub(super) fn node_with_open_slot(&self) -> Option<HostId> {
-        let is_open = |host: &HostId| {
-            self.world
-                .gossip(*host)
-                .is_some_and(|it| moving_slots(it).next().is_some())
-        };
-        self.world.running_hosts().find(is_open)
-    }
-
     /// Returns the machine that has the files of the node `id`.
     pub(super) fn host_of(&self, id: NodeId) -> Option<HostId> {
         let index = self.machines.iter().position(|it| it.id == Some(id));
@@ -328,8 +321,11 @@ impl Cluster {
         self.count_moves();
         self.memory.sample(&mut self.world, &self.machines)?;
         self.follow_evictions();
-        self.follow_succession();
-        self.ledger.check(&self.world, &self.setup)
+        self.follow_succession()?;
+        for excuse in self.ledger.check(&self.world, &self.setup)? {
+            self.tolerate(HostId(0), excuse);
+        }
+        Ok(())
     }
 
     fn observe(&mut self, host: HostId) {
@@ -431,7 +427,7 @@ impl Cluster {
     }
 
     /// Excuses the writes that a failover or a restart may have lost since the last call.
-    fn follow_succession(&mut self) {
+    fn follow_succession(&mut self) -> Result<(), SimError> {
         // No primary waits for a replica that it has forgotten.
         if let Some(removed) = self.removed {
             self.note_fault(&[removed.host]);
@@ -441,7 +437,9 @@ impl Cluster {
             .observe(&self.world, &self.machines, &self.setup);
         // Without a fault, a cluster must not fail over by itself.
         if !self.setup.is_synchronous() && self.machines.iter().any(|it| it.faulted.is_some()) {
-            rollbacks.iter().for_each(|it| self.excuse(it));
+            rollbacks
+                .iter()
+                .try_for_each(|rollback| self.excuse(rollback))?;
         }
         for successor in
             self.hosts_where(|it, machine| machine.is_unclean && self.world.owns_slots(it))
@@ -449,39 +447,57 @@ impl Cluster {
             let [state] = self.world.peek_replication_info(successor, ["sync_state"]);
             self.machine_mut(successor).is_unclean =
                 state.is_none_or(|it| it == "awaiting-promotion");
-            let (slots, cause) = (self.slots_of(successor), "an unclean failover");
             self.excuse(&Rollback {
-                slots,
+                slots: self.slots_of(successor),
                 since: Duration::ZERO,
                 successor,
-                cause,
-            });
+                rivals: Vec::new(),
+                cause: Excuse::UncleanFailover,
+            })?;
         }
+        Ok(())
     }
 
-    fn excuse(&mut self, rollback: &Rollback) {
+    fn excuse(&mut self, rollback: &Rollback) -> Result<(), SimError> {
         let Rollback {
             slots,
             since,
             successor,
+            rivals,
             cause,
         } = rollback;
         if self.losses.excuse(slots, [*since, self.world.elapsed()]) {
-            self.count(&format!("loss: {cause}"));
+            let count = slots.len();
             self.note(
                 *successor,
-                format_args!(
-                    "> {cause} may undo writes to {} slots since {since:?}",
-                    slots.len()
-                ),
+                format_args!("> {cause:?} may undo writes to {count} slots since {since:?}"),
             );
         }
         let missing = self.ledger.missing_from(&self.world, *successor, slots);
         let undone = missing & self.ledger.acknowledged_since(*since);
+        let lost = undone & self.ledger.promised;
+        // The replicas learn each other's offsets within a node timeout.
+        let known_at = self
+            .world
+            .elapsed()
+            .saturating_sub(self.setup.node_timeout());
+        for rival in rivals {
+            let newer =
+                lost & self.ledger.visible(*rival) & !self.ledger.acknowledged_since(known_at);
+            ensure!(
+                newer == 0,
+                "{successor} is elected without {}, which {rival} has",
+                self.ledger.first_key(newer)
+            );
+        }
+        if lost != 0 {
+            self.tolerate(*successor, *cause);
+        }
         match self.setup.sets_aside {
             true => self.ledger.undo(undone),
             false => self.ledger.release(undone),
         }
+        Ok(())
     }
 
     /// Excuses the keys that a node has evicted, if its policy and the run allow that.
@@ -492,7 +508,7 @@ impl Cluster {
             if core::mem::replace(&mut self.machine_mut(host).evicted, evicted) >= evicted {
                 continue;
             }
-            self.count("memory: keys evicted");
+            self.tolerate(host, Excuse::Eviction);
             let slots = self.slots_of(host);
             if self.setup.evicts {
                 self.ledger
@@ -535,8 +551,9 @@ impl Cluster {
         UnixMillis(self.world.unix_millis() as i64)
     }
 
-    pub(super) fn tolerate(&mut self, host: HostId, failure: KnownFailure) {
-        let name = failure.name();
+    /// Records that a check passes only with an excuse.
+    pub(super) fn tolerate(&mut self, host: HostId, excuse: Excuse) {
+        let name = excuse.name();
         self.note(host, format_args!("> {name}"));
         // Its rate is that of runs, and not of occurrences.
         self.totals.counts.insert(name, 1);

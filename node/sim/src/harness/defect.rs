@@ -7,6 +7,7 @@ use shoal_simworld::{BUS_PORT, CLIENT_PORT, DiskFault, Draw, Loss, SimError};
 
 use super::checks::has_complete_aof;
 use super::cluster::Cluster;
+use super::known::Excuse;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Defect {
@@ -64,6 +65,7 @@ impl Defect {
     pub(super) fn apply(self, cluster: &mut Cluster, host: HostId) -> Result<(), SimError> {
         let others = cluster.hosts_where(|it, _| it != host);
         cluster.record(host, &format!("defect: {self:?}"));
+        cluster.excuse_for_files = Some(Excuse::FileAfterFault);
         cluster.note_fault_until(&[host], Duration::MAX);
         cluster.memory.ignore_sizes();
         let (now, world) = (cluster.world.elapsed(), &mut cluster.world);

@@ -2,7 +2,6 @@
 
 use core::time::Duration;
 
-use shoal_resp::Frame;
 use shoal_simnet::HostId;
 use shoal_simworld::{DiskFault, Draw, EXACT, Jump, Loss, SimError, World};
 
@@ -307,8 +306,8 @@ fn set_key_delay(world: &mut World, host: HostId, micros: &str) {
 
 /// After a failed snapshot, a node refuses writes and replicas until one succeeds.
 fn retry_snapshot(cluster: &mut Cluster, host: HostId) {
-    let replies = cluster.world.send_commands(host, &[&["PING"]]);
-    if (replies.iter().filter_map(Frame::as_error)).any(|it| it.starts_with(b"MISCONF")) {
+    let status = (cluster.world).info_field(host, "persistence", "rdb_last_bgsave_status");
+    if status.is_some_and(|status| status == "err") {
         cluster.send(host, "BGSAVE");
     }
 }

@@ -27,7 +27,7 @@
 //! succession memory             the events that may lose writes, and the memory limits
 //! machine ledger migration      other parts of that knowledge
 //! damage                        the corrupt files, and the check of their repair
-//! losses known                  the lost writes and the failures that a run tolerates
+//! losses known                  the lost writes, and all reasons for which a run tolerates them
 //! setup generator lag layout    the inputs, and the slots of keys
 //! ```
 

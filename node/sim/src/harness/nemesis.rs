@@ -11,10 +11,12 @@ use shoal_slots::Instant;
 use super::checks::{check_copies, check_shards};
 use super::cluster::Cluster;
 use super::fault::Fault;
+use super::known::Excuse;
 use super::layout::{CLOSED_MAX, Stage};
 use super::migration::Step;
 use super::operator::Operator;
 use super::schedule::{Entry, Incident, Procedure, Role, Trigger};
+use super::workloads::Workloads;
 
 /// A procedure to perform, its node and its entry.
 pub(super) type DueProcedure = (Procedure, HostId, Entry);
@@ -87,6 +89,7 @@ impl Nemesis {
         &mut self,
         cluster: &mut Cluster,
         operator: &mut Operator,
+        workloads: &mut Workloads,
         is_busy: bool,
     ) -> Result<Option<DueProcedure>, SimError> {
         let Some(entry) = self.entries.front().copied() else {
@@ -140,7 +143,17 @@ impl Nemesis {
                 started.map(|()| format!("operation: {operation:?}"))
             }
             Incident::Procedure(procedure) => Some(format!("procedure: {procedure:?}")),
+            Incident::Action(action) => {
+                let mut has_acted = false;
+                for workload in workloads {
+                    has_acted |= workload.act(action, cluster, &mut draw)?;
+                }
+                has_acted.then(|| format!("action: {action:?}"))
+            }
         };
+        if name.is_some() && matches!(entry.incident, Incident::Fault(_) | Incident::Procedure(_)) {
+            cluster.excuse_for_files = Some(Excuse::FileAfterFault);
+        }
         match name {
             Some(name) => {
                 cluster.record(host, &name);
@@ -165,11 +178,10 @@ impl Nemesis {
             || match entry.trigger {
                 None => true,
                 Some(Trigger::Success) => {
-                    // The autopilot starts many goals only after a quiet period.
-                    let quiet = cluster.setup.management.map(|it| it.grace);
-                    let is_worth_waiting = quiet.is_some_and(|it| it < timeout * 20)
-                        || cluster.autopilot().is_some_and(|it| it.1 == "working");
-                    let patience = timeout * if is_worth_waiting { 20 } else { 6 };
+                    let is_working = cluster
+                        .autopilot()
+                        .is_some_and(|(_, state)| state == "working");
+                    let patience = timeout * if is_working { 20 } else { 6 };
                     let is_quiet = !operator.has_tool()
                         && cluster.is_settled()
                         && matches!(cluster.migration_step(), None | Some(Step::Finished));
@@ -222,6 +234,9 @@ impl Nemesis {
         let host = match entry.role {
             Role::Itself => None,
             Role::Primary => cluster.primary_of(cluster.focus),
+            Role::Sibling => (cluster.shard_of(cluster.focus).into_iter()).find(|host| {
+                *host != cluster.replica_near(cluster.focus) && !cluster.world.owns_slots(*host)
+            }),
             Role::Leader => cluster.autopilot().map(|(host, _)| host),
         };
         host.unwrap_or(cluster.focus)

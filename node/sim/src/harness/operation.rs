@@ -5,7 +5,8 @@ use shoal_simnet::HostId;
 use shoal_simworld::{CLIENT_PORT, Draw};
 use shoal_slots::{DatabaseSet, SLOT_COUNT, Slot, SlotSet};
 
-use super::cluster::{Cluster, UNSYNCHRONIZED};
+use super::cluster::Cluster;
+use super::known::Excuse;
 use super::machine::{Machine, is_primary, primary_id};
 use super::operator::{Operator, known_to};
 use super::setup::{Caution, Persistence, Policy};
@@ -75,11 +76,12 @@ impl Operation {
         let is_cautious = cluster.setup.caution == Caution::Survival;
         let record = cluster.world.newest_record();
         let is_locked = record.is_some_and(|it| it.register("lock").value.is_some());
-        // Such a replica may have data that its primary lacks, and cannot tell.
         if matches!(self, Self::PlannedFailover | Self::Replicate)
             && !cluster.world.is_in_sync(replica)
         {
-            cluster.count(UNSYNCHRONIZED);
+            cluster
+                .excuse_for_files
+                .get_or_insert(Excuse::FileOfDisconnectedReplica);
         }
         let (receiver, command) = match self {
             Self::PlannedFailover => {
@@ -333,6 +335,7 @@ fn force_failover(cluster: &mut Cluster, replica: HostId, draw: &mut Draw) -> Op
         cluster.accept_copy_of(replica);
     }
     cluster.memory.ignore_sizes();
+    cluster.excuse_for_files = Some(Excuse::FileAfterFault);
     let command = match is_safe && draw.one_in(3) {
         true => "CLUSTER FAILOVER TAKEOVER",
         false => "CLUSTER FAILOVER FORCE",

@@ -9,7 +9,7 @@ use shoal_slots::SlotSet;
 
 use super::cluster::{Cluster, TIMEOUT};
 use super::fault::repair_all;
-use super::known::KnownFailure;
+use super::known::Excuse;
 use super::layout::Stage;
 use super::machine::{is_primary, primary_id};
 use super::run::Run;
@@ -52,22 +52,6 @@ pub(super) fn reach_target(run: &mut Run) -> Result<(), SimError> {
         );
         add_missing_node(run);
         let cluster = &mut run.cluster;
-        let world = &cluster.world;
-        let has_stray_keys = |host: &HostId| {
-            is_primary(world, *host)
-                && cluster.is_member(*host)
-                && !world.owns_slots(*host)
-                && cluster.ledger.visible(*host) != 0
-        };
-        let stray = world.running_hosts().find(has_stray_keys);
-        if let Some(host) = cluster
-            .node_with_open_slot()
-            .or(stray)
-            .filter(|_| now > start + PATIENCE && cluster.last_loss > Duration::ZERO)
-        {
-            cluster.tolerate(host, KnownFailure::OpenSlotStopsAutopilot);
-            return recover(run);
-        }
         if now > start + management.grace + PATIENCE && cluster.memory.enlarge(&mut cluster.world) {
             cluster.record(HostId(0), "operator: add memory");
         }
@@ -152,14 +136,8 @@ fn intervene(cluster: &mut Cluster) {
     let may_promote = !is_cautious || !cluster.setup.is_synchronous();
     let mut promoted = Vec::new();
     for host in cluster.hosts() {
-        let is_limit = |text: &str| text.contains("set-aside-max-files");
-        let world = &mut cluster.world;
-        if !is_cautious
-            && ((world.manager_field(host, "cluster_membership_detail")).is_some_and(is_limit)
-                || (world.info_field(host, "persistence", "set_aside_error"))
-                    .is_some_and(|it| is_limit(&it)))
-        {
-            cluster.tolerate(host, KnownFailure::SetAsideFilesBlockReplica);
+        if !is_cautious && set_aside::is_at_limit(cluster, host) {
+            cluster.tolerate(host, Excuse::FilesAtLimit);
             set_aside::make_room(cluster, host);
         }
         let shard = cluster.machine(host).shard;
@@ -349,8 +327,8 @@ fn promote_if_lost(cluster: &mut Cluster, host: HostId) -> bool {
     };
     let is_accepted = cluster.send(host, command);
     if is_accepted {
-        cluster.record(host, "operator: promote by hand");
-
+        cluster.count("operator: promote by hand");
+        cluster.tolerate(host, Excuse::ManualPromotion);
         cluster.accept_copy_of(host);
         cluster.abandoned.union_with(&slots);
     }

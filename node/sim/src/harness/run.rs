@@ -53,7 +53,10 @@ impl Run {
         while !self.nemesis.is_done() {
             self.tick(self.cluster.setup.tick)?;
             let (cluster, operator) = (&mut self.cluster, &mut self.operator);
-            if let Some(procedure) = self.nemesis.poll(cluster, operator, false)? {
+            if let Some(procedure) =
+                self.nemesis
+                    .poll(cluster, operator, &mut self.workloads, false)?
+            {
                 return Ok(Some(procedure));
             }
         }
@@ -69,7 +72,9 @@ impl Run {
             let tick = self.cluster.setup.tick.max(shortest);
             self.tick(tick.min(end - self.cluster.world.now()))?;
             if self.is_interruptible {
-                (self.nemesis).poll(&mut self.cluster, &mut self.operator, true)?;
+                let (cluster, operator) = (&mut self.cluster, &mut self.operator);
+                self.nemesis
+                    .poll(cluster, operator, &mut self.workloads, true)?;
             }
         }
         Ok(())

@@ -11,6 +11,7 @@ use super::fault::Fault;
 use super::layout::Stage;
 use super::migration::Step;
 use super::operation::Operation;
+use super::workloads::Action;
 
 /// Something that a run does to its cluster.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -18,6 +19,7 @@ pub(super) enum Incident {
     Fault(Fault),
     Operation(Operation),
     Procedure(Procedure),
+    Action(Action),
 }
 
 /// An incident with several steps, between which the clients run. One runs at a time.
@@ -80,6 +82,8 @@ pub(super) enum Trigger {
 pub(super) enum Role {
     Itself,
     Primary,
+    /// Another replica of the same shard.
+    Sibling,
     /// The autopilot's node.
     Leader,
 }
@@ -241,5 +245,11 @@ impl From<Operation> for Incident {
 impl From<Procedure> for Incident {
     fn from(procedure: Procedure) -> Self {
         Self::Procedure(procedure)
+    }
+}
+
+impl From<Action> for Incident {
+    fn from(action: Action) -> Self {
+        Self::Action(action)
     }
 }

@@ -2,8 +2,9 @@
 
 use core::time::Duration;
 
+use shoal_config::options;
 use shoal_simnet::HostId;
-use shoal_simworld::{Options, SimError, World};
+use shoal_simworld::{Options, SimError, World, libraries};
 use shoal_slots::UnixMillis;
 
 use super::cluster::Cluster;
@@ -29,6 +30,18 @@ fn all_files(cluster: &Cluster) -> Vec<(HostId, String)> {
             .map(move |it| (host, it.0))
     };
     cluster.hosts().into_iter().flat_map(of_host).collect()
+}
+
+/// Returns whether a node that does not replicate or serve has as many files as it may have.
+pub(super) fn is_at_limit(cluster: &Cluster, host: HostId) -> bool {
+    let Some(data) = cluster.world.data(host) else {
+        return false;
+    };
+    let limit = data.config().read(options::SET_ASIDE_MAX_FILES);
+    let is_counted = |(owner, path): &(HostId, String)| *owner == host && !path.starts_with(MOVED);
+    let count = files(cluster).into_iter().filter(is_counted).count();
+    let is_waiting = !cluster.world.is_in_sync(host) || !cluster.is_member(host);
+    is_waiting && limit > 0 && count >= limit
 }
 
 /// Raises `set-aside-max-files`, or moves the files away if the node serves no clients.
@@ -82,9 +95,15 @@ pub(super) fn bring_back(cluster: &mut Cluster, missing: Set) -> Result<(), SimE
     Ok(())
 }
 
-pub(super) fn has_no_keys(cluster: &Cluster, host: HostId, path: &str) -> bool {
-    let keys = |server: World| Some(server.data(HostId(0))?.keyspace().total_keys());
-    load(cluster, host, path).ok().and_then(keys) == Some(0)
+/// Returns whether a valid file has neither keys nor libraries.
+pub(super) fn is_empty(cluster: &Cluster, host: HostId, path: &str) -> bool {
+    let Ok(mut server) = load(cluster, host, path) else {
+        return false;
+    };
+    let keys = server
+        .data(HostId(0))
+        .map(|data| data.keyspace().total_keys());
+    keys == Some(0) && libraries(&mut server, HostId(0)).is_some_and(|all| all.is_empty())
 }
 
 fn load(cluster: &Cluster, host: HostId, path: &str) -> Result<World, SimError> {

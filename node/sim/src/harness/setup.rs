@@ -91,6 +91,10 @@ pub(super) struct Setup {
     pub(super) scratch_db: Option<u32>,
     /// Whether every timed command ends its client's turn.
     pub(super) has_short_turns: bool,
+    /// The batches and buffers of the nodes that are small, as a bit each, and their size in bytes.
+    pub(super) small_sizes: (u32, usize),
+    /// Whether an archiver follows the cluster.
+    pub(super) has_archive: bool,
     /// Whether the dataset is large, so that snapshots are slow and are sent in several parts.
     pub(super) has_ballast: bool,
     /// The delay of each message between the planes of a node whose control plane lags.

@@ -14,6 +14,7 @@ use shoal_simnet::HostId;
 use shoal_simworld::World;
 use shoal_slots::{ClusterState, Epoch, ReplOffset, Role, ShardId, SlotSet};
 
+use super::known::Excuse;
 use super::machine::Machine;
 use super::setup::Setup;
 
@@ -26,7 +27,9 @@ pub(super) struct Rollback {
     pub(super) since: Duration,
     /// The node whose data prevails.
     pub(super) successor: HostId,
-    pub(super) cause: &'static str,
+    /// The other replicas that could have won the election that `successor` has won.
+    pub(super) rivals: Vec<HostId>,
+    pub(super) cause: Excuse,
 }
 
 #[derive(Default)]
@@ -117,7 +120,7 @@ impl Succession {
                 let undisturbed_since = stopped_at.saturating_sub(setup.node_timeout() * 2);
                 let since = self.newest_copy(machines, index, undisturbed_since);
                 let slots = self.nodes[index].slots.clone();
-                rollbacks.extend(self.roll_back(slots, since, index, "a restart"));
+                rollbacks.extend(self.roll_back(slots, since, index, Vec::new(), Excuse::Restart));
             }
             self.follow_progress(world, &machines[index], index);
         }
@@ -151,7 +154,8 @@ impl Succession {
                     slots: self.nodes[old].slots.intersection(&self.nodes[new].slots),
                     since: before,
                     successor: host(new),
-                    cause: "a replaced primary",
+                    rivals: Vec::new(),
+                    cause: Excuse::ReplacedPrimary,
                 });
             }
         }
@@ -220,9 +224,16 @@ impl Succession {
             return self.moves.push((world.elapsed(), gained));
         }
         if !core::mem::take(&mut node.is_planned) {
+            // The replicas learn each other's offsets within this time.
+            let start = world.elapsed().saturating_sub(setup.node_timeout());
             let mut since = node.current_at;
-            if let Some(former) = former.filter(|_| !is_chosen) {
-                since = since.max(self.newest_rival(world, machines, setup, [index, former]));
+            // Without an AOF, a replica that has long been disconnected does not stand.
+            let rivals = match former.filter(|_| !is_chosen && setup.has_aof()) {
+                Some(former) => self.rivals(machines, start, [index, former]),
+                None => Vec::new(),
+            };
+            for rival in &rivals {
+                since = since.max(self.nodes[rival.0 as usize].current_at.min(start));
             }
             if let Some(former) = former.map(|it| &self.nodes[it]) {
                 // A target can fail before it learns of its takeover. It has waited for every replica
@@ -241,33 +252,34 @@ impl Succession {
             {
                 other.stale_from = Some(Duration::ZERO);
             }
-            rollbacks.extend(self.roll_back(slots, since, index, "an unplanned promotion"));
+            rollbacks.extend(self.roll_back(
+                slots,
+                since,
+                index,
+                rivals,
+                Excuse::UnplannedPromotion,
+            ));
         }
     }
 
-    /// Returns the time up to which another replica of `former` has its writes, if that replica could
-    /// have won the election that `winner` has just won.
-    fn newest_rival(
+    /// Returns the other replicas of `former` that have been able to win since `start`.
+    fn rivals(
         &self,
-        world: &World,
         machines: &[Machine],
-        setup: &Setup,
+        start: Duration,
         [winner, former]: [usize; 2],
-    ) -> Duration {
-        // The replicas learn each other's offsets within this time.
-        let start = world.elapsed().saturating_sub(setup.node_timeout());
+    ) -> Vec<HostId> {
         let is_fair = machines.iter().enumerate().all(|(index, machine)| {
             // The winner's own fault, such as a stalled link, is the reason why it lags.
             index == former
                 || index == winner && machine.disturbed < start
                 || machine.is_undisturbed_since(start)
         });
-        // Without an AOF, a replica that has long been disconnected does not stand.
-        let rivals = self.nodes.iter().filter(|node| {
-            is_fair && setup.has_aof() && node.primary == Some(former) && node.unready_at < start
-        });
-        let newest = rivals.map(|node| node.current_at.min(start)).max();
-        newest.unwrap_or_default()
+        let can_win = |index: &usize| {
+            let node = &self.nodes[*index];
+            is_fair && node.primary == Some(former) && node.unready_at < start
+        };
+        (0..machines.len()).filter(can_win).map(host).collect()
     }
 
     fn find_conflicts(&mut self) {
@@ -339,7 +351,8 @@ impl Succession {
         slots: SlotSet,
         since: Duration,
         index: usize,
-        cause: &'static str,
+        rivals: Vec<HostId>,
+        cause: Excuse,
     ) -> [Rollback; 2] {
         let later = self.moves.iter().filter(|it| it.0 >= since);
         let moved = later.fold(SlotSet::new(), |all, it| all.union(&it.1));
@@ -349,6 +362,7 @@ impl Succession {
                 slots,
                 since,
                 successor,
+                rivals: rivals.clone(),
                 cause,
             }
         })

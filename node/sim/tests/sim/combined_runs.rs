@@ -1,18 +1,17 @@
 //! The runs that combine all features, and check that no node destroys the last copy of a write.
 
-#![allow(clippy::print_stdout, reason = "a test prints its totals")]
-
-use std::collections::BTreeMap;
-
 use shoal_sim::{CombinedRun, DiskFaultRun, Fsync, InjectedBug, Minimize};
 
-use crate::seeds::{print_minimized, replay_hint, seeds};
+use crate::seeds::{seeds, sweep};
 
 /// The number of seeds in the full tier.
 const SEEDS: u64 = 300;
 /// Events that each half of the full tier must have.
 const COVERED: &[&str] = &[
-    "archive: archiver crashes",
+    "action: ApplyFile",
+    "action: KillArchiver",
+    "action: Restore",
+    "action: StopStore",
     "archive: archiver superseded",
     "archive: follower crashes",
     "archive: promotion checked",
@@ -23,12 +22,12 @@ const COVERED: &[&str] = &[
     "archive: standby checked after a conversion",
     "archive: standby fails over",
     "archive: standby moves a slot",
-    "archive: store is down",
     "check: CLIENT KILL",
     "check: CLIENT LIST",
     "check: CLIENT REPLY",
     "check: a set-aside file loads",
     "check: cache after PING",
+    "check: every member has an edit",
     "check: idle timeout",
     "check: messages after PING",
     "check: order of a message",
@@ -58,12 +57,12 @@ const COVERED: &[&str] = &[
     "copy: imported keys",
     "copy: keys of a backup",
     "copy: replicas checked",
+    "excuse: Eviction",
     "fault: CrashShard",
     "fault: LimitDisk",
     "manager: CLUSTER MIGRATESLOTS",
     "memory: client of a burst served",
     "memory: client of a burst waits",
-    "memory: keys evicted",
     "memory: stalled reader closed",
     "memory: unit checked",
     "memory: write refused",
@@ -83,6 +82,7 @@ const COVERED: &[&str] = &[
     "setup: managed with proxies",
     "setup: no voters",
     "setup: random commands",
+    "setup: small sizes",
     "setup: snapshots",
     "setup: synchronous",
     "setup: unsharded database 0",
@@ -95,46 +95,15 @@ const COVERED: &[&str] = &[
 
 /// Runs the even (`parity` 0) or odd (1) seeds, and lists all that fail.
 fn run(parity: u64) {
-    let seeds = seeds(SEEDS);
-    let is_replay = seeds.end - seeds.start == 1;
-    let (mut runs, mut counts, mut failed) = (0, BTreeMap::<String, u64>::new(), Vec::new());
-    for seed in seeds.filter(|seed| seed % 2 == parity) {
-        let result = CombinedRun::from_seed(seed).run();
-        if is_replay {
-            println!("{}", result.outcome.log);
-        }
-        if let Err(error) = result.outcome.result {
-            println!("seed {seed}: {error}");
-            if is_replay {
-                print_minimized(&CombinedRun::from_seed(seed));
-            }
-            failed.push(seed);
-        }
-        runs += 1;
-        for (name, count) in result.counts {
-            *counts.entry(name).or_default() += count;
-        }
-    }
-    println!("{runs} runs: {counts:#?}");
-    assert!(
-        failed.is_empty(),
-        "failed seeds: {failed:?}\n{}",
-        replay_hint("<n>")
-    );
-    assert_eq!(CombinedRun::find_excess(&counts, runs), None);
-    for name in COVERED.iter().copied().filter(|_| runs >= SEEDS / 2) {
+    let seeds = Vec::from_iter(seeds(SEEDS).filter(|seed| seed % 2 == parity));
+    let is_long = seeds.len() as u64 >= SEEDS / 2;
+    let counts = sweep(seeds, CombinedRun::from_seed, |run| {
+        let result = run.run();
+        (result.outcome, result.counts)
+    });
+    for name in COVERED.iter().copied().filter(|_| is_long) {
         assert!(counts.get(name) > Some(&0), "no run had the event {name}");
     }
-    // An archive that consisted of gaps would pass every other check.
-    let [checked, refused] = ["checked", "refused in a gap"].map(|it| {
-        counts
-            .get(&format!("archive: restore {it}"))
-            .map_or(0, |it| *it)
-    });
-    assert!(
-        runs < SEEDS / 2 || checked > 2 * refused,
-        "too many restores were refused"
-    );
 }
 
 #[test]

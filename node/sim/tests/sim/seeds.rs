@@ -2,7 +2,10 @@
 
 #![allow(clippy::print_stdout, reason = "a test prints its totals")]
 
-use shoal_sim::{Minimize, Outcome, Scenario, SimError};
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use shoal_sim::{CombinedRun, Minimize, Outcome, Scenario, SimError};
 use shoal_testkit::{by_tier, is_full_tier};
 
 /// The maximum number of seeds of a test in the quick tier.
@@ -11,6 +14,9 @@ const QUICK_SEEDS: u64 = 4;
 /// The endings of the names of the quick tests that call [`seeds`]. `.ci/run` selects those tests by
 /// name to run their further seeds.
 const NAME_ENDINGS: [&str; 3] = ["with_even_seeds", "with_odd_seeds", "for_all_seeds"];
+
+/// How often each event has occurred.
+pub type Counts = BTreeMap<String, u64>;
 
 /// Totals over several runs.
 #[derive(Debug, Default)]
@@ -76,33 +82,49 @@ pub fn run_seeds(seeds: impl IntoIterator<Item = u64>, run: impl Fn(u64) -> Outc
     totals
 }
 
-/// Runs all `seeds`, and then panics with a list of those that have failed. Prints the log and the
-/// fewest faults of a failure only if it is replayed, so that one does not delay a long search.
+/// Runs all `seeds`, and then panics with a list of those that have failed, or if the runs have used
+/// an excuse too often. Returns the summed counts that `execute` returns with each outcome.
+///
+/// Prints the log and the fewest faults of a failure only if it is replayed, so that one does not
+/// delay a long search.
 pub fn sweep<R: Minimize>(
-    seeds: std::ops::Range<u64>,
+    seeds: impl IntoIterator<Item = u64>,
     draw: impl Fn(u64) -> R,
-    execute: impl Fn(&R) -> Outcome,
-) {
-    let is_replay = seeds.end - seeds.start == 1;
-    let mut failed = Vec::new();
-    for seed in seeds.clone() {
+    execute: impl Fn(&R) -> (Outcome, Counts),
+) -> Counts {
+    let is_replay = number("SHOAL_SEED").is_some();
+    let (mut runs, mut totals, mut failed) = (0, Counts::new(), Vec::new());
+    for seed in seeds {
+        runs += 1;
         let run = draw(seed);
-        let outcome = execute(&run);
+        // The product checks its own invariants with assertions.
+        let Ok((outcome, counts)) = catch_unwind(AssertUnwindSafe(|| execute(&run))) else {
+            println!("seed {seed}: panicked");
+            failed.push(seed);
+            continue;
+        };
+        if is_replay {
+            println!("{}", outcome.log);
+        }
         if let Err(error) = &outcome.result {
             println!("seed {seed}: {error}");
             if is_replay {
-                println!("{}", outcome.log);
                 print_minimized(&run);
             }
             failed.push(seed);
         }
+        for (name, count) in counts {
+            *totals.entry(name).or_default() += count;
+        }
     }
-    println!("ran seeds {seeds:?}");
+    println!("{runs} runs: {totals:#?}");
     assert!(
         failed.is_empty(),
         "failed seeds: {failed:?}\n{}",
         replay_hint("<n>")
     );
+    assert_eq!(CombinedRun::find_excess(&totals, runs), None);
+    totals
 }
 
 /// Returns the command that repeats the current test with one seed. It selects the whole workspace,

@@ -16,6 +16,7 @@ use shoal_simnet::HostId;
 use shoal_simworld::{SimError, World};
 use shoal_slots::{DatabaseSet, ReplOffset, Slot, SlotSet, UnixMillis};
 
+use super::known::Excuse;
 use super::setup::{Persistence, Setup};
 use files::Files;
 
@@ -78,6 +79,8 @@ struct Copies {
 struct Excused {
     copies: Set,
     files: Set,
+    /// The witnesses that have lost a copy or a file, for each excuse.
+    causes: Vec<(Excuse, Set)>,
 }
 
 impl Ledger {
@@ -213,11 +216,12 @@ impl Ledger {
         self.undo(set);
     }
 
-    /// Checks the changes since the last call.
-    pub(super) fn check(&mut self, world: &World, setup: &Setup) -> Result<(), SimError> {
+    /// Checks the changes since the last call, and returns the excuses that they need.
+    pub(super) fn check(&mut self, world: &World, setup: &Setup) -> Result<Vec<Excuse>, SimError> {
         let is_persistent = setup.persistence != Persistence::None;
-        let excused = self.read(world, false);
+        let mut excused = self.read(world, false);
         let (held, on_disk) = self.totals();
+        let gone = (self.replicated | self.acknowledged) & !held | self.saved & !on_disk;
         let lost = (self.replicated | self.acknowledged) & !held & !excused.copies;
         ensure!(
             lost == 0,
@@ -230,6 +234,7 @@ impl Ledger {
         if let (Persistence::Aof("everysec"), Some(delay)) = (setup.persistence, setup.sync_delay())
         {
             let recent = self.acknowledged_since(world.elapsed().saturating_sub(delay));
+            excused.causes.push((Excuse::SavedEarly, unsaved & recent));
             unsaved &= !(recent & self.acknowledged);
         }
         ensure!(
@@ -248,7 +253,11 @@ impl Ledger {
             self.saved |= copies.on_disk & copies.visible & !copies.waived;
         }
         self.saved &= self.replicated | self.acknowledged;
-        Ok(())
+        let needed = excused
+            .causes
+            .into_iter()
+            .filter(|(_, set)| set & gone != 0);
+        Ok(needed.map(|(excuse, _)| excuse).collect())
     }
 
     /// Accepts all changes since the last call, because a fault has caused them.
@@ -285,8 +294,19 @@ impl Ledger {
             let waived = if is_fault { Set::MAX } else { copies.waived };
             let exited = if process == copies.process { 0 } else { memory };
             let files = on_disk & !copies.on_disk & waived;
-            excused.files |= files | on_disk & !copies.on_disk & copies.saved_early;
-            excused.copies |= files | exited | memory & !copies.memory & waived;
+            let early = on_disk & !copies.on_disk & copies.saved_early;
+            let dropped = files | memory & !copies.memory & waived;
+            excused.files |= files | early;
+            excused.copies |= dropped | exited;
+            let causes = [
+                (Excuse::Exit, exited),
+                (Excuse::SavedEarly, early),
+                (Excuse::CrashOfNewOwner, dropped & copies.stranded),
+                (Excuse::Consent, dropped & !copies.stranded),
+            ];
+            excused
+                .causes
+                .extend(causes.into_iter().filter(|(_, set)| *set != 0));
             copies.waived &= copies.memory | copies.on_disk;
             copies.stranded &= copies.waived;
             copies.saved_early &= copies.memory | copies.on_disk;

@@ -64,6 +64,16 @@ pub struct CombinedOutcome {
     pub counts: BTreeMap<String, u64>,
 }
 
+impl CombinedOutcome {
+    pub(super) fn of(plan: &Plan) -> Self {
+        let totals = plan.execute();
+        Self {
+            outcome: totals.outcome,
+            counts: totals.counts,
+        }
+    }
+}
+
 impl CombinedRun {
     /// Creates the run for `seed`.
     #[must_use]
@@ -74,14 +84,10 @@ impl CombinedRun {
     /// Runs the simulation.
     #[must_use]
     pub fn run(&self) -> CombinedOutcome {
-        let totals = self.plan().execute();
-        CombinedOutcome {
-            outcome: totals.outcome,
-            counts: totals.counts,
-        }
+        CombinedOutcome::of(&self.plan())
     }
 
-    /// Describes a known failure that is too frequent in the summed `counts` of some `runs`.
+    /// Describes an excuse that is too frequent in the summed `counts` of some `runs`.
     #[doc(hidden)]
     #[must_use]
     pub fn find_excess(counts: &BTreeMap<String, u64>, runs: u64) -> Option<String> {
@@ -150,11 +156,18 @@ pub(super) fn draw_sizes(draw: &mut Draw) -> Sizes {
 /// Draws the incidents and the clients for a setup. `sizes` makes its memory finite.
 pub(super) fn combine(
     seed: u64,
-    setup: Setup,
+    mut setup: Setup,
     sizes: Option<Sizes>,
     has_proxies: bool,
     draw: &mut Draw,
 ) -> Plan {
+    if !draw.one_in(3) {
+        // Runs with finite memory have much more data.
+        let len = if sizes.is_some() { 32 << 10 } else { 2 << 10 };
+        setup.small_sizes = (draw.below(u32::MAX), len);
+    }
+    // The archive and the copies take longer than everything else.
+    setup.has_archive = draw.one_in(if setup.convertible.is_empty() { 4 } else { 2 });
     let schedule = draw_schedule(&setup, draw);
     let mut plan = Plan::new(seed, setup, schedule, move |cluster, draw| {
         start_workloads(cluster, draw, sizes, has_proxies)
@@ -230,12 +243,7 @@ fn start_workloads(
     let mut all: Workloads = vec![Box::new(Witnesses::start(cluster, draw, memory, is_idle)?)];
     // The check of the plans' sizes needs data and buffers that hardly change.
     let has_room = memory.is_none_or(|it| it.is_shared);
-    // The archive and the copies take longer than everything else.
-    let has_archive = draw.one_in(if cluster.setup.convertible.is_empty() {
-        4
-    } else {
-        2
-    });
+    let has_archive = cluster.setup.has_archive;
     let archived = has_archive.then(|| Archived::start(cluster)).transpose()?;
     let is_busy = has_room && !is_idle;
     let has_proxies = has_proxies && is_busy;
@@ -273,7 +281,7 @@ fn start_workloads(
     if has_lists {
         all.push(Box::new(Lists::busy(cluster, draw, false)));
     }
-    if is_managed && !is_idle && draw.one_in(2) {
+    if is_managed {
         all.push(Box::new(Edits::default()));
     }
     if let Some(archived) = archived {
@@ -299,6 +307,7 @@ fn start_workloads(
         ("finite memory", memory.is_some()),
         ("a small node", cluster.memory.has_small_nodes()),
         ("idle", is_idle),
+        ("small sizes", setup.small_sizes.0 != 0),
         ("short turns", setup.has_short_turns),
         ("random commands", has_commands),
         ("proxies", has_proxies),

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use shoal_slots::SyncMode;
 
+use super::rounds::insert_actions;
 use super::*;
 use crate::harness::cluster::Cluster;
 use crate::harness::recovery::{find_problem, recover};
@@ -90,6 +91,7 @@ impl ManagedRun {
             Rebalance, MoveSlots, Promote, AddVoter, Replicate, PlannedFailover, MigrateSlot,
         });
         schedule.extend(mix.draw(6 + draw.below(9), draw));
+        insert_actions(&mut schedule, &setup, draw);
         if self.seed.is_multiple_of(ISOLATION_ODDS) && !is_gentle {
             schedule.push(mix.entry(IsolateLeader, draw));
         }

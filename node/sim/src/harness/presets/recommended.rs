@@ -88,6 +88,13 @@ impl RecommendedRun {
         self.plan().execute().outcome
     }
 
+    /// Like [`Self::run`], with the statistics of a combined run.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn run_with_counts(&self) -> CombinedOutcome {
+        CombinedOutcome::of(&self.plan())
+    }
+
     pub(super) fn plan(&self) -> Plan {
         self.draw_plan(&mut Draw::new(self.seed ^ 0x2EC0_33E0))
     }

@@ -14,6 +14,7 @@ use crate::harness::operation::Operation::*;
 use crate::harness::schedule::Procedure::Forget;
 use crate::harness::schedule::{Entry, Incident, Mix, Role, Trigger, consequence, incidents};
 use crate::harness::setup::{Persistence, Setup};
+use crate::harness::workloads::Action::*;
 
 /// The autopilot's grace period in a combined run.
 pub(super) const GRACE: Duration = Duration::from_secs(1);
@@ -30,7 +31,73 @@ pub(super) fn draw_schedule(setup: &Setup, draw: &mut Draw) -> Vec<Entry> {
     for _ in 0..rounds {
         schedule.extend(draw_dense_round(setup, draw));
     }
+    if rounds > 0 && draw.one_in(4) {
+        let index = draw.below(schedule.len() as u32) as usize;
+        schedule.splice(index..index, draw_election(setup, draw));
+    }
+    insert_actions(&mut schedule, setup, draw);
     schedule
+}
+
+/// Kills a primary while one replica lags, and in most cases restarts another one.
+fn draw_election(setup: &Setup, draw: &mut Draw) -> Vec<Entry> {
+    let timeout = setup.node_timeout();
+    let first = Entry {
+        incident: StallReplication.into(),
+        trigger: Some(Trigger::Success),
+        role: Role::Itself,
+        lasts: timeout * 4,
+        ..Mix::new(Vec::new(), timeout).entry(Crash, draw)
+    };
+    let crash = |role, pause, lasts| Entry {
+        incident: Crash.into(),
+        trigger: None,
+        role,
+        pause,
+        lasts,
+        ..first
+    };
+    let mut entries = vec![first, crash(Role::Primary, timeout * 3, timeout * 4)];
+    if !draw.one_in(3) {
+        entries.push(crash(Role::Sibling, Duration::ZERO, Duration::ZERO));
+    }
+    entries
+}
+
+/// Lets the workloads act just before random entries, without changing the times of those.
+pub(super) fn insert_actions(schedule: &mut Vec<Entry>, setup: &Setup, draw: &mut Draw) {
+    let mut pools = Vec::new();
+    if setup.management.is_some() && !setup.is_unattended {
+        pools.push(incidents![EditSettings, EditSettings, ApplyFile]);
+    }
+    if setup.has_archive {
+        pools.push(incidents![
+            KillArchiver,
+            StopStore,
+            StartRivalArchiver,
+            Import,
+            Restore
+        ]);
+    }
+    for pool in pools {
+        for _ in 0..2 + schedule.len() / 5 {
+            let index = draw.below(schedule.len() as u32) as usize;
+            let next = &mut schedule[index];
+            let action = Entry {
+                incident: draw.pick(&pool),
+                seed: draw.below(1 << 24),
+                ..*next
+            };
+            if !next.is_early
+                && next
+                    .trigger
+                    .is_none_or(|trigger| trigger == Trigger::Success)
+            {
+                (next.trigger, next.pause) = (None, Duration::ZERO);
+                schedule.insert(index, action);
+            }
+        }
+    }
 }
 
 /// Returns the operations and the faults that suit a cluster. Repeated elements are more likely.

@@ -8,9 +8,10 @@ use shoal_resp::Frame;
 use shoal_simnet::HostId;
 use shoal_simworld::{Draw, SimError, World};
 
-use super::{Workload, number};
+use super::{Action, Workload, number};
 use crate::harness::cluster::{Cluster, TIMEOUT};
-use crate::harness::tool::Command;
+use crate::harness::machine::Machine;
+use crate::harness::tool::{Command, Tool, target_of};
 
 /// Options that can be shared, and that have no effect on a run.
 const OPTIONS: [&str; 2] = ["slowlog-max-len", "acllog-max-len"];
@@ -44,41 +45,63 @@ impl History {
     }
 }
 
+/// A change whose result has not arrived.
+struct Edit {
+    client: Editor,
+    subject: Subject,
+    value: Value,
+    sent: Duration,
+}
+
+enum Editor {
+    Command(Command),
+    Apply(Box<Tool>),
+}
+
 #[derive(Default)]
 pub(crate) struct Edits {
-    next: Duration,
     subjects: BTreeMap<Subject, History>,
-    pending: Vec<(Command, Subject, Value)>,
+    pending: Vec<Edit>,
     last_value: u32,
     /// For each machine, the start time of the last process whose logins were checked.
     checked: BTreeMap<HostId, Duration>,
 }
 
 impl Workload for Edits {
-    fn step(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Result<(), SimError> {
-        if cluster.world.elapsed() >= self.next {
-            self.next = cluster.world.elapsed() + Duration::from_millis(draw.below(8000).into());
-            self.begin(cluster, draw);
-        }
-        Ok(())
+    fn act(
+        &mut self,
+        action: Action,
+        cluster: &mut Cluster,
+        draw: &mut Draw,
+    ) -> Result<bool, SimError> {
+        let count = match action {
+            Action::EditSettings => 1 + draw.below(3),
+            Action::ApplyFile => 1,
+            _ => return Ok(false),
+        };
+        (0..count).for_each(|_| self.begin(cluster, action, draw));
+        Ok(true)
     }
 
     /// Collects the replies, and checks the logins of the nodes that have begun to serve.
     fn watch(&mut self, cluster: &mut Cluster) -> Result<(), SimError> {
-        for (mut command, subject, value) in core::mem::take(&mut self.pending) {
-            let Some(result) = command.poll(&mut cluster.world) else {
-                self.pending.push((command, subject, value));
+        for mut edit in core::mem::take(&mut self.pending) {
+            let world = &mut cluster.world;
+            let result = match &mut edit.client {
+                Editor::Command(command) => command.poll(world).map(|reply| reply.map(drop)),
+                Editor::Apply(tool) => tool.poll(world),
+            };
+            let Some(result) = result else {
+                self.pending.push(edit);
                 continue;
             };
-            command.close(&mut cluster.world);
-            let history = self.subjects.entry(subject).or_default();
-            if result.is_ok() {
-                history.uncertain.remove(&value);
-                history.replaced.extend(history.acknowledged.0);
-                history.acknowledged = (value, cluster.world.elapsed());
-                cluster.count("edit: acknowledged");
-            } else {
-                cluster.count("edit: failed");
+            match result {
+                Ok(()) => self.acknowledge(cluster, &edit)?,
+                Err(error) => cluster.note(HostId(0), format_args!("> edit fails: {error}")),
+            }
+            match edit.client {
+                Editor::Command(command) => command.close(&mut cluster.world),
+                Editor::Apply(tool) => tool.close(&mut cluster.world),
             }
         }
         for host in Vec::from_iter(cluster.world.running_hosts()) {
@@ -110,27 +133,82 @@ impl Workload for Edits {
 }
 
 impl Edits {
-    /// Sends up to three concurrent edits of different subjects, each to a random member.
-    fn begin(&mut self, cluster: &mut Cluster, draw: &mut Draw) {
-        for _ in 0..1 + draw.below(3) {
-            let subject = match draw.below(6) {
-                0..3 => Subject::User(draw.below(2)),
-                3..5 => Subject::Library(draw.below(2)),
-                _ => Subject::Option(draw.pick(&OPTIONS)),
-            };
-            let is_free = self.pending.iter().all(|it| it.1 != subject);
-            let member = cluster.pick(draw, |it| cluster.is_member(it));
-            let Some(host) = member.filter(|_| is_free) else {
-                continue;
-            };
-            self.last_value += 1;
-            let history = self.subjects.entry(subject).or_default();
-            let deletes = history.acknowledged.0.is_some() && draw.one_in(4);
-            let value = (!deletes).then_some(1000 + self.last_value);
-            history.uncertain.insert(value);
-            let command = Command::send(&mut cluster.world, host, &subject.edit(value));
-            self.pending.push((command, subject, value));
+    /// Starts to change a subject at a random member, unless a change of it is pending.
+    fn begin(&mut self, cluster: &mut Cluster, action: Action, draw: &mut Draw) {
+        let subject = match draw.below(if action == Action::ApplyFile { 4 } else { 6 }) {
+            0..3 => Subject::User(draw.below(2)),
+            3 => Subject::Option(draw.pick(&OPTIONS)),
+            _ => Subject::Library(draw.below(2)),
+        };
+        let is_free = self.pending.iter().all(|edit| edit.subject != subject);
+        let member = cluster.pick(draw, |host| cluster.is_member(host));
+        let Some(host) = member.filter(|_| is_free) else {
+            return;
+        };
+        self.last_value += 1;
+        let history = self.subjects.entry(subject).or_default();
+        let deletes = history.acknowledged.0.is_some() && draw.one_in(4);
+        let value = (!deletes).then_some(1000 + self.last_value);
+        history.uncertain.insert(value);
+        let client = match subject.line(value).filter(|_| action == Action::ApplyFile) {
+            Some(line) => {
+                let tool = Tool::applying(host, target_of(&line), cluster.setup.node_timeout() * 6);
+                Editor::Apply(Box::new(tool.killed_after(draw.pick(&[
+                    0,
+                    1,
+                    usize::MAX,
+                    usize::MAX,
+                ]))))
+            }
+            None => Editor::Command(Command::send(
+                &mut cluster.world,
+                host,
+                &subject.edit(value),
+            )),
+        };
+        let sent = cluster.world.elapsed();
+        self.pending.push(Edit {
+            client,
+            subject,
+            value,
+            sent,
+        });
+    }
+
+    /// Records a success, and checks that every member has the change unless a fault interferes.
+    fn acknowledge(&mut self, cluster: &mut Cluster, edit: &Edit) -> Result<(), SimError> {
+        let Edit {
+            subject,
+            value,
+            sent,
+            ..
+        } = *edit;
+        let history = self.subjects.entry(subject).or_default();
+        history.uncertain.remove(&value);
+        history.replaced.extend(history.acknowledged.0);
+        history.acknowledged = (value, cluster.world.elapsed());
+        // A member is waited for once its links are up again.
+        let calm_since = sent.saturating_sub(cluster.setup.node_timeout() * 2);
+        let is_calm = |machine: &Machine| machine.is_undisturbed_since(calm_since);
+        if value.is_none() || !history.uncertain.is_empty() || !cluster.machines.iter().all(is_calm)
+        {
+            return Ok(());
         }
+        let members = cluster
+            .hosts_where(|host, machine| machine.emptied < calm_since && cluster.is_member(host));
+        for host in members {
+            if matches!(subject, Subject::Library(_)) && !cluster.world.owns_slots(host) {
+                continue;
+            }
+            let found = subject.read(&mut cluster.world, host, history);
+            // A node withholds all replies while it loads, or waits for an fsync.
+            ensure!(
+                found == value || !is_served(&mut cluster.world, host, &["PING"]),
+                "{subject:?} is acknowledged as {value:?}, and {host} has {found:?}"
+            );
+        }
+        cluster.count("check: every member has an edit");
+        Ok(())
     }
 
     /// Checks that a node has the passwords that were acknowledged before it was `started`.
@@ -195,6 +273,15 @@ impl Edits {
 }
 
 impl Subject {
+    /// Returns the line of a configuration file that gives the subject a value, if there is one.
+    fn line(self, value: Value) -> Option<String> {
+        match self {
+            Self::User(user) => Some(format!("user user{user} on >{} +ping\n", value?)),
+            Self::Option(name) => Some(format!("{name} {}\n", value?)),
+            Self::Library(_) => None,
+        }
+    }
+
     /// Returns the command that gives the subject a value.
     fn edit(self, value: Value) -> Vec<Vec<u8>> {
         let mut code = None;

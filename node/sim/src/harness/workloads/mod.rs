@@ -63,7 +63,29 @@ type Args = Vec<Vec<u8>>;
 
 pub(super) type Workloads = Vec<Box<dyn Workload>>;
 
+/// An incident that a workload performs, because it checks the result.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum Action {
+    /// Changes users, libraries or options at several nodes at once.
+    EditSettings,
+    /// Changes a user or an option with `shoal apply`, which may be killed.
+    ApplyFile,
+    /// Restores a time that the archive has reached.
+    Restore,
+    /// Reads a node for a later import.
+    Import,
+    KillArchiver,
+    StartRivalArchiver,
+    /// Takes the archive's store down.
+    StopStore,
+}
+
 pub(super) trait Workload {
+    /// Performs `action` if it belongs to this workload and is possible, and then returns `true`.
+    fn act(&mut self, _: Action, _: &mut Cluster, _: &mut Draw) -> Result<bool, SimError> {
+        Ok(false)
+    }
+
     /// Checks the replies that have arrived, and sends the commands that are due. Runs before each
     /// tick, unless the workloads are stopped.
     fn step(&mut self, _: &mut Cluster, _: &mut Draw) -> Result<(), SimError> {

@@ -10,8 +10,8 @@ use shoal_simworld::{Draw, Session, SimError};
 use shoal_slots::Instant;
 
 use super::Workload;
-use crate::harness::cluster::{Cluster, TIMEOUT, UNSYNCHRONIZED};
-use crate::harness::known::KnownFailure;
+use crate::harness::cluster::{Cluster, TIMEOUT};
+use crate::harness::known::Excuse;
 use crate::harness::layout::Place;
 use crate::harness::ledger::{Set, Witness};
 use crate::harness::machine::claims;
@@ -310,26 +310,18 @@ impl Workload for Witnesses {
     fn verify(&mut self, cluster: &mut Cluster, _: &mut Draw) -> Result<(), SimError> {
         let mut files = set_aside::files(cluster);
         files.retain(|it| !it.1.contains("forgotten-"));
-        for (host, _) in Vec::from_iter(files.extract_if(.., |(host, path)| {
-            cluster.has_changed_members && set_aside::has_no_keys(cluster, *host, path)
-        })) {
-            cluster.tolerate(host, KnownFailure::FileWithoutKeysIsSetAside);
+        for (host, path) in &files {
+            let is_empty = set_aside::is_empty(cluster, *host, path);
+            ensure!(!is_empty, "{host} has set nothing aside in {path}");
         }
-        let is_planned = cluster.losses.is_empty()
-            && !cluster.totals.counts.keys().any(|it| {
-                it.starts_with("fault")
-                    || it.starts_with("defect")
-                    || it.ends_with("ForcedFailover")
-                    || it == UNSYNCHRONIZED
-                    || it.starts_with("procedure")
-            });
-        ensure!(
-            files.is_empty() || !is_planned,
-            "planned changes have led to {files:?}"
-        );
-        cluster
-            .totals
-            .add("cluster: files set aside", files.len() as u64);
+        if let Some((host, _)) = files.first() {
+            let has_lost_writes = !cluster.losses.is_empty();
+            let excuse = cluster
+                .excuse_for_files
+                .or(has_lost_writes.then_some(Excuse::FileAfterFault));
+            let needless = || SimError::Wrong(format!("planned changes have led to {files:?}"));
+            cluster.tolerate(*host, excuse.ok_or_else(needless)?);
+        }
         let is_cautious = cluster.setup.caution == Caution::Survival;
         let promised = cluster.ledger.promised | if is_cautious { self.initial } else { 0 };
         read_back(cluster, promised)?;

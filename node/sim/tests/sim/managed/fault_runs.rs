@@ -20,7 +20,7 @@ const LOGS_MAX: usize = 20;
 const COVERED: [&str; 17] = [
     "check: a linearizable list",
     "check: revoked password after a start",
-    "edit: acknowledged",
+    "check: every member has an edit",
     "fault: StallProcess",
     "fault: Destroy",
     "procedure: IsolateLeader",

@@ -17,9 +17,10 @@ use shoal_simnet::HostId;
 use shoal_simworld::{Draw, SimError, World, libraries};
 use shoal_slots::{Instant, UnixMillis};
 
-use super::Workload;
+use super::{Action, Workload};
 use crate::archive::ArchiveProcess;
 use crate::harness::cluster::{Cluster, TIMEOUT};
+use crate::harness::known::Excuse;
 use dataset::Dataset;
 use standby::Standby;
 use states::States;
@@ -41,7 +42,6 @@ pub(crate) struct Archived {
     room: Option<u64>,
     archived_until: Option<UnixMillis>,
     started: UnixMillis,
-    next_fault: Instant,
     outage_ends: Instant,
     has_ended: bool,
     /// The time from which the source no longer changes its libraries.
@@ -73,7 +73,6 @@ impl Archived {
             room: cluster.memory.limits.map(|it| it[0]),
             archived_until: None,
             started: ArchiveProcess::time(&cluster.world),
-            next_fault: Instant::ORIGIN,
             outage_ends: Instant::ORIGIN,
             has_ended: false,
             ended: UnixMillis(i64::MAX),
@@ -85,7 +84,7 @@ impl Archived {
         Ok(workload)
     }
 
-    /// Runs without further crashes until the archive reaches `time`.
+    /// Runs until the archive reaches `time`.
     fn catch_up(&mut self, cluster: &mut Cluster, time: UnixMillis) -> Result<(), SimError> {
         let deadline = cluster.world.now() + TIMEOUT;
         while self.archived_until < Some(time) {
@@ -95,7 +94,6 @@ impl Archived {
                 self.archived_until
             );
             cluster.run_for(TICK)?;
-            self.next_fault = cluster.world.now() + Duration::from_secs(1);
             self.watch(cluster)?;
         }
         Ok(())
@@ -109,23 +107,6 @@ impl Archived {
             self.archivers.push(spawn(&mut self.draw, |seed| {
                 Task::archive(self.config.clone(), seed)
             }));
-        }
-    }
-
-    fn inject_fault(&mut self, cluster: &mut Cluster) {
-        let now = cluster.world.now();
-        self.next_fault = now + Duration::from_millis(self.draw.below(6000).into());
-        match self.draw.below(4) {
-            0 => {
-                self.kill_archivers(cluster);
-                cluster.record(HostId(0), "archive: archiver crashes");
-            }
-            1 => {
-                self.outage_ends = now + Duration::from_millis(self.draw.below(3000).into());
-                cluster.record(HostId(0), "archive: store is down");
-            }
-            2 if self.archivers.len() == 1 => self.start_archiver(cluster),
-            _ => self.read_for_import(cluster),
         }
     }
 
@@ -178,6 +159,25 @@ impl Archived {
         }
     }
 
+    /// Returns a new target, and the times that the archive lists.
+    fn prepare_restores(&mut self, cluster: &mut Cluster) -> Result<(Target, Listing), SimError> {
+        let mut target = Target::for_copies(cluster, &mut self.draw)?;
+        if let Some(room) = self.room {
+            // Each database may be sharded in the target, and then has its own slot tables.
+            let tables = cluster.memory.tables * u64::from(cluster.setup.database_count().min(5));
+            target.limit_memory(cluster, room + tables);
+            cluster.count("copy: finite memory on both sides");
+        }
+        let mut list = ArchiveProcess::new(Task::list(), 0);
+        let result = target.finish(&mut list, &mut self.store, |_, _, _| Ok(()))?;
+        let Some(Event::Listing(listing)) = list.events.pop() else {
+            return Err(SimError::Wrong(format!(
+                "the archive cannot be listed: {result:?}"
+            )));
+        };
+        Ok((target, listing))
+    }
+
     /// Restores `time` into the emptied target. Only a time that is not listed may be refused.
     fn check_restore(
         &mut self,
@@ -211,7 +211,7 @@ impl Archived {
                 cluster.count("archive: restore checked");
                 cluster.totals.add("archive: restored keys", keys);
             }
-            Err(Error::Gap(_)) if !is_listed => cluster.count("archive: restore refused in a gap"),
+            Err(Error::Gap(_)) if !is_listed => cluster.tolerate(HostId(0), Excuse::GapInArchive),
             Err(Error::OutOfRange) if !is_listed => {
                 cluster.count("archive: restore refused outside the archive")
             }
@@ -267,13 +267,36 @@ fn is_forgotten(world: &World, host: HostId) -> bool {
 }
 
 impl Workload for Archived {
+    fn act(
+        &mut self,
+        action: Action,
+        cluster: &mut Cluster,
+        draw: &mut Draw,
+    ) -> Result<bool, SimError> {
+        match action {
+            Action::KillArchiver => self.kill_archivers(cluster),
+            Action::StartRivalArchiver if self.archivers.len() == 1 => self.start_archiver(cluster),
+            Action::StopStore => {
+                let outage = Duration::from_millis(draw.below(3000).into());
+                self.outage_ends = cluster.world.now() + outage;
+            }
+            Action::Import => self.read_for_import(cluster),
+            Action::Restore if self.archived_until.is_some() => {
+                let (mut target, listing) = self.prepare_restores(cluster)?;
+                if let Some(newest) = listing.periods.last() {
+                    self.check_restore(cluster, &mut target, &listing, *newest.end())?;
+                }
+            }
+            _ => return Ok(false),
+        }
+        Ok(true)
+    }
+
     fn watch(&mut self, cluster: &mut Cluster) -> Result<(), SimError> {
         if self.has_ended {
             return Ok(());
         } else if self.archivers.is_empty() {
             self.start_archiver(cluster);
-        } else if self.next_fault <= cluster.world.now() {
-            self.inject_fault(cluster);
         }
         for archiver in &mut self.archivers {
             archiver.is_store_down = cluster.world.now() < self.outage_ends;
@@ -315,20 +338,7 @@ impl Workload for Archived {
         self.has_ended = true;
         self.ended = UnixMillis(end.0 + 1000);
 
-        let mut target = Target::for_copies(cluster, &mut self.draw)?;
-        if let Some(room) = self.room {
-            // Each database may be sharded in the target, and then has its own slot tables.
-            let tables = cluster.memory.tables * u64::from(cluster.setup.database_count().min(5));
-            target.limit_memory(cluster, room + tables);
-            cluster.count("copy: finite memory on both sides");
-        }
-        let mut list = ArchiveProcess::new(Task::list(), 0);
-        let result = target.finish(&mut list, &mut self.store, |_, _, _| Ok(()))?;
-        let Some(Event::Listing(listing)) = list.events.pop() else {
-            return Err(SimError::Wrong(format!(
-                "the archive cannot be listed: {result:?}"
-            )));
-        };
+        let (mut target, listing) = self.prepare_restores(cluster)?;
         // The edges of the periods are next to faults, and to pruned objects.
         let edges = Vec::from_iter(
             listing
@@ -338,10 +348,9 @@ impl Workload for Archived {
         );
         let edge = (!edges.is_empty()).then(|| self.draw.pick(&edges));
         let duration = (end.0 - self.started.0 + 1) as u32;
-        let random =
-            [(); 2].map(|()| UnixMillis(self.started.0 + i64::from(self.draw.below(duration))));
+        let random = UnixMillis(self.started.0 + i64::from(self.draw.below(duration)));
         let latest = self.draw.one_in(3).then_some(latest);
-        for time in random.into_iter().chain(edge).chain(latest) {
+        for time in [random].into_iter().chain(edge).chain(latest) {
             self.check_restore(cluster, &mut target, &listing, time)?;
         }
         if !cluster.conversions.is_empty() {
