@@ -166,7 +166,11 @@ fn needed_action(cluster: &Cluster, peer: &Peer) -> Action {
     if let Some(link) = peer.outbound
         && peer.ping_sent.is_none()
     {
-        let last = nodes.last_pong(peer, config);
+        // Only a PONG clears a flag, so other packets of a flagged peer must not postpone the ping.
+        let last = match peer.is_alive() {
+            true => nodes.last_pong(peer, config),
+            false => peer.pong_received,
+        };
         if last.is_none_or(|at| cx.now.instant > ping_due(cluster, peer, at)) {
             return if links.is_connected(link) {
                 Action::Ping(link)
@@ -213,13 +217,17 @@ pub(crate) fn is_watched(nodes: &NodeTable, slots: &SlotTable, peer: &Peer) -> b
 /// Returns the time after which to ping `peer`, whose last PONG arrived at `pong`.
 ///
 /// A node pings its watched peers together, so that it wakes only once. One exchange shows both nodes
-/// that the other is alive, so a peer that is expected to ping is pinged only if it falls silent.
+/// that the other is alive, so a peer that is expected to ping is pinged only if it falls silent, or
+/// is flagged.
 fn ping_due(cluster: &Cluster, peer: &Peer, pong: Instant) -> Instant {
     let (me, slots) = (cluster.nodes.me(), &cluster.slots);
     let usual = pong + cluster.cx.config.ping_interval();
     if !is_watched(&cluster.nodes, slots, peer) {
         usual
-    } else if !slots.has_slots(&peer.id) && (slots.has_slots(&me.id) || peer.id < me.id) {
+    } else if peer.is_alive()
+        && !slots.has_slots(&peer.id)
+        && (slots.has_slots(&me.id) || peer.id < me.id)
+    {
         let heard = peer.data_received.map_or(pong, |at| at.max(pong));
         usual.min(heard + WATCHED_PING_INTERVAL + PING_GRACE)
     } else {

@@ -264,3 +264,24 @@ fn watching_nodes_share_their_pings_and_hear_from_each_other_within_350_ms() {
     let packets = cluster.recorded().len();
     assert!((19..=21).contains(&packets), "{packets}");
 }
+
+#[test]
+fn flagged_voter_of_another_shard_is_pinged_although_it_keeps_sending() {
+    let mut cluster = Cluster::with_replicas(1, 1, Faults::default());
+    let spare = cluster.add_node(config());
+    cluster.meet(spare, 0);
+    cluster.run_until("joined", |c| c.all(|c, n| c.knows_all(n)));
+    let voters = Vec::from_iter((0..3).map(|n| cluster.id(n)));
+    for n in 0..3 {
+        let authority = shoal_gossip::Authority::Record(voters.clone());
+        cluster.call(n, |gossip, now| gossip.set_authority(now, authority));
+    }
+    cluster.configure_all(|config| config.node_timeout = 100 * T);
+    cluster.call(0, |gossip, _| gossip.set_quarantined(Some(voters[spare])));
+    cluster.run_until("flagged", |c| !c.peer(0, spare).is_alive());
+    cluster.run_for(2 * T);
+
+    cluster.call(0, |gossip, _| gossip.set_quarantined(None));
+    cluster.run_for(Duration::from_millis(500));
+    assert!(cluster.peer(0, spare).is_alive());
+}

@@ -151,7 +151,7 @@ impl Run {
         let pings_me =
             !state.has_slots(who) && (state.has_slots(ME) || node.ids[who] < node.ids[ME]);
         let round = |at: Instant| at.since(node.peer(ME).created).as_millis() / 300;
-        let is_silent = match pings_me {
+        let is_silent = match pings_me && watch.liveness == Liveness::Alive {
             true => node.since(watch.packet.max(watch.pong)) > Duration::from_millis(350),
             false => round(node.now.instant) > round(watch.pong),
         };
