@@ -39,11 +39,13 @@ pub(super) enum Excuse {
     ManualPromotion,
     /// A restore is refused because the archive has a gap at that time.
     GapInArchive,
+    /// A broken machine is replaced late, because another one is still quarantined for its restarts.
+    QuarantineOfAnotherNode,
 }
 
 impl Excuse {
     /// Each excuse, with the most runs in a thousand that may use it.
-    const RATES: [(Self, u64); 14] = [
+    const RATES: [(Self, u64); 15] = [
         (Self::UnplannedPromotion, 1000),
         (Self::Restart, 1000),
         (Self::ReplacedPrimary, 1000),
@@ -58,6 +60,7 @@ impl Excuse {
         (Self::FilesAtLimit, 1000),
         (Self::ManualPromotion, 1000),
         (Self::GapInArchive, 1000),
+        (Self::QuarantineOfAnotherNode, 1000),
     ];
 
     /// Returns the name under which the excuse is counted.

@@ -8,6 +8,7 @@ use shoal_simworld::{BUS_PORT, CLIENT_PORT, Session, SimError};
 use super::cluster::{Cluster, TIMEOUT};
 use super::defect::Defect;
 use super::fault::repair_all;
+use super::known::Excuse;
 use super::layout::CLOSED_MAX;
 use super::recovery::time_limit;
 use super::run::Run;
@@ -108,10 +109,14 @@ impl Broken {
             && run.cluster.converted_from.is_some()
             || !run.cluster.layout.closed.is_empty();
         let limit = limit + CLOSED_MAX * is_converting.into();
-        let deadline = stable_since + limit;
+        let mut deadline = stable_since + limit;
         while run.cluster.world.now() < stable_since + STABLE_TIME {
             if let Some(refusal) = broken.find_refusal(run)? {
                 stable_since = run.cluster.world.now();
+                if let Some(other) = broken.find_quarantined(&run.cluster) {
+                    run.cluster.tolerate(other, Excuse::QuarantineOfAnotherNode);
+                    deadline = stable_since + limit;
+                }
                 ensure!(
                     stable_since < deadline,
                     "{limit:?} after {defect:?} at {host}, a write gets {refusal}{}",
@@ -120,6 +125,19 @@ impl Broken {
             }
         }
         Ok(broken)
+    }
+
+    /// Returns another machine that has just restarted, and that the autopilot's node flags as failed.
+    fn find_quarantined(&self, cluster: &Cluster) -> Option<HostId> {
+        let view = cluster.world.gossip(cluster.autopilot()?.0)?;
+        // A quarantine for restarts that are twelve node timeouts apart lasts twice as long.
+        let since = (cluster.world.elapsed()).saturating_sub(cluster.setup.node_timeout() * 24);
+        let failed = view
+            .suspected_or_failed()
+            .filter_map(|peer| cluster.host_of(peer.id));
+        failed
+            .filter(|host| *host != self.host)
+            .find(|host| cluster.machine(*host).started > since)
     }
 
     /// Starts a spare, and checks that each shard gets its copies on working machines.

@@ -79,6 +79,8 @@ impl Nemesis {
             if !fault.repair(cluster, host)? && !self.entries.is_empty() {
                 self.repair_later(now + cluster.setup.node_timeout() / 5, fault, host);
             }
+            // A node that resumes handles its waiting input at once.
+            cluster.run_for(Duration::ZERO)?;
         }
         Ok(())
     }
