@@ -341,9 +341,10 @@ impl Cluster {
     }
 
     fn follow_decision(&mut self, host: HostId, decision: Decision) -> Result<(), SimError> {
+        let timeout = self.setup.node_timeout();
         match decision {
-            Decision::PlannedFailover => self.succession.note_request(host, true),
-            Decision::ForcedFailover => self.succession.note_request(host, false),
+            Decision::PlannedFailover => self.succession.note_request(host, true, timeout),
+            Decision::ForcedFailover => self.succession.note_request(host, false, timeout),
             Decision::Migration if matches!(self.setup.persistence, Persistence::Snapshots(_)) => {
                 if let Some(primary) = self.primary_of(host) {
                     self.ledger.leave_saving_to(primary, host);

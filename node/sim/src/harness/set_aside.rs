@@ -64,10 +64,11 @@ pub(super) fn make_room(cluster: &mut Cluster, host: HostId) {
 /// Starts a server from each file as a power loss would leave it, and copies the `missing`
 /// witnesses from there into the cluster.
 pub(super) fn bring_back(cluster: &mut Cluster, missing: Set) -> Result<(), SimError> {
-    // A node that repairs itself also renames a sound RDB file.
+    // A node that repairs itself also renames a sound RDB file, and one with an AOF ignores it.
+    let is_ignored = |path: &str| missing != 0 && cluster.setup.has_aof() && path == "dump.rdb";
     let mut renamed = all_files(cluster);
     renamed.retain(|(host, path)| {
-        path.contains(".rdb.damaged-") && load(cluster, *host, path).is_ok()
+        (path.contains(".rdb.damaged-") || is_ignored(path)) && load(cluster, *host, path).is_ok()
     });
     for (host, path) in [files(cluster), renamed].concat() {
         let mut server = match load(cluster, host, &path) {

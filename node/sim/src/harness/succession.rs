@@ -63,6 +63,8 @@ struct Node {
     resyncs: (u64, Duration),
     /// Whether a promotion would complete a planned failover.
     is_planned: bool,
+    /// The time until which the election of a forced failover may succeed.
+    forced_until: Duration,
     /// Whether the node has been asked to take over, so that it need not be the newest replica.
     is_chosen: bool,
     /// The last time at which the node was down or loading.
@@ -75,9 +77,14 @@ struct Node {
 
 impl Succession {
     /// Records that a replica has accepted a request for a failover.
-    pub(super) fn note_request(&mut self, host: HostId, is_planned: bool) {
+    pub(super) fn note_request(&mut self, host: HostId, is_planned: bool, timeout: Duration) {
+        let (now, _) = self.observed;
         if let Some(node) = self.nodes.get_mut(host.0 as usize) {
-            node.is_planned = is_planned;
+            // A later request does not stop the election of a forced failover.
+            node.is_planned = is_planned && node.forced_until <= now;
+            if !is_planned {
+                node.forced_until = now + timeout;
+            }
             node.is_chosen = true;
         }
     }

@@ -112,6 +112,8 @@ pub(crate) struct Process {
     pub(crate) has_loaded: bool,
     /// The fatal error that the process exited with.
     pub(crate) died: Option<String>,
+    /// Whether the disk was faulty or limited at that moment.
+    pub(crate) has_died_of_disk: bool,
     /// When the node last sent a vote request.
     pub(crate) asked_votes: Option<Instant>,
     /// Whether the process has shut down cleanly.
@@ -311,6 +313,7 @@ impl Node {
             catch_up_at: None,
             has_loaded: false,
             died: None,
+            has_died_of_disk: false,
             asked_votes: None,
             ended: false,
         });

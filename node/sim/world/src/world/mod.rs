@@ -677,8 +677,7 @@ impl World {
         };
         node.has_failed_to_load = node.has_damaged_files && !process.has_loaded;
         node.has_found_damage = process.data.has_damaged_files();
-        let is_disk_at_fault = node.disk.is_faulty() || node.disk.capacity.is_some();
-        if !self.allows_fatal_errors && !is_disk_at_fault && !node.has_failed_to_load {
+        if !self.allows_fatal_errors && !process.has_died_of_disk && !node.has_failed_to_load {
             return Err(SimError::Died(format!("{host}: {reason}")));
         }
         self.crash(host, Loss::Nothing);
