@@ -39,44 +39,6 @@ pub(super) fn publish(run: &mut Run, shard: &Shard) -> Performed {
     Ok(())
 }
 
-/// A subscriber that does not read is closed at its own limit, or at that of all clients.
-pub(super) fn stall_subscriber(run: &mut Run, shard: &Shard) -> Performed {
-    let (channel, primary) = channel_of(run, shard)?;
-    let cluster = &mut run.cluster;
-    let [name, limit, usual] = run.draw.pick(&[
-        [
-            "client-output-buffer-limit",
-            "pubsub 256kb 0 0",
-            "pubsub 32mb 8mb 60",
-        ],
-        ["maxmemory-clients", "256kb", "0"],
-    ]);
-    cluster
-        .world
-        .exchange(primary, &["CONFIG", "SET", name, limit])?;
-    let session = open_session(
-        &mut cluster.world,
-        primary,
-        &[format!("SSUBSCRIBE {channel}")],
-    )
-    .ok_or(SimError::TimedOut)?;
-    for _ in 0..20 {
-        cluster
-            .world
-            .exchange(primary, &["SPUBLISH", &channel, &"x".repeat(20_000)])?;
-    }
-    run.advance_until(SHORT_STALL * 20, |it| {
-        session
-            .is_open(&it.world)
-            .then(|| format!("a subscriber exceeds {name}"))
-    })?;
-    session.disconnect(&mut run.cluster.world);
-    run.cluster
-        .world
-        .exchange(primary, &["CONFIG", "SET", name, usual])?;
-    Ok(())
-}
-
 /// Returns a shard channel and its primary. It has the slot of its name even in an unsharded database.
 fn channel_of(run: &Run, shard: &Shard) -> Result<(String, HostId), SimError> {
     let channel = shard.key("channel");

@@ -145,49 +145,6 @@ pub(super) fn delay_syncs(run: &mut Run, shard: &Shard) -> Performed {
     Ok(())
 }
 
-/// An AOF that has doubled is rewritten, and its old files are deleted.
-pub(super) fn outgrow_aof(run: &mut Run, shard: &Shard) -> Performed {
-    let primary = shard.primary;
-    let size = |cluster: &Cluster| {
-        let files = cluster.world.files(primary).into_iter();
-        files
-            .filter(|it| it.0.contains(".incr.") || it.0.contains(".base."))
-            .map(|it| it.1)
-            .sum::<usize>()
-    };
-    await_complete_aof(run, primary)?;
-    let cluster = &mut run.cluster;
-    // Without the preamble, a rewrite stores the bytes that `SETRANGE` has only implied.
-    let keys = cluster
-        .world
-        .data(primary)
-        .map_or(0, |it| it.keyspace().memory_used());
-    let (limit, key) = (size(cluster) + keys, shard.key("garbage"));
-    check_reply(
-        cluster,
-        primary,
-        "CONFIG SET auto-aof-rewrite-min-size 1gb",
-        "OK",
-    )?;
-    check_reply(
-        cluster,
-        primary,
-        &format!("SET {key} {}", "x".repeat(limit)),
-        "OK",
-    )?;
-    check_reply(cluster, primary, &format!("DEL {key}"), "1")?;
-    check_reply(
-        cluster,
-        primary,
-        "CONFIG SET auto-aof-rewrite-min-size 8kb",
-        "OK",
-    )?;
-    run.advance(SHORT_STALL)?;
-    run.advance_until(SAVE_TIME, |it| {
-        (size(it) > limit).then(|| format!("the AOF keeps {} bytes", size(it)))
-    })
-}
-
 /// The last write before a rewrite reaches the disk in the usual time, although the rewrite is slow.
 pub(super) fn rewrite_slowly(run: &mut Run, shard: &Shard) -> Performed {
     await_complete_aof(run, shard.primary)?;

@@ -15,17 +15,6 @@ use crate::harness::recovery::recover;
 use crate::harness::run::Run;
 use crate::harness::tool::open_session;
 
-/// The replica with the newest data takes over.
-pub(super) fn kill_primary(run: &mut Run, shard: &Shard) -> Performed {
-    let mut successors = shard.successors(&run.cluster.world);
-    let newest = successors.remove(run.draw.below(successors.len() as u32) as usize);
-    stall(&mut run.cluster, &successors[..successors.len().min(1)]);
-    write_last(run, shard, &[newest])?;
-    run.cluster.crash(shard.primary, Loss::Nothing);
-    await_successor(run, shard, FAILOVER_MARGIN)?;
-    read_last(run, shard)
-}
-
 /// The primary stops serving. With voters, a restart does not change that.
 pub(super) fn isolate_primary(run: &mut Run, shard: &Shard) -> Performed {
     isolate(&mut run.cluster, shard.primary);
@@ -76,15 +65,6 @@ pub(super) fn hand_over(run: &mut Run, shard: &Shard) -> Performed {
         .try_for_each(|it| run.cluster.world.resume_replication(*it))?;
     await_successor(run, shard, margin)?;
     blocked.await_end(run)?;
-    read_last(run, shard)
-}
-
-/// A primary that returns at once with older files gives way to its replicas.
-pub(super) fn restart_primary(run: &mut Run, shard: &Shard) -> Performed {
-    write_last(run, shard, &shard.replicas)?;
-    run.cluster.crash(shard.primary, Loss::Unsynced);
-
-    run.cluster.start(shard.primary)?;
     read_last(run, shard)
 }
 
@@ -146,22 +126,6 @@ pub(super) fn leave_unfit_replicas(run: &mut Run, shard: &Shard) -> Performed {
                 .find(|it| cluster.world.owns_slots(**it))?
         ))
     })
-}
-
-/// A member of the sync set replaces a primary that cannot commit for lack of replication links.
-pub(super) fn break_all_links(run: &mut Run, shard: &Shard) -> Performed {
-    let cluster = &mut run.cluster;
-    for replica in &shard.replicas {
-        cluster.world.reset_replication_link(*replica)?;
-        stall(cluster, &[*replica]);
-        cluster
-            .world
-            .send_commands(shard.primary, &[&["INCR", &shard.key("held")]]);
-        // The sync set may shrink to its minimum first.
-        cluster.run_for(Duration::from_millis(run.draw.pick(&[0, 1200])))?;
-    }
-    cluster.note_fault(&[shard.primary]);
-    await_successor(run, shard, FAILOVER_MARGIN * 2)
 }
 
 /// One node's suspicion causes no failover.

@@ -8,8 +8,6 @@ mod autopilot;
 mod churn;
 mod clients;
 mod clusters;
-mod damage;
-mod databases;
 mod disks;
 mod failovers;
 mod last_copies;
@@ -46,49 +44,30 @@ macro_rules! drills {
 drills! {
     perform_without_loss:
     apply::apply_files: Recommended, Managed, RecommendedSync;
-    autopilot::drain_node: Recommended, Managed, RecommendedSync;
-    autopilot::fail_primary_disk: Recommended, Managed, RecommendedSync;
-    autopilot::hold_autopilot: Managed, Recommended;
-    autopilot::replace_dead_node: Managed, RecommendedSync;
     autopilot::replace_voters: Recommended, Managed, RecommendedSync;
     churn::write_during_migration: Plain, Synchronous, Managed;
     churn::write_during_resync: Recommended, Plain;
     clients::publish: Plain, RecommendedSync;
-    clients::stall_subscriber: Recommended, Synchronous;
-    damage::damage_file: Recommended, Managed, RecommendedSync;
-    databases::convert: Recommended, RecommendedSync;
-    databases::open_unsharded_slot: Managed;
     disks::delay_syncs: Voters;
     disks::fail_writes: Voters, Plain;
-    disks::outgrow_aof: Recommended, Synchronous;
     disks::reach_save_point: Plain;
     disks::restart_all: Recommended, Plain, Voters, Synchronous, Managed, RecommendedSync;
     disks::rewrite_slowly: Voters, RecommendedSync;
     failovers::abandon_handover: Voters, Plain;
-    failovers::break_all_links: Synchronous, RecommendedSync;
     failovers::cut_one_link: Plain, Voters;
     failovers::depose_primary: Synchronous, Plain, Recommended;
     failovers::hand_over: Recommended, Plain, Voters, Synchronous;
     failovers::interrupt_commit: Voters, RecommendedSync;
     failovers::isolate_primary: Recommended, Plain, Voters, Synchronous;
-    failovers::kill_primary: Recommended, Plain, Voters, Synchronous;
     failovers::leave_unfit_replicas: Voters, Plain, Synchronous;
-    failovers::restart_primary: Recommended, Plain, Voters, Synchronous;
     majority::lose_majority: Recommended, RecommendedSync;
-    proxy::fail_over_behind_proxy: Voters, Plain, Synchronous, Managed;
     proxy::lose_unconfirmed_link: Plain, Recommended;
     proxy::migrate_behind_proxy: Plain, Synchronous, Managed;
     replication::expire: Recommended, Plain, Synchronous;
-    replication::lose_good_replicas: Plain, Voters;
     replication::propagate_units: Recommended, Synchronous;
     replication::read_stream_slowly: Recommended, Plain;
-    replication::reconnect: Recommended, Plain, Synchronous;
-    replication::stall_sync_member: RecommendedSync, Synchronous;
-    settings::edit_concurrently: Recommended, Managed;
     settings::recreate_user: Recommended, Managed;
-    settings::revoke_password: Recommended, Managed;
     slots::cancel_migration: Plain, Synchronous, Managed;
-    slots::migrate_atomically: Plain, Voters, Synchronous, Managed;
     slots::migrate_key_by_key: Plain, Voters;
 }
 

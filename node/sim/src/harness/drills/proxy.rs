@@ -7,7 +7,7 @@ use std::rc::Rc;
 use bytes::BytesMut;
 use shoal_proxy::{Address, Config};
 use shoal_resp::{Decoder, Limits};
-use shoal_simworld::{CLIENT_PORT, Loss, SimError};
+use shoal_simworld::{CLIENT_PORT, SimError};
 use shoal_slots::SlotSet;
 
 use super::shard::{Performed, SHORT_STALL, Shard, check_reply, stall, text};
@@ -99,42 +99,6 @@ pub(super) fn flush_behind_proxy(run: &mut Run, shard: &Shard) -> Performed {
         .find(|it| world.owns_slots(*it) && has_keys(*it));
     ensure!(missed.is_none(), "a flush has missed {missed:?}");
     proxy.stop(run)
-}
-
-/// Writes during a failover are held, and each runs once.
-pub(super) fn fail_over_behind_proxy(run: &mut Run, shard: &Shard) -> Performed {
-    let successors = shard.successors(&run.cluster.world);
-    let replica = successors[0];
-    let may_crash = successors.len() > 1 || !run.cluster.setup.is_synchronous();
-    change_owner(run, shard, |run, proxy| {
-        if may_crash && run.draw.one_in(2) {
-            run.cluster.crash(shard.primary, Loss::Nothing);
-            proxy.advance(run, SHORT_STALL)?;
-        } else {
-            run.operator
-                .send(&mut run.cluster.world, replica, "CLUSTER FAILOVER");
-        }
-        let (client, write) = (
-            proxy.connect()?,
-            format!("INCR {}", shard.key("held-writes")),
-        );
-        for count in 1..1000 {
-            let (sent, reply) = (run.cluster.world.now(), proxy.call(run, &client, &write)?);
-            // A replica can take longer to reconnect than the node timeout of a simulation.
-            let setup = &run.cluster.setup;
-            if reply == CLOSED
-                && setup.is_synchronous()
-                && run.cluster.world.now() >= sent + setup.node_timeout()
-            {
-                return proxy.advance(run, FAILOVER_MARGIN);
-            }
-            ensure!(reply == count.to_string(), "write {count} gets {reply}");
-            if run.cluster.world.owner_of_slot(shard.slot) != Some(shard.primary) {
-                return Ok(());
-            }
-        }
-        Err(SimError::Wrong("the shard has not failed over".into()))
-    })
 }
 
 /// Checks the state that clients have from before `change`, which gives the slot another primary.

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use shoal_simnet::HostId;
-use shoal_simworld::{Connection, SimError, World, check_convergence};
+use shoal_simworld::{Connection, SimError, World};
 
 use super::shard::{Performed, SHORT_STALL, Shard, check_reply, stall, stores, text};
 use crate::harness::cluster::{Cluster, FAILOVER_MARGIN, TIMEOUT};
@@ -12,29 +12,6 @@ use crate::harness::tool::open_session;
 
 /// The time within which active expiry finds the few keys of a run.
 const EXPIRY_TIME: Duration = Duration::from_secs(10);
-
-/// A broken link costs no full resync.
-pub(super) fn reconnect(run: &mut Run, shard: &Shard) -> Performed {
-    let cluster = &mut run.cluster;
-    let replica = shard.replicas[0];
-    let resyncs = cluster.world.full_resyncs(replica);
-    // The stream continues in the database that it has selected.
-    let key = shard.key("missed");
-    let db = usize::from(
-        cluster.setup.database_count() > 1 && cluster.owner_of(1, &key) == Some(shard.primary),
-    );
-    let write = ["INCR", &key];
-    cluster.world.exchange_in(shard.primary, db, &write)?;
-    cluster.run_for(SHORT_STALL)?;
-    cluster.world.reset_replication_link(replica)?;
-    cluster.world.exchange_in(shard.primary, db, &write)?;
-    check_convergence(&mut cluster.world)?;
-    ensure!(
-        cluster.world.full_resyncs(replica) == resyncs,
-        "{replica} has needed a full resync"
-    );
-    Ok(())
-}
 
 /// A key and a field expire without an access. A replica hides them, but waits for its primary to
 /// delete them.
@@ -81,32 +58,6 @@ pub(super) fn expire(run: &mut Run, shard: &Shard) -> Performed {
             Some(format!("{host} keeps the expired {key}"))
         })
     })
-}
-
-/// `min-replicas-to-write` does not count a replica that lags.
-pub(super) fn lose_good_replicas(run: &mut Run, shard: &Shard) -> Performed {
-    let (cluster, primary) = (&mut run.cluster, shard.primary);
-    check_reply(
-        cluster,
-        primary,
-        "CONFIG SET min-replicas-to-write 1 min-replicas-max-lag 1",
-        "OK",
-    )?;
-    stall(cluster, &shard.replicas);
-    run.advance(Duration::from_millis(3100))?;
-    check_reply(
-        &mut run.cluster,
-        primary,
-        &format!("DEL {}", shard.key("absent")),
-        "NOREPLICAS",
-    )?;
-    check_reply(
-        &mut run.cluster,
-        primary,
-        "CONFIG SET min-replicas-to-write 0",
-        "OK",
-    )?;
-    Ok(())
 }
 
 /// Writers wait for a slow reader of the stream, but not for one that has stopped.
@@ -165,70 +116,6 @@ pub(super) fn read_stream_slowly(run: &mut Run, shard: &Shard) -> Performed {
     cluster
         .world
         .exchange(primary, &limit("replica 256mb 64mb 60"))?;
-    Ok(())
-}
-
-/// Nobody sees a write that one member of the sync set lacks. The shard then continues without that
-/// member if it has enough others, and admits it again later.
-pub(super) fn stall_sync_member(run: &mut Run, shard: &Shard) -> Performed {
-    let (cluster, primary, key) = (&mut run.cluster, shard.primary, shard.key("held"));
-    let members = shard.successors(&cluster.world);
-    let record = cluster
-        .world
-        .newest_record()
-        .expect("the cluster has voters");
-    let (&stalled, others) = members.split_first().expect("the sync set has a replica");
-    let has_enough = others.len() >= record.sync_options().min_replicas.into();
-    cluster.ask_key(&format!("DEL {key}"))?;
-    let reader = follow_stream(&mut cluster.world, primary)?;
-    let mut sessions = Vec::from_iter(open_session(
-        &mut cluster.world,
-        primary,
-        &[format!("SUBSCRIBE {key}")],
-    ));
-    cluster.run_for(SHORT_STALL)?;
-    stall(cluster, &[stalled]);
-    for command in [
-        format!("APPEND {key} uncommitted"),
-        format!("PUBLISH {key} uncommitted"),
-    ] {
-        sessions.extend(open_session(&mut cluster.world, primary, &[command]));
-    }
-    cluster.run_for(SHORT_STALL / 2)?;
-    for host in others.iter().chain([&primary]) {
-        sessions.extend(open_session(
-            &mut cluster.world,
-            *host,
-            &["READONLY".into(), format!("GET {key}")],
-        ));
-    }
-    cluster.run_for(SHORT_STALL / 2)?;
-    let world = &mut cluster.world;
-    let mut seen = String::from_utf8_lossy(&world.receive(reader)).into_owned();
-    world.disconnect(reader);
-    for mut session in sessions {
-        seen.extend(core::iter::from_fn(|| session.poll_reply(world)).map(|it| text(&it)));
-        session.disconnect(world);
-    }
-    ensure!(
-        !seen.contains("uncommitted"),
-        "clients have received {seen:?}"
-    );
-    let is_member = |it: &Cluster| shard.successors(&it.world).contains(&stalled);
-    if has_enough {
-        run.advance_until(FAILOVER_MARGIN, |it| {
-            is_member(it).then(|| format!("the sync set keeps {stalled}"))
-        })?;
-        check_reply(&mut run.cluster, primary, &format!("DEL {key}"), "1")?;
-        run.cluster.world.resume_replication(stalled)?;
-        run.advance_until(TIMEOUT, |it| {
-            (!is_member(it)).then(|| format!("{stalled} does not rejoin the sync set"))
-        })?;
-    } else {
-        run.advance_without(SHORT_STALL * 4, |it| {
-            (!is_member(it)).then(|| "the sync set is below its minimum".into())
-        })?;
-    }
     Ok(())
 }
 

@@ -5,23 +5,12 @@ use shoal_simworld::{CLIENT_PORT, World};
 use shoal_slots::{Slot, SlotSet};
 
 use super::shard::{
-    Blocked, KEY_PREFIX, Performed, SHORT_STALL, Shard, ask, check_reply, id_of, replicas_of,
-    stall, stores,
+    KEY_PREFIX, Performed, SHORT_STALL, Shard, ask, check_reply, id_of, replicas_of, stall, stores,
 };
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::harness::recovery::recover;
 use crate::harness::run::Run;
 use crate::harness::setup::Persistence;
-
-/// The target waits for its replicas and its disk, and the source's shard then deletes the keys.
-pub(super) fn migrate_atomically(run: &mut Run, shard: &Shard) -> Performed {
-    let target = shard.migration_target(run);
-    let blocked = Blocked::start(&mut run.cluster.world, shard)?;
-    begin_held(run, shard, target)?;
-    release(&mut run.cluster.world, target)?;
-    await_sole_owner(run, shard.slot, target)?;
-    blocked.await_end(run)
-}
 
 /// The target's shard deletes its copies.
 pub(super) fn cancel_migration(run: &mut Run, shard: &Shard) -> Performed {

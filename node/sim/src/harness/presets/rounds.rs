@@ -111,6 +111,7 @@ fn pools(setup: &Setup) -> (Vec<Incident>, Vec<Incident>) {
     if setup.shards > 1 || setup.management.is_some() {
         planned.extend(incidents! {
             MigrateSlot, MigrateSlot, MigrateSlot, MergeShard, Replicate, Rebalance, MoveSlots,
+            CancelMigration,
         });
     }
     if setup.management.is_some() {
