@@ -1,6 +1,6 @@
 //! `shoal drain`, and how `shoal top` shows a drain.
 
-use super::founded;
+use super::{edit, founded};
 use crate::harness::cluster::{Node, wait_long};
 use crate::harness::{expect_failure, expect_success, run_shoal, words};
 
@@ -60,7 +60,7 @@ fn drain_that_cannot_finish_removes_only_its_own_marks() {
     assert_contains!(plan, "pod-2.db.invalid");
     assert_eq!(marks(node), None);
 
-    node.ok(&["CLUSTER", "AUTOPILOT", "DRAIN", &other]);
+    edit(node, &format!("CLUSTER AUTOPILOT DRAIN {other}"));
     wait_long("top to show the drain", || {
         let (_, top) = run_shoal(&["top", &node.address()]);
         let is_marked = |it: &str| it.trim().starts_with("pod-2") && it.contains("voter, draining");
@@ -71,7 +71,7 @@ fn drain_that_cannot_finish_removes_only_its_own_marks() {
         "no work for 1 s",
     );
     wait_long("one mark", || marks(node).filter(|it| *it == other));
-    node.ok(&words("CLUSTER CONFIG-SET cluster-autopilot no"));
+    edit(node, "CLUSTER CONFIG-SET cluster-autopilot no");
     expect_failure(drain(node, "pod-1 --yes"), "The autopilot is off");
 }
 

@@ -39,9 +39,9 @@ mod deployment;
 use shoal_acl::{NodeClaim, NodeLogin};
 use shoal_observer::Info;
 
-use crate::harness::cluster::Node;
+use crate::harness::cluster::{Node, wait_long};
 use crate::harness::netns::Host;
-use crate::harness::{free_port, shoal};
+use crate::harness::{free_port, shoal, words};
 
 pub(crate) const SECRET: &str = "0123456789abcdef0123456789abcdef";
 
@@ -53,7 +53,7 @@ fn start_node(lines: &[&str]) -> Node {
 /// Like [`start_node`], but waits until the node serves clients. It closes earlier connections then.
 pub(crate) fn serving_node(lines: &[&str]) -> Node {
     let node = start_node(lines);
-    crate::harness::cluster::wait_long("the node to serve", || {
+    wait_long("the node to serve", || {
         node.try_client()?
             .try_text(&["DBSIZE"])
             .filter(|it| it == "0")
@@ -87,7 +87,7 @@ pub(crate) fn founded(count: usize, lines: &[&str]) -> Vec<Node> {
     let start = |port: &u16| start_node_at(*port, &[&[&*founding], lines].concat());
     let nodes = Vec::from_iter(ports.iter().map(start));
     for node in &nodes {
-        crate::harness::cluster::wait_long("the first layout", || {
+        wait_long("the first layout", || {
             let info = cluster_info(node)?;
             let pending = ["cluster_membership_detail", "cluster_refusing_clients"];
             let is_settled = pending.iter().all(|name| info.get(name).is_none())
@@ -99,6 +99,13 @@ pub(crate) fn founded(count: usize, lines: &[&str]) -> Vec<Node> {
 }
 
 /// Returns `CLUSTER INFO`, even while the node refuses clients.
+/// Repeats an edit until every reachable node has applied it. The edit must be idempotent, because
+/// an attempt can take effect although a stalled node makes it return an error.
+pub(crate) fn edit(node: &Node, command: &str) {
+    let args = words(command);
+    wait_long(command, || node.client().long_timeout().text(&args) == "OK");
+}
+
 fn cluster_info(node: &Node) -> Option<Info> {
     let mut client = node.try_client()?;
     let password = NodeLogin::new(SECRET.as_bytes()).sign(NodeClaim::Password(None));
@@ -109,7 +116,7 @@ fn cluster_info(node: &Node) -> Option<Info> {
 #[test]
 fn managed_node_without_seeds_serves_clients() {
     let node = start_node(&[]);
-    crate::harness::cluster::wait_long("the manager's field", || {
+    wait_long("the manager's field", || {
         node.info_field(&["CLUSTER", "INFO"], "cluster_managed")
     });
     assert_contains!(node.text(&["CLUSTER", "MANAGER", "X"]), "-NOPERM");

@@ -3,20 +3,13 @@
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::time::SystemTime;
 
-use super::{SECRET, founded};
+use super::{SECRET, edit, founded};
 use crate::harness::cluster::{Node, wait_long};
 
 const FILE: &str = "nodes.conf.settings";
 const LIBRARY: &str = "#!lua name=lib\nredis.register_function('seven', function() return 7 end)";
 const OLD: &str = "first-password";
 const NEW: &str = "second-password";
-
-/// Repeats an edit until every reachable node has applied it. The edit must be idempotent, because
-/// an attempt can take effect although a slow node makes it return an error.
-fn edit(node: &Node, command: &str) {
-    let args = Vec::from_iter(command.split(' '));
-    wait_long(command, || node.client().long_timeout().text(&args) == "OK");
-}
 
 /// Returns the inode and the modification time of the files that a node replaces.
 fn file_stamps(node: &Node) -> [(u64, SystemTime); 2] {

@@ -12,9 +12,7 @@ fn follower(node: &Node) -> Client {
 }
 
 fn switch(node: &Node, value: &str) {
-    wait_long("all nodes to confirm the option", || {
-        node.text(&["CLUSTER", "CONFIG-SET", "standby", value]) == "OK"
-    });
+    super::edit(node, &format!("CLUSTER CONFIG-SET standby {value}"));
 }
 
 #[test]

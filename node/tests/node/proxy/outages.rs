@@ -2,6 +2,7 @@
 
 use super::{connect, expect_closed};
 use crate::harness::cluster::wait_long;
+use crate::managed::edit;
 use crate::managed::recommended::Recommended;
 
 #[test]
@@ -14,8 +15,11 @@ fn proxy_of_a_hung_primary_serves_from_the_successor() {
         .position(|it| !it.is_replica())
         .unwrap();
     // The proxy then needs the node login to read the topology from the others.
+    edit(
+        &cluster.nodes[primary],
+        "ACL SETUSER admin on >secret ~* +@all",
+    );
     let mut admin = cluster.nodes[primary].client().long_timeout();
-    admin.ok(&["ACL", "SETUSER", "admin", "on", ">secret", "~*", "+@all"]);
     admin.ok(&["AUTH", "admin", "secret"]);
     wait_long("all nodes to confirm the change", || {
         admin.text(&["ACL", "SETUSER", "default", "off"]) == "OK"
