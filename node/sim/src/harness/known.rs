@@ -1,13 +1,10 @@
 //! Every reason for which a run tolerates a lost write, an extra file or an operator's help.
 //!
 //! A run counts each excuse that it has used as `excuse: …`. A sweep fails if too many runs have used
-//! one, because it could then hide a new fault. The rates are about twice those of the combined or
-//! the recommended runs, whichever is higher.
+//! one, because it could then hide a new fault. Each rate leaves a margin above that of the
+//! preset which uses the excuse most often.
 
 use std::collections::BTreeMap;
-
-/// The number of runs by which chance may exceed a rate in a short sweep.
-const SLACK: u64 = 4;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Excuse {
@@ -30,9 +27,9 @@ pub(super) enum Excuse {
     SavedEarly,
     /// A node sets data aside after a fault.
     FileAfterFault,
-    /// A node sets data aside because the operator has used a disconnected replica, which cannot
-    /// tell whether its primary has its data.
-    FileOfDisconnectedReplica,
+    /// A node sets data aside because the operator has used a replica that is disconnected or has
+    /// just connected. It cannot tell whether its primary still has its data.
+    FileOfNewReplica,
     /// A node has reached `set-aside-max-files`, and waits until the operator makes room.
     FilesAtLimit,
     /// No replica can be elected, and the operator promotes one.
@@ -41,26 +38,29 @@ pub(super) enum Excuse {
     GapInArchive,
     /// A broken machine is replaced late, because another one is still quarantined for its restarts.
     QuarantineOfAnotherNode,
+    /// A drained node returns as a spare, because a joining node has met it just after its reset.
+    ResetNodeIsMet,
 }
 
 impl Excuse {
     /// Each excuse, with the most runs in a thousand that may use it.
-    const RATES: [(Self, u64); 15] = [
-        (Self::UnplannedPromotion, 1000),
-        (Self::Restart, 1000),
-        (Self::ReplacedPrimary, 1000),
-        (Self::UncleanFailover, 1000),
-        (Self::Eviction, 1000),
-        (Self::Exit, 1000),
-        (Self::Consent, 1000),
-        (Self::CrashOfNewOwner, 1000),
-        (Self::SavedEarly, 1000),
-        (Self::FileAfterFault, 1000),
-        (Self::FileOfDisconnectedReplica, 1000),
-        (Self::FilesAtLimit, 1000),
-        (Self::ManualPromotion, 1000),
-        (Self::GapInArchive, 1000),
-        (Self::QuarantineOfAnotherNode, 1000),
+    const RATES: [(Self, u64); 16] = [
+        (Self::UnplannedPromotion, 120),
+        (Self::Restart, 600),
+        (Self::ReplacedPrimary, 2),
+        (Self::UncleanFailover, 170),
+        (Self::Eviction, 200),
+        (Self::Exit, 40),
+        (Self::Consent, 6),
+        (Self::CrashOfNewOwner, 3),
+        (Self::SavedEarly, 4),
+        (Self::FileAfterFault, 450),
+        (Self::FileOfNewReplica, 2),
+        (Self::FilesAtLimit, 10),
+        (Self::ManualPromotion, 230),
+        (Self::GapInArchive, 200),
+        (Self::QuarantineOfAnotherNode, 10),
+        (Self::ResetNodeIsMet, 1),
     ];
 
     /// Returns the name under which the excuse is counted.
@@ -73,10 +73,16 @@ impl Excuse {
 pub(super) fn find_excess(counts: &BTreeMap<String, u64>, runs: u64) -> Option<String> {
     Excuse::RATES.into_iter().find_map(|(excuse, rate)| {
         let count = *counts.get(&excuse.name())?;
-        (count > runs * rate / 1000 + SLACK).then(|| {
+        (count > allowed(runs, rate)).then(|| {
             format!("{count} of {runs} runs need {excuse:?}, and only {rate} in 1,000 may")
         })
     })
+}
+
+/// Returns the most of `runs` that may use an excuse. Chance matters more in a short sweep.
+const fn allowed(runs: u64, rate: u64) -> u64 {
+    let expected = runs * rate / 1000;
+    expected + 2 * expected.isqrt() + 3
 }
 
 #[cfg(test)]
@@ -87,8 +93,8 @@ mod tests {
     fn excuse_above_its_rate_is_reported() {
         for (excuse, rate) in Excuse::RATES {
             let find = |count| find_excess(&BTreeMap::from([(excuse.name(), count)]), 1000);
-            assert_eq!(find(rate + SLACK), None);
-            assert!(find(rate + SLACK + 1).is_some());
+            assert_eq!(find(allowed(1000, rate)), None);
+            assert!(find(allowed(1000, rate) + 1).is_some());
         }
     }
 }

@@ -1,5 +1,7 @@
 //! The operator's commands. Each starts at once, and the run does not wait for its end.
 
+use core::time::Duration;
+
 use shoal_lifecycle::{Address, Goal, Measure, NodeRef};
 use shoal_simnet::HostId;
 use shoal_simworld::{CLIENT_PORT, Draw};
@@ -14,6 +16,8 @@ use super::survival::{may_lose_nodes, shard_survives};
 
 /// The number of machines beyond which no operation adds one.
 const MACHINES_MAX: usize = 9;
+/// The time in which a new replica proves that its bus connection leads to the sender of its stream.
+const PROOF_TIME: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Operation {
@@ -77,11 +81,12 @@ impl Operation {
         let record = cluster.world.newest_record();
         let is_locked = record.is_some_and(|it| it.register("lock").value.is_some());
         if matches!(self, Self::PlannedFailover | Self::Replicate)
-            && !cluster.world.is_in_sync(replica)
+            && (!cluster.world.is_in_sync(replica)
+                || cluster.world.elapsed() < cluster.machine(replica).emptied + PROOF_TIME)
         {
             cluster
                 .excuse_for_files
-                .get_or_insert(Excuse::FileOfDisconnectedReplica);
+                .get_or_insert(Excuse::FileOfNewReplica);
         }
         let (receiver, command) = match self {
             Self::PlannedFailover => {

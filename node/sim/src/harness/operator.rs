@@ -10,6 +10,7 @@ use shoal_simworld::{Draw, Loss, SimError, World};
 use shoal_slots::NodeId;
 
 use super::cluster::Cluster;
+use super::known::Excuse;
 use super::setup::Policy;
 use super::tool::{Command, Tool, target_of};
 
@@ -153,7 +154,14 @@ impl Operator {
             .gossip(host)
             .is_some_and(|it| it.authority().voters().is_some());
         if !is_out || has_record {
-            self.out_since.remove(&host);
+            let was_reset = self.out_since.remove(&host).is_some();
+            let id = world
+                .id_of(host)
+                .filter(|id| was_reset && has_record && self.wants_drained(*id));
+            if let Some(id) = id {
+                cluster.tolerate(host, Excuse::ResetNodeIsMet);
+                self.drains.remove(&id);
+            }
             return Ok(());
         }
         let since = *self.out_since.entry(host).or_insert(now);

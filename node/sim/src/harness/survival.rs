@@ -39,11 +39,18 @@ pub(super) fn may_lose_data(cluster: &Cluster, victims: &[HostId], draw: &mut Dr
 
 /// Returns whether `victims` may lose their identity too. Each of their shards must keep a machine.
 pub(super) fn may_remove(cluster: &Cluster, victims: &[HostId], draw: &mut Draw) -> bool {
+    let world = &cluster.world;
+    // A node that the cluster has forgotten still has its shard.
+    let is_listed = |host: &HostId| {
+        let owners = world
+            .running_hosts()
+            .filter(|owner| world.owns_slots(*owner));
+        let mut views = owners.filter_map(|owner| world.gossip(owner));
+        (cluster.machine(*host).id).is_some_and(|id| views.all(|view| view.node(&id).is_some()))
+    };
     let keeps_machine = |host: &HostId| {
-        cluster
-            .shard_of(*host)
-            .iter()
-            .any(|it| !victims.contains(it))
+        let mut others = cluster.shard_of(*host).into_iter();
+        others.any(|other| !victims.contains(&other) && is_listed(&other))
     };
     (cluster.setup.caution == Caution::Survival || victims.iter().all(keeps_machine))
         && cluster.removed.is_none()

@@ -197,10 +197,11 @@ impl Ledger {
         }
     }
 
-    /// Returns the witnesses that have a copy which is not [stranded](Self::strand).
-    pub(super) fn kept(&self) -> Set {
-        let copies = self.machines.iter();
-        copies.fold(0, |set, it| set | (it.memory | it.on_disk) & !it.stranded)
+    /// Returns the witnesses that have a [stranded](Self::strand) copy. New replicas may have more.
+    pub(super) fn stranded(&self) -> Set {
+        self.machines
+            .iter()
+            .fold(0, |set, copies| set | copies.stranded)
     }
 
     /// Accepts that these witnesses are no longer served. The replicated ones must keep a copy.

@@ -22,7 +22,7 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(60);
 
 /// The starts of the errors which depend on the state of a node, and mean that the command has had
 /// no effect.
-const REFUSALS: [&str; 14] = [
+const REFUSALS: [&str; 15] = [
     "MOVED ",
     "TRYAGAIN ",
     "CLUSTERDOWN ",
@@ -37,6 +37,7 @@ const REFUSALS: [&str; 14] = [
     "ERR Script killed ",
     "ERR Can not execute the command on a stale replica",
     "ERR Script attempted to execute a write command while the cluster is down",
+    "ERR Script attempted to execute a command while the cluster is down",
 ];
 
 pub(super) fn is_refusal(reply: &Frame) -> bool {

@@ -201,9 +201,9 @@ impl Edits {
                 continue;
             }
             let found = subject.read(&mut cluster.world, host, history);
-            // A node withholds all replies while it loads, or waits for an fsync.
+            // A node withholds replies while it loads, or waits for an fsync or a commit.
             ensure!(
-                found == value || !is_served(&mut cluster.world, host, &["PING"]),
+                found == value || !is_served(&mut cluster.world, host, &["FUNCTION", "LIST"]),
                 "{subject:?} is acknowledged as {value:?}, and {host} has {found:?}"
             );
         }

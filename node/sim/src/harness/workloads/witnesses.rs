@@ -332,7 +332,7 @@ impl Workload for Witnesses {
         set_aside::bring_back(cluster, undone)?;
         // A former owner's old snapshot can have keys that their next owner has lost in a crash.
         let ledger = &cluster.ledger;
-        read_back(cluster, undone & ledger.replicated & ledger.kept())
+        read_back(cluster, undone & ledger.replicated & !ledger.stranded())
     }
 }
 

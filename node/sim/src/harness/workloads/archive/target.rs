@@ -187,7 +187,12 @@ impl Target {
     pub(super) fn check_replicas(&self) -> Result<(), SimError> {
         let world = &self.world;
         let replicas = world.replicas();
-        for (replica, primary) in replicas.filter(|(replica, _)| world.is_in_sync(*replica)) {
+        // The data plane of a former primary learns of its demotion last.
+        let is_connected = |host| {
+            let status = world.data(host).map(|data| data.replication_status());
+            world.is_in_sync(host) && status.is_some_and(|status| status.primary.is_some())
+        };
+        for (replica, primary) in replicas.filter(|(replica, _)| is_connected(*replica)) {
             let difference = difference(
                 &self.keys_of(primary, primary),
                 &self.keys_of(replica, primary),
