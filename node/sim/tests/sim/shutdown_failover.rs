@@ -29,6 +29,20 @@ fn replica_is_promoted_with_all_writes_before_exit() {
 }
 
 #[test]
+fn node_that_is_promoted_again_during_its_final_save_accepts_no_write() {
+    let mut world = cluster_with(&[A], "rdb-key-save-delay 5000000\n");
+    world.cmd(A, "MSET {la2}0 1 {la2}1 1");
+    world.cmd(A, "SHUTDOWN SAVE FAILOVER");
+    world.wait_for(1000, |world| !world.is_primary(A));
+    world.advance_ms(100);
+    assert_eq!(world.cmd(A, "CLUSTER FAILOVER TAKEOVER"), OK);
+    world.advance_ms(100);
+    assert!(world.is_primary(A));
+    let writer = world.client(A);
+    assert_eq!(world.ask(writer, "SET {la2}0 late"), "");
+}
+
+#[test]
 fn shutdown_failover_promotes_the_first_replica_that_catches_up() {
     let mut world = cluster_with(&[A, A], "cluster-migration-barrier 2\n");
     world.suspend_data_plane(D);

@@ -142,6 +142,10 @@ pub(crate) fn become_primary(plane: &mut DataPlane) {
         .push(DataEvent::RoleChanged { is_replica: false });
     plane.env.config.set_primary(None);
     plane.persistence.save_pause = SavePause::Off;
+    // A handover has ended the pause, and the final snapshot would lack any further write.
+    if plane.persistence.shutdown.has_begun() {
+        plane.pause.by_shutdown();
+    }
     plane.outbox.log(
         LogLevel::Notice,
         "Discarding previously cached master state.",
