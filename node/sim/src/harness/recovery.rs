@@ -123,7 +123,7 @@ pub(super) fn recover(run: &mut Run) -> Result<(), SimError> {
             }
             restore_sync_options(cluster);
         }
-        if now >= next_intervention && !run.cluster.setup.is_unattended {
+        if now >= next_intervention {
             next_intervention = now + PATIENCE;
             intervene(&mut run.cluster);
         }
@@ -133,7 +133,8 @@ pub(super) fn recover(run: &mut Run) -> Result<(), SimError> {
 /// Makes room for set-aside files, and promotes a node in each shard that cannot elect one.
 fn intervene(cluster: &mut Cluster) {
     let is_cautious = cluster.setup.caution == Caution::Survival;
-    let may_promote = !is_cautious || !cluster.setup.is_synchronous();
+    let may_promote =
+        !cluster.setup.is_unattended && (!is_cautious || !cluster.setup.is_synchronous());
     let mut promoted = Vec::new();
     for host in cluster.hosts() {
         if !is_cautious && set_aside::is_at_limit(cluster, host) {
