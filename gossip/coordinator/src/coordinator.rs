@@ -284,8 +284,9 @@ impl Coordinator {
         self.slot_report.is_distrusted = true;
     }
 
-    /// Makes this node drop the loaded keys of slots that another shard owns, instead of marking the
-    /// slots as importing. The driver must set those keys aside, because they may be the only copies.
+    /// Makes this and every later [`Input::Loaded`] drop the keys in the slots of other shards,
+    /// instead of marking those slots as importing. The driver must set the keys aside, because
+    /// they may be the only copies.
     #[doc(hidden)]
     pub const fn drop_foreign_keys(&mut self) {
         self.slot_report.drops_foreign_keys = true;

@@ -52,7 +52,9 @@ fn check(cx: &Context, cluster: &Cluster) -> Result<(), String> {
     let voters = cluster.nodes().iter().filter(|node| node.is_voter());
     let (all, running) = (
         voters.clone().count(),
-        voters.filter(|node| node.is_up()).count(),
+        voters
+            .filter(|node| node.is_up() && !cluster.has_lost_vote(node.id))
+            .count(),
     );
     if running * 2 <= all {
         return Err(format!("only {running} of {all} voters are running"));
