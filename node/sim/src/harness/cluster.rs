@@ -4,6 +4,7 @@ use core::fmt::Display;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
+use shoal_config::options;
 use shoal_core::Decision;
 use shoal_resp::Frame;
 use shoal_simnet::HostId;
@@ -341,7 +342,10 @@ impl Cluster {
     }
 
     fn follow_decision(&mut self, host: HostId, decision: Decision) -> Result<(), SimError> {
-        let timeout = self.setup.node_timeout();
+        let config = self.world.data(host).map(|data| data.config());
+        let timeout = config.map_or(Duration::ZERO, |config| {
+            config.read(options::CLUSTER_MANUAL_FAILOVER_TIMEOUT)
+        });
         match decision {
             Decision::PlannedFailover => self.succession.note_request(host, true, timeout),
             Decision::ForcedFailover => self.succession.note_request(host, false, timeout),
@@ -502,7 +506,7 @@ impl Cluster {
     }
 
     /// Excuses the keys that a node has evicted, if its policy and the run allow that.
-    fn follow_evictions(&mut self) {
+    pub(super) fn follow_evictions(&mut self) {
         for host in self.hosts_where(|_, _| self.memory.may_overflow) {
             let keyspace = self.world.data(host).map(|it| it.keyspace());
             let evicted = keyspace.map_or(0, |it| it.stats().evicted);

@@ -109,13 +109,16 @@ impl Broken {
             && run.cluster.converted_from.is_some()
             || !run.cluster.layout.closed.is_empty();
         let limit = limit + CLOSED_MAX * is_converting.into();
-        let mut deadline = stable_since + limit;
+        let usual_deadline = stable_since + limit;
+        let mut deadline = usual_deadline;
         while run.cluster.world.now() < stable_since + STABLE_TIME {
             if let Some(refusal) = broken.find_refusal(run)? {
                 stable_since = run.cluster.world.now();
-                if let Some(other) = broken.find_quarantined(&run.cluster) {
-                    run.cluster.tolerate(other, Excuse::QuarantineOfAnotherNode);
+                if broken.find_quarantined(&run.cluster).is_some() {
                     deadline = stable_since + limit;
+                }
+                if stable_since >= usual_deadline {
+                    run.cluster.tolerate(host, Excuse::QuarantineOfAnotherNode);
                 }
                 ensure!(
                     stable_since < deadline,

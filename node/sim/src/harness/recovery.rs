@@ -126,6 +126,9 @@ pub(super) fn recover(run: &mut Run) -> Result<(), SimError> {
         if now >= next_intervention {
             next_intervention = now + PATIENCE;
             intervene(&mut run.cluster);
+            if run.cluster.setup.management.is_some() && !run.cluster.setup.is_unattended {
+                add_missing_node(run);
+            }
         }
     }
 }
@@ -307,7 +310,9 @@ fn min_sync_replicas(cluster: &Cluster) -> Option<(usize, usize)> {
 fn promote_if_lost(cluster: &mut Cluster, host: HostId) -> bool {
     let is_led = cluster.primary_of(host).is_some_and(|primary| {
         let [state] = cluster.world.peek_replication_info(primary, ["sync_state"]);
-        state.is_none_or(|it| it != "awaiting-promotion")
+        // A primary that the cluster has forgotten keeps its slots until they have another owner.
+        let is_out = cluster.world.manager_field(primary, "cluster_membership") == Some("out");
+        !is_out && state.is_none_or(|it| it != "awaiting-promotion")
     });
     let primary = primary_id(&cluster.world, host);
     let slots = primary.and_then(|id| Some(cluster.world.gossip(host)?.slots_of(&id)));

@@ -113,6 +113,8 @@ impl Run {
         let (cluster, draw) = (&mut self.cluster, &mut self.draw);
         for workload in self.workloads.iter_mut().filter(|_| !self.is_stopped) {
             workload.step(cluster, draw)?;
+            // A command can evict keys of the next workload.
+            cluster.follow_evictions();
             if workload.needs_short_ticks(cluster) {
                 time = time.min(SHORT_TICK);
             }

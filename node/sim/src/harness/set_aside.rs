@@ -73,6 +73,8 @@ pub(super) fn bring_back(cluster: &mut Cluster, missing: Set) -> Result<(), SimE
     for (host, path) in [files(cluster), renamed].concat() {
         let mut server = match load(cluster, host, &path) {
             Ok(server) => server,
+            // The node may have replaced its regular file meanwhile.
+            Err(_) if path == "dump.rdb" => continue,
             Err(_) if cluster.machine(host).truncated.contains(&path) => continue,
             Err(error) => {
                 return Err(SimError::Wrong(format!(

@@ -80,7 +80,7 @@ impl Succession {
     pub(super) fn note_request(&mut self, host: HostId, is_planned: bool, timeout: Duration) {
         let (now, _) = self.observed;
         if let Some(node) = self.nodes.get_mut(host.0 as usize) {
-            // A later request does not stop the election of a forced failover.
+            // A later request does not cancel a forced failover.
             node.is_planned = is_planned && node.forced_until <= now;
             if !is_planned {
                 node.forced_until = now + timeout;

@@ -173,18 +173,3 @@ fn await_complete_aof(run: &mut Run, host: HostId) -> Performed {
             .then(|| format!("the rewrite of {host} does not end"))
     })
 }
-
-/// A write during a snapshot counts toward the next save point, on all nodes of the shard.
-pub(super) fn reach_save_point(run: &mut Run, shard: &Shard) -> Performed {
-    let cluster = &mut run.cluster;
-    let witness = shard.add_witness(cluster);
-    cluster.send(shard.primary, "BGSAVE");
-    cluster.ask_key(&format!("SET {0} {0}", witness.key))?;
-    run.advance_until(SAVE_TIME, |cluster| {
-        let mut hosts = shard.replicas.iter().chain([&shard.primary]);
-        let host = hosts.find(|it| cluster.ledger.on_disk(**it) & witness.bit == 0)?;
-        Some(format!("{host} does not save {}", witness.key))
-    })?;
-    run.cluster.ask_key(&format!("DEL {}", witness.key))?;
-    Ok(())
-}

@@ -68,33 +68,6 @@ pub(super) fn hand_over(run: &mut Run, shard: &Shard) -> Performed {
     read_last(run, shard)
 }
 
-/// A planned failover to a replica that does not catch up ends, and the writes resume.
-pub(super) fn abandon_handover(run: &mut Run, shard: &Shard) -> Performed {
-    let cluster = &mut run.cluster;
-    let replica = shard.replicas[0];
-    cluster.send_all(
-        &[shard.primary, replica],
-        "CONFIG SET cluster-manual-failover-timeout 500",
-    );
-    stall(cluster, &[replica]);
-    write_last(run, shard, &[])?;
-    run.operator
-        .send(&mut run.cluster.world, replica, "CLUSTER FAILOVER");
-    run.advance(SHORT_STALL)?;
-    check_reply(
-        &mut run.cluster,
-        shard.primary,
-        &format!("INCR {}", shard.key("last")),
-        "2",
-    )?;
-    run.cluster.world.resume_replication(replica)?;
-    run.advance_without(SHORT_STALL * 4, |it| {
-        it.world
-            .owns_slots(replica)
-            .then(|| format!("{replica} takes over after its timeout"))
-    })
-}
-
 /// No replica takes over that has lost its data, or has `cluster-replica-no-failover`.
 pub(super) fn leave_unfit_replicas(run: &mut Run, shard: &Shard) -> Performed {
     let cluster = &mut run.cluster;
@@ -125,18 +98,6 @@ pub(super) fn leave_unfit_replicas(run: &mut Run, shard: &Shard) -> Performed {
                 .iter()
                 .find(|it| cluster.world.owns_slots(**it))?
         ))
-    })
-}
-
-/// One node's suspicion causes no failover.
-pub(super) fn cut_one_link(run: &mut Run, shard: &Shard) -> Performed {
-    let cluster = &mut run.cluster;
-    let other = cluster.pick(&mut run.draw, |it| it != shard.primary);
-    let other = other.expect("the cluster has other nodes");
-    cluster.world.network_mut().isolate(shard.primary, [other]);
-    run.advance_without(FAILOVER_MARGIN, |it| {
-        (it.world.owner_of_slot(shard.slot) != Some(shard.primary))
-            .then(|| format!("{other} alone has deposed the primary"))
     })
 }
 

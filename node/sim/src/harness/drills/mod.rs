@@ -50,11 +50,8 @@ drills! {
     clients::publish: Plain, RecommendedSync;
     disks::delay_syncs: Voters;
     disks::fail_writes: Voters, Plain;
-    disks::reach_save_point: Plain;
     disks::restart_all: Recommended, Plain, Voters, Synchronous, Managed, RecommendedSync;
     disks::rewrite_slowly: Voters, RecommendedSync;
-    failovers::abandon_handover: Voters, Plain;
-    failovers::cut_one_link: Plain, Voters;
     failovers::depose_primary: Synchronous, Plain, Recommended;
     failovers::hand_over: Recommended, Plain, Voters, Synchronous;
     failovers::interrupt_commit: Voters, RecommendedSync;

@@ -54,7 +54,7 @@ struct Edit {
 }
 
 enum Editor {
-    Command(Command),
+    Command(Box<Command>),
     Apply(Box<Tool>),
 }
 
@@ -160,11 +160,10 @@ impl Edits {
                     usize::MAX,
                 ]))))
             }
-            None => Editor::Command(Command::send(
-                &mut cluster.world,
-                host,
-                &subject.edit(value),
-            )),
+            None => {
+                let command = Command::send(&mut cluster.world, host, &subject.edit(value));
+                Editor::Command(Box::new(command))
+            }
         };
         let sent = cluster.world.elapsed();
         self.pending.push(Edit {
