@@ -39,7 +39,7 @@ pub(super) fn draw_schedule(setup: &Setup, draw: &mut Draw) -> Vec<Entry> {
     schedule
 }
 
-/// Kills a primary while one replica lags, and in most cases restarts another one.
+/// Kills or freezes a primary while one replica lags, and in most cases restarts another one.
 fn draw_election(setup: &Setup, draw: &mut Draw) -> Vec<Entry> {
     let timeout = setup.node_timeout();
     let first = Entry {
@@ -57,7 +57,12 @@ fn draw_election(setup: &Setup, draw: &mut Draw) -> Vec<Entry> {
         lasts,
         ..first
     };
-    let mut entries = vec![first, crash(Role::Primary, timeout * 3, timeout * 4)];
+    let mut failure = crash(Role::Primary, timeout * 3, timeout * 4);
+    // A frozen primary is detected late enough for the replicas to learn each other's offsets.
+    if !first.seed.is_multiple_of(3) {
+        failure.incident = StallProcess.into();
+    }
+    let mut entries = vec![first, failure];
     if !draw.one_in(3) {
         entries.push(crash(Role::Sibling, Duration::ZERO, Duration::ZERO));
     }
