@@ -33,6 +33,8 @@ pub(super) fn draw_schedule(setup: &Setup, draw: &mut Draw) -> Vec<Entry> {
     }
     if rounds > 0 && draw.one_in(4) {
         let index = draw.below(schedule.len() as u32) as usize;
+        // The check of the winner needs an election without further faults.
+        schedule[index].pause += setup.node_timeout() * 3;
         schedule.splice(index..index, draw_election(setup, draw));
     }
     insert_actions(&mut schedule, setup, draw);
@@ -46,7 +48,7 @@ fn draw_election(setup: &Setup, draw: &mut Draw) -> Vec<Entry> {
         incident: StallReplication.into(),
         trigger: Some(Trigger::Success),
         role: Role::Itself,
-        lasts: timeout * 4,
+        lasts: timeout * 7,
         ..Mix::new(Vec::new(), timeout).entry(Crash, draw)
     };
     let crash = |role, pause, lasts| Entry {
