@@ -154,6 +154,8 @@ fn lines_of_a_node_a_script_and_the_proxy_have_the_database() {
     let options = format!("--audit-log {FILE} --cluster-databases 3 --proxy-port {port}");
     let server = Server::start_node(&words(&options));
     server.ok(&words("CLUSTER ADDSLOTSRANGE 0 16383"));
+    // A proxy closes its clients if the cluster stays down for two node timeouts.
+    server.client().wait_for_reply(&["EXISTS", "a"], "0");
     let (mut client, _) = connect(port);
     client.wait_for_reply(&["EXISTS", "a"], "0");
     client.ok(&["SELECT", "1"]);
