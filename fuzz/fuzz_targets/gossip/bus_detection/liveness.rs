@@ -137,8 +137,8 @@ impl Run {
         self.health.check(&self.node, has_majority);
     }
 
-    /// Returns whether `who` must be pinged now, unless a ping is pending.
-    fn is_ping_due(&self, who: usize) -> bool {
+    /// Returns whether a ping to `who` is due, unless one is pending.
+    fn is_ping_due(&self, who: usize, is_flagged: bool) -> bool {
         let (state, config) = (&self.node.state, self.node.gossip.config());
         let watches = |voter, owner| self.voters.contains(&voter) && state.has_slots(owner);
         let usual = config
@@ -151,7 +151,7 @@ impl Run {
         let pings_me =
             !state.has_slots(who) && (state.has_slots(ME) || node.ids[who] < node.ids[ME]);
         let round = |at: Instant| at.since(node.peer(ME).created).as_millis() / 300;
-        let is_silent = match pings_me && watch.liveness == Liveness::Alive {
+        let is_silent = match pings_me && !is_flagged {
             true => node.since(watch.packet.max(watch.pong)) > Duration::from_millis(350),
             false => round(node.now.instant) > round(watch.pong),
         };
@@ -167,7 +167,9 @@ impl Run {
             self.node.timeout(),
         );
         for (who, link) in links.into_iter().enumerate().skip(1) {
-            let (is_ping_due, node) = (self.is_ping_due(who), &self.node);
+            // The shorter interval of a flagged peer applies from its next scheduled check.
+            let may_ping = self.is_ping_due(who, !self.watches[who].is_alive());
+            let (is_ping_due, node) = (self.is_ping_due(who, false), &self.node);
             let watch = &mut self.watches[who];
             if node.dialed(who).is_some() {
                 assert!(
@@ -191,13 +193,16 @@ impl Run {
                 assert!(!must_close, "a stalled connection stays open");
             }
 
-            let is_due = watch.dialed.is_some() && watch.ping.is_none() && is_ping_due;
+            let can_ping = watch.dialed.is_some() && watch.ping.is_none();
+            let is_due = can_ping && is_ping_due;
             if pinged.contains(&who) {
                 assert_eq!(watch.ping.replace(now), None);
-                random_pings += usize::from(!is_due);
+                random_pings += usize::from(!(can_ping && may_ping));
             } else if is_due {
                 assert!(!watch.is_connected, "missed ping");
                 watch.ping = Some(now);
+            } else if can_ping && may_ping && !watch.is_connected {
+                watch.ping = node.peer(who).ping_sent;
             }
 
             // Either answer is right at the exact end of `cluster-refused-timeout`.
