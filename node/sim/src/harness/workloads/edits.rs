@@ -187,14 +187,17 @@ impl Edits {
         history.replaced.extend(history.acknowledged.0);
         history.acknowledged = (value, cluster.world.elapsed());
         // A member is waited for once its links are up again.
-        let calm_since = sent.saturating_sub(cluster.setup.node_timeout() * 2);
-        let is_calm = |machine: &Machine| machine.is_undisturbed_since(calm_since);
-        if value.is_none() || !history.uncertain.is_empty() || !cluster.machines.iter().all(is_calm)
+        let undisturbed_since = sent.saturating_sub(cluster.setup.node_timeout() * 2);
+        let is_undisturbed = |machine: &Machine| machine.is_undisturbed_since(undisturbed_since);
+        if value.is_none()
+            || !history.uncertain.is_empty()
+            || !cluster.machines.iter().all(is_undisturbed)
         {
             return Ok(());
         }
-        let members = cluster
-            .hosts_where(|host, machine| machine.emptied < calm_since && cluster.is_member(host));
+        let members = cluster.hosts_where(|host, machine| {
+            machine.emptied < undisturbed_since && cluster.is_member(host)
+        });
         for host in members {
             if matches!(subject, Subject::Library(_)) && !cluster.world.owns_slots(host) {
                 continue;
