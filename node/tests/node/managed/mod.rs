@@ -50,15 +50,19 @@ fn start_node(lines: &[&str]) -> Node {
     start_node_at(free_port(), lines)
 }
 
-/// Like [`start_node`], but waits until the node serves clients. It closes earlier connections then.
+/// Like [`start_node`], but waits until the node serves clients.
 pub(crate) fn serving_node(lines: &[&str]) -> Node {
     let node = start_node(lines);
-    wait_long("the node to serve", || {
-        node.try_client()?
-            .try_text(&["DBSIZE"])
-            .filter(|it| it == "0")
-    });
+    wait_until_serving(&node);
     node
+}
+
+/// Waits until a node that has just started serves clients. It closes earlier connections then.
+pub(crate) fn wait_until_serving(node: &Node) {
+    wait_long("the node to serve", || {
+        let reply = node.try_client()?.try_text(&["DBSIZE"])?;
+        reply.parse::<u64>().ok()
+    });
 }
 
 fn start_node_at(port: u16, lines: &[&str]) -> Node {
@@ -98,7 +102,6 @@ pub(crate) fn founded(count: usize, lines: &[&str]) -> Vec<Node> {
     nodes
 }
 
-/// Returns `CLUSTER INFO`, even while the node refuses clients.
 /// Repeats an edit until every reachable node has applied it. The edit must be idempotent, because
 /// an attempt can take effect although a stalled node makes it return an error.
 pub(crate) fn edit(node: &Node, command: &str) {
@@ -106,6 +109,7 @@ pub(crate) fn edit(node: &Node, command: &str) {
     wait_long(command, || node.client().long_timeout().text(&args) == "OK");
 }
 
+/// Returns `CLUSTER INFO`, even while the node refuses clients.
 fn cluster_info(node: &Node) -> Option<Info> {
     let mut client = node.try_client()?;
     let password = NodeLogin::new(SECRET.as_bytes()).sign(NodeClaim::Password(None));

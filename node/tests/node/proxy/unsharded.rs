@@ -8,7 +8,7 @@ use crate::harness::{
     Client, Server, expect_success, free_port, output_text, path_of, request, run, run_shoal,
     text_of, with_each_peer, words,
 };
-use crate::managed::{founded, serving_node};
+use crate::managed::{founded, serving_node, wait_until_serving};
 
 /// The slots of the databases 1, 2 and 3.
 const SLOTS: [&str; 3] = ["8224", "4128", "12320"];
@@ -141,7 +141,9 @@ fn setting_changes_only_for_empty_databases_and_survives_restarts() {
     nodes.iter_mut().for_each(|it| it.terminate());
     nodes.iter_mut().for_each(Node::restart);
     for node in &nodes {
-        wait_long("the node to serve", || node.text(&["DBSIZE"]) == "0");
+        wait_until_serving(node);
+        // A node refuses the command until it has learned that the change is complete.
+        node.client().wait_for_reply(&["DBSIZE"], "0");
     }
     let mut client = select(proxy.port, "1");
     check(&mut client, &[("MGET a b c", "1 2 3")]);
