@@ -749,7 +749,7 @@ impl Coordinator {
         let may_adopt = !(self.slot_report.is_distrusted && owned.is_empty());
         let mut lost = self.slot_report.finish().difference(&owned);
         if let Some(voters) = self.voters().filter(|_| may_adopt) {
-            lost.union_with(&voters.moved_slots(&self.gossip, loaded));
+            lost.union_with(&voters.moved_slots(self.foreign_slots(loaded)));
         }
         let (outdated, current) = (loaded.intersection(&lost), loaded.difference(&lost));
         if may_adopt || self.slot_report.drops_foreign_keys && self.has_voters() {
@@ -772,20 +772,21 @@ impl Coordinator {
             return;
         };
         if self.slot_report.drops_foreign_keys && self.gossip.my_role() == Role::Primary {
-            let open: SlotSet = self.gossip.importing().map(|(slot, _)| slot).collect();
-            let me = self.gossip.my_id();
-            let is_foreign = |slot: &_| {
-                self.gossip
-                    .slot_owner(*slot)
-                    .is_some_and(|owner| owner != me)
-            };
-            let foreign: SlotSet = slots.difference(&open).iter().filter(is_foreign).collect();
+            let foreign = self.foreign_slots(&slots);
             slots.subtract(&foreign);
             if !foreign.is_empty() {
                 self.outputs.push_back(Output::DropSlots(Box::new(foreign)));
             }
         }
         self.gossip.adopt_loaded_slots(self.now, &slots);
+    }
+
+    /// Returns those of `slots` that another node owns, and that this node does not import.
+    fn foreign_slots(&self, slots: &SlotSet) -> SlotSet {
+        let me = self.gossip.my_id();
+        let is_foreign = |slot: &_| self.gossip.slot_owner(*slot).is_some_and(|it| it != me);
+        let open: SlotSet = self.gossip.importing().map(|(slot, _)| slot).collect();
+        slots.difference(&open).iter().filter(is_foreign).collect()
     }
 
     fn take_over(&mut self, epoch: Epoch) {

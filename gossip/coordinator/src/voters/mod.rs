@@ -227,20 +227,16 @@ impl Voters {
         self.missed_commits.is_searching(&self.agreement)
     }
 
-    /// Returns the slots among `loaded` whose keys are left over from a move to another shard.
+    /// Returns the `foreign` slots whose keys are left over from a move to another shard.
     ///
     /// Without synchronous replication, keys in a slot that this shard never owned may come from an
     /// abandoned key-by-key import, and be the only copy.
-    pub(crate) fn moved_slots(&self, gossip: &Gossip, loaded: &SlotSet) -> SlotSet {
-        let Some(view) = self.sync.view() else {
-            return SlotSet::new();
-        };
-        let has_moved = |slot: &_| {
-            gossip.slot_owner(*slot).is_some_and(|it| it != view.myself)
-                && (view.shard.is_some() || self.former_slots.contains(*slot))
-        };
-        let moved: SlotSet = loaded.iter().filter(has_moved).collect();
-        moved.difference(&gossip.importing().map(|(slot, _)| slot).collect())
+    pub(crate) fn moved_slots(&self, foreign: SlotSet) -> SlotSet {
+        match self.sync.view() {
+            Some(view) if view.shard.is_some() => foreign,
+            Some(_) => foreign.intersection(&self.former_slots),
+            None => SlotSet::new(),
+        }
     }
 
     /// Performs all pending work. Returns `true` if a committed record has promoted this node.

@@ -138,10 +138,11 @@ fn saved_keys_survive_a_power_failure_after_the_cluster_has_grown_or_shrunk() {
     }
 }
 
-#[test]
-fn keys_of_a_migrated_slot_that_a_crash_brings_back_are_set_aside() {
-    let conf = "cluster-autopilot-shards 2\ncluster-autopilot-replicas 0\nsave 3600 1";
-    let mut world = piloted(3, 3, conf);
+/// Saves two shards, and then migrates the slot of the key `0`. Returns its source and its target.
+fn migrate_after_saving(nodes: usize, replicas: u32) -> (World, HostId, HostId) {
+    let conf =
+        format!("cluster-autopilot-shards 2\ncluster-autopilot-replicas {replicas}\nsave 3600 1");
+    let mut world = piloted(nodes as u32, nodes, &conf);
     await_target(&mut world, |world| shards(world).len() == 2);
     save_all(&mut world);
     let source = world.owner_of(b"0").unwrap();
@@ -166,16 +167,44 @@ fn keys_of_a_migrated_slot_that_a_crash_brings_back_are_set_aside() {
     });
     await_idle(&mut world);
 
+    (world, source, target)
+}
+
+/// Checks that `primary` sets the migrated keys aside, and does not open their slot.
+fn assert_sets_migrated_keys_aside(world: &mut World, primary: HostId, target: HostId) {
+    wait_for(world, "a set-aside file", |world| {
+        let mut files = world.files(primary).into_iter();
+        files.any(|(path, _)| path.starts_with("lost-slots-"))
+    });
+    wait_for(world, "the deletion", |world| {
+        let keyspace = world.data(primary).unwrap().keyspace();
+        keyspace.count_keys_in_slot(Slot::of_key(b"0")) == 0
+    });
+    assert_eq!(world.gossip(primary).unwrap().importing().count(), 0);
+    assert_eq!(text(world, target, &["GET", "0"]), "0");
+}
+
+#[test]
+fn keys_of_a_migrated_slot_that_a_crash_brings_back_are_set_aside() {
+    let (mut world, source, target) = migrate_after_saving(3, 0);
     for host in members(&world).into_iter().filter(|host| *host != target) {
         world.crash(host, Loss::Nothing);
         world.restart(host).unwrap();
     }
-    let has_file = |world: &World| {
-        let mut files = world.hosts().into_iter().flat_map(|host| world.files(host));
-        files.any(|(path, _)| path.starts_with("lost-slots-"))
-    };
-    wait_for(&mut world, "a set-aside file", |world| has_file(world));
+    assert_sets_migrated_keys_aside(&mut world, source, target);
     await_idle(&mut world);
-    assert_eq!(world.gossip(source).unwrap().importing().count(), 0);
-    assert_eq!(text(&mut world, target, &["GET", "0"]), "0");
+}
+
+#[test]
+fn promoted_replica_sets_aside_the_migrated_keys_that_a_crash_brings_back() {
+    let (mut world, source, target) = migrate_after_saving(4, 1);
+    let (replica, _) = world.replicas().find(|it| it.1 == source).unwrap();
+    world.crash(source, Loss::Nothing);
+    world.crash(replica, Loss::Nothing);
+    world.restart(replica).unwrap();
+    wait_for(&mut world, "the promotion", |world| {
+        world.send_commands(replica, &[&["CLUSTER", "FAILOVER", "FORCE"]]);
+        world.owns_slots(replica)
+    });
+    assert_sets_migrated_keys_aside(&mut world, replica, target);
 }
