@@ -10,7 +10,7 @@ pub(crate) struct Sizes {
     pub(crate) conversion_step_keys: usize,
     /// The keys of a migrated slot that one step deletes.
     pub(crate) deletion_step_keys: usize,
-    /// The most keys in one propagated `UNLINK` of that deletion.
+    /// The most keys in one propagated command that deletes the keys of a slot.
     pub(crate) deletion_command_keys: usize,
     /// The data that one step of a slot export serializes.
     pub(crate) export_step: usize,

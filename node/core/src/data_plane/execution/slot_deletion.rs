@@ -13,9 +13,6 @@ use crate::data_plane::base::{
     Call, INVALID_SLOT, NO_CLUSTER, NOT_AN_INTEGER, Outcome, OwnedRequest, Reply, SYNTAX,
 };
 
-/// Maximum number of keys in each propagated deletion command.
-const KEYS_PER_COMMAND: usize = 1000;
-
 /// `CLUSTER FLUSHSLOT slot [ASYNC|SYNC]`.
 pub(crate) fn flushslot(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     if call.args.len() > 4 {
@@ -77,7 +74,7 @@ fn delete_keys(plane: &mut DataPlane, call: &Call<'_>, slot: Slot, name: &[u8]) 
     plane.keyspace.place_all_keys();
     for db in 0..plane.env.settings.databases {
         let keys = plane.keyspace.keys_of(db, slot, usize::MAX);
-        for keys in keys.chunks(KEYS_PER_COMMAND) {
+        for keys in keys.chunks(plane.outbox.sizes.deletion_command_keys) {
             let keys = keys.iter().map(Vec::as_slice);
             let args: Vec<&[u8]> = core::iter::once(name).chain(keys).collect();
             let request = OwnedRequest::new(spec, Args::from_slices(&args));
