@@ -59,6 +59,11 @@ impl Wires {
         self.clients.values().copied().collect()
     }
 
+    /// Returns all connections, in ascending order.
+    pub(crate) fn conns(&self) -> BTreeSet<ConnId> {
+        self.wires.keys().copied().collect()
+    }
+
     pub(crate) fn get(&self, conn: ConnId) -> Option<Wire> {
         self.wires.get(&conn).copied()
     }

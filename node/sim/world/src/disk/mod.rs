@@ -137,10 +137,11 @@ impl Disk {
         next.filter(|_| !self.is_suspended)
     }
 
-    /// Returns when the last queued operation of the data plane completes.
+    /// Returns when the last queued operation or save of nodes.conf completes.
     pub(crate) fn busy_until(&self) -> Option<Instant> {
         let requests = self.requests.values().filter_map(VecDeque::back);
-        requests.map(|pending| pending.done).max()
+        let save = self.writes.back().map(|write| write.done);
+        requests.map(|pending| pending.done).chain(save).max()
     }
 
     pub(crate) fn poll(&mut self, now: Instant) -> Option<Done> {

@@ -6,11 +6,13 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use shoal_core::shoal_keyspace::{Allocation, DefragHint};
+use shoal_core::shoal_keyspace::{Allocation, DefragHint, Keyspace};
 use shoal_core::{MemoryGauge, MemoryStats};
 
 /// The share of a small budget that the program and its threads take.
 const PROGRAM_PERCENT: u64 = 20;
+/// The most fragmentation in bytes that one key can cause.
+const PINNED_PER_KEY: u64 = 32 * 1024;
 
 /// A handle to the allocator of one process.
 #[derive(Clone)]
@@ -38,8 +40,8 @@ impl Allocator {
     }
 
     /// Follows a change in the size of the keyspace.
-    pub(super) fn set_keys(&self, bytes: u64) {
-        let heap = &mut *self.heap();
+    pub(super) fn follow(&self, keyspace: &Keyspace) {
+        let (heap, bytes) = (&mut *self.heap(), keyspace.memory_used() as u64);
         let (freed, taken) = (
             heap.keys.saturating_sub(bytes),
             bytes.saturating_sub(heap.keys),
@@ -50,6 +52,12 @@ impl Allocator {
         heap.fragmentation = heap.fragmentation + scattered - refilled;
         heap.free_pages = (heap.free_pages + freed - scattered).saturating_sub(taken - refilled);
         heap.keys = bytes;
+        // Only a live key keeps a page from becoming free.
+        let unpinned = heap
+            .fragmentation
+            .saturating_sub(keyspace.total_keys() as u64 * PINNED_PER_KEY);
+        heap.fragmentation -= unpinned;
+        heap.free_pages += unpinned;
     }
 
     /// Takes a periodic sample, given the node's account of its buffers.

@@ -453,7 +453,7 @@ impl Node {
         if let Some(process) = &mut self.process {
             process.data_due = process.data.poll_timeout();
             if let Some(allocator) = &process.allocator {
-                allocator.set_keys(process.data.keyspace().memory_used() as u64);
+                allocator.follow(process.data.keyspace());
             }
         }
     }

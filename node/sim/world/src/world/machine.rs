@@ -354,6 +354,25 @@ impl World {
         self.deliver(Arrival::Closed { host, conn })
     }
 
+    /// Resets some of a node's connections to other nodes, as a firewall can. `is_chosen` is called
+    /// once for each. Data on its way to the node is lost.
+    #[doc(hidden)]
+    pub fn reset_connections(
+        &mut self,
+        host: HostId,
+        mut is_chosen: impl FnMut() -> bool,
+    ) -> Result<(), SimError> {
+        let process = self.node(host).and_then(|node| node.process.as_ref());
+        for conn in process.map(|it| it.wires.conns()).unwrap_or_default() {
+            let peer = self.network.peer(conn, host);
+            if peer.is_some_and(|peer| self.node(peer).is_some()) && is_chosen() {
+                self.network.close(self.now, conn, host);
+                self.deliver(Arrival::Closed { host, conn })?;
+            }
+        }
+        Ok(())
+    }
+
     /// Freezes a node's process, as `SIGSTOP` would, until [`Self::resume_process`].
     ///
     /// Meanwhile the node's connections stay open, its timers do not fire, and its input is queued.

@@ -295,8 +295,7 @@ impl World {
         }
     }
 
-    /// Returns the time at which a node's disk will have completed the data plane's queued
-    /// operations.
+    /// Returns the time at which a node's disk will have completed its queued operations.
     #[doc(hidden)]
     pub fn disk_busy_until(&self, host: HostId) -> Instant {
         let node = self.node(host);
