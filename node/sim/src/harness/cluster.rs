@@ -607,6 +607,9 @@ impl Cluster {
 
     pub(super) fn crash(&mut self, host: HostId, loss: Loss) {
         self.machine_mut(host).power_losses += u32::from(loss != Loss::Nothing);
+        if loss == Loss::Torn {
+            self.machine_mut(host).torn = self.world.elapsed();
+        }
         if self.world.owns_slots(host) {
             self.strand(host, self.ledger.visible(host));
         }

@@ -39,9 +39,13 @@ pub(super) enum Fault {
     SlowDisks,
     /// Starts a slow snapshot on each node of a shard. They place no keys until it ends.
     SlowSnapshots,
+    /// Slows the snapshots and the slot exports of all nodes.
+    SlowCopies,
     StallDisk,
     StallReplication,
     ResetReplication,
+    /// Resets most of a node's connections to other nodes.
+    ResetConnections,
     StallProcess,
     DelayControlPlane,
     Partition,
@@ -60,8 +64,8 @@ impl Fault {
     pub(super) fn note(self, cluster: &mut Cluster, victim: HostId, end: Duration) {
         use Fault::*;
         let hosts = match self {
-            SlowSnapshots | ResetReplication | DisturbProxy => return,
-            Partition | CutLink | DegradeNetwork | SlowDisks => cluster.hosts(),
+            SlowSnapshots | SlowCopies | ResetReplication | DisturbProxy => return,
+            Partition | CutLink | ResetConnections | DegradeNetwork | SlowDisks => cluster.hosts(),
             _ => vec![victim],
         };
         // Only the recovery is sure to end these.
@@ -199,6 +203,8 @@ impl Fault {
                 set_key_delay(world, host, "20000");
                 cluster.send(host, cluster.setup.snapshot_command());
             }
+            Self::SlowCopies => set_key_delays(world, "10000"),
+            Self::ResetConnections => world.reset_connections(host, || !draw.one_in(3))?,
             Self::StallDisk => world.suspend_disk(host),
             Self::StallReplication => world.suspend_replication(host),
             Self::ResetReplication => world.reset_replication_link(host)?,
@@ -247,6 +253,7 @@ impl Fault {
             }
             Self::SlowDisks => world.set_disk_delay(cluster.setup.options.disk_delay),
             Self::SlowSnapshots => set_key_delay(world, host, "0"),
+            Self::SlowCopies => set_key_delays(world, "0"),
             Self::StallDisk => world.resume_disk(host)?,
             Self::StallReplication => world.resume_replication(host)?,
             Self::StallProcess => world.resume_process(host)?,
@@ -291,13 +298,18 @@ pub(super) fn repair_all(cluster: &mut Cluster) -> Result<(), SimError> {
         world.resume_replication(host)?;
         world.set_disk_fault(host, None);
         world.limit_disk(host, None);
-        if cluster.totals.get("fault: SlowSnapshots") > 0 {
+        if cluster.totals.get("fault: SlowSnapshots") + cluster.totals.get("fault: SlowCopies") > 0
+        {
             set_key_delay(world, host, "0");
         }
         cluster.start(host)?;
         retry_snapshot(cluster, host);
     }
     Ok(())
+}
+
+fn set_key_delays(world: &mut World, micros: &str) {
+    (world.hosts().into_iter()).for_each(|host| set_key_delay(world, host, micros));
 }
 
 fn set_key_delay(world: &mut World, host: HostId, micros: &str) {

@@ -1,4 +1,4 @@
-//! Every reason for which a run tolerates a lost write, an extra file or an operator's help.
+//! Every reason for which a run tolerates a lost write, an extra file, an error or an operator's help.
 //!
 //! A run counts each excuse that it has used as `excuse: …`. A sweep fails if too many runs have used
 //! one, because it could then hide a new fault. Each rate leaves a margin above that of the
@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(super) enum Excuse {
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
+pub(crate) enum Excuse {
     /// An asynchronous replica is promoted without a planned failover, and lacks a write.
     UnplannedPromotion,
     /// A primary restarts, and lacks a write that no replica had to have.
@@ -36,15 +36,25 @@ pub(super) enum Excuse {
     ManualPromotion,
     /// A restore is refused because the archive has a gap at that time.
     GapInArchive,
+    /// A new archiver refuses a node of a new shard, because all archived primaries have left.
+    ArchiverDoubtsSource,
     /// A broken machine is replaced late, because another one is still quarantined for its restarts.
     QuarantineOfAnotherNode,
     /// A drained node returns as a spare, because a joining node has met it just after its reset.
     ResetNodeIsMet,
+    /// A proxy answers with an error, because of a full node, a long outage or a streamed request.
+    ProxyRefuses,
+    /// A proxy closes a client during an outage, because it cannot know the outcome of a command.
+    ProxyCloses,
+    /// A message is not delivered, because a former primary may have published it.
+    LostMessage,
+    /// The clients of a proxy see an anomaly in a key that has lost writes.
+    AnomalyAfterLoss,
 }
 
 impl Excuse {
     /// Each excuse, with the most runs in a thousand that may use it.
-    const RATES: [(Self, u64); 16] = [
+    const RATES: [(Self, u64); 21] = [
         (Self::UnplannedPromotion, 120),
         (Self::Restart, 600),
         (Self::ReplacedPrimary, 2),
@@ -59,8 +69,13 @@ impl Excuse {
         (Self::FilesAtLimit, 10),
         (Self::ManualPromotion, 230),
         (Self::GapInArchive, 200),
+        (Self::ArchiverDoubtsSource, 1),
         (Self::QuarantineOfAnotherNode, 10),
         (Self::ResetNodeIsMet, 1),
+        (Self::ProxyRefuses, 750),
+        (Self::ProxyCloses, 850),
+        (Self::LostMessage, 10),
+        (Self::AnomalyAfterLoss, 250),
     ];
 
     /// Returns the name under which the excuse is counted.

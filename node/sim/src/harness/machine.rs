@@ -26,10 +26,14 @@ pub(super) struct Machine {
     /// Whether the node was told to exit without saving. It leaves a claim that no file proves.
     pub(super) skips_save: bool,
     pub(super) power_losses: u32,
+    /// The last time at which a power loss has cut the node's files at an arbitrary byte.
+    pub(super) torn: Duration,
     pub(super) lag: Lag,
     pub(super) started: Duration,
     /// The last time at which the node has stopped, dropped all its keys, or changed its shard.
     pub(super) emptied: Duration,
+    /// The last time at which the node was promoted.
+    pub(super) promoted: Duration,
     has_keys: bool,
     is_running: bool,
     /// The last time at which the node was suspended or could reach a majority of its voters.
@@ -96,7 +100,11 @@ impl Machine {
         let owns_slots = world.owns_slots(host);
         // A demotion can abort a script that has written.
         self.may_lack_proof |= core::mem::replace(&mut self.owns_slots, owns_slots) && !owns_slots;
-        core::mem::replace(&mut self.is_replica, !gossip.myself().is_primary()) && owns_slots
+        let was_replica = core::mem::replace(&mut self.is_replica, !gossip.myself().is_primary());
+        if was_replica && owns_slots {
+            self.promoted = world.elapsed();
+        }
+        was_replica && owns_slots
     }
 }
 

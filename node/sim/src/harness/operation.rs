@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use shoal_lifecycle::{Address, Goal, Measure, NodeRef};
+use shoal_lifecycle::{Address, Force, Goal, Measure, NodeRef, Shards};
 use shoal_simnet::HostId;
 use shoal_simworld::{CLIENT_PORT, Draw};
 use shoal_slots::{DatabaseSet, SLOT_COUNT, Slot, SlotSet};
@@ -94,7 +94,7 @@ impl Operation {
                 cluster.focus = replica;
                 (replica, "CLUSTER FAILOVER".into())
             }
-            Self::ForcedFailover => return force_failover(cluster, replica, draw),
+            Self::ForcedFailover => return force_failover(cluster, operator, replica, draw),
             Self::MigrateSlot | Self::MergeShard => {
                 return migrate(cluster, primary, self == Self::MergeShard, draw);
             }
@@ -333,7 +333,12 @@ fn add_node(cluster: &mut Cluster, preferred: HostId) -> Option<HostId> {
     cluster.start(host).ok().map(|()| host)
 }
 
-fn force_failover(cluster: &mut Cluster, replica: HostId, draw: &mut Draw) -> Option<()> {
+fn force_failover(
+    cluster: &mut Cluster,
+    operator: &mut Operator,
+    replica: HostId,
+    draw: &mut Draw,
+) -> Option<()> {
     // Synchronous replication must lose nothing even then.
     let is_safe = cluster.setup.is_synchronous();
     if !is_safe {
@@ -341,10 +346,22 @@ fn force_failover(cluster: &mut Cluster, replica: HostId, draw: &mut Draw) -> Op
     }
     cluster.memory.ignore_sizes();
     cluster.excuse_for_files = Some(Excuse::FileAfterFault);
-    let command = match is_safe && draw.one_in(3) {
-        true => "CLUSTER FAILOVER TAKEOVER",
-        false => "CLUSTER FAILOVER FORCE",
+    let (command, force) = match is_safe && draw.one_in(3) {
+        true => ("CLUSTER FAILOVER TAKEOVER", Force::Takeover),
+        false => ("CLUSTER FAILOVER FORCE", Force::Election),
     };
+    if !operator.has_tool() && draw.one_in(3) {
+        let shards = Shards::To(NodeRef::Id(cluster.world.id_of(replica)?));
+        operator.start_tool(
+            replica,
+            Goal::Failover {
+                shards,
+                force,
+                unclean: false,
+            },
+        );
+        return Some(());
+    }
     cluster.send(replica, command).then_some(())
 }
 

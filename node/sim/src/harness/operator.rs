@@ -27,6 +27,8 @@ pub(super) struct Operator {
     pub(super) has_changed_options: bool,
     /// For each node that was drained, whether that is still wanted.
     pub(super) drains: BTreeMap<NodeId, bool>,
+    /// The drained nodes that have been reset.
+    reset: BTreeSet<NodeId>,
     out_since: BTreeMap<HostId, Duration>,
     /// The commands whose outcome does not matter.
     commands: Vec<Command>,
@@ -153,15 +155,16 @@ impl Operator {
         let has_record = world
             .gossip(host)
             .is_some_and(|it| it.authority().voters().is_some());
-        if !is_out || has_record {
-            let was_reset = self.out_since.remove(&host).is_some();
-            let id = world
-                .id_of(host)
-                .filter(|id| was_reset && has_record && self.wants_drained(*id));
-            if let Some(id) = id {
+        if let Some(id) = world.id_of(host).filter(|id| self.wants_drained(*id)) {
+            if !has_record {
+                self.reset.insert(id);
+            } else if self.reset.remove(&id) {
                 cluster.tolerate(host, Excuse::ResetNodeIsMet);
                 self.drains.remove(&id);
             }
+        }
+        if !is_out || has_record {
+            self.out_since.remove(&host);
             return Ok(());
         }
         let since = *self.out_since.entry(host).or_insert(now);

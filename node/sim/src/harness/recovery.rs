@@ -59,6 +59,9 @@ pub(super) fn reach_target(run: &mut Run) -> Result<(), SimError> {
         if cluster.setup.caution != Caution::Survival {
             restore_sync_options(cluster);
         }
+        if now > start + PATIENCE {
+            make_room(cluster);
+        }
         repair_all(cluster)?;
         run.advance(POLL_INTERVAL)?;
     }
@@ -138,15 +141,21 @@ fn intervene(cluster: &mut Cluster) {
     let is_cautious = cluster.setup.caution == Caution::Survival;
     let may_promote =
         !cluster.setup.is_unattended && (!is_cautious || !cluster.setup.is_synchronous());
+    make_room(cluster);
     let mut promoted = Vec::new();
     for host in cluster.hosts() {
-        if !is_cautious && set_aside::is_at_limit(cluster, host) {
-            cluster.tolerate(host, Excuse::FilesAtLimit);
-            set_aside::make_room(cluster, host);
-        }
         let shard = cluster.machine(host).shard;
         if may_promote && !promoted.contains(&shard) && promote_if_lost(cluster, host) {
             promoted.push(shard);
+        }
+    }
+}
+
+fn make_room(cluster: &mut Cluster) {
+    for host in cluster.hosts_where(|_, _| cluster.setup.caution != Caution::Survival) {
+        if set_aside::is_at_limit(cluster, host) {
+            cluster.tolerate(host, Excuse::FilesAtLimit);
+            set_aside::make_room(cluster, host);
         }
     }
 }
@@ -181,6 +190,10 @@ pub(super) fn find_problem(run: &mut Run) -> Option<String> {
             data.is_some_and(|it| it.is_shutting_down() || it.replication_status().loading);
         if is_busy || !cluster.world.is_in_sync(host) {
             return Some(format!("{host} is down or disconnected from its primary"));
+        }
+        let world = &cluster.world;
+        if world.disk_busy_until(host) > world.now() + cluster.setup.node_timeout() / 4 {
+            return Some(format!("the disk of {host} is still slow"));
         }
         if !cluster.is_member(host) || is_unused(cluster, host) || is_outsider(cluster, host) {
             return Some(format!("{host} is in no shard"));

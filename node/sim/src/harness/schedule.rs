@@ -47,6 +47,8 @@ pub(super) enum Procedure {
     Depose,
     /// Fails a minority of the voters in a healthy cluster, and checks how long the failover takes.
     FailMinority,
+    /// Kills most voters of a managed cluster, and runs `shoal failover --reset-voters`.
+    LoseMajority,
     /// Cuts the autopilot's node off from all others for a long time.
     IsolateLeader,
     /// Repairs all faults, and checks the workloads, before further faults follow.

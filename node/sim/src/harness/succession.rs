@@ -235,10 +235,13 @@ impl Succession {
             let start = world.elapsed().saturating_sub(setup.node_timeout());
             let mut since = node.current_at;
             // Without an AOF, a replica that has long been disconnected does not stand.
-            let rivals = match former.filter(|_| !is_chosen && setup.has_aof()) {
-                Some(former) => self.rivals(machines, start, [index, former]),
+            let mut rivals = match former.filter(|_| !is_chosen && setup.has_aof()) {
+                Some(former) => self.rivals(machines, setup, start, [index, former]),
                 None => Vec::new(),
             };
+            // A forgotten replica keeps replicating, but gets no votes.
+            let is_known = |id| gossip.node(&id).is_some();
+            rivals.retain(|it| machines[it.0 as usize].id.is_some_and(is_known));
             for rival in &rivals {
                 since = since.max(self.nodes[rival.0 as usize].current_at.min(start));
             }
@@ -273,6 +276,7 @@ impl Succession {
     fn rivals(
         &self,
         machines: &[Machine],
+        setup: &Setup,
         start: Duration,
         [winner, former]: [usize; 2],
     ) -> Vec<HostId> {
@@ -284,7 +288,15 @@ impl Succession {
         });
         let can_win = |index: &usize| {
             let node = &self.nodes[*index];
-            is_fair && node.primary == Some(former) && node.unready_at < start
+            // A torn AOF can have writes after its last offset, which no election can rank.
+            let is_ranked = machines[*index].torn <= node.current_at;
+            // As in Redis, an unmanaged replica does not stand until it has synchronized once.
+            let stands = setup.management.is_some() || node.stopped_at.is_none();
+            is_fair
+                && is_ranked
+                && stands
+                && node.primary == Some(former)
+                && node.unready_at < start
         };
         (0..machines.len()).filter(can_win).map(host).collect()
     }

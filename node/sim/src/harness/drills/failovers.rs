@@ -2,23 +2,18 @@
 
 use core::time::Duration;
 
-use shoal_lifecycle::{Force, Goal, NodeRef, Shards};
 use shoal_simnet::HostId;
-use shoal_simworld::{Loss, SimError, World};
+use shoal_simworld::{Loss, World};
 use shoal_slots::{ClusterState, Slot};
 
-use super::shard::{
-    Blocked, Performed, SHORT_STALL, Shard, check_reply, isolate, stall, stores, text,
-};
-use crate::harness::cluster::{Cluster, FAILOVER_MARGIN, TIMEOUT};
-use crate::harness::recovery::recover;
+use super::shard::{Performed, SHORT_STALL, Shard, check_reply, isolate};
+use crate::harness::cluster::{Cluster, FAILOVER_MARGIN};
 use crate::harness::run::Run;
-use crate::harness::tool::open_session;
 
 /// The primary stops serving. With voters, a restart does not change that.
 pub(super) fn isolate_primary(run: &mut Run, shard: &Shard) -> Performed {
     isolate(&mut run.cluster, shard.primary);
-    await_successor(run, shard, FAILOVER_MARGIN)?;
+    await_successor(run, shard)?;
     if run.cluster.world.newest_record().is_some() && run.draw.one_in(2) {
         run.cluster.crash(shard.primary, Loss::Nothing);
         run.cluster.start(shard.primary)?;
@@ -28,44 +23,6 @@ pub(super) fn isolate_primary(run: &mut Run, shard: &Shard) -> Performed {
         })?;
     }
     Ok(())
-}
-
-/// A planned failover, or a shutdown with one, waits for a replica that lags.
-pub(super) fn hand_over(run: &mut Run, shard: &Shard) -> Performed {
-    let replica = shard.successors(&run.cluster.world)[0];
-    if !run.cluster.setup.is_synchronous() {
-        stall(&mut run.cluster, &shard.replicas);
-    }
-    write_last(run, shard, &[])?;
-    let blocked = Blocked::start(&mut run.cluster.world, shard)?;
-    let (world, operator) = (&mut run.cluster.world, &mut run.operator);
-    let node = NodeRef::Id(world.id_of(replica).ok_or(SimError::TimedOut)?);
-    let mut margin = Duration::ZERO;
-    match run.draw.below(3) {
-        0 => operator.send(world, replica, "CLUSTER FAILOVER"),
-        1 => operator.send(world, shard.primary, "SHUTDOWN FAILOVER"),
-        _ => {
-            let shards = Shards::To(node);
-            operator.start_tool(
-                replica,
-                Goal::Failover {
-                    shards,
-                    force: Force::None,
-                    unclean: false,
-                },
-            );
-            margin = TIMEOUT;
-        }
-    }
-    run.cluster.note_fault(&[shard.primary]);
-    run.advance(SHORT_STALL * 3)?;
-    shard
-        .replicas
-        .iter()
-        .try_for_each(|it| run.cluster.world.resume_replication(*it))?;
-    await_successor(run, shard, margin)?;
-    blocked.await_end(run)?;
-    read_last(run, shard)
 }
 
 /// No replica takes over that has lost its data, or has `cluster-replica-no-failover`.
@@ -99,55 +56,6 @@ pub(super) fn leave_unfit_replicas(run: &mut Run, shard: &Shard) -> Performed {
                 .find(|it| cluster.world.owns_slots(**it))?
         ))
     })
-}
-
-/// Replaces an isolated primary by force, while it has a write that no replica has. With
-/// synchronous replication, it must neither acknowledge that write nor serve a stale read.
-pub(super) fn depose_primary(run: &mut Run, shard: &Shard) -> Performed {
-    let (cluster, primary) = (&mut run.cluster, shard.primary);
-    let replica = shard.successors(&cluster.world)[0];
-    isolate(cluster, primary);
-    let writes =
-        Vec::from_iter((!run.draw.one_in(3)).then(|| format!("SET {} 1", shard.key("undone"))));
-    let writer = open_session(&mut cluster.world, primary, &writes);
-    run.operator
-        .send(&mut cluster.world, replica, "CLUSTER FAILOVER FORCE");
-    run.advance_until(FAILOVER_MARGIN, |it| {
-        (it.world.owner_of_slot(shard.slot) == Some(primary))
-            .then(|| format!("{replica} does not take over"))
-    })?;
-    // The successor's offset must pass that of the undone write before the primary returns.
-    let marker = shard.key("marker");
-    run.advance(SHORT_STALL / 2)?;
-    let newer = open_session(
-        &mut run.cluster.world,
-        replica,
-        &vec![format!("SET {marker} 2"); 4],
-    );
-    run.advance(SHORT_STALL)?;
-    let (world, mut reader) = (&mut run.cluster.world, None);
-    if let Some(mut newer) = newer {
-        if newer
-            .poll_reply(world)
-            .is_some_and(|it| it.as_error().is_none())
-        {
-            reader = open_session(world, primary, &[format!("GET {marker}")]);
-        }
-        newer.disconnect(world);
-    }
-    recover(run)?;
-    let (world, setup) = (&mut run.cluster.world, &run.cluster.setup);
-    for mut session in writer.into_iter().chain(reader) {
-        let reply = session
-            .poll_reply(world)
-            .filter(|it| it.as_error().is_none());
-        session.disconnect(world);
-        ensure!(
-            reply.is_none() || !setup.is_synchronous(),
-            "the replaced {primary} has replied {reply:?}"
-        );
-    }
-    Ok(())
 }
 
 /// Cuts the voters' leader off while it commits a change that one voter has missed. That voter then
@@ -192,30 +100,12 @@ pub(super) fn interrupt_commit(run: &mut Run, _: &Shard) -> Performed {
     Ok(())
 }
 
-/// Writes the key `last`, and waits until `holders` have it.
-fn write_last(run: &mut Run, shard: &Shard, holders: &[HostId]) -> Performed {
-    let key = shard.key("last");
-    run.cluster.ask_key(&format!("SET {key} 1"))?;
-    run.advance_until(TIMEOUT, |cluster| {
-        Some(format!(
-            "{} lacks {key}",
-            holders
-                .iter()
-                .find(|it| !stores(&cluster.world, **it, &key))?
-        ))
-    })
-}
-
-fn read_last(run: &mut Run, shard: &Shard) -> Performed {
-    recover(run)?;
-    let value = run.cluster.ask_key(&format!("GET {}", shard.key("last")))?;
-    ensure!(text(&value) == "1", "the last write is lost");
-    Ok(())
-}
-
-/// Checks that only another node serves the shard, after the node timeout and `margin`.
-fn await_successor(run: &mut Run, shard: &Shard, margin: Duration) -> Performed {
-    let (limit, primary) = (run.cluster.setup.node_timeout() + margin, shard.primary);
+/// Checks that only another node serves the shard, soon after the node timeout.
+fn await_successor(run: &mut Run, shard: &Shard) -> Performed {
+    let (limit, primary) = (
+        run.cluster.setup.node_timeout() + FAILOVER_MARGIN,
+        shard.primary,
+    );
     run.advance_until(limit, |Cluster { world, .. }| {
         let serving = Vec::from_iter(
             world

@@ -5,13 +5,11 @@
 
 mod apply;
 mod autopilot;
-mod churn;
 mod clients;
 mod clusters;
 mod disks;
 mod failovers;
 mod last_copies;
-mod majority;
 mod proxy;
 mod replication;
 mod settings;
@@ -45,19 +43,14 @@ drills! {
     perform_without_loss:
     apply::apply_files: Recommended, Managed, RecommendedSync;
     autopilot::replace_voters: Recommended, Managed, RecommendedSync;
-    churn::write_during_migration: Plain, Synchronous, Managed;
-    churn::write_during_resync: Recommended, Plain;
     clients::publish: Plain, RecommendedSync;
     disks::delay_syncs: Voters;
     disks::fail_writes: Voters, Plain;
     disks::restart_all: Recommended, Plain, Voters, Synchronous, Managed, RecommendedSync;
     disks::rewrite_slowly: Voters, RecommendedSync;
-    failovers::depose_primary: Synchronous, Plain, Recommended;
-    failovers::hand_over: Recommended, Plain, Voters, Synchronous;
     failovers::interrupt_commit: Voters, RecommendedSync;
     failovers::isolate_primary: Recommended, Plain, Voters, Synchronous;
     failovers::leave_unfit_replicas: Voters, Plain, Synchronous;
-    majority::lose_majority: Recommended, RecommendedSync;
     proxy::lose_unconfirmed_link: Plain, Recommended;
     proxy::migrate_behind_proxy: Plain, Synchronous, Managed;
     replication::expire: Recommended, Plain, Synchronous;
@@ -75,7 +68,6 @@ drills! {
     last_copies::roll_primary_back: Plain, Voters;
     last_copies::steal_slot: Plain, Voters;
     proxy::flush_behind_proxy: Plain, Managed;
-    slots::flush_during_migration: Plain, Synchronous, Managed;
 }
 
 fn run_in(kinds: &[Kind], drill: fn(&mut Run) -> Performed) {

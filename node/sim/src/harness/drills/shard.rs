@@ -4,10 +4,10 @@ use core::time::Duration;
 
 use shoal_resp::Frame;
 use shoal_simnet::HostId;
-use shoal_simworld::{Session, SimError, World};
+use shoal_simworld::{SimError, World};
 use shoal_slots::{NodeId, Slot, UnixMillis};
 
-use crate::harness::cluster::{Cluster, FAILOVER_MARGIN, TAGS, TIMEOUT};
+use crate::harness::cluster::{Cluster, TAGS, TIMEOUT};
 use crate::harness::layout::Place;
 use crate::harness::ledger::Witness;
 pub(super) use crate::harness::liveness::KEY_PREFIX;
@@ -84,36 +84,6 @@ impl Shard {
             .ledger
             .add(0, self.tag)
             .expect("the ledger has room")
-    }
-}
-
-/// A client that is blocked on a key of the shard's slot.
-pub(super) struct Blocked(Session);
-
-impl Blocked {
-    pub(super) fn start(world: &mut World, shard: &Shard) -> Result<Self, SimError> {
-        let session = Session::open(
-            world,
-            shard.primary,
-            &[&["BLPOP", &shard.key("absent"), "0"]],
-        );
-        session.map(Self).ok_or(SimError::TimedOut)
-    }
-
-    /// Checks that the client is redirected or closed, now that the slot has another primary.
-    pub(super) fn await_end(mut self, run: &mut Run) -> Result<(), SimError> {
-        let deadline = run.cluster.world.now() + FAILOVER_MARGIN;
-        while self.0.is_open(&run.cluster.world)
-            && self.0.poll_reply(&mut run.cluster.world).is_none()
-        {
-            ensure!(
-                run.cluster.world.now() < deadline,
-                "a client stays blocked on a former primary"
-            );
-            run.advance(SHORT_STALL)?;
-        }
-        self.0.disconnect(&mut run.cluster.world);
-        Ok(())
     }
 }
 

@@ -5,10 +5,9 @@ use shoal_simworld::{CLIENT_PORT, World};
 use shoal_slots::{Slot, SlotSet};
 
 use super::shard::{
-    KEY_PREFIX, Performed, SHORT_STALL, Shard, ask, check_reply, id_of, replicas_of, stall, stores,
+    KEY_PREFIX, Performed, SHORT_STALL, Shard, ask, check_reply, id_of, replicas_of, stall,
 };
 use crate::harness::cluster::{Cluster, TIMEOUT};
-use crate::harness::recovery::recover;
 use crate::harness::run::Run;
 use crate::harness::setup::Persistence;
 
@@ -28,25 +27,6 @@ pub(super) fn cancel_migration(run: &mut Run, shard: &Shard) -> Performed {
         shard.slot,
         if is_canceled { shard.primary } else { target },
     )
-}
-
-/// Keys that the source flushes during a migration do not return on the target.
-pub(super) fn flush_during_migration(run: &mut Run, shard: &Shard) -> Performed {
-    let target = shard.migration_target(run);
-    begin_held(run, shard, target)?;
-    run.cluster.ledger.release(!0);
-    run.cluster
-        .send(shard.primary, run.draw.pick(&["FLUSHDB", "FLUSHALL"]));
-    // The flush waits if the source has already paused its writes.
-    let marker = shard.key("marker");
-    let is_flushed = !stores(&run.cluster.world, shard.primary, &marker);
-    recover(run)?;
-    let exists = run.cluster.ask_key(&format!("EXISTS {marker}"))?;
-    ensure!(
-        !is_flushed || exists.as_integer() == Some(0),
-        "a flushed key has returned"
-    );
-    Ok(())
 }
 
 /// The source redirects for the keys that have moved, which keep their TTLs.

@@ -43,7 +43,9 @@ impl Files {
             for (path, _) in world.files(host) {
                 // A node that repairs itself also renames the files that are sound.
                 let is_rdb = path.ends_with(".rdb") || path.contains(".rdb.damaged-");
-                if is_rdb && !path.contains("temp-") && !path.contains('/') {
+                // A node with an AOF never loads its snapshot.
+                let is_ignored = has_aof && path == "dump.rdb";
+                if is_rdb && !is_ignored && !path.contains("temp-") && !path.contains('/') {
                     let bytes = world.durable_file(host, &path);
                     self.snapshots |= bytes.and_then(|it| self.parse(it)).unwrap_or(0);
                 }

@@ -9,7 +9,7 @@ use shoal_slots::SyncMode;
 
 use super::conversions::draw_convertible;
 use super::rounds::{GRACE, draw_schedule};
-use crate::harness::cluster::Cluster;
+use crate::harness::cluster::{Cluster, TAGS};
 use crate::harness::full_disks::check_full_disks;
 use crate::harness::known;
 use crate::harness::plan::Plan;
@@ -264,7 +264,9 @@ fn start_workloads(
         all.push(Box::new(Units::new(draw)));
     }
     if let Some(db) = cluster.setup.scratch_db.filter(|_| is_busy) {
-        all.push(Box::new(Scratch::new(db)));
+        for tag in TAGS {
+            all.push(Box::new(Scratch::new(tag, db, cluster)));
+        }
     }
     if has_commands {
         all.extend(workloads::random_commands(cluster, draw, false)?);

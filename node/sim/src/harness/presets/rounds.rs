@@ -11,7 +11,7 @@ use shoal_simworld::Draw;
 use super::conversions::draw_conversions;
 use crate::harness::fault::Fault::*;
 use crate::harness::operation::Operation::*;
-use crate::harness::schedule::Procedure::Forget;
+use crate::harness::schedule::Procedure::{Forget, LoseMajority};
 use crate::harness::schedule::{Entry, Incident, Mix, Role, Trigger, consequence, incidents};
 use crate::harness::setup::{Persistence, Setup};
 use crate::harness::workloads::Action::*;
@@ -36,6 +36,11 @@ pub(super) fn draw_schedule(setup: &Setup, draw: &mut Draw) -> Vec<Entry> {
         // The check of the winner needs an election without further faults.
         schedule[index].pause += setup.node_timeout() * 3;
         schedule.splice(index..index, draw_election(setup, draw));
+    }
+    if setup.management.is_some() && !setup.is_unattended && rounds > 0 && draw.one_in(8) {
+        let index = draw.below(schedule.len() as u32) as usize;
+        let mix = Mix::new(Vec::new(), setup.node_timeout());
+        schedule.insert(index, mix.entry(LoseMajority, draw));
     }
     insert_actions(&mut schedule, setup, draw);
     schedule
@@ -113,7 +118,7 @@ fn pools(setup: &Setup) -> (Vec<Incident>, Vec<Incident>) {
     let mut faults = incidents! {
         Crash, Crash, Crash, CrashShard, CrashShard, PowerLoss, Shutdown, Shutdown, LoseFiles,
         ForcedFailover, FailDisk, LimitDisk, StallDisk, StallReplication, StallProcess, Partition,
-        CutLink, DisturbProxy, ResetReplication, DelayControlPlane, SlowDisks,
+        CutLink, DisturbProxy, ResetReplication, ResetConnections, DelayControlPlane, SlowDisks,
     };
     if setup.shards > 1 || setup.management.is_some() {
         planned.extend(incidents! {
@@ -184,12 +189,33 @@ fn draw_aimed_round(setup: &Setup, fault_kinds: u32, draw: &mut Draw) -> Vec<Ent
             });
             (entry.trigger, entry.pause) = (None, lasts / 2);
         }
+        // Clients then change the keys that a node has copied, is copying, and has yet to copy.
+        let is_copy = matches!(
+            entry.incident,
+            Incident::Operation(MigrateSlot | MergeShard | MoveSlots | FullResync)
+        );
+        if is_copy && fault_kinds > 0 && draw.one_in(3) {
+            schedule.push(Entry {
+                incident: SlowCopies.into(),
+                lasts: setup.node_timeout(),
+                ..entry
+            });
+            (entry.trigger, entry.pause) = (None, Duration::ZERO);
+        }
         schedule.push(entry);
         // Other faults rarely hit the short steps of a migration or a full resync.
         if let Some(trigger) =
             consequence(entry.incident, draw).filter(|_| fault_kinds > 0 && draw.one_in(2))
         {
-            let fault = draw.pick(&[Crash, Crash, CutLink, Partition, StallProcess]);
+            let fault = draw.pick(&[
+                Crash,
+                Crash,
+                CutLink,
+                Partition,
+                StallProcess,
+                ResetConnections,
+                ResetConnections,
+            ]);
             schedule.push(Entry {
                 trigger: Some(trigger),
                 pause: Duration::ZERO,

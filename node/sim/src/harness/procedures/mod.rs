@@ -2,6 +2,7 @@
 
 mod failovers;
 mod interference;
+mod majority;
 mod members;
 mod slots;
 mod task;
@@ -46,6 +47,7 @@ pub(super) fn perform(
         Procedure::ToggleAof => interference::toggle_aof(task),
         Procedure::Depose => failovers::depose(task, host, entry.lasts),
         Procedure::FailMinority => failovers::fail_minority(task, entry.lasts),
+        Procedure::LoseMajority => majority::lose_majority(task),
         Procedure::IsolateLeader => failovers::isolate_leader(task),
         Procedure::Verify => recovery::verify(task.run),
     }?;

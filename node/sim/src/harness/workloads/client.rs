@@ -294,6 +294,21 @@ impl Client {
         }
     }
 
+    /// Returns whether a snapshot or a migration is copying the keys of the slot.
+    pub(super) fn is_being_copied(&self, cluster: &Cluster) -> bool {
+        let keyspace = |host| cluster.world.data(host).map(|it| it.keyspace());
+        let mut all = cluster.world.running_hosts().filter_map(keyspace);
+        keyspace(self.host).is_some_and(|it| it.snapshot_progress().is_some())
+            || all.any(|it| it.hidden_slots().contains(cluster.slot_of(self.place())))
+    }
+
+    /// Makes no pauses while the keys are being copied, because writes then take their rarest paths.
+    pub(super) fn hurry_during_copy(&mut self, cluster: &Cluster) {
+        if self.is_being_copied(cluster) {
+            self.skip_pause();
+        }
+    }
+
     /// Sets the time after which the current call is abandoned, or else the next one is made.
     pub(super) fn set_timer(&mut self, world: &World, millis: u32) {
         self.due = world.now() + Duration::from_millis(millis.into());

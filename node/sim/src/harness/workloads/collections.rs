@@ -16,10 +16,19 @@ const ELEMENT_LEN: usize = 250;
 const WRITES_MAX: usize = 120;
 /// The expiry time of the keys and of one field, in the year 2100.
 const EXPIRY: i64 = 4_102_444_800_123;
-/// For each type, its name and the commands that add an element and count them.
+/// For each type, its name and the commands that add an element and count them. An export must
+/// split a move if it has sent only one of the two keys.
 const TYPES: [[&str; 3]; 5] = [
-    ["list", "RPUSH <key> <element>", "LLEN"],
-    ["set", "SADD <key> <element>", "SCARD"],
+    [
+        "list",
+        "RPUSH <key>2 <element>; LMOVE <key>2 <key> LEFT RIGHT",
+        "LLEN",
+    ],
+    [
+        "set",
+        "SADD <key>2 <element>; SMOVE <key>2 <key> <element>",
+        "SCARD",
+    ],
     ["zset", "ZADD <key> 0.1 <element>", "ZCARD"],
     ["hash", "HSET <key> <element> 1", "HLEN"],
     ["stream", "XADD <key> * field <element>", "XLEN"],
@@ -82,7 +91,7 @@ impl Collections {
                 .map(|(key, [.., count])| format!("{count} {key}")),
         );
         self.sent += count;
-        transaction(commands.iter().map(|it| split(it)))
+        transaction(commands.iter().flat_map(|it| it.split("; ")).map(split))
     }
 
     fn check_lengths(&self, cluster: &Cluster, lengths: &[Frame]) -> Result<i64, SimError> {
@@ -101,26 +110,14 @@ impl Collections {
         );
         Ok(length)
     }
-
-    fn is_being_copied(&self, cluster: &Cluster) -> bool {
-        let keyspace = |host| cluster.world.data(host).map(|it| it.keyspace());
-        let mut all = cluster.world.running_hosts().filter_map(keyspace);
-        keyspace(self.client.host).is_some_and(|it| it.snapshot_progress().is_some())
-            || all.any(|it| {
-                it.hidden_slots()
-                    .contains(cluster.slot_of(self.client.place()))
-            })
-    }
 }
 
 impl Workload for Collections {
     fn step(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Result<(), SimError> {
-        if self.is_being_copied(cluster) {
-            self.client.skip_pause();
-        }
+        self.client.hurry_during_copy(cluster);
         match self.client.poll(cluster, draw)? {
             Progress::Ready if self.sent < INITIAL + WRITES_MAX => {
-                if self.is_being_copied(cluster) {
+                if self.client.is_being_copied(cluster) {
                     cluster.count("write: to a value that is being copied");
                 }
                 let commands = self.next_transaction();

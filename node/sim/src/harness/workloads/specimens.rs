@@ -54,6 +54,7 @@ impl Specimens {
 
 impl Workload for Specimens {
     fn step(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Result<(), SimError> {
+        self.client.hurry_during_copy(cluster);
         if matches!(self.client.poll(cluster, draw)?, Progress::Ready)
             && let Some(pipeline) = self.unsent.pop()
         {

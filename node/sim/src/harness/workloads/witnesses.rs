@@ -46,6 +46,9 @@ pub(crate) struct Witnesses {
     /// The longest pause between two writes, or `None` if the cluster is idle.
     think: Option<Duration>,
     next: Instant,
+    /// The index of the last write's tag, and whether the next write completes a pair with it.
+    tag: usize,
+    is_in_pair: bool,
     pending: Vec<Write>,
     initial: Set,
     /// The acknowledged writes that have yet to reach the disk of their node, and their times.
@@ -84,6 +87,8 @@ impl Witnesses {
             tags,
             think: (!is_idle).then_some(think),
             next: Instant::ORIGIN,
+            tag: 0,
+            is_in_pair: false,
             pending: Vec::new(),
             initial: 0,
             unsynced: Vec::new(),
@@ -269,13 +274,26 @@ impl Write {
 impl Workload for Witnesses {
     fn step(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Result<(), SimError> {
         if let Some(think) = self.think.filter(|_| cluster.world.now() >= self.next) {
-            self.next = cluster.world.now() + think * draw.below(100) / 100;
-            let (db, tag) = &self.tags[draw.below(self.tags.len() as u32) as usize];
+            if !self.is_in_pair {
+                self.tag = draw.below(self.tags.len() as u32) as usize;
+            }
+            // The second write of a pair arrives while the first is being synced and replicated.
+            self.is_in_pair = !self.is_in_pair && draw.one_in(3);
+            let longest = match self.is_in_pair {
+                true => cluster.setup.options.disk_delay * 2,
+                false => think * 4 / 3,
+            };
+            self.next = cluster.world.now() + longest * draw.below(100) / 100;
+            let (db, tag) = &self.tags[self.tag];
             if let Some(witness) = cluster.ledger.add(*db, tag) {
                 self.write(cluster, witness, "0");
             }
         }
         Ok(())
+    }
+
+    fn needs_short_ticks(&self, _: &Cluster) -> bool {
+        self.is_in_pair
     }
 
     fn watch(&mut self, cluster: &mut Cluster) -> Result<(), SimError> {

@@ -315,6 +315,10 @@ impl Workload for Archived {
                 Some(Err(Error::Superseded)) => {
                     cluster.record(HostId(0), "archive: archiver superseded")
                 }
+                // The next archiver gets another address, as the error advises.
+                Some(Err(Error::Unsuitable(_))) if cluster.has_changed_members => {
+                    cluster.tolerate(HostId(0), Excuse::ArchiverDoubtsSource)
+                }
                 // The configured node has failed before its first reply.
                 Some(Err(Error::Unavailable(..))) => {}
                 result => ensure!(result.is_none(), "the archiver has ended: {result:?}"),

@@ -24,6 +24,8 @@ use operation::{Operation, Operations};
 
 /// The amount by which absolute expiry times are postponed, so that none is reached during a run.
 const EXPIRY_SHIFT_MILLIS: u64 = 30 * 86_400_000;
+/// The number of operations after which the writer always pauses.
+const HURRIED_OPERATIONS_MAX: usize = 200;
 
 pub(super) struct Lane {
     tag: &'static str,
@@ -47,6 +49,8 @@ pub(super) struct Lane {
     writer: Client,
     /// Whether the writer's current call reads all keys.
     is_reading: bool,
+    /// Whether the last operation may have changed a state that the model does not know.
+    is_unpredictable: bool,
     /// Whether the writer sometimes disconnects in the middle of an operation.
     is_impatient: bool,
     replica_reader: Option<Client>,
@@ -95,6 +99,7 @@ impl Lane {
             observed: BTreeSet::new(),
             writer: Client::new(tag, 120),
             is_reading: false,
+            is_unpredictable: false,
             is_impatient: draw.one_in(3),
             replica_reader: draw.one_in(2).then_some(replica_reader),
             reader_waits: draw.pick(&[0, 0, 10, 50]),
@@ -106,6 +111,21 @@ impl Lane {
     }
 
     fn step_writer(&mut self, cluster: &mut Cluster, draw: &mut Draw) -> Result<(), SimError> {
+        if self.states.len() < HURRIED_OPERATIONS_MAX {
+            self.writer.hurry_during_copy(cluster);
+        }
+        // A node that is demoted and promoted again within one call may run it on other data.
+        let promoted = cluster.machine(self.writer.host).promoted;
+        let period = self.writer.period(&cluster.world);
+        if self.pending.is_some()
+            && promoted > period[0]
+            && cluster.losses.may_have_undone(self.writer.place(), period)
+            && !self.writer.is_new()
+            && !self.is_reading
+        {
+            self.is_unpredictable = true;
+            self.writer.disconnect(&mut cluster.world);
+        }
         match self.writer.poll(cluster, draw)? {
             // A read cannot show the outcome of an operation that has yet to run.
             Progress::Ready if self.writer.has_abandoned_call(&cluster.world) => {}
@@ -194,7 +214,7 @@ impl Lane {
     /// Checks the keys that a primary has returned, and copies them to the model.
     fn resume_from(&mut self, cluster: &mut Cluster, dump: &Frame) -> Result<(), SimError> {
         let period = self.writer.period(&cluster.world);
-        if self.may_have_evicted(cluster) {
+        if core::mem::take(&mut self.is_unpredictable) || self.may_have_evicted(cluster) {
             // No model predicts which keys a node evicts.
             self.states.push(self.model.state_of(dump)?);
             self.origins.push((self.current, period));

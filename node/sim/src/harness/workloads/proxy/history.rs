@@ -7,8 +7,9 @@ use shoal_resp::Frame;
 use shoal_simworld::World;
 
 use super::request::{COUNTER, LISTS, QUEUE, Request, Stamp, Storage, list_key};
-use super::{Cluster, Rules, SimError, TAGS};
+use super::{Cluster, Phase, Rules, SimError, TAGS};
 use crate::LogHistory;
+use crate::harness::known::Excuse;
 use crate::harness::layout::Place;
 use crate::harness::losses::{ANY_TIME, Period};
 use crate::harness::workloads::number;
@@ -66,6 +67,7 @@ pub(super) struct History {
     pub(super) paused_at: Option<Duration>,
     /// How often each check has applied.
     pub(super) counts: BTreeMap<&'static str, u64>,
+    pub(super) excuses: BTreeSet<Excuse>,
     /// The observations that only a lost write to one of some keys can explain, by those keys.
     suspicions: BTreeMap<Vec<String>, String>,
 }
@@ -80,6 +82,13 @@ impl History {
 
     pub(super) fn count(&mut self, name: &'static str) {
         *self.counts.entry(name).or_default() += 1;
+    }
+
+    /// Returns whether a client may get an error or be closed now, and if so, counts `excuse`.
+    pub(super) fn tolerates(&mut self, excuse: Excuse) -> bool {
+        let is_outage = self.rules.has_outages && self.rules.phase != Phase::Faultless;
+        self.excuses.extend(is_outage.then_some(excuse));
+        is_outage
     }
 
     pub(super) fn observe_maps(&mut self, world: &World) {
@@ -262,6 +271,7 @@ impl History {
                 places.any(|it| cluster.losses.excuses(it, ANY_TIME)),
                 "{text}"
             );
+            self.excuses.insert(Excuse::AnomalyAfterLoss);
         }
         Ok(())
     }

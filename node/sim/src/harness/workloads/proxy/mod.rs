@@ -17,6 +17,7 @@ use shoal_slots::UnixMillis;
 
 use super::{Workload, split};
 use crate::harness::cluster::{Cluster, TAGS};
+use crate::harness::known::Excuse;
 use crate::harness::layout::Place;
 use crate::proxy::ProxyHost;
 use client::{Client, Role};
@@ -76,11 +77,6 @@ impl Rules {
         } else {
             self.storage
         }
-    }
-
-    /// Returns whether a client may get an error, or be closed.
-    fn allows_failures(self) -> bool {
-        self.has_outages && self.phase != Phase::Faultless
     }
 }
 
@@ -378,6 +374,13 @@ impl Workload for Proxied {
         }
         self.history.verify(cluster)?;
         self.settle(cluster, draw, 0, Session::find_missing_push)?;
+        let mut sessions = self.clients.iter().filter_map(|it| it.1.session.as_ref());
+        if sessions.any(|it| it.missed_messages(&self.history).next().is_some()) {
+            self.history.excuses.insert(Excuse::LostMessage);
+        }
+        for excuse in &self.history.excuses {
+            cluster.tolerate(cluster.proxies[0].host, *excuse);
+        }
         let totals = &mut cluster.totals;
         totals.outcome.acknowledged += self.history.acknowledged;
         totals.add("proxy: errors", self.history.errors);

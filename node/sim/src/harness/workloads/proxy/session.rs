@@ -16,6 +16,7 @@ use super::history::{History, Message, stamps, static_keys};
 use super::request::{LISTS, Request, Stamp, list_key, mark_key, tag_of};
 use super::{Phase, SimError, TAGS};
 use crate::harness::cluster::Cluster;
+use crate::harness::known::Excuse;
 use crate::harness::layout::Place;
 use crate::harness::workloads::{Args, decode, describe, encode, number};
 use crate::proxy::{Pipe, ProxyHost};
@@ -226,7 +227,7 @@ impl Session {
             let has_other_cause = is_expected
                 || has_paused_replica
                 || history.killed.contains_key(&number)
-                || history.rules.allows_failures();
+                || history.tolerates(Excuse::ProxyCloses);
             ensure!(
                 is_stopping || has_other_cause,
                 "client {number} was closed without a fault"
@@ -348,7 +349,7 @@ impl Session {
             history.count("check: messages after PING");
             let missed = self
                 .missed_messages(history)
-                .find(|it| it.acknowledged <= sent);
+                .find(|it| it.acknowledged <= sent && !it.may_be_lost);
             ensure!(
                 missed.is_none(),
                 "client {number} gets PONG, but has missed {missed:?}"
@@ -357,14 +358,15 @@ impl Session {
         Ok(())
     }
 
-    fn missed_messages<'a>(&'a self, history: &'a History) -> impl Iterator<Item = &'a Message> {
+    pub(super) fn missed_messages<'a>(
+        &'a self,
+        history: &'a History,
+    ) -> impl Iterator<Item = &'a Message> {
         history.published.iter().filter(|it| {
             let is_due = |(channel, [_, since]): (_, [Duration; 2])| {
                 it.channel == channel && it.sent >= since
             };
-            self.subscription.is_some_and(is_due)
-                && !it.may_be_lost
-                && !self.messages.contains(&it.stamp)
+            self.subscription.is_some_and(is_due) && !self.messages.contains(&it.stamp)
         })
     }
 
@@ -413,7 +415,9 @@ impl Session {
                 let is_split = entries
                     .iter()
                     .any(|it| tag_of(it.0) != tag_of(entries[0].0));
-                return is_split && !history.rules.is_unsharded && history.rules.allows_failures();
+                return is_split
+                    && !history.rules.is_unsharded
+                    && history.tolerates(Excuse::ProxyRefuses);
             }
             _ => history.note_refused(request),
         }
@@ -431,6 +435,7 @@ impl Session {
         let cause = error.trim_start_matches("EXECABORT Transaction discarded because of: ");
         if cause.starts_with(NOT_KEPT) {
             history.count("proxy: streamed request interrupted");
+            history.excuses.insert(Excuse::ProxyRefuses);
             return history.rules.phase != Phase::Faultless
                 || !history.is_stable_since(sent.saturating_sub(MAP_DELAY));
         }
@@ -438,7 +443,7 @@ impl Session {
         let is_full = history.rules.may_be_full && code == "OOM";
         let is_expected =
             is_full || TIMEOUT_CODES.contains(&code) || error.starts_with(SCRIPT_REFUSED);
-        history.rules.allows_failures() && is_expected
+        is_expected && history.tolerates(Excuse::ProxyRefuses)
     }
 
     /// Checks the reply of a request that has executed. Returns `false` if it has the wrong form.
@@ -636,7 +641,7 @@ impl Session {
         if let Some(entry) = cached.find(|it| history.lengths[*it.0] as i64 != it.1.0) {
             return Some(format!("client {number} has the stale entry {entry:?}"));
         }
-        let message = self.missed_messages(history).next()?;
+        let message = self.missed_messages(history).find(|it| !it.may_be_lost)?;
         Some(format!("client {number} has missed {message:?}"))
     }
 }

@@ -1,33 +1,36 @@
-//! The drill in which a managed cluster loses most of its voters.
+//! The procedure in which a managed cluster loses most of its voters.
 
 use core::time::Duration;
 
 use shoal_lifecycle::{Force, Goal, Shards};
 use shoal_simnet::HostId;
-use shoal_simworld::{Loss, SimError};
+use shoal_simworld::{Draw, Loss, SimError};
 
-use super::shard::{Performed, Shard};
+use super::task::Task;
 use crate::harness::cluster::{Cluster, TIMEOUT};
-use crate::harness::recovery::reach_target;
+use crate::harness::recovery::recover;
 use crate::harness::run::Run;
+use crate::harness::target::find_problem;
 use crate::harness::tool::Tool;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// `shoal failover --reset-voters` restores the voters, their options and the autopilot, also if its
 /// first run is interrupted. The lost nodes are replaced, or return together and start over.
-pub(super) fn lose_majority(run: &mut Run, _: &Shard) -> Performed {
-    let lost = draw_majority(run).expect("each shard has a node besides most voters");
+pub(super) fn lose_majority(Task { run, draw }: &mut Task<'_>) -> Result<(), SimError> {
+    recover(run)?;
+    let is_complete = find_problem(&run.cluster, &run.operator).is_none();
+    let Some(lost) = draw_majority(&run.cluster, draw).filter(|_| is_complete) else {
+        return Ok(());
+    };
     let options = |it: &Cluster| it.world.newest_record().map(|it| it.sync_options());
     let cluster = &mut run.cluster;
     let before = options(cluster);
     let ids = Vec::from_iter(lost.iter().filter_map(|it| cluster.world.id_of(*it)));
-    let survivor = run
-        .draw
-        .pick(&cluster.hosts_where(|it, _| !lost.contains(&it)));
+    let survivor = draw.pick(&cluster.hosts_where(|it, _| !lost.contains(&it)));
     lost.iter().for_each(|it| cluster.crash(*it, Loss::Nothing));
     run.advance(run.cluster.setup.node_timeout() * 2)?;
-    let patience = POLL_INTERVAL * run.draw.pick(&[1, 2, 3, 5, 8, 13, 21, 34]);
+    let patience = POLL_INTERVAL * draw.pick(&[1, 2, 3, 5, 8, 13, 21, 34]);
     reset_voters(run, survivor, patience)?;
     let result = reset_voters(run, survivor, TIMEOUT)?;
     ensure!(result == Some(Ok(())), "the command ends with {result:?}");
@@ -36,7 +39,8 @@ pub(super) fn lose_majority(run: &mut Run, _: &Shard) -> Performed {
         after == before,
         "the voters had {before:?}, and have {after:?}"
     );
-    let returns = run.draw.one_in(2);
+    run.cluster.count("check: recovery of a lost majority");
+    let returns = draw.one_in(2);
     for host in &lost {
         match returns {
             true => run.cluster.start(*host)?,
@@ -49,15 +53,13 @@ pub(super) fn lose_majority(run: &mut Run, _: &Shard) -> Performed {
             "{} does not start over",
             lost.iter().find(is_former)?
         ))
-    })?;
-    reach_target(run)
+    })
 }
 
 /// Returns a majority of the voters, if every shard has another node.
-fn draw_majority(run: &mut Run) -> Option<Vec<HostId>> {
-    let cluster = &run.cluster;
+fn draw_majority(cluster: &Cluster, draw: &mut Draw) -> Option<Vec<HostId>> {
     let voters = cluster.world.newest_record()?.voters();
-    let mut lost = cluster.shuffled(&mut run.draw);
+    let mut lost = cluster.shuffled(draw);
     lost.retain(|it| {
         cluster
             .world
