@@ -326,6 +326,35 @@ impl Cluster {
         for excuse in self.ledger.check(&self.world, &self.setup)? {
             self.tolerate(HostId(0), excuse);
         }
+        let handovers = core::mem::take(&mut self.succession.handovers);
+        (handovers.iter()).try_for_each(|(target, slots)| self.check_handover(*target, slots))
+    }
+
+    /// Checks that the replicas of a migration's target have the keys when it takes the slots.
+    fn check_handover(&self, target: HostId, slots: &SlotSet) -> Result<(), SimError> {
+        let (world, ledger) = (&self.world, &self.ledger);
+        // The target has not waited for a replica that was down, or is outside its sync set.
+        let Some(gossip) = world
+            .gossip(target)
+            .filter(|_| !self.setup.is_synchronous())
+        else {
+            return Ok(());
+        };
+        let since = (world.elapsed()).saturating_sub(self.setup.node_timeout() * 4);
+        let imported = ledger.visible(target) & ledger.select(|slot| slots.contains(slot));
+        for (replica, _) in world.replicas().filter(|it| it.1 == target) {
+            let machine = self.machine(replica);
+            let is_excused = machine.disturbed.max(machine.emptied) >= since
+                || gossip
+                    .suspected_or_failed()
+                    .any(|it| Some(it.id) == machine.id);
+            let missing = imported & ledger.replicated & !ledger.in_memory(replica);
+            ensure!(
+                missing == 0 || is_excused,
+                "{target} has taken the slot of {}, which {replica} lacks",
+                ledger.first_key(missing)
+            );
+        }
         Ok(())
     }
 
@@ -440,6 +469,12 @@ impl Cluster {
         let rollbacks = self
             .succession
             .observe(&self.world, &self.machines, &self.setup);
+        for host in core::mem::take(&mut self.succession.usurpers) {
+            ensure!(
+                self.setup.is_synchronous() || self.slots_of(host).intersects(&self.abandoned),
+                "{host} is elected before it has had the data of its shard"
+            );
+        }
         // Without a fault, a cluster must not fail over by itself.
         if !self.setup.is_synchronous() && self.machines.iter().any(|it| it.faulted.is_some()) {
             rollbacks
@@ -559,9 +594,10 @@ impl Cluster {
     /// Records that a check passes only with an excuse.
     pub(super) fn tolerate(&mut self, host: HostId, excuse: Excuse) {
         let name = excuse.name();
-        self.note(host, format_args!("> {name}"));
         // Its rate is that of runs, and not of occurrences.
-        self.totals.counts.insert(name, 1);
+        if self.totals.get(&name) == 0 {
+            self.record(host, &name);
+        }
     }
 
     fn count_moves(&mut self) {
@@ -667,6 +703,7 @@ impl Cluster {
         machine.may_lack_proof |= !has_claim;
         let has_failed = self.world.has_failed_to_load(host) && !repairs_itself;
         if has_failed {
+            self.tolerate(host, Excuse::EmptiedByHand);
             self.world.lose_files(host, |path| {
                 !path.starts_with("nodes.conf") || path == INCARNATION_FILE
             });

@@ -70,7 +70,13 @@ impl Fault {
         };
         // Only the recovery is sure to end these.
         let is_lasting = matches!(self, LimitDisk | DegradeNetwork | DelayControlPlane);
-        cluster.note_fault_until(&hosts, if is_lasting { Duration::MAX } else { end });
+        let end = match self {
+            _ if is_lasting => Duration::MAX,
+            // The nodes reconnect by themselves.
+            ResetConnections => cluster.world.elapsed() + cluster.setup.node_timeout() / 2,
+            _ => end,
+        };
+        cluster.note_fault_until(&hosts, end);
         cluster.memory.ignore_sizes();
         let start = match self {
             LoseFiles | TruncateFile | DamageFile => Duration::ZERO,

@@ -30,10 +30,20 @@ pub(crate) enum Excuse {
     /// A node sets data aside because the operator has used a replica that is disconnected or has
     /// just connected. It cannot tell whether its primary still has its data.
     FileOfNewReplica,
+    /// A node that the cluster has forgotten sets its data aside before it joins again.
+    FileOfForgottenNode,
     /// A node has reached `set-aside-max-files`, and waits until the operator makes room.
     FilesAtLimit,
     /// No replica can be elected, and the operator promotes one.
     ManualPromotion,
+    /// The autopilot's target needs more memory than the nodes have.
+    AddedMemory,
+    /// It needs more nodes than are left.
+    AddedNode,
+    /// The operator deletes the data of a former member, or the rest of an incomplete AOF.
+    EmptiedByHand,
+    /// The operator lowers `min-sync-replicas`, because a shard has lost a replica.
+    FewerSyncReplicas,
     /// A restore is refused because the archive has a gap at that time.
     GapInArchive,
     /// A new archiver refuses a node of a new shard, because all archived primaries have left.
@@ -44,17 +54,17 @@ pub(crate) enum Excuse {
     ResetNodeIsMet,
     /// A proxy answers with an error, because of a full node, a long outage or a streamed request.
     ProxyRefuses,
-    /// A proxy closes a client during an outage, because it cannot know the outcome of a command.
+    /// A proxy closes a client whose command has an unknown outcome, or whose channel has moved.
     ProxyCloses,
     /// A message is not delivered, because a former primary may have published it.
     LostMessage,
-    /// The clients of a proxy see an anomaly in a key that has lost writes.
+    /// A client sees an anomaly, such as a missing function, where writes may have been lost.
     AnomalyAfterLoss,
 }
 
 impl Excuse {
     /// Each excuse, with the most runs in a thousand that may use it.
-    const RATES: [(Self, u64); 21] = [
+    const RATES: [(Self, u64); 26] = [
         (Self::UnplannedPromotion, 120),
         (Self::Restart, 600),
         (Self::ReplacedPrimary, 2),
@@ -66,8 +76,13 @@ impl Excuse {
         (Self::SavedEarly, 4),
         (Self::FileAfterFault, 450),
         (Self::FileOfNewReplica, 2),
+        (Self::FileOfForgottenNode, 70),
         (Self::FilesAtLimit, 10),
         (Self::ManualPromotion, 230),
+        (Self::AddedMemory, 40),
+        (Self::AddedNode, 350),
+        (Self::EmptiedByHand, 250),
+        (Self::FewerSyncReplicas, 40),
         (Self::GapInArchive, 200),
         (Self::ArchiverDoubtsSource, 1),
         (Self::QuarantineOfAnotherNode, 10),

@@ -32,8 +32,9 @@ pub(super) struct Machine {
     pub(super) started: Duration,
     /// The last time at which the node has stopped, dropped all its keys, or changed its shard.
     pub(super) emptied: Duration,
-    /// The last time at which the node was promoted.
+    /// The last times at which the node was promoted, and at which it became a replica.
     pub(super) promoted: Duration,
+    pub(super) demoted: Duration,
     has_keys: bool,
     is_running: bool,
     /// The last time at which the node was suspended or could reach a majority of its voters.
@@ -103,6 +104,8 @@ impl Machine {
         let was_replica = core::mem::replace(&mut self.is_replica, !gossip.myself().is_primary());
         if was_replica && owns_slots {
             self.promoted = world.elapsed();
+        } else if !was_replica && self.is_replica {
+            self.demoted = world.elapsed();
         }
         was_replica && owns_slots
     }

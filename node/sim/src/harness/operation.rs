@@ -80,9 +80,13 @@ impl Operation {
         let is_cautious = cluster.setup.caution == Caution::Survival;
         let record = cluster.world.newest_record();
         let is_locked = record.is_some_and(|it| it.register("lock").value.is_some());
+        let changed = cluster
+            .machine(replica)
+            .emptied
+            .max(cluster.machine(replica).demoted);
         if matches!(self, Self::PlannedFailover | Self::Replicate)
             && (!cluster.world.is_in_sync(replica)
-                || cluster.world.elapsed() < cluster.machine(replica).emptied + PROOF_TIME)
+                || cluster.world.elapsed() < changed + PROOF_TIME)
         {
             cluster
                 .excuse_for_files

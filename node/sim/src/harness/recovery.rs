@@ -53,7 +53,7 @@ pub(super) fn reach_target(run: &mut Run) -> Result<(), SimError> {
         add_missing_node(run);
         let cluster = &mut run.cluster;
         if now > start + management.grace + PATIENCE && cluster.memory.enlarge(&mut cluster.world) {
-            cluster.record(HostId(0), "operator: add memory");
+            cluster.tolerate(HostId(0), Excuse::AddedMemory);
         }
         // The recovery may have lowered `min-sync-replicas`, on which the target depends.
         if cluster.setup.caution != Caution::Survival {
@@ -81,7 +81,7 @@ pub(super) fn time_limit(cluster: &Cluster) -> Duration {
 fn add_missing_node(run: &mut Run) {
     if target::needs_node(&run.cluster, &run.operator) {
         let host = run.cluster.add_machine();
-        run.cluster.record(host, "operator: add a missing node");
+        run.cluster.tolerate(host, Excuse::AddedNode);
     }
 }
 
@@ -151,7 +151,8 @@ fn intervene(cluster: &mut Cluster) {
     }
 }
 
-fn make_room(cluster: &mut Cluster) {
+/// Moves a set-aside file away from each node that has reached its limit.
+pub(super) fn make_room(cluster: &mut Cluster) {
     for host in cluster.hosts_where(|_, _| cluster.setup.caution != Caution::Survival) {
         if set_aside::is_at_limit(cluster, host) {
             cluster.tolerate(host, Excuse::FilesAtLimit);
@@ -258,7 +259,7 @@ pub(super) fn adopt_outsiders(cluster: &mut Cluster) -> Result<(), SimError> {
     }
     for host in cluster.hosts() {
         if is_outsider(cluster, host) {
-            cluster.record(host, "operator: wipe a former member");
+            cluster.tolerate(host, Excuse::EmptiedByHand);
             cluster.wipe(host);
             cluster.start(host)?;
         }
@@ -281,6 +282,7 @@ pub(super) fn adopt_outsiders(cluster: &mut Cluster) -> Result<(), SimError> {
             // After a crash, a snapshot can have brought back the keys of slots that have left.
             if (cluster.world.data(host)).is_some_and(|it| it.keyspace().total_keys() > 0) {
                 cluster.ledger.waive(host, !0);
+                cluster.tolerate(host, Excuse::EmptiedByHand);
                 cluster.send(host, "FLUSHALL");
             }
             cluster.send(host, &format!("CLUSTER REPLICATE {id}"));
@@ -294,6 +296,9 @@ fn restore_sync_options(cluster: &mut Cluster) {
     let Some((current, feasible)) = min_sync_replicas(cluster) else {
         return;
     };
+    if feasible < current {
+        cluster.tolerate(HostId(0), Excuse::FewerSyncReplicas);
+    }
     let owners = cluster.hosts_where(|it, _| cluster.world.owns_slots(it));
     if let Some(owner) = owners.first().filter(|_| current != feasible) {
         cluster.send(

@@ -64,17 +64,14 @@ pub(super) fn make_room(cluster: &mut Cluster, host: HostId) {
 /// Starts a server from each file as a power loss would leave it, and copies the `missing`
 /// witnesses from there into the cluster.
 pub(super) fn bring_back(cluster: &mut Cluster, missing: Set) -> Result<(), SimError> {
-    // A node that repairs itself also renames a sound RDB file, and one with an AOF ignores it.
-    let is_ignored = |path: &str| missing != 0 && cluster.setup.has_aof() && path == "dump.rdb";
+    // A node that repairs itself also renames a sound RDB file.
     let mut renamed = all_files(cluster);
     renamed.retain(|(host, path)| {
-        (path.contains(".rdb.damaged-") || is_ignored(path)) && load(cluster, *host, path).is_ok()
+        path.contains(".rdb.damaged-") && load(cluster, *host, path).is_ok()
     });
     for (host, path) in [files(cluster), renamed].concat() {
         let mut server = match load(cluster, host, &path) {
             Ok(server) => server,
-            // The node may have replaced its regular file meanwhile.
-            Err(_) if path == "dump.rdb" => continue,
             Err(_) if cluster.machine(host).truncated.contains(&path) => continue,
             Err(error) => {
                 return Err(SimError::Wrong(format!(

@@ -28,6 +28,7 @@ const OPTIONS: &[(&str, &str)] = &[
     ("aof-timestamp-enabled", "yes no"),
     ("auto-aof-rewrite-min-size", "8kb 64mb"),
     ("busy-reply-threshold", "0 20 5000 5000"),
+    ("cluster-manual-failover-timeout", "400 5000"),
     ("cluster-allow-reads-when-down", "yes no"),
     ("cluster-require-full-coverage", "yes no no"),
     ("cluster-slot-stats-enabled", "yes no"),

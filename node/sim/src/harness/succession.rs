@@ -37,6 +37,10 @@ pub(super) struct Succession {
     nodes: Vec<Node>,
     /// The slots that have changed their shard, and when.
     moves: Vec<(Duration, SlotSet)>,
+    /// The nodes that have just received slots from another shard, with those slots.
+    pub(super) handovers: Vec<(HostId, SlotSet)>,
+    /// The nodes that have just been elected with the data of another shard.
+    pub(super) usurpers: Vec<HostId>,
     /// The slots that have ever left a node that stayed a primary.
     exported: SlotSet,
     /// The time and the [`World::views`] of the last observation.
@@ -67,6 +71,8 @@ struct Node {
     forced_until: Duration,
     /// Whether the node has been asked to take over, so that it need not be the newest replica.
     is_chosen: bool,
+    /// Whether the node has changed its shard, and has not had the data of the new one since.
+    is_foreign: bool,
     /// The last time at which the node was down or loading.
     unready_at: Duration,
     /// The end of the previous process, until the node serves again or follows another one.
@@ -228,7 +234,11 @@ impl Succession {
         if gained.is_empty() {
             return;
         } else if !was_replica {
+            self.handovers.push((host(index), gained.clone()));
             return self.moves.push((world.elapsed(), gained));
+        }
+        if core::mem::take(&mut node.is_foreign) && !is_chosen {
+            self.usurpers.push(host(index));
         }
         if !core::mem::take(&mut node.is_planned) {
             // The replicas learn each other's offsets within this time.
@@ -353,6 +363,7 @@ impl Succession {
             node.milestone = None;
         } else if node.is_replica {
             node.stopped_at = None;
+            node.is_foreign &= goal.is_none();
             // A stalled link can belong to an earlier process, whose offsets are not comparable.
             node.milestone = node
                 .milestone
@@ -360,6 +371,7 @@ impl Succession {
             node.current_at = node.milestone.take_if(|it| it.1 <= status.offset)?.0;
         } else if data.view().state() == ClusterState::Ok && node.stale_from.is_none() {
             (node.stopped_at, node.current_at) = (None, now);
+            node.is_foreign &= node.slots.is_empty();
         }
         None
     }
@@ -398,6 +410,7 @@ impl Node {
         if !world.is_running(host) || !world.has_loaded(host) {
             self.unready_at = now;
         }
+        self.is_foreign |= self.shard.is_some() && self.shard != machine.shard;
         if self.resyncs.0 != resyncs || self.shard != machine.shard {
             (self.resyncs, self.shard) = ((resyncs, now), machine.shard);
             (self.current_at, self.milestone) = (Duration::ZERO, None);

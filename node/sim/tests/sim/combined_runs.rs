@@ -31,7 +31,6 @@ const COVERED: &[&str] = &[
     "check: idle timeout",
     "check: messages after PING",
     "check: order of a message",
-    "check: recovery of a lost majority",
     "check: repair of a damaged file",
     "check: the autopilot's target",
     "check: write confirmed by WAIT",

@@ -11,6 +11,9 @@ use shoal_testkit::{by_tier, is_full_tier};
 /// The maximum number of seeds of a test in the quick tier.
 const QUICK_SEEDS: u64 = 4;
 
+/// The number of runs after which a sweep prints its progress.
+const PROGRESS_INTERVAL: u64 = 50;
+
 /// The endings of the names of the quick tests that call [`seeds`]. `.ci/run` selects those tests by
 /// name to run their further seeds.
 const NAME_ENDINGS: [&str; 3] = ["with_even_seeds", "with_odd_seeds", "for_all_seeds"];
@@ -28,8 +31,15 @@ pub struct Totals {
     pub moved: u64,
 }
 
-fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok()?.parse().ok()
+/// Returns the seed that `SHOAL_SEED` replays.
+fn replayed_seed() -> Option<u64> {
+    let text = std::env::var("SHOAL_SEED").ok()?;
+    let seed = text.parse().ok();
+    assert!(
+        seed.is_some(),
+        "SHOAL_SEED must be one number, not '{text}'"
+    );
+    seed
 }
 
 /// Returns `0..count`, or the first few of those seeds in the quick tier. `SHOAL_SEEDS=<n>`,
@@ -43,14 +53,18 @@ pub fn seeds(count: u64) -> std::ops::Range<u64> {
             "end the name of this test with one of {NAME_ENDINGS:?}"
         );
     }
-    if let Some(seed) = number("SHOAL_SEED") {
+    if let Some(seed) = replayed_seed() {
         return seed..seed + 1;
     }
     let count = by_tier(count.min(QUICK_SEEDS), count);
     let wanted = std::env::var("SHOAL_SEEDS").unwrap_or_else(|_| count.to_string());
     let (from, to) = wanted.split_once("..").unwrap_or(("0", &wanted));
-    let seed = |text: &str| text.parse().expect("SHOAL_SEEDS is a count or a range");
-    seed(from)..seed(to)
+    match (from.parse(), to.parse()) {
+        (Ok(from), Ok(to)) if from < to => from..to,
+        _ => panic!(
+            "SHOAL_SEEDS must be a count or a range such as 100..200, with at least one seed, not '{wanted}'"
+        ),
+    }
 }
 
 /// Runs the even (`parity` 0) or odd (1) seeds, so that two tests can share the work in parallel.
@@ -92,9 +106,15 @@ pub fn sweep<R: Minimize>(
     draw: impl Fn(u64) -> R,
     execute: impl Fn(&R) -> (Outcome, Counts),
 ) -> Counts {
-    let is_replay = number("SHOAL_SEED").is_some();
+    let is_replay = replayed_seed().is_some();
     let (mut runs, mut totals, mut failed) = (0, Counts::new(), Vec::new());
     for seed in seeds {
+        if runs > 0 && runs % PROGRESS_INTERVAL == 0 {
+            println!(
+                "{runs} runs so far, of which {} failed; the next seed is {seed}",
+                failed.len()
+            );
+        }
         runs += 1;
         let run = draw(seed);
         // The product checks its own invariants with assertions.
@@ -131,7 +151,7 @@ pub fn sweep<R: Minimize>(
 /// because Cargo would build a single package again, with other features.
 pub fn replay_hint(seed: &str) -> String {
     format!(
-        "replay: SHOAL_SEED={seed} cargo test --workspace --test sim {} -- --include-ignored",
+        "replay: SHOAL_SEED={seed} cargo test --workspace --test sim {} -- --include-ignored --nocapture",
         std::thread::current().name().unwrap_or_default()
     )
 }

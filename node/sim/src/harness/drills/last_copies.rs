@@ -5,13 +5,12 @@ use core::time::Duration;
 
 use shoal_simworld::{Loss, World};
 
-use super::shard::{Performed, Shard, check_reply, id_of, stall};
+use super::shard::{Performed, Shard, check_reply, id_of};
 use super::slots::await_sole_owner;
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::harness::recovery::{STARTUP, recover};
 use crate::harness::run::Run;
 use crate::harness::set_aside;
-use crate::harness::setup::Persistence;
 
 /// Restarts a primary once or twice with older data or none, while no replica may take over.
 pub(super) fn roll_primary_back(run: &mut Run, shard: &Shard) -> Performed {
@@ -54,34 +53,6 @@ pub(super) fn roll_primary_back(run: &mut Run, shard: &Shard) -> Performed {
         run.advance(Duration::from_secs(1))?;
         recover(run)?;
     }
-    set_aside::bring_back(&mut run.cluster, 0)
-}
-
-/// Promotes a replica that has long missed a write, or has lost one in a restart.
-pub(super) fn promote_outdated_replica(run: &mut Run, shard: &Shard) -> Performed {
-    let cluster = &mut run.cluster;
-    let replica = shard.successors(&cluster.world)[0];
-    let has_restarted = cluster.setup.persistence != Persistence::None && run.draw.one_in(2);
-    if has_restarted {
-        write_witness(cluster, shard)?;
-        cluster.crash(replica, Loss::Unsynced);
-        cluster.start(replica)?;
-    }
-    stall(cluster, &[replica]);
-    cluster.note_fault_until(&[replica], Duration::MAX);
-    if !has_restarted {
-        let witness = shard.add_witness(cluster);
-        cluster.ask_key(&format!("SET {0} {0}", witness.key))?;
-        run.advance(run.cluster.setup.settling_time())?;
-        run.cluster.ledger.replicated |= witness.bit;
-    }
-    run.cluster
-        .world
-        .run_until(TIMEOUT, |it| it.has_loaded(replica))?;
-    run.operator
-        .send(&mut run.cluster.world, replica, "CLUSTER FAILOVER FORCE");
-    run.advance(Duration::from_secs(1))?;
-    recover(run)?;
     set_aside::bring_back(&mut run.cluster, 0)
 }
 

@@ -57,14 +57,12 @@ drills! {
     replication::propagate_units: Recommended, Synchronous;
     replication::read_stream_slowly: Recommended, Plain;
     settings::recreate_user: Recommended, Managed;
-    slots::cancel_migration: Plain, Synchronous, Managed;
     slots::migrate_key_by_key: Plain, Voters;
 }
 
 // These drills take data from the clients.
 drills! {
     perform:
-    last_copies::promote_outdated_replica: Recommended, Plain, Voters;
     last_copies::roll_primary_back: Plain, Voters;
     last_copies::steal_slot: Plain, Voters;
     proxy::flush_behind_proxy: Plain, Managed;

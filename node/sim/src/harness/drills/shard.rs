@@ -50,25 +50,6 @@ impl Shard {
         format!("{KEY_PREFIX}{name}{{{}}}", self.tag)
     }
 
-    /// Returns the replicas that can be elected without the primary.
-    pub(super) fn successors(&self, world: &World) -> Vec<HostId> {
-        let Some(gossip) = world.gossip(self.primary) else {
-            return Vec::new();
-        };
-        let votes = |host: &HostId| {
-            *host != self.primary && world.id_of(*host).is_some_and(|it| gossip.is_voter(&it))
-        };
-        let has_quorum = world.running_hosts().filter(votes).count() >= gossip.quorum();
-        let sync_set = world
-            .newest_record()
-            .and_then(|it| it.sync_entry(&gossip.my_id()));
-        let is_member = |id| sync_set.is_none_or(|it| it.members.contains_key(&id));
-        let replicas = self.replicas.iter().copied();
-        replicas
-            .filter(|it| has_quorum && world.id_of(*it).is_some_and(is_member))
-            .collect()
-    }
-
     /// Returns the primary of another shard.
     pub(super) fn migration_target(&self, run: &mut Run) -> HostId {
         let cluster = &run.cluster;

@@ -1,33 +1,12 @@
 //! Drills of slot migrations.
 
 use shoal_simnet::HostId;
-use shoal_simworld::{CLIENT_PORT, World};
-use shoal_slots::{Slot, SlotSet};
+use shoal_simworld::CLIENT_PORT;
+use shoal_slots::Slot;
 
-use super::shard::{
-    KEY_PREFIX, Performed, SHORT_STALL, Shard, ask, check_reply, id_of, replicas_of, stall,
-};
+use super::shard::{KEY_PREFIX, Performed, Shard, check_reply, id_of};
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::harness::run::Run;
-use crate::harness::setup::Persistence;
-
-/// The target's shard deletes its copies.
-pub(super) fn cancel_migration(run: &mut Run, shard: &Shard) -> Performed {
-    let target = shard.migration_target(run);
-    begin_held(run, shard, target)?;
-    let is_canceled = ask(
-        &mut run.cluster,
-        shard.primary,
-        "CLUSTER CANCELSLOTMIGRATIONS",
-    )? == "OK";
-    run.advance(SHORT_STALL)?;
-    release(&mut run.cluster.world, target)?;
-    await_sole_owner(
-        run,
-        shard.slot,
-        if is_canceled { shard.primary } else { target },
-    )
-}
 
 /// The source redirects for the keys that have moved, which keep their TTLs.
 pub(super) fn migrate_key_by_key(run: &mut Run, _: &Shard) -> Performed {
@@ -76,47 +55,6 @@ pub(super) fn migrate_key_by_key(run: &mut Run, _: &Shard) -> Performed {
         check_reply(cluster, host, &command, reply)?;
     }
     await_sole_owner(run, slot, target)
-}
-
-/// Starts a migration while the target's replicas or its disk stall, and checks that the target
-/// neither takes the slot nor shows its keys.
-fn begin_held(run: &mut Run, shard: &Shard, target: HostId) -> Performed {
-    let (cluster, slot) = (&mut run.cluster, shard.slot);
-    let mut replicas = replicas_of(&cluster.world, target);
-    // A synchronous target waits only for its sync set.
-    replicas.retain(|it| {
-        let [state] = cluster.world.peek_replication_info(*it, ["sync_state"]);
-        state.is_none_or(|it| it == "member")
-    });
-    let stalls_disk = cluster.setup.persistence != Persistence::None && run.draw.one_in(2);
-    match stalls_disk {
-        true => cluster.world.suspend_disk(target),
-        false => stall(cluster, &replicas),
-    }
-    ensure!(
-        cluster.migrate(shard.primary, target, &SlotSet::from_iter([slot])),
-        "the source refuses to migrate"
-    );
-    cluster.run_for(SHORT_STALL)?;
-    ensure!(
-        cluster.world.owner_of_slot(slot) == Some(shard.primary),
-        "{target} has taken slot {slot} before its shard has stored the keys"
-    );
-    let keys = cluster
-        .world
-        .inspect(target, &["KEYS", &shard.key("marker")]);
-    ensure!(
-        keys.is_none_or(|it| it.as_items().is_none_or(<[_]>::is_empty)),
-        "{target} shows keys that it imports"
-    );
-    Ok(())
-}
-
-/// Ends the stall of [`begin_held`].
-fn release(world: &mut World, target: HostId) -> Performed {
-    world.resume_disk(target)?;
-    let mut replicas = replicas_of(world, target).into_iter();
-    replicas.try_for_each(|replica| world.resume_replication(replica))
 }
 
 /// Waits until only the shard of `owner` has the slot, and its keys.

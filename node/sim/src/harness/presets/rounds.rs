@@ -37,7 +37,7 @@ pub(super) fn draw_schedule(setup: &Setup, draw: &mut Draw) -> Vec<Entry> {
         schedule[index].pause += setup.node_timeout() * 3;
         schedule.splice(index..index, draw_election(setup, draw));
     }
-    if setup.management.is_some() && !setup.is_unattended && rounds > 0 && draw.one_in(8) {
+    if setup.management.is_some() && !setup.is_unattended && rounds > 0 && draw.one_in(4) {
         let index = draw.below(schedule.len() as u32) as usize;
         let mix = Mix::new(Vec::new(), setup.node_timeout());
         schedule.insert(index, mix.entry(LoseMajority, draw));
@@ -203,6 +203,17 @@ fn draw_aimed_round(setup: &Setup, fault_kinds: u32, draw: &mut Draw) -> Vec<Ent
             (entry.trigger, entry.pause) = (None, Duration::ZERO);
         }
         schedule.push(entry);
+        // A handover takes a few round trips. A long fault in that time outlasts its primary's pause.
+        if is_handover && fault_kinds > 0 && draw.one_in(4) {
+            let fault = draw.pick(&[CutLink, Partition, StallDisk, StallProcess, Crash]);
+            schedule.push(Entry {
+                trigger: None,
+                pause: setup.network_delay * draw.below(6),
+                focus: entry.focus,
+                ..mix.entry(fault, draw)
+            });
+            continue;
+        }
         // Other faults rarely hit the short steps of a migration or a full resync.
         if let Some(trigger) =
             consequence(entry.incident, draw).filter(|_| fault_kinds > 0 && draw.one_in(2))

@@ -8,7 +8,7 @@ use shoal_simworld::{Draw, Loss, SimError};
 
 use super::task::Task;
 use crate::harness::cluster::{Cluster, TIMEOUT};
-use crate::harness::recovery::recover;
+use crate::harness::recovery::{make_room, recover};
 use crate::harness::run::Run;
 use crate::harness::target::find_problem;
 use crate::harness::tool::Tool;
@@ -47,7 +47,9 @@ pub(super) fn lose_majority(Task { run, draw }: &mut Task<'_>) -> Result<(), Sim
             false => run.cluster.switch_off(*host),
         }
     }
-    run.advance_until(TIMEOUT, |Cluster { world, .. }| {
+    run.advance_until(TIMEOUT, |cluster| {
+        make_room(cluster);
+        let world = &cluster.world;
         let is_former = |it: &&HostId| world.id_of(**it).is_some_and(|id| ids.contains(&id));
         Some(format!(
             "{} does not start over",

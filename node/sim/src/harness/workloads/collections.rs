@@ -153,6 +153,9 @@ impl Workload for Collections {
     fn verify(&mut self, cluster: &mut Cluster, _: &mut Draw) -> Result<(), SimError> {
         let lengths =
             TYPES.map(|[name, _, count]| cluster.ask_key(&format!("{count} {}", self.key(name))));
+        let sources = format!("EXISTS {}2 {}2", self.key("list"), self.key("set"));
+        let count = cluster.ask_key(&sources)?.as_integer();
+        ensure!(count == Some(0), "a moved element is still in its source");
         let lengths: Vec<Frame> = Result::from_iter(lengths)?;
         self.check_lengths(cluster, &lengths).map(drop)
     }

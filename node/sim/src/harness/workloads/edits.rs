@@ -251,7 +251,9 @@ impl Edits {
             return Some("a reply is missing".into());
         }
         let world = &mut cluster.world;
-        let hosts = Vec::from_iter(world.running_hosts());
+        // The autopilot may complete a drain meanwhile.
+        let stays = |it: &HostId| world.manager_field(*it, "cluster_membership") != Some("out");
+        let hosts = Vec::from_iter(world.running_hosts().filter(stays));
         let users = Vec::from_iter(hosts.iter().map(|it| world.inspect(*it, &["ACL", "LIST"])));
         if let Some(index) = users.iter().position(|it| *it != users[0]) {
             let (one, other) = (hosts[0], hosts[index]);

@@ -1,13 +1,12 @@
 //! A database that is filled and flushed.
 
-use core::time::Duration;
-
 use shoal_resp::Frame;
 use shoal_simworld::{Draw, SimError};
 
 use super::client::{Client, Progress};
 use super::{Workload, split};
 use crate::harness::cluster::Cluster;
+use crate::harness::losses::Period;
 
 const KEYS: usize = 12;
 
@@ -22,8 +21,8 @@ pub(crate) struct Scratch {
     unanswered: [i64; KEYS],
     /// For each key, the acknowledged increments since the last flush.
     acknowledged: [i64; KEYS],
-    /// The time at which the last acknowledged flush was sent.
-    flushed: Duration,
+    /// The period of the last acknowledged flush.
+    flushed: Period,
 }
 
 impl Scratch {
@@ -38,7 +37,7 @@ impl Scratch {
             key: None,
             unanswered: [0; KEYS],
             acknowledged: [0; KEYS],
-            flushed: Duration::ZERO,
+            flushed: Period::default(),
         }
     }
 
@@ -59,17 +58,19 @@ impl Scratch {
     }
 
     fn check(&mut self, cluster: &Cluster, replies: &[Frame]) -> Result<(), SimError> {
-        let [sent, now] = self.client.period(&cluster.world);
+        let period = self.client.period(&cluster.world);
         let Some(key) = self.key else {
-            (self.acknowledged, self.flushed) = ([0; KEYS], sent);
+            (self.acknowledged, self.flushed) = ([0; KEYS], period);
             return Ok(());
         };
         self.unanswered[key] -= 1;
         self.acknowledged[key] += 1;
         let most = self.acknowledged[key] + self.unanswered[key];
+        let is_undone = |period| cluster.losses.may_have_undone(self.client.place(), period);
         ensure!(
             replies[0].as_integer().is_some_and(|value| value <= most)
-                || (cluster.losses).may_have_undone(self.client.place(), [self.flushed, now]),
+                || is_undone(self.flushed)
+                || is_undone(period),
             "scratch{key}{{{}}} is {replies:?}, after at most {most} increments since a flush",
             self.tag
         );
@@ -85,7 +86,8 @@ impl Workload for Scratch {
         match self.client.poll(cluster, draw)? {
             Progress::Ready => self.send(cluster, draw),
             Progress::Replied(replies) => self.check(cluster, &replies)?,
-            Progress::Waiting | Progress::Refused => {}
+            Progress::Refused => self.key.iter().for_each(|key| self.unanswered[*key] -= 1),
+            Progress::Waiting => {}
         }
         Ok(())
     }

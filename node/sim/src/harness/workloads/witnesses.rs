@@ -124,7 +124,7 @@ impl Witnesses {
         let replicas = (shard.len() - 1).to_string();
         let waits_for_disks = cluster.setup.has_aof()
             && witness.bit & self.initial == 0
-            && witness.bit.ilog2().is_multiple_of(3);
+            && (witness.bit.ilog2() / 4).is_multiple_of(2);
         let commands: [&[&str]; 2] = [
             &["SETRANGE", &witness.key, offset, &witness.key],
             match waits_for_disks {
@@ -327,7 +327,9 @@ impl Workload for Witnesses {
 
     fn verify(&mut self, cluster: &mut Cluster, _: &mut Draw) -> Result<(), SimError> {
         let mut files = set_aside::files(cluster);
-        files.retain(|it| !it.1.contains("forgotten-"));
+        for (host, _) in files.extract_if(.., |it| it.1.contains("forgotten-")) {
+            cluster.tolerate(host, Excuse::FileOfForgottenNode);
+        }
         for (host, path) in &files {
             let is_empty = set_aside::is_empty(cluster, *host, path);
             ensure!(!is_empty, "{host} has set nothing aside in {path}");

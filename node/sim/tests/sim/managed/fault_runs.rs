@@ -115,7 +115,9 @@ fn detached_replica_without_save_points_restarts_empty() {
 #[test]
 #[ignore = "slow"]
 fn growing_cluster_moves_at_most_30_percent_more_slots_than_necessary() {
-    let nodes = std::env::var("SHOAL_GROWTH_NODES").map_or(20, |it| it.parse().unwrap());
+    let nodes = std::env::var("SHOAL_GROWTH_NODES").map_or(Ok(20), |it| it.parse());
+    let nodes = nodes.ok().filter(|count| *count > 6);
+    let nodes = nodes.expect("SHOAL_GROWTH_NODES must be a number above 6");
     let growth = GrowthRun::new(1, nodes).run();
     let (outcome, necessary) = (&growth.outcome, growth.necessary);
     assert_eq!(outcome.result, Ok(()), "{}", outcome.log);

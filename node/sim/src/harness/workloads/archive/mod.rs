@@ -316,7 +316,9 @@ impl Workload for Archived {
                     cluster.record(HostId(0), "archive: archiver superseded")
                 }
                 // The next archiver gets another address, as the error advises.
-                Some(Err(Error::Unsuitable(_))) if cluster.has_changed_members => {
+                Some(Err(Error::Unsuitable(text)))
+                    if cluster.has_changed_members && text.contains("another source") =>
+                {
                     cluster.tolerate(HostId(0), Excuse::ArchiverDoubtsSource)
                 }
                 // The configured node has failed before its first reply.

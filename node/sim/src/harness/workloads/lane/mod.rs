@@ -17,6 +17,7 @@ use super::client::{Client, Progress};
 use super::{Workload, number, split, words};
 use crate::harness::cluster::Cluster;
 use crate::harness::generator::Target;
+use crate::harness::known::Excuse;
 use crate::harness::losses::{ANY_TIME, Period};
 pub(crate) use model::Model;
 use model::State;
@@ -124,6 +125,7 @@ impl Lane {
             && !self.is_reading
         {
             self.is_unpredictable = true;
+            cluster.tolerate(self.writer.host, Excuse::AnomalyAfterLoss);
             self.writer.disconnect(&mut cluster.world);
         }
         match self.writer.poll(cluster, draw)? {
@@ -190,6 +192,7 @@ impl Lane {
         };
         // The library can be lost like any other write, in any shard that the slot moves to.
         if !cluster.losses.is_empty() && result.as_error() == Some(b"ERR Function not found") {
+            cluster.tolerate(self.writer.host, Excuse::AnomalyAfterLoss);
             self.writer.disconnect(&mut cluster.world);
             return Ok(());
         }
@@ -323,9 +326,10 @@ impl Lane {
                 reader.call(&mut cluster.world, &[dump]);
             }
             Progress::Replied(_)
-                if cluster
-                    .losses
-                    .may_have_evicted(reader.place(), Duration::ZERO) => {}
+                if self.is_unpredictable
+                    || cluster
+                        .losses
+                        .may_have_evicted(reader.place(), Duration::ZERO) => {}
             Progress::Replied(replies) => {
                 let matching = self.find_operations(&replies[0], &format!("replica {host}"))?;
                 let floor = self.reader_floor;

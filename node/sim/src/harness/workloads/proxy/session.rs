@@ -228,6 +228,9 @@ impl Session {
                 || has_paused_replica
                 || history.killed.contains_key(&number)
                 || history.tolerates(Excuse::ProxyCloses);
+            if is_expected && !self.was_idle || has_paused_replica {
+                history.excuses.insert(Excuse::ProxyCloses);
+            }
             ensure!(
                 is_stopping || has_other_cause,
                 "client {number} was closed without a fault"
