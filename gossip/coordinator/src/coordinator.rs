@@ -65,6 +65,8 @@ pub struct Coordinator {
     pause_notice: PauseNotice,
     /// The last argument of [`Self::refuse_failover`].
     refuses_failover: bool,
+    /// The primary whose snapshot this replica has loaded since its last [`DataStatus`].
+    copied_from: Option<NodeId>,
     pub(crate) options: Options,
     data: DataStatus,
     /// When the data plane (the part of the node that executes client commands) last reported that
@@ -114,6 +116,7 @@ impl Coordinator {
             has_candidate: false,
             pause_notice: PauseNotice::default(),
             refuses_failover: false,
+            copied_from: None,
             options,
             data: DataStatus {
                 primary: None,
@@ -200,7 +203,10 @@ impl Coordinator {
             Input::PrimarySetsSlot { slot, action } => {
                 self.gossip.apply_replicated_set_slot(now, slot, action);
             }
-            Input::Copied => self.gossip.clear_open_slots(now),
+            Input::Copied => {
+                self.copied_from = self.data.primary;
+                self.gossip.clear_open_slots(now);
+            }
             Input::Publish {
                 channel,
                 message,
@@ -460,7 +466,14 @@ impl Coordinator {
         // synced with its new primary. Check which primary `status` describes, because just after
         // the move it may still be the old one.
         let is_current = status.primary.is_some() && status.primary == self.gossip.myself().primary;
-        if is_current && matches!(status.link, PrimaryLink::Up { .. }) {
+        let is_copy = self.copied_from.take() == status.primary;
+        let has_synced = match status.link {
+            PrimaryLink::Up { .. } => true,
+            // The link never comes up if the primary fails while its snapshot is being loaded.
+            PrimaryLink::Down { .. } => is_copy,
+            PrimaryLink::Never | PrimaryLink::Unknown => false,
+        };
+        if is_current && has_synced {
             self.gossip.clear_foreign_data();
         }
         self.gossip.set_offset(self.offset());

@@ -359,6 +359,8 @@ impl Succession {
             is_followed.then_some((self.nodes[it].current_at, offset))
         });
         let node = &mut self.nodes[index];
+        // A replica can finish loading a snapshot after the primary has failed.
+        node.is_foreign &= !status.loading || node.resyncs.1 <= machine.started;
         if status.loading || !world.is_in_sync(host(index)) {
             node.milestone = None;
         } else if node.is_replica {

@@ -140,6 +140,25 @@ fn replica_that_restarts_from_a_file_of_its_former_shard_wins_no_election() {
 }
 
 #[test]
+fn new_replica_takes_over_from_a_primary_that_fails_while_its_snapshot_is_loaded() {
+    for has_voters in [false, true] {
+        let conf = "repl-diskless-load disabled\nkey-load-delay 300000\n";
+        let mut world = cluster(4, conf, has_voters);
+        ok(&mut world, B, "MSET c new {c}1 1 {c}2 2");
+        let command = format!("CLUSTER REPLICATE {}", id(&world, B));
+        ok(&mut world, D, &command);
+        let is_loading = |world: &World| world.data(D).unwrap().replication_status().loading;
+        world.wait_for(20_000, is_loading);
+        world.crash(B, Loss::Nothing);
+        world.advance_ms(100);
+        assert!(is_loading(&world));
+        await_promotion(&mut world, &[D]);
+        world.restart(B).unwrap();
+        assert_eq!(assert_kept(&mut world, "c"), D);
+    }
+}
+
+#[test]
 fn later_history_outranks_a_higher_offset_among_replicas() {
     let mut world = cluster(7, NO_FILES, false);
     block_resync(&mut world, A);
