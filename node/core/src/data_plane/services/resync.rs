@@ -263,7 +263,7 @@ fn replace_keyspace(plane: &mut DataPlane, mut keyspace: Keyspace) {
 /// primary's replication ID and offset.
 pub(crate) fn finish(plane: &mut DataPlane, loader: &mut RdbLoader) {
     if let Some(link) = &mut plane.replication.upstream {
-        link.incoming = None;
+        (link.incoming, link.ranking_offset) = (None, None);
         link.has_skipped_keys = loader.counts.left_out > 0;
         let created = loader.metadata.created;
         if let Some(text) = created.and_then(|created| link.compare_clocks(created)) {

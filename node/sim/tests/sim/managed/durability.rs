@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use shoal_sim::{DiskFault, HostId, Loss, World};
-use shoal_slots::Slot;
+use shoal_slots::{Role, Slot};
 
 use super::autopilot::*;
 use super::{text, wait_for};
@@ -207,4 +207,33 @@ fn promoted_replica_sets_aside_the_migrated_keys_that_a_crash_brings_back() {
         world.owns_slots(replica)
     });
     assert_sets_migrated_keys_aside(&mut world, replica, target);
+}
+
+#[test]
+fn new_replica_announces_the_offset_of_a_snapshot_that_outlives_its_primary() {
+    let conf = "repl-diskless-load swapdb\nrepl-diskless-sync-delay 0\nkey-load-delay 5000\n\
+                cluster-node-timeout 5000\ncluster-autopilot-shards 1";
+    let mut world = piloted(4, 3, conf);
+    let (primary, replica) = (world.owner_of(b"0").unwrap(), HostId(3));
+    start(&mut world, [3]);
+    let status = |world: &World, host| world.data(host).unwrap().replication_status();
+    let offset = status(&world, primary).offset;
+    let is_loading = |world: &World| {
+        let status = status(world, replica);
+        status.loading && status.role == Role::Replica
+    };
+    world
+        .run_until(Duration::from_secs(60), is_loading)
+        .unwrap();
+    world.crash(primary, Loss::Nothing);
+    world
+        .run_until(Duration::from_secs(1), |world| !is_loading(world))
+        .unwrap();
+
+    let has_offset = |world: &World| {
+        !world.gossip(replica).unwrap().has_foreign_data()
+            && status(world, replica).offset >= offset
+    };
+    world.run_until(Duration::from_secs(2), has_offset).unwrap();
+    assert!(!world.is_in_sync(replica));
 }
