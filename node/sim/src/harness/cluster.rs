@@ -472,7 +472,7 @@ impl Cluster {
         for host in core::mem::take(&mut self.succession.usurpers) {
             ensure!(
                 self.setup.is_synchronous() || self.slots_of(host).intersects(&self.abandoned),
-                "{host} is elected before it has had the data of its shard"
+                "{host} is elected before it has begun to copy its shard"
             );
         }
         // Without a fault, a cluster must not fail over by itself.

@@ -71,7 +71,7 @@ struct Node {
     forced_until: Duration,
     /// Whether the node has been asked to take over, so that it need not be the newest replica.
     is_chosen: bool,
-    /// Whether the node has changed its shard, and has not had the data of the new one since.
+    /// Whether the node has changed its shard, and has not begun to copy the new one since.
     is_foreign: bool,
     /// The last time at which the node was down or loading.
     unready_at: Duration,
@@ -359,8 +359,6 @@ impl Succession {
             is_followed.then_some((self.nodes[it].current_at, offset))
         });
         let node = &mut self.nodes[index];
-        // A replica can finish loading a snapshot after the primary has failed.
-        node.is_foreign &= !status.loading || node.resyncs.1 <= machine.started;
         if status.loading || !world.is_in_sync(host(index)) {
             node.milestone = None;
         } else if node.is_replica {
@@ -413,6 +411,8 @@ impl Node {
             self.unready_at = now;
         }
         self.is_foreign |= self.shard.is_some() && self.shard != machine.shard;
+        // A replica can finish loading a snapshot after the primary has failed.
+        self.is_foreign &= self.resyncs.0 == resyncs;
         if self.resyncs.0 != resyncs || self.shard != machine.shard {
             (self.resyncs, self.shard) = ((resyncs, now), machine.shard);
             (self.current_at, self.milestone) = (Duration::ZERO, None);
