@@ -264,7 +264,10 @@ impl IncomingSnapshot {
     pub(crate) fn has_room(&self) -> bool {
         match &self.destination {
             Destination::Parsed(_) => self.chunks.len() < self.plan.sizes.resync_waiting,
-            Destination::Stored(stored) => stored.file.has_room(),
+            // A replica needs other buffers too, so it queues half as much as a save does.
+            Destination::Stored(stored) => {
+                stored.file.outstanding() < self.plan.sizes.snapshot_outstanding.div_ceil(2)
+            }
             Destination::Buffered => self.offer.is_none(),
             Destination::InFile { .. } | Destination::Loaded(_) => true,
         }

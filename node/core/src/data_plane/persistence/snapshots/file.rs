@@ -68,7 +68,7 @@ impl SnapshotFile {
     }
 
     /// Returns the number of bytes queued for the disk.
-    pub(super) const fn outstanding(&self) -> usize {
+    pub(crate) const fn outstanding(&self) -> usize {
         self.outstanding
     }
 
