@@ -10,6 +10,8 @@ use std::collections::BTreeMap;
 pub(crate) enum Excuse {
     /// An asynchronous replica is promoted without a planned failover, and lacks a write.
     UnplannedPromotion,
+    /// A newer replica loses the election, because it has just started and detects the failure late.
+    LateRival,
     /// A primary restarts, and lacks a write that no replica had to have.
     Restart,
     /// A replaced primary has accepted a write.
@@ -64,7 +66,8 @@ pub(crate) enum Excuse {
 
 impl Excuse {
     /// Each excuse, with the most runs in a thousand that may use it.
-    const RATES: [(Self, u64); 26] = [
+    const RATES: [(Self, u64); 27] = [
+        (Self::LateRival, 3),
         (Self::UnplannedPromotion, 120),
         (Self::Restart, 600),
         (Self::ReplacedPrimary, 2),
