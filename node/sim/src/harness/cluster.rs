@@ -342,7 +342,7 @@ impl Cluster {
         };
         let since = (world.elapsed()).saturating_sub(self.setup.node_timeout() * 4);
         let imported = ledger.visible(target) & ledger.select(|slot| slots.contains(slot));
-        for (replica, _) in world.replicas().filter(|it| it.1 == target) {
+        for (replica, _) in world.replicas().filter(|(_, primary)| *primary == target) {
             let machine = self.machine(replica);
             let is_excused = machine.disturbed.max(machine.emptied) >= since
                 || gossip

@@ -49,7 +49,7 @@ pub(crate) enum Excuse {
     /// A restore is refused because the archive has a gap at that time.
     GapInArchive,
     /// A new archiver refuses a node of a new shard, because all archived primaries have left.
-    ArchiverDoubtsSource,
+    ArchiverRefusesSource,
     /// A broken machine is replaced late, because another one is still quarantined for its restarts.
     QuarantineOfAnotherNode,
     /// A drained node returns as a spare, because a joining node has met it just after its reset.
@@ -87,7 +87,7 @@ impl Excuse {
         (Self::EmptiedByHand, 250),
         (Self::FewerSyncReplicas, 40),
         (Self::GapInArchive, 200),
-        (Self::ArchiverDoubtsSource, 1),
+        (Self::ArchiverRefusesSource, 1),
         (Self::QuarantineOfAnotherNode, 10),
         (Self::ResetNodeIsMet, 1),
         (Self::ProxyRefuses, 750),

@@ -251,7 +251,7 @@ impl Succession {
             };
             // A forgotten replica keeps replicating, but gets no votes.
             let is_known = |id| gossip.node(&id).is_some();
-            rivals.retain(|it| machines[it.0 as usize].id.is_some_and(is_known));
+            rivals.retain(|&HostId(index)| machines[index as usize].id.is_some_and(is_known));
             for rival in &rivals {
                 since = since.max(self.nodes[rival.0 as usize].current_at.min(start));
             }

@@ -327,7 +327,7 @@ impl Workload for Witnesses {
 
     fn verify(&mut self, cluster: &mut Cluster, _: &mut Draw) -> Result<(), SimError> {
         let mut files = set_aside::files(cluster);
-        for (host, _) in files.extract_if(.., |it| it.1.contains("forgotten-")) {
+        for (host, _) in files.extract_if(.., |(_, path)| path.contains("forgotten-")) {
             cluster.tolerate(host, Excuse::FileOfForgottenNode);
         }
         for (host, path) in &files {

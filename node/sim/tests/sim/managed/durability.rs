@@ -198,7 +198,10 @@ fn keys_of_a_migrated_slot_that_a_crash_brings_back_are_set_aside() {
 #[test]
 fn promoted_replica_sets_aside_the_migrated_keys_that_a_crash_brings_back() {
     let (mut world, source, target) = migrate_after_saving(4, 1);
-    let (replica, _) = world.replicas().find(|it| it.1 == source).unwrap();
+    let (replica, _) = world
+        .replicas()
+        .find(|(_, primary)| *primary == source)
+        .unwrap();
     world.crash(source, Loss::Nothing);
     world.crash(replica, Loss::Nothing);
     world.restart(replica).unwrap();

@@ -319,7 +319,7 @@ impl Workload for Archived {
                 Some(Err(Error::Unsuitable(text)))
                     if cluster.has_changed_members && text.contains("another source") =>
                 {
-                    cluster.tolerate(HostId(0), Excuse::ArchiverDoubtsSource)
+                    cluster.tolerate(HostId(0), Excuse::ArchiverRefusesSource)
                 }
                 // The configured node has failed before its first reply.
                 Some(Err(Error::Unavailable(..))) => {}

@@ -374,8 +374,11 @@ impl Workload for Proxied {
         }
         self.history.verify(cluster)?;
         self.settle(cluster, draw, 0, Session::find_missing_push)?;
-        let mut sessions = self.clients.iter().filter_map(|it| it.1.session.as_ref());
-        if sessions.any(|it| it.missed_messages(&self.history).next().is_some()) {
+        let mut sessions = self
+            .clients
+            .iter()
+            .filter_map(|(_, client)| client.session.as_ref());
+        if sessions.any(|session| session.missed_messages(&self.history).next().is_some()) {
             self.history.excuses.insert(Excuse::LostMessage);
         }
         for excuse in &self.history.excuses {
