@@ -52,6 +52,11 @@ pub struct Coordinator {
     had_voters: bool,
     /// Whether the shard was vacant when the outputs were last drained.
     was_vacant: bool,
+    /// The result of [`Self::awaits_confirmation`] when the outputs were last drained.
+    was_unconfirmed: bool,
+    /// The time at which this replica next announces the failure of its primary, while it waits for
+    /// a better replica.
+    announce_at: Option<Instant>,
     /// Whether the sync set ruled out this node's promotion at the last check.
     is_outside_sync_set: bool,
     /// The last [`Input::DataLost`].
@@ -109,6 +114,8 @@ impl Coordinator {
             voters: None,
             had_voters: false,
             was_vacant: false,
+            was_unconfirmed: false,
+            announce_at: None,
             is_outside_sync_set: false,
             has_lost_data: false,
             is_takeover: false,
@@ -311,8 +318,39 @@ impl Coordinator {
     }
 
     /// Treats a member that cannot serve as failing: [`Gossip::set_quarantined`].
+    ///
+    /// The nodes of its shard do the same once a majority of the voters have quarantined the member.
+    /// An asynchronous primary then serves no keys, so that the failover loses no write.
     pub const fn set_quarantined(&mut self, node: Option<NodeId>) {
         self.gossip.set_quarantined(node);
+        if let Some(voters) = &mut self.voters {
+            voters.set_quarantined(node);
+        }
+    }
+
+    /// Returns whether a majority of the voters have quarantined this node.
+    #[must_use]
+    pub fn is_quarantined(&self) -> bool {
+        (self.voters()).is_some_and(|voters| voters.is_quarantined(self.gossip.my_id()))
+    }
+
+    /// Makes the cluster state `fail` until the voters have confirmed that this node still owns its
+    /// slots. Call this if the node may have been replaced without noticing it, as after a freeze of
+    /// its process. A restored node does so by itself. This has an effect only in voter mode.
+    pub fn require_confirmation(&mut self, now: Now) {
+        self.now = now;
+        if let Some(voters) = &mut self.voters {
+            voters.require_confirmation(now.instant);
+        }
+    }
+
+    /// Returns whether this primary serves no keys until the voters confirm it or replace it. Valid
+    /// once all outputs are drained.
+    #[must_use]
+    pub fn awaits_confirmation(&self) -> bool {
+        self.gossip.my_role() == Role::Primary
+            && self.gossip.slot_count_of(&self.gossip.my_id()) > 0
+            && self.voters().is_some_and(Voters::awaits_confirmation)
     }
 
     /// Takes a configEpoch above an unseen slot claim: [`Gossip::outbid_unseen_claim`].
@@ -432,11 +470,11 @@ impl Coordinator {
         self.migrate_if_due();
     }
 
-    /// Reports `cluster_state:fail` on a primary that has no data to serve.
+    /// Reports `cluster_state:fail` on a primary that has no data, or no right to serve it.
     fn update_forced_down(&mut self) {
         let has_resigned = self.is_shard_vacant() && self.gossip.my_role() == Role::Primary;
         self.gossip
-            .set_forced_down(self.has_lost_data || has_resigned);
+            .set_forced_down(self.has_lost_data || has_resigned || self.was_unconfirmed);
     }
 
     fn mute_if_stuck(&mut self) {
@@ -478,7 +516,6 @@ impl Coordinator {
         }
         self.gossip.set_offset(self.offset());
         self.report_progress();
-        self.watch_link(&status);
         self.poll_election();
     }
 
@@ -591,10 +628,16 @@ impl Coordinator {
 
     /// Performs the pending work of voter mode. Returns `false` if that produced no output.
     fn advance_voters(&mut self) -> bool {
+        let (paused_in, is_stuck) = (self.pause_notice.version(), self.is_stuck());
         let Some(voters) = &mut self.voters else {
             return false;
         };
-        if voters.advance(self.now, &mut self.gossip, self.pause_notice.version()) {
+        let is_promoted = voters.advance(self.now, &mut self.gossip, paused_in, is_stuck);
+        let is_unconfirmed = self.awaits_confirmation();
+        if core::mem::replace(&mut self.was_unconfirmed, is_unconfirmed) != is_unconfirmed {
+            self.update_forced_down();
+        }
+        if is_promoted {
             let epoch = self.gossip.config_epoch();
             self.notify(Notice::Elected { epoch });
             self.finish_promotion(epoch);
@@ -687,6 +730,7 @@ impl Coordinator {
                 .extend(self.gossip.suspected_or_failed_voters());
         }
         self.election.handle_timeout(self.now, &context);
+        self.repeat_failure();
         let refusal = self
             .election
             .last_refusal()
@@ -696,6 +740,24 @@ impl Coordinator {
             |now: &ElectionError| before.as_ref().map(discriminant) != Some(discriminant(now));
         if let Some(refusal) = refusal.filter(is_new) {
             self.notify(Notice::CannotStand(self.last_refusal().unwrap_or(refusal)));
+        }
+    }
+
+    /// Announces the failure of the primary again while a better replica has yet to take over. That
+    /// replica may have missed the FAIL message, as in a restart, and would then detect the failure
+    /// only after this one has won.
+    fn repeat_failure(&mut self) {
+        let (now, status) = (self.now.instant, self.election.status(self.now));
+        let is_waiting = matches!(status, ElectionStatus::Scheduled { rank: 1.., .. });
+        let Some(primary) = self.gossip.myself().primary.filter(|_| is_waiting) else {
+            self.announce_at = None;
+            return;
+        };
+        let next = now + self.options.timing.rank_step / 5;
+        if self.options.timing.early_start.is_some() && *self.announce_at.get_or_insert(next) <= now
+        {
+            self.announce_at = Some(next);
+            Handler(self).announce_failure(primary);
         }
     }
 
@@ -719,9 +781,6 @@ impl Coordinator {
         }
         if let Some(sync) = self.sync() {
             failover_context::restrict_to_sync_set(&mut context, self.now.instant, gossip, sync);
-        }
-        if let Some(since) = self.link_broken_since().filter(|_| !context.primary_failed) {
-            (context.primary_failed, context.failed_since) = (true, Some(since));
         }
         context
     }
@@ -1028,8 +1087,8 @@ impl ElectionHandler for Handler<'_> {
     }
 
     fn announce_failure(&mut self, primary: NodeId) {
-        // A primary that has resigned, or has lost only its replication link, is still running.
-        if !self.0.is_shard_vacant() && self.0.link_broken_since().is_none() {
+        // A primary that has resigned is still running.
+        if !self.0.is_shard_vacant() {
             self.0.gossip.announce_failure(self.0.now, primary);
         }
     }

@@ -44,6 +44,9 @@ pub struct ShardState {
     pub min_replicas: usize,
     /// Whether a proposal that this node made before it restarted may still take effect.
     pub has_earlier_proposal: bool,
+    /// Whether this node is the primary of `epoch` by the proposal of an earlier process. That process
+    /// may have led in it, if the node has restarted from an old copy of its files.
+    pub is_inherited: bool,
     /// `sync-read-lease`, or zero if the primary may hold no lease.
     pub read_lease: Duration,
     /// The longest lease that this or an earlier primary may still hold. It must be at least
@@ -68,6 +71,7 @@ impl ShardState {
             is_vacant: false,
             min_replicas: 1,
             has_earlier_proposal: false,
+            is_inherited: false,
             read_lease: Duration::ZERO,
             longest_lease: Duration::ZERO,
         }

@@ -139,6 +139,9 @@ impl SyncNode {
         if shard.epoch != self.shard.epoch || shard.primary != self.me || shard.is_vacant {
             self.stop_leading();
         }
+        if shard.is_inherited {
+            self.retired = shard.epoch;
+        }
         self.shard = shard;
         if let Some(set) = &mut self.set {
             set.handle_shard(now, &self.shard);

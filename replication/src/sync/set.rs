@@ -54,6 +54,7 @@ struct Follower {
     links: u32,
     is_eligible: bool,
     is_suspected: bool,
+    is_failed: bool,
     acked: ReplOffset,
     /// An offset that the replica has yet to acknowledge, and the time since which it is expected.
     expected: Option<(ReplOffset, Instant)>,
@@ -212,6 +213,14 @@ impl SyncSet {
         }
     }
 
+    /// Marks the nodes that a majority has flagged as failed. Such a replica may still acknowledge, but
+    /// too slowly, so it is a member only while the set has too few others.
+    pub fn set_failed(&mut self, is_failed: impl Fn(&NodeId) -> bool) {
+        for follower in &mut self.replicas {
+            follower.is_failed = is_failed(&follower.node);
+        }
+    }
+
     /// Returns the offset that must be committed before the driver sends output that it has produced
     /// while the stream ended at `end` or earlier.
     ///
@@ -356,13 +365,18 @@ impl SyncSet {
     }
 
     fn update_replicas(&mut self, now: Instant, end: ReplOffset, timeout: Duration) {
+        let is_sound = |member: &&Follower| {
+            member.is_in(&self.members) && member.is_available() && !member.is_failed
+        };
+        let needs_failed = self.replicas.iter().filter(is_sound).count() < self.min_replicas;
         for follower in &mut self.replicas {
             if follower.acked < end {
                 follower.expected.get_or_insert((end, now));
             }
             let waited = follower.expected.map(|(_, since)| now.since(since));
             follower.is_timed_out = waited.is_some_and(|waited| waited >= timeout);
-            if follower.is_in(&self.members) || !follower.is_available() {
+            let is_wanted = follower.is_available() && (needs_failed || !follower.is_failed);
+            if follower.is_in(&self.members) || !is_wanted {
                 (follower.joining_at, follower.latency) = (None, None);
             } else if follower.is_nearly_current(end, timeout) {
                 follower.joining_at.get_or_insert(end);
@@ -404,7 +418,10 @@ impl SyncSet {
     fn should_remove(&self, member: &Follower) -> bool {
         let is_successor = |it: &Follower| it.node == member.node && it.links > 0;
         let is_gone = || member.is_suspected || self.replicas.iter().any(is_successor);
-        member.is_timed_out || !member.is_eligible || member.links == 0 && is_gone()
+        member.is_timed_out
+            || member.is_failed
+            || !member.is_eligible
+            || member.links == 0 && is_gone()
     }
 
     /// Returns the state of a replica, which starts as disconnected.
@@ -419,6 +436,7 @@ impl SyncSet {
                 links: 0,
                 is_eligible: true,
                 is_suspected: false,
+                is_failed: false,
                 acked: ReplOffset(0),
                 expected: Some((ReplOffset(1), now)),
                 latency: None,

@@ -40,7 +40,6 @@ const IN_BOTH_MODES: &[Scenario] = &[
 const WITHOUT_VOTERS: &[Scenario] = &[voters::founding];
 const WITH_VOTERS: &[Scenario] = &[
     sync::members,
-    sync::stall,
     voters::changes,
     voters::minority,
     voters::registers,

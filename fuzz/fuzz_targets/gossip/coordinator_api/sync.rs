@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use shoal_coordinator::shoal_replication::{ShardState, SyncRequest};
-use shoal_coordinator::{ClusterOption, Command, ManualKind, RequestError, VoterEvent};
+use shoal_coordinator::{ClusterOption, Command, ManualKind, RequestError};
 use shoal_gossip::SetSlot;
 use shoal_slots::{ClusterState, Incarnation, SyncMode};
 
@@ -150,34 +150,4 @@ fn fence(cluster: &mut Cluster, is_fenced: bool) {
         is_fenced.then_some(RequestError::SourceFenced)
     );
     assert_eq!(cluster.owner(5), Some(is_fenced.into()));
-}
-
-/// A member replaces a primary that it has not been able to reach for a node timeout, but only if
-/// the primary cannot commit without it and it could commit without the primary.
-pub fn stall(cluster: &mut Cluster, draw: &mut Draw) {
-    let mode = draw.pick(&[SyncMode::Yes, SyncMode::Yes, SyncMode::Yes, SyncMode::OptIn]);
-    let (minimum, replicas) = draw.pick(&[
-        (1, &[3][..]),
-        (1, &[3]),
-        (1, &[3]),
-        (1, &[4]),
-        (1, &[3, 4]),
-        (2, &[3, 4]),
-    ]);
-    let (was_linked, is_busy) = (!draw.one_in(6), draw.one_in(6));
-    enable(cluster, mode, minimum, replicas);
-    cluster.run(was_linked.into());
-    cluster.nodes[3].is_link_down = true;
-    let takes_over = mode == SyncMode::Yes && replicas == [3] && was_linked && !is_busy;
-    for tick in 0..18 {
-        if is_busy {
-            cluster.nodes[3].coordinator.note_replica_busy();
-        }
-        cluster.run(1);
-        let has_stalled = cluster.nodes[3]
-            .events
-            .contains(&VoterEvent::ReplicationStalled);
-        assert_eq!(has_stalled, takes_over && tick >= 10);
-    }
-    assert_eq!(cluster.owner(0), Some(if takes_over { 3 } else { 0 }));
 }

@@ -73,6 +73,14 @@ impl Goal {
         )
     }
 
+    /// Returns whether this goal gives this node a new primary epoch.
+    pub(super) const fn starts_epoch(&self) -> bool {
+        match self {
+            Self::Sync { change, .. } => matches!(change, Change::PromoteMember { .. }),
+            _ => self.is_promotion(),
+        }
+    }
+
     /// Returns whether a shard may be unavailable until this goal is reached, so that writes of
     /// registers must wait.
     pub(super) const fn precedes_writes(&self) -> bool {

@@ -2,9 +2,9 @@
 //! records to the membership state.
 
 mod commands;
+mod confirmation;
 mod founding;
 mod goal;
-mod link_watch;
 mod missed_commits;
 mod newest_copy;
 mod proposer;
@@ -16,6 +16,7 @@ mod sync;
 mod sync_commands;
 #[cfg(test)]
 mod tests;
+mod verdicts;
 mod voter_changes;
 mod writer;
 
@@ -28,10 +29,10 @@ use rand_pcg::Pcg64Mcg;
 use shoal_gossip::nodes_conf::{RecordVarError, parse_record_state};
 use shoal_gossip::{Authority, Gossip, Peer, SlotOwner};
 use shoal_record::{Agreement, DecodeError, Message, Output, Phase, Record, State, Status, Token};
-use shoal_slots::{Instant, NodeId, Now, SlotSet, SyncOptions};
+use shoal_slots::{Instant, NodeId, Now, SlotSet, SyncMode, SyncOptions};
 
+use confirmation::Confirmation;
 use goal::Goal;
-use link_watch::LinkWatch;
 use missed_commits::MissedCommits;
 pub use newest_copy::LocalCopy;
 use newest_copy::NewestCopy;
@@ -40,10 +41,13 @@ pub use request::{RequestError, RequestId, Submitted, VoterEvent};
 pub(crate) use sync::SyncTracker;
 pub use sync::SyncView;
 pub use sync_commands::ClusterOption;
+use verdicts::Verdicts;
 use writer::Writer;
 
 /// The time after which a command fails, and after which any member aborts the enabling of a record.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// The number of node timeouts for which a quarantined primary waits for a replica to take over.
+const ELECTION_TIMEOUTS: u32 = 2;
 
 /// The reason why the cluster record in nodes.conf cannot be read.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
@@ -64,7 +68,8 @@ pub struct Voters {
     proposer: Proposer,
     writer: Writer,
     sync: SyncTracker,
-    link: LinkWatch,
+    confirmation: Confirmation,
+    verdicts: Verdicts,
     newest_copy: NewestCopy,
     missed_commits: MissedCommits,
     /// Whether the driver supports synchronous replication.
@@ -109,7 +114,8 @@ impl Voters {
         let agreement = Agreement::new(gossip.my_id(), state);
         let mut voters = Self {
             sync: SyncTracker::new(&agreement),
-            link: LinkWatch::default(),
+            confirmation: Confirmation::Done,
+            verdicts: Verdicts::default(),
             supports_sync: false,
             newest_copy: NewestCopy::default(),
             missed_commits: MissedCommits::default(),
@@ -124,6 +130,10 @@ impl Voters {
         };
         voters.update_gossip(now, gossip);
         voters.sync.update(now.instant, gossip, &voters.agreement);
+        // A synchronous primary needs a new promotion instead.
+        if voters.sync.members().is_none() {
+            voters.require_confirmation(now.instant);
+        }
         Ok(voters)
     }
 
@@ -162,6 +172,7 @@ impl Voters {
         message: &[u8],
     ) {
         self.newest_copy.handle_message(now, from, message);
+        self.verdicts.handle_message(now, from, message);
         if let Ok(message) = Message::decode(message)
             && self.is_compatible(gossip, from, &message)
             && !is_disruptive(gossip, from, &message)
@@ -217,6 +228,56 @@ impl Voters {
         self.proposer.has_own_fence()
     }
 
+    pub(crate) const fn require_confirmation(&mut self, now: Instant) {
+        self.confirmation = Confirmation::Required { since: now };
+    }
+
+    pub(crate) fn awaits_confirmation(&self) -> bool {
+        self.confirmation != Confirmation::Done
+    }
+
+    pub(crate) const fn set_quarantined(&mut self, node: Option<NodeId>) {
+        self.verdicts.own = node;
+    }
+
+    pub(crate) fn is_quarantined(&self, node: NodeId) -> bool {
+        self.verdicts.quarantined_since(node).is_some()
+    }
+
+    /// Returns whether this node leaves the election to its replicas, because the voters have just
+    /// quarantined it. Writes that it accepted meanwhile could be lost, unless they are synchronous.
+    fn gives_way(&self, now: Instant, gossip: &Gossip) -> bool {
+        let since = self.verdicts.quarantined_since(gossip.my_id());
+        let patience = gossip.config().node_timeout * ELECTION_TIMEOUTS;
+        let is_synchronous =
+            (self.sync.view()).is_some_and(|view| view.options.mode == SyncMode::Yes);
+        !is_synchronous && since.is_some_and(|since| now.since(since) < patience)
+    }
+
+    /// Proposes the fence that confirms this primary, once that has a chance. `is_stuck` states that
+    /// the node sends nothing.
+    fn advance_confirmation(&mut self, now: Instant, gossip: &Gossip, is_stuck: bool) {
+        let record = self
+            .agreement
+            .record()
+            .filter(|_| self.agreement.is_bound());
+        let owns_slots = record.is_some_and(|record| record.shards().contains_key(&gossip.my_id()));
+        self.confirmation = match self.confirmation {
+            _ if owns_slots && self.gives_way(now, gossip) => Confirmation::Required { since: now },
+            Confirmation::Required { .. } if !owns_slots && !self.may_receive_slots() => {
+                Confirmation::Done
+            }
+            Confirmation::Required { .. } if record.is_none() => Confirmation::Done,
+            Confirmation::Required { since }
+                if owns_slots && !is_stuck && confirmation::has_heard_majority(gossip, since) =>
+            {
+                self.revoke_failover();
+                Confirmation::Fencing
+            }
+            unchanged => unchanged,
+        };
+    }
+
     /// Returns whether a proposal of this node may still give it slots. Until that is decided, the
     /// node must keep its data.
     pub(crate) fn may_receive_slots(&self) -> bool {
@@ -241,14 +302,17 @@ impl Voters {
 
     /// Performs all pending work. Returns `true` if a committed record has promoted this node.
     ///
-    /// `paused_in` is the [`Context::paused_in`] of a planned failover.
+    /// `paused_in` is the [`Context::paused_in`] of a planned failover, and `is_stuck` states that the
+    /// node sends nothing.
     pub(crate) fn advance(
         &mut self,
         now: Now,
         gossip: &mut Gossip,
         paused_in: Option<u64>,
+        is_stuck: bool,
     ) -> bool {
         let mut is_promoted = false;
+        self.verdicts.advance(now.instant, gossip);
         let has_majority = gossip.reaches_majority();
         if core::mem::replace(&mut self.had_majority, has_majority) != has_majority {
             self.proposer.reset_backoff();
@@ -272,6 +336,8 @@ impl Voters {
             }
             self.missed_commits
                 .advance(now, gossip, &mut self.agreement);
+            self.advance_confirmation(now.instant, gossip, is_stuck);
+            self.sync.has_sought_promotion |= self.proposer.has_goal(Goal::starts_epoch);
             let mut cx = Context {
                 may_have_missed_commit: self.may_have_missed_slots()
                     && self.agreement.has_abandoned_proposal(),
@@ -286,6 +352,9 @@ impl Voters {
             self.proposer.advance(&mut cx);
             let must_yield = self.proposer.has_goal(Goal::precedes_writes);
             self.writer.advance(&mut cx, must_yield);
+            if self.confirmation == Confirmation::Fencing && !self.is_revoking_failover() {
+                self.confirmation = Confirmation::Done;
+            }
         }
     }
 

@@ -29,7 +29,7 @@ pub enum VoterEvent {
     /// This node ignores the record of a cluster in voter mode, because it knows slot owners that
     /// the record lacks.
     RecordRefused,
-    /// This member of the sync set runs for election, because its replication link is broken.
+    /// No longer reported.
     ReplicationStalled,
     /// This node proposes its own promotion, because no member is electable and its copy is the newest.
     NewestCopyChosen,

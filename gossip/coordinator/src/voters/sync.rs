@@ -32,6 +32,8 @@ pub(crate) struct SyncTracker {
     pub(super) seed: SyncOptions,
     /// The incarnation with which this node may be promoted.
     pub(super) incarnation: Option<Incarnation>,
+    /// Whether this process has ever proposed its own promotion.
+    pub(super) has_sought_promotion: bool,
     view: Option<SyncView>,
     /// The primary and the version of the entry that the current revision stands for.
     entry: Option<(NodeId, Option<u64>)>,
@@ -182,6 +184,17 @@ impl SyncTracker {
             shard.revision = self.revision;
             shard.min_replicas = record.sync_options().min_replicas.into();
             shard.has_earlier_proposal = self.has_earlier_proposal;
+            shard.is_inherited = self
+                .shard()
+                .is_some_and(|old| match old.epoch == shard.epoch {
+                    true => old.is_inherited,
+                    false => {
+                        old.epoch != ShardState::NO_SLOTS
+                            && shard.epoch != ShardState::NO_SLOTS
+                            && primary == me.id
+                            && !self.has_sought_promotion
+                    }
+                });
             shard
         });
         let is_vacant = shard.as_ref().is_some_and(|shard| shard.is_vacant);

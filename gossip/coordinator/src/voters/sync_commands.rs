@@ -5,10 +5,9 @@ use shoal_slots::{Incarnation, Instant, NodeId, Now, SlotSet, SyncMode, SyncOpti
 
 use super::goal::Goal;
 use super::newest_copy::LocalCopy;
-use super::request::{RequestError, RequestId, VoterEvent};
+use super::request::{RequestError, RequestId};
 use super::sync::{SyncTracker, SyncView};
 use crate::coordinator::Coordinator;
-use crate::input::DataStatus;
 
 /// A new value for one of the cluster-wide options.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -138,33 +137,9 @@ impl Coordinator {
         self.queue(now, goal, Some(deadline))
     }
 
-    /// Reports that this replica is not applying its replication stream for a reason of its own, such
-    /// as a script or a full resync. Repeat the call while that lasts, or the replica may consider the
-    /// link broken and replace its primary.
-    pub fn note_replica_busy(&mut self) {
-        if let Some(voters) = &mut self.voters {
-            voters.link.restart();
-        }
-    }
-
-    pub(crate) fn watch_link(&mut self, status: &DataStatus) {
-        let was_broken = self.link_broken_since().is_some();
-        if let Some(voters) = &mut self.voters {
-            let (gossip, sync) = (&self.gossip, &voters.sync);
-            voters
-                .link
-                .handle_status(self.now.instant, status, gossip, sync);
-            if !was_broken && voters.link.broken_since(gossip, sync).is_some() {
-                voters.events.push_back(VoterEvent::ReplicationStalled);
-            }
-        }
-    }
-
-    /// Returns the time since which a broken replication link calls for a failover.
-    pub(crate) fn link_broken_since(&self) -> Option<Instant> {
-        let voters = self.voters()?;
-        voters.link.broken_since(&self.gossip, &voters.sync)
-    }
+    /// Has no effect. A driver that finds a primary unable to commit calls [`Self::set_quarantined`].
+    #[deprecated = "has no effect"]
+    pub const fn note_replica_busy(&mut self) {}
 
     pub(crate) fn sync(&self) -> Option<&SyncTracker> {
         self.voters.as_ref().map(|voters| &voters.sync)

@@ -1,0 +1,31 @@
+//! The confirmation of a primary that may have been replaced, as after a restart or a freeze.
+//!
+//! Such a primary has the voters commit a fence for its entry, and serves no keys until then. The
+//! commit shows that it still owns its slots, and invalidates every promotion that a replica has
+//! proposed so far.
+
+use shoal_gossip::Gossip;
+use shoal_slots::Instant;
+
+/// The progress of a confirmation.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum Confirmation {
+    /// The node needs a confirmation if it owns slots, or turns out to own some.
+    Required {
+        since: Instant,
+    },
+    /// The fence has been proposed.
+    Fencing,
+    Done,
+}
+
+/// Returns whether a majority of the voters have sent a heartbeat since `since`. An earlier proposal
+/// would be lost, or would start an election although the record has long named another primary.
+pub(super) fn has_heard_majority(gossip: &Gossip, since: Instant) -> bool {
+    let voters = gossip.authority().voters().unwrap_or_default();
+    let has_heard = |id| {
+        let heard_at = gossip.node(id).and_then(|peer| peer.repl_offset_at);
+        *id == gossip.my_id() || heard_at >= Some(since)
+    };
+    voters.iter().filter(|id| has_heard(id)).count() >= gossip.quorum()
+}
