@@ -6,6 +6,7 @@
 //! is a client ([`DataPlane::connect_manager`](crate::DataPlane::connect_manager)).
 
 use core::fmt;
+use core::time::Duration;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -115,6 +116,14 @@ impl NodeFacts {
                 TokenState::new(token, lock.version.version, lock.value.is_some())
             })
     }
+}
+
+/// Returns the longest delay of a write that does not count against a member's health.
+#[doc(hidden)]
+#[must_use]
+pub fn good_time(node_timeout: Duration) -> Duration {
+    // A CPU quota stops a healthy container for up to 100 ms.
+    (node_timeout / 32).max(Duration::from_millis(100))
 }
 
 /// Returns the name of the RDB file in `dir` that `CLUSTER MANAGER SET-ASIDE` writes on `node`.

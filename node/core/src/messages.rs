@@ -160,6 +160,11 @@ pub enum ToData {
     Manager(ToManager),
     /// The response to [`ToControl::Thawed`], with its time. Sent after the current view.
     ThawHandled(Instant),
+    /// The control plane of a managed node has run this much too late, so the whole process has
+    /// probably been frozen.
+    Frozen(Duration),
+    /// Whether a majority of the voters have quarantined this node.
+    Quarantined(bool),
     /// The response to [`ToControl::DrainBus`].
     BusDrained,
     /// The driver has had to drop a [`Self::Published`]. Its subscribers are closed, so that they
@@ -331,8 +336,8 @@ pub enum ToControl {
     /// Precedes [`ToControl::Loaded`] if a member of a cluster may have written the loaded files. Their
     /// keys then give this node no right to any slot.
     LoadedMemberData,
-    /// This synchronous replica is postponing its replication stream, for example during a script.
-    /// Repeated while that lasts, so that the link does not appear broken.
+    /// No longer sent.
+    #[deprecated = "has no effect"]
     ReplicaBusy,
     /// This node's data while its shard is vacant and `sync-promote-newest-copy` is on.
     #[doc(hidden)]

@@ -4,6 +4,7 @@
 mod autopilot;
 mod context;
 mod databases;
+mod health;
 mod links;
 mod lock;
 mod manager;

@@ -26,6 +26,7 @@ pub fn check_node(info: &Info) -> Result<(), String> {
     if info.get("shutdown_in_milliseconds").is_some() {
         return Err("is shutting down".into());
     }
+    check_health(info)?;
     let sync = SyncStatus::parse(info);
     if sync.as_ref().map(|it| it.state) == Some(SyncState::AwaitingPromotion) {
         return Err("sync_state:awaiting-promotion (the shard has no primary yet)".into());
@@ -52,6 +53,17 @@ pub fn check_node(info: &Info) -> Result<(), String> {
             .unwrap_or("not synchronized with its primary")
     };
     Err(format!("master_link_status:down ({reason})"))
+}
+
+/// Checks in the reply to `INFO cluster` that the voters have not quarantined the node.
+///
+/// # Errors
+/// Returns the reason why clients should use another node.
+pub fn check_health(info: &Info) -> Result<(), String> {
+    match info.get("cluster_quarantined") {
+        Some("1") => Err("is quarantined (writes through it are late)".into()),
+        _ => Ok(()),
+    }
 }
 
 /// Checks that the reply to `CLUSTER INFO` contains `cluster_state:ok`, and that a managed node

@@ -6,7 +6,7 @@ use std::cell::RefCell;
 use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
 
-use axum::extract::{ConnectInfo, State};
+use axum::extract::{ConnectInfo, RawQuery, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
@@ -142,14 +142,23 @@ async fn metrics(
     }
 }
 
-/// Returns 200 if the node replies at all, even while it is loading.
+/// Returns 200 if the node replies at all, even while it is loading, and is not quarantined.
+/// `/health?alive` omits the second condition, because a restart does not repair a machine.
 async fn health(
     State(connector): State<Connector>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    RawQuery(options): RawQuery,
 ) -> Response {
-    match query(&connector, peer, &[&["PING"]]).await {
-        Ok(_) => text_response(StatusCode::OK, "ok"),
-        Err(response) => response,
+    let replies = match query(&connector, peer, &[&["INFO", "cluster"]]).await {
+        Ok(replies) => replies,
+        Err(response) => return response,
+    };
+    let info = replies
+        .first()
+        .filter(|_| options.as_deref() != Some("alive"));
+    match info.map_or(Ok(()), |info| readiness::check_health(&info.into())) {
+        Ok(()) => text_response(StatusCode::OK, "ok"),
+        Err(reason) => text_response(StatusCode::SERVICE_UNAVAILABLE, &reason),
     }
 }
 

@@ -7,14 +7,13 @@ use std::sync::Arc;
 use shoal_config::info_fields::CLUSTER_MANUAL_CHANGES;
 use shoal_coordinator::RequestId;
 use shoal_coordinator::shoal_record::{Outcome, Phase, Record};
-use shoal_gossip::Gossip;
 use shoal_gossip::wire::ClusterTag;
 use shoal_slots::{ClusterView, Instant, NodeId};
 
 use super::ControlPlane;
 use super::admin::voter_health;
 use crate::data_plane::LogLevel;
-use crate::management::{NodeFacts, RegisterWrite, ToManager};
+use crate::management::{NodeFacts, RegisterWrite, ToManager, good_time};
 use crate::messages::{HEARTBEAT_INTERVAL_MAX, ToData};
 
 /// Freezes that are less than this far apart count as one, because no packet may leave between them.
@@ -33,8 +32,8 @@ pub(super) struct Management {
     pub(super) heartbeat: Option<Instant>,
     /// The last `heartbeat` that has become overdue.
     overdue_heartbeat: Option<Instant>,
-    /// The time until which a primary refuses keys, because it may have been replaced.
-    pub(super) down_until: Option<Instant>,
+    /// The last [`ToData::Quarantined`].
+    is_quarantined: bool,
     /// The start and the end of the last series of freezes.
     frozen: Option<(Instant, Instant)>,
     reported: Option<Arc<NodeFacts>>,
@@ -43,11 +42,6 @@ pub(super) struct Management {
 }
 
 impl Management {
-    /// Returns whether this node must refuse keys, because it may have been replaced.
-    pub(super) fn keeps_down(&self, gossip: &Gossip) -> bool {
-        self.down_until.is_some() && gossip.myself().is_primary()
-    }
-
     /// Returns the lines that a managed node adds to `CLUSTER INFO`.
     pub(super) fn info_lines(&self) -> String {
         let count = self.manual_changes;
@@ -126,12 +120,54 @@ impl ControlPlane {
         }
     }
 
-    /// Keeps a primary down after a suspension in which it was silent.
-    pub(super) fn stay_down_if_silent(&mut self) {
+    /// Has the voters confirm a primary after a suspension in which it was silent.
+    pub(super) fn require_confirmation_if_silent(&mut self) {
         let timeout = self.gossip().config().node_timeout;
         let heartbeat = self.management.as_ref().and_then(|it| it.heartbeat);
         if heartbeat.is_some_and(|at| self.now.instant.since(at) > timeout) {
-            self.stay_down();
+            self.require_confirmation();
+        }
+    }
+
+    /// Reports to the data plane if this call is overdue. The previous one was at `ran_at`.
+    pub(super) fn report_lateness(&mut self, ran_at: Instant) {
+        let (now, good_time) = (
+            self.now.instant,
+            good_time(self.gossip().config().node_timeout),
+        );
+        if self.management.is_some()
+            && now.since(ran_at) > good_time
+            && let Some(due) = self.coordinator.poll_timeout()
+            && let lateness = now.since(due.max(ran_at))
+            && lateness > good_time
+        {
+            self.barrier.overtake(ToData::Frozen(lateness));
+        }
+    }
+
+    /// Reports the start or the end of this node's quarantine. The node's disk may be the cause, so
+    /// nothing here waits for a save.
+    pub(super) fn report_quarantine(&mut self) {
+        let is_quarantined = self.coordinator.is_quarantined();
+        let Some(management) = &mut self.management else {
+            return;
+        };
+        if core::mem::replace(&mut management.is_quarantined, is_quarantined) == is_quarantined {
+            return;
+        }
+        self.barrier.overtake(ToData::Quarantined(is_quarantined));
+        if !is_quarantined {
+            return self.notice("This node is no longer quarantined".into());
+        }
+        let text = "The voters have quarantined this node, because writes through it are late. \
+                    Their logs name the cause";
+        self.log(LogLevel::Warning, text.into());
+        if self.coordinator.awaits_confirmation()
+            && let Some(view) = self.barrier.released_view()
+        {
+            let view = Arc::new(view.to_down());
+            self.barrier.mark_outdated_views_down();
+            self.barrier.overtake(ToData::View(view));
         }
     }
 
@@ -146,7 +182,7 @@ impl ControlPlane {
         management.frozen = Some((start, now));
         self.save_retry.restart_watch();
         if now.since(start) > self.gossip().config().node_timeout {
-            self.stay_down_if_asynchronous();
+            self.require_confirmation_if_asynchronous();
         }
     }
 
@@ -155,57 +191,37 @@ impl ControlPlane {
         // The node falls silent after one node timeout. Its peers wait for another one, which
         // begins up to half a timeout earlier, with its last packet.
         if gap > self.gossip().config().node_timeout * 3 / 2 {
-            self.stay_down_if_asynchronous();
+            self.require_confirmation_if_asynchronous();
         }
         self.send_to_data(ToData::ThawHandled(at));
     }
 
-    fn stay_down_if_asynchronous(&mut self) {
+    fn require_confirmation_if_asynchronous(&mut self) {
         // A synchronous primary that has been replaced can acknowledge nothing.
         if (self.coordinator.sync_view()).is_none_or(|it| it.shard.is_none()) {
-            self.stay_down();
+            self.require_confirmation();
         }
     }
 
-    /// Keeps a primary down that may have been replaced. It learns of that once its peers have
-    /// reconnected, which can take a node timeout.
-    fn stay_down(&mut self) {
-        let (gossip, now) = (self.coordinator.gossip(), self.now.instant);
+    /// Keeps a primary that may have been replaced from serving until the voters confirm it.
+    fn require_confirmation(&mut self) {
+        let gossip = self.coordinator.gossip();
         let me = gossip.myself();
         // A primary that has just been promoted may not know yet that its shard follows it.
         let has_successor = !me.replicas.is_empty()
             || gossip
                 .nodes()
                 .any(|it| it.shard == me.shard && it.id != me.id);
-        if has_successor
-            && self.may_act_as_primary()
-            && let Some(management) = &mut self.management
-        {
-            let until = now + gossip.config().node_timeout * 5 / 4;
-            let is_new = management.down_until.replace(until).is_none();
-            self.views.changed(now, gossip);
-            self.send_view();
-            if is_new {
-                let text = "This node was frozen or blocked, and may have been replaced. While it is a \
-                            primary, it replies CLUSTERDOWN for up to 1.25 node timeouts";
-                self.log(LogLevel::Warning, text.into());
-            }
+        if !has_successor || self.management.is_none() {
+            return;
         }
-    }
-
-    /// Returns whether this node is a primary, or may yet learn that an earlier proposal made it one.
-    pub(super) fn may_act_as_primary(&self) -> bool {
-        self.gossip().myself().is_primary() || self.coordinator.may_receive_slots()
-    }
-
-    /// Ends the effect of [`Self::stay_down`] when it is due.
-    pub(super) fn resume_if_due(&mut self) {
-        let now = self.now.instant;
-        if let Some(management) = &mut self.management
-            && management.down_until.take_if(|at| *at <= now).is_some()
-        {
-            self.views.changed(now, self.coordinator.gossip());
-            self.send_view();
+        let was_waiting = self.coordinator.awaits_confirmation();
+        self.coordinator.require_confirmation(self.now);
+        self.drain_coordinator();
+        if !was_waiting && self.coordinator.awaits_confirmation() {
+            let text = "This primary was frozen or blocked, and may have been replaced. It replies \
+                        CLUSTERDOWN until the voters confirm it";
+            self.log(LogLevel::Warning, text.into());
         }
     }
 

@@ -256,10 +256,7 @@ impl ControlPlane {
     /// Returns the cluster state as this node sees it.
     #[must_use]
     pub fn state(&self) -> ClusterState {
-        match &self.management {
-            Some(management) if management.keeps_down(self.gossip()) => ClusterState::Fail,
-            _ => self.gossip().state(),
-        }
+        self.gossip().state()
     }
 
     /// Handles a complete packet received on `link`.
@@ -348,8 +345,7 @@ impl ControlPlane {
             }
             ToControl::FenceTarget(id) => self.fence_target(id),
             #[expect(deprecated, reason = "kept for compatibility")]
-            ToControl::AbortImport { .. } => {}
-            ToControl::ReplicaBusy => self.coordinator.note_replica_busy(),
+            ToControl::AbortImport { .. } | ToControl::ReplicaBusy => {}
             ToControl::Copied => self.report(Input::Copied),
             ToControl::Heartbeat => self.record_data_heartbeat(now.instant),
             ToControl::ConfirmPrimary { ticket, primary } => {
@@ -426,7 +422,6 @@ impl ControlPlane {
         self.set_time(now);
         self.report(Input::Timeout);
         self.test_disk_if_silent();
-        self.resume_if_due();
         if self
             .save_retry
             .handle_timeout(now.instant, &mut self.barrier)
@@ -484,7 +479,6 @@ impl ControlPlane {
             self.barrier.next_request(),
             self.save_retry.deadline(),
             self.bus_drain.as_ref().map(|it| it.due),
-            self.management.as_ref().and_then(|it| it.down_until),
         ];
         timeouts.into_iter().flatten().min()
     }
@@ -536,6 +530,7 @@ impl ControlPlane {
 
     fn set_time(&mut self, now: Now) {
         let before = core::mem::replace(&mut self.now, now).instant;
+        self.report_lateness(before);
         if now.instant.since(before) > HEARTBEAT_INTERVAL_MAX {
             self.handle_thaw(before);
         }
@@ -545,7 +540,7 @@ impl ControlPlane {
     fn finish_save(&mut self, generation: Generation) {
         if self.save_retry.finish_save(generation, &mut self.barrier) {
             self.notice("This node is no longer suspended".into());
-            self.stay_down_if_silent();
+            self.require_confirmation_if_silent();
             // Replace the view with which the node was suspended.
             self.views
                 .changed(self.now.instant, self.coordinator.gossip());
@@ -578,9 +573,6 @@ impl ControlPlane {
             self.send_to_data(ToData::CaughtUp);
         }
         let before = core::mem::replace(&mut self.replicas_online, status.replicas_online);
-        if status.loading {
-            self.coordinator.note_replica_busy();
-        }
         self.report(Input::Data(DataStatus {
             primary: status.primary,
             offset: status.offset,
@@ -804,6 +796,7 @@ impl ControlPlane {
             self.send_view();
         }
         self.handle_voter_events();
+        self.report_quarantine();
         if self.config.sentinel_port() != 0
             && self.reported_forgotten != self.gossip().is_forgotten()
         {
@@ -932,13 +925,8 @@ impl ControlPlane {
         self.shard.report(gossip, has_new_view, &mut self.barrier);
         if has_new_view {
             self.history.record_suspects(self.now, gossip);
-            let mut view = Arc::new(gossip.view());
-            let may_serve = self.may_act_as_primary();
+            let view = Arc::new(gossip.view());
             if let Some(management) = &mut self.management {
-                management.down_until.take_if(|_| !may_serve);
-                if management.keeps_down(gossip) {
-                    view = Arc::new(view.to_down());
-                }
                 management.view = Some(Arc::clone(&view));
             }
             self.barrier.send_to_data(ToData::View(view));

@@ -62,11 +62,6 @@ impl ControlPlane {
                                 If this persists, run CLUSTER RESET on this node, and then CLUSTER MEET";
                     self.log(LogLevel::Warning, text.into());
                 }
-                VoterEvent::ReplicationStalled => {
-                    let text = "The replication link has stalled for a node timeout, and the primary cannot \
-                                commit without this replica. Treating the primary as failed";
-                    self.log(LogLevel::Warning, text.into());
-                }
                 _ => {}
             }
         }

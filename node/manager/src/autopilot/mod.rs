@@ -7,8 +7,6 @@ mod leader;
 mod report;
 mod status;
 mod succession;
-mod symptoms;
-mod watch;
 
 use shoal_config::info_fields::CLUSTER_AUTOPILOT_DRAINING;
 use shoal_config::options;
@@ -16,6 +14,7 @@ use shoal_core::management::ManagerCommand;
 use shoal_slots::Instant;
 
 use crate::context::Context;
+use crate::health::HealthChecks;
 use crate::service::{Input, Service};
 use drain::DrainList;
 use facts::AddressBook;
@@ -23,7 +22,6 @@ use leader::Leader;
 use report::{Report, State};
 use status::Status;
 use succession::Succession;
-use watch::Watch;
 
 #[derive(Default)]
 pub(crate) struct Autopilot {
@@ -34,7 +32,7 @@ pub(crate) struct Autopilot {
     drains: DrainList,
     status: Status,
     succession: Succession,
-    watch: Watch,
+    health: HealthChecks,
 }
 
 impl Service for Autopilot {
@@ -47,9 +45,9 @@ impl Service for Autopilot {
             }
             _ => {}
         }
-        self.watch.handle(cx, input);
+        self.health.handle(cx, input);
         if let Some(leader) = &mut self.leader {
-            if self.watch.take_disk_news() {
+            if self.health.take_disk_news() {
                 leader.note_change(cx, &mut self.report);
             }
             leader.handle(cx, input, &self.addresses, &mut self.report);
@@ -68,7 +66,7 @@ impl Service for Autopilot {
 
     fn timeout(&self) -> Option<Instant> {
         let leader = self.leader.as_ref().and_then(Leader::timeout);
-        [leader, self.succession.timeout(), self.watch.timeout()]
+        [leader, self.succession.timeout(), self.health.timeout()]
             .into_iter()
             .flatten()
             .min()
@@ -109,7 +107,7 @@ impl Autopilot {
 
     fn execute(&mut self, cx: &mut Context, command: &ManagerCommand) {
         if command.name == "cluster|manager" {
-            return succession::answer(cx, command, &self.addresses, &self.watch);
+            return succession::answer(cx, command, &self.addresses, &self.health);
         }
         let name = command.args.first().map(|it| it.to_ascii_uppercase());
         match (name.as_deref(), command.args.len()) {

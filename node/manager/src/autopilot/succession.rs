@@ -13,8 +13,8 @@ use shoal_resp::Frame;
 use shoal_slots::{Instant, NodeId, Role};
 
 use super::facts::{self, AddressBook};
-use super::watch::Watch;
 use crate::context::Context;
+use crate::health::HealthChecks;
 use crate::links::{Call, Channel, Response};
 use crate::output::Id;
 use crate::service::Input;
@@ -187,7 +187,7 @@ pub(super) fn answer(
     cx: &mut Context,
     command: &ManagerCommand,
     addresses: &AddressBook,
-    watch: &Watch,
+    health: &HealthChecks,
 ) {
     let id = command.args.get(1).and_then(|it| NodeId::parse(it).ok());
     let is_voter = cx.facts.voters().any(|id| id == cx.my_id());
@@ -206,7 +206,7 @@ pub(super) fn answer(
         _ => None,
     };
     let is_silent = command.args.get(2).is_some_and(|it| it == OR_SILENT)
-        && watch.misses_member_since(asker.id);
+        && health.misses_member_since(asker.id);
     cx.reply(command, |out| match found {
         Some((id, has_failed)) => {
             out.array(2);

@@ -34,6 +34,7 @@ pub(crate) struct Inspection {
     pub(super) copy: CopyStatus,
     pub(super) has_import_lease: bool,
     pub(super) is_aof_stalled: bool,
+    pub(super) is_quarantined: bool,
     /// Whether the node may have applied a write from Valkey with another result.
     pub(super) data_may_differ: bool,
     /// The lines of the node's files that the shared settings override.
@@ -93,6 +94,7 @@ impl Inspection {
         self.copy = CopyStatus::parse(info);
         self.has_import_lease = info.get("import_lease") == Some("1");
         self.is_aof_stalled = info.get("aof_stalled") == Some("1");
+        self.is_quarantined = crate::readiness::check_health(info).is_err();
         self.data_may_differ = info.get("data_may_differ") == Some("1");
         self.overridden = info.get("settings_overridden").map(printable);
         self.has_ignored_login = info.get("settings_ignored_login") == Some("1");

@@ -97,6 +97,7 @@ const COMMON_RULES: &[Rule] = &[
     nodes::inexact_copies,
     nodes::disks,
     nodes::hung_disks,
+    nodes::quarantined,
     set_aside::files,
     nodes::memory,
     limits::acting,

@@ -33,8 +33,8 @@ pub(super) fn flagged(cluster: &ClusterView, _: Instant, findings: &mut Findings
         };
         let replacement = by_autopilot(
             cluster,
-            "A node that still runs is quarantined, because it keeps restarting, its client port is \
-             blocked, or its disk hangs. Repair that first. The autopilot removes failed nodes after \
+            "A node that still runs is quarantined, because writes through it are late. The logs of \
+             the voters name the cause. Repair that first. The autopilot removes failed nodes after \
              cluster-autopilot-grace, once other nodes have taken their places. If it lacks a node \
              for that, start one",
             format!("To replace a node instead, run: shoal replace {seed} {address} NEW{removal}"),
@@ -58,6 +58,18 @@ pub(super) fn flagged(cluster: &ClusterView, _: Instant, findings: &mut Findings
             "Check whether these nodes are down or overloaded, and whether their cluster bus ports \
              are reachable",
         ));
+    }
+}
+
+pub(super) fn quarantined(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    for (id, _) in responsive(cluster).filter(|(_, member)| member.inspection.is_quarantined) {
+        let title = format!(
+            "{} is quarantined, because writes through it are late",
+            cluster.address(id)
+        );
+        let advice = "Check the disk, the network, the CPU and the swap space of that machine, and \
+                      whether the node keeps restarting. The quarantine ends once the node recovers";
+        findings.push(finding(Level::Warning, &[id], title, advice));
     }
 }
 

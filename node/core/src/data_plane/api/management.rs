@@ -51,12 +51,7 @@ impl DataPlane {
                 }
                 FromManager::Write(write) => outbox.send_to_control(ToControl::Register(write)),
                 FromManager::Info(text) => outbox.send_to_control(ToControl::ManagerInfo(text)),
-                FromManager::Quarantine(id) => {
-                    if let Some(management) = &mut plane.clients.management {
-                        management.quarantined = id;
-                    }
-                    outbox.send_to_control(ToControl::Quarantine(id));
-                }
+                FromManager::Quarantine(id) => outbox.send_to_control(ToControl::Quarantine(id)),
                 FromManager::Refuse(reason) => {
                     plane.clients.refuse(reason.as_deref(), outbox);
                     update_import_mode(plane);

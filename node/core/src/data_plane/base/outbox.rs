@@ -150,7 +150,7 @@ impl Outbox {
 
     /// Removes and returns the record of why a completed disk operation was requested.
     pub(crate) fn purpose_of(&mut self, ticket: DiskTicket) -> Option<DiskPurpose> {
-        self.disk_watch.end(ticket, self.now.instant);
+        self.disk_watch.end(ticket);
         self.disk_in_flight.remove(&ticket)
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use shoal_acl::{NodeLogin, Policy, User};
-use shoal_slots::{Instant, NodeId, Now};
+use shoal_slots::{Instant, Now};
 
 use super::lock_tokens::LockTokens;
 use super::node_logins::NodeLogins;
@@ -24,8 +24,6 @@ pub(crate) struct Management {
     /// The `LOADING` error that all clients but nodes get, if there is one.
     pub(crate) refusal: Option<String>,
     pub(crate) facts: Option<Arc<NodeFacts>>,
-    /// The member that this node's manager has quarantined.
-    pub(crate) quarantined: Option<NodeId>,
     pub(crate) settings: SharedSettings,
     /// The user of the connections that have [`Flags::NODE`].
     pub(crate) node_user: Arc<User>,
@@ -43,7 +41,6 @@ impl Management {
         Self {
             refusal: Some(loading_error("the node is starting")),
             facts: None,
-            quarantined: None,
             settings: SharedSettings::default(),
             node_user: Arc::new(user),
             relayed_user: Arc::new(User::new(b"(relayed)", Policy::default())),

@@ -244,6 +244,8 @@ impl Gate {
                 ToData::Published { .. }
                 | ToData::BusBuffers(_)
                 | ToData::BusDrained
+                | ToData::Frozen(_)
+                | ToData::Quarantined(_)
                 | ToData::MessageLost { .. }
                 | ToData::Sentinel(_)
                 | ToData::Manager(_),

@@ -11,7 +11,6 @@ pub(crate) mod set_aside;
 mod settling;
 pub(crate) mod shutdown;
 pub(crate) mod snapshots;
-mod stall;
 
 use shoal_config::Config;
 use shoal_slots::Now;
@@ -27,7 +26,6 @@ use save_pause::SavePause;
 use set_aside::SetAside;
 use shutdown::Shutdown;
 use snapshots::Snapshots;
-use stall::Stall;
 
 /// The components that write and load the data files.
 pub(crate) struct Persistence {
@@ -44,7 +42,6 @@ pub(crate) struct Persistence {
     /// The ticket of a pending `CLUSTER RESET` on this primary.
     pub(crate) pending_reset: Option<Ticket>,
     pub(crate) shutdown: Shutdown,
-    pub(crate) stall: Stall,
     /// The number of changes to the dataset since the last snapshot.
     pub(crate) dirty: u64,
 }
@@ -62,7 +59,6 @@ impl Persistence {
             used_rdb_files: Vec::new(),
             pending_reset: None,
             shutdown: Shutdown::default(),
-            stall: Stall::default(),
             dirty: 0,
         }
     }

@@ -1,5 +1,6 @@
 //! Counters for `INFO`. They are plain integers, because the hot path updates several per command.
 
+pub(crate) mod health;
 pub(crate) mod hot_keys;
 pub(crate) mod limits;
 pub(crate) mod sharding;
@@ -12,6 +13,7 @@ use shoal_config::Config;
 use shoal_slots::Instant;
 
 use super::base::Env;
+use health::Health;
 use hot_keys::{HotKeyOptions, HotKeys, Totals};
 use limits::Limits;
 use sharding::ShardingStats;
@@ -23,6 +25,7 @@ pub(crate) struct Telemetry {
     pub(crate) stats: Stats,
     pub(crate) timing: Timing,
     pub(crate) slot_stats: SlotStats,
+    pub(crate) health: Health,
     pub(crate) hot_keys: HotKeys,
     pub(crate) limits: Limits,
     pub(crate) sharding: ShardingStats,
@@ -36,6 +39,7 @@ impl Telemetry {
             stats: Stats::default(),
             timing: Timing::default(),
             slot_stats: SlotStats::default(),
+            health: Health::default(),
             hot_keys: HotKeys::new(HotKeyOptions::of(config), now),
             limits: Limits::default(),
             sharding: ShardingStats::new(now),

@@ -193,6 +193,10 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
             plane.pause.end_by_failover();
             pause_changed(plane);
         }
+        ToData::Frozen(length) => plane.telemetry.health.record_freeze(length),
+        ToData::Quarantined(is_quarantined) => {
+            plane.telemetry.health.is_quarantined = is_quarantined
+        }
         ToData::ThawHandled(at) => {
             plane.pause.end_by_thaw(at);
             pause_changed(plane);

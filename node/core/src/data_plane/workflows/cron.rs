@@ -14,7 +14,8 @@ use super::pending_work::control_flow;
 use super::set_aside::poll_set_aside;
 use super::shutdown::shut_down_despite_script;
 use super::{
-    advance_key_migrations, begin_shutdown, follow_up, one_server, pause_changed, poll_shutdown,
+    advance_key_migrations, begin_shutdown, follow_up, health, one_server, pause_changed,
+    poll_shutdown,
 };
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::Settings;
@@ -174,6 +175,9 @@ timers! { |plane, now|
     Always: plane.persistence.aof.deadline() => {},
     Always: plane.replication.flow.due(&plane.replication.primary, plane.outbox.now) => {},
     Always: Some(plane.schedule.next_cron) => if plane.schedule.next_cron <= now {
+        if plane.clients.management.is_some() {
+            health::record_tick(plane, now.since(plane.schedule.next_cron));
+        }
         plane.schedule.next_cron = now + plane.env.settings.cron_period;
         if !plane.schedule.cron_paused {
             let began = plane.telemetry.timing.read();
@@ -213,12 +217,8 @@ fn note_limits(plane: &mut DataPlane) {
         .upstream
         .as_ref()
         .and_then(|it| it.failure.as_ref());
-    let (timeout, watch) = (
-        plane.env.config.cluster_node_timeout(),
-        &plane.outbox.disk_watch,
-    );
-    let is_hung_replica =
-        plane.is_replica() && watch.is_stalled_for(timeout, plane.outbox.now.instant);
+    let disk_wait = plane.outbox.disk_watch.oldest(plane.outbox.now.instant);
+    let is_hung_replica = plane.is_replica() && disk_wait > plane.env.config.cluster_node_timeout();
     let cannot_resync = failure.is_some_and(|it| it.contains(UNWRITABLE_SNAPSHOT));
     for (limit, acts) in [
         (
@@ -291,22 +291,9 @@ fn cron(plane: &mut DataPlane) {
     scheduler::begin_due_snapshots(plane);
     if plane.env.settings.cluster_enabled {
         SlotReplicator::of(plane).poll();
-        let is_busy =
-            plane.gate.is_closed() || plane.pause.for_client() || plane.pause.for_full_buffer();
-        if is_busy && plane.replication.sync.is_some() && plane.is_replica() {
-            plane.outbox.send_to_control(ToControl::ReplicaBusy);
-        }
         (plane.replication).report_refusal(&plane.env.settings, &mut plane.outbox);
         StatusReporter::of(plane).report_if_changed();
         guard::age_writes(plane);
-        let (primary, stall) = (&plane.replication.primary, &mut plane.persistence.stall);
-        let management = plane.clients.management.as_ref();
-        let facts = management.and_then(|it| Some((it.facts.as_ref()?, it.quarantined)));
-        let gives_way = facts.is_some_and(|(facts, quarantined)| {
-            stall.should_give_way(primary, facts, quarantined, &mut plane.outbox)
-        });
-        if !gives_way {
-            plane.outbox.send_to_control(ToControl::Heartbeat);
-        }
+        plane.outbox.send_to_control(ToControl::Heartbeat);
     }
 }

@@ -5,7 +5,7 @@ use super::follow_up;
 use super::link::serve_link;
 use super::load::file_loaded;
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{DiskPurpose, Followup, rdb_path};
+use crate::data_plane::base::{AofPurpose, DiskPurpose, Followup, rdb_path};
 use crate::data_plane::clients::acl::AclFile;
 use crate::data_plane::services::{guard, resync, scheduler, unblock};
 use crate::disk::{DiskAnswer, DiskErrorKind};
@@ -27,6 +27,9 @@ pub(super) fn apply_disk_result(plane: &mut DataPlane, purpose: DiskPurpose, ans
             file.step_done(step, result, access, clients, outbox);
         }
         DiskPurpose::Aof(purpose) => {
+            if matches!(purpose, AofPurpose::Sync { .. } | AofPurpose::Write(_)) {
+                plane.outbox.disk_watch.record(took);
+            }
             let context = plane.aof_context();
             let aof = &mut plane.persistence.aof;
             aof.handle_result(purpose, result, took, context, &mut plane.outbox);

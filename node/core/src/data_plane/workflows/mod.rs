@@ -8,6 +8,7 @@ mod cron;
 mod disk;
 mod followup;
 mod gate;
+mod health;
 mod invariants;
 mod link;
 mod load;

@@ -85,7 +85,7 @@ spec:
           # A node that loads its data or looks for its cluster is alive, but not ready.
           livenessProbe:
             {{- if $http }}
-            httpGet: {path: /health, port: metrics}
+            httpGet: {path: "/health?alive", port: metrics}
             {{- else }}
             exec: {command: [shoal, ping, --alive{{ include "shoal.tlsArgs" . }}]}
             {{- end }}

@@ -4,6 +4,7 @@
 //! feature that Shoal lacks, such as forking, the field is present with a
 //! constant value such as 0.
 
+mod health;
 mod memory;
 mod persistence;
 mod proxy;
@@ -63,6 +64,7 @@ static SECTIONS: &[Section] = &[
     ("Cluster", Group::Default, |plane, caller| server::cluster(plane, caller.mode)),
     ("Keyspace", Group::Default, |plane, _| server::keyspace(&plane.keyspace, &plane.env.settings)),
     ("Sharding", Group::None, sharding),
+    ("Health", Group::None, |plane, _| health::health(plane)),
     ("Debug", Group::None, |plane, _| stats::debug(&plane.telemetry.timing)),
 ];
 

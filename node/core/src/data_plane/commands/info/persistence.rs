@@ -1,11 +1,16 @@
 //! `INFO persistence`.
 
+use core::time::Duration;
+
 use shoal_slots::Instant;
 
 use super::{percent, seconds};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Lines, lines};
 use crate::data_plane::persistence::loading::LoadProgress;
+
+/// The shortest wait for the disk that `aof_stalled` reports.
+const STALL_MIN: Duration = Duration::from_secs(1);
 
 pub(super) fn persistence(plane: &DataPlane) -> Lines {
     let (snapshots, now) = (&plane.persistence.snapshots, plane.outbox.now.instant);
@@ -45,7 +50,7 @@ pub(super) fn persistence(plane: &DataPlane) -> Lines {
         "module_fork_last_cow_size": 0,
     });
     lines.extend(plane.persistence.aof.size_lines());
-    if plane.outbox.disk_watch.is_stalled(plane.outbox.now.instant) {
+    if plane.outbox.disk_watch.oldest(plane.outbox.now.instant) > STALL_MIN {
         lines.extend(lines! { "aof_stalled": 1 });
     }
     lines.extend(plane.persistence.set_aside.lines(&plane.env.config));

@@ -164,6 +164,9 @@ pub(super) fn cluster(plane: &DataPlane, mode: Mode) -> Lines {
             "slot_imports": plane.resharding.slot_migrations.import_summary(&plane.keyspace),
         },
     };
+    if plane.telemetry.health.is_quarantined {
+        lines.extend(lines! { "cluster_quarantined": 1 });
+    }
     if plane.keyspace.is_placing_keys() {
         lines.extend(lines! { "cluster_placing_keys": 1 });
     }

@@ -174,6 +174,7 @@ impl SyncReplication {
         };
         if let Some(set) = self.node.set_mut() {
             set.set_suspects(is_suspected);
+            set.set_failed(|id| view.find(id).is_some_and(|(_, node)| node.failing));
         }
         for link in &mut self.links {
             link.is_known = view.find(&link.identity.node).is_some();
@@ -225,6 +226,7 @@ impl SyncReplication {
     ) {
         if let Some(set) = self.node.set_mut() {
             set.connect(now, &identity, end);
+            set.set_failed(|id| view.find(id).is_some_and(|(_, node)| node.failing));
             self.links.push(Link {
                 client,
                 identity,

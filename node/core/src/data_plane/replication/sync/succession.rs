@@ -33,7 +33,7 @@ impl Succession {
         self.vacant_since = shard.is_vacant.then(|| self.vacant_since.unwrap_or(now));
         match request {
             Some((revision, SyncRequest::Reelect(_)))
-                if self.has_crashed && shard.members.len() > 1 =>
+                if (self.has_crashed || shard.is_inherited) && shard.members.len() > 1 =>
             {
                 Some((revision, SyncRequest::Resign))
             }

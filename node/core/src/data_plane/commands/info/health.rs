@@ -1,0 +1,31 @@
+//! `INFO health`: this node's answer to the voters' health checks.
+
+use shoal_config::info_fields::LIMITS_ACTING_MS;
+
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::{Lines, lines};
+use crate::messages::PrimaryLinkStatus;
+use crate::sentinel::declines_failover;
+
+pub(super) fn health(plane: &DataPlane) -> Lines {
+    if plane.clients.management.is_none() {
+        return Lines::new();
+    }
+    let (health, status) = (&plane.telemetry.health, plane.replication_status());
+    let has_copy = match status.link {
+        PrimaryLinkStatus::Up { .. } => true,
+        PrimaryLinkStatus::Down { since, has_data } => since.is_some() || has_data,
+        PrimaryLinkStatus::None => false,
+    };
+    let mut lines = lines! {
+        "run_id": plane.env.run_id,
+        "health_lost_ms": health.lost().as_millis(),
+        "health_busy_ms": health.busy().as_millis(),
+        "health_may_take_over": u8::from(has_copy && !declines_failover(&plane.env.config)),
+        LIMITS_ACTING_MS: plane.telemetry.limits.acting(plane.outbox.now.instant),
+    };
+    if !plane.is_loading() && !matches!(status.link, PrimaryLinkStatus::Down { .. }) {
+        lines.extend(lines! { "health_offset": status.offset });
+    }
+    lines
+}

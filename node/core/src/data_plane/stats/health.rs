@@ -1,0 +1,154 @@
+//! This node's own account of the time in which a small write through it would have been late.
+//!
+//! The voters read the totals with `INFO health`, and add what they observe from outside. Time is
+//! *lost* if the machine is at fault. It is *busy* if the node's work delays the write, because any
+//! other member would be as slow with that work.
+
+use core::time::Duration;
+
+use shoal_slots::Instant;
+
+/// The time after which a disk operation is late although no reply waits for it. By then,
+/// `appendfsync everysec` has paused the writes.
+const BACKGROUND_DISK_MAX: Duration = Duration::from_secs(2);
+
+/// The state of the node at a cron tick.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Tick {
+    /// The result of [`good_time`](crate::management::good_time).
+    pub(crate) good_time: Duration,
+    /// The time by which the tick is overdue.
+    pub(crate) lateness: Duration,
+    /// The execution time of the slowest operation on the AOF that has ended since the last tick.
+    pub(crate) slowest_operation: Duration,
+    /// The age of the oldest unfinished operation on the AOF.
+    pub(crate) oldest_operation: Duration,
+    /// Whether every write is synced before its acknowledgment.
+    pub(crate) syncs_always: bool,
+    /// Whether clients wait for that, and no snapshot competes for the disk.
+    pub(crate) clients_await_disk: bool,
+    /// Whether this primary refuses writes that a successor might accept.
+    pub(crate) refuses_writes: bool,
+    /// Whether the node is loading, postpones its replication stream, or has a disk error.
+    pub(crate) is_occupied: bool,
+}
+
+/// A sum of periods, in which each moment counts once.
+#[derive(Debug, Default)]
+struct Total {
+    sum: Duration,
+    counted_until: Instant,
+}
+
+impl Total {
+    /// Adds the period of this `length` that ends `now`.
+    fn add(&mut self, now: Instant, length: Duration) {
+        if !length.is_zero() {
+            self.sum += length.min(now.since(self.counted_until));
+            self.counted_until = now;
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Health {
+    /// Whether a majority of the voters have quarantined this node.
+    pub(crate) is_quarantined: bool,
+    /// Whether the cluster state has been `ok` since the process started.
+    pub(crate) has_served: bool,
+    lost: Total,
+    busy: Total,
+    /// The time for which the whole process did not run.
+    frozen: Duration,
+    ticked_at: Option<Instant>,
+    /// The last tick that was late. The result of a disk operation may have waited as long.
+    resumed_at: Instant,
+}
+
+impl Health {
+    pub(crate) fn lost(&self) -> Duration {
+        self.lost.sum + self.frozen
+    }
+
+    /// Includes freezes of the process, which the data plane cannot tell from a long command.
+    pub(crate) const fn busy(&self) -> Duration {
+        self.busy.sum
+    }
+
+    pub(crate) fn record_freeze(&mut self, length: Duration) {
+        self.frozen += length;
+    }
+
+    pub(crate) fn record_tick(&mut self, now: Instant, tick: &Tick) {
+        let period = now.since(self.ticked_at.replace(now).unwrap_or(now));
+        if tick.lateness > tick.good_time {
+            self.busy.add(now, tick.lateness);
+            self.resumed_at = now;
+        }
+        if tick.is_occupied {
+            self.busy.add(now, period);
+        }
+        if tick.refuses_writes {
+            self.lost.add(now, period.saturating_sub(tick.lateness));
+        }
+        // Under load, a result can wait for about the good time before it is handled.
+        let oldest = tick.oldest_operation.min(now.since(self.resumed_at));
+        let oldest = Some(oldest).filter(|age| *age > tick.good_time * 3);
+        let wait = tick.slowest_operation.max(oldest.unwrap_or_default());
+        let is_late = tick.syncs_always && wait > tick.good_time;
+        if is_late && tick.clients_await_disk || wait > BACKGROUND_DISK_MAX {
+            self.lost.add(now, wait);
+        } else if is_late || wait > BACKGROUND_DISK_MAX / 2 {
+            self.busy.add(now, wait);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const fn millis(count: u64) -> Duration {
+        Duration::from_millis(count)
+    }
+
+    const IDLE: Tick = Tick {
+        good_time: millis(150),
+        lateness: Duration::ZERO,
+        slowest_operation: Duration::ZERO,
+        oldest_operation: Duration::ZERO,
+        syncs_always: true,
+        clients_await_disk: true,
+        refuses_writes: false,
+        is_occupied: false,
+    };
+
+    /// Returns the lost and the busy milliseconds after ticks at these times.
+    fn totals(ticks: &[(u64, Tick)]) -> [u128; 2] {
+        let mut health = Health::default();
+        for (at, tick) in ticks {
+            health.record_tick(Instant::ORIGIN + millis(10_000 + at), tick);
+        }
+        [health.lost().as_millis(), health.busy().as_millis()]
+    }
+
+    #[test]
+    fn slow_fsync_counts_once_and_is_lost_only_if_clients_wait_for_it() {
+        let (mut pending, mut ended) = (IDLE, IDLE);
+        (pending.oldest_operation, ended.slowest_operation) = (millis(700), millis(800));
+        assert_eq!(totals(&[(700, pending), (800, ended)]), [800, 0]);
+        ended.clients_await_disk = false;
+        assert_eq!(totals(&[(800, ended)]), [0, 800]);
+        ended.syncs_always = false;
+        assert_eq!(totals(&[(800, ended)]), [0, 0]);
+        ended.slowest_operation = millis(3000);
+        assert_eq!(totals(&[(3000, ended)]), [3000, 0]);
+    }
+
+    #[test]
+    fn long_command_is_busy_time_although_a_disk_result_waits_for_it() {
+        let mut late = IDLE;
+        (late.lateness, late.oldest_operation) = (millis(4000), millis(4100));
+        assert_eq!(totals(&[(0, IDLE), (4100, late)]), [0, 4000]);
+    }
+}

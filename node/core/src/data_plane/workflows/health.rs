@@ -1,0 +1,43 @@
+//! Collects the state of a managed node for its [`Health`](crate::data_plane::stats::health::Health).
+
+use core::time::Duration;
+
+use shoal_slots::ClusterState;
+
+use super::link::is_busy;
+use crate::data_plane::DataPlane;
+use crate::data_plane::services::StateChecks;
+use crate::data_plane::stats::health::Tick;
+use crate::management::good_time;
+
+/// Records a cron tick that is overdue by `lateness`.
+pub(super) fn record_tick(plane: &mut DataPlane, lateness: Duration) {
+    let (now, is_replica) = (plane.outbox.now.instant, plane.is_replica());
+    let sync = plane.replication.sync.as_deref();
+    let is_loading = plane.is_loading() || plane.is_async_loading();
+    plane.telemetry.health.has_served |= plane.env.view.state() == ClusterState::Ok;
+    // A primary in a crash loop spends much of its time waiting to serve.
+    let is_starting = !plane.telemetry.health.has_served && !is_replica && !is_loading;
+    let lacks_replicas = sync.is_some_and(|sync| {
+        sync.commits_all() && sync.is_leading() && !sync.can_commit() && !sync.awaits_busy_members()
+    });
+    let postpones_stream = is_replica
+        && (plane.gate.is_closed()
+            || plane.pause.for_client()
+            || plane.pause.for_full_buffer()
+            || is_busy(plane));
+    let is_syncing = (plane.replication.upstream.as_ref()).is_some_and(|link| link.is_syncing());
+    let has_disk_error = StateChecks::of(plane).disk_error().is_some();
+    let tick = Tick {
+        good_time: good_time(plane.env.config.cluster_node_timeout()),
+        lateness,
+        slowest_operation: plane.outbox.disk_watch.take_slowest(),
+        oldest_operation: plane.outbox.disk_watch.oldest(now),
+        syncs_always: plane.persistence.aof.holds_output(),
+        clients_await_disk: (!is_replica || sync.is_some())
+            && !plane.persistence.snapshots.is_busy(),
+        refuses_writes: (is_starting || lacks_replicas) && !plane.env.view.my_slots().is_empty(),
+        is_occupied: is_loading || is_syncing || postpones_stream || has_disk_error,
+    };
+    plane.telemetry.health.record_tick(now, &tick);
+}

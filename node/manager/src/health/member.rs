@@ -1,0 +1,168 @@
+//! Turns the results of one member's health checks into delays.
+
+use core::time::Duration;
+
+use shoal_config::info_fields::LIMITS_ACTING_MS;
+use shoal_observer::Info;
+use shoal_slots::Instant;
+
+use super::window::{Cause, Timing, Window};
+
+/// The number of round trips of a check on a new connection, with TLS and the login.
+const LOGIN_ROUND_TRIPS: u32 = 6;
+
+/// The result of a health check.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Outcome<'a> {
+    /// The reply to `INFO health`, which is empty from an earlier release.
+    Reply(&'a Info),
+    /// The member has replied with an error, such as `BUSY`.
+    Error,
+    /// The member has accepted the connection, but has not replied. After this time, its work no
+    /// longer explains that.
+    NoReply(Duration),
+    NoConnection,
+}
+
+/// A check that is under way.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Check {
+    pub(super) began: Instant,
+    pub(super) opens_connection: bool,
+}
+
+/// The totals that one process has reported.
+#[derive(Debug)]
+struct Report {
+    run_id: String,
+    lost: Duration,
+    busy: Duration,
+}
+
+impl Report {
+    fn parse(info: &Info) -> Option<Self> {
+        let millis = |name| info.number(name).map(Duration::from_millis);
+        Some(Self {
+            run_id: info.get("run_id")?.into(),
+            lost: millis("health_lost_ms")?,
+            busy: millis("health_busy_ms")?,
+        })
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Member {
+    pub(super) window: Window,
+    /// The time at which this node began to check the member.
+    pub(super) since: Instant,
+    pub(super) replied_at: Option<Instant>,
+    /// The last time at which the member's replication offset has changed.
+    pub(super) advanced_at: Option<Instant>,
+    pub(super) declines_failover: bool,
+    pub(super) is_disk_failing: bool,
+    /// The end of the last check.
+    checked_at: Instant,
+    report: Option<Report>,
+    /// The time before which no delay counts.
+    excused_at: Instant,
+    /// The start of the first check that has had no reply, and the time up to which that is counted.
+    unanswered: Option<(Instant, Instant)>,
+    /// The fastest check. Distance is no fault.
+    round_trip: Option<Duration>,
+    offset: Option<u64>,
+}
+
+impl Member {
+    pub(super) fn new(now: Instant) -> Self {
+        Self {
+            since: now,
+            checked_at: now,
+            excused_at: now,
+            ..Self::default()
+        }
+    }
+
+    /// Returns whether the last check has had no reply.
+    pub(super) const fn is_unanswered(&self) -> bool {
+        self.unanswered.is_some()
+    }
+
+    /// Drops the delays so far, so that the member counts as healthy as soon as it replies.
+    pub(super) fn excuse(&mut self, now: Instant) {
+        (self.window, self.unanswered) = (Window::default(), None);
+        self.excused_at = now;
+    }
+
+    pub(super) fn record(
+        &mut self,
+        now: Instant,
+        check: Check,
+        outcome: Outcome<'_>,
+        timing: &Timing,
+    ) {
+        self.window.forget_old(now, timing);
+        let (since, counted) = self.unanswered.take().unwrap_or((check.began, check.began));
+        let waited = now.since(counted);
+        let checked_at = core::mem::replace(&mut self.checked_at, now);
+        match outcome {
+            Outcome::NoReply(patience) if now.since(since) < patience => {
+                self.unanswered = Some((since, counted));
+            }
+            Outcome::NoReply(_) | Outcome::NoConnection => {
+                self.window.add(now, Cause::Unreachable, waited);
+                self.unanswered = Some((since, now));
+            }
+            Outcome::Error => {
+                self.window.add(now, Cause::Busy, now.since(checked_at));
+            }
+            Outcome::Reply(info) => {
+                let explained = self.record_totals(now, info, timing).unwrap_or(waited);
+                let fastest = waited.min(self.round_trip.unwrap_or(waited));
+                // After a timeout, `waited` is no round trip, and can even be zero.
+                if since == check.began {
+                    self.round_trip = Some(fastest);
+                }
+                let trips = if check.opens_connection {
+                    LOGIN_ROUND_TRIPS
+                } else {
+                    1
+                };
+                let delay = waited.saturating_sub(explained + fastest * trips);
+                if delay > timing.good_time {
+                    self.window.add(now, Cause::Unreachable, delay);
+                }
+                self.record_state(now, info);
+            }
+        }
+    }
+
+    /// Adds the delays that the member reports, and returns their sum if it is known.
+    fn record_totals(&mut self, now: Instant, info: &Info, timing: &Timing) -> Option<Duration> {
+        let old = core::mem::replace(&mut self.report, Report::parse(info))?;
+        let new = self.report.as_ref()?;
+        let (lost, busy) = match new.run_id == old.run_id {
+            true => (
+                new.lost.saturating_sub(old.lost),
+                new.busy.saturating_sub(old.busy),
+            ),
+            // A restart has closed all clients, however quick it was.
+            false => (new.lost.max(timing.good_time * 2), new.busy),
+        };
+        let counted = now.since(self.excused_at);
+        self.window.add(now, Cause::Lost, lost.min(counted));
+        self.window.add(now, Cause::Busy, busy.min(counted));
+        Some(lost.saturating_add(busy))
+    }
+
+    fn record_state(&mut self, now: Instant, info: &Info) {
+        self.declines_failover = info.get("health_may_take_over") == Some("0");
+        let limits = info.get(LIMITS_ACTING_MS).unwrap_or_default();
+        self.is_disk_failing = Info::subfield(limits, "disk").is_some();
+        match info.number("health_offset") {
+            Some(offset) if self.offset.replace(offset).is_none_or(|old| old == offset) => {}
+            // An earlier release reports no offset, and is assumed to follow its primary.
+            None if self.report.is_some() => {}
+            _ => self.advanced_at = Some(now),
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! The recent periods in which writes through one member were late.
+
+use core::ops::Range;
+use core::time::Duration;
+use std::collections::VecDeque;
+
+use shoal_core::management::good_time;
+use shoal_slots::Instant;
+
+/// The number of parts of the window.
+const PARTS: u32 = 5;
+/// The number of parts with a delay that make a member fail. One pause of up to three parts does not.
+const FAILING_PARTS: usize = 4;
+/// The number of parts without a delay that show a recovery.
+const RECOVERY_PARTS: u32 = 2;
+/// The number of parts for which delays are remembered.
+const MEMORY_PARTS: u32 = 12;
+
+/// The durations of the health checks, which follow from the node timeout.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Timing {
+    pub(super) node_timeout: Duration,
+    /// The longest delay that does not count.
+    pub(super) good_time: Duration,
+    /// The length of one part of the window.
+    pub(super) part: Duration,
+}
+
+impl Timing {
+    pub(super) fn new(node_timeout: Duration) -> Self {
+        let good_time = good_time(node_timeout);
+        Self {
+            node_timeout,
+            good_time,
+            part: (node_timeout / 2).max(good_time * 2),
+        }
+    }
+
+    pub(super) fn window(&self) -> Duration {
+        self.part * PARTS
+    }
+
+    pub(super) fn recovery(&self) -> Duration {
+        self.part * RECOVERY_PARTS
+    }
+}
+
+/// The reason for a delay.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum Cause {
+    /// A check got no connection, or a late reply that the member does not explain.
+    Unreachable,
+    /// The member reports a late disk, a freeze or a refusal of writes, or has restarted.
+    Lost,
+    /// The member reports that its work has delayed it. That is no fault of its machine.
+    Busy,
+}
+
+/// The causes that count against a member.
+pub(super) const FAULTS: &[Cause] = &[Cause::Unreachable, Cause::Lost];
+
+/// A delay, which is assumed to have lasted until the check that has shown it.
+#[derive(Clone, Debug)]
+struct Sample {
+    end: Instant,
+    cause: Cause,
+    delay: Duration,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Window {
+    /// The samples in the order of their ends. Each check adds at most one per cause.
+    samples: VecDeque<Sample>,
+}
+
+impl Window {
+    pub(super) fn add(&mut self, end: Instant, cause: Cause, delay: Duration) {
+        if !delay.is_zero() {
+            self.samples.push_back(Sample { end, cause, delay });
+        }
+    }
+
+    pub(super) fn forget_old(&mut self, now: Instant, timing: &Timing) {
+        let is_old = |sample: &mut Sample| now.since(sample.end) > timing.part * MEMORY_PARTS;
+        while self.samples.pop_front_if(is_old).is_some() {}
+    }
+
+    /// Returns whether most parts of the window have a fault, including the last one.
+    pub(super) fn is_failing(&self, now: Instant, timing: &Timing) -> bool {
+        let has_fault = |index: &u32| {
+            let ages = timing.part * *index..timing.part * (index + 1);
+            self.sum(now, ages, FAULTS) >= timing.good_time
+        };
+        has_fault(&0) && (0..PARTS).filter(has_fault).count() >= FAILING_PARTS
+    }
+
+    pub(super) fn has_recovered(&self, now: Instant, timing: &Timing) -> bool {
+        self.sum(now, Duration::ZERO..timing.recovery(), FAULTS) < timing.good_time
+    }
+
+    /// Returns the delay with one of these `causes` in the window.
+    pub(super) fn delay(&self, now: Instant, timing: &Timing, causes: &[Cause]) -> Duration {
+        self.sum(now, Duration::ZERO..timing.window(), causes)
+    }
+
+    /// Like [`Self::delay`], but returns the average of a longer time if that is higher. Random
+    /// packet loss can spare a member for one window.
+    pub(super) fn usual_delay(&self, now: Instant, timing: &Timing, causes: &[Cause]) -> Duration {
+        let remembered = self.sum(now, Duration::ZERO..timing.part * MEMORY_PARTS, causes);
+        (self.delay(now, timing, causes)).max(remembered * PARTS / MEMORY_PARTS)
+    }
+
+    /// Returns the delay with one of these `causes` that is as old as `ages`.
+    fn sum(&self, now: Instant, ages: Range<Duration>, causes: &[Cause]) -> Duration {
+        let overlap = |sample: &Sample| {
+            let youngest = now.since(sample.end);
+            let oldest = youngest.saturating_add(sample.delay);
+            (oldest.min(ages.end)).saturating_sub(youngest.max(ages.start))
+        };
+        let samples = self.samples.iter();
+        let samples = samples.filter(|sample| causes.contains(&sample.cause));
+        samples
+            .map(overlap)
+            .sum::<Duration>()
+            .min(ages.end - ages.start)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Has one character per second, with `#` for a second of `cause`, and a node timeout of four
+    /// seconds. The result has `!` for each second after which the member fails.
+    fn verdicts(seconds: &str, cause: Cause) -> String {
+        let (timing, second) = (Timing::new(Duration::from_secs(4)), Duration::from_secs(1));
+        let (mut window, mut now) = (Window::default(), Instant::ORIGIN);
+        let verdict = |character| {
+            now += second;
+            window.add(now, cause, second * u32::from(character == '#'));
+            window.forget_old(now, &timing);
+            if window.is_failing(now, &timing) {
+                '!'
+            } else {
+                ' '
+            }
+        };
+        seconds.chars().map(verdict).collect()
+    }
+
+    #[test]
+    fn lasting_or_recurring_fault_fails_but_one_pause_does_not() {
+        assert_eq!(verdicts("########..", Cause::Lost), "      !!! ");
+        assert_eq!(verdicts("#.#.#.#.#", Cause::Unreachable), "      !!!");
+        assert_eq!(verdicts("##..##..##", Cause::Lost), "        ! ");
+        assert_eq!(verdicts("#####.......#####..", Cause::Lost).trim(), "");
+    }
+
+    #[test]
+    fn busy_member_never_fails() {
+        assert_eq!(verdicts(&"#".repeat(30), Cause::Busy).trim(), "");
+    }
+}
