@@ -524,12 +524,8 @@ impl Cluster {
         for rival in rivals {
             let newer =
                 lost & self.ledger.visible(*rival) & !self.ledger.acknowledged_since(known_at);
-            let is_late = self.machine(*rival).started + self.setup.node_timeout() > known_at;
-            if newer != 0 && is_late {
-                self.tolerate(*rival, Excuse::LateRival);
-            }
             ensure!(
-                newer == 0 || is_late,
+                newer == 0,
                 "{successor} is elected without {}, which {rival} has",
                 self.ledger.first_key(newer)
             );

@@ -22,14 +22,24 @@ pub(super) enum Defect {
     CannotReceive,
     BlockedPort(u16),
     HungDisk,
+    /// Each sync takes this time.
+    SlowDisk(Duration),
     FailingDisk,
     FullDisk,
+    /// The process runs only in the last [`BREAK`] of each such period.
+    Starved(Duration),
+    /// The network link is up only in the last [`BREAK`] of each such period.
+    Flapping(Duration),
 }
+
+const BREAK: Duration = Duration::from_millis(100);
 
 impl Defect {
     pub(super) fn draw(draw: &mut Draw) -> Self {
         use Defect::*;
         let crashing = Crashing(Duration::from_millis(draw.pick(&[100, 400, 1000, 2500])));
+        let period = Duration::from_millis(draw.pick(&[400, 450, 550]));
+        let sync_time = Duration::from_millis(draw.pick(&[300, 700, 3000]));
         draw.pick(&[
             Dead,
             DeadAfterOutage,
@@ -43,23 +53,20 @@ impl Defect {
             BlockedPort(CLIENT_PORT),
             BlockedPort(BUS_PORT),
             HungDisk,
-            HungDisk,
+            SlowDisk(sync_time),
+            Starved(period),
+            Flapping(period),
             FailingDisk,
             FullDisk,
         ])
     }
 
     /// Returns the time within which all shards must accept writes again.
-    pub(super) fn outage_max(self, cluster: &Cluster, host: HostId) -> Duration {
-        Duration::from_secs(8)
-            + match self {
-                Self::Crashing(uptime) => uptime * 3,
-                // A disk that has just been slow gets more time.
-                Self::HungDisk if cluster.machine(host).faulted.is_some() => {
-                    Duration::from_secs(57)
-                }
-                _ => Duration::ZERO,
-            }
+    pub(super) fn outage_max(self) -> Duration {
+        match self {
+            Self::Crashing(uptime) => Duration::from_secs(8) + uptime * 3,
+            _ => Duration::from_secs(8),
+        }
     }
 
     pub(super) fn apply(self, cluster: &mut Cluster, host: HostId) -> Result<(), SimError> {
@@ -90,13 +97,19 @@ impl Defect {
                 cluster.wipe(host);
                 cluster.start(host)?;
             }
-            Self::CannotSend | Self::CannotReceive => self.sustain(cluster, host)?,
+            Self::CannotSend | Self::CannotReceive | Self::Starved(_) | Self::Flapping(_) => {
+                self.sustain(cluster, host)?
+            }
+            Self::SlowDisk(delay) => world.slow_down_disk(host, delay),
             Self::BlockedPort(port) => world.network_mut().block_port(host, port),
             Self::HungDisk => world.suspend_disk(host),
             Self::FailingDisk => world.set_disk_fault(host, Some(DiskFault::Broken)),
             Self::FullDisk => world.set_disk_fault(host, Some(DiskFault::Full { room: 0 })),
         }
-        if matches!(self, Self::HungDisk | Self::FailingDisk | Self::FullDisk) {
+        if matches!(
+            self,
+            Self::HungDisk | Self::SlowDisk(_) | Self::FailingDisk | Self::FullDisk
+        ) {
             cluster.machine_mut(host).disk_faulted.get_or_insert(now);
         }
         Ok(())
@@ -107,8 +120,14 @@ impl Defect {
         let others = cluster.hosts_where(|it, _| it != host).into_iter();
         let age = cluster.world.elapsed() - cluster.machine(host).started;
         let is_running = cluster.world.is_running(host);
+        let now = cluster.world.elapsed().as_millis();
+        let is_break = |period: Duration| now % period.as_millis() >= (period - BREAK).as_millis();
         let network = cluster.world.network_mut();
         match self {
+            Self::Flapping(period) if is_break(period) => network.recover(host),
+            Self::Flapping(_) => network.isolate(host, others),
+            Self::Starved(period) if is_break(period) => cluster.world.resume_process(host)?,
+            Self::Starved(_) => cluster.world.suspend_process(host),
             Self::CannotSend => others.for_each(|it| network.cut(host, it)),
             Self::CannotReceive => others.for_each(|it| network.cut(it, host)),
             Self::Crashing(uptime) if is_running && age >= uptime => {

@@ -10,8 +10,6 @@ use std::collections::BTreeMap;
 pub(crate) enum Excuse {
     /// An asynchronous replica is promoted without a planned failover, and lacks a write.
     UnplannedPromotion,
-    /// A newer replica loses the election, because it has just started and detects the failure late.
-    LateRival,
     /// A primary restarts, and lacks a write that no replica had to have.
     Restart,
     /// A replaced primary has accepted a write.
@@ -50,8 +48,6 @@ pub(crate) enum Excuse {
     GapInArchive,
     /// A new archiver refuses a node of a new shard, because all archived primaries have left.
     ArchiverRefusesSource,
-    /// A broken machine is replaced late, because another one is still quarantined for its restarts.
-    QuarantineOfAnotherNode,
     /// A drained node returns as a spare, because a joining node has met it just after its reset.
     ResetNodeIsMet,
     /// A proxy answers with an error, because of a full node, a long outage or a streamed request.
@@ -66,8 +62,7 @@ pub(crate) enum Excuse {
 
 impl Excuse {
     /// Each excuse, with the most runs in a thousand that may use it.
-    const RATES: [(Self, u64); 27] = [
-        (Self::LateRival, 3),
+    const RATES: [(Self, u64); 25] = [
         (Self::UnplannedPromotion, 120),
         (Self::Restart, 600),
         (Self::ReplacedPrimary, 2),
@@ -88,7 +83,6 @@ impl Excuse {
         (Self::FewerSyncReplicas, 40),
         (Self::GapInArchive, 200),
         (Self::ArchiverRefusesSource, 1),
-        (Self::QuarantineOfAnotherNode, 10),
         (Self::ResetNodeIsMet, 1),
         (Self::ProxyRefuses, 750),
         (Self::ProxyCloses, 850),

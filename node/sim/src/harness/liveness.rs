@@ -8,7 +8,6 @@ use shoal_simworld::{BUS_PORT, CLIENT_PORT, Session, SimError};
 use super::cluster::{Cluster, TIMEOUT};
 use super::defect::Defect;
 use super::fault::repair_all;
-use super::known::Excuse;
 use super::layout::CLOSED_MAX;
 use super::recovery::time_limit;
 use super::run::Run;
@@ -94,7 +93,7 @@ impl Broken {
     /// Gives `host` a random defect, and checks that every shard accepts writes within its bound.
     fn start(run: &mut Run, host: HostId) -> Result<Self, SimError> {
         let defect = Defect::draw(&mut run.draw);
-        let (broken, limit) = (Self { host, defect }, defect.outage_max(&run.cluster, host));
+        let (broken, limit) = (Self { host, defect }, defect.outage_max());
         run.cluster.run_for(Duration::ZERO)?;
         defect.apply(&mut run.cluster, host)?;
         run.advance_until(TIMEOUT, |Cluster { world, .. }| {
@@ -109,17 +108,10 @@ impl Broken {
             && run.cluster.converted_from.is_some()
             || !run.cluster.layout.closed.is_empty();
         let limit = limit + CLOSED_MAX * is_converting.into();
-        let usual_deadline = stable_since + limit;
-        let mut deadline = usual_deadline;
+        let deadline = stable_since + limit;
         while run.cluster.world.now() < stable_since + STABLE_TIME {
             if let Some(refusal) = broken.find_refusal(run)? {
                 stable_since = run.cluster.world.now();
-                if broken.find_quarantined(&run.cluster).is_some() {
-                    deadline = stable_since + limit;
-                }
-                if stable_since >= usual_deadline {
-                    run.cluster.tolerate(host, Excuse::QuarantineOfAnotherNode);
-                }
                 ensure!(
                     stable_since < deadline,
                     "{limit:?} after {defect:?} at {host}, a write gets {refusal}{}",
@@ -128,19 +120,6 @@ impl Broken {
             }
         }
         Ok(broken)
-    }
-
-    /// Returns another machine that has just restarted, and that the autopilot's node flags as failed.
-    fn find_quarantined(&self, cluster: &Cluster) -> Option<HostId> {
-        let view = cluster.world.gossip(cluster.autopilot()?.0)?;
-        // A quarantine for restarts that are twelve node timeouts apart lasts twice as long.
-        let since = (cluster.world.elapsed()).saturating_sub(cluster.setup.node_timeout() * 24);
-        let failed = view
-            .suspected_or_failed()
-            .filter_map(|peer| cluster.host_of(peer.id));
-        failed
-            .filter(|host| *host != self.host)
-            .find(|host| cluster.machine(*host).started > since)
     }
 
     /// Starts a spare, and checks that each shard gets its copies on working machines.
@@ -201,8 +180,11 @@ impl Broken {
     /// Writes to each shard that has one of the probes, and describes a failure.
     fn find_refusal(&self, run: &mut Run) -> Result<Option<String>, SimError> {
         // A session bypasses the network.
-        let is_reachable =
-            |it: &HostId| *it != self.host || self.defect != Defect::BlockedPort(CLIENT_PORT);
+        let is_cut = matches!(
+            self.defect,
+            Defect::BlockedPort(CLIENT_PORT) | Defect::Flapping(_)
+        );
+        let is_reachable = |owner: &HostId| *owner != self.host || !is_cut;
         let sessions = run.cluster.probes().map(|(db, tag)| {
             let owner = run.cluster.owner_of(db, tag).filter(is_reachable)?;
             let key = format!("{KEY_PREFIX}alive{{{tag}}}");

@@ -1,6 +1,5 @@
 //! Synchronous replication.
 
-mod broken_links;
 mod busy;
 mod commands;
 mod consumers;

@@ -89,24 +89,22 @@ fn primary_with_a_blocked_client_port_is_replaced() {
 }
 
 #[test]
-fn earlier_restarts_of_a_replica_delay_no_quarantine_of_its_primary() {
-    let (mut world, [primary, restarted, _]) = recommended("");
-    for _ in 0..3 {
-        world.advance_ms(25_000);
+fn occasional_restarts_cause_no_quarantine() {
+    let (mut world, [_, restarted, _]) = recommended("");
+    for _ in 0..4 {
+        world.advance_ms(10_000);
         world.reboot(restarted);
     }
-    world.advance_ms(3000);
-    world.network_mut().block_port(primary, 7000);
-    world.wait_for(20_000, |it| it.owner_of(b"n") != Some(primary));
+    world.advance_ms(5000);
+    let log = world.log().to_string();
+    assert!(!log.contains("quarantined"), "{log}");
 }
 
 #[test]
-fn earlier_restarts_of_a_replica_delay_no_failover_from_a_hung_disk() {
-    let (mut world, [primary, restarted, _]) = recommended("");
-    for _ in 0..3 {
-        world.advance_ms(25_000);
-        world.reboot(restarted);
-    }
+fn quarantine_of_a_replica_delays_no_failover_from_a_hung_disk() {
+    let (mut world, [primary, slow, _]) = recommended("");
+    world.slow_down_disk(slow, Duration::from_millis(2100));
+    (0..75).for_each(|_| _ = increment(&mut world));
     world.wait_for(10_000, |it| flags_a_member(it, primary));
     let last = (0..20).filter_map(|_| increment(&mut world)).max().unwrap();
     world.suspend_disk(primary);

@@ -14,10 +14,12 @@ mod lock;
 
 mod autopilot;
 mod broken_machine;
+mod confirmation;
 mod conversion;
 mod damage;
 mod durability;
 mod full;
+mod health;
 mod memory;
 mod one_server;
 mod thaw;

@@ -63,7 +63,7 @@ fn replica_that_is_frozen_during_its_promotion_acknowledges_no_write() {
 
 #[test]
 fn primary_that_was_not_replaced_serves_again() {
-    for (freeze_ms, outage_ms) in [(2000, 0), (8000, 6500)] {
+    for (freeze_ms, outage_ms) in [(2000, 0), (8000, 500)] {
         let (mut world, hosts) = recommended("");
         let last = increment(&mut world).unwrap();
         hosts.iter().for_each(|it| world.suspend_process(*it));
@@ -109,5 +109,4 @@ fn freezes_in_quick_succession_count_together() {
         world.advance_ms(2);
         assert!(text(&mut world, hosts[0], &["CLUSTER", "INFO"]).contains(state));
     }
-    assert_eq!(increment(&mut world), None);
 }

@@ -57,6 +57,8 @@ pub(crate) struct Disk {
     bug: InjectedBug,
     /// No queued operation completes while this is set.
     pub(crate) is_suspended: bool,
+    /// The least time that a sync takes on this disk.
+    pub(crate) delay: Duration,
     /// The number of saves of nodes.conf, and of writes and renames of other files.
     pub(crate) changes: u64,
     /// The number of operations that have removed, replaced or shortened a file, including crashes.

@@ -260,6 +260,12 @@ impl World {
         self.with(host, |node, _| node.disk.is_suspended = true);
     }
 
+    /// Makes each sync on one disk take at least `delay`.
+    #[doc(hidden)]
+    pub fn slow_down_disk(&mut self, host: HostId, delay: Duration) {
+        self.with(host, |node, _| node.disk.delay = delay);
+    }
+
     /// Resumes a suspended disk, and runs everything that is due.
     ///
     /// # Errors

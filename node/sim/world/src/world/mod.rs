@@ -735,6 +735,7 @@ impl World {
             .node(host)?
             .clock
             .read(self.now, self.origin_unix_micros);
+        let disk_delay = self.options.disk_delay.max(self.node(host)?.disk.delay);
         let mut context = NodeContext {
             packs: self.is_large(),
             network: &mut self.network,
@@ -745,7 +746,7 @@ impl World {
             views: &mut self.views,
             now,
             true_now: self.now,
-            disk_delay: self.options.disk_delay,
+            disk_delay,
             bug: self.options.sabotage,
             sent_votes,
         };

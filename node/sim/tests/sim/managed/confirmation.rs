@@ -1,0 +1,106 @@
+//! A restarted node of the recommended setup must not trust its own files.
+
+use core::time::Duration;
+
+use shoal_sim::Loss;
+
+use super::broken_machine::{SYNCHRONOUS, increment, recommended};
+use super::text;
+use crate::support::WorldExt;
+
+#[test]
+fn crash_in_the_pause_of_a_planned_failover_loses_no_later_write() {
+    for swaps in [false, true] {
+        // Otherwise the primary would wait for the position of the replica that is cut off.
+        let (mut world, [primary, one, other]) = recommended("cluster-lost-data-patience 0\n");
+        let (successor, other) = if swaps { (other, one) } else { (one, other) };
+        increment(&mut world).unwrap();
+        let client = world.client(successor);
+        world.send(client, b"CLUSTER FAILOVER\r\n");
+        while !world
+            .log()
+            .to_string()
+            .contains("Starting a failover election")
+        {
+            world.advance(Duration::from_micros(20));
+        }
+        // The proposal arrives after the restarted primary has accepted writes.
+        world.network_mut().isolate(successor, [primary, other]);
+        world.reboot(primary);
+        let last = (0..20).filter_map(|_| increment(&mut world)).max();
+        world.network_mut().heal();
+        world.advance_ms(2000);
+        assert!(
+            last.is_some() && increment(&mut world) > last,
+            "{}",
+            world.log()
+        );
+    }
+}
+
+#[test]
+fn restarted_primary_accepts_no_write_until_the_voters_have_stored_its_confirmation() {
+    let (mut world, [primary, one, other]) = recommended("");
+    let last = increment(&mut world);
+    [one, other]
+        .iter()
+        .for_each(|host| world.suspend_disk(*host));
+    world.reboot(primary);
+    assert_eq!((0..20).find_map(|_| increment(&mut world)), None);
+    [one, other]
+        .iter()
+        .for_each(|host| world.resume_disk(*host).unwrap());
+    assert!(
+        (0..20).find_map(|_| increment(&mut world)) > last,
+        "{}",
+        world.log()
+    );
+}
+
+#[test]
+fn synchronous_primary_that_restarts_from_an_old_disk_image_loses_no_write() {
+    let (mut world, [_, node, _]) = recommended(SYNCHRONOUS);
+    increment(&mut world).unwrap();
+    let nodes_conf = world.nodes_conf(node);
+    let copy = |(path, _): (String, usize)| (world.file(node, &path).unwrap().to_vec(), path);
+    let image = Vec::from_iter(world.files(node).into_iter().map(copy));
+    assert_eq!(text(&mut world, node, &["CLUSTER", "FAILOVER"]), "OK");
+    world.advance_ms(2000);
+    assert!(world.is_primary(node));
+    let last = (0..10).filter_map(|_| increment(&mut world)).max();
+
+    world.crash_all(&[node], Loss::Nothing);
+    world.replace_disk(node, nodes_conf);
+    (image.iter()).for_each(|(bytes, path)| world.put_file(node, path, bytes));
+    world.restart(node).unwrap();
+    assert!(
+        (0..75).find_map(|_| increment(&mut world)) > last,
+        "{}",
+        world.log()
+    );
+}
+
+#[test]
+fn newest_replica_wins_although_it_has_missed_the_failure_in_a_restart() {
+    for swaps in [false, true] {
+        let (mut world, [primary, one, other]) = recommended("");
+        let (newest, outdated) = if swaps { (other, one) } else { (one, other) };
+        increment(&mut world).unwrap();
+        world.suspend_replication(outdated);
+        let last = increment(&mut world);
+        world.kill(primary);
+        // The replica has reported the failure, but does not receive the FAIL message.
+        world.advance_ms(4000);
+        world.network_mut().cut(outdated, newest);
+        while world.view(outdated).failed_ids().next().is_none() {
+            world.advance(Duration::from_millis(1));
+        }
+        world.reboot(newest);
+        world.network_mut().heal();
+        assert!(
+            (0..75).find_map(|_| increment(&mut world)) > last,
+            "{}",
+            world.log()
+        );
+    }
+}

@@ -1,0 +1,284 @@
+//! Members of the recommended setup that answer on the cluster bus, but serve badly.
+
+use core::time::Duration;
+
+use shoal_sim::{Connection, HostId, World};
+
+use super::broken_machine::{SYNCHRONOUS, increment, recommended};
+use super::{field, text};
+use crate::support::WorldExt;
+
+const STEP_MS: u64 = 50;
+/// The time within which a shard must have recovered from a lasting fault.
+const RECOVERY_MS: u64 = 15_000;
+
+/// Sends `INCR n` to the primary in every step, unless the last one is unanswered.
+#[derive(Default)]
+struct Writer {
+    client: Option<(HostId, Connection)>,
+    is_waiting: bool,
+    /// The last value that was acknowledged.
+    last: u64,
+}
+
+impl Writer {
+    /// Writes for `millis`, and returns the share of the steps with an acknowledgment, in percent.
+    /// `fault` is called with the time before each step.
+    fn run(
+        &mut self,
+        world: &mut World,
+        millis: u64,
+        mut fault: impl FnMut(&mut World, u64),
+    ) -> u64 {
+        let mut acknowledged = 0;
+        for _ in 0..millis / STEP_MS {
+            fault(world, world.elapsed().as_millis() as u64);
+            self.follow_primary(world);
+            if let Some((_, client)) = self.client.filter(|_| !self.is_waiting) {
+                world.send(client, b"INCR n\r\n");
+                self.is_waiting = true;
+            }
+            world.advance_ms(STEP_MS);
+            acknowledged += u64::from(self.read(world));
+        }
+        acknowledged * 100 * STEP_MS / millis
+    }
+
+    fn follow_primary(&mut self, world: &mut World) {
+        let owner = world.owner_of(b"n");
+        if owner != self.client.map(|(host, _)| host) {
+            self.client = owner.and_then(|host| Some((host, world.connect(host)?)));
+            self.is_waiting = false;
+        }
+    }
+
+    fn read(&mut self, world: &mut World) -> bool {
+        let reply = self.client.map(|(_, client)| world.read(client));
+        let reply = reply.unwrap_or_default();
+        self.is_waiting &= reply.is_empty();
+        let Some(value) = reply.strip_prefix(':') else {
+            return false;
+        };
+        let value = value.trim().parse().unwrap();
+        assert!(value > self.last, "a lost write\n{}", world.log());
+        self.last = value;
+        true
+    }
+}
+
+fn no_fault(_: &mut World, _: u64) {}
+
+fn epoch(world: &mut World, host: HostId) -> u64 {
+    let epoch = field(world, host, "cluster_current_epoch");
+    epoch.unwrap().parse().unwrap()
+}
+
+fn has_quarantined(world: &World) -> bool {
+    world.log().to_string().contains("is quarantined")
+}
+
+/// Returns a fault that freezes `host` for the first `frozen` milliseconds of each `period`.
+fn starve(host: HostId, frozen: u64, period: u64) -> impl Fn(&mut World, u64) + Copy {
+    move |world, now| match now % period < frozen {
+        true => world.suspend_process(host),
+        false => world.resume_process(host).unwrap(),
+    }
+}
+
+#[test]
+fn starved_primary_gives_way_without_losing_a_write() {
+    for (lines, frozen, period) in [("", 2000, 2500), ("", 3000, 6000), (SYNCHRONOUS, 600, 800)] {
+        let (mut world, [primary, other, _]) = recommended(lines);
+        let (mut writer, fault) = (Writer::default(), starve(primary, frozen, period));
+        let before = epoch(&mut world, other);
+        writer.run(&mut world, RECOVERY_MS + 2000, fault);
+        assert!(
+            writer.run(&mut world, 20_000, fault) > 90,
+            "{}",
+            world.log()
+        );
+        assert_eq!(epoch(&mut world, other), before + 1);
+    }
+}
+
+#[test]
+fn primary_with_a_slow_disk_gives_way_without_losing_a_write() {
+    let always = "appendfsync always\n";
+    for (lines, millis) in [
+        ("", 3000),
+        (always, 300),
+        (SYNCHRONOUS, 300),
+        (SYNCHRONOUS, 3000),
+    ] {
+        let (mut world, [primary, ..]) = recommended(lines);
+        let mut writer = Writer::default();
+        world.slow_down_disk(primary, Duration::from_millis(millis));
+        writer.run(&mut world, RECOVERY_MS, no_fault);
+        assert!(
+            writer.run(&mut world, 20_000, no_fault) > 90,
+            "{}",
+            world.log()
+        );
+    }
+}
+
+#[test]
+fn quarantined_primary_accepts_no_write_although_its_disk_delays_the_news_of_its_successor() {
+    let (mut world, [primary, ..]) = recommended("");
+    let client = world.client(primary);
+    world.slow_down_disk(primary, Duration::from_millis(2200));
+    let mut acknowledged = 0;
+    for _ in 0..400 {
+        world.send(client, b"INCR n\r\n");
+        world.advance_ms(STEP_MS);
+        acknowledged += world
+            .read(client)
+            .lines()
+            .filter(|line| line.starts_with(':'))
+            .count() as u64;
+    }
+    assert_ne!(world.owner_of(b"n"), Some(primary));
+    assert!(
+        increment(&mut world) > Some(acknowledged),
+        "{}",
+        world.log()
+    );
+}
+
+#[test]
+fn slow_replica_leaves_the_sync_set_and_returns_after_its_repair() {
+    let (mut world, [primary, slow, _]) = recommended(SYNCHRONOUS);
+    let size = |world: &mut World| world.replication_info(primary, "sync_set_size").unwrap();
+    let mut writer = Writer::default();
+    world.slow_down_disk(slow, Duration::from_millis(400));
+    writer.run(&mut world, RECOVERY_MS, no_fault);
+    assert!(
+        writer.run(&mut world, 20_000, no_fault) > 90,
+        "{}",
+        world.log()
+    );
+    assert_eq!(size(&mut world), "2");
+    let is_quarantined =
+        |world: &mut World| world.info_field(slow, "cluster", "cluster_quarantined");
+    world.slow_down_disk(slow, Duration::ZERO);
+    writer.run(&mut world, 1000, no_fault);
+    assert!(is_quarantined(&mut world).is_some());
+    writer.run(&mut world, 10_000, no_fault);
+    assert_eq!(
+        (&*size(&mut world), is_quarantined(&mut world)),
+        ("3", None)
+    );
+}
+
+#[test]
+fn primary_with_a_flapping_link_is_replaced() {
+    for (lines, down) in [
+        ("", 2000),
+        ("", 4000),
+        (SYNCHRONOUS, 2000),
+        (SYNCHRONOUS, 3000),
+    ] {
+        let (mut world, hosts) = recommended(lines);
+        let flap = |world: &mut World, now| match now % (down + 1000) < down {
+            true => world.network_mut().isolate(hosts[0], hosts),
+            false => world.network_mut().heal(),
+        };
+        for _ in 0..20 {
+            // A partition can lose asynchronous writes, which one writer would report.
+            Writer::default().run(&mut world, 1000, flap);
+        }
+        assert_ne!(world.owner_of(b"n"), Some(hosts[0]), "{}", world.log());
+        assert!(
+            Writer::default().run(&mut world, 20_000, flap) > 90,
+            "{}",
+            world.log()
+        );
+    }
+}
+
+#[test]
+fn disks_that_are_all_slow_cause_no_quarantine() {
+    for (lines, millis) in [
+        ("", 3000),
+        ("appendfsync always\n", 500),
+        (SYNCHRONOUS, 400),
+    ] {
+        let (mut world, _) = recommended(lines);
+        world.set_disk_delay(Duration::from_millis(millis));
+        Writer::default().run(&mut world, 60_000, no_fault);
+        assert!(!has_quarantined(&world), "{}", world.log());
+    }
+}
+
+#[test]
+fn long_commands_cause_no_quarantine() {
+    for lines in ["", SYNCHRONOUS] {
+        let (mut world, [primary, ..]) = recommended(lines);
+        let block = |world: &mut World, now| match now % 4500 < 4000 {
+            true => world.suspend_data_plane(primary),
+            false => world.resume_data_plane(primary).unwrap(),
+        };
+        Writer::default().run(&mut world, 60_000, block);
+        assert!(!has_quarantined(&world), "{}", world.log());
+    }
+}
+
+#[test]
+fn distant_replica_is_not_quarantined() {
+    let (mut world, hosts @ [_, distant, _]) = recommended("");
+    for other in hosts.into_iter().filter(|host| *host != distant) {
+        let latency = Duration::from_millis(150);
+        world.network_mut().slow_down(distant, other, latency);
+        world.network_mut().slow_down(other, distant, latency);
+    }
+    // The voters take the first distance that they measure for the usual one.
+    hosts.iter().for_each(|host| world.reboot(*host));
+    world.advance_ms(60_000);
+    assert!(!has_quarantined(&world), "{}", world.log());
+}
+
+#[test]
+fn synchronous_primary_without_replication_links_is_replaced() {
+    let (mut world, [primary, one, other]) = recommended(SYNCHRONOUS);
+    let mut writer = Writer::default();
+    [one, other]
+        .iter()
+        .for_each(|host| world.suspend_replication(*host));
+    let repair = |world: &mut World, _| {
+        if !world.is_primary(primary) {
+            [one, other]
+                .iter()
+                .for_each(|host| world.resume_replication(*host).unwrap());
+        }
+    };
+    writer.run(&mut world, RECOVERY_MS, repair);
+    assert!(
+        writer.run(&mut world, 5000, no_fault) > 90,
+        "{}",
+        world.log()
+    );
+}
+
+#[test]
+fn fault_that_follows_the_role_causes_one_failover() {
+    let (mut world, hosts) = recommended(SYNCHRONOUS);
+    let before = epoch(&mut world, hosts[0]);
+    hosts
+        .iter()
+        .for_each(|host| world.suspend_replication(*host));
+    Writer::default().run(&mut world, 90_000, no_fault);
+    assert_eq!(epoch(&mut world, hosts[0]), before + 1, "{}", world.log());
+}
+
+#[test]
+fn busy_replicas_do_not_replace_their_primary() {
+    let (mut world, [_, one, other]) = recommended(SYNCHRONOUS);
+    for replica in [one, other] {
+        assert_eq!(
+            text(&mut world, replica, &["CLIENT", "PAUSE", "60000", "WRITE"]),
+            "OK"
+        );
+    }
+    Writer::default().run(&mut world, 40_000, no_fault);
+    assert!(!has_quarantined(&world), "{}", world.log());
+}
