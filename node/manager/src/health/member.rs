@@ -145,8 +145,8 @@ impl Member {
                 new.lost.saturating_sub(old.lost),
                 new.busy.saturating_sub(old.busy),
             ),
-            // A restart has closed all clients, however quick it was.
-            false => (new.lost.max(timing.good_time * 2), new.busy),
+            // A restart closes all clients, and a primary then waits before it serves.
+            false => (new.lost.max(timing.part * 4 / 5), new.busy),
         };
         let counted = now.since(self.excused_at);
         self.window.add(now, Cause::Lost, lost.min(counted));

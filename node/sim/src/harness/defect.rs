@@ -38,7 +38,7 @@ impl Defect {
     pub(super) fn draw(draw: &mut Draw) -> Self {
         use Defect::*;
         let crashing = Crashing(Duration::from_millis(draw.pick(&[100, 400, 1000, 2500])));
-        let period = Duration::from_millis(draw.pick(&[400, 450, 550]));
+        let period = Duration::from_millis(draw.pick(&[450, 500, 550]));
         let sync_time = Duration::from_millis(draw.pick(&[300, 700, 3000]));
         draw.pick(&[
             Dead,

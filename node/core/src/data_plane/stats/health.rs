@@ -27,7 +27,7 @@ pub(crate) struct Tick {
     pub(crate) syncs_always: bool,
     /// Whether clients wait for that, and no snapshot competes for the disk.
     pub(crate) clients_await_disk: bool,
-    /// Whether this primary refuses writes that a successor might accept.
+    /// Whether this synchronous primary refuses writes, because it cannot commit them.
     pub(crate) refuses_writes: bool,
     /// Whether the node is loading, postpones its replication stream, or has a disk error.
     pub(crate) is_occupied: bool,
@@ -54,8 +54,6 @@ impl Total {
 pub(crate) struct Health {
     /// Whether a majority of the voters have quarantined this node.
     pub(crate) is_quarantined: bool,
-    /// Whether the cluster state has been `ok` since the process started.
-    pub(crate) has_served: bool,
     lost: Total,
     busy: Total,
     /// The time for which the whole process did not run.

@@ -2,8 +2,6 @@
 
 use core::time::Duration;
 
-use shoal_slots::ClusterState;
-
 use super::link::is_busy;
 use crate::data_plane::DataPlane;
 use crate::data_plane::services::StateChecks;
@@ -15,9 +13,6 @@ pub(super) fn record_tick(plane: &mut DataPlane, lateness: Duration) {
     let (now, is_replica) = (plane.outbox.now.instant, plane.is_replica());
     let sync = plane.replication.sync.as_deref();
     let is_loading = plane.is_loading() || plane.is_async_loading();
-    plane.telemetry.health.has_served |= plane.env.view.state() == ClusterState::Ok;
-    // A primary in a crash loop spends much of its time waiting to serve.
-    let is_starting = !plane.telemetry.health.has_served && !is_replica && !is_loading;
     let lacks_replicas = sync.is_some_and(|sync| {
         sync.commits_all() && sync.is_leading() && !sync.can_commit() && !sync.awaits_busy_members()
     });
@@ -36,7 +31,7 @@ pub(super) fn record_tick(plane: &mut DataPlane, lateness: Duration) {
         syncs_always: plane.persistence.aof.holds_output(),
         clients_await_disk: (!is_replica || sync.is_some())
             && !plane.persistence.snapshots.is_busy(),
-        refuses_writes: (is_starting || lacks_replicas) && !plane.env.view.my_slots().is_empty(),
+        refuses_writes: lacks_replicas,
         is_occupied: is_loading || is_syncing || postpones_stream || has_disk_error,
     };
     plane.telemetry.health.record_tick(now, &tick);
