@@ -1,0 +1,85 @@
+//! The configuration of one process.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt;
+use core::net::SocketAddr;
+use core::ops::RangeInclusive;
+use core::time::Duration;
+
+use shoal_record::Record;
+
+use crate::error::StartError;
+
+const TIMEOUTS: RangeInclusive<Duration> = Duration::from_millis(500)..=Duration::from_secs(3600);
+
+/// The configuration of one process. All fields except `address` must be equal in the whole group.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct Config {
+    /// The address at which the other processes reach this one. It must be in `members`.
+    pub address: SocketAddr,
+    /// The addresses of all 1 to 15 processes, in any order. A leader needs more than half of them.
+    pub members: Vec<SocketAddr>,
+    /// How long a process may be silent before it counts as down: between 500 ms and one hour, and
+    /// two seconds by default.
+    pub timeout: Duration,
+    /// The name of the group, which must not be empty. A process with another name cannot join.
+    pub name: String,
+    /// A shared secret that authenticates every packet, or `None` to trust the network. Packets are
+    /// not encrypted.
+    pub secret: Option<Vec<u8>>,
+}
+
+impl Config {
+    /// Returns the defaults for the process at `address`, in a group of the processes at `members`.
+    #[must_use]
+    pub fn new(address: SocketAddr, members: impl IntoIterator<Item = SocketAddr>) -> Self {
+        Self {
+            address,
+            members: members.into_iter().collect(),
+            timeout: Duration::from_secs(2),
+            name: "group".into(),
+            secret: None,
+        }
+    }
+
+    pub(crate) fn validate(&self) -> Result<(), StartError> {
+        if !(1..=Record::MAX_VOTERS).contains(&self.members.len()) {
+            return Err(StartError::MemberCount(self.members.len()));
+        }
+        for (index, &address) in self.members.iter().enumerate() {
+            // The bus cannot announce the scope or flow label of an IPv6 address.
+            let is_plain = address == SocketAddr::new(address.ip(), address.port());
+            if address.ip().is_unspecified() || address.port() == 0 || !is_plain {
+                return Err(StartError::UnusableAddress(address));
+            }
+            if self.members[..index].contains(&address) {
+                return Err(StartError::RepeatedAddress(address));
+            }
+        }
+        if !self.members.contains(&self.address) {
+            Err(StartError::NotAMember(self.address))
+        } else if !TIMEOUTS.contains(&self.timeout) {
+            Err(StartError::Timeout(self.timeout))
+        } else if self.name.is_empty() {
+            Err(StartError::EmptyName)
+        } else if self.secret.as_ref().is_some_and(Vec::is_empty) {
+            Err(StartError::EmptySecret)
+        } else {
+            Ok(())
+        }
+    }
+}
+
+impl fmt::Debug for Config {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Config")
+            .field("address", &self.address)
+            .field("members", &self.members)
+            .field("timeout", &self.timeout)
+            .field("name", &self.name)
+            .field("has_secret", &self.secret.is_some())
+            .finish()
+    }
+}
