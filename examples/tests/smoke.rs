@@ -1,6 +1,7 @@
 //! Runs the example programs without a real server and checks their output.
 
 mod cluster_capture;
+mod leader_election;
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -86,19 +87,6 @@ fn failover_example_elects_a_new_primary_and_prints_the_same_output_on_every_run
 fn embedded_keyspace_copies_and_expires_keys_and_fields() {
     let text = output(env!("CARGO_BIN_EXE_embedded_keyspace"), &[]);
     assert_eq!(text, "Bulk(b\"hello\")\nBulk(b\"secret\")\nNull\nNull\n");
-}
-
-#[test]
-fn own_service_continues_its_counter_on_the_standby() {
-    let text = output(env!("CARGO_BIN_EXE_own_service"), &[]);
-    let number_after = |prefix: &str| -> u64 {
-        let rest = text.split_once(prefix).expect(&text).1;
-        rest.lines().next().unwrap().parse().unwrap()
-    };
-    assert_eq!(text.matches(" joined\n").count(), 3, "{text}");
-    let at_crash = number_after("10.0.0.1 crashes at ");
-    assert_eq!(number_after("10.0.0.4 takes over at "), at_crash);
-    assert!(0 < at_crash && at_crash < number_after("10.0.0.4 has counted to "));
 }
 
 #[test]
