@@ -98,7 +98,7 @@ fuzz() {
     fi
     # libFuzzer raises the input length with the number of runs, which takes too long in slow targets.
     case $target in
-        coordinator | record | sync_set) options+=(-len_control=0 -max_len=200) ;;
+        coordinator | group | record | sync_set) options+=(-len_control=0 -max_len=200) ;;
         cluster_auth) options+=(-len_control=0 -max_len=800) ;;
         cluster_commands) options+=(-len_control=0 -max_len=4096 -timeout=120) ;;
         combined_run) options+=(-len_control=0 -max_len=400 -timeout=600) ;;

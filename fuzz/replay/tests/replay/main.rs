@@ -259,6 +259,7 @@ targets! {
         cluster_auth "../../../fuzz_targets/gossip/cluster_auth.rs"
         coordinator "../../../fuzz_targets/gossip/coordinator/main.rs"
         coordinator_api "../../../fuzz_targets/gossip/coordinator_api/main.rs"
+        group "../../../fuzz_targets/gossip/group.rs"
         nodes_conf "../../../fuzz_targets/gossip/nodes_conf.rs"
         record "../../../fuzz_targets/gossip/record/main.rs"
         record_rules "../../../fuzz_targets/gossip/record_rules/main.rs"
