@@ -11,6 +11,7 @@ mod config;
 mod election;
 mod error;
 mod event;
+pub mod failover;
 mod manual;
 mod migration;
 mod primary;
