@@ -305,13 +305,19 @@ impl File<'_, '_> {
         }
         let code = self.output.draw.pick(match self.version {
             ..12 => &[8, 22, 23, 25, 26, 28, 32, 34, 35, 0xf1, 0xf2, 0xf3, 0xf4],
-            12..80 => &[8, 29, 31, 33, 0xf0],
+            12..80 => &[8, 29, 31, 33, 107, 0xf0],
             _ => &[24, 25, 26, 28, 32, 34, 0xf1, 0xf2],
         });
-        let (key, _) = self.head(code);
-        (
-            RdbErrorKind::UnknownOpcode(code),
-            Some(key).filter(|_| self.version > 11 && code < 0xf1),
-        )
+        // Only DUMP payloads have these two types. Any bytes may follow the other codes.
+        let key = if matches!(code, 29 | 31) {
+            let (key, _) = self.head(code);
+            Some(key)
+        } else {
+            let operands = self.output.draw.bytes(12);
+            self.output.out.push(code);
+            self.output.out.extend(operands);
+            None
+        };
+        (RdbErrorKind::UnknownOpcode(code), key)
     }
 }

@@ -126,7 +126,7 @@ impl Reader {
                 None if self.skips_unsupported => {
                     self.skip_key(code, unsupported(self.header, code))
                 }
-                None => Err(self.unknown(code)),
+                None => Err(self.refuse(code)),
             },
         }
     }
@@ -168,7 +168,7 @@ impl Reader {
     /// Starts skipping a key with an unsupported value. Fails if the value's layout is unknown.
     fn skip_key(&mut self, code: u8, why: RdbErrorKind) -> Result<Step, Stop> {
         let Some(value) = Skipper::value(self.header, code) else {
-            return Err(self.unknown(code));
+            return Err(self.refuse(code));
         };
         let mut cursor = self.cursor();
         cursor.byte()?;
@@ -204,27 +204,24 @@ impl Reader {
         Ok(notice.map_or(Step::Continue, Step::Item))
     }
 
-    /// Returns the error for an unknown type byte.
+    /// Returns the error for a type byte that cannot be decoded.
     ///
-    /// In RDB versions after 11, the byte may be a new value type that is followed by a key. This
-    /// method then reads the key into `refused_key`, so that the error report can name it. If the
-    /// key has not fully arrived, returns `Stop::Incomplete` instead of the error.
-    fn unknown(&mut self, code: u8) -> Stop {
-        let newer = self.header.version > VERSION_MAX && code < opcode::PROTECTED;
-        if newer && self.refused_key.is_none() {
+    /// If the byte is a known value type, a key follows. This method then reads it into
+    /// `refused_key`, and returns `Stop::Incomplete` until it has arrived. Any other byte may be an
+    /// opcode, whose operands would be mistaken for the length of a key.
+    fn refuse(&mut self, code: u8) -> Stop {
+        let why = unsupported(self.header, code);
+        let has_key = matches!(why, RdbErrorKind::UnsupportedType(_))
+            || ValueType::for_header(self.header, code).is_some();
+        if has_key {
             let mut cursor = self.cursor();
-            let key = cursor.byte().and_then(|_| cursor.string());
-            let used = cursor.position();
-            match key {
-                Ok(key) => {
-                    let key = self.input.consume(used, |bytes| text(&key, bytes));
-                    self.refused_key = key.ok();
-                }
+            match cursor.byte().and_then(|_| cursor.string()) {
+                Ok(key) => self.refused_key = self.input.consume(0, |bytes| text(&key, bytes)).ok(),
                 Err(Stop::Incomplete) => return Stop::Incomplete,
                 Err(Stop::Bad(..)) => {}
             }
         }
-        Stop::bad(unsupported(self.header, code), 0)
+        Stop::bad(why, 0)
     }
 
     /// Returns the error for a key that holds module data. Reads the key and the module ID after
@@ -327,7 +324,7 @@ impl Reader {
                 return step;
             }
             ValueType::HashNamed | ValueType::HashNamedListpack => {
-                return Err(self.unknown(kind.id()));
+                return Err(self.refuse(kind.id()));
             }
             _ => {}
         }

@@ -217,12 +217,10 @@ fn invalid_field_expiry_times_are_rejected() {
 
 #[test]
 fn unsupported_type_error_names_the_type_and_its_key() {
-    let unknown = "unknown opcode or value type 25";
     for (magic, kind, text) in [
         ("REDIS0014", 28, "Redis 8 array"),
         ("REDIS0012", 22, "Redis 7.4 release candidate"),
         ("VALKEY081", 23, "Valkey path hash"),
-        ("VALKEY080", 25, unknown),
     ] {
         let file = [magic.as_bytes(), b"\xfe\0", &[kind], b"\x03key\x01x"].concat();
         for chunk_len in [1, usize::MAX] {
@@ -230,6 +228,30 @@ fn unsupported_type_error_names_the_type_and_its_key() {
             let (error, key) = error.unwrap();
             assert!(error.to_string().ends_with(text), "{error}");
             assert!(error.is_unsupported() && key == "key", "{magic}");
+        }
+    }
+}
+
+#[test]
+fn unknown_type_or_opcode_is_reported_without_further_input() {
+    // As a key, these operands would be longer than the file.
+    let operands: [&[u8]; 2] = [b"", b"\x7f\xff\xff\0\0\0\0\0\0\0\0"];
+    for (magic, code) in [("REDIS0011", 107), ("REDIS0012", 107), ("VALKEY080", 25)] {
+        for (operands, skips) in operands
+            .into_iter()
+            .flat_map(|bytes| [(bytes, false), (bytes, true)])
+        {
+            let mut reader = Reader::new(Limits::default());
+            if skips {
+                reader.skip_unsupported();
+            }
+            reader.feed(&[magic.as_bytes(), &[code], operands].concat());
+            let error = reader.next().unwrap_err();
+            assert_eq!(
+                error.to_string(),
+                format!("at offset 9: unknown opcode or value type {code}")
+            );
+            assert_eq!((reader.finish(), reader.refused_key()), (Err(error), None));
         }
     }
 }
