@@ -197,7 +197,7 @@ impl Next {
             }
             _ => {}
         }
-        let base = if kind.begins_with_time() {
+        let base = if ValueType::begins_with_time(id) {
             Some(input.record::<Millis>()?.0)
         } else {
             None

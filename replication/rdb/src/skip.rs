@@ -56,12 +56,9 @@ fn layout(header: Header, kind: u8) -> Option<&'static [Field]> {
 
 /// Returns the name and the layout of an unsupported value type of a newer server.
 fn known_type(header: Header, kind: u8) -> Option<(&'static str, &'static [Field])> {
-    const EARLY_HASH: &str = "hash with field TTLs of a Redis 7.4 release candidate";
     const TIMED_SET: &str = "Redis set with member TTLs";
     let newer = header.version > VERSION_MAX;
     Some(match (header.family, kind) {
-        (Family::Redis, 22) if newer => (EARLY_HASH, &[Repeated(&[Number, Text, Text])]),
-        (Family::Redis, 23) if newer => (EARLY_HASH, &[Text]),
         (Family::Redis, 28) if newer => ("Redis 8 array", &[Array]),
         (Family::Redis, 34) if newer => (TIMED_SET, &[Bytes(8), Text]),
         (Family::Redis, 35) if newer => (TIMED_SET, &[Bytes(8), Repeated(&[Number, Text])]),

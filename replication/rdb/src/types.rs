@@ -114,22 +114,26 @@ impl ValueType {
     /// Returns the value type that the type byte `id` denotes in a file with this `header`. The
     /// header matters because Redis and Valkey assign different type bytes after RDB version 11.
     pub(crate) fn for_header(header: Header, id: u8) -> Option<Self> {
-        let kind = Self::from_id(id)?;
+        let is_newer_redis = header.family == Family::Redis && header.version > VERSION_MAX;
+        let kind = match id {
+            // The release candidates of Redis 7.4 wrote these types without their leading time.
+            22 if is_newer_redis => Self::HashTimed,
+            23 if is_newer_redis => Self::HashTimedListpack,
+            _ => Self::from_id(id)?,
+        };
         let known = match kind {
             Self::HashTimedValkey => header.family == Family::Valkey,
-            _ if id > Self::Stream3.id() => {
-                header.family == Family::Redis && header.version > VERSION_MAX
-            }
+            _ if id > Self::Stream3.id() => is_newer_redis,
             _ => true,
         };
         known.then_some(kind)
     }
 
-    /// Returns whether a value of this type starts with an 8-byte timestamp.
+    /// Returns whether a value with the type byte `id` starts with an 8-byte timestamp.
     ///
     /// In a `HashTimed`, the timestamp is the base for the relative expiry times of the fields. In
     /// a `HashTimedListpack`, the timestamp is only a hint, which the reader ignores.
-    pub(crate) const fn begins_with_time(self) -> bool {
-        matches!(self, Self::HashTimed | Self::HashTimedListpack)
+    pub(crate) const fn begins_with_time(id: u8) -> bool {
+        id == Self::HashTimed.id() || id == Self::HashTimedListpack.id()
     }
 }

@@ -36,7 +36,7 @@ fn damage(draw: &mut Draw, bytes: &mut Vec<u8>, first: usize) {
 fn check_payload(mut output: Output<'_>, version: u16) {
     let kind = value_type(&mut output, version);
     output.out.push(kind);
-    let content = value(&mut output, kind);
+    let content = value(&mut output, kind, version);
     let Output {
         draw,
         mut out,
@@ -162,7 +162,7 @@ fn entry(output: &mut Output<'_>, version: u16) -> Expected {
     }
     let kind = value_type(output, version);
     output.out.push(kind);
-    Expected::Entry(string(output), attributes, value(output, kind))
+    Expected::Entry(string(output), attributes, value(output, kind, version))
 }
 
 fn string(output: &mut Output<'_>) -> Vec<u8> {

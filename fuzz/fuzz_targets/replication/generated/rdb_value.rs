@@ -64,14 +64,14 @@ pub fn value_type(output: &mut Output<'_>, version: u16) -> u8 {
         ..10 => {}
         10 => kinds.extend([16, 17, 18]),
         11 => kinds.extend([16, 17, 18, 20]),
-        12..80 => kinds.extend([16, 17, 18, 20, 24, 24, 25, 25]),
+        12..80 => kinds.extend([16, 17, 18, 20, 22, 23, 24, 24, 25, 25]),
         _ => kinds.extend([16, 17, 18, 20, 22, 22]),
     }
     output.draw.pick(&kinds)
 }
 
 /// Appends a value of type `kind`, without the type byte.
-pub fn value(output: &mut Output<'_>, kind: u8) -> Content {
+pub fn value(output: &mut Output<'_>, kind: u8, version: u16) -> Content {
     let content = match kind {
         0 => {
             let text = element(output.draw, 140_000);
@@ -81,7 +81,7 @@ pub fn value(output: &mut Output<'_>, kind: u8) -> Content {
         1 | 10 | 14 | 18 => list(output, kind),
         2 | 11 | 20 => set(output, kind),
         3 | 5 | 12 | 17 => zset(output, kind),
-        _ => hash(output, kind),
+        _ => hash(output, kind, version),
     };
     content.sorted()
 }
@@ -134,7 +134,7 @@ fn compact(output: &mut Output<'_>, kind: u8, mut texts: Vec<Vec<u8>>, width: us
         9 => zipmap(output.draw, &texts),
         12 | 13 => return write_ziplist(output, &texts),
         // An expiry time must have the form of an integer.
-        25 => {
+        23 | 25 => {
             let entries = texts.iter().map(|text| listpack_forms(text).remove(0));
             listpack_of(&entries.collect::<Vec<_>>(), texts.len() as u16)
         }
@@ -231,7 +231,7 @@ fn zset(output: &mut Output<'_>, kind: u8) -> Content {
     )
 }
 
-fn hash(output: &mut Output<'_>, kind: u8) -> Content {
+fn hash(output: &mut Output<'_>, kind: u8, version: u16) -> Content {
     let mut fields = Vec::new();
     for name in members(output) {
         let time = output
@@ -248,15 +248,17 @@ fn hash(output: &mut Output<'_>, kind: u8) -> Content {
         for (name, value, time) in &fields {
             if kind == 24 {
                 output.length(time.map_or(0, |time| (time - base) as u64 + 1));
+            } else if kind == 22 && version < 80 {
+                output.length(time.unwrap_or(0) as u64);
             }
             output.string(name);
             output.string(value);
-            if kind == 22 {
+            if kind == 22 && version >= 80 {
                 output.out.extend(time.unwrap_or(-1).to_le_bytes());
             }
         }
     } else {
-        let width = if kind == 25 { 3 } else { 2 };
+        let width = if matches!(kind, 23 | 25) { 3 } else { 2 };
         let texts = fields.iter().cloned().flat_map(|(name, value, time)| {
             [name, value, time.unwrap_or(0).to_string().into()]
                 .into_iter()

@@ -248,13 +248,10 @@ impl File<'_, '_> {
 
     /// Appends a value that the reader can only skip.
     fn unsupported(&mut self) -> Result<(), Failure> {
-        const HASH: &str = "hash with field TTLs of a Redis 7.4 release candidate";
         const SET: &str = "Redis set with member TTLs";
         let (kind, name, layout) = match self.version {
             80.. => (23, "Valkey path hash", "*t*tt"),
             _ => self.output.draw.pick(&[
-                (22, HASH, "*ntt"),
-                (23, HASH, "t"),
                 (28, "Redis 8 array", "a"),
                 (34, SET, "8t"),
                 (35, SET, "8*nt"),

@@ -13,7 +13,7 @@ pub fn generate(draw: &mut Draw) -> Value {
     let mut output = Output::canonical(draw);
     let kind = value_type(&mut output, 12);
     output.out.push(kind);
-    value(&mut output, kind);
+    value(&mut output, kind, 12);
     dump::read(&dump::append_footer(output.out, 12), &Limits::default()).unwrap()
 }
 

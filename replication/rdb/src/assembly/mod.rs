@@ -64,8 +64,9 @@ pub(crate) enum Assembled {
 
 impl Assembly {
     /// Starts decoding a value that consists of `count` records (elements or nodes). `base` is the
-    /// time to which the expiry times of hash fields are relative. Returns `None` if values of type
-    /// `kind` are not stored as a sequence of records. For a module value, `count` is the module ID.
+    /// time to which the expiry times of hash fields are relative, unless they are absolute.
+    /// Returns `None` if values of type `kind` are not stored as a sequence of records. For a
+    /// module value, `count` is the module ID.
     pub(crate) fn new(kind: ValueType, base: Option<i64>, count: u64) -> Option<Self> {
         let sequence = Sequence::new(count);
         Some(match kind {
@@ -76,7 +77,8 @@ impl Assembly {
             ValueType::Zset => Self::Zset(sequence, Vec::new()),
             ValueType::ZsetText => Self::TextZset(sequence, Vec::new()),
             ValueType::Hash => Self::Hash(sequence, Vec::new()),
-            ValueType::HashTimed => Self::TimedHash(sequence, base?, Vec::new()),
+            // A stored time is its offset from the base plus 1, so a base of 1 leaves it unchanged.
+            ValueType::HashTimed => Self::TimedHash(sequence, base.unwrap_or(1), Vec::new()),
             ValueType::HashTimedValkey => Self::ValkeyHash(sequence, Vec::new()),
             ValueType::Stream => Self::Stream(Box::new(StreamAssembly::new(1, sequence))),
             ValueType::Stream2 => Self::Stream(Box::new(StreamAssembly::new(2, sequence))),

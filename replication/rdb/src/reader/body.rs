@@ -319,7 +319,7 @@ impl Reader {
             ValueType::ModuleOld => return Err(self.module()),
             ValueType::HashTemplateListpack => {
                 let templates = core::mem::take(&mut self.templates);
-                let step = self.blob(false, |bytes| templates.hash(&bytes));
+                let step = self.blob(|bytes| templates.hash(&bytes));
                 self.templates = templates;
                 return step;
             }
@@ -332,12 +332,12 @@ impl Reader {
             if kind == ValueType::String && self.begin_long_string()? {
                 return Ok(Step::Continue);
             }
-            return self.blob(kind.begins_with_time(), |bytes| blob.decode(bytes));
+            return self.blob(|bytes| blob.decode(bytes));
         }
         let mut cursor = self.cursor();
-        cursor.byte()?;
+        let code = cursor.byte()?;
         let key = cursor.string()?;
-        let base = if kind.begins_with_time() {
+        let base = if ValueType::begins_with_time(code) {
             Some(i64::from_le_bytes(cursor.array()?))
         } else {
             None
@@ -430,13 +430,12 @@ impl Reader {
     /// Reads a key whose value is stored as one string.
     fn blob(
         &mut self,
-        after_time: bool,
         decode: impl FnOnce(Bytes) -> Result<Value, RdbErrorKind>,
     ) -> Result<Step, Stop> {
         let mut cursor = self.cursor();
-        cursor.byte()?;
+        let code = cursor.byte()?;
         let key = cursor.string()?;
-        if after_time {
+        if ValueType::begins_with_time(code) {
             cursor.array::<8>()?;
         }
         let at = cursor.position();

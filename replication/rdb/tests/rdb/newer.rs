@@ -3,12 +3,16 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::process::Command;
 
 use serde_json::Value as Json;
 use shoal_rdb::stream_node::StreamNodeRef;
 use shoal_rdb::{
     Family, Header, Item, Limits, RdbErrorKind, Reader, Value, dump, listpack::Listpack,
 };
+use shoal_testkit::{REDIS_8_8, Server};
+
+use crate::common::server::saved;
 
 const SERVERS: [&str; 3] = ["redis-8.2.3", "redis-8.6.3", "valkey-9.1.2"];
 
@@ -219,7 +223,6 @@ fn invalid_field_expiry_times_are_rejected() {
 fn unsupported_type_error_names_the_type_and_its_key() {
     for (magic, kind, text) in [
         ("REDIS0014", 28, "Redis 8 array"),
-        ("REDIS0012", 22, "Redis 7.4 release candidate"),
         ("VALKEY081", 23, "Valkey path hash"),
     ] {
         let file = [magic.as_bytes(), b"\xfe\0", &[kind], b"\x03key\x01x"].concat();
@@ -292,6 +295,52 @@ fn listpack(elements: &[&[u8]]) -> Vec<u8> {
     }
     let bytes = list.into_bytes();
     [&[u8::try_from(bytes.len()).unwrap()], &bytes[..]].concat()
+}
+
+const FIELD_TIME: i64 = 4_102_444_800_001;
+
+/// Returns the type byte and the value of both encodings of a Redis 7.4 release candidate, for a
+/// hash in which `a` expires at [`FIELD_TIME`] and `b` never does.
+fn release_candidate_hashes() -> [(u8, Vec<u8>); 2] {
+    let (number, digits) = (FIELD_TIME.to_be_bytes(), FIELD_TIME.to_string());
+    [
+        (
+            22,
+            [b"\x02\x81", &number[..], b"\x01a\x01x\0\x01b\x01y"].concat(),
+        ),
+        (
+            23,
+            listpack(&[b"a", b"x", digits.as_bytes(), b"b", b"y", b"0"]),
+        ),
+    ]
+}
+
+#[test]
+fn hash_field_ttls_of_redis_7_4_release_candidates_are_read() {
+    for (kind, bytes) in release_candidate_hashes() {
+        let payload = dump::append_footer([&[kind], &bytes[..]].concat(), 12);
+        let value = dump::read(&payload, &Limits::default()).unwrap();
+        assert_eq!(rows_of(&value), [["a", "x"], ["b", "y"]]);
+        assert_eq!(times_of(&value), [("a".into(), FIELD_TIME)].into());
+        for chunk_len in [1, usize::MAX] {
+            let found = read(&file("REDIS0012", &[&[kind], b"\x01h", &bytes]), chunk_len);
+            assert_eq!(found, ([("h".into(), value.clone())].into(), None));
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs Redis 8.8"]
+fn hash_field_ttls_of_release_candidates_have_the_same_meaning_in_redis_8() {
+    for (kind, bytes) in release_candidate_hashes() {
+        let file = file("REDIS0012", &[&[kind], b"\x01h", &bytes]);
+        let mut server = Server::launch(Command::new(REDIS_8_8.require()), &[("dump.rdb", &file)]);
+        server.wait_until_ready();
+        let (resaved, _) = read(&saved(&server), usize::MAX);
+        let (original, _) = read(&file, usize::MAX);
+        assert_eq!(rows_of(&resaved["h"]), rows_of(&original["h"]));
+        assert_eq!(times_of(&resaved["h"]), times_of(&original["h"]));
+    }
 }
 
 /// The RDB format calls such a list a template.
@@ -413,13 +462,12 @@ fn extended_stream_is_kept_on_request_and_rewritten_unchanged() {
 #[test]
 fn reader_can_skip_keys_of_unsupported_types_and_read_the_remaining_keys() {
     let module = b"\x81\x48\x9e\0\0\0\0\0\0\x05\x02xy\x03abcd\x04abcdefgh\x01\x09\0";
-    let values: [(&str, u8, &[u8]); 6] = [
+    let values: [(&str, u8, &[u8]); 5] = [
         (
             "REDIS0014",
             28,
             b"\x03\x01\x09\0\0\x01a\x01\x0112345678\x02\x02abcdefgh",
         ),
-        ("REDIS0012", 22, b"\x01\x07\x01f\x01v"),
         ("REDIS0017", 34, b"abcdefgh\x03xyz"),
         ("REDIS0017", 35, b"abcdefgh\x01\x07\x01m"),
         ("VALKEY081", 23, b"\x01\x04path\x01\x01f\x01v"),

@@ -142,7 +142,7 @@ fn key(output: &mut Output<'_>, config: &Config, version: u16, db: u32) -> Seen 
     output.out.push(kind);
     output.string(&name);
     let body = if kind == plain {
-        Body::Plain(value(output, kind))
+        Body::Plain(value(output, kind, version))
     } else if kind == MODULE_VALUE.0 {
         output.out.extend(MODULE_VALUE.1);
         if !config.keep_module_values {
