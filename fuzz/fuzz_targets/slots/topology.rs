@@ -1,7 +1,8 @@
 //! Fuzzes the parsers for CLUSTER SLOTS, SHARDS and NODES and for redirections, and the slot map
 //! that a client builds from their results.
 //!
-//! Each input also seeds a generated cluster, key and redirection, whose meaning is known.
+//! Each input also seeds a generated cluster, key and redirection, whose meaning is known, and a
+//! server's view, whose replies must parse back to it.
 #![no_main]
 
 #[path = "../shared/draw.rs"]
@@ -10,6 +11,8 @@ mod draw;
 mod generated;
 #[path = "generated/routing.rs"]
 mod routing;
+#[path = "generated/view_replies.rs"]
+mod view_replies;
 
 use bytes::BytesMut;
 use libfuzzer_sys::fuzz_target;
@@ -71,6 +74,7 @@ fn topologies(reply: &Frame) -> impl Iterator<Item = Topology> {
 fuzz_target!(|data: &[u8]| {
     generated::check(&mut draw::Draw::new(data));
     routing::check(&mut draw::Draw::new(data));
+    view_replies::check(&mut draw::Draw::new(data));
     let (mut input, mut decoder) = (BytesMut::from(data), Decoder::new(Limits::default()));
     let mut map = SlotMap::new();
     let replies = std::iter::from_fn(|| decoder.decode(&mut input).ok().flatten());

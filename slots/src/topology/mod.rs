@@ -1,5 +1,6 @@
 //! Parsers that convert a CLUSTER SLOTS, CLUSTER SHARDS or CLUSTER NODES reply into a common
-//! [`Topology`] of shards, slots and nodes.
+//! [`Topology`] of shards, slots and nodes. A server builds the first two replies with
+//! [`slots_reply`] and [`shards_reply`].
 //!
 //! The parsers accept replies from Redis 3 to 8 and Valkey, skip unknown fields, and return
 //! [`TopologyError`] for anything else. Memory use is proportional to the size of the reply.
@@ -8,6 +9,7 @@ mod nodes;
 mod reply;
 mod shards;
 mod slots;
+mod write;
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -16,6 +18,7 @@ use core::ops::RangeInclusive;
 pub use nodes::parse_nodes;
 pub use shards::parse_shards;
 pub use slots::parse_slots;
+pub use write::{ReplyOptions, shards_reply, slots_reply};
 
 use crate::address::{Address, Host};
 use crate::ids::NodeId;

@@ -10,3 +10,4 @@ mod client;
 mod features;
 mod redirects;
 mod set;
+mod topology_replies;
