@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 mod encoder;
+mod request;
 
 use std::fmt;
 use std::io::{self, ErrorKind};
@@ -10,12 +11,13 @@ use shoal_resp::bytes::{BufMut, BytesMut};
 use tokio_util::codec::{Decoder, Encoder};
 
 use encoder::FrameEncoder;
+pub use request::RequestCodec;
 
 // The crates that appear in the public API, and their most used types.
 pub use shoal_resp::{self, Frame, Limits, Version, bytes};
 pub use tokio_util;
 
-/// Decodes and encodes the frames of one connection.
+/// Decodes and encodes the frames of one connection. A server uses [`RequestCodec`] instead.
 #[non_exhaustive]
 pub struct RespCodec {
     decoder: shoal_resp::Decoder,

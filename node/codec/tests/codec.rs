@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test may fail")]
 
+mod requests;
+
 use std::io::{self, ErrorKind};
 
 use futures_util::{SinkExt, StreamExt};
