@@ -8,11 +8,12 @@ use redis::{
     pipe,
 };
 use shoal_client_tokio::{Client, Frame};
-use shoal_test_cluster::TestCluster;
+use shoal_test_cluster::{Extensions, TestCluster};
 
 /// Each command that a typed method sends, including those of the optional features of `redis`, and
-/// some whose replies differ between the protocols. All keys have one slot. A command with a random
-/// reply has only one choice.
+/// some whose replies differ between the protocols. Keys start with `@`. A command with a random
+/// reply has only one choice. The list omits the commands that Shoal lacks, and those whose reply
+/// can differ between two servers: `CLIENT ID` and `ACL GENPASS`.
 const COMMANDS: &str = include_str!("../data/typed-commands.txt");
 
 /// A connection that sends everything through both, and requires equal replies. A typed method
@@ -25,9 +26,13 @@ struct Both {
 
 impl Both {
     async fn start(is_standalone: bool, options: &str) -> Self {
-        let servers = [(); 2].map(|()| match is_standalone {
-            true => TestCluster::builder(1, 0).standalone().start().unwrap(),
-            false => TestCluster::start(1, 0).unwrap(),
+        let servers = [(); 2].map(|()| {
+            let extensions = Extensions::new([&shoal_json::JSON, &shoal_bloom::BLOOM]).unwrap();
+            let builder = TestCluster::builder(1, 0).extensions(extensions);
+            match is_standalone {
+                true => builder.standalone().start().unwrap(),
+                false => builder.start().unwrap(),
+            }
         });
         let url =
             |server: &TestCluster| format!("redis://{}{options}", server.nodes()[0].address());
@@ -115,10 +120,13 @@ async fn command_of_every_typed_method_gets_the_reply_of_the_own_connection() {
         for options in ["", "?protocol=2", "?protocol=3"] {
             let mut both = Both::start(is_standalone, options).await;
             for line in COMMANDS.split([';', '\n']).filter(|line| !line.is_empty()) {
-                let line = line.replace('@', "{tag}");
+                // Only a cluster needs the keys in one slot.
+                let line = line.replace('@', if is_standalone { "" } else { "{tag}" });
                 let mut command = Cmd::new();
                 command.arg(Vec::from_iter(line.split_whitespace()));
-                both.req_packed_command(&command).await.unwrap();
+                let reply = both.req_packed_command(&command).await.unwrap();
+                let is_unknown = format!("{reply:?}").contains("unknown command");
+                assert!(!is_unknown, "{line}: {reply:?}");
             }
         }
     }
