@@ -16,7 +16,7 @@
 //! | Step | Effect |
 //! | --- | --- |
 //! | `Ack` to `Zck` | The client sends an entry of [`COMMANDS`]. |
-//! | `wck`, `yck` | The client sends a write, or a transaction, that is too large to buffer. |
+//! | `wck`, `yck` | The client sends a write, or a transaction, with large arguments. |
 //! | `fnpf` | The node's next command with prefix `p` of [`PREFIXES`] gets fault `f`. |
 //! | `mkn` | The key's slot moves to the node. |
 //! | `zns` | The node is up, frozen, stalled or down. |
@@ -46,7 +46,9 @@ use shoal_proxy::{ConnectionId, Order};
 const KEYS: [&str; 3] = ["a", "b", "c"];
 const SIZES: [usize; 4] = [usize::MAX, 1, 7, 40];
 const NODES_MAX: usize = 6;
-const MEMORY_MAX: usize = 512 << 10;
+/// The usual memory limit, and one under which large arguments and replies exceed the proxy's fixed
+/// thresholds of up to 1 MiB.
+const MEMORY_LIMITS: [usize; 2] = [512 << 10, 32 << 20];
 
 /// The pipelines of the letters `A` to `Z`. `@` stands for the key, and `#` for a token.
 const COMMANDS: [&str; 26] = [
@@ -104,6 +106,9 @@ struct Run {
     /// All commands, by their tokens.
     commands: Vec<Command>,
     size: usize,
+    memory_max: usize,
+    /// The length of a large argument or reply.
+    large_len: usize,
     allows_garbage: bool,
     has_garbage: bool,
 }
@@ -112,14 +117,15 @@ impl Run {
     fn new(options: u8) -> Self {
         let [knows_ordered, is_strict, allows_garbage, is_unsharded] =
             [1, 2, 4, 8].map(|bit| options & bit != 0);
+        let memory_max = MEMORY_LIMITS[usize::from(matches!(options, b'@'..=b'O'))];
         let mut cluster = Cluster::new(3, knows_ordered);
         cluster.passwords.insert("alice", "1");
         if is_unsharded && knows_ordered {
             cluster.unsharded = "0";
         }
         let net = Driver::new(cluster, |config| {
-            config.max_memory = MEMORY_MAX;
-            config.max_streamed_request = 2 * MEMORY_MAX;
+            config.max_memory = memory_max;
+            config.max_streamed_request = 2 * memory_max;
             if is_strict {
                 config.order = Order::Strict;
             }
@@ -130,6 +136,8 @@ impl Run {
             current: [0; 3],
             commands: Vec::new(),
             size: usize::MAX,
+            memory_max,
+            large_len: (memory_max / 3).min(1100 << 10),
             allows_garbage,
             has_garbage: false,
         };
@@ -207,7 +215,7 @@ impl Run {
             let token = self.commands.len();
             let (text, reply) = (template.replace('#', &format!("#{token}#")), None);
             bytes.extend(match text.contains('~') {
-                true => encode(&text.replace('~', &"v".repeat(MEMORY_MAX / 3))),
+                true => encode(&text.replace('~', &"v".repeat(self.large_len))),
                 false => encode(&text),
             });
             self.clients[client].unanswered.push_back(token);
@@ -238,7 +246,7 @@ impl Run {
             4 => (prefix, Fault::Crash("")),
             5 => (prefix, Fault::Crash("$9\r\nxx")),
             6 => ("CLIENT ORDERED", Fault::Crash("")),
-            7 => ("HGET", Fault::Large(MEMORY_MAX / 3)),
+            7 => ("HGET", Fault::Large(self.large_len)),
             8 if node.is_multiple_of(2) => ("EVAL", Fault::Reply("-SKIPPED own\r\n")),
             8 => ("EVAL", Fault::Reply("-LOADING own\r\n")),
             _ => (prefix, Fault::reject("CLUSTERDOWN now")),
@@ -381,8 +389,11 @@ impl Run {
         );
         let stats = self.net.proxy.stats();
         assert_eq!((stats.clients, stats.links), (0, 0));
-        assert!(stats.memory <= MEMORY_MAX as u64 / 8, "only scripts remain");
-        assert!(self.net.peak_memory <= MEMORY_MAX as u64);
+        assert!(
+            stats.memory <= self.memory_max as u64 / 8,
+            "only scripts remain"
+        );
+        assert!(self.net.peak_memory <= self.memory_max as u64);
     }
 }
 

@@ -1,10 +1,12 @@
-//! The limits on connection attempts in a large cluster.
+//! The limits on connection attempts and on heartbeats in a large cluster.
 
 use std::time::Duration;
 
+use shoal_gossip::wire::{Body, Capabilities, Extension, HEADER_LEN, Heartbeat, Packet};
 use shoal_gossip::{Event, Gossip, LinkChange, LinkId, Output};
 
 use super::harness::draw::Draw;
+use super::harness::packets::with_extensions;
 use super::harness::state::State;
 use super::harness::{Node, TICK, config};
 
@@ -62,4 +64,32 @@ pub fn reconnect(mut draw: Draw) {
     assert_eq!(tick(&mut gossip, &mut |index| index > 0).len(), 4);
     assert_eq!(tick(&mut gossip, &mut |_| true).len(), 8);
     assert_eq!(tick(&mut gossip, &mut |_| true).len(), 4);
+}
+
+/// From 100 nodes on, the first PING to a member names no other node, and only 16 rosters in each
+/// tick have a column for every node.
+pub fn heartbeats(mut draw: Draw) {
+    let (size, config) = (draw.pick(&[99, 100]), config(&mut draw));
+    let mut node = Node::restore(draw, State::of_primaries(size), config);
+    node.tick();
+    node.establish(node.dialed(1).unwrap());
+    let ping = node.sent[0].packet.body.heartbeat().unwrap();
+    assert_eq!(ping.gossip.is_empty(), size == 100);
+
+    node.wait(TICK);
+    let (link, mut header) = (node.inbound(2), node.header(2));
+    header.abilities = Capabilities::ROSTER;
+    for serial in 0..18 {
+        node.receive(link, header.clone(), Body::Ping(Heartbeat::new()));
+        let answer = node.sent[0].packet.body.heartbeat().unwrap();
+        let is_roster = |extension: &&Extension| matches!(extension, Extension::Roster(_));
+        let roster = answer.extensions.iter().find(is_roster).unwrap();
+        let body = Body::Pong(with_extensions([roster.clone()]));
+        let packet = Packet {
+            header: header.clone(),
+            body,
+        };
+        let has_columns = packet.encode().len() > HEADER_LEN + 3 * size;
+        assert_eq!(has_columns, size < 100 || serial < 16, "{serial}");
+    }
 }

@@ -28,6 +28,7 @@ fuzz_target!(|data: &[u8]| {
         22..=26 => lost::import(draw),
         27..=36 => rosters::silence(draw),
         37..=39 => rosters::revision(draw),
+        40..=42 => crowd::heartbeats(draw),
         _ => liveness::run(draw),
     }
 });

@@ -41,6 +41,7 @@ const WITHOUT_VOTERS: &[Scenario] = &[voters::founding];
 const WITH_VOTERS: &[Scenario] = &[
     sync::members,
     voters::changes,
+    voters::flood,
     voters::minority,
     voters::registers,
 ];

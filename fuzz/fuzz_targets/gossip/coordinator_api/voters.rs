@@ -162,6 +162,20 @@ pub fn minority(cluster: &mut Cluster, draw: &mut Draw) {
     assert_eq!(*cluster.gossip(0).authority(), Authority::Gossip);
 }
 
+/// A node has at most 1024 requests in progress, and accepts new ones once they have ended.
+pub fn flood(cluster: &mut Cluster, draw: &mut Draw) {
+    let node = draw.below(3);
+    cluster.call(node, |coordinator, now| {
+        for serial in 0..=1024 {
+            let result = coordinator.submit(now, Command::AddSlots(&[slot(12)]));
+            assert_eq!(result.err(), (serial == 1024).then_some(RequestError::Busy));
+        }
+    });
+    cluster.run(2);
+    assert_eq!(cluster.owner(12), Some(node));
+    assert_eq!(cluster.submit(node, Command::AddSlots(&[slot(13)])), Ok(()));
+}
+
 /// A write reaches every node. The register `databases` sets the layout of unsharded databases.
 pub fn registers(cluster: &mut Cluster, draw: &mut Draw) {
     let mut value = None;

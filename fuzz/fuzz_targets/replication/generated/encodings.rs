@@ -65,8 +65,8 @@ pub fn listpack_of(entries: &[Vec<u8>], count: u16) -> Vec<u8> {
     let mut body = Vec::new();
     for entry in entries {
         body.extend(entry);
-        // Redis takes three bytes for 16383, although two would suffice.
-        let width = 1 + usize::from(entry.len() > 127) + usize::from(entry.len() >= 16383);
+        // Redis takes a further byte for 16383 and 2097151, although it is not needed.
+        let width = 1 + [128, 16383, 2_097_151].partition_point(|len| *len <= entry.len());
         for group in (0..width).rev() {
             let continues = if group + 1 < width { 0x80 } else { 0 };
             body.push((entry.len() >> (7 * group)) as u8 & 0x7f | continues);

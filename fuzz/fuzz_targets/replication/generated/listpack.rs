@@ -7,9 +7,13 @@ use super::encodings::{element, listpack, listpack_forms, listpack_of};
 
 pub fn check(draw: &mut Draw) {
     let len = draw.size(130);
-    let texts = draw.list(len, |draw| {
+    let mut texts = draw.list(len, |draw| {
         element(draw, if len < 6 { 20_000 } else { 300 })
     });
+    if len == 2 && draw.one_in(16) {
+        // With its header of 5 bytes, this element is next to a back length of four bytes.
+        texts[0] = vec![b'x'; 2_097_145 + draw.below(3)];
+    }
     let mut bytes = listpack(draw, &texts);
     let list = ListpackRef::parse(&bytes).unwrap();
     assert_eq!(

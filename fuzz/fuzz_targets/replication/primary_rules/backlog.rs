@@ -1,6 +1,7 @@
 //! The backlog keeps exactly the chunks that its size and the slowest replica require. A spool
 //! relieves it of old bytes, and the replica still receives the whole stream.
 
+use bytes::Bytes;
 use shoal_replication::{BACKLOG_SIZE_MIN, Backlog, CloseReason, PrimaryConfig, PrimaryEvent};
 use shoal_slots::{Now, ReplOffset};
 
@@ -61,6 +62,22 @@ pub fn check(draw: &mut Draw) {
                 expected.is_some()
             );
         }
+    }
+}
+
+/// The queue of chunks shrinks once a replica that was over 256 chunks behind has caught up.
+pub fn check_catch_up(draw: &mut Draw) {
+    let (count, block) = (257 + draw.below(300) as u64, pattern(CHUNK + 251).into());
+    let chunk = |index: u64| Bytes::slice(&block, index as usize % 251..).split_to(CHUNK as usize);
+    let mut backlog = Backlog::new(CHUNK, ReplOffset(0));
+    (0..count).for_each(|index| backlog.append_shared(&chunk(index)));
+    let peak = backlog.memory() as u64 - count * CHUNK;
+    let kept = 1 + draw.below(8) as u64;
+    backlog.trim(Some(ReplOffset((count - kept) * CHUNK)));
+    assert_eq!(backlog.len(), kept * CHUNK);
+    assert!(backlog.memory() as u64 - kept * CHUNK <= peak / 2);
+    for index in count - kept..count {
+        assert!(backlog.read(ReplOffset(index * CHUNK)) == Some(&chunk(index)));
     }
 }
 

@@ -34,4 +34,7 @@ fuzz_target!(|data: &[u8]| {
         2 => stamps::check(draw),
         _ => lag::check(draw),
     }
+    if draw.one_in(32) {
+        backlog::check_catch_up(draw);
+    }
 });

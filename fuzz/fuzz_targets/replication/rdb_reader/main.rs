@@ -9,6 +9,7 @@ mod draw;
 #[path = "../generated/encodings.rs"]
 mod encodings;
 mod file;
+mod long_string;
 #[path = "../generated/module.rs"]
 mod module;
 mod parts;
@@ -27,5 +28,8 @@ fuzz_target!(|data: &[u8]| {
     payload::check(draw);
     if draw.one_in(16) {
         parts::check(draw);
+    }
+    if draw.one_in(32) {
+        long_string::check(draw);
     }
 });

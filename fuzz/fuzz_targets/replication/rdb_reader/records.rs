@@ -258,7 +258,14 @@ impl File<'_, '_> {
             ]),
         };
         let (key, _) = self.head(kind);
-        self.fields(layout);
+        if kind == 35 && self.output.draw.one_in(4) {
+            // The reader skips 1024 fields in one step.
+            self.fields("8");
+            self.output.length(600);
+            self.output.out.extend(b"\x07\x01m".repeat(600));
+        } else {
+            self.fields(layout);
+        }
         self.leave_out(Some(key), RdbErrorKind::UnsupportedType(name))
     }
 

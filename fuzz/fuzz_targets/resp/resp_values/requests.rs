@@ -20,6 +20,27 @@ pub fn check(draw: &mut Draw) {
     check_parser(draw, &words, &slices);
     check_batch(draw, &words);
     check_errors(draw);
+    if draw.one_in(16) {
+        check_after_large_request(draw, &words);
+    }
+}
+
+/// The parser frees the buffers of a request with over 4096 arguments or unquoted bytes.
+fn check_after_large_request(draw: &mut Draw, words: &[Vec<u8>]) {
+    let len = 4095 + draw.below(3);
+    let (arguments, text) = (vec![b"a".to_vec(); len], vec![b'b'; len]);
+    let large = draw.pick(&[
+        (multibulk(&arguments), arguments),
+        ([b"'", &text[..], b"'\n"].concat(), vec![text]),
+    ]);
+    let small = (multibulk(words), words.to_vec());
+    let mut parser = RequestParser::new(Limits::default());
+    for (input, expected) in [&large, &small, &large] {
+        let (cut, consumed) = (draw.below(input.len()), input.len());
+        assert_eq!(parser.parse(&input[..cut]), Ok(Progress::Incomplete));
+        assert_eq!(parser.parse(input), Ok(Progress::Request { consumed }));
+        assert!(parser.args(input).iter().eq(expected));
+    }
 }
 
 fn check_parser(draw: &mut Draw, words: &[Vec<u8>], slices: &[&[u8]]) {

@@ -1,6 +1,7 @@
 //! The limits of the settings, and the requests that the client refuses.
 
 use shoal_client::{Cause, Config, Destination, Error, Frame, Request, Version};
+use shoal_resp::encode;
 
 use super::draw::Draw;
 use super::model::{Driver, Fault, address, request, transaction};
@@ -10,6 +11,7 @@ pub const RULES: &[Rule] = &[
     defaults_are_as_documented,
     full_client_refuses_requests,
     long_reply_fails_its_request,
+    replies_survive_the_release_of_a_large_buffer,
     oldest_pushes_are_dropped,
     stateful_commands_are_unsupported,
     destination_must_suit_request,
@@ -97,6 +99,30 @@ fn long_reply_fails_its_request(draw: &mut Draw, config: &mut Config) {
         };
         assert_eq!(driver.finish(long).0, Err(error));
         driver.position(next);
+    }
+}
+
+/// The client replaces an input buffer that has held over 256 KiB, even inside a later reply.
+fn replies_survive_the_release_of_a_large_buffer(draw: &mut Draw, config: &mut Config) {
+    let mut driver = Driver::start(draw, config);
+    driver.fault("{a}0", Fault::Hang);
+    let mut replies = draw.list(3, |draw| Frame::bulk(draw.bytes(100)));
+    let len = (256 << 10) - 100 + draw.below(1000);
+    replies[draw.below(2)] = Frame::bulk(vec![b'x'; len]);
+    let ids =
+        [0, 1, 2].map(|serial| driver.submit(request(&format!("GET {{a}}{serial}")).read_only()));
+    driver.settle();
+    let (link, mut bytes) = (driver.link("{a}2"), Vec::new());
+    for reply in &replies {
+        encode(reply, config.protocol, &mut bytes);
+    }
+    let (start, end) = bytes.split_at(bytes.len() - 1 - draw.below(20));
+    for read in start.chunks(draw.read_size(start.len())).chain([end]) {
+        driver.feed(link, read);
+    }
+    for (id, expected) in ids.into_iter().zip(replies) {
+        let (reply, _) = driver.replies.get(&id).expect("a reply is lost");
+        assert!(reply.result == Ok(expected), "a reply differs");
     }
 }
 

@@ -12,6 +12,7 @@ pub const RULES: &[Rule] = &[
     refused_transaction_is_removed,
     digest_follows_source,
     digest_needs_allowed_check,
+    digests_are_forgotten_at_the_limit,
 ];
 
 fn by_digest() -> Request {
@@ -151,6 +152,19 @@ fn digest_follows_source(draw: &mut Draw, config: &mut Config) {
         driver.call(by_digest()) == Ok(Frame::error("PARTIAL effect")),
         next == DIGEST
     );
+}
+
+/// A connection remembers 400 digests.
+fn digests_are_forgotten_at_the_limit(draw: &mut Draw, config: &mut Config) {
+    let mut driver = Driver::start(draw, config);
+    driver.run(by_digest());
+    let others = draw.pick(&[1, 399, 400]);
+    for serial in 0..others {
+        let digest = format!("{serial:040}");
+        driver.run(request("EVAL other 1 {a}1").or_by_digest(&["EVALSHA", &digest]));
+    }
+    let sent = names(&mut driver, by_digest());
+    assert_eq!(sent.contains("EVALSHA"), others < 400);
 }
 
 fn digest_needs_allowed_check(draw: &mut Draw, config: &mut Config) {

@@ -122,6 +122,11 @@ impl Stream {
             }
             _ => {
                 let mut args = draw.up_to(2, |draw| draw.bytes(100));
+                if draw.one_in(400) {
+                    // The replica reuses its buffer up to 256 KiB, and copies up to 4 MiB from it.
+                    let len = draw.pick(&[256 << 10, 4 << 20]);
+                    args.push(b"0123456\n".repeat(len / 8));
+                }
                 args.insert(0, draw.pick(&["SET", "HSET", "PINGS", "PEXPIREAT"]).into());
                 self.bytes.extend(multibulk(&args));
                 return Some(Record::Write(args));
