@@ -1,7 +1,7 @@
 //! Compile-time conversion of the entries of a command table to [`Command`] values.
 //!
-//! The built-in table and the tables of extensions share this code. The module is public only for
-//! macros, and can change in any release.
+//! The built-in table and the tables of extensions share this code. The module is public because
+//! macros expand to its items.
 
 use crate::arguments::{ArgFlags, ArgKind, ArgSpec, Group};
 use crate::attributes::Attributes;

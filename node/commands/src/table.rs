@@ -70,8 +70,7 @@ macro_rules! public_rows {
 }
 
 /// Calls the macro `$then` with `$prefix` and the complete command table entries, including
-/// handlers and attributes. Only for Shoal's own crates, because the grammar can change in any
-/// release.
+/// handlers and attributes. It is designed for Shoal's own crates, which supply those handlers.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! full_table {

@@ -1,6 +1,6 @@
 //! The fields and filters of `CLIENT LIST`, `CLIENT INFO` and `CLIENT KILL`.
 //!
-//! The module is public only for the node and the proxy, and can change in any release.
+//! The node and the proxy share this module.
 
 mod filter;
 mod info;

@@ -46,7 +46,7 @@ macro_rules! extension {
         $(#[$attribute:meta])*
         $visibility:vis static $extension:ident {
             name: $name:expr, version: $version:expr, category: $category:expr,
-            // The field `__valkey` is private, and can change in any release.
+            // The undocumented field `__valkey` serves the extensions that come with a node.
             types: [$($type:ty),* $(,)?] $(, __valkey: $valkey:expr)? $(,)?
         }
         $(#[doc = $summary:literal] fn $handler:ident $syntax:literal {

@@ -87,7 +87,7 @@ pub use shoal_rdb::{ModuleReader, ModuleWriter};
 pub use value::ValueType;
 pub(crate) use value::{ModuleBox, RebuildCursor};
 
-/// The items that the [`extension!`](crate::extension!) macro uses. They can change in any release.
+/// The items that the [`extension!`](crate::extension!) macro uses.
 #[doc(hidden)]
 pub mod private {
     pub use super::call::run;

@@ -10,7 +10,8 @@
 //! | `flushes` | Detects that a client has flushed copied keys |
 //! | `replicas` | Waits until the replicas have the writes |
 //!
-//! This module serves Shoal's own tools and simulator, and is not a stable interface.
+//! The module is designed for Shoal's own tools and simulator. Like every released item, it stays
+//! compatible in later releases.
 
 mod command;
 mod entry;
