@@ -865,7 +865,7 @@ impl Gossip {
     }
 }
 
-/// Hooks for the model checker. Not part of the public API.
+/// Hooks for the model checker.
 #[cfg(feature = "explore")]
 #[doc(hidden)]
 impl Gossip {
