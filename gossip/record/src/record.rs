@@ -11,10 +11,35 @@ use crate::sync::SyncEntry;
 /// with a greater ID.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct RecordId {
-    /// One more than the generation of the previous record.
+    /// One more than the generation of the previous record, or far more after a
+    /// [reset](crate::Agreement::reset).
     pub generation: u64,
     /// Distinguishes records that two nodes found at the same time.
     pub nonce: u64,
+}
+
+impl RecordId {
+    /// Returns the number of [resets](crate::Agreement::reset) that have led to this record.
+    #[must_use]
+    pub const fn resets(self) -> u64 {
+        self.generation >> u32::BITS
+    }
+
+    /// Returns the ID after a reset. The upper half of the generation counts the resets, and the
+    /// lower half makes the later of two resets of one record prevail.
+    fn after_reset(self, unix_secs: u32) -> Self {
+        let resets = (self.resets() + 1).min(u32::MAX.into());
+        Self {
+            generation: resets << u32::BITS | u64::from(unix_secs),
+            nonce: self.nonce,
+        }
+    }
+
+    /// Returns whether a reset has replaced the record `earlier` with this one. A record that is
+    /// founded has a new nonce, so the record of another cluster never does.
+    pub(crate) const fn supersedes(self, earlier: Self) -> bool {
+        self.resets() > 0 && self.nonce == earlier.nonce && self.generation > earlier.generation
+    }
 }
 
 /// Orders the copies of a record, first by term and then by version.
@@ -162,6 +187,28 @@ impl Record {
         self.stamp.version = abandoned.stamp.version.saturating_add(1);
         self.absent_version = self.stamp.version;
         self.with_sync_options(abandoned.sync_options)
+    }
+
+    /// Returns the record with which `author` replaces this one in a reset.
+    pub(crate) fn after_reset(
+        &self,
+        author: NodeId,
+        voters: BTreeMap<NodeId, Token>,
+        discarded: &[&str],
+        unix_secs: u32,
+    ) -> Result<Self, InvalidRecord> {
+        let version = self.stamp.version.saturating_add(1);
+        let mut record = self.clone();
+        record.id = self.id.after_reset(unix_secs);
+        record.stamp.version = version;
+        record.leader = Some(author);
+        record.voters = voters;
+        record.voters_version = version;
+        if let Some(registers) = &mut record.registers {
+            (registers.entries).retain(|name, _| !discarded.contains(&name.as_str()));
+            registers.absent_version = version;
+        }
+        record.validate().map(|()| record)
     }
 
     /// Returns whether this record comes from [`Self::succeeding`], and has never been enabled.

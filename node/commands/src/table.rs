@@ -1547,9 +1547,10 @@ macro_rules! full_table {
     cluster Reset "CLUSTER RESET hard_soft=[HARD | SOFT]" => cluster::forward(cluster_request::reset) {
         group: Cluster, since: "3.0.0", cost: "O(N) where N is the number of nodes", flags: "admin noscript stale",
     } with DENY_SCRIPT | CHANGES_TOPOLOGY
-    /// Turns voter mode off on this node alone, for disaster recovery. Shoal only.
-    cluster Resetvoters "CLUSTER RESETVOTERS" => cluster::ask_voters(VoterRequest::Reset) {
-        group: Cluster, since: "9.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
+    /// Replaces voters that have lost their majority, or turns voter mode off on this node alone. Shoal only.
+    cluster Resetvoters "CLUSTER RESETVOTERS [node-id...]" => cluster::resetvoters {
+        group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of nodes",
+        flags: "admin stale no_async_loading",
     } with DENY_SCRIPT | CHANGES_TOPOLOGY
     /// Writes this node's view of the cluster to nodes.conf.
     cluster Saveconfig "CLUSTER SAVECONFIG" => cluster::ask_control(ClusterRequest::SaveConfig) {

@@ -19,6 +19,7 @@ pub const CLUSTER_MANAGED: &str = "cluster_managed";
 pub const CLUSTER_MANUAL_CHANGES: &str = "cluster_manual_changes";
 pub const CLUSTER_MEMBERSHIP: &str = "cluster_membership";
 pub const CLUSTER_MEMBERSHIP_DETAIL: &str = "cluster_membership_detail";
+pub const CLUSTER_RECORD_RESETS: &str = "cluster_record_resets";
 pub const CLUSTER_REFUSING_CLIENTS: &str = "cluster_refusing_clients";
 pub const CLUSTER_REPLACES: &str = "cluster_replaces";
 pub const CLUSTER_SETTINGS_ERROR: &str = "cluster_settings_error";

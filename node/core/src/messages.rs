@@ -390,6 +390,8 @@ pub enum VoterRequest {
     SetOption(ClusterOption),
     /// `FAILOVER UNCLEAN`
     FailoverUnclean,
+    /// `RESETVOTERS node-id...`
+    Replace(Vec<String>),
 }
 
 /// The replication state that the control plane needs for bus packet headers and elections.

@@ -365,7 +365,12 @@ pub(crate) fn failover() -> ExitCode {
         unclean: options.unclean,
     };
     let node = &options.node.address;
-    let loses_nodes = |step: &Step| matches!(step, Step::ResetVoters | Step::Forget(_));
+    let loses_nodes = |step: &Step| {
+        matches!(
+            step,
+            Step::ResetVoters | Step::ReplaceVoters(_) | Step::Forget(_)
+        )
+    };
     let done = |plan: &Plan| match force {
         Force::None if !options.unclean => "The failover is complete".into(),
         _ if plan.steps.iter().any(loses_nodes) => format!(

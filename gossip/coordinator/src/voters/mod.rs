@@ -10,6 +10,7 @@ mod newest_copy;
 mod proposer;
 mod register_commands;
 mod request;
+mod reset;
 #[cfg(test)]
 mod search;
 mod sync;

@@ -150,6 +150,12 @@ pub enum RequestError {
     /// A member runs a release without read leases.
     #[error("Node {0} does not support read leases. Upgrade or remove that node first")]
     MemberLacksLeaseSupport(NodeId),
+    /// A reset needs an enabled record.
+    #[error("This node has no voters to replace. Add them with CLUSTER ADDVOTER")]
+    NothingToReset,
+    /// The voters can still agree on their own replacement.
+    #[error("A majority of the voters are reachable. Use CLUSTER ADDVOTER and DELVOTER")]
+    HasMajority,
 }
 
 impl RequestError {

@@ -11,7 +11,7 @@ use shoal_slots::{Epoch, NodeId};
 
 use crate::change::{Change, Key, Proposal};
 use crate::message::{Message, Position, Status, position};
-use crate::record::{Phase, Record, RecordId};
+use crate::record::{InvalidRecord, Phase, Record, RecordId, Token};
 use crate::state::{Binding, Replica, State};
 use crate::write::Write;
 use consensus::{Consensus, Role};
@@ -261,8 +261,42 @@ impl Agreement {
         self.check_invariants();
     }
 
-    /// Detaches this node from its record for good, without the voters' agreement. This is for
-    /// recovery from the permanent loss of a majority. Returns `false` if no record is active.
+    /// Replaces the enabled record with one that has these `voters` and lacks the registers
+    /// `discarded`, without any agreement. This is for recovery from the permanent loss of a
+    /// majority, and loses the changes that this node has not stored. Returns `false` and does
+    /// nothing if no record is enabled.
+    ///
+    /// Every node that has the former record adopts the new one, including the former voters. If two
+    /// nodes reset the same record, the one with the greater `unix_secs` prevails.
+    ///
+    /// # Errors
+    /// Returns an error if the number of voters is out of range.
+    pub fn reset(
+        &mut self,
+        voters: BTreeMap<NodeId, Token>,
+        discarded: &[&str],
+        unix_secs: u32,
+    ) -> Result<bool, InvalidRecord> {
+        // The lost voters may have committed the latest copy.
+        let enabled = self.replica().and_then(|replica| {
+            let mut copies = [replica.latest(), &replica.committed].into_iter();
+            copies.find(|copy| copy.phase == Phase::Enabled)
+        });
+        let Some(former) = enabled else {
+            return Ok(false);
+        };
+        let record = Arc::new(former.after_reset(self.me, voters, discarded, unix_secs)?);
+        let is_reset = self.learn(&record, |_| true);
+        if is_reset {
+            self.outputs
+                .push_back(Output::Broadcast(Message::Commit(record)));
+        }
+        self.check_invariants();
+        Ok(is_reset)
+    }
+
+    /// Detaches this node from its record for good, without the voters' agreement. Unlike
+    /// [`Self::reset`], this affects no other node. Returns `false` if no record is active.
     pub fn abandon(&mut self) -> bool {
         let Some(replica) = self.state.replica.as_mut().filter(|it| it.is_active()) else {
             return false;
@@ -474,6 +508,14 @@ impl Agreement {
                 replica
             }
             Some(replica) if replica.committed.id > record.id => return false,
+            Some(replica) if replica.is_active() && record.id.supersedes(replica.committed.id) => {
+                self.role = Role::Follower;
+                *replica = Replica {
+                    binding: replica.binding,
+                    ..Replica::new(Arc::clone(record))
+                };
+                replica
+            }
             Some(replica) if replica.is_active() && replica.committed.phase == Phase::Enabled => {
                 return false;
             }

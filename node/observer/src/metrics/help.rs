@@ -53,6 +53,7 @@ pub(super) const HELP: &[(&str, &str)] = &[
     ("redis_cluster_my_epoch", "Config epoch of this node, or of its primary."),
     ("redis_cluster_nodes_fail", "Nodes that this node flags FAIL."),
     ("redis_cluster_nodes_pfail", "Nodes that this node flags PFAIL."),
+    ("redis_cluster_record_resets", "Number of times that a lost majority of the voters was replaced. Only in a cluster with voters."),
     ("redis_cluster_record_term", "Term of the voters' cluster record. Only in a cluster with voters."),
     ("redis_cluster_record_version", "Version of the voters' cluster record. Only in a cluster with voters."),
     ("redis_cluster_size", "Primaries that own slots."),

@@ -579,6 +579,12 @@ impl Cluster {
                 return Some(format!("Waiting for {address} to agree on the voters"));
             }
         }
+        let resets = self.up().filter_map(|node| node.status.resets).max();
+        let lags = |node: &&Node| node.status.resets.is_some() && node.status.resets < resets;
+        if let Some(node) = self.up().find(lags) {
+            let address = &node.address;
+            return Some(format!("Waiting for {address} to learn of the new voters"));
+        }
         // A node that has missed the reset disagrees with the others until it is reset too.
         let is_partly_reset =
             self.up().any(|it| it.status.has_reset_voters) && self.up().any(Node::is_in_voter_mode);

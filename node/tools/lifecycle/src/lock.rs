@@ -8,8 +8,9 @@ use shoal_slots::NodeId;
 
 use crate::cluster::{Cluster, Node};
 use crate::error::Error;
-use crate::goal::{Config, Force, Goal};
+use crate::goal::{Config, Goal};
 use crate::io::{Effect, Io, Request, Wait};
+use crate::planner::has_new_voters;
 use crate::survey::Surveyor;
 
 /// The time for which `ACQUIRE` is repeated. The connection of a holder that has just exited may
@@ -27,6 +28,9 @@ pub(crate) struct Lock<'a> {
     goal: &'a Goal,
     /// The holder's description, until the first survey has shown whether there is a lock.
     wanted: Option<&'a str>,
+    /// The holder's description, while a recovery waits for the new voters. Without the lock, its
+    /// later steps would pause the autopilot.
+    deferred: Option<&'a str>,
     held: Option<Held<'a>>,
 }
 
@@ -47,6 +51,7 @@ impl<'a> Lock<'a> {
             io,
             goal,
             wanted: config.lock.as_deref(),
+            deferred: None,
             held: None,
         }
     }
@@ -61,7 +66,8 @@ impl<'a> Lock<'a> {
         let mut deadline = None;
         loop {
             let cluster = surveyor.survey().await?;
-            if let Some(holder) = self.wanted.take() {
+            let deferred = self.deferred.take_if(|_| has_new_voters(&cluster));
+            if let Some(holder) = self.wanted.take().or(deferred) {
                 self.held = self.acquire(holder, &cluster).await?;
             }
             let Some(held) = &mut self.held else {
@@ -107,7 +113,11 @@ impl<'a> Lock<'a> {
     }
 
     /// Asks the root of `cluster` for the lock. No plan removes that node.
-    async fn acquire(&self, holder: &'a str, cluster: &Cluster) -> Result<Option<Held<'a>>, Error> {
+    async fn acquire(
+        &mut self,
+        holder: &'a str,
+        cluster: &Cluster,
+    ) -> Result<Option<Held<'a>>, Error> {
         let root = cluster.node(cluster.root);
         let root = root.expect("the root of a survey has replied");
         // The nodes of a new cluster have no voters yet.
@@ -115,11 +125,8 @@ impl<'a> Lock<'a> {
         if (!root.status.is_managed || is_new) && holder != Config::AUTOPILOT {
             return Ok(None);
         }
-        if let Goal::Failover {
-            force: Force::ResetVoters,
-            ..
-        } = self.goal
-        {
+        if self.goal.resets_voters() && !has_new_voters(cluster) {
+            self.deferred = Some(holder);
             return self.go_without(holder, FORCED).await;
         }
         // A forced repair takes a free lock too, because its commands would otherwise count as

@@ -238,7 +238,7 @@ impl<'a> Run<'a> {
                     wait.pause(format!("Waiting for a replication link ({error})"))
                         .await?;
                 }
-                Err(error) if error.is_reply_with("TRYAGAIN") && awaits_conversions(step) => {
+                Err(error) if error.is_reply_with("TRYAGAIN") && is_refused_temporarily(step) => {
                     wait.pause(format!("Waiting to try again ({error})"))
                         .await?;
                 }
@@ -356,11 +356,12 @@ const fn gives_data(step: &Step) -> bool {
     )
 }
 
-/// Returns `true` if nodes refuse `step` for as long as they convert a database.
-const fn awaits_conversions(step: &Step) -> bool {
+/// Returns `true` if nodes refuse `step` for as long as they convert a database, or lack the status
+/// of a member.
+const fn is_refused_temporarily(step: &Step) -> bool {
     matches!(
         step,
-        Step::Migrate { .. } | Step::Shard(_) | Step::Unshard(_)
+        Step::Migrate { .. } | Step::Shard(_) | Step::Unshard(_) | Step::ReplaceVoters(_)
     )
 }
 

@@ -4,7 +4,8 @@ use core::ops::RangeInclusive;
 use std::collections::BTreeMap;
 
 use shoal_config::info_fields::{
-    CLUSTER_LOCK_HOLDER, CLUSTER_MANAGED, CLUSTER_VOTERS_RESET, SHOAL_VERSION,
+    CLUSTER_LOCK_HOLDER, CLUSTER_MANAGED, CLUSTER_RECORD_RESETS, CLUSTER_VOTERS_RESET,
+    SHOAL_VERSION,
 };
 use shoal_gossip::nodes_conf::{NodeLine, OpenSlot};
 use shoal_gossip::wire::NodeFlags;
@@ -120,6 +121,9 @@ pub(crate) struct Status {
     pub(crate) cluster_info: Info,
     /// Whether the node has left voter mode with `CLUSTER RESETVOTERS`.
     pub(crate) has_reset_voters: bool,
+    /// The number of times that the voters were replaced in one step. `None` without voters, or if
+    /// the node runs a release that cannot do so.
+    pub(crate) resets: Option<u64>,
     /// Whether the node has `cluster-managed yes`, and so obeys the topology lock.
     pub(crate) is_managed: bool,
     pub(crate) lock_holder: Option<String>,
@@ -197,6 +201,7 @@ impl Status {
             current_epoch: cluster.number("cluster_current_epoch").unwrap_or(0),
             config_epoch: cluster.number("cluster_my_epoch").unwrap_or(0),
             has_reset_voters: cluster.get(CLUSTER_VOTERS_RESET) == Some("1"),
+            resets: cluster.number(CLUSTER_RECORD_RESETS),
             is_managed: cluster.get(CLUSTER_MANAGED) == Some("1"),
             lock_holder: (cluster.get(CLUSTER_LOCK_HOLDER)).map(|it| printable(it.as_bytes())),
             migrations: migrations.map(running),

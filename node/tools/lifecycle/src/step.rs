@@ -3,7 +3,7 @@
 use core::fmt;
 
 use shoal_gossip::nodes_conf::OpenSlot;
-use shoal_observer::{SyncState, Voters};
+use shoal_observer::{SyncState, VoterHealth, Voters};
 use shoal_slots::{Address, DatabaseSet, NodeId, Slot, SlotSet};
 
 use crate::cluster::{Cluster, Node, State};
@@ -169,6 +169,8 @@ pub enum Step {
     },
     /// Cancels the drain of this member.
     Undrain(Name),
+    /// Makes these nodes the only voters, without the agreement of the present ones.
+    ReplaceVoters(Vec<Name>),
 }
 
 impl Step {
@@ -192,7 +194,7 @@ impl Step {
             Self::RemoveVoter(_) => "remove-voter",
             Self::Elect(_) => "elect",
             Self::PromoteUnclean(_) => "promote-unclean",
-            Self::ResetVoters => "reset-voters",
+            Self::ResetVoters | Self::ReplaceVoters(_) => "reset-voters",
             Self::SetEpoch { .. } => "set-epoch",
             Self::AddSlots { .. } => "add-slots",
             Self::SetOption { .. } => "set-option",
@@ -261,6 +263,18 @@ impl Step {
             Self::ResetVoters => {
                 (status.voters, status.sync) = (Voters::default(), None);
                 (status.has_reset_voters, node.is_voter) = (true, false);
+            }
+            Self::ReplaceVoters(names) => {
+                node.is_voter = names.iter().any(|name| name.id == id);
+                status.resets = status.resets.map(|count| count + 1);
+                let former = status.voters.voters.first().cloned();
+                let voter = |name: &Name| {
+                    let mut voter = former.clone()?;
+                    voter.id = name.id.as_str().into();
+                    voter.health = VoterHealth::Online;
+                    Some(voter)
+                };
+                status.voters.voters = names.iter().filter_map(voter).collect();
             }
             Self::PinToShard(name) if name.id == id => {
                 status.options.insert(REPLICA_MIGRATION.into(), "no".into());
@@ -376,6 +390,10 @@ impl fmt::Display for Step {
             Self::Elect(node) => write!(f, "Promote {node} with a forced election"),
             Self::PromoteUnclean(node) => write!(f, "Promote {node}, ignoring the sync set"),
             Self::ResetVoters => f.write_str("Turn voter mode off on all running nodes"),
+            Self::ReplaceVoters(nodes) => {
+                let nodes = Vec::from_iter(nodes.iter().map(Name::to_string));
+                write!(f, "Replace the voters with {}", nodes.join(", "))
+            }
             Self::SetEpoch { node, epoch } => write!(f, "Give {node} the config epoch {epoch}"),
             Self::AddSlots { slots, node } => write!(f, "Assign slots {slots} to {node}"),
             Self::SetOption { name, value } => write!(f, "Set {name} to {value} in the cluster"),

@@ -134,8 +134,8 @@ const LINES: &[(&str, &str)] = &[
         "Forget all other nodes and slots. HARD also changes the node ID (default: SOFT).",
     ),
     (
-        "RESETVOTERS",
-        "Turn voter mode off on this node alone, after most voters are lost for good.",
+        "RESETVOTERS [<node-id> ...]",
+        "Replace a lost majority of voters. Without IDs, turn voter mode off on this node.",
     ),
     (
         "SET-CONFIG-EPOCH <epoch>",

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use shoal_config::info_fields::{CLUSTER_VOTERS, CLUSTER_VOTERS_RESET};
+use shoal_config::info_fields::{CLUSTER_RECORD_RESETS, CLUSTER_VOTERS, CLUSTER_VOTERS_RESET};
 use shoal_coordinator::Coordinator;
 use shoal_gossip::{Gossip, PACKET_NAMES};
 use shoal_resp::ReplyWriter;
@@ -115,7 +115,7 @@ fn write_voter_fields(coordinator: &Coordinator, text: &mut String) -> std::fmt:
     let Some((ids, state)) = gossip.authority().voters().zip(coordinator.voters()) else {
         return Ok(());
     };
-    let Some(stamp) = state.agreement().record().map(|record| record.stamp()) else {
+    let Some(record) = state.agreement().record() else {
         return Ok(());
     };
     let leaving = state.agreement().pending_removal();
@@ -126,11 +126,13 @@ fn write_voter_fields(coordinator: &Coordinator, text: &mut String) -> std::fmt:
         "{CLUSTER_VOTERS}:{}\r\n\
          cluster_voters_reachable:{}\r\n\
          cluster_record_term:{}\r\n\
-         cluster_record_version:{}\r\n",
+         cluster_record_version:{}\r\n\
+         {CLUSTER_RECORD_RESETS}:{}\r\n",
         ids.len(),
         ids.iter().filter(is_online).count(),
-        stamp.term,
-        stamp.version
+        record.stamp().term,
+        record.stamp().version,
+        record.id().resets()
     )?;
     leaving.map_or(Ok(()), |id| {
         write!(text, "cluster_voter_removal_pending:{id}\r\n")

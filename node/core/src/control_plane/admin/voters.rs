@@ -10,7 +10,13 @@ use super::CommandError;
 use crate::control_plane::ControlPlane;
 use crate::control_plane::waiters::Waiter;
 use crate::data_plane::LogLevel;
+use crate::management::LOCK_REGISTER;
 use crate::messages::{Ticket, ToData, VoterRequest};
+
+/// The registers that a reset of the voters discards. Only the lost nodes may have the document that
+/// `settings` names, so the members agree again on the newest one that they have. The topology lock
+/// may belong to a lost node, and the rest of the recovery needs it.
+const DISCARDED_REGISTERS: [&str; 2] = ["settings", LOCK_REGISTER];
 
 impl ControlPlane {
     pub(in crate::control_plane) fn handle_voter_request(
@@ -52,6 +58,17 @@ impl ControlPlane {
                 self.coordinator.abandon_voters(self.now);
                 self.finish_call();
                 return self.reply(ticket, Ok(()));
+            }
+            VoterRequest::Replace(nodes) => {
+                let nodes: Vec<&str> = nodes.iter().map(String::as_str).collect();
+                let result =
+                    (self.coordinator).reset_voters(self.now, &nodes, &DISCARDED_REGISTERS);
+                if result.is_ok() {
+                    let text = format!("The voters were reset to {}", nodes.join(", "));
+                    self.log(LogLevel::Warning, text);
+                }
+                self.finish_call();
+                return self.reply(ticket, result.map_err(CommandError::from));
             }
             VoterRequest::List => {
                 let mut reply = Vec::new();

@@ -119,6 +119,16 @@ pub(crate) fn delvoter(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     ask_voters(plane, call, VoterRequest::Remove(node.into()))
 }
 
+/// `CLUSTER RESETVOTERS [node-id...]`
+pub(crate) fn resetvoters(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    let nodes = call.args.slice(2..);
+    let nodes = Vec::from_iter(nodes.iter().map(|id| String::from_utf8_lossy(id).into()));
+    match nodes.is_empty() {
+        true => ask_voters(plane, call, VoterRequest::Reset),
+        false => ask_voters(plane, call, VoterRequest::Replace(nodes)),
+    }
+}
+
 /// The options that the voters store.
 pub(super) const VOTED_OPTIONS: [&str; 3] =
     ["sync-replication", "min-sync-replicas", "sync-read-lease"];

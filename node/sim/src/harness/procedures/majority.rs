@@ -4,7 +4,8 @@ use core::time::Duration;
 
 use shoal_lifecycle::{Force, Goal, Shards};
 use shoal_simnet::HostId;
-use shoal_simworld::{Draw, Loss, SimError};
+use shoal_simworld::{Draw, Loss, SimError, World};
+use shoal_slots::ClusterState;
 
 use super::task::Task;
 use crate::harness::cluster::{Cluster, TIMEOUT};
@@ -16,7 +17,8 @@ use crate::harness::tool::Tool;
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// `shoal failover --reset-voters` restores the voters, their options and the autopilot, also if its
-/// first run is interrupted. The lost nodes are replaced, or return together and start over.
+/// first run is interrupted. The lost nodes are replaced, or return together after either run. Those
+/// that have been removed start over.
 pub(super) fn lose_majority(Task { run, draw }: &mut Task<'_>) -> Result<(), SimError> {
     recover(run)?;
     let is_complete = find_problem(&run.cluster, &run.operator).is_none();
@@ -32,6 +34,10 @@ pub(super) fn lose_majority(Task { run, draw }: &mut Task<'_>) -> Result<(), Sim
     run.advance(run.cluster.setup.node_timeout() * 2)?;
     let patience = POLL_INTERVAL * draw.pick(&[1, 2, 3, 5, 8, 13, 21, 34]);
     reset_voters(run, survivor, patience)?;
+    let returns_early = draw.one_in(2);
+    if returns_early {
+        bring_back(run, &lost)?;
+    }
     let result = reset_voters(run, survivor, TIMEOUT)?;
     ensure!(result == Some(Ok(())), "the command ends with {result:?}");
     let after = options(&run.cluster);
@@ -40,21 +46,49 @@ pub(super) fn lose_majority(Task { run, draw }: &mut Task<'_>) -> Result<(), Sim
         "the voters had {before:?}, and have {after:?}"
     );
     run.cluster.count("check: recovery of a lost majority");
-    let returns = draw.one_in(2);
-    for host in &lost {
-        match returns {
-            true => run.cluster.start(*host)?,
-            false => run.cluster.switch_off(*host),
-        }
+    match (returns_early, draw.one_in(2)) {
+        (true, _) => {}
+        (false, true) => bring_back(run, &lost)?,
+        (false, false) => lost.iter().for_each(|host| run.cluster.switch_off(*host)),
     }
     run.advance_until(TIMEOUT, |cluster| {
         make_room(cluster);
         let world = &cluster.world;
-        let is_former = |it: &&HostId| world.id_of(**it).is_some_and(|id| ids.contains(&id));
+        let view = world.gossip(survivor).filter(|_| returns_early);
+        let is_member = |id| view.is_some_and(|view| view.node(&id).is_some());
+        let is_former = |host: &&HostId| {
+            (world.id_of(**host)).is_some_and(|id| ids.contains(&id) && !is_member(id))
+        };
         Some(format!(
             "{} does not start over",
             lost.iter().find(is_former)?
         ))
+    })
+}
+
+/// Starts the lost nodes, and checks for a while that no slot has two writable primaries.
+fn bring_back(run: &mut Run, lost: &[HostId]) -> Result<(), SimError> {
+    lost.iter().try_for_each(|host| run.cluster.start(*host))?;
+    let end = run.cluster.world.now() + run.cluster.setup.node_timeout() * 4;
+    while run.cluster.world.now() < end {
+        let rivals = find_rivals(&run.cluster.world);
+        ensure!(rivals.is_none(), "{rivals:?} are both writable primaries");
+        run.advance(POLL_INTERVAL * 5)?;
+    }
+    Ok(())
+}
+
+fn find_rivals(world: &World) -> Option<(HostId, HostId)> {
+    let writable = Vec::from_iter(world.running_hosts().filter_map(|host| {
+        let gossip = world.gossip(host)?;
+        let refuses = world.manager_field(host, "cluster_refusing_clients");
+        (gossip.state() == ClusterState::Ok && refuses.is_none())
+            .then(|| (host, gossip.slots_of(&gossip.my_id())))
+    }));
+    writable.iter().find_map(|(host, slots)| {
+        let mut others = writable.iter().filter(|(other, _)| other != host);
+        let (rival, _) = others.find(|(_, theirs)| theirs.intersects(slots))?;
+        Some((*host, *rival))
     })
 }
 

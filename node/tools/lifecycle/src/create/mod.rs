@@ -19,7 +19,7 @@ use crate::survey::Surveyor;
 pub(crate) use diagnose::BusWatch;
 pub(crate) use planner::Creation;
 pub use summary::Summary;
-pub(crate) use voters::appoint;
+pub(crate) use voters::{appoint, choose_voters};
 
 /// The interval between two checks of a condition. It is short, because scripts create clusters.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

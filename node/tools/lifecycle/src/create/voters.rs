@@ -3,7 +3,7 @@
 use crate::cluster::{Cluster, Node};
 use crate::placement::Location;
 use crate::planner::Next;
-use crate::step::Step;
+use crate::step::{Name, Step};
 
 /// A node that is a voter or can become one.
 struct Candidate<'a> {
@@ -23,6 +23,17 @@ pub(crate) fn appoint(cluster: &Cluster, nodes: &[&Node], count: usize) -> Next 
     });
     let chosen = choose(candidates.collect(), count).into_iter();
     Next::all(chosen.map(|index| Step::AddVoter(nodes[index].name())))
+}
+
+/// Returns `count` of `nodes` as voters, regardless of the present ones.
+pub(crate) fn choose_voters(nodes: &[&Node], count: usize) -> Vec<Name> {
+    let candidates = nodes.iter().map(|node| Candidate {
+        location: node.location(),
+        is_voter: false,
+        is_arbiter: node.is_arbiter(),
+    });
+    let chosen = choose(candidates.collect(), count).into_iter();
+    chosen.map(|index| nodes[index].name()).collect()
 }
 
 /// Returns the indices of the candidates to add, so that there are `count` voters. Arbiters come

@@ -121,6 +121,13 @@ impl Executor<'_> {
                     .send_all(self.cluster.up().map(request).collect())
                     .await;
             }
+            // Concurrent operations choose the same node, which resets the voters only once.
+            Step::ReplaceVoters(nodes) => {
+                let author = self.cluster.up().min_by_key(|node| node.id);
+                let author = author.expect("the root of a survey has replied");
+                let ids = nodes.iter().map(|node| node.id.as_str());
+                (Request::to(&author.address).slow()).with_args("CLUSTER RESETVOTERS", ids)
+            }
             Step::CloseSlot { slot, node } => return self.close_slot(*slot, self.node(node)).await,
             Step::Forget(node) => {
                 self.forget(node.id).await?;

@@ -3,7 +3,7 @@
 use shoal_observer::{CopyStatus, VoterHealth};
 use shoal_slots::NodeId;
 
-use super::lost::Recovery;
+use super::lost::{self, Recovery};
 use super::{Next, await_up, check_stores_data, first, has_slots, member, promote, sync};
 use crate::cluster::{Cluster, Node, State};
 use crate::error::{Error, refuse};
@@ -155,10 +155,10 @@ impl Failover {
             }
         }
         pending.retain(|next| *next != Next::Done);
-        // All promotions are checked first, because the reset discards the sync sets.
+        // All promotions are checked first, because the reset cannot be undone.
         if voters_lack_majority(cluster) {
             match self.force {
-                Force::ResetVoters => return Ok(Next::Step(Step::ResetVoters)),
+                Force::ResetVoters => return Ok(Next::Step(lost::reset(cluster))),
                 _ if pending.is_empty() => {}
                 _ => refuse!(
                     "No majority of the voters is left, so no node can be promoted. Restart the \
@@ -199,7 +199,7 @@ impl Failover {
             if !(self.unclean || is_last && self.recovery.is_some() && node.keys() > 0) {
                 return sync::refuse_take_over(node);
             }
-            if !self.unclean && !voters_lack_majority(cluster) {
+            if !self.unclean && !voters_lack_majority(cluster) && !lost::has_replaced(cluster) {
                 return Ok(Next::Wait(format!(
                     "Waiting for the new voters to confirm {name}"
                 )));

@@ -1,7 +1,10 @@
-//! Completes a reset of the voters: removes the lost nodes, and appoints new voters.
+//! The recovery from a lost majority: replaces the voters, and removes the lost nodes.
 //!
-//! The lost voters keep a majority among themselves. If they returned as members, they would retake
-//! their slots with outdated data. Members ignore the claims of a node that they have forgotten.
+//! The new voters take over in one step, after which the cluster is an ordinary one. A lost node that
+//! returns adopts their record, and the promotions and removals are ordinary changes of it.
+//!
+//! A node of an earlier release cannot adopt that record. With such a survivor, all nodes leave voter
+//! mode instead, and get new voters only after the lost nodes are removed.
 
 use shoal_config::info_fields::{CLUSTER_SETTINGS_PENDING, CLUSTER_SETTINGS_VERSION};
 use shoal_observer::VoterMode;
@@ -10,7 +13,7 @@ use shoal_slots::{NodeId, SlotSet};
 use super::failover::{is_stopped, names, voters_lack_majority};
 use super::{Next, VOTERS_MIN, await_up, first};
 use crate::cluster::{Cluster, Node};
-use crate::create::appoint;
+use crate::create::{appoint, choose_voters};
 use crate::error::{Error, refuse};
 use crate::step::Step;
 
@@ -26,9 +29,14 @@ pub(super) struct Recovery {
 impl Recovery {
     /// Returns `None` unless the voters are about to be reset, or an earlier run has reset them.
     pub(super) fn new(cluster: &Cluster, gives_up_shards: bool) -> Option<Self> {
-        let applies =
-            voters_lack_majority(cluster) || has_reset_voters(cluster) || is_enabling(cluster);
-        let lost = cluster.members().filter(|node| node.is_gone());
+        let lacks_majority = voters_lack_majority(cluster);
+        let applies = lacks_majority
+            || has_replaced(cluster)
+            || cluster.up().any(|node| node.status.has_reset_voters)
+            || is_enabling(cluster);
+        // A new voter that is down has survived the loss.
+        let is_lost = |node: &&Node| node.is_gone() && (lacks_majority || !node.is_voter());
+        let lost = cluster.members().filter(is_lost);
         applies.then(|| Self {
             lost: lost.map(|node| node.id).collect(),
             gives_up_shards,
@@ -54,7 +62,7 @@ impl Recovery {
     }
 
     pub(super) fn next(&self, cluster: &Cluster) -> Result<Next, Error> {
-        if !has_reset_voters(cluster) {
+        if !has_reset_voters(cluster) && !has_replaced(cluster) {
             return await_voters(cluster);
         }
         first!(self.reassign_slots(cluster));
@@ -69,19 +77,15 @@ impl Recovery {
                 _ => Next::Done,
             });
         }
+        if has_replaced(cluster) {
+            first!(appoint(cluster, &survivors(cluster), voter_count(cluster)));
+            return await_voters(cluster);
+        }
         // Every member must accept the new voters.
         for node in cluster.members().filter(|node| !node.is_joining()) {
             first!(await_up(node));
         }
-        let mut nodes = Vec::from_iter(cluster.up());
-        nodes.sort_by_key(|node| (node.slots.is_empty(), node.primary.is_none()));
-        // Two voters tolerate no more failures than one.
-        let count = if nodes.len() < VOTERS_MIN {
-            1
-        } else {
-            VOTERS_MIN
-        };
-        Ok(appoint(cluster, &nodes, count))
+        Ok(appoint(cluster, &survivors(cluster), voter_count(cluster)))
     }
 
     /// Gives the slots of the shards without a survivor to the smallest shard. An empty node comes
@@ -127,6 +131,44 @@ impl Recovery {
     }
 }
 
+/// Returns the step that ends the authority of voters that have lost their majority.
+pub(super) fn reset(cluster: &Cluster) -> Step {
+    let can_adopt = |node: &Node| node.status.resets.is_some();
+    match cluster.up().all(can_adopt) && !is_enabling(cluster) {
+        true => Step::ReplaceVoters(choose_voters(&survivors(cluster), voter_count(cluster))),
+        false => Step::ResetVoters,
+    }
+}
+
+/// Returns the running members, in the order in which they are preferred as voters.
+fn survivors(cluster: &Cluster) -> Vec<&Node> {
+    let mut nodes = Vec::from_iter(cluster.up());
+    nodes.sort_by_key(|node| (node.slots.is_empty(), node.primary.is_none()));
+    nodes
+}
+
+fn voter_count(cluster: &Cluster) -> usize {
+    // Two voters tolerate no more failures than one.
+    match cluster.up().count() {
+        ..VOTERS_MIN => 1,
+        _ => VOTERS_MIN,
+    }
+}
+
+/// Returns `true` if this run or any earlier one has replaced the voters.
+pub(super) fn has_replaced(cluster: &Cluster) -> bool {
+    !is_enabling(cluster) && cluster.up().any(|node| node.status.resets > Some(0))
+}
+
+/// Returns `true` if replaced voters have a majority, and so can grant the topology lock.
+pub(crate) fn has_new_voters(cluster: &Cluster) -> bool {
+    let resets = |node: &Node| node.status.resets;
+    let newest = cluster.up().filter_map(resets).max();
+    has_replaced(cluster)
+        && !voters_lack_majority(cluster)
+        && cluster.up().all(|node| resets(node) == newest)
+}
+
 /// Returns `true` if voter mode is off on all running nodes, as a result of a reset.
 pub(super) fn has_reset_voters(cluster: &Cluster) -> bool {
     cluster.up().any(|node| node.status.has_reset_voters)
@@ -149,6 +191,10 @@ fn await_voters(cluster: &Cluster) -> Result<Next, Error> {
             "The former voters have returned after the reset of {}. Stop them",
             node.name()
         );
+    }
+    // The members agree on the settings only once the lost nodes are removed.
+    if cluster.is_predicted {
+        return Ok(Next::Done);
     }
     let sharing =
         (cluster.up()).filter(|it| it.cluster_info(CLUSTER_SETTINGS_VERSION) != Some("0"));

@@ -29,6 +29,7 @@ use crate::weights::Weights;
 pub(crate) use balance::descending;
 pub(crate) use convert::check_members;
 use failover::Failover;
+pub(crate) use lost::has_new_voters;
 
 /// The maximum number of steps in a plan. A longer plan means that the prediction does not converge.
 const STEPS_MAX: usize = 20_000;
@@ -278,7 +279,8 @@ impl Planner {
             _ => first_split.filter(|_| cluster.shard_count() > 1),
         });
         if goal.resets_voters() {
-            plan.warnings.extend(warnings::after_reset(&cluster));
+            plan.warnings
+                .extend(warnings::after_reset(&cluster, &plan.steps));
         }
         if let unserved @ 1.. = cluster.unserved_slots()
             && goal.is_forced_failover()

@@ -16,7 +16,7 @@ pub(super) fn of(cluster: &Cluster, step: &Step) -> Vec<String> {
         Step::Elect(node) | Step::TakeOver(node) | Step::PromoteUnclean(node) => {
             forced_failover(cluster, step, node)
         }
-        Step::ResetVoters => Some(reset(cluster)),
+        Step::ResetVoters | Step::ReplaceVoters(_) => Some(reset(cluster)),
         Step::Replicate { replica, primary } => {
             shared_domain(cluster, replica, primary).map(|warning| vec![warning])
         }
@@ -32,7 +32,7 @@ pub(super) fn of(cluster: &Cluster, step: &Step) -> Vec<String> {
 }
 
 /// Returns the warning for the end state of a plan, if that has too few new voters.
-pub(super) fn after_reset(cluster: &Cluster) -> Option<String> {
+pub(super) fn after_reset(cluster: &Cluster, steps: &[Step]) -> Option<String> {
     let text = match cluster.voters().count() {
         0 => {
             "The cluster will have no voters until every shard has a primary. To finish, run this \
@@ -43,7 +43,8 @@ pub(super) fn after_reset(cluster: &Cluster) -> Option<String> {
         }
         _ => return None,
     };
-    lost::has_reset_voters(cluster).then(|| text.into())
+    let replaces = (steps.iter()).any(|step| matches!(step, Step::ReplaceVoters(_)));
+    (replaces || lost::has_reset_voters(cluster)).then(|| text.into())
 }
 
 /// Returns the warnings for a removal in `steps` while members of `cluster` are down.

@@ -2,8 +2,9 @@
 
 use core::time::Duration;
 
-use shoal_lifecycle::{Force, Goal, Shards};
+use shoal_lifecycle::{Force, Goal, Shards, Step};
 use shoal_observer::Info;
+use shoal_resp::Frame;
 use shoal_sim::{HostId, Loss, Options, World};
 
 use crate::harness::*;
@@ -45,6 +46,7 @@ fn lone_survivor(lines: &str, primary: HostId) -> Harness {
     harness.advance(Duration::from_secs(1));
     harness.kill(C);
     harness.kill(B);
+    harness.config.lock = Some("operator".into());
     harness
 }
 
@@ -115,6 +117,83 @@ fn lone_survivor_recovers_after_an_interruption_at_any_step() {
             }
         }
     }
+}
+
+/// Kills the recovery after each of its changes, starts the lost voters, and runs it again.
+fn interrupt_and_start_lost_voters(lines: &str, primary: HostId) {
+    for last in 1.. {
+        let mut harness = lone_survivor(lines, primary);
+        pass(&mut harness, 8);
+        let trace = harness.run(&RECOVER, |_, mutations| mutations < last);
+        pass(&mut harness, 1);
+        let is_kept = harness.command(A, "SET kept 1") == "+OK\r\n";
+        start(&mut harness, [B, C]);
+        for _ in 0..150 {
+            harness.world.run_for(Duration::from_millis(100)).unwrap();
+            let replies = [A, B, C].map(|host| harness.command(host, "DEL absent"));
+            let writable = replies.iter().filter(|reply| reply.starts_with(':'));
+            assert!(writable.count() <= 1, "after {last} changes: {replies:?}");
+        }
+        harness.reach(&RECOVER);
+        await_target(&mut harness, [A, B, C]);
+        let replies = [A, B, C].map(|host| harness.command(host, "EXISTS kept"));
+        assert!(
+            !is_kept || replies.contains(&":1\r\n".into()),
+            "{replies:?}"
+        );
+        harness.writer.verify(&mut harness.world);
+        if trace.result.is_some() {
+            break;
+        }
+    }
+}
+
+#[test]
+fn lost_voters_that_return_after_any_step_never_give_a_second_primary() {
+    interrupt_and_start_lost_voters("", B);
+}
+
+#[test]
+#[ignore = "slow"]
+fn lost_voters_that_return_after_any_step_never_give_a_second_synchronous_primary() {
+    interrupt_and_start_lost_voters(SYNCHRONOUS, A);
+    interrupt_and_start_lost_voters(SYNCHRONOUS, B);
+}
+
+#[test]
+fn survivor_of_an_earlier_release_recovers_outside_voter_mode() {
+    let mut harness = lone_survivor("", B);
+    pass(&mut harness, 8);
+    harness.intercept = Some(Box::new(|harness, request| {
+        let hide = |frame: Frame| match frame.as_bytes().map(String::from_utf8_lossy) {
+            Some(text) if text.contains("_resets:") => {
+                Frame::Bulk(text.replace("_resets:", "_unknown:").into())
+            }
+            _ => frame,
+        };
+        let response = harness.exchange(request);
+        Some(response.map(|frames| frames.into_iter().map(hide).collect()))
+    }));
+    assert_eq!(harness.reach(&RECOVER).steps[0], Step::ResetVoters);
+    start(&mut harness, [X, Y]);
+    assert_recovered(&mut harness, "", [A, X, Y]);
+}
+
+#[test]
+fn second_run_reports_voters_that_returned_to_a_node_outside_voter_mode() {
+    let mut harness = lone_survivor("", B);
+    harness.command(A, "CLUSTER RESETVOTERS");
+    start(&mut harness, [B, C]);
+    pass(&mut harness, 8);
+    harness.assert_refused(&RECOVER, "The former voters have returned");
+}
+
+#[test]
+fn reset_with_new_voters_is_refused_while_a_majority_is_reachable() {
+    let mut harness = Harness::with_voters(1, [A, B, C]);
+    let command = format!("CLUSTER RESETVOTERS {}", harness.world.id_of(A).unwrap());
+    let reply = harness.command(A, &command);
+    assert!(reply.starts_with("-ERR A majority of the"), "{reply}");
 }
 
 #[test]
@@ -216,6 +295,7 @@ fn canceled_appointment_is_repeated_with_the_former_options() {
     let mut harness = Harness::with_sync(0);
     harness.kill(B);
     harness.world.crash(C, Loss::Nothing);
+    harness.command(A, "CLUSTER RESETVOTERS");
     harness.intercept = Some(Box::new(|_, request| {
         let is_appointment = String::from_utf8_lossy(request.bytes()).contains("ADDVOTER");
         is_appointment.then(|| Err("interrupted".into()))
