@@ -49,7 +49,7 @@ archive_is_past() {
 flush_by_mistake() { archive_passes_now && proxy -e flushall; }
 time_before_flush() { shoal backup --list /srv/archive | sed -n 's/.*--until //p' | head -n 1; }
 
-is_down() { redis-cli -h "$1" cluster info | grep cluster_state:fail; }
+is_down() { redis-cli -h "$1" cluster info 2>&1 | grep -E 'cluster_state:fail|cannot confirm its users'; }
 
 has_two_shards() {
     shoal top --once "$NODE" | grep -Ez 'autopilot idle(.*primary[a-z, ]* [789][0-9]{3} ){2}'

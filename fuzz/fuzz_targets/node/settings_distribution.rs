@@ -32,13 +32,14 @@ use shoal_settings::distribution::{Request, Response, Store, Timer};
 use world::{Action, Edit, World};
 
 const NODES: usize = 4;
-const TIMERS: [Timer; 6] = [
+const TIMERS: [Timer; 7] = [
     Timer::Startup,
     Timer::Fetch,
     Timer::Commit,
     Timer::Confirm,
     Timer::Fence,
     Timer::Copies,
+    Timer::Expiry,
 ];
 
 fuzz_target!(|data: &[u8]| {

@@ -21,6 +21,7 @@ pub const CLUSTER_MEMBERSHIP: &str = "cluster_membership";
 pub const CLUSTER_MEMBERSHIP_DETAIL: &str = "cluster_membership_detail";
 pub const CLUSTER_RECORD_RESETS: &str = "cluster_record_resets";
 pub const CLUSTER_REFUSING_CLIENTS: &str = "cluster_refusing_clients";
+pub const CLUSTER_REFUSING_LOGINS: &str = "cluster_refusing_logins";
 pub const CLUSTER_REPLACES: &str = "cluster_replaces";
 pub const CLUSTER_SETTINGS_ERROR: &str = "cluster_settings_error";
 pub const CLUSTER_SETTINGS_PENDING: &str = "cluster_settings_pending";

@@ -52,6 +52,9 @@ pub enum FromManager {
     Refuse(Option<String>),
     /// Makes the node report this member as failing although it answers pings, or ends that.
     Quarantine(Option<NodeId>),
+    /// Makes the node answer every login but that of a node with `LOADING` and this reason, or ends
+    /// that for `None`. This includes the implicit login of a `default` user without a password.
+    RefuseLogins(Option<String>),
 }
 
 /// What a node knows about its cluster. The registers have reached nodes.conf.

@@ -7,7 +7,9 @@ use std::sync::Arc;
 
 use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
-use shoal_config::info_fields::{CLUSTER_MANAGED, CLUSTER_REFUSING_CLIENTS};
+use shoal_config::info_fields::{
+    CLUSTER_MANAGED, CLUSTER_REFUSING_CLIENTS, CLUSTER_REFUSING_LOGINS,
+};
 use shoal_config::{Config, options};
 use shoal_core::LinkInput;
 use shoal_core::management::{FromManager, NodeFacts, ToManager, check_options};
@@ -33,6 +35,8 @@ pub struct Manager {
     cx: Option<Context>,
     /// The lines of `CLUSTER INFO`, and the reason for refusing clients, as the node has them.
     reported: Option<(String, Option<String>)>,
+    /// The reason for refusing logins, as the node has it.
+    login_refusal: Option<&'static str>,
 }
 
 impl Manager {
@@ -68,6 +72,7 @@ impl Manager {
             starting: Some((config, seed)),
             cx: None,
             reported: None,
+            login_refusal: None,
         })
     }
 
@@ -93,6 +98,7 @@ impl Manager {
             starting: Some((config, seed)),
             cx: None,
             reported: None,
+            login_refusal: None,
         };
         manager.start(now, Arc::new(NodeFacts::alone(NodeId::ZERO)));
         Some(manager)
@@ -221,6 +227,16 @@ impl Manager {
         let refusal = self.services.iter().find_map(|it| it.refusal(cx));
         let mut fields = vec![(CLUSTER_MANAGED, "1".to_owned())];
         fields.extend(refusal.clone().map(|it| (CLUSTER_REFUSING_CLIENTS, it)));
+        let login_refusal = self
+            .services
+            .iter()
+            .find_map(|service| service.login_refusal());
+        fields.extend(login_refusal.map(|reason| (CLUSTER_REFUSING_LOGINS, reason.into())));
+        if core::mem::replace(&mut self.login_refusal, login_refusal) != login_refusal {
+            let reason = login_refusal.map(String::from);
+            cx.outbox
+                .push(Output::Node(FromManager::RefuseLogins(reason)));
+        }
         self.services.iter().for_each(|it| it.info(cx, &mut fields));
         let mut info = String::new();
         for (name, value) in fields {

@@ -33,6 +33,11 @@ pub(crate) trait Service: Send {
     fn refusal(&self, _cx: &Context) -> Option<String> {
         None
     }
+
+    /// Returns the reason why the node must admit no login, if the service has one.
+    fn login_refusal(&self) -> Option<&'static str> {
+        None
+    }
 }
 
 /// An event for the services.

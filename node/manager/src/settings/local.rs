@@ -61,12 +61,13 @@ pub(super) fn is_load_timeout(edited: &Edited) -> bool {
 }
 
 /// Applies the users and options in place of those of `previous`. If `exports_first`, the
-/// response also has the replaced settings.
+/// response also has the replaced settings. If `is_late`, the clients of revoked logins are closed.
 pub(super) fn apply(
     cx: &mut Context,
     edition: &Edition,
     previous: Option<&Edition>,
     exports_first: bool,
+    is_late: bool,
 ) -> Id {
     let mut call = Call::new(CALL_TIMEOUT);
     if exports_first {
@@ -85,7 +86,8 @@ pub(super) fn apply(
         .flatten()
     {
         let mut command = vec![&b"CLUSTER"[..], b"MANAGER", b"APPLY", document];
-        command.extend(has_skipped.then_some(&b"SKIPPED"[..]));
+        let skipped = has_skipped.then_some(&b"SKIPPED"[..]);
+        command.extend(is_late.then_some(&b"LATE"[..]).or(skipped));
         command.push(version.as_bytes());
         call = call.with(&command);
     }

@@ -45,6 +45,9 @@ const FENCE_REGISTER: &str = "settings-fence";
 /// The timeout of every call, which may wait for one save.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
+const OUTDATED_USERS: &str = "it cannot confirm its users with a majority of the voters. Tools can \
+    log in with the cluster secret in SHOAL_CLUSTER_SECRET";
+
 /// Commits, fetches and applies the documents.
 pub(crate) struct Settings {
     /// The content of the files, until the first input creates the driver.
@@ -110,6 +113,10 @@ impl Service for Settings {
     fn refusal(&self, _: &Context) -> Option<String> {
         let refusal = self.driver.as_ref()?.machine.refusal();
         refusal.map(|it| it.to_string())
+    }
+
+    fn login_refusal(&self) -> Option<&'static str> {
+        (self.driver.as_ref()?.machine.refuses_logins()).then_some(OUTDATED_USERS)
     }
 }
 
@@ -309,7 +316,8 @@ impl Driver {
             },
             Output::Apply(edition) => {
                 let has_offered = self.machine.offered(&edition).is_some();
-                let id = local::apply(cx, &edition, self.applied.as_ref(), has_offered);
+                let (previous, is_late) = (self.applied.as_ref(), self.machine.is_catching_up());
+                let id = local::apply(cx, &edition, previous, has_offered, is_late);
                 return Some((id, Pending::Apply(edition)));
             }
             Output::ApplyLibraries(edition) => {

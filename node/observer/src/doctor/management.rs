@@ -132,6 +132,9 @@ pub(super) fn refusals(cluster: &ClusterView, _: Instant, findings: &mut Finding
              has nodes.conf.settings. If those files were deleted, restart one node without \
              cluster-managed, remove any dead members, and once the others serve, restart it with \
              that option. The nodes then use the users in their own files"
+        } else if reason.contains("cannot confirm its users") {
+            "The node admits no password that the cluster may have revoked. Set \
+             SHOAL_CLUSTER_SECRET to the cluster-auth-secret of its file, and run this command again"
         } else {
             "A managed node serves clients once it has found its cluster and applied the shared \
              settings. If this persists, read its server log, and check that it can reach the \

@@ -26,7 +26,7 @@ enum Phase {
     Starting,
     /// The node's record may be outdated.
     Reading,
-    /// The read goes on, but has taken so long that the stored document may be used.
+    /// The read goes on, but has taken so long that the stored options may be used.
     Overdue,
     /// The node knows the newest version, or has no voters to ask.
     Informed,
@@ -59,6 +59,11 @@ impl Gate {
         } else if self.phase != Phase::Settled {
             self.phase = Phase::Informed;
         }
+    }
+
+    /// Returns whether the gate is open only because the read has taken too long.
+    pub(super) fn is_overdue(&self) -> bool {
+        self.phase == Phase::Overdue
     }
 
     pub(super) fn handle_timer(&mut self) {

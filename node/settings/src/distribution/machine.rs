@@ -14,6 +14,7 @@ use super::editor::{Edited, Editor};
 use super::error::{Obstacle, Refusal};
 use super::facts::Facts;
 use super::fetcher::Fetcher;
+use super::freshness::Freshness;
 use super::gate::Gate;
 use super::keeper::Keeper;
 use super::message::{Answer, Part, Question, Request, Response};
@@ -26,7 +27,8 @@ use super::withdrawal::Withdrawal;
 /// One node's part in committing and spreading documents.
 ///
 /// After each call, the driver drains [`poll_output`](Self::poll_output), and checks
-/// [`refusal`](Self::refusal) and [`needs_retry`](Self::needs_retry).
+/// [`refusal`](Self::refusal), [`refuses_logins`](Self::refuses_logins) and
+/// [`needs_retry`](Self::needs_retry).
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct Distribution {
     cx: Context,
@@ -35,6 +37,7 @@ pub struct Distribution {
     users: Applier,
     libraries: Applier,
     gate: Gate,
+    freshness: Freshness,
     editor: Editor,
     publisher: Publisher,
     offer: Offer,
@@ -57,6 +60,7 @@ impl Distribution {
             users: Applier::default(),
             libraries: Applier::default(),
             gate: Gate::new(),
+            freshness: Freshness::new(),
             editor: Editor::new(),
             publisher: Publisher::new(),
             offer: Offer::default(),
@@ -74,6 +78,20 @@ impl Distribution {
     #[must_use]
     pub const fn refusal(&self) -> Option<Refusal> {
         self.gate.refusal
+    }
+
+    /// Returns whether the node must admit no login, because the cluster may have revoked it without
+    /// this node's knowledge. Clients that have logged in before may stay.
+    #[must_use]
+    pub fn refuses_logins(&self) -> bool {
+        self.gate.is_overdue() && self.users.applied.is_some() || self.freshness.is_expired()
+    }
+
+    /// Returns whether the document of an [`Output::Apply`] may have been acknowledged some time ago.
+    /// Clients may since have logged in with a password that it revokes, and must be closed.
+    #[must_use]
+    pub fn is_catching_up(&self) -> bool {
+        self.freshness.is_catching_up()
     }
 
     /// Returns the reason why this node, as the lowest online voter, cannot make the first document.
@@ -149,6 +167,7 @@ impl Distribution {
     pub fn handle_response(&mut self, from: NodeId, topic: Topic, response: Response) {
         let poll = match topic {
             Topic::Startup => &mut self.gate.poll,
+            Topic::Refresh => &mut self.freshness.poll,
             Topic::Fetch => &mut self.fetcher.poll,
             Topic::Edit => &mut self.editor.proposer.poll,
             Topic::Publish => &mut self.publisher.proposer.poll,
@@ -205,6 +224,7 @@ impl Distribution {
     pub fn handle_timer(&mut self, timer: Timer) {
         match timer {
             Timer::Startup => self.gate.handle_timer(),
+            Timer::Expiry => self.freshness.handle_timer(),
             Timer::Fetch => self.fetcher.handle_timer(),
             Timer::Commit => self.editor.handle_commit_timer(&mut self.cx),
             Timer::Confirm => self.editor.handle_confirm_timer(&mut self.cx),
@@ -225,6 +245,7 @@ impl Distribution {
             || self.users.has_failed
             || self.libraries.has_failed
             || self.gate.poll.needs_retry()
+            || self.freshness.poll.needs_retry()
             || self.fetcher.needs_retry(&self.cx)
             || self.editor.proposer.needs_retry()
             || self.publisher.needs_retry()
@@ -237,6 +258,7 @@ impl Distribution {
         self.users.has_failed = false;
         self.libraries.has_failed = false;
         self.gate.poll.retry();
+        self.freshness.poll.retry();
         self.fetcher.retry(&self.cx);
         self.editor.proposer.retry();
         self.publisher.retry();
@@ -324,6 +346,7 @@ impl Distribution {
         cx.outputs
             .extend(self.users.advance(current).map(Output::Apply));
         let users = self.gate.check_users(&self.keeper, self.users.applied, cx);
+        self.freshness.advance(&self.keeper, self.users.applied, cx);
         // The dataset may have newer libraries than an outdated document.
         let newest = match cx.facts.committed() {
             Some(_) => self.keeper.committed(cx),
@@ -346,6 +369,7 @@ impl Distribution {
         self.libraries.check_invariants(None);
         assert!(self.cx.facts.is_primary || self.libraries.applied.is_none());
         self.gate.check_invariants();
+        self.freshness.poll.check_invariants();
         self.fetcher.poll.check_invariants();
         self.editor.check_invariants();
         self.publisher.check_invariants();

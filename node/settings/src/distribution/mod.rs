@@ -12,6 +12,7 @@ mod editor;
 mod error;
 mod facts;
 mod fetcher;
+mod freshness;
 mod gate;
 mod keeper;
 mod machine;

@@ -77,9 +77,11 @@ pub enum Topic {
     Publish,
     /// Removing the register after the members have run outside the protocol.
     Withdraw,
+    /// Learning the newest version after a time without a majority of the voters.
+    Refresh,
 }
 
-/// A time limit. Safety does not depend on the durations.
+/// A time limit. The agreement on the documents does not depend on the durations.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 #[non_exhaustive]
 pub enum Timer {
@@ -95,6 +97,8 @@ pub enum Timer {
     Fence,
     /// Ends the recognition of copies of recent edits.
     Copies,
+    /// Ends the logins on a node that may have missed an edit.
+    Expiry,
 }
 
 impl Timer {
@@ -102,7 +106,7 @@ impl Timer {
     #[must_use]
     pub const fn duration(self, node_timeout: Duration) -> Duration {
         match self {
-            Self::Startup => node_timeout,
+            Self::Startup | Self::Expiry => node_timeout,
             Self::Fetch => Duration::from_millis(250),
             Self::Fence => Duration::from_secs(1),
             Self::Confirm => Duration::from_secs(5),

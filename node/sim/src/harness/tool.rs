@@ -87,6 +87,8 @@ pub(super) struct Tool {
     deadline: Instant,
     /// The number of requests that may still change a setting or a mark.
     changes_left: usize,
+    /// Whether the tool logs in with the cluster secret, which needs no majority of the voters.
+    pub(super) has_secret: bool,
 }
 
 impl Tool {
@@ -120,6 +122,7 @@ impl Tool {
         Self {
             operation: operation(Address::new(member.to_string(), CLIENT_PORT), config),
             changes_left: usize::MAX,
+            has_secret: false,
             sessions: BTreeMap::new(),
             requests: Vec::new(),
             deadline: Instant::ORIGIN,
@@ -165,7 +168,10 @@ impl Tool {
         if let Some(host) = HostId::from_ip(&request.address().host) {
             if !self.sessions.get(&host).is_some_and(|it| it.is_open(world)) {
                 self.sessions.remove(&host);
-                let session = Session::open(world, host, &[]);
+                let session = match self.has_secret {
+                    true => Session::open_as_node(world, host),
+                    false => Session::open(world, host, &[]),
+                };
                 self.sessions.extend(session.map(|it| (host, it)));
             }
             if let Some(session) = self.sessions.get(&host) {

@@ -31,7 +31,9 @@ impl DataPlane {
         let (user, has_password) = (Arc::clone(users.default_user()), users.must_authenticate());
         let mut flags = Flags::empty();
         flags.set(Flags::STANDALONE, self.env.settings.has_sentinel_port);
-        self.admit(now, peer, &user, has_password, flags)
+        let client = self.admit(now, peer, &user, has_password, flags)?;
+        (self.registry.access).check_implicit_login(&mut self.clients, client);
+        Ok(client)
     }
 
     /// Like [`Self::connect`], but accepts a few connections beyond `maxclients`, with which an
@@ -55,6 +57,7 @@ impl DataPlane {
         let is_standalone = settings.has_sentinel_port;
         self.clients
             .set_flag(client, Flags::STANDALONE, is_standalone);
+        (self.registry.access).check_implicit_login(&mut self.clients, client);
         self.clients.add_to_reserve(client, now.instant);
         reconcile_clients(self);
         Ok(client)

@@ -52,6 +52,10 @@ impl DataPlane {
                 FromManager::Write(write) => outbox.send_to_control(ToControl::Register(write)),
                 FromManager::Info(text) => outbox.send_to_control(ToControl::ManagerInfo(text)),
                 FromManager::Quarantine(id) => outbox.send_to_control(ToControl::Quarantine(id)),
+                FromManager::RefuseLogins(reason) => {
+                    let access = &mut plane.registry.access;
+                    access.refuse_logins(reason.as_deref(), &mut plane.clients, outbox);
+                }
                 FromManager::Refuse(reason) => {
                     plane.clients.refuse(reason.as_deref(), outbox);
                     update_import_mode(plane);

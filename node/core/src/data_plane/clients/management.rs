@@ -186,6 +186,6 @@ const NEVER_REFUSED: Flags = Flags::NODE
     .union(Flags::SENTINEL)
     .union(Flags::RELAYING);
 
-fn loading_error(reason: &str) -> String {
+pub(super) fn loading_error(reason: &str) -> String {
     format!("LOADING This node does not serve clients yet: {reason}")
 }

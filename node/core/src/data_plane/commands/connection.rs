@@ -94,7 +94,9 @@ pub(crate) fn auth(cx: ConnectionContext<'_>, call: &Call<'_>) -> Outcome {
     let default_flags = cx.access.users().default_user().flags();
     // A node that refuses clients may not know the default user's password yet.
     let is_refused = (cx.clients.refusal_for(cx.clients.flags_of(call.client))).is_some();
-    let has_no_password = default_flags.contains(UserFlags::NOPASS) && !is_refused;
+    let has_no_password = default_flags.contains(UserFlags::NOPASS)
+        && !is_refused
+        && cx.access.login_refusal().is_none();
     let (user, password) = match (call.args.len(), call.arg(1), call.arg(2)) {
         (2, ..) if has_no_password => return Err(NO_PASSWORD_SET.into()),
         (2, Some(password), _) => (&b"default"[..], password),
@@ -128,7 +130,8 @@ pub(crate) fn hello(cx: ConnectionContext<'_>, call: &Call<'_>) -> Outcome {
     }
     let flags = cx.clients.flags_of(call.client);
     if flags.contains(Flags::UNAUTHENTICATED) {
-        return Err(HELLO_NEEDS_AUTH.into());
+        let refusal = cx.access.login_refusal();
+        return Err(refusal.unwrap_or(HELLO_NEEDS_AUTH).into());
     }
     if let Some(name) = options.name {
         set_name(cx.clients, call, name)?;

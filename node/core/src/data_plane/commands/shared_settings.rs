@@ -19,6 +19,7 @@ use crate::data_plane::base::{
     driver_option_names,
 };
 use crate::data_plane::clients::Blocked;
+use crate::data_plane::clients::acl::Arrival;
 use crate::data_plane::clients::acl::check;
 use crate::data_plane::clients::management::NOT_MANAGED;
 use crate::data_plane::execution::scripts::functions;
@@ -105,8 +106,8 @@ fn execute_edit(
     }
 }
 
-/// `CLUSTER MANAGER APPLY document [SKIPPED] [version]`: replaces the users, and sets the shared options.
-/// `SKIPPED` means that this node has not applied the previous version.
+/// `CLUSTER MANAGER APPLY document [SKIPPED | LATE] [version]`: replaces the users, and sets the
+/// shared options. The keyword names the [`Arrival`].
 pub(super) fn apply(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     if !plane.env.pending_options.is_empty() {
         // The driver may still refuse an earlier change, whose rollback would undo this one.
@@ -141,10 +142,10 @@ pub(super) fn apply(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
             .chain(changed.map(|it| [b"user ", it.name()].concat()));
         record_applied(call, &Vec::from_iter(names), &mut plane.outbox);
     }
-    let has_skipped = call.arg_is(4, "SKIPPED");
+    let arrival = call.arg_choice(4, &[("SKIPPED", Arrival::Skipped), ("LATE", Arrival::Late)]);
     access.replace_users(
         users,
-        has_skipped,
+        arrival.unwrap_or(Arrival::InTime),
         call.client,
         &mut plane.clients,
         &mut plane.outbox,

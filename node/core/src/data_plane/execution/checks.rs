@@ -237,7 +237,8 @@ pub(super) fn check_and_run(
         return Admission::of(plane).reject(client, spec, &text);
     }
     if caller.contains(Flags::UNAUTHENTICATED) && !spec.flags.contains(CommandFlags::NO_AUTH) {
-        return Admission::of(plane).reject(client, spec, NO_AUTH);
+        let refusal = plane.registry.access.login_refusal().map(String::from);
+        return Admission::of(plane).reject(client, spec, refusal.as_deref().unwrap_or(NO_AUTH));
     }
     // A discarded key would cause a false denial or redirection.
     if caller.contains(Flags::STUB) && spec.keys(args).any(|it| it.key.is_empty()) {

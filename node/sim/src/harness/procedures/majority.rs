@@ -119,6 +119,7 @@ fn reset_voters(
         unclean: false,
     };
     let (mut tool, mut result) = (Tool::new(survivor, goal), None);
+    tool.has_secret = true;
     let deadline = run.cluster.world.now() + limit;
     while result.is_none() && run.cluster.world.now() < deadline {
         result = tool.poll(&mut run.cluster.world);

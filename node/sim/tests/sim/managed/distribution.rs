@@ -433,8 +433,11 @@ fn node_without_voters_refuses_edits_and_starts_only_with_a_stored_document() {
     world.restart(hosts[2]).unwrap();
     run(&mut world, 1500);
     for host in &hosts[2..] {
-        await_open(&mut world, *host);
-        assert!(accepts(&mut world, *host, "app", "secret"));
+        wait_for(&mut world, "the stored document", |world| {
+            (world.manager_field(*host, "cluster_refusing_clients")).is_none()
+        });
+        assert!(as_node(&mut world, *host, "ACL USERS").contains("app"));
+        assert!(!accepts(&mut world, *host, "app", "secret"));
     }
 }
 
@@ -752,4 +755,89 @@ fn running_node_that_missed_an_option_and_its_removal_gets_its_last_value() {
             "timeout 900"
         );
     }
+}
+
+/// Returns a cluster whose last node is cut off, and is flagged as failing but still admits logins.
+fn with_cut_off_node(seed: u64) -> (World, HostId) {
+    let mut world = shared(seed);
+    let hosts = world.hosts();
+    assert_eq!(set_user(&mut world, hosts[0], "app on >old +@all"), "OK");
+    assert_eq!(set_user(&mut world, hosts[0], "other on >old +@all"), "OK");
+    let (id, others) = (world.id_of(hosts[3]).unwrap(), hosts[..3].to_vec());
+    world.network_mut().isolate(hosts[3], others.clone());
+    let is_failed =
+        |world: &World, host| world.gossip(host).unwrap().node(&id).unwrap().is_failed();
+    while !is_failed(&world, others[0]) || world.gossip(hosts[3]).unwrap().reaches_majority() {
+        run(&mut world, 10);
+    }
+    (world, hosts[3])
+}
+
+fn refuses_logins(world: &World, host: HostId) -> bool {
+    (world.manager_field(host, "cluster_refusing_logins")).is_some()
+}
+
+#[test]
+fn node_without_a_majority_admits_only_the_node_login_until_it_has_caught_up() {
+    let (mut world, lone) = with_cut_off_node(31);
+    let (first, earlier) = (world.hosts()[0], world.connect(lone).unwrap());
+    assert_eq!(set_user(&mut world, first, "app resetpass >new"), "OK");
+    wait_for(&mut world, "the expiry", |world| {
+        refuses_logins(world, lone)
+    });
+    for command in [&["AUTH", "app", "old"][..], &["PING"], &["HELLO", "3"]] {
+        let reply = text(&mut world, lone, command);
+        assert!(reply.contains("cannot confirm its users"), "{reply}");
+    }
+    assert_eq!(text_on(&mut world, earlier, &["PING"]), "PONG");
+    assert_eq!(text_on(&mut world, earlier, &["RESET"]), "RESET");
+    assert!(text_on(&mut world, earlier, &["PING"]).contains("LOADING"));
+    assert_eq!(as_node(&mut world, lone, "PING"), "PONG");
+    let probe = world.connect_internal(lone).unwrap();
+    assert_eq!(text_on(&mut world, probe, &["PING"]), "PONG");
+
+    world.network_mut().heal();
+    while !accepts(&mut world, lone, "app", "new") {
+        assert!(!accepts(&mut world, lone, "app", "old"));
+        run(&mut world, 5);
+    }
+    wait_for(&mut world, "the end", |world| !refuses_logins(world, lone));
+    assert_eq!(text(&mut world, lone, &["PING"]), "PONG");
+}
+
+#[test]
+fn node_that_learns_of_a_revocation_late_closes_the_clients_of_that_user() {
+    for (user, password) in [("app", "old"), ("default", "any")] {
+        let (mut world, lone) = with_cut_off_node(32);
+        let (first, rules) = (world.hosts()[0], format!("{user} resetpass >new"));
+        assert_eq!(set_user(&mut world, first, &rules), "OK");
+        let [revoked, valid] = [(user, password), ("other", "old")].map(|(user, password)| {
+            let session = world.connect(lone).unwrap();
+            assert_eq!(
+                text_on(&mut world, session, &["AUTH", user, password]),
+                "OK"
+            );
+            session
+        });
+        world.network_mut().heal();
+        wait_for(&mut world, "the close", |world| {
+            !world.is_connected(revoked)
+        });
+        assert_eq!(text_on(&mut world, valid, &["ACL", "WHOAMI"]), "other");
+    }
+}
+
+#[test]
+fn node_that_starts_without_a_majority_accepts_no_stored_password() {
+    let (mut world, lone) = with_cut_off_node(33);
+    world.crash(lone, Loss::Nothing);
+    world.restart(lone).unwrap();
+    for _ in 0..400 {
+        run(&mut world, 25);
+        assert!(!accepts(&mut world, lone, "app", "old"));
+    }
+    world.network_mut().heal();
+    wait_for(&mut world, "a login", |world| {
+        accepts(world, lone, "app", "old")
+    });
 }

@@ -751,6 +751,8 @@ fn node_that_is_forgotten_while_it_runs_joins_later_than_one_that_was_cut_off() 
         .network_mut()
         .isolate(hosts[4], hosts[..4].iter().copied());
     run_secs(&mut world, 6);
+    let operator = super::login::log_in(&mut world, hosts[4], super::SECRET);
+    world.request(operator, &["CLUSTER", "FORGET", removed.as_str()]);
     for id in [removed, cut_off] {
         assert!(world.forget_node(id).unwrap());
     }

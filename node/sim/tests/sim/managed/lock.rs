@@ -203,8 +203,10 @@ fn acquire_without_a_majority_fails_with_nolock() {
     world.crash(HostId(1), Loss::Nothing);
     world.crash(HostId(2), Loss::Nothing);
     // The first attempt precedes the detection of the failures.
+    let tool = world.connect(HostId(0)).unwrap();
     for _ in 0..2 {
-        assert_starts(&acquire(&mut world, HostId(0), "tool").1, "-NOLOCK");
+        let reply = text_on(&mut world, tool, &["CLUSTER", "LOCK", "ACQUIRE", "tool"]);
+        assert_starts(&reply, "-NOLOCK");
     }
     world.restart(HostId(1)).unwrap();
     world.run_for(5 * SECOND).unwrap();

@@ -2,6 +2,8 @@
 
 use bytes::BytesMut;
 use rand_core::Rng;
+use shoal_acl::{NodeClaim, NodeLogin};
+use shoal_config::options::CLUSTER_AUTH_SECRET;
 use shoal_resp::{Decoder, Frame, Limits};
 use shoal_simnet::HostId;
 
@@ -32,6 +34,13 @@ impl World {
     pub fn running_hosts(&self) -> impl Iterator<Item = HostId> {
         let running = self.nodes.iter().filter(|node| node.process.is_some());
         running.map(|node| node.host)
+    }
+
+    /// Returns the password of `shoal-node` on a running node that has a cluster secret.
+    #[doc(hidden)]
+    pub fn node_password(&self, host: HostId) -> Option<String> {
+        let secret = self.data(host)?.config().read(CLUSTER_AUTH_SECRET)?;
+        Some(NodeLogin::new(secret.as_ref()).sign(NodeClaim::Password(None)))
     }
 
     /// Returns a field that a node's manager adds to `CLUSTER INFO`.

@@ -1,6 +1,7 @@
 //! Operator commands whose replies are polled while the simulation continues.
 
 use bytes::BytesMut;
+use shoal_acl::NodeLogin;
 use shoal_resp::{Decoder, Frame, Limits};
 use shoal_simnet::HostId;
 
@@ -28,6 +29,14 @@ impl Session {
     /// Connects and sends the commands. Returns `None` if the node is down.
     pub fn open(world: &mut World, host: HostId, commands: &[&[&str]]) -> Option<Self> {
         Self::open_in(world, host, 0, commands)
+    }
+
+    /// Connects to a managed node as `shoal-node`, as a tool does with the cluster secret.
+    pub fn open_as_node(world: &mut World, host: HostId) -> Option<Self> {
+        let password = world.node_password(host)?;
+        let mut session = Self::open(world, host, &[&["AUTH", NodeLogin::USER, &password]])?;
+        session.greetings += 1;
+        Some(session)
     }
 
     /// Like [`Self::open`], in the database `db`.

@@ -108,6 +108,8 @@ pub struct Harness {
     /// Runs before each request. A response takes the place of the node's.
     pub intercept: Option<Interceptor>,
     pub is_dry_run: bool,
+    /// Whether operations log in with the cluster secret.
+    pub has_secret: bool,
 }
 
 pub type Interceptor = Box<dyn FnMut(&mut Harness, &Request) -> Option<Response>>;
@@ -147,6 +149,7 @@ impl Harness {
             lock_connection: None,
             intercept: None,
             is_dry_run: false,
+            has_secret: false,
         }
     }
 
@@ -295,6 +298,15 @@ impl Harness {
         }
     }
 
+    /// Opens a connection as an operation does.
+    pub fn connect(&mut self, host: HostId) -> Option<Connection> {
+        let connection = self.world.connect(host)?;
+        if let Some(password) = self.world.node_password(host).filter(|_| self.has_secret) {
+            (self.world).request(connection, &["AUTH", "shoal-node", &password]);
+        }
+        Some(connection)
+    }
+
     pub fn exchange(&mut self, request: &Request) -> Response {
         if let Some(mut intercept) = self.intercept.take() {
             let response = intercept(self, request);
@@ -308,7 +320,7 @@ impl Harness {
         let host = HostId::from_ip(name).or_else(|| self.names.get(name).copied());
         let host = host.filter(|host| HOSTS.contains(host));
         let kept = self.lock_connection.filter(|_| request.holds_lock());
-        let connection = kept.or_else(|| self.world.connect(host?));
+        let connection = kept.or_else(|| self.connect(host?));
         let connection = connection.ok_or("connection refused")?;
         self.world.send(connection, request.bytes());
         let (mut decoder, mut input) = (Decoder::new(Limits::default()), BytesMut::new());

@@ -194,6 +194,7 @@ fn unavailable_lock_stops_the_autopilot_but_no_tool() {
     ] {
         let mut harness = restricted(7, voters, rules);
         killed.iter().for_each(|host| harness.kill(*host));
+        harness.has_secret = !killed.is_empty();
         let goal = Goal::RemoveReplica(member(D));
         let trace = harness.run(&goal, |_, _| false);
         assert!(trace.notices[0].contains(reason), "{trace:?}");

@@ -39,6 +39,7 @@ fn lone_survivor(lines: &str, primary: HostId) -> Harness {
         world.set_dns(&format!("node-{}", host.0), &[host]);
     }
     let mut harness = Harness::of(world);
+    harness.has_secret = true;
     start(&mut harness, [A, B, C]);
     await_target(&mut harness, [A, B, C]);
     harness.reach(&Goal::Promote(member(primary)));
@@ -228,11 +229,7 @@ fn synchronous_survivor_without_its_data_needs_unclean() {
         let error = harness.run(&goal, |_, _| true).result.unwrap().unwrap_err();
         assert!(error.to_string().contains(reason), "{error}");
     }
-    assert!(
-        harness
-            .command(A, "CLUSTER INFO")
-            .contains("cluster_known_nodes:3")
-    );
+    assert_eq!(harness.world.gossip(A).unwrap().nodes().count(), 3);
 }
 
 #[test]
@@ -340,7 +337,8 @@ fn lost_voters_that_were_only_cut_off_stop_serving_when_the_partition_heals() {
 fn node_that_cannot_join_without_voters_does_not_block_their_appointment() {
     let mut harness = lone_survivor("", A);
     pass(&mut harness, 8);
-    harness.run(&RECOVER, |_, _| false);
+    let operator = harness.connect(A).unwrap();
+    (harness.world).request(operator, &["CLUSTER", "RESETVOTERS"]);
     start(&mut harness, [X, Y]);
     harness.command(A, &format!("CLUSTER MEET {X} 7000"));
     pass(&mut harness, 2);

@@ -22,6 +22,7 @@ use shoal_config::{Config, options, read_text};
 use shoal_relay::ClientState;
 
 use self::rollback::PasswordRollback;
+use super::management::loading_error;
 use super::pubsub::Topic;
 use super::{Clients, Flags, Session};
 use crate::data_plane::base::{Call, ClientId, LogLevel, Outbox, Redaction, encoded_len, path_of};
@@ -48,6 +49,19 @@ pub(crate) struct Access {
     is_sentinel_port: bool,
     /// Present while the driver may still refuse a `CONFIG SET` that has changed `requirepass`.
     rollback: Option<PasswordRollback>,
+    /// The error for every login, while the cluster may have revoked it without this node.
+    login_refusal: Option<String>,
+}
+
+/// How a managed node has learned of new users.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Arrival {
+    /// They succeed the present ones. As in Redis, a changed password ends no login.
+    InTime,
+    /// The node has skipped a version, in which a user may have been deleted and created again.
+    Skipped,
+    /// The node was out of contact, and may have admitted logins that were revoked already.
+    Late,
 }
 
 /// Counts of ACL denials by reason.
@@ -104,6 +118,7 @@ impl Access {
             denials: Denials::default(),
             is_sentinel_port: false,
             rollback: None,
+            login_refusal: None,
         }
     }
 
@@ -201,12 +216,11 @@ impl Access {
 
     /// Replaces all users with those that a managed cluster shares. `issuer` is logged in as a node.
     ///
-    /// If this node `has_skipped` a version, a user may have been deleted and created again in
-    /// between. The clients of each user that has lost a way to log in are then closed.
+    /// Unless they arrive in time, the clients of each user that has lost a way to log in are closed.
     pub(crate) fn replace_users(
         &mut self,
         users: Users,
-        has_skipped: bool,
+        arrival: Arrival,
         issuer: ClientId,
         clients: &mut Clients,
         outbox: &mut Outbox,
@@ -214,13 +228,56 @@ impl Access {
         if !self.users.iter().eq(users.iter()) {
             let old = core::mem::replace(&mut self.users, users);
             self.users_replaced(&old, issuer, clients, outbox);
-            let may_be_new = |user: &&Arc<User>| {
-                let before = old.get(user.name()).filter(|it| it.name() != b"default");
-                has_skipped && before.is_some_and(|before| loses_login(before, user))
+            let is_suspect = |name: &[u8]| match arrival {
+                Arrival::InTime => false,
+                Arrival::Skipped => name != b"default",
+                Arrival::Late => true,
             };
-            let names = self.users.iter().filter(may_be_new);
-            let names = Vec::from_iter(names.map(|user| user.name().to_vec()));
+            let is_revoked = |before: &&Arc<User>| {
+                let after = self.users.get(before.name());
+                is_suspect(before.name()) && after.is_none_or(|after| loses_login(before, after))
+            };
+            let names =
+                Vec::from_iter(old.iter().filter(is_revoked).map(|user| user.name().into()));
             users_removed(self, &names, issuer, clients, outbox);
+            // Such a client may have moved to the primary with its login.
+            if arrival == Arrival::Late && !names.is_empty() {
+                let is_relayed = |session: &&Session| session.flags.contains(Flags::RELAYING);
+                let relayed = clients.iter().filter(is_relayed).map(|session| session.id);
+                close_all(&Vec::from_iter(relayed), issuer, clients, outbox);
+            }
+        }
+    }
+
+    /// Returns the error for a client that has not logged in, while no client can.
+    pub(crate) fn login_refusal(&self) -> Option<&str> {
+        self.login_refusal.as_deref()
+    }
+
+    /// Begins or ends the refusal of logins. The end closes the clients that have not logged in,
+    /// because those without a password or with a certificate do so only when they connect.
+    pub(crate) fn refuse_logins(
+        &mut self,
+        reason: Option<&str>,
+        clients: &mut Clients,
+        outbox: &mut Outbox,
+    ) {
+        self.login_refusal = reason.map(loading_error);
+        if let Some(reason) = reason {
+            return outbox.log(LogLevel::Warning, format!("Refusing logins: {reason}"));
+        }
+        outbox.log(LogLevel::Notice, "Accepting logins again");
+        let is_waiting = |session: &&Session| {
+            self.governs(session) && session.flags.contains(Flags::UNAUTHENTICATED)
+        };
+        let waiting = clients.iter().filter(is_waiting).map(|session| session.id);
+        close_all(&Vec::from_iter(waiting), ClientId::REPLAY, clients, outbox);
+    }
+
+    /// Takes the implicit login from a new client of the data port, while logins are refused.
+    pub(crate) fn check_implicit_login(&self, clients: &mut Clients, client: ClientId) {
+        if self.login_refusal.is_some() {
+            clients.set_flag(client, Flags::UNAUTHENTICATED, true);
         }
     }
 
@@ -322,7 +379,7 @@ impl Access {
     ) -> bool {
         let mut to_close = Vec::new();
         // No client has to authenticate while the `default` user needs no password.
-        let open = !self.users.must_authenticate();
+        let open = !self.users.must_authenticate() && self.login_refusal.is_none();
         for id in clients.ids() {
             let Some(session) = clients.get_mut(id).filter(|it| self.governs(it)) else {
                 continue;
@@ -344,9 +401,8 @@ impl Access {
     pub(crate) fn make_default(&self, session: &mut Session) {
         let user = self.users.default_user();
         session.become_user(user);
-        session
-            .flags
-            .set(Flags::UNAUTHENTICATED, !user.accepts_any_password());
+        let is_open = user.accepts_any_password() && self.login_refusal.is_none();
+        session.flags.set(Flags::UNAUTHENTICATED, !is_open);
     }
 
     /// Authenticates the calling client as the user `name`. A failure is added to the ACL log.
@@ -367,7 +423,7 @@ impl Access {
             clients.log_in_node(call.client, password)
         } else if let Some(error) = clients.provisional_error(call.client) {
             return Err(error.into());
-        } else if let Some(error) = refusal {
+        } else if let Some(error) = refusal.or_else(|| self.login_refusal.clone()) {
             return Err(error);
         } else {
             self.users.authenticate(name, password).cloned()
@@ -406,7 +462,7 @@ impl Access {
         names: &[Vec<u8>],
         outbox: &mut Outbox,
     ) {
-        if clients.provisional_error(client).is_some() {
+        if clients.provisional_error(client).is_some() || self.login_refusal.is_some() {
             return;
         }
         let (Some(session), Some(last)) = (clients.get_mut(client), names.last()) else {

@@ -165,7 +165,9 @@ fn check_anonymous(plane: &DataPlane, call: &Call<'_>) -> Result<(), String> {
         "has a password, so {} needs one too"
     } else if !may_run(users.default_user(), "cluster|failover") {
         "allows no anonymous failover, so {} needs a password"
-    } else if plane.clients.refusal_for(Flags::empty()).is_some() {
+    } else if plane.clients.refusal_for(Flags::empty()).is_some()
+        || plane.registry.access.login_refusal().is_some()
+    {
         // The shared settings may have a password that this node has yet to receive.
         "does not serve clients yet, so {} needs a password"
     } else {

@@ -168,9 +168,13 @@ fn harmless_local_options_apply_to_the_primary_alone() {
     assert!(mixed.contains("cannot be shared"), "{mixed}");
 
     // A primary that is only cut off for a while keeps them.
+    let operator = world.connect(hosts[0]).unwrap();
     hosts[1..].iter().for_each(|it| world.suspend_process(*it));
     world.run_for(Duration::from_secs(30)).unwrap();
-    assert!(text(world, hosts[0], &["CONFIG", "GET", "import-mode"]).ends_with("yes"));
+    assert!(
+        crate::managed::text_on(world, operator, &["CONFIG", "GET", "import-mode"])
+            .ends_with("yes")
+    );
     for replica in &hosts[1..] {
         world.resume_process(*replica).unwrap();
     }

@@ -1,0 +1,86 @@
+//! The decision whether a running node's users are recent enough to admit a login.
+
+use super::context::Context;
+use super::edition::Revision;
+use super::keeper::Keeper;
+use super::output::{Output, Timer, Topic};
+use super::poll::Poll;
+use super::read;
+
+#[derive(Clone, Debug, Eq, Hash, PartialEq)]
+pub(super) struct Freshness {
+    pub(super) poll: Poll,
+    doubt: Option<Doubt>,
+}
+
+/// A period in which the users in force may have a password that the cluster has revoked.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+struct Doubt {
+    /// The version that ends the period once it is applied. `None` until a read has found it.
+    required: Option<u64>,
+    /// Whether the majority was lost, so that an edit may have been acknowledged without this node.
+    was_cut_off: bool,
+    is_expired: bool,
+}
+
+impl Freshness {
+    pub(super) const fn new() -> Self {
+        Self {
+            poll: Poll::new(Topic::Refresh),
+            doubt: None,
+        }
+    }
+
+    pub(super) fn is_expired(&self) -> bool {
+        self.doubt.is_some_and(|doubt| doubt.is_expired)
+    }
+
+    pub(super) fn is_catching_up(&self) -> bool {
+        (self.doubt).is_some_and(|doubt| doubt.was_cut_off || doubt.is_expired)
+    }
+
+    pub(super) const fn handle_timer(&mut self) {
+        if let Some(doubt) = &mut self.doubt {
+            doubt.is_expired = true;
+        }
+    }
+
+    /// Begins, continues or ends the doubt about the document `applied`.
+    pub(super) fn advance(&mut self, keeper: &Keeper, applied: Option<Revision>, cx: &mut Context) {
+        // No other node can revoke the users of a node that has no voters, or has never shared any.
+        if cx.facts.record.is_none() || applied.is_none() {
+            self.poll.stop();
+            self.doubt = None;
+            return;
+        }
+        let committed = cx.facts.committed().map_or(0, Revision::version);
+        let is_cut_off = cx.facts.record_with_majority().is_none();
+        let lacks_document = committed > 0 && keeper.committed(cx).is_none();
+        if self.doubt.is_none() && (is_cut_off || lacks_document) {
+            cx.push(Output::Start(Timer::Expiry));
+            self.doubt = Some(Doubt {
+                required: Some(committed),
+                was_cut_off: false,
+                is_expired: false,
+            });
+        }
+        let Some(doubt) = &mut self.doubt else {
+            return;
+        };
+        if is_cut_off {
+            self.poll.stop();
+            (doubt.required, doubt.was_cut_off) = (None, true);
+        } else if doubt.required.is_none() && read::advance(&mut self.poll, true, cx) {
+            doubt.required = Some(committed);
+        }
+        // A reset of the voters can lower the version. Later edits must not prolong the doubt.
+        let is_current = |required: u64| {
+            applied == cx.facts.committed()
+                || committed == 0
+                || applied.is_some_and(|own| (required..committed).contains(&own.version))
+        };
+        if doubt.required.is_some_and(is_current) {
+            self.doubt = None;
+        }
+    }
+}
