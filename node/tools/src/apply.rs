@@ -120,7 +120,12 @@ async fn run(
         plan.warnings.iter().for_each(|it| console.warn(it));
         let remaining = Vec::from_iter(plan.unmet.iter().cloned().chain(restart_advice(&plan)));
         return match (is_met, &remaining[..]) {
-            (true, []) => Ok("Nothing to do: the cluster matches the file".into()),
+            (true, []) => Ok(match plan.absence() {
+                None => "Nothing to do: the cluster matches the file".into(),
+                Some(text) => {
+                    format!("Nothing to do: the reachable members match the file. {text}")
+                }
+            }),
             (true, _) => Ok(remaining.join("\n")),
             (false, _) => Err(remaining.join("\n")),
         };
@@ -131,9 +136,13 @@ async fn run(
         return Ok(ending);
     }
     let stopped = "Stopped. A step that has begun may continue on the nodes";
-    (interruptible(stopped, execute(&mut driver, &plan, console)).await)
+    let notices = (interruptible(stopped, execute(&mut driver, &plan, console)).await)
         .map_err(|reason| format!("{reason}\nTo continue, run the same command again"))?;
-    Ok(restart_advice(&plan).unwrap_or("The cluster matches the file".into()))
+    let result = restart_advice(&plan).unwrap_or_else(|| match notices.is_empty() {
+        true => "The cluster matches the file".into(),
+        false => "The reachable members match the file".into(),
+    });
+    Ok(Vec::from_iter([result].into_iter().chain(notices)).join("\n"))
 }
 
 fn restart_advice(plan: &Plan) -> Option<String> {

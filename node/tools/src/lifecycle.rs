@@ -455,7 +455,7 @@ fn reach(
         }
         let stopped = "Stopped. A step that has begun may continue on the nodes";
         (interruptible(stopped, execute(&mut driver, &plan, console)).await)
-            .map(|()| done(&plan))
+            .map(|_| done(&plan))
             .map_err(|reason| format!("{reason}\nTo continue, run the same command again"))
     };
     let pasteable = |text: String| login.insert_into(&text);

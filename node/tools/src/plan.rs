@@ -30,7 +30,8 @@ pub(crate) async fn execute(
     driver: &mut OperationDriver,
     plan: &Plan,
     console: &Console,
-) -> Result<(), String> {
+) -> Result<Vec<String>, String> {
+    let mut notices = Vec::new();
     let mut planned = Vec::from_iter(plan.steps.iter().map(ToString::to_string).zip(1..));
     loop {
         match driver.next().await {
@@ -45,7 +46,9 @@ pub(crate) async fn execute(
             Action::Progress(text) => {
                 console.progress_with(text, driver.counters().iter().copied().collect());
             }
-            Action::Finished(result) => return result.map_err(|error| explain(&error)),
+            Action::Notice(text) => notices.push(text),
+            Action::Finished(Ok(())) => return Ok(notices),
+            Action::Finished(Err(error)) => return Err(explain(&error)),
             _ => {}
         }
     }

@@ -27,8 +27,25 @@ pub struct Plan {
     /// The parts of a [`Target`](crate::Target) that no step can reach now. The operation takes its
     /// steps, and then fails with these sentences.
     pub unmet: Vec<String>,
+    /// The members that are down or cut off, and so get the users of a [`Target`](crate::Target) only
+    /// when they return.
+    pub absent: Vec<Name>,
     /// Whether a warning announces that a node will evict keys.
     pub(crate) expects_eviction: bool,
+}
+
+impl Plan {
+    /// Returns a sentence about the [absent](Self::absent) members, if there are any.
+    #[must_use]
+    pub fn absence(&self) -> Option<String> {
+        let names = Vec::from_iter(self.absent.iter().map(Name::to_string)).join(", ");
+        (!names.is_empty()).then(|| {
+            format!(
+                "These members are down or cut off, and may lack changes such as a revoked \
+                 password until they return: {names}"
+            )
+        })
+    }
 }
 
 /// A node in a [`Step`]. Displays as its address, or as its ID if the address is unknown.

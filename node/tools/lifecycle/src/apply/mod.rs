@@ -143,7 +143,7 @@ impl Run<'_> {
         let mut remaining = usize::MAX;
         loop {
             let result = match self.compare_again().await {
-                Ok((edits, plan)) if edits.is_empty() => return conclude(&plan),
+                Ok((edits, plan)) if edits.is_empty() => return self.finish(&plan).await,
                 Ok((edits, _)) if attempts == ATTEMPTS => {
                     let step = edits[0].steps().remove(0);
                     return Err(Error::Failed(format!(
@@ -161,7 +161,7 @@ impl Run<'_> {
                 }
                 // Every edit was acknowledged, and one of them has revoked this operation's login.
                 Err(error) => match acknowledged.as_ref().filter(|_| error.is_denial()) {
-                    Some(plan) => return conclude(plan),
+                    Some(plan) => return self.finish(plan).await,
                     None => Err(error),
                 },
             };
@@ -180,6 +180,14 @@ impl Run<'_> {
                 }
             }
         }
+    }
+
+    /// Ends an operation that has made changes. A member may have failed since the plan was confirmed.
+    async fn finish(&self, plan: &Plan) -> Result<(), Error> {
+        if let Some(text) = plan.absence() {
+            self.contacts.io.perform(Effect::Notice(text)).await;
+        }
+        conclude(plan)
     }
 
     async fn compare_again(&mut self) -> Result<(Vec<Edit>, Plan), Error> {
@@ -225,6 +233,7 @@ impl Run<'_> {
         let mut plan = Plan {
             needs_restart: options.needs_restart,
             unmet: [options.unmet, layout.unmet].concat(),
+            absent: running.absent(),
             warnings,
             ..Plan::default()
         };

@@ -12,6 +12,7 @@ use super::ConfigFile;
 use crate::cluster::{Cluster, Node};
 use crate::error::{Error, refuse};
 use crate::io::{Io, Request};
+use crate::step::Name;
 
 /// The options that a plan depends on, whether the file mentions them or not.
 const NEEDED: [Id; 11] = [
@@ -96,6 +97,22 @@ impl<'a> Running<'a> {
     pub(super) fn staying(&self) -> impl Iterator<Item = &'a Node> + Clone {
         let leaving = self.leaving;
         (self.cluster.members()).filter(move |it| !leaving.contains(&it.id))
+    }
+
+    /// Returns the members that stay, but do not reply or are flagged as failing by most of those
+    /// that do.
+    pub(super) fn absent(&self) -> Vec<Name> {
+        let is_flagged = |node: &Node| {
+            let views = self
+                .cluster
+                .up()
+                .filter_map(|peer| peer.status.view.get(&node.id));
+            views.filter(|seen| seen.is_down).count() * 2 >= self.cluster.up().count()
+        };
+        let absent = self
+            .staying()
+            .filter(|node| !node.is_up() || is_flagged(node));
+        absent.map(Node::name).collect()
     }
 
     /// Returns the running members that stay and can have data.

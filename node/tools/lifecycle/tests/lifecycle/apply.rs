@@ -516,6 +516,25 @@ fn run_before_a_restart_changes_only_what_the_restart_cannot() {
 }
 
 #[test]
+fn member_that_misses_a_revocation_is_named_in_every_run() {
+    let mut harness = cluster(&[A, B, C], "");
+    assert!(
+        harness
+            .apply(&target("user app on >old\n"))
+            .notices
+            .is_empty()
+    );
+    harness.reach(&shoal_lifecycle::Goal::Promote(member(A)));
+    harness.world.network_mut().isolate(C, [A, B]);
+    harness.has_secret = true;
+    harness.advance(Duration::from_secs(12));
+    let revoked = target("user app on >new\n");
+    let notices = harness.apply(&revoked).notices.concat();
+    assert!(notices.ends_with(&address(C).to_string()), "{notices}");
+    assert!(harness.apply(&revoked).plan.absence().is_some());
+}
+
+#[test]
 fn new_administrator_exists_before_the_old_one_is_disabled() {
     let mut harness = cluster(&THREE, "");
     harness.writer.is_paused = true;
