@@ -3,9 +3,6 @@
 //! The file is opened for every line, as in Redis, so that rotating it needs no signal.
 
 use std::any::Any;
-use std::fs::{File, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
@@ -13,10 +10,10 @@ use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use shoal_config::{Config, Syslog, options};
 use shoal_core::LogLevel;
 use shoal_platform::audit::AuditLog;
-use shoal_platform::fs::FILE_MODE;
 use shoal_platform::{clock, error_text};
 
 use crate::log_format::{LogFormat, one_line};
+use crate::log_writer::{self, LogWriter};
 use crate::working_dir::WorkingDir;
 use crate::{context, syslog};
 
@@ -35,6 +32,7 @@ pub(crate) struct Log {
     format: Mutex<LogFormat>,
     /// `hide-user-data-from-log`. The data plane redacts its own messages.
     hides_user_data: AtomicBool,
+    writer: LogWriter,
 }
 
 impl Default for Log {
@@ -46,6 +44,7 @@ impl Default for Log {
             role: AtomicU8::new(b'C'),
             format: Mutex::default(),
             hides_user_data: AtomicBool::new(false),
+            writer: LogWriter::default(),
         }
     }
 }
@@ -63,7 +62,8 @@ impl Log {
 
     /// Checks that `logfile` can be opened, and creates it.
     pub(crate) fn check_file(config: &Config, dir: &WorkingDir) -> Result<(), String> {
-        let file = config.logfile().map(|path| open(dir, &path)).transpose();
+        let open = |path| log_writer::open(&dir.base().join(path));
+        let file = config.logfile().map(open).transpose();
         file.map(drop)
             .map_err(|error| format!("Can't open the log file: {}", error_text(&error)))
     }
@@ -84,6 +84,12 @@ impl Log {
             Some(text) => text,
             None => payload.downcast_ref::<&str>().unwrap_or(&"no message"),
         }
+    }
+
+    fn line(&self, time: &jiff::Zoned, level: LogLevel, text: &str) -> String {
+        let format = *context::lock(&self.format);
+        let role = self.role.load(Ordering::Relaxed);
+        format.line(std::process::id(), role, time, level, text)
     }
 
     /// Sets the role letter (`M` or `S`) that follows the process ID in each log line.
@@ -115,9 +121,8 @@ pub(crate) fn log(level: LogLevel, text: &str) {
     if (level as u8) < log.level.load(Ordering::Relaxed) {
         return;
     }
-    let (format, now) = (*context::lock(&log.format), now());
-    let role = log.role.load(Ordering::Relaxed);
-    raw(&format.line(std::process::id(), role, &now, level, text));
+    let now = now();
+    raw(&log.line(&now, level, text));
     if let Some(syslog) = &log.syslog {
         let (path, text) = (Path::new(syslog::SOCKET_PATH), one_line(text));
         // Ignore errors, because the syslog daemon may not be running.
@@ -141,17 +146,17 @@ pub(crate) fn notice(text: &str) {
 /// Appends text to the log without a prefix or escaping.
 pub(crate) fn raw(text: &str) {
     let context = context::current();
-    // A log that cannot be written must not stop the node, and the error has nowhere to go.
-    let _ = match &context.log.file {
-        None => io::stdout().write_all(text.as_bytes()),
-        Some(path) => open(&context.dir, path).and_then(|mut file| file.write_all(text.as_bytes())),
-    };
+    let log = &context.log;
+    let path = log.file.as_ref().map(|path| context.dir.base().join(path));
+    log.writer.write(path, text.into(), |count| {
+        let text = format!("Dropped {count} log lines, because the log was blocked");
+        log.line(&now(), LogLevel::Warning, &text)
+    });
 }
 
-fn open(dir: &WorkingDir, path: &str) -> io::Result<File> {
-    let mut options = OpenOptions::new();
-    options.append(true).create(true).mode(FILE_MODE);
-    options.open(dir.base().join(path))
+/// Waits for a limited time until all lines are written. Call this before the process ends.
+pub(crate) fn flush() {
+    context::current().log.writer.flush();
 }
 
 /// Returns the local time.

@@ -60,6 +60,7 @@ pub(crate) fn run(
         log::warning_lines(&error.to_string());
     }
     context::catch(|| node.release(matches!(served, Some(Ok(true)))));
+    log::flush();
     context::enter(outer);
     served.transpose()?;
     Ok(context.lifetime.exit().unwrap_or(Exit::Killed))

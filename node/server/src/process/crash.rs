@@ -53,13 +53,17 @@ pub(crate) fn exit(exit: &Exit) -> ! {
     match exit {
         Exit::Restart(delay) => log::warning(&context::current().launch.exec(*delay)),
         Exit::Crashed(_) => {}
-        _ => std::process::exit(1),
+        _ => {
+            log::flush();
+            std::process::exit(1)
+        }
     }
     abort()
 }
 
 /// Aborts, which may dump core, or exits with status 1 under `use-exit-on-panic`.
 fn abort() -> ! {
+    log::flush();
     if WITH_CORE.load(Ordering::Relaxed) {
         fatal_signals::expect_abort();
         std::process::abort()

@@ -241,6 +241,7 @@ fn report() {
     if let Some(cause) = CAUSE.get() {
         log::warning(&describe(SIGNAL.load(SeqCst), *cause));
     }
+    log::flush();
     Stage::CauseLogged.complete();
     wait_for(Stage::FramesStored);
     if is_full {
@@ -249,6 +250,7 @@ fn report() {
         }
         log::warning(REPORT_END);
     }
+    log::flush();
     Stage::FramesLogged.complete();
 }
 

@@ -41,6 +41,7 @@ impl Launch {
     /// Sleeps for `pause`, and then re-executes the binary with the same arguments. The `exec`
     /// closes all sockets and releases all file locks. Returns only on failure, with the reason.
     pub(crate) fn exec(&self, pause: Duration) -> String {
+        crate::log::flush();
         std::thread::sleep(pause);
         let exec = |program: &Path| {
             Command::new(program)
