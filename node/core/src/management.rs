@@ -55,6 +55,8 @@ pub enum FromManager {
     /// Makes the node answer every login but that of a node with `LOADING` and this reason, or ends
     /// that for `None`. This includes the implicit login of a `default` user without a password.
     RefuseLogins(Option<String>),
+    /// Keeps the clients of a primary out of the empty databases from this number on, or ends that.
+    LimitDatabases(Option<usize>),
 }
 
 /// What a node knows about its cluster. The registers have reached nodes.conf.

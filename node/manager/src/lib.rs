@@ -3,6 +3,7 @@
 
 mod autopilot;
 mod context;
+mod database_limit;
 mod databases;
 mod health;
 mod links;

@@ -17,6 +17,7 @@ use shoal_slots::{Instant, NodeId};
 
 use crate::autopilot::Autopilot;
 use crate::context::{Context, Shared, path_of};
+use crate::database_limit::DatabaseLimit;
 use crate::databases::Databases;
 use crate::links::Links;
 use crate::membership::{self, MembershipService, Repair};
@@ -66,6 +67,7 @@ impl Manager {
             Box::new(Settings::new(load(settings::FILE)?, retirement)?),
             Box::new(crate::lock::Lock::default()),
             Box::new(Autopilot::default()),
+            Box::new(DatabaseLimit::default()),
         ];
         Ok(Self {
             services,

@@ -110,7 +110,7 @@ context! { &mut ScriptsContext { clients; executor: scripts; dataset: functions 
 context! { &mut SyncChecks { clients keyspace pause outbox; replication: sync; resharding: slot_migrations } }
 context! { &mut AllocatorContext { clients outbox } }
 context! { &mut ConfigContext { clients outbox; registry: access; env: config process } }
-context! { &mut ConnectionContext { clients outbox replication slow_path; registry: access; env: config settings view } }
+context! { &mut ConnectionContext { clients outbox replication slow_path keyspace; registry: access; env: config settings view } }
 context! { &ListContext { clients sentinel; registry: access; env: settings; replication: upstream last_applied } }
 context! { &mut ModuleContext { outbox clients; env: config names } }
 context! { &mut ReplicationContext { replication clients outbox keyspace env slow_path; telemetry: stats; persistence: lost_data } }

@@ -45,6 +45,20 @@ impl Keyspace {
         self.checks_scans = checks_scans;
     }
 
+    /// Closes the empty databases from the number `limit` on, or reopens all for `None`.
+    #[doc(hidden)]
+    pub const fn limit_databases(&mut self, limit: Option<usize>) {
+        self.database_limit = limit;
+    }
+
+    /// Returns whether the database `db` exists, and [`Self::limit_databases`] has not closed it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_database_open(&self, db: usize) -> bool {
+        let is_below_limit = self.database_limit.is_none_or(|limit| db < limit);
+        db < self.database_count() && (is_below_limit || self.db_size(db) > 0)
+    }
+
     /// Lets the next commands store a large string by referencing `input` instead of copying from
     /// it. `input` is the buffer that holds the commands' arguments. Pass `None` to release the
     /// buffer.

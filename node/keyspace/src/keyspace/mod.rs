@@ -145,6 +145,8 @@ pub struct Keyspace {
     strict_expiry: StrictExpiry,
     /// Whether the cursors of `SCAN` in an unsharded database identify the hash seed.
     pub(crate) checks_scans: bool,
+    /// The number from which a command may not name an empty database.
+    database_limit: Option<usize>,
     evictor: Evictor,
     pub(crate) options: Options,
     pub(crate) stats: KeyspaceStats,
@@ -169,6 +171,7 @@ impl Keyspace {
             expirer: Expirer::default(),
             strict_expiry: StrictExpiry::default(),
             checks_scans: false,
+            database_limit: None,
             evictor: Evictor::default(),
             options: config.options,
             stats: KeyspaceStats::default(),

@@ -7,7 +7,7 @@ use shoal_slots::Now;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, PeerInfo};
 use crate::data_plane::clients::Flags;
-use crate::data_plane::services::update_import_mode;
+use crate::data_plane::services::{update_import_mode, update_slow_path};
 use crate::data_plane::workflows::{one_server, run_call};
 use crate::management::FromManager;
 use crate::messages::ToControl;
@@ -55,6 +55,12 @@ impl DataPlane {
                 FromManager::RefuseLogins(reason) => {
                     let access = &mut plane.registry.access;
                     access.refuse_logins(reason.as_deref(), &mut plane.clients, outbox);
+                }
+                FromManager::LimitDatabases(limit) => {
+                    if let Some(management) = &mut plane.clients.management {
+                        management.database_limit = limit;
+                    }
+                    update_slow_path(plane);
                 }
                 FromManager::Refuse(reason) => {
                     plane.clients.refuse(reason.as_deref(), outbox);

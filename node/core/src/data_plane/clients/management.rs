@@ -24,6 +24,8 @@ pub(crate) struct Management {
     /// The `LOADING` error that all clients but nodes get, if there is one.
     pub(crate) refusal: Option<String>,
     pub(crate) facts: Option<Arc<NodeFacts>>,
+    /// The number of databases that all nodes of this shard have, if this node has more.
+    pub(crate) database_limit: Option<usize>,
     pub(crate) settings: SharedSettings,
     /// The user of the connections that have [`Flags::NODE`].
     pub(crate) node_user: Arc<User>,
@@ -41,6 +43,7 @@ impl Management {
         Self {
             refusal: Some(loading_error("the node is starting")),
             facts: None,
+            database_limit: None,
             settings: SharedSettings::default(),
             node_user: Arc::new(user),
             relayed_user: Arc::new(User::new(b"(relayed)", Policy::default())),

@@ -2,6 +2,7 @@
 
 use shoal_acl::UserFlags;
 use shoal_config::{Config, options};
+use shoal_keyspace::Keyspace;
 use shoal_resp::Version;
 use shoal_slots::ClusterView;
 
@@ -27,6 +28,7 @@ pub(crate) struct ConnectionContext<'a> {
     pub(crate) replication: &'a Replication,
     pub(crate) view: &'a ClusterView,
     pub(crate) slow_path: &'a SlowPath,
+    pub(crate) keyspace: &'a Keyspace,
 }
 
 /// `PING [message]`.
@@ -76,6 +78,9 @@ pub(crate) fn reset(cx: ConnectionContext<'_>, call: &Call<'_>) -> Outcome {
 /// `SELECT index`.
 pub(crate) fn select(cx: ConnectionContext<'_>, call: &Call<'_>) -> Outcome {
     let index = parse_database(cx.settings, call.args)?;
+    if !cx.keyspace.is_database_open(index) {
+        return Err("ERR DB index is out of range on another node of this shard".into());
+    }
     if let Some(session) = cx.clients.get_mut(call.client) {
         session.db = index;
         session.flags.insert(Flags::MULTI_DB_AWARE);

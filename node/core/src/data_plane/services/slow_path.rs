@@ -15,6 +15,11 @@ pub(crate) fn update_slow_path(plane: &mut DataPlane) {
         sync.note_time(plane.outbox.now);
     }
     plane.dataset.effects.enabled = Propagator::of(plane).is_recorded();
+    // The commands of a primary or of the AOF must succeed in any database.
+    let is_replaying = plane.is_replica() || plane.is_loading();
+    let management = plane.clients.management.as_ref().filter(|_| !is_replaying);
+    let limit = management.and_then(|management| management.database_limit);
+    plane.keyspace.limit_databases(limit);
     // `set_replica(true)` stops the keyspace from deleting expired keys. Besides a replica,
     // these cases need this:
     //

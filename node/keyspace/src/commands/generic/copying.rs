@@ -131,7 +131,7 @@ fn database_arg(ctx: &Ctx<'_>, index: usize) -> Result<usize, ErrorReply> {
     let number = number.map_err(|_| ErrorReply::NotBetween(i32::MIN.into(), i32::MAX.into()))?;
     let db = usize::try_from(number)
         .ok()
-        .filter(|&db| db < ctx.keyspace.database_count());
+        .filter(|&db| ctx.keyspace.is_database_open(db));
     db.ok_or(ErrorReply::DbIndex)
 }
 

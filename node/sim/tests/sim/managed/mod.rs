@@ -17,6 +17,7 @@ mod broken_machine;
 mod confirmation;
 mod conversion;
 mod damage;
+mod database_limit;
 mod durability;
 mod full;
 mod health;

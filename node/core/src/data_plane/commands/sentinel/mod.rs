@@ -83,6 +83,7 @@ fn run(plane: &mut DataPlane, call: Call<'_>) -> Outcome {
             let cx = ConnectionContext {
                 view: &plane.env.view,
                 slow_path: &plane.slow_path,
+                keyspace: &plane.keyspace,
                 outbox,
                 clients,
                 access,

@@ -1,0 +1,38 @@
+//! Shards whose nodes have different numbers of databases, as during an upgrade.
+
+use shoal_sim::{HostId, Loss, World};
+
+use super::{cluster, text, text_on, wait_for};
+
+fn restart_with(world: &mut World, host: HostId, count: u32) {
+    world.crash(host, Loss::Nothing);
+    world.append_conf(host, &format!("cluster-databases {count}\n"));
+    world.restart(host).unwrap();
+}
+
+#[test]
+fn database_that_a_replica_lacks_is_closed_until_all_have_it() {
+    let mut world = cluster(1, 3, 1, "appendonly yes\ncluster-replica-no-failover yes\n");
+    let primary = world.owner_of(b"k").unwrap();
+    restart_with(&mut world, primary, 4);
+    wait_for(&mut world, "a write", |world| {
+        text(world, primary, &["SET", "k", "v"]) == "OK"
+    });
+    let client = world.connect(primary).unwrap();
+    for command in [
+        &["SELECT", "1"][..],
+        &["MOVE", "k", "1"],
+        &["COPY", "k", "k", "DB", "1"],
+        &["EVAL", "redis.call('SELECT', 1)", "0"],
+    ] {
+        let reply = text_on(&mut world, client, command);
+        assert!(reply.contains("DB index is out of range"), "{reply}");
+    }
+    for host in world.hosts().into_iter().filter(|host| *host != primary) {
+        assert_ne!(text(&mut world, primary, &["SELECT", "1"]), "OK");
+        restart_with(&mut world, host, 4);
+    }
+    wait_for(&mut world, "the database", |world| {
+        text(world, primary, &["SELECT", "1"]) == "OK"
+    });
+}
