@@ -48,6 +48,22 @@ fn begin(plane: &DataPlane, transaction: Box<Transaction>, is_split: bool) -> Ru
     }
 }
 
+/// Refuses a transaction that promotes this replica and writes, while `appendfsync always` could not
+/// keep the write. Outside a transaction, the write waits for the AOF instead.
+fn check_promotion_is_durable(
+    plane: &DataPlane,
+    transaction: &Transaction,
+) -> Result<(), &'static str> {
+    let promotes = |request: &OwnedRequest| matches!(request.spec.name, "replicaof" | "slaveof");
+    let is_at_risk = plane.persistence.aof.needs_base()
+        && transaction.commands().any(promotes)
+        && transaction.commands().any(OwnedRequest::may_change_data);
+    match is_at_risk {
+        true => Err("TRYAGAIN The AOF is still being rewritten after a full resync"),
+        false => Ok(()),
+    }
+}
+
 /// Handles `EXEC`.
 pub(crate) fn exec(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let client = call.client;
@@ -80,6 +96,7 @@ pub(crate) fn exec(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         return Flow::Next;
     }
     let checked = check_edits_come_last(plane.clients.flags_of(client), &transaction);
+    let checked = checked.and_then(|()| check_promotion_is_durable(plane, &transaction));
     if let Err(text) = checked.and_then(|()| admit_queued_sources(plane, client, &transaction)) {
         return Admission::of(plane).abort_exec(client, text);
     }

@@ -295,6 +295,16 @@ fn always_acknowledges_no_write_before_the_rewrite_after_a_full_resync() {
 }
 
 #[test]
+fn always_refuses_a_transaction_that_promotes_and_writes_before_the_rewrite() {
+    let (mut rig, client) = replica_before_its_rewrite("always");
+    rig.expect(client, "CONFIG SET replica-read-only no", "+OK\r\n");
+    rig.multi(client, &["REPLICAOF NO ONE", "SET a 1"]);
+    rig.expect_contains(client, "EXEC", "TRYAGAIN The AOF is still being rewritten");
+    rig.multi(client, &["REPLICAOF NO ONE"]);
+    rig.expect(client, "EXEC", "*1\r\n+OK\r\n");
+}
+
+#[test]
 fn change_to_always_pauses_writes_until_the_rewrite_after_a_full_resync() {
     let (mut rig, client) = promoted_before_its_rewrite("everysec");
     rig.expect(client, "SET a 1", "+OK\r\n");

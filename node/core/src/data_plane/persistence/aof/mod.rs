@@ -592,6 +592,11 @@ impl Aof {
         self.appender.pauses_writes()
     }
 
+    /// Returns whether `appendfsync always` can keep no write until a rewrite has ended.
+    pub(crate) fn needs_base(&self) -> bool {
+        self.appender.needs_base()
+    }
+
     /// Ends any rewrite and syncs the AOF before a shutdown.
     pub(crate) fn end(
         &mut self,
