@@ -26,6 +26,7 @@ use shoal_observer::Info;
 use shoal_slots::{Address, Slot, SlotSet};
 
 use crate::archive::Archive;
+use crate::connection::text;
 use crate::error::{Error, Result};
 use crate::event::Event;
 use crate::format::Index;
@@ -353,6 +354,13 @@ impl Standby {
                 .query("CLUSTER CONFIG-SET standby no")
                 .await?;
         } else {
+            let (query, identity) = match target.unsharded {
+                Some(_) => {
+                    let id = first.connection.query("CLUSTER MYID").await?;
+                    ("CLUSTER NODES", text(&id).to_owned())
+                }
+                None => ("INFO replication", first.replid.to_string()),
+            };
             let replicas = first
                 .probe
                 .replication
@@ -365,7 +373,7 @@ impl Standby {
                 ))
             });
             for address in members.iter().cloned().chain(replicas) {
-                if let Err(error) = self.switch_node_off(&address).await {
+                if let Err(error) = self.switch_node_off(&address, query, &identity).await {
                     self.io.notice(format!(
                         "Set `standby no` in this node's configuration yourself. {error}"
                     ));
@@ -385,8 +393,13 @@ impl Standby {
         Ok(())
     }
 
-    async fn switch_node_off(&self, address: &Address) -> Result<()> {
+    /// Changes the node at `address`, if its reply to `query` contains `identity`. A node of another
+    /// standby may have taken over the address.
+    async fn switch_node_off(&self, address: &Address, query: &str, identity: &str) -> Result<()> {
         let (mut connection, _) = probe::connect(&self.io, address).await?;
+        if !text(&connection.query(query).await?).contains(identity) {
+            return Err(connection.unavailable("the node does not belong to this standby"));
+        }
         connection.query("CONFIG SET standby no").await?;
         connection.query("CONFIG REWRITE").await.map(drop)
     }

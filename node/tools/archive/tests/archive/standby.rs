@@ -356,6 +356,18 @@ fn promotion_applies_the_rest_and_fences_the_follower() {
 }
 
 #[test]
+fn promotion_leaves_a_stranger_at_the_address_of_a_member_closed() {
+    let mut rig = following(start(2, 2, ""), start(4, 2, STANDBY));
+    let stranger = HostId(3);
+    rig.target.crash(stranger, Loss::Nothing);
+    rig.target.replace_disk(stranger, None);
+    rig.target.restart(stranger).unwrap();
+    promote(&mut rig, true).unwrap();
+    assert_eq!(rig.target.replication_info(HostId(2), "standby"), None);
+    assert!(rig.target.replication_info(stranger, "standby").is_some());
+}
+
+#[test]
 fn promotion_that_is_interrupted_at_any_point_can_be_repeated() {
     for ticks in (1..).step_by(2) {
         let mut rig = following(start(1, 1, ""), start(2, 2, STANDBY));
