@@ -34,6 +34,7 @@ pub struct Node {
     pub is_down: bool,
     /// Whether the data plane no longer reports that it is responsive.
     pub is_hung: bool,
+    pub is_link_down: bool,
     /// When the node last sent a packet.
     pub sent_at: Instant,
     source: Option<(NodeId, String, u16)>,
@@ -78,6 +79,7 @@ impl Cluster {
                 offset: 10,
                 is_down: false,
                 is_hung: false,
+                is_link_down: false,
                 sent_at: now,
                 source: None,
                 members: (0..SIZE).map(id).collect(),
@@ -144,7 +146,10 @@ impl Cluster {
             return;
         }
         let primary = state.source.as_ref().map(|it| it.0);
-        let link = PrimaryLink::Up { last_io: now };
+        let link = match state.is_link_down {
+            true => PrimaryLink::Down { since: now },
+            false => PrimaryLink::Up { last_io: now },
+        };
         let status = DataStatus {
             primary,
             offset: ReplOffset(state.offset),
