@@ -106,18 +106,17 @@ fn doctor_names_the_pod_with_a_wrong_secret_before_its_lost_majority() {
     pod.restart();
     let address = pod.address();
     let cause = format!("another cluster-auth-secret than shoal-2 ({address}): ");
-    // The first login uses the secret, and the second is that of the default user.
-    for login in [&[("SHOAL_CLUSTER_SECRET", WRONG)][..], &[]] {
-        let report = wait_long("the wrong secret", || {
-            let (_, report) = run_shoal_with(&["doctor", &address], login);
-            report
-                .split_once(&cause)?
-                .1
-                .contains("No majority")
-                .then_some(report)
-        });
-        assert!(!report.contains("--reset-voters"), "{report}");
-    }
+    let report = wait_long("the wrong secret", || {
+        let (_, report) = run_shoal_with(&["doctor", &address], &[("SHOAL_CLUSTER_SECRET", WRONG)]);
+        let (_, rest) = report.split_once(&cause)?;
+        rest.contains("No majority").then_some(report)
+    });
+    assert!(!report.contains("--reset-voters"), "{report}");
+    // Without a majority, the pod admits no other login.
+    wait_long("the advice to use the secret", || {
+        let (_, report) = run_shoal_with(&["doctor", &address], &[]);
+        report.contains("in SHOAL_CLUSTER_SECRET").then_some(())
+    });
 }
 
 #[test]
