@@ -484,7 +484,7 @@ fn joining_node_drops_its_database_layout_before_it_hears_from_an_owner() {
     let Coordinator { gossip, voters, .. } = &mut bus.nodes[THIRD];
     let voters = voters.as_mut().unwrap();
     voters.handle_message(now.instant, gossip, from, &commit);
-    voters.advance(now, gossip, None);
+    voters.advance(now, gossip, None, false);
     assert!(voters.agreement().is_bound());
     assert!(!gossip.database_layout().is_used());
 }
