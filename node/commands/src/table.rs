@@ -1547,7 +1547,7 @@ macro_rules! full_table {
     cluster Reset "CLUSTER RESET hard_soft=[HARD | SOFT]" => cluster::forward(cluster_request::reset) {
         group: Cluster, since: "3.0.0", cost: "O(N) where N is the number of nodes", flags: "admin noscript stale",
     } with DENY_SCRIPT | CHANGES_TOPOLOGY
-    /// Replaces voters that have lost their majority, or turns voter mode off on this node alone. Shoal only.
+    /// Replaces lost voters, or turns voter mode off on this node. Shoal only.
     cluster Resetvoters "CLUSTER RESETVOTERS [node-id...]" => cluster::resetvoters {
         group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of nodes",
         flags: "admin stale no_async_loading",

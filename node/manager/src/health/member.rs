@@ -10,6 +10,9 @@ use super::window::{Cause, Timing, Window};
 
 /// The number of round trips of a check on a new connection, with TLS and the login.
 const LOGIN_ROUND_TRIPS: u32 = 6;
+/// The factor by which a check can wait longer than a busy member reports. The member measures the
+/// delay of a timer, and a request can wait for several rounds of other clients' commands.
+const BUSY_FACTOR: u32 = 4;
 
 /// The result of a health check.
 #[derive(Clone, Copy, Debug)]
@@ -151,7 +154,7 @@ impl Member {
         let counted = now.since(self.excused_at);
         self.window.add(now, Cause::Lost, lost.min(counted));
         self.window.add(now, Cause::Busy, busy.min(counted));
-        Some(lost.saturating_add(busy))
+        Some(lost.saturating_add(busy.saturating_mul(BUSY_FACTOR)))
     }
 
     fn record_state(&mut self, now: Instant, info: &Info) {

@@ -46,7 +46,7 @@ impl Verdict {
             let is_new = self.quarantined != Some(**id);
             let is_failing = match is_new {
                 true => member.window.is_failing(now, &timing) && spared != Some(**id),
-                false => !member.window.has_recovered(now, &timing),
+                false => member.is_unanswered() || !member.window.has_recovered(now, &timing),
             };
             is_failing
                 && evidence.is_dispensable(**id, self.quarantined)

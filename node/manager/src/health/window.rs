@@ -12,7 +12,7 @@ const PARTS: u32 = 5;
 /// The number of parts with a delay that make a member fail. One pause of up to three parts does not.
 const FAILING_PARTS: usize = 4;
 /// The number of parts without a delay that show a recovery.
-const RECOVERY_PARTS: u32 = 2;
+const RECOVERY_PARTS: u32 = 3;
 /// The number of parts for which delays are remembered.
 const MEMORY_PARTS: u32 = 12;
 
@@ -152,7 +152,7 @@ mod tests {
     fn lasting_or_recurring_fault_fails_but_one_pause_does_not() {
         assert_eq!(verdicts("########..", Cause::Lost), "      !!! ");
         assert_eq!(verdicts("#.#.#.#.#", Cause::Unreachable), "      !!!");
-        assert_eq!(verdicts("##..##..##", Cause::Lost), "        ! ");
+        assert_eq!(verdicts("##..##..##", Cause::Lost), "      ! ! ");
         assert_eq!(verdicts("#####.......#####..", Cause::Lost).trim(), "");
     }
 

@@ -237,6 +237,7 @@ impl Control {
     }
 
     fn pursue(&mut self, goal: &Goal) -> Option<()> {
+        self.tracker.has_sought_promotion |= goal.starts_epoch();
         let gossip = gossip(self.me, self.agreement.record()?);
         match goal.next_step(&gossip, &self.agreement, &self.tracker) {
             Ok(Step::Propose(change)) => self.propose(change),

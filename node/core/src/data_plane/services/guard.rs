@@ -258,8 +258,21 @@ pub(crate) fn age_writes(plane: &mut DataPlane) {
     if let Some(offset) =
         own.settling
             .advance(env.settings.cron_period, period, changes, last_write)
-        && own.settle(offset)
     {
+        settle(plane, offset);
+    }
+}
+
+/// Settles all writes of a node that has been quarantined. A failing link may have kept more of them
+/// from the replicas than an ordinary failover loses.
+pub(crate) fn settle_all(plane: &mut DataPlane) {
+    if !(plane.replication.sync.as_ref()).is_some_and(|sync| sync.commits_all()) {
+        settle(plane, plane.persistence.provenance.last_write());
+    }
+}
+
+fn settle(plane: &mut DataPlane, offset: ReplOffset) {
+    if plane.persistence.provenance.settle(offset) {
         plane.persistence.aof.mark_settled(offset);
     }
 }

@@ -79,8 +79,11 @@ impl Health {
 
     pub(crate) fn record_tick(&mut self, now: Instant, tick: &Tick) {
         let period = now.since(self.ticked_at.replace(now).unwrap_or(now));
-        if tick.lateness > tick.good_time {
+        // On a saturated node, each tick is only a little late.
+        if tick.lateness > tick.good_time / 8 {
             self.busy.add(now, tick.lateness);
+        }
+        if tick.lateness > tick.good_time {
             self.resumed_at = now;
         }
         if tick.is_occupied {

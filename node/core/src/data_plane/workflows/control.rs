@@ -195,7 +195,10 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
         }
         ToData::Frozen(length) => plane.telemetry.health.record_freeze(length),
         ToData::Quarantined(is_quarantined) => {
-            plane.telemetry.health.is_quarantined = is_quarantined
+            plane.telemetry.health.is_quarantined = is_quarantined;
+            if is_quarantined && !plane.is_replica() && !plane.is_loading() {
+                guard::settle_all(plane);
+            }
         }
         ToData::ThawHandled(at) => {
             plane.pause.end_by_thaw(at);

@@ -6,6 +6,7 @@ use shoal_sim::{Connection, HostId, World};
 
 use super::broken_machine::{SYNCHRONOUS, increment, recommended};
 use super::{field, text};
+use crate::set_aside::files;
 use crate::support::WorldExt;
 
 const STEP_MS: u64 = 50;
@@ -163,7 +164,7 @@ fn slow_replica_leaves_the_sync_set_and_returns_after_its_repair() {
     world.slow_down_disk(slow, Duration::ZERO);
     writer.run(&mut world, 1000, no_fault);
     assert!(is_quarantined(&mut world).is_some());
-    writer.run(&mut world, 10_000, no_fault);
+    writer.run(&mut world, 12_000, no_fault);
     assert_eq!(
         (&*size(&mut world), is_quarantined(&mut world)),
         ("3", None)
@@ -194,6 +195,17 @@ fn primary_with_a_flapping_link_is_replaced() {
             world.log()
         );
     }
+}
+
+#[test]
+fn quarantined_primary_sets_aside_the_writes_that_it_could_not_replicate() {
+    let (mut world, [primary, ..]) = recommended("");
+    world.network_mut().block_port(primary, 7000);
+    while world.owner_of(b"n") == Some(primary) {
+        assert!(world.elapsed().as_secs() < 30, "{}", world.log());
+        increment(&mut world);
+    }
+    world.wait_for(20_000, |world| files(world, primary).len() == 1);
 }
 
 #[test]
