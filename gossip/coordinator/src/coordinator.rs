@@ -782,6 +782,15 @@ impl Coordinator {
         if let Some(sync) = self.sync() {
             failover_context::restrict_to_sync_set(&mut context, self.now.instant, gossip, sync);
         }
+        // A quarantined primary still runs. It needs time to stop its writes, and to send the last.
+        let has_just_failed =
+            |since| self.now.instant.since(since) < gossip.config().node_timeout / 10;
+        if let Some((voters, primary)) = self.voters().zip(context.primary)
+            && context.failed_since.is_some_and(has_just_failed)
+            && voters.is_giving_way(primary)
+        {
+            context.primary_failed = false;
+        }
         context
     }
 

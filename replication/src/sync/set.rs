@@ -365,10 +365,8 @@ impl SyncSet {
     }
 
     fn update_replicas(&mut self, now: Instant, end: ReplOffset, timeout: Duration) {
-        let is_sound = |member: &&Follower| {
-            member.is_in(&self.members) && member.is_available() && !member.is_failed
-        };
-        let needs_failed = self.replicas.iter().filter(is_sound).count() < self.min_replicas;
+        let is_working = |member: &&Follower| member.is_in(&self.members) && member.is_available();
+        let needs_failed = self.replicas.iter().filter(is_working).count() < self.min_replicas;
         for follower in &mut self.replicas {
             if follower.acked < end {
                 follower.expected.get_or_insert((end, now));

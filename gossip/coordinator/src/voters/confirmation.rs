@@ -4,8 +4,10 @@
 //! commit shows that it still owns its slots, and invalidates every promotion that a replica has
 //! proposed so far.
 
+use alloc::collections::BTreeSet;
+
 use shoal_gossip::Gossip;
-use shoal_slots::Instant;
+use shoal_slots::{Instant, NodeId};
 
 /// The progress of a confirmation.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -28,4 +30,28 @@ pub(super) fn has_heard_majority(gossip: &Gossip, since: Instant) -> bool {
         *id == gossip.my_id() || heard_at >= Some(since)
     };
     voters.iter().filter(|id| has_heard(id)).count() >= gossip.quorum()
+}
+
+/// Finds out whether this process has caught up with the record, which nodes.conf may predate.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Startup {
+    /// The members that have announced no later record than this node had at that time.
+    not_ahead: BTreeSet<NodeId>,
+}
+
+impl Startup {
+    pub(super) fn note_not_ahead(&mut self, member: NodeId) {
+        self.not_ahead.insert(member);
+    }
+
+    pub(super) fn forget(&mut self, member: &NodeId) {
+        self.not_ahead.remove(member);
+    }
+
+    /// Returns whether every promotion of an earlier process has reached this one.
+    pub(super) fn is_informed(&self, gossip: &Gossip) -> bool {
+        let voters = gossip.authority().voters().unwrap_or_default();
+        let counts = |id: &&NodeId| **id == gossip.my_id() || self.not_ahead.contains(*id);
+        voters.iter().filter(counts).count() >= gossip.quorum()
+    }
 }

@@ -32,7 +32,7 @@ use shoal_gossip::{Authority, Gossip, Peer, SlotOwner};
 use shoal_record::{Agreement, DecodeError, Message, Output, Phase, Record, State, Status, Token};
 use shoal_slots::{Instant, NodeId, Now, SlotSet, SyncMode, SyncOptions};
 
-use confirmation::Confirmation;
+use confirmation::{Confirmation, Startup};
 use goal::Goal;
 use missed_commits::MissedCommits;
 pub use newest_copy::LocalCopy;
@@ -70,6 +70,7 @@ pub struct Voters {
     writer: Writer,
     sync: SyncTracker,
     confirmation: Confirmation,
+    startup: Startup,
     verdicts: Verdicts,
     newest_copy: NewestCopy,
     missed_commits: MissedCommits,
@@ -116,6 +117,7 @@ impl Voters {
         let mut voters = Self {
             sync: SyncTracker::new(&agreement),
             confirmation: Confirmation::Done,
+            startup: Startup::default(),
             verdicts: Verdicts::default(),
             supports_sync: false,
             newest_copy: NewestCopy::default(),
@@ -203,10 +205,15 @@ impl Voters {
     pub(crate) fn handle_heartbeat(&mut self, from: NodeId, status: Option<&[u8]>) -> Option<u64> {
         let status = status.map(Status::decode).transpose().ok()?;
         self.agreement.handle_heartbeat(from, status);
-        Some(status?.position?.version)
+        let version = status?.position?.version;
+        if (self.agreement.record()).is_some_and(|record| record.stamp().version >= version) {
+            self.startup.note_not_ahead(from);
+        }
+        Some(version)
     }
 
     pub(crate) fn forget(&mut self, node: &NodeId) {
+        self.startup.forget(node);
         self.agreement.forget(node);
     }
 
@@ -245,14 +252,21 @@ impl Voters {
         self.verdicts.quarantined_since(node).is_some()
     }
 
+    /// Returns whether `primary` is about to stop its writes, because voters have quarantined it.
+    pub(crate) fn is_giving_way(&self, primary: NodeId) -> bool {
+        !self.is_synchronous() && self.verdicts.names(primary)
+    }
+
+    fn is_synchronous(&self) -> bool {
+        (self.sync.view()).is_some_and(|view| view.options.mode == SyncMode::Yes)
+    }
+
     /// Returns whether this node leaves the election to its replicas, because the voters have just
     /// quarantined it. Writes that it accepted meanwhile could be lost, unless they are synchronous.
     fn gives_way(&self, now: Instant, gossip: &Gossip) -> bool {
         let since = self.verdicts.quarantined_since(gossip.my_id());
         let patience = gossip.config().node_timeout * ELECTION_TIMEOUTS;
-        let is_synchronous =
-            (self.sync.view()).is_some_and(|view| view.options.mode == SyncMode::Yes);
-        !is_synchronous && since.is_some_and(|since| now.since(since) < patience)
+        !self.is_synchronous() && since.is_some_and(|since| now.since(since) < patience)
     }
 
     /// Proposes the fence that confirms this primary, once that has a chance. `is_stuck` states that
@@ -338,7 +352,8 @@ impl Voters {
             self.missed_commits
                 .advance(now, gossip, &mut self.agreement);
             self.advance_confirmation(now.instant, gossip, is_stuck);
-            self.sync.has_sought_promotion |= self.proposer.has_goal(Goal::starts_epoch);
+            self.sync.has_sought_promotion |=
+                self.proposer.has_goal(Goal::starts_epoch) && self.startup.is_informed(gossip);
             let mut cx = Context {
                 may_have_missed_commit: self.may_have_missed_slots()
                     && self.agreement.has_abandoned_proposal(),

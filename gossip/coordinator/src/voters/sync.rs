@@ -32,7 +32,7 @@ pub(crate) struct SyncTracker {
     pub(super) seed: SyncOptions,
     /// The incarnation with which this node may be promoted.
     pub(super) incarnation: Option<Incarnation>,
-    /// Whether this process has ever proposed its own promotion.
+    /// Whether this process has proposed its own promotion since it has caught up with the record.
     pub(super) has_sought_promotion: bool,
     view: Option<SyncView>,
     /// The primary and the version of the entry that the current revision stands for.

@@ -35,6 +35,11 @@ impl Verdicts {
         (member == node).then_some(since)
     }
 
+    /// Returns whether any voter has quarantined `node`.
+    pub(super) fn names(&self, node: NodeId) -> bool {
+        self.own == Some(node) || self.received.values().any(|(member, _)| *member == node)
+    }
+
     /// Handles a message from another node. Anything but a verdict is ignored.
     pub(super) fn handle_message(&mut self, now: Instant, from: NodeId, message: &[u8]) {
         match decode(message) {

@@ -4,9 +4,10 @@ use core::time::Duration;
 
 use shoal_config::info_fields::LIMITS_ACTING_MS;
 use shoal_observer::Info;
-use shoal_slots::Instant;
+use shoal_slots::{Instant, NodeId};
 
-use super::window::{Cause, Timing, Window};
+use super::offsets::Offsets;
+use super::window::{Cause, RESTART_DELAY, Timing, Window};
 
 /// The number of round trips of a check on a new connection, with TLS and the login.
 const LOGIN_ROUND_TRIPS: u32 = 6;
@@ -59,8 +60,9 @@ pub(super) struct Member {
     /// The time at which this node began to check the member.
     pub(super) since: Instant,
     pub(super) replied_at: Option<Instant>,
-    /// The last time at which the member's replication offset has changed.
-    pub(super) advanced_at: Option<Instant>,
+    /// The member's offsets since it has had its current `primary`.
+    pub(super) offsets: Offsets,
+    primary: Option<NodeId>,
     pub(super) declines_failover: bool,
     pub(super) is_disk_failing: bool,
     /// The end of the last check.
@@ -72,7 +74,6 @@ pub(super) struct Member {
     unanswered: Option<(Instant, Instant)>,
     /// The fastest check. Distance is no fault.
     round_trip: Option<Duration>,
-    offset: Option<u64>,
 }
 
 impl Member {
@@ -88,6 +89,13 @@ impl Member {
     /// Returns whether the last check has had no reply.
     pub(super) const fn is_unanswered(&self) -> bool {
         self.unanswered.is_some()
+    }
+
+    /// Forgets the offsets if the member has another primary, because they may be of another history.
+    pub(super) fn set_primary(&mut self, primary: Option<NodeId>) {
+        if core::mem::replace(&mut self.primary, primary) != primary {
+            self.offsets = Offsets::default();
+        }
     }
 
     /// Drops the delays so far, so that the member counts as healthy as soon as it replies.
@@ -119,7 +127,7 @@ impl Member {
                 self.window.add(now, Cause::Busy, now.since(checked_at));
             }
             Outcome::Reply(info) => {
-                let explained = self.record_totals(now, info, timing).unwrap_or(waited);
+                let explained = self.record_totals(now, info).unwrap_or(waited);
                 let fastest = waited.min(self.round_trip.unwrap_or(waited));
                 // After a timeout, `waited` is no round trip, and can even be zero.
                 if since == check.began {
@@ -134,13 +142,13 @@ impl Member {
                 if delay > timing.good_time {
                     self.window.add(now, Cause::Unreachable, delay);
                 }
-                self.record_state(now, info);
+                self.record_state(now, info, timing);
             }
         }
     }
 
     /// Adds the delays that the member reports, and returns their sum if it is known.
-    fn record_totals(&mut self, now: Instant, info: &Info, timing: &Timing) -> Option<Duration> {
+    fn record_totals(&mut self, now: Instant, info: &Info) -> Option<Duration> {
         let old = core::mem::replace(&mut self.report, Report::parse(info))?;
         let new = self.report.as_ref()?;
         let (lost, busy) = match new.run_id == old.run_id {
@@ -148,8 +156,7 @@ impl Member {
                 new.lost.saturating_sub(old.lost),
                 new.busy.saturating_sub(old.busy),
             ),
-            // A restart closes all clients, and a primary then waits before it serves.
-            false => (new.lost.max(timing.part * 4 / 5), new.busy),
+            false => (new.lost.max(RESTART_DELAY), new.busy),
         };
         let counted = now.since(self.excused_at);
         self.window.add(now, Cause::Lost, lost.min(counted));
@@ -157,15 +164,17 @@ impl Member {
         Some(lost.saturating_add(busy.saturating_mul(BUSY_FACTOR)))
     }
 
-    fn record_state(&mut self, now: Instant, info: &Info) {
+    fn record_state(&mut self, now: Instant, info: &Info, timing: &Timing) {
         self.declines_failover = info.get("health_may_take_over") == Some("0");
         let limits = info.get(LIMITS_ACTING_MS).unwrap_or_default();
         self.is_disk_failing = Info::subfield(limits, "disk").is_some();
         match info.number("health_offset") {
-            Some(offset) if self.offset.replace(offset).is_none_or(|old| old == offset) => {}
+            Some(offset) => self.offsets.record(now, offset, timing.window()),
             // An earlier release reports no offset, and is assumed to follow its primary.
-            None if self.report.is_some() => {}
-            _ => self.advanced_at = Some(now),
+            None if self.report.is_none() && self.primary.is_some() => {
+                self.offsets.record(now, u64::MAX, timing.window());
+            }
+            None => {}
         }
     }
 }

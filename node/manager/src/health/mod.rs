@@ -6,6 +6,7 @@
 //! as failing. If most voters do, the member is failed over and replaced like a dead one.
 
 mod member;
+mod offsets;
 mod verdict;
 mod window;
 
@@ -67,7 +68,10 @@ impl HealthChecks {
                     self.record(cx, id, check, response);
                 }
             }
-            Input::Timeout if self.timeout().is_some_and(|at| at <= cx.now) => self.start_round(cx),
+            Input::Timeout if self.timeout().is_some_and(|at| at <= cx.now) => {
+                self.update_verdict(cx);
+                self.start_round(cx);
+            }
             _ => {}
         }
     }
@@ -88,10 +92,12 @@ impl HealthChecks {
         let mut old = core::mem::take(&mut self.members);
         let is_voter = cx.facts.voters().any(|id| id == cx.my_id());
         for node in cx.facts.view.nodes().iter().filter(|_| is_voter) {
-            let member = old.remove(&node.id).unwrap_or_else(|| {
+            let mut member = old.remove(&node.id).unwrap_or_else(|| {
                 self.next_round = Some(cx.now);
                 Member::new(cx.now)
             });
+            let primary = node.primary.and_then(|index| cx.facts.view.node(index));
+            member.set_primary(primary.map(|primary| primary.id));
             self.members.insert(node.id, member);
         }
         for id in old.keys() {
@@ -107,7 +113,7 @@ impl HealthChecks {
         if is_full {
             self.next_round = Some(cx.now + timing.part);
         }
-        let is_close = !self.delayed.is_empty();
+        let is_close = !self.delayed.is_empty() || self.verdict.quarantined.is_some();
         self.next_close_round = is_close.then(|| cx.now + timing.part / CLOSE_ROUNDS);
         let facts = cx.facts.clone();
         let shard_of = |node: &ViewNode| {
@@ -200,9 +206,6 @@ impl HealthChecks {
             self.next_close_round.get_or_insert(cx.now);
         } else {
             self.delayed.remove(&id);
-        }
-        if self.delayed.contains(&id) || self.verdict.is_open() {
-            self.update_verdict(cx);
         }
     }
 

@@ -1,5 +1,7 @@
 //! Chooses the member to quarantine, by comparing it with the others.
 
+use core::cell::LazyCell;
+use core::time::Duration;
 use std::collections::BTreeMap;
 
 use shoal_core::management::NodeFacts;
@@ -28,29 +30,33 @@ pub(super) struct Evidence<'a> {
 #[derive(Debug, Default)]
 pub(super) struct Verdict {
     pub(super) quarantined: Option<NodeId>,
-    /// The last primary that was quarantined, and the last time at which it still had its slots.
-    /// Present until its successor has been healthy.
-    replaced: Option<(NodeId, Instant)>,
+    /// The quarantined primaries whose successors have yet to be healthy.
+    replaced: BTreeMap<NodeId, Replaced>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Replaced {
+    /// The end of the quarantine. Until then, a successor that cannot commit is not blamed.
+    at: Instant,
+    fault: Cause,
 }
 
 impl Verdict {
-    /// Returns whether a verdict can change although no member is failing.
-    pub(super) const fn is_open(&self) -> bool {
-        self.quarantined.is_some() || self.replaced.is_some()
-    }
-
     pub(super) fn update(&mut self, evidence: &Evidence<'_>) {
         let Evidence { now, timing, .. } = *evidence;
-        let spared = self.spared_successor(evidence);
+        self.replaced
+            .retain(|former, replaced| replaced.is_pending(*former, evidence));
+        let network = LazyCell::new(|| evidence.usual_network_delays());
         let is_candidate = |(id, member): &(&NodeId, &Member)| {
-            let is_new = self.quarantined != Some(**id);
-            let is_failing = match is_new {
-                true => member.window.is_failing(now, &timing) && spared != Some(**id),
-                false => member.is_unanswered() || !member.window.has_recovered(now, &timing),
+            let is_failing = match self.quarantined == Some(**id) {
+                true => member.is_unanswered() || !member.window.has_recovered(now, &timing),
+                false => {
+                    member.window.is_failing(now, &timing)
+                        && !self.has_inherited_fault(**id, member, evidence)
+                        && !evidence.shares_network_fault(member, &network)
+                }
             };
-            is_failing
-                && evidence.is_dispensable(**id, self.quarantined)
-                && !(is_new && evidence.shares_network_fault(**id, member))
+            is_failing && evidence.is_dispensable(**id, self.quarantined)
         };
         let rank = |(id, member): &(&NodeId, &Member)| {
             let delay = member.window.delay(now, &timing, FAULTS);
@@ -62,28 +68,33 @@ impl Verdict {
         };
         let chosen = evidence.peers().filter(is_candidate).max_by_key(rank);
         self.quarantined = chosen.map(|(id, _)| *id);
-        let primary = self.quarantined.filter(|id| evidence.owns_slots(*id));
-        self.replaced = primary.map(|id| (id, now)).or(self.replaced);
+        if let Some((id, member)) = chosen.filter(|(id, _)| evidence.owns_slots(**id)) {
+            let fault = member.window.main_fault(now, &timing);
+            self.replaced.insert(*id, Replaced { at: now, fault });
+        } else if let Some(replaced) = chosen.and_then(|(id, _)| self.replaced.get_mut(id)) {
+            replaced.at = now;
+        }
     }
 
-    /// Returns the successor of the last quarantined primary, if the fault has moved to it with the
-    /// role. Another failover would then not help.
-    fn spared_successor(&mut self, evidence: &Evidence<'_>) -> Option<NodeId> {
-        let Evidence { now, timing, .. } = *evidence;
-        let (former, replaced_at) = self.replaced?;
-        let age = now.since(replaced_at);
-        let has_recovered = |id| {
-            let member = evidence.members.get(&id);
-            member.is_some_and(|member| member.window.has_recovered(now, &timing))
-        };
-        let successor = evidence.primary_of(former).map(|node| node.id);
-        if age >= timing.recovery() && has_recovered(successor.unwrap_or(former))
-            || age >= timing.node_timeout * RESTRAINT_TIMEOUTS
-        {
-            self.replaced = None;
-            return None;
-        }
-        successor.filter(|_| has_recovered(former))
+    /// Returns whether the fault of a quarantined primary has moved to this successor with the role.
+    /// Another failover would then not help.
+    fn has_inherited_fault(&self, id: NodeId, member: &Member, evidence: &Evidence<'_>) -> bool {
+        self.replaced.iter().any(|(former, replaced)| {
+            evidence
+                .primary_of(*former)
+                .is_some_and(|node| node.id == id)
+                && evidence.has_recovered(*former)
+                && member.window.main_fault(evidence.now, &evidence.timing) == replaced.fault
+        })
+    }
+}
+
+impl Replaced {
+    fn is_pending(&self, former: NodeId, evidence: &Evidence<'_>) -> bool {
+        let (age, timing) = (evidence.now.since(self.at), &evidence.timing);
+        let primary = evidence.primary_of(former).map_or(former, |node| node.id);
+        age < timing.recovery()
+            || !evidence.has_recovered(primary) && age < timing.node_timeout * RESTRAINT_TIMEOUTS
     }
 }
 
@@ -102,18 +113,30 @@ impl Evidence<'_> {
         self.facts.view.node(node.primary?)
     }
 
+    fn has_recovered(&self, id: NodeId) -> bool {
+        let member = self.members.get(&id);
+        member.is_some_and(|member| member.window.has_recovered(self.now, &self.timing))
+    }
+
+    /// Returns the usual delay of each other member on the network, in ascending order.
+    fn usual_network_delays(&self) -> Vec<Duration> {
+        let delay = |(_, member): (_, &Member)| {
+            (member.window).usual_delay(self.now, &self.timing, &[Cause::Unreachable])
+        };
+        let mut delays = Vec::from_iter(self.peers().map(delay));
+        delays.sort_unstable();
+        delays
+    }
+
     /// Returns whether the member's delay is mostly on the network, and most other members have a
     /// similar one. The cause is then the whole network, or this node's own link.
-    fn shares_network_fault(&self, id: NodeId, member: &Member) -> bool {
+    fn shares_network_fault(&self, member: &Member, usual_delays: &[Duration]) -> bool {
         let (now, timing) = (self.now, &self.timing);
         let delay = member.window.delay(now, timing, &[Cause::Unreachable]);
-        let is_similar = |other: &Member| {
-            other.window.usual_delay(now, timing, &[Cause::Unreachable]) * RATIO > delay
-        };
-        let others = Vec::from_iter(self.peers().filter(|(other, _)| **other != id));
-        let similar = others.iter().filter(|(_, other)| is_similar(other));
-        delay > member.window.delay(now, timing, &[Cause::Lost])
-            && similar.count() * 2 > others.len()
+        let faster = usual_delays.partition_point(|usual| *usual * RATIO <= delay);
+        let others = usual_delays.len().saturating_sub(1);
+        member.window.main_fault(now, timing) == Cause::Unreachable
+            && others.saturating_sub(faster) * 2 > others
     }
 
     /// Returns whether the member's shard would serve better without it.
@@ -161,14 +184,11 @@ impl Evidence<'_> {
             }
         }
         // A fault of the network has also stopped the replication, as in a partition.
-        let [unreachable, lost] = [Cause::Unreachable, Cause::Lost]
-            .map(|cause| member.window.delay(now, timing, &[cause]));
-        let lag_max = match unreachable > lost {
-            true => timing.window(),
-            false => timing.node_timeout,
+        let lag_max = match member.window.main_fault(now, timing) {
+            Cause::Unreachable => timing.window(),
+            _ => timing.node_timeout,
         };
-        let patience = timing.node_timeout * SERVING_TIMEOUTS;
-        let written_at = member.advanced_at.filter(|at| now.since(*at) < patience);
-        successor.advanced_at.map(|at| at + lag_max) >= written_at
+        member.offsets.unchanged_for() >= timing.node_timeout * SERVING_TIMEOUTS
+            || successor.offsets.latest() >= member.offsets.earlier(lag_max)
     }
 }

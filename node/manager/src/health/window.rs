@@ -15,6 +15,10 @@ const FAILING_PARTS: usize = 4;
 const RECOVERY_PARTS: u32 = 3;
 /// The number of parts for which delays are remembered.
 const MEMORY_PARTS: u32 = 12;
+/// The delay that a restart counts as. A primary waits this long after its start before it serves.
+pub(super) const RESTART_DELAY: Duration = Duration::from_secs(2);
+/// The shortest part of the window. One restart then makes no member fail.
+const PART_MIN: Duration = Duration::from_millis(800);
 
 /// The durations of the health checks, which follow from the node timeout.
 #[derive(Clone, Copy, Debug)]
@@ -28,11 +32,10 @@ pub(super) struct Timing {
 
 impl Timing {
     pub(super) fn new(node_timeout: Duration) -> Self {
-        let good_time = good_time(node_timeout);
         Self {
             node_timeout,
-            good_time,
-            part: (node_timeout / 2).max(good_time * 2),
+            good_time: good_time(node_timeout),
+            part: (node_timeout / 2).max(PART_MIN),
         }
     }
 
@@ -101,6 +104,15 @@ impl Window {
     /// Returns the delay with one of these `causes` in the window.
     pub(super) fn delay(&self, now: Instant, timing: &Timing, causes: &[Cause]) -> Duration {
         self.sum(now, Duration::ZERO..timing.window(), causes)
+    }
+
+    /// Returns the cause of most of the faults in the window.
+    pub(super) fn main_fault(&self, now: Instant, timing: &Timing) -> Cause {
+        let delay = |cause| self.delay(now, timing, &[cause]);
+        match delay(Cause::Unreachable) > delay(Cause::Lost) {
+            true => Cause::Unreachable,
+            false => Cause::Lost,
+        }
     }
 
     /// Like [`Self::delay`], but returns the average of a longer time if that is higher. Random

@@ -56,16 +56,14 @@ pub(crate) struct Health {
     pub(crate) is_quarantined: bool,
     lost: Total,
     busy: Total,
-    /// The time for which the whole process did not run.
-    frozen: Duration,
     ticked_at: Option<Instant>,
     /// The last tick that was late. The result of a disk operation may have waited as long.
     resumed_at: Instant,
 }
 
 impl Health {
-    pub(crate) fn lost(&self) -> Duration {
-        self.lost.sum + self.frozen
+    pub(crate) const fn lost(&self) -> Duration {
+        self.lost.sum
     }
 
     /// Includes freezes of the process, which the data plane cannot tell from a long command.
@@ -73,8 +71,8 @@ impl Health {
         self.busy.sum
     }
 
-    pub(crate) fn record_freeze(&mut self, length: Duration) {
-        self.frozen += length;
+    pub(crate) fn record_freeze(&mut self, now: Instant, length: Duration) {
+        self.lost.add(now, length);
     }
 
     pub(crate) fn record_tick(&mut self, now: Instant, tick: &Tick) {

@@ -193,7 +193,10 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
             plane.pause.end_by_failover();
             pause_changed(plane);
         }
-        ToData::Frozen(length) => plane.telemetry.health.record_freeze(length),
+        ToData::Frozen(length) => plane
+            .telemetry
+            .health
+            .record_freeze(plane.outbox.now.instant, length),
         ToData::Quarantined(is_quarantined) => {
             plane.telemetry.health.is_quarantined = is_quarantined;
             if is_quarantined && !plane.is_replica() && !plane.is_loading() {

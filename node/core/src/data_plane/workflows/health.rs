@@ -2,8 +2,11 @@
 
 use core::time::Duration;
 
+use shoal_slots::{ClusterState, ClusterView, NodeId};
+
 use super::link::is_busy;
 use crate::data_plane::DataPlane;
+use crate::data_plane::replication::sync::SyncReplication;
 use crate::data_plane::services::StateChecks;
 use crate::data_plane::stats::health::Tick;
 use crate::management::good_time;
@@ -14,7 +17,11 @@ pub(super) fn record_tick(plane: &mut DataPlane, lateness: Duration) {
     let sync = plane.replication.sync.as_deref();
     let is_loading = plane.is_loading() || plane.is_async_loading();
     let lacks_replicas = sync.is_some_and(|sync| {
-        sync.commits_all() && sync.is_leading() && !sync.can_commit() && !sync.awaits_busy_members()
+        sync.commits_all()
+            && sync.is_leading()
+            && !sync.can_commit()
+            && !sync.awaits_busy_members()
+            && has_running_members(sync, &plane.env.view)
     });
     let postpones_stream = is_replica
         && (plane.gate.is_closed()
@@ -35,4 +42,14 @@ pub(super) fn record_tick(plane: &mut DataPlane, lateness: Duration) {
         is_occupied: is_loading || is_syncing || postpones_stream || has_disk_error,
     };
     plane.telemetry.health.record_tick(now, &tick);
+}
+
+/// Returns whether enough members of the sync set are running for a commit. Otherwise a primary that
+/// cannot commit is not at fault.
+fn has_running_members(sync: &SyncReplication, view: &ClusterView) -> bool {
+    let is_running =
+        |id: &&NodeId| (view.find(id)).is_some_and(|(_, node)| !node.suspected && !node.failing);
+    let shard = sync.node.shard();
+    view.state() == ClusterState::Ok
+        && shard.members.keys().filter(is_running).count() > shard.min_replicas
 }

@@ -12,7 +12,7 @@ use super::{field, founded, text, wait_for};
 use crate::set_aside::{files, keys};
 use crate::support::WorldExt;
 
-const RECOMMENDED: &str = include_str!("../../../src/harness/presets/recommended.conf");
+pub(super) const RECOMMENDED: &str = include_str!("../../../src/harness/presets/recommended.conf");
 pub(super) const SYNCHRONOUS: &str = "sync-replication yes\nappendfsync always\ncluster-autopilot-replicas 2\nsync-read-lease 1000\n";
 const OUTAGE_MAX: Duration = Duration::from_secs(15);
 

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use shoal_sim::Loss;
+use shoal_sim::{HostId, Loss, World};
 
 use super::broken_machine::{SYNCHRONOUS, increment, recommended};
 use super::text;
@@ -57,27 +57,47 @@ fn restarted_primary_accepts_no_write_until_the_voters_have_stored_its_confirmat
     );
 }
 
-#[test]
-fn synchronous_primary_that_restarts_from_an_old_disk_image_loses_no_write() {
-    let (mut world, [_, node, _]) = recommended(SYNCHRONOUS);
-    increment(&mut world).unwrap();
+/// Copies the disk of `node`, lets `promote` give it a new epoch, and later restarts it from the copy.
+#[track_caller]
+fn assert_old_image_loses_no_write(
+    world: &mut World,
+    node: HostId,
+    promote: fn(&mut World, HostId),
+) {
     let nodes_conf = world.nodes_conf(node);
     let copy = |(path, _): (String, usize)| (world.file(node, &path).unwrap().to_vec(), path);
     let image = Vec::from_iter(world.files(node).into_iter().map(copy));
-    assert_eq!(text(&mut world, node, &["CLUSTER", "FAILOVER"]), "OK");
-    world.advance_ms(2000);
-    assert!(world.is_primary(node));
-    let last = (0..10).filter_map(|_| increment(&mut world)).max();
+    promote(world, node);
+    let last = (0..30).filter_map(|_| increment(world)).max();
+    assert!(world.is_primary(node) && last.is_some(), "{}", world.log());
 
     world.crash_all(&[node], Loss::Nothing);
     world.replace_disk(node, nodes_conf);
     (image.iter()).for_each(|(bytes, path)| world.put_file(node, path, bytes));
     world.restart(node).unwrap();
     assert!(
-        (0..75).find_map(|_| increment(&mut world)) > last,
+        (0..75).find_map(|_| increment(world)) > last,
         "{}",
         world.log()
     );
+}
+
+#[test]
+fn synchronous_primary_that_restarts_from_an_old_disk_image_loses_no_write() {
+    let (mut world, [_, replica, _]) = recommended(SYNCHRONOUS);
+    increment(&mut world).unwrap();
+    assert_old_image_loses_no_write(&mut world, replica, |world, node| {
+        assert_eq!(text(world, node, &["CLUSTER", "FAILOVER"]), "OK");
+    });
+
+    let (mut world, [primary, ..]) = recommended(SYNCHRONOUS);
+    increment(&mut world).unwrap();
+    let client = world.client(primary);
+    world.send(client, b"SHUTDOWN\r\n");
+    world.wait_for(15_000, |world| !world.is_running(primary));
+    assert_old_image_loses_no_write(&mut world, primary, |world, node| {
+        world.restart(node).unwrap()
+    });
 }
 
 #[test]

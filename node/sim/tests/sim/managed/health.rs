@@ -4,8 +4,9 @@ use core::time::Duration;
 
 use shoal_sim::{Connection, HostId, World};
 
-use super::broken_machine::{SYNCHRONOUS, increment, recommended};
-use super::{field, text};
+use super::autopilot::{await_idle, shards, share, sizes};
+use super::broken_machine::{RECOMMENDED, SYNCHRONOUS, increment, recommended};
+use super::{field, founded, text, wait_for};
 use crate::set_aside::files;
 use crate::support::WorldExt;
 
@@ -20,6 +21,7 @@ struct Writer {
     is_waiting: bool,
     /// The last value that was acknowledged.
     last: u64,
+    may_lose_writes: bool,
 }
 
 impl Writer {
@@ -61,7 +63,11 @@ impl Writer {
             return false;
         };
         let value = value.trim().parse().unwrap();
-        assert!(value > self.last, "a lost write\n{}", world.log());
+        assert!(
+            self.may_lose_writes || value > self.last,
+            "a lost write\n{}",
+            world.log()
+        );
         self.last = value;
         true
     }
@@ -124,19 +130,21 @@ fn primary_with_a_slow_disk_gives_way_without_losing_a_write() {
 }
 
 #[test]
-fn quarantined_primary_accepts_no_write_although_its_disk_delays_the_news_of_its_successor() {
-    let (mut world, [primary, ..]) = recommended("");
-    let client = world.client(primary);
+fn quarantined_primary_accepts_no_write_that_its_successor_lacks() {
+    let (mut world, [primary, one, other]) = recommended("");
+    for replica in [one, other] {
+        let latency = Duration::from_millis(80);
+        world.network_mut().slow_down(primary, replica, latency);
+        world.network_mut().slow_down(replica, primary, latency);
+    }
+    // The disk also delays the news of the successor.
     world.slow_down_disk(primary, Duration::from_millis(2200));
-    let mut acknowledged = 0;
-    for _ in 0..400 {
+    let (client, mut acknowledged) = (world.client(primary), 0);
+    for _ in 0..4000 {
         world.send(client, b"INCR n\r\n");
-        world.advance_ms(STEP_MS);
-        acknowledged += world
-            .read(client)
-            .lines()
-            .filter(|line| line.starts_with(':'))
-            .count() as u64;
+        world.advance_ms(5);
+        let replies = world.read(client);
+        acknowledged += replies.lines().filter(|line| line.starts_with(':')).count() as u64;
     }
     assert_ne!(world.owner_of(b"n"), Some(primary));
     assert!(
@@ -144,6 +152,19 @@ fn quarantined_primary_accepts_no_write_although_its_disk_delays_the_news_of_its
         "{}",
         world.log()
     );
+}
+
+#[test]
+fn unreachable_primary_does_not_give_way_to_outdated_replicas() {
+    let (mut world, [primary, one, other]) = recommended("");
+    let mut writer = Writer::default();
+    [one, other]
+        .iter()
+        .for_each(|host| world.suspend_replication(*host));
+    writer.run(&mut world, 20_000, no_fault);
+    world.network_mut().block_port(primary, 7000);
+    assert!(writer.run(&mut world, 50_000, no_fault) > 90);
+    assert_eq!(world.owner_of(b"n"), Some(primary), "{}", world.log());
 }
 
 #[test]
@@ -184,16 +205,13 @@ fn primary_with_a_flapping_link_is_replaced() {
             true => world.network_mut().isolate(hosts[0], hosts),
             false => world.network_mut().heal(),
         };
-        for _ in 0..20 {
-            // A partition can lose asynchronous writes, which one writer would report.
-            Writer::default().run(&mut world, 1000, flap);
-        }
+        let mut writer = Writer {
+            may_lose_writes: lines.is_empty(),
+            ..Writer::default()
+        };
+        writer.run(&mut world, 20_000, flap);
         assert_ne!(world.owner_of(b"n"), Some(hosts[0]), "{}", world.log());
-        assert!(
-            Writer::default().run(&mut world, 20_000, flap) > 90,
-            "{}",
-            world.log()
-        );
+        assert!(writer.run(&mut world, 20_000, flap) > 90, "{}", world.log());
     }
 }
 
@@ -292,5 +310,94 @@ fn busy_replicas_do_not_replace_their_primary() {
         );
     }
     Writer::default().run(&mut world, 40_000, no_fault);
+    assert!(!has_quarantined(&world), "{}", world.log());
+}
+
+/// Returns six synchronous nodes in two shards.
+fn two_shards() -> World {
+    let mut world = founded(1, 6, 6, &format!("{RECOMMENDED}{SYNCHRONOUS}"));
+    await_idle(&mut world);
+    share(&mut world, "cluster-autopilot-shards", "2");
+    wait_for(&mut world, "two shards", |world| sizes(world) == [3, 3]);
+    world.advance_ms(5000);
+    await_idle(&mut world);
+    world
+}
+
+#[test]
+fn fault_that_follows_the_role_causes_one_failover_per_shard() {
+    let mut world = two_shards();
+    let before = epoch(&mut world, HostId(0));
+    for _ in 0..75 {
+        let mut primaries = world.hosts();
+        primaries.retain(|host| world.is_primary(*host));
+        primaries
+            .iter()
+            .for_each(|host| world.suspend_process(*host));
+        world.advance_ms(600);
+        (primaries.iter()).for_each(|host| world.resume_process(*host).unwrap());
+        world.advance_ms(200);
+    }
+    assert_eq!(epoch(&mut world, HostId(0)), before + 2, "{}", world.log());
+}
+
+#[test]
+fn successor_with_another_fault_is_replaced_too() {
+    let (mut world, [primary, ..]) = recommended("");
+    world.slow_down_disk(primary, Duration::from_millis(3000));
+    while world.owner_of(b"n").is_none_or(|owner| owner == primary) {
+        assert!(world.elapsed().as_secs() < 30, "{}", world.log());
+        increment(&mut world);
+    }
+    world.slow_down_disk(primary, Duration::ZERO);
+    let successor = world.owner_of(b"n").unwrap();
+    world.advance_ms(1000);
+    world.network_mut().block_port(successor, 7000);
+    world.wait_for(30_000, |world| world.owner_of(b"n") != Some(successor));
+}
+
+#[test]
+fn synchronous_primary_is_not_blamed_for_absent_replicas() {
+    for millis in [9000, 15_000] {
+        let mut world = two_shards();
+        let is_voter = |host: &&HostId| world.view(**host).is_voter(&world.view(**host).my_id());
+        let voting_replicas = |shard: &Vec<HostId>| shard[1..].iter().filter(is_voter).count();
+        let shard = shards(&world)
+            .into_iter()
+            .min_by_key(voting_replicas)
+            .unwrap();
+        shard[1..].iter().for_each(|host| world.kill(*host));
+        world.advance_ms(millis);
+        world.restart_all(&shard[1..]);
+        world.advance_ms(20_000);
+        assert!(world.is_primary(shard[0]), "{}", world.log());
+    }
+}
+
+#[test]
+fn partition_of_all_nodes_causes_no_failover() {
+    for (lines, millis) in [("", 9000), (SYNCHRONOUS, 9000), (SYNCHRONOUS, 20_000)] {
+        let (mut world, hosts) = recommended(lines);
+        (hosts.iter()).for_each(|host| world.network_mut().isolate(*host, hosts));
+        world.advance_ms(millis);
+        world.network_mut().heal();
+        world.advance_ms(10_000);
+        assert!(world.is_primary(hosts[0]), "{}", world.log());
+    }
+}
+
+#[test]
+fn freeze_during_an_fsync_counts_once() {
+    let (mut world, [primary, ..]) = recommended(SYNCHRONOUS);
+    let client = world.client(primary);
+    // The execution time of a real fsync includes the freeze.
+    world.slow_down_disk(primary, Duration::from_millis(4300));
+    world.send(client, b"INCR n\r\n");
+    world.advance_ms(1);
+    world.slow_down_disk(primary, Duration::ZERO);
+    world.suspend_process(primary);
+    world.advance_ms(4300);
+    world.resume_process(primary).unwrap();
+    Writer::default().run(&mut world, 8000, no_fault);
     assert!(!has_quarantined(&world), "{}", world.log());
 }
