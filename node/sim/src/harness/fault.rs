@@ -74,6 +74,8 @@ impl Fault {
             _ if is_lasting => Duration::MAX,
             // The nodes reconnect by themselves.
             ResetConnections => cluster.world.elapsed() + cluster.setup.node_timeout() / 2,
+            // An operation that has begun before the repair stays slow.
+            SlowDisks => end + cluster.world.disk_delay(),
             _ => end,
         };
         cluster.note_fault_until(&hosts, end);
