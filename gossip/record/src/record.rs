@@ -25,20 +25,16 @@ impl RecordId {
         self.generation >> u32::BITS
     }
 
-    /// Returns the ID after a reset. The upper half of the generation counts the resets, and the
-    /// lower half makes the later of two resets of one record prevail.
-    fn after_reset(self, unix_secs: u32) -> Self {
+    /// Returns the ID after a reset to `voters`. The upper half of the generation counts the resets.
+    /// The lower half distinguishes the resets of one record, and orders those with equal voters.
+    fn after_reset(self, voters: &BTreeMap<NodeId, Token>, unix_secs: u32) -> Self {
         let resets = (self.resets() + 1).min(u32::MAX.into());
+        let offset = voters.values().fold(0, |sum, token| sum ^ token.0) & 0xff_ffff;
+        let lower = (u64::from(unix_secs) + offset).min(u32::MAX.into());
         Self {
-            generation: resets << u32::BITS | u64::from(unix_secs),
+            generation: resets << u32::BITS | lower,
             nonce: self.nonce,
         }
-    }
-
-    /// Returns whether a reset has replaced the record `earlier` with this one. A record that is
-    /// founded has a new nonce, so the record of another cluster never does.
-    pub(crate) const fn supersedes(self, earlier: Self) -> bool {
-        self.resets() > 0 && self.nonce == earlier.nonce && self.generation > earlier.generation
     }
 }
 
@@ -199,7 +195,7 @@ impl Record {
     ) -> Result<Self, InvalidRecord> {
         let version = self.stamp.version.saturating_add(1);
         let mut record = self.clone();
-        record.id = self.id.after_reset(unix_secs);
+        record.id = self.id.after_reset(&voters, unix_secs);
         record.stamp.version = version;
         record.leader = Some(author);
         record.voters = voters;
@@ -209,6 +205,18 @@ impl Record {
             registers.absent_version = version;
         }
         record.validate().map(|()| record)
+    }
+
+    /// Returns whether a reset has replaced the record `earlier` with this one. A record that is
+    /// founded has a new nonce, so the record of another cluster never does.
+    ///
+    /// After two resets of one record to different voters, both sides may have acknowledged writes,
+    /// so neither yields. Resets to the same voters are concurrent, and the later one prevails.
+    pub(crate) fn supersedes(&self, earlier: &Self) -> bool {
+        self.id.resets() > 0
+            && self.id.nonce == earlier.id.nonce
+            && self.id.generation > earlier.id.generation
+            && (self.id.resets() > earlier.id.resets() || self.voters == earlier.voters)
     }
 
     /// Returns whether this record comes from [`Self::succeeding`], and has never been enabled.

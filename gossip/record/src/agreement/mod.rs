@@ -267,7 +267,8 @@ impl Agreement {
     /// nothing if no record is enabled.
     ///
     /// Every node that has the former record adopts the new one, including the former voters. If two
-    /// nodes reset the same record, the one with the greater `unix_secs` prevails.
+    /// nodes reset the same record to the same voters, the one with the greater `unix_secs`
+    /// prevails. With different voters, each node keeps the new record that it has received first.
     ///
     /// # Errors
     /// Returns an error if the number of voters is out of range.
@@ -508,7 +509,7 @@ impl Agreement {
                 replica
             }
             Some(replica) if replica.committed.id > record.id => return false,
-            Some(replica) if replica.is_active() && record.id.supersedes(replica.committed.id) => {
+            Some(replica) if replica.is_active() && record.supersedes(&replica.committed) => {
                 self.role = Role::Follower;
                 *replica = Replica {
                     binding: replica.binding,

@@ -2,7 +2,7 @@
 
 use shoal_record::{Change, Epoch, Key, Message, Phase, Slot, SlotSet};
 
-use crate::network::{A, B, C, D, Network, first_record, id, shard_id};
+use crate::network::{A, B, C, D, Network, first_record, id, shard_id, token};
 
 fn promote(from: usize, to: usize) -> Change {
     let (from, to) = (id(from), id(to));
@@ -128,4 +128,22 @@ fn abandoned_record_is_replaced_only_on_the_nodes_that_abandoned_it() {
     network.commit(A, A, Change::Enable);
     assert!(network.record(B).id() > old && network.record(B).phase() == Phase::Enabled);
     assert_eq!(network.record(C).id(), old);
+}
+
+#[test]
+fn second_reset_of_one_record_prevails_only_with_the_same_voters() {
+    for (voter, prevails) in [(A, true), (B, false)] {
+        let mut network = Network::enabled(3, &[A, B, C]);
+        for (node, voter, unix_secs) in [(A, A, 1), (B, voter, 1 << 30)] {
+            let voters = [(id(voter), token(voter))].into();
+            assert_eq!(network.nodes[node].reset(voters, &[], unix_secs), Ok(true));
+        }
+        let [first, second] = [A, B].map(|node| network.record(node).id());
+        network.run();
+        assert_eq!(
+            network.record(A).id(),
+            if prevails { second } else { first }
+        );
+        assert_eq!(network.record(B).id(), second);
+    }
 }

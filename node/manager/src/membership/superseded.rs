@@ -13,6 +13,7 @@ use shoal_slots::Instant;
 
 use super::facts;
 use super::probe::{Findings, Probe};
+use super::requests::Contact;
 use crate::context::Context;
 use crate::service::{Input, Service};
 
@@ -48,6 +49,7 @@ impl Service for Superseded {
             self.probe = None;
             self.pause_ends_at = Some(cx.now + cx.config.cluster_node_timeout());
             self.outdated = outdated_record(cx, &findings);
+            warn_of_rival(cx, &findings);
             if self.outdated.is_some() {
                 cx.log(LogLevel::Warning, format!("Not serving clients: {REASON}"));
                 cx.inputs.push_back(Input::Changed);
@@ -80,11 +82,43 @@ impl Superseded {
 
 /// Returns the ID of this node's record, if a member has reported a later one.
 fn outdated_record(cx: &Context, findings: &Findings) -> Option<RecordId> {
-    let (own, (cluster, _)) = (cx.facts.record.as_ref()?.id(), facts::registered(cx)?);
-    let reports = findings.survey.answers.iter().flat_map(|it| &it.reply);
-    let members = reports.filter(|it| it.standing == Standing::Established(cluster));
-    let mut contacts = members.filter_map(|it| findings.contacts.get(&it.node));
-    contacts
-        .any(|it| it.generation > own.generation)
+    let own = cx.facts.record.as_ref()?.id();
+    members(cx, findings)
+        .filter(|member| !is_rival(own, member))
+        .any(|member| member.generation > own.generation)
         .then_some(own)
+}
+
+fn warn_of_rival(cx: &mut Context, findings: &Findings) {
+    let Some(own) = cx.facts.record.as_ref().map(|record| record.id()) else {
+        return;
+    };
+    if let Some(rival) = members(cx, findings).find(|member| is_rival(own, member)) {
+        let text = format!(
+            "The voters were also reset on the side of {}, so two clusters may serve the same \
+             slots. Stop the nodes of one side, and wipe them",
+            rival.address
+        );
+        cx.log(LogLevel::Warning, text);
+    }
+}
+
+/// Returns whether `member` has another record than `own` after equally many resets. The order of
+/// such records does not show which side has the data to keep.
+fn is_rival(own: RecordId, member: &Contact) -> bool {
+    let generation = member.generation;
+    let theirs = RecordId { generation, ..own };
+    own.resets() > 0 && own.resets() == theirs.resets() && own != theirs
+}
+
+/// Returns the nodes that have answered as members of this node's cluster.
+fn members<'a>(
+    cx: &Context,
+    findings: &'a Findings,
+) -> impl Iterator<Item = &'a Contact> + use<'a> {
+    let standing = facts::registered(cx).map(|(cluster, _)| Standing::Established(cluster));
+    let answers = findings.survey.answers.iter();
+    let reports = answers.flat_map(|answer| &answer.reply);
+    let members = reports.filter(move |report| Some(report.standing) == standing);
+    members.filter_map(|report| findings.contacts.get(&report.node))
 }

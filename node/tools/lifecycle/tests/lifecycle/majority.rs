@@ -181,6 +181,40 @@ fn survivor_of_an_earlier_release_recovers_outside_voter_mode() {
 }
 
 #[test]
+fn second_reset_on_another_side_discards_no_data() {
+    let mut harness = lone_survivor("", B);
+    pass(&mut harness, 8);
+    harness.reach(&RECOVER);
+    assert_eq!(harness.command(A, "SET kept 1"), "+OK\r\n");
+    harness.world.allow_epoch_conflicts();
+    harness.world.network_mut().isolate(A, [C]);
+    start(&mut harness, [C]);
+    pass(&mut harness, 10);
+    let id = harness.world.id_of(C).unwrap().to_string();
+    let nodes = harness.world.gossip(C).unwrap().nodes();
+    let mut lost = Vec::from_iter(nodes.map(|node| node.id.to_string()));
+    lost.retain(|other| *other != id);
+    let operator = harness.connect(C).unwrap();
+    (harness.world).request(operator, &["CLUSTER", "RESETVOTERS", &id]);
+    pass(&mut harness, 2);
+    (harness.world).request(operator, &["CLUSTER", "FAILOVER", "TAKEOVER"]);
+    pass(&mut harness, 2);
+    for lost in lost {
+        (harness.world).request(operator, &["CLUSTER", "FORGET", &lost]);
+    }
+    pass(&mut harness, 2);
+    assert_eq!(harness.command(C, "SET rival 1"), "+OK\r\n");
+    harness.world.network_mut().heal();
+    for host in [A, C] {
+        harness.world.crash(host, Loss::Nothing);
+        start(&mut harness, [host]);
+        pass(&mut harness, 20);
+    }
+    assert_eq!(harness.command(A, "EXISTS kept"), ":1\r\n");
+    assert_eq!(harness.command(C, "EXISTS rival"), ":1\r\n");
+}
+
+#[test]
 fn second_run_reports_voters_that_returned_to_a_node_outside_voter_mode() {
     let mut harness = lone_survivor("", B);
     harness.command(A, "CLUSTER RESETVOTERS");
