@@ -83,7 +83,8 @@ impl Gate {
         let stored = keeper.current().map(Edition::revision);
         let newest = cx.facts.committed().or(stored);
         // While a cluster converts to management, each restart would otherwise wait for the timer.
-        let counts_unmanaged = newest.is_none();
+        // After the timer, a majority of unmanaged voters would keep the node overdue forever.
+        let counts_unmanaged = newest.is_none() || self.phase == Phase::Overdue;
         if matches!(self.phase, Phase::Reading | Phase::Overdue)
             && read::advance(&mut self.poll, counts_unmanaged, cx)
         {

@@ -114,3 +114,16 @@ fn restart_among_unmanaged_voters_does_not_wait_for_the_timer() {
     world.run();
     assert_eq!(refusal(&world), None);
 }
+
+#[test]
+fn overdue_node_among_unmanaged_voters_admits_logins() {
+    let mut world = World::settled(3);
+    (0..2).for_each(|voter| world.change(voter, |node| node.is_managed = false));
+    world.apply(&Action::Restart(2));
+    world.run();
+    assert_eq!(world.node(2).machine.refusal(), Some(Refusal::AwaitsVoters));
+    world.apply(&Action::Fire(2, Timer::Startup));
+    world.run();
+    assert_eq!(world.node(2).machine.refusal(), None);
+    assert!(!world.node(2).machine.refuses_logins());
+}
