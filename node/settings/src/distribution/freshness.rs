@@ -1,8 +1,11 @@
 //! The decision whether a running node's users are recent enough to admit a login.
 
+use shoal_record::RecordId;
+
 use super::context::Context;
 use super::edition::Revision;
 use super::keeper::Keeper;
+use super::message::{Answer, Question};
 use super::output::{Output, Timer, Topic};
 use super::poll::Poll;
 use super::read;
@@ -11,6 +14,8 @@ use super::read;
 pub(super) struct Freshness {
     pub(super) poll: Poll,
     doubt: Option<Doubt>,
+    /// The reset record whose voters are known to have no newer document than this node.
+    compared: Option<RecordId>,
 }
 
 /// A period in which the users in force may have a password that the cluster has revoked.
@@ -28,6 +33,7 @@ impl Freshness {
         Self {
             poll: Poll::new(Topic::Refresh),
             doubt: None,
+            compared: None,
         }
     }
 
@@ -51,6 +57,14 @@ impl Freshness {
         if cx.facts.record.is_none() || applied.is_none() {
             self.poll.stop();
             self.doubt = None;
+            return;
+        }
+        if self.awaits_comparison(applied, cx) {
+            self.doubt = Some(Doubt {
+                required: None,
+                was_cut_off: true,
+                is_expired: true,
+            });
             return;
         }
         let committed = cx.facts.committed().map_or(0, Revision::version);
@@ -82,5 +96,33 @@ impl Freshness {
         if doubt.required.is_some_and(is_current) {
             self.doubt = None;
         }
+    }
+
+    /// Returns whether a voter may have a newer document than `applied`, although the record names
+    /// none. A reset of the voters discards the register, and it stays absent while a member is down.
+    fn awaits_comparison(&mut self, applied: Option<Revision>, cx: &mut Context) -> bool {
+        let Some(record) = cx.facts.record.as_ref() else {
+            return false;
+        };
+        let id = record.position.id;
+        if id.resets() == 0 || record.committed.is_some() || self.compared == Some(id) {
+            return false;
+        }
+        if self.poll.question() != Some(&Question::Survey) {
+            self.poll.start(Question::Survey);
+        }
+        let voters = record.online_voters.clone();
+        let has_no_newer = |voter| match self.poll.answer(voter) {
+            Some(Answer::Offer(revision)) => Some(*revision) <= applied,
+            Some(Answer::Unmanaged | Answer::NoRoom) => true,
+            _ => false,
+        };
+        if cx.facts.record_with_majority().is_some() && voters.iter().all(has_no_newer) {
+            self.poll.stop();
+            self.compared = Some(id);
+            return false;
+        }
+        self.poll.ask(&voters, cx);
+        true
     }
 }

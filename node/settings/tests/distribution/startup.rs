@@ -127,3 +127,27 @@ fn overdue_node_among_unmanaged_voters_admits_logins() {
     assert_eq!(world.node(2).machine.refusal(), None);
     assert!(!world.node(2).machine.refuses_logins());
 }
+
+#[test]
+fn reset_of_the_voters_refuses_logins_only_on_nodes_with_an_older_document() {
+    let mut world = World::settled(4);
+    world.change(0, |node| node.suspects = [3].into());
+    world.apply(&Action::Begin(0, Add('a')));
+    world.run_only(|step| !matches!(step, Action::Learn(3, _)));
+    // No document is committed while a member is down.
+    world.change(0, |node| node.suspects = [1].into());
+    world.commit(|commit| {
+        commit.generation = Some(1 << 32);
+        commit.voters = [0].into();
+        commit.electorate = Electorate::Members;
+    });
+    world.apply(&Action::Learn(3, world.commits.len() - 1));
+    assert!(world.node(3).machine.refuses_logins());
+    world.run();
+    let refusals = |world: &World| [0, 2, 3].map(|node| world.node(node).machine.refuses_logins());
+    assert_eq!(refusals(&world), [false, false, true]);
+    world.change(0, |node| node.suspects.clear());
+    world.run();
+    assert!(world.has_converged());
+    assert_eq!(refusals(&world), [false; 3]);
+}
