@@ -19,7 +19,7 @@ use crate::goal::{Config, Goal, Measure, NodeRef};
 use crate::io::{Counters, Effect, Io, Wait};
 use crate::lock::Lock;
 use crate::memory;
-use crate::planner::{Next, Planner, Prediction};
+use crate::planner::{Next, Planner, Prediction, check_returned};
 use crate::step::Step;
 use crate::survey::Surveyor;
 use crate::usage;
@@ -340,6 +340,9 @@ impl<'a> Run<'a> {
                 {
                     return Err(error.clone());
                 }
+            }
+            if self.goal.resets_voters() {
+                check_returned(&cluster)?;
             }
             match cluster.unsettled(self.goal.resets_voters()) {
                 Some(text) => wait.pause(text).await?,

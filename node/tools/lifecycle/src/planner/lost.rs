@@ -78,7 +78,15 @@ impl Recovery {
             });
         }
         if has_replaced(cluster) {
-            first!(appoint(cluster, &survivors(cluster), voter_count(cluster)));
+            // A node of an earlier release may have the former record, and then can never vote.
+            let mut nodes = survivors(cluster);
+            nodes.retain(|node| node.status.resets.is_some());
+            let count = if nodes.len() < VOTERS_MIN {
+                1
+            } else {
+                VOTERS_MIN
+            };
+            first!(appoint(cluster, &nodes, count));
             return await_voters(cluster);
         }
         // Every member must accept the new voters.
@@ -158,6 +166,30 @@ fn voter_count(cluster: &Cluster) -> usize {
 /// Returns `true` if this run or any earlier one has replaced the voters.
 pub(super) fn has_replaced(cluster: &Cluster) -> bool {
     !is_enabling(cluster) && cluster.up().any(|node| node.status.resets > Some(0))
+}
+
+/// Fails if a node of an earlier release has returned with the voters that a reset has replaced. It
+/// can never agree with the survivors.
+pub(crate) fn check_returned(cluster: &Cluster) -> Result<(), Error> {
+    let newest = cluster.up().max_by_key(|node| node.status.resets);
+    let Some(newest) = newest.filter(|_| has_replaced(cluster)) else {
+        return Ok(());
+    };
+    let has_former_voters = |node: &&Node| {
+        let differs = |member: &Node| {
+            let id = member.id.as_str();
+            node.status.voters.is_voter(id) != newest.status.voters.is_voter(id)
+        };
+        node.status.resets.is_none() && node.is_in_voter_mode() && cluster.members().any(differs)
+    };
+    let returned = names(cluster.up().filter(has_former_voters));
+    if !returned.is_empty() {
+        refuse!(
+            "These nodes run a release that cannot adopt the new voters: {returned}. Stop them, \
+             and run the command again"
+        );
+    }
+    Ok(())
 }
 
 /// Returns `true` if replaced voters have a majority, and so can grant the topology lock.

@@ -29,7 +29,7 @@ use crate::weights::Weights;
 pub(crate) use balance::descending;
 pub(crate) use convert::check_members;
 use failover::Failover;
-pub(crate) use lost::has_new_voters;
+pub(crate) use lost::{check_returned, has_new_voters};
 
 /// The maximum number of steps in a plan. A longer plan means that the prediction does not converge.
 const STEPS_MAX: usize = 20_000;

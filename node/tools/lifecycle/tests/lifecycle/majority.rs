@@ -215,6 +215,29 @@ fn second_reset_on_another_side_discards_no_data() {
 }
 
 #[test]
+fn second_run_names_a_returned_node_that_cannot_adopt_the_new_voters() {
+    let mut harness = lone_survivor("", B);
+    pass(&mut harness, 8);
+    harness.run(&RECOVER, |_, mutations| mutations < 1);
+    // The partition keeps the node on its former record, as an earlier release would.
+    harness.world.network_mut().isolate(A, [C]);
+    start(&mut harness, [C]);
+    pass(&mut harness, 8);
+    harness.intercept = Some(Box::new(|harness, request| {
+        let hide = |frame: Frame| match frame.as_bytes().map(String::from_utf8_lossy) {
+            Some(text) if text.contains("_resets:0") => {
+                Frame::Bulk(text.replace("_resets:", "_unknown:").into())
+            }
+            _ => frame,
+        };
+        let response = harness.exchange(request);
+        Some(response.map(|frames| frames.into_iter().map(hide).collect()))
+    }));
+    let reason = format!("cannot adopt the new voters: {}. Stop", address(C));
+    harness.assert_refused(&RECOVER, &reason);
+}
+
+#[test]
 fn second_run_reports_voters_that_returned_to_a_node_outside_voter_mode() {
     let mut harness = lone_survivor("", B);
     harness.command(A, "CLUSTER RESETVOTERS");
