@@ -1,7 +1,8 @@
 //! Keeps clients out of the databases that another node of this shard lacks.
 //!
 //! One write to such a database would end that node's replication of all databases. Nodes of earlier
-//! releases do not announce their number of databases, so this service asks for it.
+//! releases do not announce their number of databases, so this service asks for it. It keeps the
+//! connection open, because a quick restart of the other node shows only in the end of that.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -31,9 +32,11 @@ pub(crate) struct DatabaseLimit {
 struct Sibling {
     /// The last reported number of databases.
     count: Option<usize>,
-    /// Whether `count` needs no further request until the node has been down.
+    /// Whether `count` needs no further request until the node has been down or has disconnected.
     is_settled: bool,
     call: Option<(Id, Channel)>,
+    /// The open connection on which the node has reported enough databases.
+    watched: Option<Channel>,
     retry_at: Option<Instant>,
 }
 
@@ -49,6 +52,13 @@ impl Service for DatabaseLimit {
                 };
                 match self.siblings.values_mut().find(is_asked) {
                     Some(sibling) => sibling.handle_response(cx, response, own),
+                    None => return,
+                }
+            }
+            Input::Disconnected(channel) => {
+                let mut siblings = self.siblings.values_mut();
+                match siblings.find(|sibling| sibling.watched == Some(*channel)) {
+                    Some(sibling) => (sibling.watched, sibling.is_settled) = (None, false),
                     None => return,
                 }
             }
@@ -80,6 +90,9 @@ impl DatabaseLimit {
             let mut sibling = former.remove(&node.id).unwrap_or_default();
             let is_down = node.failing || node.suspected;
             sibling.is_settled &= !is_down;
+            if let Some(channel) = sibling.watched.take_if(|_| is_down) {
+                cx.disconnect(channel);
+            }
             sibling.retry_at.take_if(|at| *at <= cx.now);
             let is_idle = sibling.call.is_none() && sibling.retry_at.is_none();
             if is_idle
@@ -93,6 +106,9 @@ impl DatabaseLimit {
                 sibling.call = Some((cx.call(channel, call), channel));
             }
             self.siblings.insert(node.id, sibling);
+        }
+        for channel in former.values().filter_map(|sibling| sibling.watched) {
+            cx.disconnect(channel);
         }
     }
 
@@ -117,19 +133,21 @@ impl DatabaseLimit {
 
 impl Sibling {
     fn handle_response(&mut self, cx: &mut Context, response: &Response, own: usize) {
-        if let Some((_, channel)) = self.call.take() {
-            cx.disconnect(channel);
-        }
+        let mut channel = self.call.take().map(|(_, channel)| channel);
         match response {
             Ok(replies) => {
                 let pair = replies.frames.first().and_then(|frame| frame.as_items());
                 let text = pair.and_then(|pair| str::from_utf8(pair.get(1)?.as_bytes()?).ok());
                 self.count = text.and_then(|text| text.parse().ok()).or(self.count);
                 self.is_settled = self.count >= Some(own);
+                self.watched = channel.take_if(|_| self.is_settled);
             }
             // An unmanaged node has no node login.
             Err(CallError::Refused(_)) => self.is_settled = true,
             Err(_) => {}
+        }
+        if let Some(channel) = channel {
+            cx.disconnect(channel);
         }
         self.retry_at = (!self.is_settled).then(|| cx.now + RETRY_PAUSE);
     }

@@ -1,5 +1,7 @@
 //! Shards whose nodes have different numbers of databases, as during an upgrade.
 
+use core::time::Duration;
+
 use shoal_sim::{HostId, Loss, World};
 
 use super::{cluster, text, text_on, wait_for};
@@ -34,5 +36,19 @@ fn database_that_a_replica_lacks_is_closed_until_all_have_it() {
     }
     wait_for(&mut world, "the database", |world| {
         text(world, primary, &["SELECT", "1"]) == "OK"
+    });
+}
+
+#[test]
+fn quick_restart_of_a_replica_with_fewer_databases_closes_them() {
+    let lines = "appendonly yes\ncluster-replica-no-failover yes\ncluster-databases 4\n";
+    let mut world = cluster(2, 3, 1, lines);
+    let primary = world.owner_of(b"k").unwrap();
+    world.run_for(Duration::from_secs(5)).unwrap();
+    assert_eq!(text(&mut world, primary, &["SELECT", "1"]), "OK");
+    let replica = world.hosts().into_iter().find(|host| *host != primary);
+    restart_with(&mut world, replica.unwrap(), 1);
+    wait_for(&mut world, "the limit", |world| {
+        text(world, primary, &["SELECT", "1"]).contains("DB index is out of range")
     });
 }
