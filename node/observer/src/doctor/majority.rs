@@ -66,9 +66,14 @@ fn reset_voters(cluster: &ClusterView, down: &[NodeId]) -> String {
             flag = " --unclean";
         }
     }
+    // A managed node without a majority admits no other login.
+    let login = match cluster.managed_nodes().next() {
+        Some(_) => "export the cluster-auth-secret as SHOAL_CLUSTER_SECRET, and ",
+        None => "",
+    };
     format!(
-        ". Then appoint new voters with this command, which can lose the latest writes{loss}: \
-         shoal failover {} --reset-voters{flag}",
+        ". Then {login}appoint new voters with this command, which can lose the latest \
+         writes{loss}: shoal failover {} --reset-voters{flag}",
         member_address(cluster)
     )
 }

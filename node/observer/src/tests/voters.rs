@@ -109,6 +109,15 @@ fn lost_majority_of_the_voters_names_the_command_that_resets_them() {
 }
 
 #[test]
+fn lost_majority_of_a_managed_cluster_asks_for_the_secret() {
+    let mut servers = one_shard(SPREAD);
+    servers.state = "cluster_state:ok\r\ncluster_voters:3\r\ncluster_managed:1\r\n";
+    servers.vote(&["online", "pfail", "pfail"]);
+    let advice = servers.expect(Level::Error, "No majority: 1 of 3 voters");
+    assert!(advice.contains("SHOAL_CLUSTER_SECRET"), "{advice}");
+}
+
+#[test]
 fn majority_of_voters_on_one_host_or_in_one_zone_is_a_warning() {
     let mut servers = one_shard([1, 2, 2]);
     servers.vote(&["online"; 3]);

@@ -55,7 +55,10 @@ impl Surveyor {
         let mut replies = Replies::default();
         let known = self.members.iter().chain(&self.named).cloned().collect();
         self.query(known, &mut replies).await;
-        let root = replies.root(&self.members)?;
+        let root = match replies.root(&self.members) {
+            Ok(root) => root,
+            Err(error) => return Err(self.explain(error).await),
+        };
         let listed = loop {
             let listed = replies.listed(root);
             let silent = listed.iter().filter(|it| !replies.nodes.contains_key(it.0));
@@ -89,6 +92,20 @@ impl Surveyor {
         self.members
             .extend(cluster.up().map(|it| it.address.clone()));
         Ok(cluster)
+    }
+
+    /// Returns the error reply behind a closed connection, or else `error`. A node closes a client
+    /// that has not logged in if its replies exceed 1 KiB, as the refusals of a whole survey can.
+    async fn explain(&self, error: Error) -> Error {
+        let request = match &error {
+            Error::Unreachable { address, reason } if reason.contains("closed") => {
+                Request::to(address).with("CLUSTER INFO")
+            }
+            _ => return error,
+        };
+        let responses = self.io.exchange(vec![request]).await;
+        let mut replies = responses.into_iter().flatten().flatten();
+        replies.find_map(Result::err).unwrap_or(error)
     }
 
     fn omits(&self, node: &Node) -> bool {

@@ -238,6 +238,18 @@ fn second_run_names_a_returned_node_that_cannot_adopt_the_new_voters() {
 }
 
 #[test]
+fn recovery_without_the_secret_asks_for_it() {
+    let mut harness = lone_survivor("", B);
+    pass(&mut harness, 15);
+    harness.has_secret = false;
+    // The refusals of a pipeline exceed the output limit of a client that has not logged in.
+    harness.intercept = Some(Box::new(|_, request| {
+        (request.command_count() > 6).then(|| Err("connection closed by the server".into()))
+    }));
+    harness.assert_refused(&RECOVER, "SHOAL_CLUSTER_SECRET");
+}
+
+#[test]
 fn second_run_reports_voters_that_returned_to_a_node_outside_voter_mode() {
     let mut harness = lone_survivor("", B);
     harness.command(A, "CLUSTER RESETVOTERS");
