@@ -138,11 +138,17 @@ async fn run(
     let stopped = "Stopped. A step that has begun may continue on the nodes";
     let notices = (interruptible(stopped, execute(&mut driver, &plan, console)).await)
         .map_err(|reason| format!("{reason}\nTo continue, run the same command again"))?;
-    let result = restart_advice(&plan).unwrap_or_else(|| match notices.is_empty() {
-        true => "The cluster matches the file".into(),
-        false => "The reachable members match the file".into(),
-    });
+    let result = restart_advice(&plan).unwrap_or_else(|| verdict(&notices).into());
     Ok(Vec::from_iter([result].into_iter().chain(notices)).join("\n"))
+}
+
+/// Returns the result of a run whose `notices` may include one from [`Plan::absence`].
+fn verdict(notices: &[String]) -> &'static str {
+    let is_absence = |notice: &String| notice.starts_with("These members are down or cut off");
+    match notices.iter().any(is_absence) {
+        true => "The reachable members match the file",
+        false => "The cluster matches the file",
+    }
 }
 
 fn restart_advice(plan: &Plan) -> Option<String> {
@@ -253,5 +259,18 @@ impl Host for Includes {
 
     fn knows_command(&self, name: &[u8]) -> bool {
         shoal_keyspace::command::lookup(name).is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn verdict_is_qualified_only_by_absent_members() {
+        let mut notices = vec!["Continuing without the topology lock".to_owned()];
+        assert_eq!(verdict(&notices), "The cluster matches the file");
+        notices.push("These members are down or cut off, and may lack changes".into());
+        assert_eq!(verdict(&notices), "The reachable members match the file");
     }
 }

@@ -530,6 +530,8 @@ fn member_that_misses_a_revocation_is_named_in_every_run() {
     harness.advance(Duration::from_secs(12));
     let revoked = target("user app on >new\n");
     let notices = harness.apply(&revoked).notices.concat();
+    // `shoal apply` recognizes the notice by these words.
+    assert!(notices.contains("These members are down or cut off"));
     assert!(notices.ends_with(&address(C).to_string()), "{notices}");
     assert!(harness.apply(&revoked).plan.absence().is_some());
 }
