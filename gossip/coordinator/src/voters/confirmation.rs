@@ -48,7 +48,7 @@ impl Startup {
         self.not_ahead.remove(member);
     }
 
-    /// Returns whether every promotion of an earlier process has reached this one.
+    /// Returns whether a majority of the voters, including this node, have no later record.
     pub(super) fn is_informed(&self, gossip: &Gossip) -> bool {
         let voters = gossip.authority().voters().unwrap_or_default();
         let counts = |id: &&NodeId| **id == gossip.my_id() || self.not_ahead.contains(*id);

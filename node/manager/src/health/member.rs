@@ -63,6 +63,8 @@ pub(super) struct Member {
     /// The member's offsets since it has had its current `primary`.
     pub(super) offsets: Offsets,
     primary: Option<NodeId>,
+    /// Whether the last reply had no totals.
+    pub(super) is_of_earlier_release: bool,
     pub(super) declines_failover: bool,
     pub(super) is_disk_failing: bool,
     /// The end of the last check.
@@ -168,10 +170,14 @@ impl Member {
         self.declines_failover = info.get("health_may_take_over") == Some("0");
         let limits = info.get(LIMITS_ACTING_MS).unwrap_or_default();
         self.is_disk_failing = Info::subfield(limits, "disk").is_some();
+        let is_earlier = self.report.is_none();
+        if core::mem::replace(&mut self.is_of_earlier_release, is_earlier) != is_earlier {
+            self.offsets = Offsets::default();
+        }
         match info.number("health_offset") {
             Some(offset) => self.offsets.record(now, offset, timing.window()),
             // An earlier release reports no offset, and is assumed to follow its primary.
-            None if self.report.is_none() && self.primary.is_some() => {
+            None if is_earlier && self.primary.is_some() => {
                 self.offsets.record(now, u64::MAX, timing.window());
             }
             None => {}

@@ -35,8 +35,12 @@ impl Offsets {
         change.map(|(_, offset)| *offset)
     }
 
-    /// Returns for how long the reports have had the same offset. Silence does not count, because a
-    /// primary that this node cannot reach may still take writes.
+    /// Returns whether there has been a report within `age`.
+    pub(super) fn is_recent(&self, now: Instant, age: Duration) -> bool {
+        !self.changes.is_empty() && now.since(self.reported_at) <= age
+    }
+
+    /// Returns for how long the reports have had the same offset.
     pub(super) fn unchanged_for(&self) -> Duration {
         (self.changes.back()).map_or(Duration::ZERO, |(at, _)| self.reported_at.since(*at))
     }

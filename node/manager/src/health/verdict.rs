@@ -188,7 +188,12 @@ impl Evidence<'_> {
             Cause::Unreachable => timing.window(),
             _ => timing.node_timeout,
         };
-        member.offsets.unchanged_for() >= timing.node_timeout * SERVING_TIMEOUTS
-            || successor.offsets.latest() >= member.offsets.earlier(lag_max)
+        if member.is_of_earlier_release {
+            return successor.offsets.is_recent(now, lag_max);
+        }
+        // A primary that this node cannot reach may still take writes.
+        let is_idle = member.offsets.is_recent(now, timing.window())
+            && member.offsets.unchanged_for() >= timing.node_timeout * SERVING_TIMEOUTS;
+        is_idle || successor.offsets.latest() >= member.offsets.earlier(lag_max)
     }
 }

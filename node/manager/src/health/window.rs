@@ -9,8 +9,10 @@ use shoal_slots::Instant;
 
 /// The number of parts of the window.
 const PARTS: u32 = 5;
-/// The number of parts with a delay that make a member fail. One pause of up to three parts does not.
+/// The number of parts with a delay that make a member fail.
 const FAILING_PARTS: usize = 4;
+/// The length of the longest single pause that makes no member fail, in parts.
+const PAUSE_PARTS: u32 = 3;
 /// The number of parts without a delay that show a recovery.
 const RECOVERY_PARTS: u32 = 3;
 /// The number of parts for which delays are remembered.
@@ -94,7 +96,22 @@ impl Window {
             let ages = timing.part * *index..timing.part * (index + 1);
             self.sum(now, ages, FAULTS) >= timing.good_time
         };
-        has_fault(&0) && (0..PARTS).filter(has_fault).count() >= FAILING_PARTS
+        has_fault(&0)
+            && (0..PARTS).filter(has_fault).count() >= FAILING_PARTS
+            && self.fault_span(now, timing) > timing.part * PAUSE_PARTS
+    }
+
+    /// Returns the time from the start of the first fault in the window to the end of the last one.
+    fn fault_span(&self, now: Instant, timing: &Timing) -> Duration {
+        let faults = self.samples.iter().filter(|sample| {
+            FAULTS.contains(&sample.cause) && now.since(sample.end) < timing.window()
+        });
+        let age = |sample: &Sample| now.since(sample.end);
+        let oldest = faults
+            .clone()
+            .map(|sample| age(sample).saturating_add(sample.delay));
+        let youngest = faults.map(age).min().unwrap_or_default();
+        oldest.max().unwrap_or_default().saturating_sub(youngest)
     }
 
     pub(super) fn has_recovered(&self, now: Instant, timing: &Timing) -> bool {
@@ -164,8 +181,21 @@ mod tests {
     fn lasting_or_recurring_fault_fails_but_one_pause_does_not() {
         assert_eq!(verdicts("########..", Cause::Lost), "      !!! ");
         assert_eq!(verdicts("#.#.#.#.#", Cause::Unreachable), "      !!!");
-        assert_eq!(verdicts("##..##..##", Cause::Lost), "      ! ! ");
+        assert_eq!(verdicts("##..##..##", Cause::Lost), "        ! ");
         assert_eq!(verdicts("#####.......#####..", Cause::Lost).trim(), "");
+    }
+
+    #[test]
+    fn one_restart_or_pause_fails_at_no_later_moment() {
+        let long_pause = Duration::from_millis(7400);
+        for (node_timeout, delay) in [(500, RESTART_DELAY), (5000, long_pause)] {
+            let timing = Timing::new(Duration::from_millis(node_timeout));
+            let (mut window, end) = (Window::default(), Instant::ORIGIN + delay);
+            window.add(end, Cause::Lost, delay);
+            for millis in (0..5000).step_by(50) {
+                assert!(!window.is_failing(end + Duration::from_millis(millis), &timing));
+            }
+        }
     }
 
     #[test]

@@ -45,10 +45,9 @@ pub(super) fn record_tick(plane: &mut DataPlane, lateness: Duration) {
 }
 
 /// Returns whether enough members of the sync set are running for a commit. Otherwise a primary that
-/// cannot commit is not at fault.
+/// cannot commit is not at fault. Its own suspicion of a member proves nothing.
 fn has_running_members(sync: &SyncReplication, view: &ClusterView) -> bool {
-    let is_running =
-        |id: &&NodeId| (view.find(id)).is_some_and(|(_, node)| !node.suspected && !node.failing);
+    let is_running = |id: &&NodeId| (view.find(id)).is_some_and(|(_, node)| !node.failing);
     let shard = sync.node.shard();
     view.state() == ClusterState::Ok
         && shard.members.keys().filter(is_running).count() > shard.min_replicas

@@ -401,3 +401,15 @@ fn freeze_during_an_fsync_counts_once() {
     Writer::default().run(&mut world, 8000, no_fault);
     assert!(!has_quarantined(&world), "{}", world.log());
 }
+
+#[test]
+fn synchronous_primary_that_is_cut_off_only_from_its_replicas_is_replaced() {
+    let mut world = two_shards();
+    let is_voter = |host: &&HostId| world.view(**host).is_voter(&world.view(**host).my_id());
+    let voters = |shard: &Vec<HostId>| shard.iter().filter(is_voter).count();
+    let shard = shards(&world).into_iter().min_by_key(voters).unwrap();
+    world.network_mut().isolate(shard[0], shard.clone());
+    world.wait_for(20_000, |world| {
+        shard[1..].iter().any(|host| world.is_primary(*host))
+    });
+}
