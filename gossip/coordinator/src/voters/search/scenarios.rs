@@ -67,7 +67,7 @@ fn failover_of_three_nodes_returns_no_stale_read() {
         budget,
         ..shard(3, 1, WITH_B_AND_C)
     };
-    scenario.check(366_285, &[WriteAfterFailover, StaleRead, Removed]);
+    scenario.check(394_181, &[WriteAfterFailover, StaleRead, Removed]);
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn resync_after_failover_loses_no_write() {
         slow_acks: false,
         ..shard(3, 1, WITH_B_AND_C)
     };
-    scenario.check(107_054, &[WriteAfterFailover, Removed]);
+    scenario.check(111_806, &[WriteAfterFailover, Removed]);
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn joining_replica_has_every_write() {
         slow_planes: true,
         ..shard(2, 0, &[])
     };
-    scenario.check(120_693, &[Joined, WriteAfterFailover, WriteAfterReelection]);
+    scenario.check(138_129, &[Joined, WriteAfterFailover, WriteAfterReelection]);
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn joining_replica_has_the_writes_of_earlier_epochs() {
         budget,
         ..shard(3, 1, WRITTEN_WITH_B)
     };
-    scenario.check(66_925, &[Joined, WriteAfterFailover]);
+    scenario.check(68_101, &[Joined, WriteAfterFailover]);
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn lossy_restarts_of_two_nodes_lose_no_write() {
         budget,
         ..shard(2, 1, WRITTEN_WITH_B)
     };
-    scenario.check(185_833, &[Resigned, Rejoined, WriteAfterFailover]);
+    scenario.check(186_028, &[Resigned, Rejoined, WriteAfterFailover]);
 }
 
 #[test]
@@ -141,7 +141,7 @@ fn lossy_restart_of_three_nodes_loses_no_write() {
         slow_acks: false,
         ..shard(3, 0, WRITTEN_WITH_B_AND_C)
     };
-    scenario.check(212_325, &[Resigned, Rejoined, Removed, WriteAfterFailover]);
+    scenario.check(231_365, &[Resigned, Rejoined, Removed, WriteAfterFailover]);
 }
 
 #[test]
@@ -159,7 +159,7 @@ fn durable_restarts_lose_no_write() {
         short_backlog: true,
         ..shard(2, 1, WITH_B)
     };
-    scenario.check(198_404, &[WriteAfterReelection, WriteAfterFailover]);
+    scenario.check(230_147, &[WriteAfterReelection, WriteAfterFailover]);
 }
 
 #[test]
@@ -179,7 +179,7 @@ fn interrupted_resync_loses_no_write() {
         ..shard(2, 1, WRITTEN_WITH_B)
     };
     scenario.check(
-        355_951,
+        356_284,
         &[PromotedDuringResync, Resigned, WriteAfterReelection],
     );
 }
@@ -197,7 +197,7 @@ fn first_sync_set_has_every_write() {
         budget,
         ..shard(2, 1, &[])
     };
-    scenario.check(58_145, &[Joined, Resigned, WriteAfterFailover]);
+    scenario.check(61_244, &[Joined, Resigned, WriteAfterFailover]);
 }
 
 #[test]
@@ -215,7 +215,7 @@ fn import_into_empty_shard_loses_no_write() {
         start: Start::NoSlots,
         ..shard(2, 1, &[])
     };
-    scenario.check(176_289, &[FailoverAfterImport, Resigned]);
+    scenario.check(185_237, &[FailoverAfterImport, Resigned]);
 }
 
 #[test]
@@ -250,7 +250,7 @@ fn import_while_last_slot_leaves_loses_no_write() {
         slow_planes: true,
         ..shard(2, 1, WRITTEN_WITH_B)
     };
-    scenario.check(44_488, &[FailoverAfterImport]);
+    scenario.check(44_603, &[FailoverAfterImport]);
 }
 
 /// Returns a scenario in which node A has a read lease, and the replicas have made no promise that a
@@ -295,7 +295,7 @@ fn restarted_member_keeps_its_promise() {
         changes: 3,
         ..one_lease()
     };
-    leased(2, budget).check(5_037, &[LeaseAfterFailover, WriteAfterFailover]);
+    leased(2, budget).check(5_675, &[LeaseAfterFailover, WriteAfterFailover]);
 }
 
 #[test]
@@ -313,7 +313,7 @@ fn shortened_lease_returns_no_stale_read() {
         ..leased(2, budget)
     };
     scenario.check(
-        72_611,
+        83_918,
         &[LeaseAfterFailover, WriteAfterFailover, LeaseEnded],
     );
 }
@@ -347,5 +347,5 @@ fn second_successor_awaits_the_first_lease() {
         slow_acks: false,
         ..leased(3, budget)
     };
-    scenario.check(587_972, &[LeaseAfterFailover, WriteWithoutWait]);
+    scenario.check(717_508, &[LeaseAfterFailover, WriteWithoutWait]);
 }
