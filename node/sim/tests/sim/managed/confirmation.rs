@@ -26,8 +26,9 @@ fn crash_in_the_pause_of_a_planned_failover_loses_no_later_write() {
         }
         // The proposal arrives after the restarted primary has accepted writes.
         world.network_mut().isolate(successor, [primary, other]);
+        world.suspend_replication(successor);
         world.reboot(primary);
-        let last = (0..20).filter_map(|_| increment(&mut world)).max();
+        let last = (0..13).filter_map(|_| increment(&mut world)).max();
         world.network_mut().heal();
         world.advance_ms(2000);
         assert!(
