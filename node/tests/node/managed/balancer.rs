@@ -15,9 +15,12 @@ fn configuration(port: u16, proxies: &[u16], metrics: &[u16]) -> String {
     let block = blocks.find(|it| it.contains("use_backend")).unwrap();
     let mut conf = block.replacen("text", "global\nmaxconn 100", 1);
     for (index, (proxy, metrics)) in proxies.iter().zip(metrics).enumerate() {
-        let documented = format!("db-{index}.example:6380 port 9121");
-        conf = conf.replace(&documented, &format!("127.0.0.1:{proxy} port {metrics}"));
+        let documented = format!("db-{index} db-{index}.example:6380 port 9121");
+        let local = format!("db-{proxy} 127.0.0.1:{proxy} port {metrics}");
+        conf = conf.replace(&documented, &local);
     }
+    // Each node has another port here, so the check takes it from the server's name.
+    conf = conf.replace("connect port 6380", "connect port srv_name,field(2,-)");
     assert!(!conf.contains("example") && conf.contains("bind :6380"));
     conf.replace("bind :6380", &format!("bind 127.0.0.1:{port}"))
 }
