@@ -89,6 +89,7 @@ impl Node {
             ephemeral_ports,
             ..
         } = &mut self.builder;
+        process::install_title(config);
         startup::log_banner(warnings.as_deref());
         features::check(config).map_err(|error| StartErrorKind::Config.error(error.reason))?;
         shoal_manager::check_options(config).map_err(|text| StartErrorKind::Config.error(text))?;

@@ -65,15 +65,19 @@ bitflags::bitflags! {
     }
 }
 
-/// Applies the process-wide options. Must be called before the node starts any thread.
+/// Installs the process title. Must be called before the node starts any thread, as the first line of
+/// its log does.
+pub(crate) fn install_title(config: &Config) {
+    title::init(config);
+}
+
+/// Applies the other process-wide options.
 pub(crate) fn configure(config: &Config, file: Option<&Path>) {
     install_panic_hook(config);
     if config.disable_thp() && controls(ProcessControl::LIMITS) {
         disable_huge_pages();
     }
-    title::init(config);
     show_title(config, file);
-    // This starts a thread, so it must follow `title::init`.
     if controls(ProcessControl::SIGNALS | ProcessControl::EXIT) {
         fatal_signals::install();
     }
