@@ -284,7 +284,10 @@ impl Voters {
             }
             Confirmation::Required { .. } if record.is_none() => Confirmation::Done,
             Confirmation::Required { since }
-                if owns_slots && !is_stuck && confirmation::has_heard_majority(gossip, since) =>
+                if owns_slots
+                    && !is_stuck
+                    && self.startup.is_informed(gossip)
+                    && confirmation::has_heard_majority(gossip, since) =>
             {
                 self.revoke_failover();
                 Confirmation::Fencing
