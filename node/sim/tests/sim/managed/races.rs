@@ -183,20 +183,22 @@ fn member_that_takes_the_address_of_a_surveyed_node_does_not_get_its_command() {
 fn command_that_arrives_after_its_timeout_does_not_remove_a_second_copy() {
     let mut world = piloted(5, 5, "save \"\"");
     let (shard, world) = (shards(&world).remove(1), &mut world);
+    // With more latency, the voters would quarantine the replicas first.
+    let latency = Duration::from_millis(80);
     let tool = take_lock(world, shard[0]);
     for replica in &shard[1..] {
         drain(world, *replica);
         for host in world.hosts() {
-            world.network_mut().slow_down(host, *replica, LATENCY);
+            world.network_mut().slow_down(host, *replica, latency);
         }
     }
     world.disconnect(tool);
     let pilot = await_goal(world, "out of its shard");
-    pass(world, LATENCY / 4);
+    pass(world, latency / 4);
     // TCP retransmits the command only after the leader has opened another connection.
     let delay = Duration::from_millis(5500);
     world.network_mut().slow_down(pilot, shard[1], delay);
-    pass(world, LATENCY * 3 / 2);
+    pass(world, latency * 3 / 2);
     world.network_mut().recover(shard[1]);
     let first = id(world, shard[1]);
     let command = ["CLUSTER", "AUTOPILOT", "UNDRAIN", first.as_str()];
@@ -205,7 +207,8 @@ fn command_that_arrives_after_its_timeout_does_not_remove_a_second_copy() {
         pass(world, SECOND / 10);
         assert!(sizes(world)[0] >= 2, "{:?}", shards(world));
     }
-    assert!(world.log().to_string().contains("no reply"));
+    let log = world.log().to_string();
+    assert!(log.contains("no reply"), "{log}");
 }
 
 #[test]
