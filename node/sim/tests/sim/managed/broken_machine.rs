@@ -161,11 +161,13 @@ fn client_ports_that_are_all_blocked_cause_no_failover() {
 fn primary_in_a_crash_loop_is_replaced_and_later_trusted_again() {
     for lines in ["", SYNCHRONOUS] {
         let (mut world, [primary, other, _]) = recommended(lines);
-        let last = increment(&mut world).unwrap();
-        for _ in 0..10 {
+        // The voters last see the replicas' links up before the final writes.
+        let last = (0..20).filter_map(|_| increment(&mut world)).max().unwrap();
+        for _ in 0..14 {
             world.reboot(primary);
-            world.advance_ms(1100);
+            world.advance_ms(900);
         }
+        assert!(!world.is_primary(primary), "{}", world.log());
         assert_taken_over(&mut world, primary, last);
         assert!(flags_a_member(&world, other));
         world.wait_for(15_000, |it| !flags_a_member(it, other));

@@ -27,7 +27,7 @@ pub(super) fn health(plane: &DataPlane) -> Lines {
         "health_may_take_over": u8::from(has_copy && !declines_failover(&plane.env.config)),
         LIMITS_ACTING_MS: plane.telemetry.limits.acting(now),
     };
-    if !plane.is_loading() && !matches!(status.link, PrimaryLinkStatus::Down { .. }) {
+    if !plane.is_loading() && !matches!(status.link, PrimaryLinkStatus::Down { since: None, .. }) {
         lines.extend(lines! { "health_offset": status.offset });
     }
     lines
