@@ -8,6 +8,7 @@ pub mod fs;
 pub mod gate;
 #[cfg(feature = "http")]
 pub mod http;
+pub mod log_writer;
 pub mod net;
 #[cfg(feature = "tls")]
 pub mod tls;

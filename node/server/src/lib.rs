@@ -40,7 +40,6 @@ mod listeners;
 mod local;
 mod log;
 mod log_format;
-mod log_writer;
 mod logo;
 mod manager;
 #[cfg_attr(not(feature = "metrics"), path = "no_metrics.rs")]

@@ -10,10 +10,10 @@ use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use shoal_config::{Config, Syslog, options};
 use shoal_core::LogLevel;
 use shoal_platform::audit::AuditLog;
+use shoal_platform::log_writer::{self, LogWriter};
 use shoal_platform::{clock, error_text};
 
 use crate::log_format::{LogFormat, one_line};
-use crate::log_writer::{self, LogWriter};
 use crate::working_dir::WorkingDir;
 use crate::{context, syslog};
 

@@ -1,4 +1,4 @@
-//! The thread that writes the server log, so that a blocked pipe or disk stops no other thread.
+//! The thread that writes a log, so that a blocked pipe or disk stops no other thread.
 //!
 //! A thread that logs waits for its line, so that the line normally precedes the effects that it
 //! describes, and survives a `kill -9`. The time for such waits is rationed.
@@ -8,13 +8,11 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use shoal_platform::fs::FILE_MODE;
-
-use crate::context::lock;
+use crate::fs::FILE_MODE;
 
 /// The number of queued bytes from which lines are dropped.
 const QUEUED_MAX: usize = 1 << 20;
@@ -27,20 +25,20 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A bounded queue of lines, and the thread that writes them. The thread starts with the first line.
 #[derive(Debug, Default)]
-pub(crate) struct LogWriter {
+pub struct LogWriter {
     shared: Arc<Shared>,
 }
 
 impl LogWriter {
     /// Appends `text` to the file at `path`, or to standard output. If the queue is full, it gets the
     /// line that `describe_loss` returns for the number of dropped lines instead.
-    pub(crate) fn write(
+    pub fn write(
         &self,
         path: Option<PathBuf>,
         text: String,
         describe_loss: impl FnOnce(u64) -> String,
     ) {
-        let mut queue = lock(&self.shared.queue);
+        let mut queue = self.shared.lock();
         if queue.bytes >= QUEUED_MAX {
             return queue.count_dropped(path, describe_loss);
         }
@@ -70,8 +68,8 @@ impl LogWriter {
     }
 
     /// Waits for a limited time until all lines are written and the thread has ended.
-    pub(crate) fn flush(&self) {
-        let mut queue = lock(&self.shared.queue);
+    pub fn flush(&self) {
+        let mut queue = self.shared.lock();
         queue.is_closing = true;
         self.shared.has_work.notify_one();
         let is_running = |queue: &mut Queue| queue.thread.is_some();
@@ -86,13 +84,16 @@ impl LogWriter {
 
 impl Drop for LogWriter {
     fn drop(&mut self) {
-        lock(&self.shared.queue).is_closing = true;
+        self.shared.lock().is_closing = true;
         self.shared.has_work.notify_one();
     }
 }
 
 /// Opens the log file for appending, and creates it.
-pub(crate) fn open(path: &Path) -> io::Result<File> {
+///
+/// # Errors
+/// Returns the error of the operating system.
+pub fn open(path: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
     options.append(true).create(true).mode(FILE_MODE).open(path)
 }
@@ -105,14 +106,18 @@ struct Shared {
 }
 
 impl Shared {
+    fn lock(&self) -> MutexGuard<'_, Queue> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn run(&self) {
-        let mut queue = lock(&self.queue);
+        let mut queue = self.lock();
         loop {
             if let Some(line) = queue.lines.pop_front() {
                 queue.bytes -= line.text.len();
                 drop(queue);
                 line.write();
-                queue = lock(&self.queue);
+                queue = self.lock();
                 queue.written += 1;
                 self.has_written.notify_all();
             } else if queue.is_closing {
@@ -217,7 +222,7 @@ mod tests {
             writer.write(Some(path.clone()), text, |count| format!("-{count}\n"));
         }
         writer.flush();
-        assert!(lock(&writer.shared.queue).bytes < QUEUED_MAX + 2048);
+        assert!(writer.shared.lock().bytes < QUEUED_MAX + 2048);
 
         let fifo = OpenOptions::new().read(true).write(true).open(&path);
         let mut lines = BufReader::new(fifo.unwrap()).lines();
