@@ -28,7 +28,8 @@ const STRANGER_TIMEOUTS: u32 = 2;
 ///
 /// Drain [`Self::poll_output`] after [`Self::new`] and after each `handle_*` call. Calls for a
 /// connection that is unknown or already closed are ignored.
-#[derive(Clone, Debug)]
+// Not `Clone`, because two copies of a voter could vote twice in one election.
+#[derive(Debug)]
 pub struct Group {
     config: Config,
     coordinator: Coordinator,

@@ -18,7 +18,7 @@ use crate::view::View;
 
 const REGISTER: &str = "leader";
 
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Leadership {
     /// The token of this process, while it leads.
     token: Option<u64>,

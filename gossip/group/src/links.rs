@@ -11,13 +11,13 @@ use shoal_slots::Instant;
 /// The size limit of a packet in bytes. A heartbeat about 64 processes has less than 10 KiB.
 pub(crate) const MAX_PACKET_LEN: usize = 64 << 10;
 
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Links {
     open: BTreeMap<LinkId, Link>,
     accepted: u64,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 struct Link {
     opened_at: Instant,
     is_connected: bool,

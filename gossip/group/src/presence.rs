@@ -13,7 +13,7 @@ use crate::config::Config;
 use crate::event::{Event, Member};
 use crate::view::View;
 
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Presence {
     /// The other processes that were last reported as up.
     up: Vec<Member>,
