@@ -24,7 +24,7 @@ const LOSS_TIMEOUTS: u32 = 2;
 /// It covers two attempts of the coordinator.
 const FOUNDING_TIME: Duration = Duration::from_secs(10);
 
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Voters {
     /// The pending founding or change of the voters.
     request: Option<RequestId>,
@@ -66,7 +66,7 @@ impl Voters {
         let view = View::new(coordinator);
         let addresses = config.members.iter();
         let everyone: Option<Vec<_>> = addresses.map(|at| view.member_at(*at)).collect();
-        let is_lost = everyone.is_some() && has_lost_majority(view);
+        let is_lost = everyone.is_some() && has_lost_majority(view, config);
         let has_abandoned =
             everyone.is_some() && view.agreement().is_some_and(Agreement::is_abandoned);
         let lost_for = duration_of(is_lost, &mut self.lost_since, now);
@@ -159,18 +159,20 @@ fn replacement_step(view: View<'_>, config: &Config, record: &Record) -> Option<
 
 /// Returns whether the members are too few of the voters to commit a change, and none of them has
 /// a newer record.
-fn has_lost_majority(view: View<'_>) -> bool {
-    let Some(record) = view.record() else {
+fn has_lost_majority(view: View<'_>, config: &Config) -> bool {
+    let (Some(agreement), Some(record)) = (view.agreement(), view.record()) else {
         return false;
     };
-    let lacks_majority_without = |removed: Option<NodeId>| {
+    let is_usable = |id: &&NodeId| view.member(**id).is_some() && view.is_voter(**id);
+    let lacks_majority = |removed: Option<NodeId>, added: usize| {
         let voters = record.voters().keys().filter(|id| Some(**id) != removed);
-        let is_usable = |id: &&NodeId| view.member(**id).is_some() && view.is_voter(**id);
-        voters.clone().filter(is_usable).count() <= voters.count() / 2
+        voters.clone().filter(is_usable).count() <= (voters.count() + added) / 2
     };
-    let removed = view.agreement().and_then(Agreement::pending_removal);
+    // An uncommitted copy needs a majority of its own voters. If it adds one that still has its
+    // state, it is committed long before the loss is reported.
+    let may_be_adding = agreement.needs_retry() && record.voters().len() < config.members.len();
     let mut versions = view.members().filter_map(|up| view.version_at(up.id));
-    (lacks_majority_without(None) || lacks_majority_without(removed))
+    (lacks_majority(None, may_be_adding.into()) || lacks_majority(agreement.pending_removal(), 0))
         && versions.all(|version| version <= record.stamp().version)
 }
 

@@ -1,5 +1,7 @@
 //! One fault at a time in a simulated group. The wall clocks are stopped unless a test needs them.
 
+use std::time::Duration;
+
 use shoal_group::{Event, Member};
 use shoal_simnet::HostId;
 
@@ -175,6 +177,33 @@ fn two_empty_processes_found_no_second_group_while_the_third_is_away() {
     let new = world.recover();
     assert!(has_event(&world, leader, Event::MajorityLost));
     assert_eq!(world.token(new), Some(token + 1));
+}
+
+#[test]
+fn group_of_four_recovers_from_two_lost_disks_at_every_step_of_a_replacement() {
+    // The second loss hits the leader or a follower.
+    for distance in [0, 2] {
+        for step in 1.. {
+            let mut world = World::new(4, Clocks::Correct, 1);
+            let leader = world.recover();
+            let newcomer = (leader + 1) % 4;
+            let saves = world.hosts[leader].saves + step;
+            world.wipe(newcomer);
+            world.start(newcomer);
+            let is_due = |world: &World| {
+                world.hosts[leader].saves >= saves || world.hosts[newcomer].has_voted
+            };
+            // The interval is shorter than the network's latency, so no round trip is skipped.
+            world.poll_until("the next save", Duration::from_micros(20), is_due);
+            let was_complete = world.hosts[newcomer].has_voted;
+            world.wipe(newcomer);
+            world.wipe((leader + distance) % 4);
+            world.recover();
+            if was_complete {
+                break;
+            }
+        }
+    }
 }
 
 #[test]

@@ -32,10 +32,10 @@ fn for_all_seeds(run: fn(u64)) {
     }
 }
 
-/// Starts a group of three or five, and injects faults from its first moment. A disk is wiped only
+/// Starts a group of three to five, and injects faults from its first moment. A disk is wiped only
 /// if `may_wipe` allows it.
 fn run_faults(seed: u64, clocks: Clocks, may_wipe: fn(&World, usize) -> bool) -> World {
-    let size = [3, 3, 5][seed as usize % 3];
+    let size = [3, 4, 5][seed as usize % 3];
     let mut world = World::new(size, clocks, seed);
     let mut random = Pcg64Mcg::seed_from_u64(seed);
     let mut draw = |count: usize| random.next_u32() as usize % count;

@@ -205,7 +205,17 @@ impl World {
         Some(&self.hosts[host].process.as_ref()?.group)
     }
 
-    pub(crate) fn wait_for(&mut self, what: &str, mut condition: impl FnMut(&Self) -> bool) {
+    pub(crate) fn wait_for(&mut self, what: &str, condition: impl FnMut(&Self) -> bool) {
+        self.poll_until(what, Duration::from_millis(20), condition);
+    }
+
+    /// Runs until `condition` holds, and checks it once per `interval`.
+    pub(crate) fn poll_until(
+        &mut self,
+        what: &str,
+        interval: Duration,
+        mut condition: impl FnMut(&Self) -> bool,
+    ) {
         let deadline = self.now + PATIENCE;
         while !condition(self) {
             let events = self.hosts.iter().map(|host| &host.events);
@@ -214,7 +224,7 @@ impl World {
                 "gave up waiting for {what}: {:#?}",
                 Vec::from_iter(events)
             );
-            self.run(Duration::from_millis(20));
+            self.run(interval);
         }
     }
 
