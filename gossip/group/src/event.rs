@@ -26,6 +26,7 @@ pub enum Event {
     /// No member has been up at this configured address for the timeout.
     Unreachable(SocketAddr),
     /// The processes that have kept their state are no majority, so the group is founded again.
+    /// The next token exceeds the earlier ones only if the wall clocks are roughly right.
     MajorityLost,
 }
 

@@ -23,7 +23,8 @@ const MAX_REPORTS: usize = 64;
 /// One process's part in a group, over TCP. See the crate documentation for a program.
 ///
 /// The member works only while [`Self::next_event`] is being awaited. Dropping it closes its
-/// connections, which the other members treat like a crash.
+/// connections, which the other members treat like a crash. A save in progress still completes, and
+/// keeps the state file [in use](Error::StateInUse) until then.
 #[derive(Debug)]
 pub struct TcpGroup {
     group: Group,
@@ -95,7 +96,8 @@ impl TcpGroup {
     /// Runs the member until it has an event. This method is cancel safe.
     ///
     /// Call it again promptly. A member that is not run for [`Config::timeout`] counts as down, and
-    /// loses its leadership.
+    /// loses its leadership. The same holds while a save is blocked by the disk, and
+    /// [`Event::LeadershipLost`] then arrives only after the save.
     ///
     /// # Errors
     /// Returns [`Error::StateFile`] if the state cannot be saved, and then [`Error::Stopped`] from
