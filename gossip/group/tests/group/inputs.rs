@@ -64,6 +64,13 @@ fn truncated_state_is_refused() {
     }
 }
 
+/// The last process may have crashed before its save was synced, although the file shows it.
+#[test]
+fn restarted_process_saves_its_state_before_any_other_output() {
+    let mut group = start(config(), Some(&saved_state())).unwrap();
+    assert!(matches!(group.poll_output(), Some(Output::Save(_))));
+}
+
 #[test]
 fn state_of_another_process_is_refused() {
     let mut other = config();
