@@ -66,6 +66,41 @@ impl Content {
         changes
     }
 
+    /// Returns a change for each kind of migration event. [`Self::changes`] has only one, and cannot
+    /// grow because the stored files hold its result.
+    pub(super) fn migrations(&self) -> Vec<Change> {
+        let id = || String::from_utf8_lossy(&self.name).into_owned();
+        let slots = || Box::new(SlotSet::from_iter(self.data.chunks(2).map(Slot::of_key)));
+        let slot = Slot::of_key(&self.name);
+        let node = ID.parse().unwrap();
+        let states = [
+            SlotState::Importing(node),
+            SlotState::Migrating(node),
+            SlotState::Assigned(node),
+            SlotState::Stable,
+        ];
+        let mut events = vec![
+            MigrationEvent::ImportStarted {
+                id: id(),
+                slots: slots(),
+            },
+            MigrationEvent::ImportSucceeded { id: id() },
+            MigrationEvent::ImportFailed { id: id() },
+            MigrationEvent::ExportStarted {
+                id: id(),
+                slots: slots(),
+            },
+            MigrationEvent::ExportEnded { id: id() },
+            MigrationEvent::SlotsRemoved { slots: slots() },
+        ];
+        events.extend(states.map(|state| MigrationEvent::SlotStateChanged { slot, state }));
+        let change = |event| Change::Migration {
+            event,
+            position: None,
+        };
+        events.into_iter().map(change).collect()
+    }
+
     fn values(&self) -> [Value; 7] {
         let mut stream = Stream::default();
         stream.entries = vec![StreamEntry {

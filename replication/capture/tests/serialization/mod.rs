@@ -104,7 +104,7 @@ proptest! {
 
     #[test]
     fn every_kind_of_change_round_trips_through_json(content in content()) {
-        for change in content.changes() {
+        for change in [content.changes(), content.migrations()].concat() {
             let read: Change = from_str(&to_string(&change).unwrap()).unwrap();
             prop_assert_eq!(&read, &change);
             // Unlike `==`, the binary form distinguishes 0 from -0.
