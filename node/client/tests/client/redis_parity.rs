@@ -13,7 +13,8 @@ use shoal_test_cluster::{Extensions, TestCluster};
 /// Each command that a typed method sends, including those of the optional features of `redis`, and
 /// some whose replies differ between the protocols. Keys start with `@`. A command with a random
 /// reply has only one choice. The list omits the commands that Shoal lacks, and those whose reply
-/// can differ between two servers: `CLIENT ID` and `ACL GENPASS`.
+/// can differ between two servers: `CLIENT ID` and `ACL GENPASS`. It also omits `HOTKEYS`, whose
+/// methods `redis` implements only for its own connections.
 const COMMANDS: &str = include_str!("../data/typed-commands.txt");
 
 /// A connection that sends everything through both, and requires equal replies. A typed method
