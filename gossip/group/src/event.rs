@@ -6,7 +6,8 @@ use core::net::SocketAddr;
 use shoal_slots::NodeId;
 
 /// A change in the group, as one process observes it. `Display` gives a line for a log.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+// Not `Copy`, so that a later variant can own data.
+#[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum Event {
     /// This process has become the leader, with this fencing token.

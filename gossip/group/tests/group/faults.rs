@@ -18,8 +18,8 @@ fn member(world: &World, host: usize) -> Member {
     world.group(host).unwrap().myself()
 }
 
-fn has_event(world: &World, host: usize, event: Event) -> bool {
-    world.hosts[host].events.contains(&event)
+fn has_event(world: &World, host: usize, event: &Event) -> bool {
+    world.hosts[host].events.contains(event)
 }
 
 fn replace(world: &mut World, host: usize) {
@@ -34,7 +34,7 @@ fn groups_of_every_size_found_themselves_and_elect_once() {
         let world = World::settled(size, Clocks::Stopped, 1);
         assert_eq!(world.history.elected.len(), 1, "{size}");
         for host in 1..size {
-            assert!(has_event(&world, 0, Event::MemberUp(member(&world, host))));
+            assert!(has_event(&world, 0, &Event::MemberUp(member(&world, host))));
         }
     }
 }
@@ -74,7 +74,7 @@ fn crashed_leader_is_replaced_within_three_timeouts_and_returns_as_a_follower() 
     world.run(3 * TIMEOUT);
     assert_eq!(world.history.elected.len(), 2);
     let new = world.settle(&others);
-    assert!(has_event(&world, new, Event::MemberDown(old_member)));
+    assert!(has_event(&world, new, &Event::MemberDown(old_member)));
     assert_eq!(world.recover(), new);
     assert_eq!(member(&world, old), old_member);
     assert_eq!(world.history.elected.len(), 2);
@@ -118,7 +118,7 @@ fn isolated_leader_resigns_within_two_timeouts() {
     let token = world.token(old).unwrap();
     world.isolate(old);
     world.run(2 * TIMEOUT);
-    assert!(has_event(&world, old, Event::LeadershipLost(token)));
+    assert!(has_event(&world, old, &Event::LeadershipLost(token)));
     let new = world.settle(&others);
     assert_eq!(world.group(old).unwrap().leader(), None);
     assert_eq!(world.recover(), new);
@@ -175,7 +175,7 @@ fn two_empty_processes_found_no_second_group_while_the_third_is_away() {
 
     // The survivor supplies the last token, because the clocks are stopped.
     let new = world.recover();
-    assert!(has_event(&world, leader, Event::MajorityLost));
+    assert!(has_event(&world, leader, &Event::MajorityLost));
     assert_eq!(world.token(new), Some(token + 1));
 }
 
@@ -267,8 +267,8 @@ fn process_with_another_name_or_secret_stays_outside() {
         world.start(2);
         world.run(10 * TIMEOUT);
         world.settle(&[0, 1]);
-        assert!(has_event(&world, 0, Event::Unreachable(address(2))));
-        assert!(!has_event(&world, 0, Event::MemberUp(member(&world, 2))));
+        assert!(has_event(&world, 0, &Event::Unreachable(address(2))));
+        assert!(!has_event(&world, 0, &Event::MemberUp(member(&world, 2))));
         assert!(!world.hosts[2].has_voted);
     }
 }

@@ -37,8 +37,8 @@ impl History {
         assert_eq!(first_owner, owner, "{token} has two owners");
     }
 
-    pub(super) fn record_event(&mut self, observer: Member, event: Event) {
-        match event {
+    pub(super) fn record_event(&mut self, observer: Member, event: &Event) {
+        match *event {
             Event::Elected(token) => {
                 assert_eq!(self.owners.get(&token), Some(&observer.id));
                 assert!(self.elected.insert(token), "{token} is used twice");
@@ -73,8 +73,8 @@ pub(super) struct Observer {
 }
 
 impl Observer {
-    pub(super) fn record_event(&mut self, event: Event) {
-        match event {
+    pub(super) fn record_event(&mut self, event: &Event) {
+        match *event {
             Event::Elected(token) => {
                 self.record_leader(token);
                 self.token = Some(token);

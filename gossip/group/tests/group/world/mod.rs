@@ -277,8 +277,8 @@ impl World {
                     host.saves += 1;
                 }
                 process::Output::Event(event) => {
-                    self.history.record_event(process.group.myself(), event);
-                    process.observer.record_event(event);
+                    self.history.record_event(process.group.myself(), &event);
+                    process.observer.record_event(&event);
                     host.has_voted |= event == Event::BecameVoter;
                     host.has_voted &= event != Event::MajorityLost;
                     host.events.push(event);
