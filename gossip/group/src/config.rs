@@ -48,12 +48,14 @@ impl Config {
         if !(1..=Record::MAX_VOTERS).contains(&self.members.len()) {
             return Err(StartError::MemberCount(self.members.len()));
         }
-        for (index, &address) in self.members.iter().enumerate() {
+        for &address in self.members.iter().chain([&self.address]) {
             // The bus cannot announce the scope or flow label of an IPv6 address.
             let is_plain = address == SocketAddr::new(address.ip(), address.port());
             if address.ip().is_unspecified() || address.port() == 0 || !is_plain {
                 return Err(StartError::UnusableAddress(address));
             }
+        }
+        for (index, &address) in self.members.iter().enumerate() {
             if self.members[..index].contains(&address) {
                 return Err(StartError::RepeatedAddress(address));
             }

@@ -21,6 +21,12 @@ pub enum Error {
         /// The error of the operating system.
         cause: io::Error,
     },
+    /// [`TcpGroup::bind`](crate::TcpGroup::bind) was given an address such as `0.0.0.0:7101`.
+    #[error(
+        "other members cannot connect to {0}; give an address that they can reach, and use \
+         TcpGroup::with_listener to listen on all interfaces"
+    )]
+    UnspecifiedAddress(SocketAddr),
     /// The state file cannot be read or written.
     #[error("cannot use the state file {path:?}: {cause}; check its directory and disk")]
     StateFile {

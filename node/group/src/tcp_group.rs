@@ -52,16 +52,20 @@ impl TcpGroup {
     /// state file is damaged, inaccessible or in use.
     pub async fn bind(config: Config, state_file: impl AsRef<Path>) -> Result<Self, Error> {
         let address = config.address;
+        if address.ip().is_unspecified() {
+            return Err(Error::UnspecifiedAddress(address));
+        }
         let listener = TcpListener::bind(address).await;
         let listener = listener.map_err(|cause| Error::Listen { address, cause })?;
         Self::with_listener(config, state_file, listener).await
     }
 
     /// Like [`Self::bind`], with a listener that the other members reach at [`Config::address`],
-    /// for example through a forwarded port.
+    /// for example one on `0.0.0.0`, or behind a forwarded port.
     ///
     /// # Errors
-    /// Returns the errors of [`Self::bind`], except [`Error::Listen`].
+    /// Returns the errors of [`Self::bind`], except [`Error::Listen`] and
+    /// [`Error::UnspecifiedAddress`].
     pub async fn with_listener(
         config: Config,
         state_file: impl AsRef<Path>,

@@ -149,3 +149,13 @@ async fn address_in_use_is_refused() {
         matches!(result.await, Err(Error::Listen { address: failed, .. }) if failed == address)
     );
 }
+
+#[tokio::test]
+async fn unspecified_address_is_refused_with_advice() {
+    let directory = tempdir().unwrap();
+    let member = "127.0.0.1:7101".parse().unwrap();
+    let config = Config::new("0.0.0.0:0".parse().unwrap(), [member]);
+    let result = TcpGroup::bind(config, directory.path().join("state")).await;
+    let error = result.unwrap_err().to_string();
+    assert!(error.contains("with_listener"), "{error}");
+}

@@ -40,6 +40,7 @@ fn invalid_configuration_is_refused_with_its_reason() {
         let unusable: SocketAddr = text.parse().unwrap();
         let expected = StartError::UnusableAddress(unusable);
         assert_eq!(error(&|config| config.members.push(unusable)), expected);
+        assert_eq!(error(&|config| config.address = unusable), expected);
     }
     for timeout in [Duration::from_millis(499), Duration::MAX] {
         let expected = StartError::Timeout(timeout);
