@@ -21,8 +21,9 @@ pub enum Event {
     MemberUp(Member),
     /// A process that was up has been silent for the timeout, or has been replaced.
     MemberDown(Member),
-    /// This process counts toward the majority. After replacing a process, wait for its event
-    /// before you replace the next one.
+    /// This process counts toward the majority. The event occurs after every start, once a majority
+    /// of the voters have answered and no member knows of a later change. After replacing or
+    /// restarting a process, wait for its event before you stop the next one.
     BecameVoter,
     /// No member has been up at this configured address for the timeout.
     Unreachable(SocketAddr),

@@ -28,8 +28,8 @@ const FOUNDING_TIME: Duration = Duration::from_secs(10);
 pub(crate) struct Voters {
     /// The pending founding or change of the voters.
     request: Option<RequestId>,
-    /// Whether this process could vote at the last observation.
-    can_vote: bool,
+    /// Whether [`Event::BecameVoter`] has been reported, and this process can still vote.
+    has_reported_vote: bool,
     /// Since when every address has had a member, although the record has had no majority.
     lost_since: Option<Instant>,
     /// Since when every address has had a member, although this process has abandoned its record.
@@ -49,8 +49,10 @@ impl Voters {
     }
 
     pub(crate) fn observe(&mut self, view: View<'_>, events: &mut VecDeque<Event>) {
-        let could_vote = core::mem::replace(&mut self.can_vote, view.can_vote());
-        if self.can_vote && !could_vote {
+        if !view.can_vote() {
+            self.has_reported_vote = false;
+        } else if !self.has_reported_vote && is_record_current(view) {
+            self.has_reported_vote = true;
             events.push_back(Event::BecameVoter);
         }
     }
@@ -157,6 +159,23 @@ fn replacement_step(view: View<'_>, config: &Config, record: &Record) -> Option<
     down_first.copied().map(Step::Remove)
 }
 
+/// Returns whether a majority of the voters have reported their record since this process started,
+/// and no member has a newer one. A saved record may list a process that has since been removed.
+fn is_record_current(view: View<'_>) -> bool {
+    let Some(record) = view.record() else {
+        return false;
+    };
+    let has_reported = |id: &NodeId| view.is_voter(*id) && view.version_at(*id).is_some();
+    let reports = view.members().filter(|up| has_reported(&up.id));
+    reports.count() > record.voters().len() / 2 && is_newest(view, record)
+}
+
+/// Returns whether no member is known to have a later version of `record`.
+fn is_newest(view: View<'_>, record: &Record) -> bool {
+    let mut versions = view.members().filter_map(|up| view.version_at(up.id));
+    versions.all(|version| version <= record.stamp().version)
+}
+
 /// Returns whether the members are too few of the voters to commit a change, and none of them has
 /// a newer record.
 fn has_lost_majority(view: View<'_>, config: &Config) -> bool {
@@ -168,12 +187,11 @@ fn has_lost_majority(view: View<'_>, config: &Config) -> bool {
         let voters = record.voters().keys().filter(|id| Some(**id) != removed);
         voters.clone().filter(is_usable).count() <= (voters.count() + added) / 2
     };
-    // An uncommitted copy needs a majority of its own voters. If it adds one that still has its
-    // state, it is committed long before the loss is reported.
+    // An uncommitted copy needs a majority of its own voters. The count with a vacant seat is at
+    // most the number of addresses, so usable voters at a majority of them always suffice.
     let may_be_adding = agreement.needs_retry() && record.voters().len() < config.members.len();
-    let mut versions = view.members().filter_map(|up| view.version_at(up.id));
     (lacks_majority(None, may_be_adding.into()) || lacks_majority(agreement.pending_removal(), 0))
-        && versions.all(|version| version <= record.stamp().version)
+        && is_newest(view, record)
 }
 
 /// Returns for how long `condition` has held without interruption, and updates `since`.

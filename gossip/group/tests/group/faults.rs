@@ -207,6 +207,32 @@ fn group_of_four_recovers_from_two_lost_disks_at_every_step_of_a_replacement() {
 }
 
 #[test]
+fn partition_at_any_step_of_a_replacement_causes_no_new_founding() {
+    for size in [3, 4] {
+        for step in 1.. {
+            let mut world = World::new(size, Clocks::Stopped, 1);
+            let leader = world.recover();
+            let newcomer = (leader + 1) % size;
+            let saves = world.hosts[leader].saves + step;
+            world.wipe(newcomer);
+            world.start(newcomer);
+            let is_due = |world: &World| {
+                world.hosts[leader].saves >= saves || world.hosts[newcomer].has_voted
+            };
+            world.poll_until("the next save", Duration::from_micros(20), is_due);
+            let was_complete = world.hosts[newcomer].has_voted;
+            (0..size).for_each(|host| world.isolate(host));
+            world.run(20 * TIMEOUT);
+            world.recover();
+            assert_eq!(world.history.losses, 0, "size {size}, step {step}");
+            if was_complete {
+                break;
+            }
+        }
+    }
+}
+
+#[test]
 fn group_that_has_lost_all_disks_takes_its_next_token_from_the_clock() {
     let mut world = World::settled(3, Clocks::Correct, 1);
     (0..3).for_each(|host| world.wipe(host));
@@ -234,8 +260,8 @@ fn survivor_rejoins_if_the_lost_disks_return_after_it_has_given_up() {
     world.settle(&[(leader + 1) % 3, (leader + 2) % 3]);
 }
 
-#[test]
-fn member_moves_to_a_new_address_by_a_rolling_restart() {
+/// Returns a group of three in which host 3 has replaced host 2, by the steps of the README.
+fn moved_group() -> World {
     let (mut world, ..) = group_of_three();
     let members = [0, 1, 3];
     world.crash(2);
@@ -245,12 +271,41 @@ fn member_moves_to_a_new_address_by_a_rolling_restart() {
         world.crash(host);
         world.hosts[host].config.members = members.map(address).into();
         world.start(host);
-        world.settle(&[0, 1]);
+        world.wait_for("the restarted voter", |world| {
+            has_event(world, host, &Event::BecameVoter)
+        });
     }
     world.settle(&members);
+    world
+}
+
+#[test]
+fn member_moves_to_a_new_address_by_a_rolling_restart() {
+    let mut world = moved_group();
     world.crash(0);
     world.settle(&[1, 3]);
     assert_eq!(world.history.losses, 0);
+}
+
+#[test]
+fn removed_process_that_restarts_with_its_old_state_does_not_become_a_voter() {
+    let mut world = moved_group();
+    world.start(2);
+    world.run(10 * TIMEOUT);
+    assert!(has_event(&world, 2, &Event::MemberUp(member(&world, 0))));
+    assert!(!has_event(&world, 2, &Event::BecameVoter));
+}
+
+#[test]
+fn restarted_process_becomes_a_voter_once_it_reaches_a_majority() {
+    let (mut world, _, [follower, _]) = group_of_three();
+    world.crash(follower);
+    world.isolate(follower);
+    world.start(follower);
+    world.run(4 * TIMEOUT);
+    assert!(!has_event(&world, follower, &Event::BecameVoter));
+    world.recover();
+    assert!(has_event(&world, follower, &Event::BecameVoter));
 }
 
 #[test]
