@@ -30,17 +30,12 @@ pub struct LogWriter {
 }
 
 impl LogWriter {
-    /// Appends `text` to the file at `path`, or to standard output. If the queue is full, it gets the
-    /// line that `describe_loss` returns for the number of dropped lines instead.
-    pub fn write(
-        &self,
-        path: Option<PathBuf>,
-        text: String,
-        describe_loss: impl FnOnce(u64) -> String,
-    ) {
+    /// Appends `text` to the file at `path`, or to standard output. If the queue is full, it gets a
+    /// message with the number of dropped lines instead, which `format` turns into a line.
+    pub fn write(&self, path: Option<PathBuf>, text: String, format: impl FnOnce(&str) -> String) {
         let mut queue = self.shared.lock();
         if queue.bytes >= QUEUED_MAX {
-            return queue.count_dropped(path, describe_loss);
+            return queue.count_dropped(path, format);
         }
         if queue.thread.is_none() {
             let shared = Arc::clone(&self.shared);
@@ -157,7 +152,7 @@ impl Queue {
         self.lines.push_back(line);
     }
 
-    fn count_dropped(&mut self, path: Option<PathBuf>, describe_loss: impl FnOnce(u64) -> String) {
+    fn count_dropped(&mut self, path: Option<PathBuf>, format: impl FnOnce(&str) -> String) {
         if self.dropped > 0
             && let Some(report) = self.lines.pop_back()
         {
@@ -165,7 +160,10 @@ impl Queue {
             self.pushed -= 1;
         }
         self.dropped += 1;
-        let text = describe_loss(self.dropped);
+        let count = self.dropped;
+        let text = format(&format!(
+            "Dropped {count} log lines, because the log was blocked"
+        ));
         self.push(Line { path, text });
     }
 
@@ -219,7 +217,8 @@ mod tests {
         let (writer, total) = (LogWriter::default(), 3000);
         for number in 0..total {
             let text = format!("{number:01023}\n");
-            writer.write(Some(path.clone()), text, |count| format!("-{count}\n"));
+            let negated_count = |report: &str| format!("-{}\n", report.split(' ').nth(1).unwrap());
+            writer.write(Some(path.clone()), text, negated_count);
         }
         writer.flush();
         assert!(writer.shared.lock().bytes < QUEUED_MAX + 2048);

@@ -148,10 +148,8 @@ pub(crate) fn raw(text: &str) {
     let context = context::current();
     let log = &context.log;
     let path = log.file.as_ref().map(|path| context.dir.base().join(path));
-    log.writer.write(path, text.into(), |count| {
-        let text = format!("Dropped {count} log lines, because the log was blocked");
-        log.line(&now(), LogLevel::Warning, &text)
-    });
+    let warning = |text: &str| log.line(&now(), LogLevel::Warning, text);
+    log.writer.write(path, text.into(), warning);
 }
 
 /// Waits for a limited time until all lines are written. Call this before the process ends.

@@ -3,6 +3,7 @@
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::ExitCode;
+use std::sync::LazyLock;
 use std::time::Duration;
 use std::{io, thread};
 
@@ -16,16 +17,19 @@ use shoal_config::options::AUDIT_COMMANDS;
 use shoal_config::{Config, SetContext};
 use shoal_observer::metrics::proxy_page;
 use shoal_platform::gate::{descriptor_limit, pool_size};
+use shoal_platform::log_writer::LogWriter;
 use shoal_platform::tls::Contexts;
 use shoal_platform::{error_text, http, net};
 use shoal_proxy_server::{AuditLog, Handle, Server};
 
 use crate::extensions::extensions;
 use crate::remote::{Endpoint, Login};
-use crate::terminal::{self, print, stop_signal};
+use crate::terminal::{self, stop_signal};
 
 /// The descriptors for listeners, runtimes and files.
 const DESCRIPTORS_BASE: u64 = 32;
+
+static LOG: LazyLock<LogWriter> = LazyLock::new(LogWriter::default);
 
 /// Present a Shoal, Redis or Valkey cluster as one standalone server.
 ///
@@ -189,7 +193,9 @@ impl Options {
 
 /// Runs `shoal proxy` with the arguments of the process, until SIGTERM or SIGINT.
 pub(crate) fn main() -> ExitCode {
-    terminal::run(serve(terminal::options()))
+    let code = terminal::run(serve(terminal::options()));
+    LOG.flush();
+    code
 }
 
 async fn serve(options: Options) -> Result<(), String> {
@@ -236,7 +242,8 @@ async fn serve(options: Options) -> Result<(), String> {
 }
 
 fn log(text: &str) {
-    print(&format!("{:.3} {text}", jiff::Timestamp::now()));
+    let line = |text: &str| format!("{:.3} {text}\n", jiff::Timestamp::now());
+    LOG.write(None, line(text), line);
 }
 
 fn listen(config: &Config, option: &str, port: u16) -> Result<Vec<TcpListener>, String> {

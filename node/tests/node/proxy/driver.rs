@@ -2,13 +2,16 @@
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::process::Command;
 
 use super::{KEYS, Place, Proxied, ProxyProcess, connect};
 use crate::harness::cluster::{Cluster, Node, wait_long};
 use crate::harness::netns::Namespaces;
 use crate::harness::{
-    Client, WAIT_TIMEOUT, expect_failure, free_port, request, run_shoal, serve_all_slots, shoal,
-    text_of, wait_for, with_each_peer,
+    Client, Process, WAIT_TIMEOUT, expect_failure, free_port, request, run_shoal, serve_all_slots,
+    shoal, text_of, wait_for, with_each_peer,
 };
 use crate::metrics::{get, scrape};
 
@@ -453,4 +456,20 @@ fn protected_mode_applies_to_the_address_of_the_client() {
 
     admin.ok(&["CONFIG", "SET", "requirepass", "secret"]);
     assert_contains!(ping(6380), "-NOAUTH");
+}
+
+#[test]
+fn blocked_standard_output_does_not_stop_the_proxy() {
+    let ((node, _), port) = (lone_node(&[]), free_port());
+    let (_reader, mut writer) = UnixStream::pair().unwrap();
+    writer.set_nonblocking(true).unwrap();
+    while writer.write(&[0; 4096]).is_ok() {}
+    writer.set_nonblocking(false).unwrap();
+    let mut command = Command::new(shoal());
+    command.args(["proxy", &node.address(), "--port", &port.to_string()]);
+    let _proxy = Process::spawn(command.stdout(OwnedFd::from(writer)));
+    wait_for("the proxy to listen", || {
+        TcpStream::connect(("127.0.0.1", port)).is_ok()
+    });
+    connect(port).ok(&["SET", "key", "value"]);
 }
