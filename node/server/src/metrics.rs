@@ -29,9 +29,10 @@ use crate::proxy::ProxyStats;
 use crate::server_thread::ServerThread;
 use crate::{LocalClientError, StartError, StartErrorKind, descriptors, log};
 
-/// How long an HTTP request waits for the data thread's replies. Waiting longer is useless, because
-/// a health probe would have timed out by then.
-const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long an HTTP request waits for the data thread's replies. This exceeds the usual timeouts of
+/// health probes, so that those decide whether a busy node has failed, and is below
+/// [`http::IDLE_TIMEOUT`].
+const REPLY_TIMEOUT: Duration = Duration::from_secs(8);
 /// The content type of the Prometheus text format.
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 
@@ -212,11 +213,14 @@ fn check_ready(replies: &[Frame]) -> Result<(), String> {
     let [pong, cluster_info, role @ .., info] = replies else {
         return Err("the node is not responding".into());
     };
-    if let Some(error) = pong.as_error() {
-        return Err(String::from_utf8_lossy(error).into_owned());
-    }
+    let check_reply = |reply: &Frame| match reply.as_error() {
+        Some(error) => Err(String::from_utf8_lossy(error).into_owned()),
+        None => Ok(()),
+    };
+    check_reply(pong)?;
     let info = Info::from(info);
     if readiness::is_cluster_node(&info) {
+        check_reply(cluster_info)?;
         readiness::check_cluster(&cluster_info.into())?;
     }
     if let [nodes, voters] = role {

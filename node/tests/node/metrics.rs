@@ -164,6 +164,18 @@ fn cluster_metrics_are_served_despite_requirepass_and_maxclients() {
 }
 
 #[test]
+fn probe_waits_for_a_long_command() {
+    let port = free_port();
+    let server = start_with_metrics(port, &["--enable-debug-command", "yes"]);
+    let mut client = server.client();
+    client.send(b"DEBUG SLEEP 3\r\n");
+    // The first probe can overtake the command.
+    for _ in 0..3 {
+        assert_eq!(get(port, "/ready"), (200, "ok\n".into()));
+    }
+}
+
+#[test]
 fn loading_node_is_healthy_but_not_ready() {
     let port = free_port();
     let server = Server::start(&["--enable-debug-command", "yes"]);
