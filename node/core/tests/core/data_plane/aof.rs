@@ -442,6 +442,22 @@ fn loaded_aof_is_synced_before_clients_are_served() {
 }
 
 #[test]
+fn loaded_file_is_synced_although_a_later_one_is_listed() {
+    let (mut rig, [client]) = fresh("appendfsync everysec").with_clients();
+    ask(&mut rig, client, "SET a 1");
+    // A rewrite has listed the next file, but the process exits before it syncs the first one.
+    rig.disk.close_all();
+    let manifest = text(&rig, "manifest") + "file appendonly.aof.2.incr.aof seq 2 type i\n";
+    rig.disk.put(&aof_path("manifest"), manifest.as_bytes());
+    rig.disk.put(&aof_path("2.incr.aof"), b"");
+    let (mut restarted, [client]) = start("appendfsync always", rig.disk.clone()).with_clients();
+    restarted.expect(client, "INCR a", ":2\r\n");
+    restarted.disk.crash();
+    let (mut last, [client]) = start("", restarted.disk.clone()).with_clients();
+    last.expect(client, "GET a", "$1\r\n2\r\n");
+}
+
+#[test]
 fn missing_file_listed_in_manifest_is_fatal() {
     for name in ["1.base.rdb", "1.incr.aof"] {
         let rig = fresh("");

@@ -112,6 +112,18 @@ impl Files {
         Step::new(DiskOperation::Create { file, path }, failure)
     }
 
+    /// Returns the disk operations that sync a file in the AOF directory that is not open.
+    pub(super) fn sync_steps(&self, name: &str, outbox: &mut Outbox) -> [Step; 3] {
+        let (file, path) = (outbox.new_file_key(), self.path(name));
+        let failure = format!("Can't sync the append-only file {name}");
+        [
+            DiskOperation::OpenAppend { file, path },
+            DiskOperation::Sync { file },
+            DiskOperation::Close { file },
+        ]
+        .map(|operation| Step::new(operation, &failure))
+    }
+
     /// Returns the disk operations that create a base file containing `bytes` at startup.
     pub(super) fn base_steps(&self, name: &str, bytes: Vec<u8>, outbox: &mut Outbox) -> Vec<Step> {
         let file = outbox.new_file_key();

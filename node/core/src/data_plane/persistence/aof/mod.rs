@@ -846,6 +846,12 @@ impl Aof {
             self.appender.note_created_base(bytes.len() as u64);
             steps.extend(files.base_steps(&base, bytes, outbox));
         }
+        // A crash just before the switch to the next file leaves unsynced writes in this one.
+        let loaded = self.start.as_deref().map(AofLoad::current);
+        let mut earlier = manifest.increments().iter().rev().skip(1);
+        if let Some(previous) = earlier.find(|file| Some(file.name.as_str()) == loaded) {
+            steps.extend(files.sync_steps(&previous.name, outbox));
+        }
         let opened = manifest.increments().last().map(|last| last.name.clone());
         let (what, name) = match opened {
             Some(name) => ("Opening", name),

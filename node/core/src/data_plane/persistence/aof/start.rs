@@ -110,8 +110,8 @@ impl AofLoad {
         (base.map_or(0, |(_, len)| *len), all)
     }
 
-    /// Returns the name of the file being loaded.
-    fn current(&self) -> &str {
+    /// Returns the name of the file that is being loaded, or was loaded last.
+    pub(super) fn current(&self) -> &str {
         self.files.get(self.at).map_or("", |(name, _)| name)
     }
 
