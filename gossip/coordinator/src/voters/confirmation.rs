@@ -5,9 +5,14 @@
 //! proposed so far.
 
 use alloc::collections::BTreeSet;
+use core::time::Duration;
 
 use shoal_gossip::Gossip;
 use shoal_slots::{Instant, NodeId};
+
+/// The time after a start in which a primary proposes no fence. One that keeps crashing could
+/// otherwise cancel each promotion of its replicas. A starting primary serves no earlier anyway.
+pub(super) const START_DELAY: Duration = Duration::from_secs(1);
 
 /// The progress of a confirmation.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

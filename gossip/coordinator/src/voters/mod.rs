@@ -135,7 +135,7 @@ impl Voters {
         voters.sync.update(now.instant, gossip, &voters.agreement);
         // A synchronous primary needs a new promotion instead.
         if voters.sync.members().is_none() {
-            voters.require_confirmation(now.instant);
+            voters.require_confirmation(now.instant + confirmation::START_DELAY);
         }
         Ok(voters)
     }

@@ -58,6 +58,19 @@ fn restarted_primary_accepts_no_write_until_the_voters_have_stored_its_confirmat
     );
 }
 
+#[test]
+fn primary_in_a_crash_loop_cancels_no_proposal() {
+    let (mut world, [primary, one, other]) = recommended("");
+    let version = |world: &World| world.newest_record().unwrap().stamp().version;
+    let before = version(&world);
+    for _ in 0..5 {
+        world.reboot(primary);
+        world.advance_ms(700);
+    }
+    assert_eq!(version(&world), before, "{}", world.log());
+    assert!(!world.is_primary(one) && !world.is_primary(other));
+}
+
 /// Copies the disk of `node`, lets `promote` give it a new epoch, and later restarts it from the copy.
 #[track_caller]
 fn assert_old_image_loses_no_write(
