@@ -35,6 +35,8 @@ pub enum ToManager {
     Closed(ClientId),
     /// The [`RegisterWrite`] with this ID has ended. After an error, it has had no effect.
     Written(u64, Result<Outcome, String>),
+    /// The process was frozen for so long that the other members may have gone on without it.
+    Thawed,
 }
 
 /// A message from a manager to its node.
@@ -75,6 +77,8 @@ pub struct NodeFacts {
     pub unaware_voters: usize,
     /// Whether a majority of the voters do not know this node.
     pub is_forgotten: bool,
+    /// Whether this node has stored a change of the voters that `record` lacks.
+    pub is_changing_voters: bool,
     /// The members with `cluster-arbiter yes`, as of the last change of another fact.
     pub arbiters: Vec<NodeId>,
 }
@@ -90,6 +94,7 @@ impl NodeFacts {
             lost_voters: Vec::new(),
             unaware_voters: 0,
             is_forgotten: false,
+            is_changing_voters: false,
             arbiters: Vec::new(),
         }
     }

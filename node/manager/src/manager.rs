@@ -121,6 +121,7 @@ impl Manager {
             (ToManager::Command(command), _) => Input::Command(command),
             (ToManager::Closed(client), _) => Input::ClientClosed(client),
             (ToManager::Written(id, outcome), _) => Input::Written(Id(id), outcome),
+            (ToManager::Thawed, _) => Input::Thawed,
             _ => return,
         };
         self.run(now, |cx| cx.inputs.push_back(input));

@@ -48,6 +48,8 @@ pub(crate) enum Input {
     Changed,
     /// The time that [`Service::timeout`] has returned has come.
     Timeout,
+    /// The process was frozen for more than a node timeout.
+    Thawed,
     Command(ManagerCommand),
     /// A client that has sent a command has disconnected.
     ClientClosed(ClientId),

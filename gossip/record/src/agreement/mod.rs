@@ -118,6 +118,15 @@ impl Agreement {
         voters.find(|voter| !replica.latest().voters.contains_key(voter))
     }
 
+    /// Returns whether this node's uncommitted copy has other voters. They may have committed it and
+    /// later changes without this node.
+    #[must_use]
+    pub fn is_changing_voters(&self) -> bool {
+        self.replica().is_some_and(|replica| {
+            (replica.latest().voters.keys()).ne(replica.committed.voters.keys())
+        })
+    }
+
     /// Returns the members that are not known to have accepted a record in [`Phase::Enabling`].
     pub fn awaited_members(&self) -> impl Iterator<Item = &NodeId> {
         self.record().into_iter().flat_map(move |record| {

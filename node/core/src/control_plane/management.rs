@@ -182,6 +182,7 @@ impl ControlPlane {
         management.frozen = Some((start, now));
         self.save_retry.restart_watch();
         if now.since(start) > self.gossip().config().node_timeout {
+            self.send_to_manager(ToManager::Thawed);
             self.require_confirmation_if_asynchronous();
         }
     }
@@ -241,6 +242,7 @@ impl ControlPlane {
             let ids = record.iter().flat_map(|it| it.voters().keys().copied());
             ids.filter(move |id| voters.is_some_and(|it| voter_health(gossip, it, id) == health))
         };
+        let is_changing_voters = agreement.is_some_and(|agreement| agreement.is_changing_voters());
         let old = management.reported.as_deref();
         let old_record = old.and_then(|it| it.record.as_ref());
         let key = |record: &Arc<Record>| (record.id(), record.stamp());
@@ -251,6 +253,7 @@ impl ControlPlane {
                 && Arc::ptr_eq(&old.view, view)
                 && old.unaware_voters == gossip.unaware_voters()
                 && old.is_forgotten == gossip.is_forgotten()
+                && old.is_changing_voters == is_changing_voters
                 && are(&old.online_voters, "online")
                 && are(&old.lost_voters, "lost")
         }) {
@@ -265,6 +268,7 @@ impl ControlPlane {
             lost_voters: with_health("lost").collect(),
             unaware_voters: gossip.unaware_voters(),
             is_forgotten: gossip.is_forgotten(),
+            is_changing_voters,
             arbiters: arbiters.map(|it| it.id).collect(),
         });
         // A restart must not take back a register that the node has acted on.

@@ -36,6 +36,7 @@ pub(super) fn read(cx: &Context) -> Facts {
             facts.online_voters = cx.facts.online_voters.iter().copied().collect();
         }
         facts.is_unknown = cx.facts.is_forgotten || cx.facts.unaware_voters > 0;
+        facts.is_changing_voters = cx.facts.is_changing_voters;
         facts.electorate = electorate;
         facts
     });

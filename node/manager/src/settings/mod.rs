@@ -178,6 +178,7 @@ impl Driver {
                 self.facts = Some(facts);
                 self.timers.hasten_retries(cx.now);
             }
+            Input::Thawed => self.machine.handle_thaw(),
             Input::Timeout => {
                 self.edits.expire(cx, self.reason_without_document(cx));
                 self.timers.fire(cx.now, &mut self.machine);

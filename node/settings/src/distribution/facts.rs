@@ -57,6 +57,8 @@ pub struct RecordFacts {
     pub online_voters: BTreeSet<NodeId>,
     /// Whether a voter has reported that it does not know this node.
     pub is_unknown: bool,
+    /// Whether this node has stored a change of the voters, and does not know whether it is committed.
+    pub is_changing_voters: bool,
     /// The nodes that must agree on the first document.
     pub electorate: Electorate,
 }
@@ -72,6 +74,7 @@ impl RecordFacts {
             voters: BTreeSet::new(),
             online_voters: BTreeSet::new(),
             is_unknown: false,
+            is_changing_voters: false,
             electorate: Electorate::Undecided,
         }
     }

@@ -51,6 +51,25 @@ impl Freshness {
         }
     }
 
+    /// Makes the doubt last until a new read.
+    pub(super) fn handle_lost_contact(&mut self, cx: &mut Context) {
+        self.poll.stop();
+        let doubt = self.begin(cx);
+        (doubt.required, doubt.was_cut_off) = (None, true);
+    }
+
+    /// Returns the doubt, and begins one if there is none.
+    fn begin(&mut self, cx: &mut Context) -> &mut Doubt {
+        self.doubt.get_or_insert_with(|| {
+            cx.push(Output::Start(Timer::Expiry));
+            Doubt {
+                required: Some(cx.facts.committed().map_or(0, Revision::version)),
+                was_cut_off: false,
+                is_expired: false,
+            }
+        })
+    }
+
     /// Begins, continues or ends the doubt about the document `applied`.
     pub(super) fn advance(&mut self, keeper: &Keeper, applied: Option<Revision>, cx: &mut Context) {
         // No other node can revoke the users of a node that has no voters, or has never shared any.
@@ -70,21 +89,15 @@ impl Freshness {
         let committed = cx.facts.committed().map_or(0, Revision::version);
         let is_cut_off = cx.facts.record_with_majority().is_none();
         let lacks_document = committed > 0 && keeper.committed(cx).is_none();
-        if self.doubt.is_none() && (is_cut_off || lacks_document) {
-            cx.push(Output::Start(Timer::Expiry));
-            self.doubt = Some(Doubt {
-                required: Some(committed),
-                was_cut_off: false,
-                is_expired: false,
-            });
+        if is_cut_off {
+            self.handle_lost_contact(cx);
+        } else if lacks_document {
+            self.begin(cx);
         }
         let Some(doubt) = &mut self.doubt else {
             return;
         };
-        if is_cut_off {
-            self.poll.stop();
-            (doubt.required, doubt.was_cut_off) = (None, true);
-        } else if doubt.required.is_none() && read::advance(&mut self.poll, true, cx) {
+        if !is_cut_off && doubt.required.is_none() && read::advance(&mut self.poll, true, cx) {
             doubt.required = Some(committed);
         }
         // A reset of the voters can lower the version. Later edits must not prolong the doubt.

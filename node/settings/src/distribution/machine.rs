@@ -146,11 +146,20 @@ impl Distribution {
         self.advance();
     }
 
+    /// Handles the end of a freeze in which this node may have been flagged as failing. It has then
+    /// missed edits like a node that was cut off, without noticing the loss of the majority.
+    pub fn handle_thaw(&mut self) {
+        self.freshness.handle_lost_contact(&mut self.cx);
+        self.advance();
+    }
+
     /// Handles a request from another node, or from this one. Exactly one [`Output::Respond`] with
     /// the number `asker` follows.
     pub fn handle_request(&mut self, asker: u64, request: Request) {
         let cx = &mut self.cx;
-        let record = cx.facts.record.as_ref().map(|it| it.position);
+        // Other voters may have committed edits that no majority of the listed ones knows of.
+        let record = (cx.facts.record.as_ref()).filter(|record| !record.is_changing_voters);
+        let record = record.map(|record| record.position);
         let answer = match request.question {
             Question::Version(id) => (record.filter(|it| it.id == id))
                 .map(|it| Answer::Version(it.version, self.keeper.newest_base(id))),

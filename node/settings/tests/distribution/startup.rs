@@ -38,6 +38,19 @@ fn restarted_node_refuses_clients_until_it_has_the_newest_document() {
 }
 
 #[test]
+fn voter_with_an_undecided_change_of_the_voters_confirms_no_record() {
+    let mut world = World::settled(4);
+    world.change(1, |node| node.is_changing_voters = true);
+    world.change(3, |node| node.suspects = [2].into());
+    world.apply(&Action::Restart(3));
+    world.run_only(|step| !matches!(step, Action::Fire(..)));
+    assert_eq!(refusal(&world), Some(Refusal::AwaitsVoters));
+    world.change(1, |node| node.is_changing_voters = false);
+    world.run();
+    assert!(world.has_converged());
+}
+
+#[test]
 fn restarted_node_without_voters_uses_its_stored_document_until_they_return() {
     let mut world = restarted();
     world.change(3, |node| node.suspects = [0, 1, 2].into());

@@ -109,6 +109,7 @@ pub(crate) struct Node {
     pub(crate) suspects: BTreeSet<usize>,
     pub(crate) is_managed: bool,
     pub(crate) is_primary: bool,
+    pub(crate) is_changing_voters: bool,
     pub(crate) users_result: Applied,
     pub(crate) libraries_result: Applied,
 }
@@ -383,6 +384,7 @@ impl World {
             record.committed = commit.document.as_ref().map(Edition::revision);
             record.voters = commit.voters.iter().copied().map(id).collect();
             record.online_voters = &record.voters & &facts.reachable;
+            record.is_changing_voters = node.is_changing_voters;
             record.electorate = commit.electorate;
             record
         });
@@ -580,6 +582,7 @@ impl Node {
             suspects: BTreeSet::new(),
             is_managed: true,
             is_primary: false,
+            is_changing_voters: false,
             users_result: Applied::Fully,
             libraries_result: Applied::Fully,
         }

@@ -828,6 +828,24 @@ fn node_that_learns_of_a_revocation_late_closes_the_clients_of_that_user() {
 }
 
 #[test]
+fn thawed_node_closes_a_login_that_was_revoked_during_its_freeze() {
+    let mut world = shared(34);
+    let (first, frozen) = (world.hosts()[0], world.hosts()[3]);
+    assert_eq!(set_user(&mut world, first, "app on >old +@all"), "OK");
+    let (session, id) = (world.connect(frozen).unwrap(), world.id_of(frozen).unwrap());
+    world.suspend_process(frozen);
+    wait_for(&mut world, "the failure", |world| {
+        world.gossip(first).unwrap().node(&id).unwrap().is_failed()
+    });
+    assert_eq!(set_user(&mut world, first, "app resetpass >new"), "OK");
+    world.send(session, b"AUTH app old\r\n");
+    world.resume_process(frozen).unwrap();
+    wait_for(&mut world, "the close", |world| {
+        !world.is_connected(session)
+    });
+}
+
+#[test]
 fn node_that_starts_without_a_majority_accepts_no_stored_password() {
     let (mut world, lone) = with_cut_off_node(33);
     world.crash(lone, Loss::Nothing);
