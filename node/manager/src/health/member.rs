@@ -63,6 +63,8 @@ pub(super) struct Member {
     /// The member's offsets since it has had its current `primary`.
     pub(super) offsets: Offsets,
     primary: Option<NodeId>,
+    /// The time since which the member has had its current `primary`, or none.
+    pub(super) role_since: Instant,
     /// Whether the last reply had no totals.
     pub(super) is_of_earlier_release: bool,
     pub(super) declines_failover: bool,
@@ -82,6 +84,7 @@ impl Member {
     pub(super) fn new(now: Instant) -> Self {
         Self {
             since: now,
+            role_since: now,
             checked_at: now,
             excused_at: now,
             ..Self::default()
@@ -93,10 +96,20 @@ impl Member {
         self.unanswered.is_some()
     }
 
+    /// Returns whether the member's recent checks have shown writes.
+    pub(super) fn has_writes(&self, now: Instant, timing: &Timing) -> bool {
+        self.offsets.has_changed_within(now, timing.part * 2)
+    }
+
+    pub(super) fn is_writing_primary(&self, now: Instant, timing: &Timing) -> bool {
+        self.primary.is_none() && self.has_writes(now, timing)
+    }
+
     /// Forgets the offsets if the member has another primary, because they may be of another history.
-    pub(super) fn set_primary(&mut self, primary: Option<NodeId>) {
+    pub(super) fn set_primary(&mut self, now: Instant, primary: Option<NodeId>) {
         if core::mem::replace(&mut self.primary, primary) != primary {
             self.offsets = Offsets::default();
+            self.role_since = now;
         }
     }
 

@@ -27,8 +27,8 @@ use verdict::{Evidence, Verdict};
 use window::{Cause, Timing};
 
 const PURPOSE: &str = "health check";
-/// The number of rounds of checks per part of the window while a member has delays. Otherwise there
-/// is one.
+/// The number of rounds of checks per part of the window for members that have delays or take
+/// writes. The others are checked once, so that an idle cluster uses little CPU time.
 const CLOSE_ROUNDS: u32 = 10;
 /// The number of parts of the window after which a check opens a new connection.
 const CONNECTION_PARTS: u32 = 3;
@@ -43,7 +43,8 @@ pub(crate) struct HealthChecks {
     delayed: BTreeSet<NodeId>,
     /// The time of the next check of all members.
     next_round: Option<Instant>,
-    /// The time of the next check of the `delayed` members, and of those they are compared with.
+    /// The time of the next check of the `delayed` members, of those they are compared with, and of the
+    /// primaries that take writes.
     next_close_round: Option<Instant>,
     verdict: Verdict,
     has_disk_news: bool,
@@ -97,7 +98,7 @@ impl HealthChecks {
                 Member::new(cx.now)
             });
             let primary = node.primary.and_then(|index| cx.facts.view.node(index));
-            member.set_primary(primary.map(|primary| primary.id));
+            member.set_primary(cx.now, primary.map(|primary| primary.id));
             self.members.insert(node.id, member);
         }
         for id in old.keys() {
@@ -114,7 +115,10 @@ impl HealthChecks {
             self.next_round = Some(cx.now + timing.part);
         }
         let is_close = !self.delayed.is_empty() || self.verdict.quarantined.is_some();
-        self.next_close_round = is_close.then(|| cx.now + timing.part / CLOSE_ROUNDS);
+        let mut members = self.members.values();
+        let has_writes = members.any(|member| member.is_writing_primary(cx.now, &timing));
+        self.next_close_round =
+            (is_close || has_writes).then(|| cx.now + timing.part / CLOSE_ROUNDS);
         let facts = cx.facts.clone();
         let shard_of = |node: &ViewNode| {
             let primary = node.primary.and_then(|index| facts.view.node(index));
@@ -127,10 +131,11 @@ impl HealthChecks {
             // A comparison is fair only among members that are checked in the same way.
             let is_compared = is_close
                 && (shards.contains(&shard_of(node)) || facts.voters().any(|id| id == node.id));
-            if (is_full || is_compared)
-                && self.members.contains_key(&node.id)
-                && !pending.contains(&node.id)
-            {
+            // Rare checks would take long to meet the first lost packet.
+            let is_due = |member: &Member| {
+                is_full || is_compared || member.is_writing_primary(cx.now, &timing)
+            };
+            if self.members.get(&node.id).is_some_and(is_due) && !pending.contains(&node.id) {
                 let owns_slots = (facts.record.as_ref())
                     .is_some_and(|record| record.shards().contains_key(&node.id));
                 self.check(cx, node.id, is_compared || owns_slots, &timing);

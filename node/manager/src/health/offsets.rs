@@ -40,6 +40,12 @@ impl Offsets {
         !self.changes.is_empty() && now.since(self.reported_at) <= age
     }
 
+    /// Returns whether a report within `age` has had another offset than the one before it.
+    pub(super) fn has_changed_within(&self, now: Instant, age: Duration) -> bool {
+        let last = self.changes.back().filter(|_| self.changes.len() > 1);
+        last.is_some_and(|(at, _)| now.since(*at) <= age)
+    }
+
     /// Returns for how long the reports have had the same offset.
     pub(super) fn unchanged_for(&self) -> Duration {
         (self.changes.back()).map_or(Duration::ZERO, |(at, _)| self.reported_at.since(*at))

@@ -93,8 +93,11 @@ impl Replaced {
     fn is_pending(&self, former: NodeId, evidence: &Evidence<'_>) -> bool {
         let (age, timing) = (evidence.now.since(self.at), &evidence.timing);
         let primary = evidence.primary_of(former).map_or(former, |node| node.id);
-        age < timing.recovery()
-            || !evidence.has_recovered(primary) && age < timing.node_timeout * RESTRAINT_TIMEOUTS
+        if evidence.has_recovered(primary) {
+            age < timing.recovery() && !evidence.has_served(primary)
+        } else {
+            age < timing.node_timeout * RESTRAINT_TIMEOUTS
+        }
     }
 }
 
@@ -116,6 +119,18 @@ impl Evidence<'_> {
     fn has_recovered(&self, id: NodeId) -> bool {
         let member = self.members.get(&id);
         member.is_some_and(|member| member.window.has_recovered(self.now, &self.timing))
+    }
+
+    /// Returns whether a primary has had its role for long enough to show a fault, and replicates writes.
+    fn has_served(&self, primary: NodeId) -> bool {
+        let (now, timing) = (self.now, &self.timing);
+        let receives_writes = |(id, member): (&NodeId, &Member)| {
+            self.primary_of(*id).is_some_and(|node| node.id == primary)
+                && member.has_writes(now, timing)
+        };
+        let member = self.members.get(&primary);
+        member.is_some_and(|member| now.since(member.role_since) >= timing.recovery())
+            && self.members.iter().any(receives_writes)
     }
 
     /// Returns the usual delay of each other member on the network, in ascending order.

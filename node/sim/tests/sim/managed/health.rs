@@ -357,6 +357,39 @@ fn successor_with_another_fault_is_replaced_too() {
 }
 
 #[test]
+fn successor_that_has_served_well_is_replaced_after_the_same_fault() {
+    let (mut world, [primary, ..]) = recommended(SYNCHRONOUS);
+    let mut writer = Writer::default();
+    world.slow_down_disk(primary, Duration::from_millis(3000));
+    writer.run(&mut world, RECOVERY_MS + 10_000, no_fault);
+    let successor = world.owner_of(b"n").unwrap();
+    assert_ne!(successor, primary);
+    world.slow_down_disk(primary, Duration::ZERO);
+    writer.run(&mut world, 8000, no_fault);
+    world.slow_down_disk(successor, Duration::from_millis(3000));
+    writer.run(&mut world, RECOVERY_MS + 5000, no_fault);
+    assert_ne!(world.owner_of(b"n"), Some(successor), "{}", world.log());
+}
+
+#[test]
+fn primary_is_checked_often_only_while_it_takes_writes() {
+    let (mut world, [primary, ..]) = recommended("");
+    let [idle, busy] = [false, true].map(|writes| {
+        let sent = |world: &mut World| -> u64 {
+            let bytes = world.info_field(primary, "stats", "total_net_output_bytes");
+            bytes.unwrap().parse().unwrap()
+        };
+        let before = sent(&mut world);
+        for _ in 0..30 {
+            assert!(!writes || increment(&mut world).is_some());
+            world.advance_ms(if writes { 800 } else { 1000 });
+        }
+        sent(&mut world) - before
+    });
+    assert!(busy > idle * 3, "{idle} and {busy} bytes");
+}
+
+#[test]
 fn synchronous_primary_is_not_blamed_for_absent_replicas() {
     for millis in [9000, 15_000] {
         let mut world = two_shards();
