@@ -118,12 +118,12 @@ impl Query {
         }
     }
 
-    fn command(self) -> Vec<String> {
+    pub(crate) fn command(self) -> Vec<String> {
         let text = match self {
             Self::Events(since) => format!("CLUSTER EVENTS {since}"),
             Self::Nodes => "CLUSTER NODES".into(),
             Self::State => "CLUSTER INFO".into(),
-            Self::Info => format!("INFO {} cpu tls proxy sharding", SECTIONS.join(" ")),
+            Self::Info => format!("INFO {} cluster cpu tls proxy sharding", SECTIONS.join(" ")),
             Self::Migrations => "CLUSTER GETSLOTMIGRATIONS".into(),
             Self::Voters => "CLUSTER VOTERS".into(),
             Self::Settings => format!(

@@ -362,7 +362,12 @@ impl Observer {
 
     fn handle_failure(&mut self, now: Now, request: &Request, why: String) {
         let Some(id) = request.node else {
-            self.last_error = Some(format!("{}: {why}", request.address));
+            // An error reply of an earlier seed in this round says more than silence.
+            if self.seed_failures.is_multiple_of(self.seeds.len().max(1)) {
+                self.last_error = None;
+            }
+            let error = || format!("{}: {why}", request.address);
+            self.last_error.get_or_insert_with(error);
             self.finish_seed_request(now);
             return;
         };

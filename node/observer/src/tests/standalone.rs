@@ -140,6 +140,22 @@ fn sentinel_is_not_taken_for_a_standalone_server() {
 }
 
 #[test]
+fn error_reply_of_one_seed_is_reported_although_later_seeds_are_down() {
+    let mut servers = MockCluster::new(&SHOAL);
+    let (seed, down) = (servers.at("myself"), "10.9.9.9:7000".to_owned());
+    let seeds = vec![down.clone(), seed.clone(), "10.9.9.8:7000".into()];
+    servers.unreachable.extend([down, seeds[2].clone()]);
+    servers.observer = crate::Observer::new(seeds, servers.now);
+    for query in [Query::Nodes, Query::Info] {
+        let refusal = Frame::error("LOADING not yet");
+        servers.overrides.insert((seed.clone(), query), refusal);
+    }
+    servers.run(Duration::from_secs(1));
+    let error = servers.observer.discovery_error().unwrap();
+    assert!(error.contains("LOADING"), "{error}");
+}
+
+#[test]
 fn proxy_is_not_taken_for_a_standalone_server() {
     let mut servers = MockCluster::new(&SHOAL);
     let seed = servers.at("myself");

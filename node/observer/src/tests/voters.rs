@@ -159,6 +159,16 @@ fn lost_majority_is_reported_by_a_primary_that_cannot_commit() {
 }
 
 #[test]
+fn quarantined_node_is_named_by_its_own_report() {
+    let mut servers = one_shard(SPREAD);
+    servers.add_info("10.0.0.1:7000", "cluster_quarantined:1\n");
+    servers.expect(Level::Warning, "10.0.0.1:7000 is quarantined");
+    // Only this section has the field.
+    let request = Query::Info.command();
+    assert!(request.contains(&"cluster".to_owned()), "{request:?}");
+}
+
+#[test]
 fn hung_disk_is_named_on_a_primary_and_on_a_replica() {
     let suspended = "CLUSTERDOWN This node is suspended until it can save nodes.conf: timeout";
     for (address, level) in [
