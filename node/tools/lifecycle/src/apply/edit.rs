@@ -194,7 +194,15 @@ pub(super) fn uncommitted_shard(cluster: &Cluster) -> Option<String> {
             .as_ref()
             .is_some_and(|it| it.state == SyncState::Ok)
     };
-    let owner = (cluster.members()).find(|it| !it.slots.is_empty() && !commits(it))?;
+    // A primary that is cut off still claims its slots.
+    let is_replaced = |node: &Node| {
+        cluster.up().any(|other| {
+            other.slots.intersects(&node.slots)
+                && other.status.config_epoch > node.status.config_epoch
+        })
+    };
+    let mut owners = cluster.members().filter(|node| !node.slots.is_empty());
+    let owner = owners.find(|node| !commits(node) && !is_replaced(node))?;
     Some(format!("{} does not commit writes yet", owner.name()))
 }
 

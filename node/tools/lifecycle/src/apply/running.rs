@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use shoal_config::info_fields::CLUSTER_SETTINGS_VERSION;
 use shoal_config::options::{self, Id};
 use shoal_observer::Info;
 use shoal_observer::reply::{acl_user, text_of};
@@ -99,8 +100,8 @@ impl<'a> Running<'a> {
         (self.cluster.members()).filter(move |it| !leaving.contains(&it.id))
     }
 
-    /// Returns the members that stay, but do not reply or are flagged as failing by most of those
-    /// that do.
+    /// Returns the members that stay, but do not reply, are flagged as failing by most of those that
+    /// do, or have older shared settings than another.
     pub(super) fn absent(&self) -> Vec<Name> {
         let is_flagged = |node: &Node| {
             let views = self
@@ -109,9 +110,14 @@ impl<'a> Running<'a> {
                 .filter_map(|peer| peer.status.view.get(&node.id));
             views.filter(|seen| seen.is_down).count() * 2 >= self.cluster.up().count()
         };
+        let version = |node: &Node| -> Option<u64> {
+            node.status.cluster_info.number(CLUSTER_SETTINGS_VERSION)
+        };
+        let newest = self.cluster.up().filter_map(version).max();
+        let is_behind = |node: &Node| version(node).is_some() && version(node) < newest;
         let absent = self
             .staying()
-            .filter(|node| !node.is_up() || is_flagged(node));
+            .filter(|node| !node.is_up() || is_flagged(node) || is_behind(node));
         absent.map(Node::name).collect()
     }
 

@@ -537,6 +537,18 @@ fn member_that_misses_a_revocation_is_named_in_every_run() {
 }
 
 #[test]
+fn synchronous_primary_that_is_cut_off_and_replaced_is_named_but_not_awaited() {
+    let mut harness = cluster(&[A, B, C], SYNCHRONOUS);
+    harness.reach(&shoal_lifecycle::Goal::Promote(member(C)));
+    harness.world.network_mut().isolate(C, [A, B]);
+    harness.has_secret = true;
+    harness.advance(Duration::from_secs(12));
+    let file = target(&format!("{SYNCHRONOUS}user app on >new\n"));
+    let notices = harness.apply(&file).notices.concat();
+    assert!(notices.ends_with(&address(C).to_string()), "{notices}");
+}
+
+#[test]
 fn new_administrator_exists_before_the_old_one_is_disabled() {
     let mut harness = cluster(&THREE, "");
     harness.writer.is_paused = true;
