@@ -3,11 +3,12 @@
 use core::time::Duration;
 
 use shoal_simnet::HostId;
-use shoal_simworld::{BUS_PORT, CLIENT_PORT, DiskFault, Draw, Loss, SimError};
+use shoal_simworld::{BUS_PORT, CLIENT_PORT, DiskFault, Draw, Loss, SimError, World};
 
 use super::checks::has_complete_aof;
 use super::cluster::Cluster;
 use super::known::Excuse;
+use super::machine::DiskImage;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Defect {
@@ -30,6 +31,10 @@ pub(super) enum Defect {
     Starved(Duration),
     /// The network link is up only in the last [`BREAK`] of each such period.
     Flapping(Duration),
+    /// The machine leads its shard for this time, and then restarts from an earlier copy of its disk.
+    OldImage(Duration),
+    /// The machine restarts during a planned failover, and the successor is cut off for this time.
+    CrashInFailover(Duration),
 }
 
 const BREAK: Duration = Duration::from_millis(100);
@@ -40,7 +45,10 @@ impl Defect {
         let crashing = Crashing(Duration::from_millis(draw.pick(&[100, 400, 1000, 2500])));
         let period = Duration::from_millis(draw.pick(&[450, 500, 550]));
         let sync_time = Duration::from_millis(draw.pick(&[300, 700, 3000]));
+        let delay = Duration::from_millis(draw.pick(&[500, 1500, 3000]));
         draw.pick(&[
+            OldImage(delay),
+            CrashInFailover(delay),
             Dead,
             DeadAfterOutage,
             DeadAfterOutage,
@@ -65,8 +73,18 @@ impl Defect {
     pub(super) fn outage_max(self) -> Duration {
         match self {
             Self::Crashing(uptime) => Duration::from_secs(8) + uptime * 3,
+            Self::OldImage(delay) | Self::CrashInFailover(delay) => Duration::from_secs(8) + delay,
             _ => Duration::from_secs(8),
         }
+    }
+
+    /// Returns whether the machine can keep answering on the cluster bus.
+    pub(super) const fn needs_quarantine(self) -> bool {
+        use Defect::*;
+        matches!(
+            self,
+            Crashing(_) | BlockedPort(_) | HungDisk | SlowDisk(_) | Starved(_) | Flapping(_)
+        )
     }
 
     pub(super) fn apply(self, cluster: &mut Cluster, host: HostId) -> Result<(), SimError> {
@@ -98,8 +116,13 @@ impl Defect {
                 cluster.start(host)?;
             }
             Self::CannotSend | Self::CannotReceive | Self::Starved(_) | Self::Flapping(_) => {
-                self.sustain(cluster, host)?
+                self.sustain(cluster, host, Duration::ZERO)?
             }
+            Self::OldImage(_) => {
+                cluster.machines[host.0 as usize].image = Some(DiskImage::of(world, host));
+                cluster.send(host, "CLUSTER FAILOVER");
+            }
+            Self::CrashInFailover(_) => crash_in_failover(cluster, host)?,
             Self::SlowDisk(delay) => world.slow_down_disk(host, delay),
             Self::BlockedPort(port) => world.network_mut().block_port(host, port),
             Self::HungDisk => world.suspend_disk(host),
@@ -115,8 +138,14 @@ impl Defect {
         Ok(())
     }
 
-    /// Extends the defect to new machines and processes. A supervisor restarts a node that exits.
-    pub(super) fn sustain(self, cluster: &mut Cluster, host: HostId) -> Result<(), SimError> {
+    /// Extends a defect that has `lasted` for some time to new machines and processes. A supervisor
+    /// restarts a node that exits.
+    pub(super) fn sustain(
+        self,
+        cluster: &mut Cluster,
+        host: HostId,
+        lasted: Duration,
+    ) -> Result<(), SimError> {
         let others = cluster.hosts_where(|it, _| it != host).into_iter();
         let age = cluster.world.elapsed() - cluster.machine(host).started;
         let is_running = cluster.world.is_running(host);
@@ -134,8 +163,39 @@ impl Defect {
                 cluster.crash(host, Loss::Nothing)
             }
             Self::Crashing(_) | Self::FailingDisk | Self::FullDisk => cluster.start(host)?,
+            Self::CrashInFailover(delay) if lasted >= delay => network.heal(),
+            Self::OldImage(delay) if lasted >= delay => {
+                if let Some(image) = cluster.machine_mut(host).image.take() {
+                    cluster.crash(host, Loss::Nothing);
+                    image.restore(&mut cluster.world, host);
+                    cluster.machine_mut(host).may_lack_proof = true;
+                    cluster.ledger.excuse(&cluster.world);
+                    cluster.start(host)?;
+                }
+            }
             _ => {}
         }
         Ok(())
     }
+}
+
+/// Restarts `host` as soon as one of its replicas has proposed to take over from it.
+fn crash_in_failover(cluster: &mut Cluster, host: HostId) -> Result<(), SimError> {
+    let successor = cluster.replica_near(host);
+    cluster.send(successor, "CLUSTER FAILOVER");
+    let deadline = cluster.world.now() + cluster.setup.node_timeout();
+    let has_proposed = |world: &mut World| {
+        let undecided = world.with_planes(successor, |control, _, _| {
+            control.voters()?.agreement().undecided()
+        });
+        undecided.flatten().is_some()
+    };
+    while cluster.world.now() < deadline && !has_proposed(&mut cluster.world) {
+        cluster.run_for(Duration::from_micros(100))?;
+    }
+    let others = cluster.hosts_where(|other, _| other != successor);
+    cluster.world.network_mut().isolate(successor, others);
+    cluster.note_fault_until(&[successor], Duration::MAX);
+    cluster.crash(host, Loss::Nothing);
+    cluster.start(host)
 }

@@ -36,6 +36,8 @@ pub(crate) enum Excuse {
     FilesAtLimit,
     /// No replica can be elected, and the operator promotes one.
     ManualPromotion,
+    /// A successor breaks before it has served well, and the voters blame its role for a while.
+    FaultAfterFailover,
     /// The autopilot's target needs more memory than the nodes have.
     AddedMemory,
     /// It needs more nodes than are left.
@@ -62,7 +64,7 @@ pub(crate) enum Excuse {
 
 impl Excuse {
     /// Each excuse, with the most runs in a thousand that may use it.
-    const RATES: [(Self, u64); 25] = [
+    const RATES: [(Self, u64); 26] = [
         (Self::UnplannedPromotion, 120),
         (Self::Restart, 600),
         (Self::ReplacedPrimary, 2),
@@ -77,6 +79,7 @@ impl Excuse {
         (Self::FileOfForgottenNode, 70),
         (Self::FilesAtLimit, 10),
         (Self::ManualPromotion, 230),
+        (Self::FaultAfterFailover, 3),
         (Self::AddedMemory, 40),
         (Self::AddedNode, 350),
         (Self::EmptiedByHand, 250),

@@ -4,10 +4,12 @@ use core::time::Duration;
 
 use shoal_simnet::HostId;
 use shoal_simworld::{BUS_PORT, CLIENT_PORT, Session, SimError};
+use shoal_slots::Instant;
 
 use super::cluster::{Cluster, TIMEOUT};
 use super::defect::Defect;
 use super::fault::repair_all;
+use super::known::Excuse;
 use super::layout::CLOSED_MAX;
 use super::recovery::time_limit;
 use super::run::Run;
@@ -18,6 +20,10 @@ use super::target;
 pub(super) const KEY_PREFIX: &str = "drill-";
 /// The time for which all writes must succeed. A stalled disk stops them only after two seconds.
 const STABLE_TIME: Duration = Duration::from_secs(4);
+/// The time without a fault after which the voters trust a successor.
+const PROVING_TIME: Duration = Duration::from_secs(3);
+/// The number of node timeouts for which a successor keeps its role if it fails before then.
+const RESTRAINT_TIMEOUTS: u32 = 150;
 const STEP: Duration = Duration::from_millis(50);
 /// The number of steps within which a write must succeed.
 const REPLY_STEPS: u32 = 5;
@@ -87,14 +93,24 @@ fn is_copy(cluster: &mut Cluster, host: HostId) -> bool {
 struct Broken {
     host: HostId,
     defect: Defect,
+    since: Instant,
 }
 
 impl Broken {
     /// Gives `host` a random defect, and checks that every shard accepts writes within its bound.
     fn start(run: &mut Run, host: HostId) -> Result<Self, SimError> {
         let defect = Defect::draw(&mut run.draw);
-        let (broken, limit) = (Self { host, defect }, defect.outage_max());
+        let since = run.cluster.world.now();
+        let broken = Self {
+            host,
+            defect,
+            since,
+        };
         run.cluster.run_for(Duration::ZERO)?;
+        let machine = run.cluster.machine(host);
+        let last_change = machine.promoted.max(machine.faulted.unwrap_or_default());
+        let is_new_successor =
+            !machine.promoted.is_zero() && run.cluster.world.elapsed() < last_change + PROVING_TIME;
         defect.apply(&mut run.cluster, host)?;
         run.advance_until(TIMEOUT, |Cluster { world, .. }| {
             let loading = world
@@ -107,11 +123,17 @@ impl Broken {
         let is_converting = run.operator.problem().is_some()
             && run.cluster.converted_from.is_some()
             || !run.cluster.layout.closed.is_empty();
-        let limit = limit + CLOSED_MAX * is_converting.into();
-        let deadline = stable_since + limit;
+        let limit = defect.outage_max() + CLOSED_MAX * is_converting.into();
+        let mut deadline = stable_since + limit;
+        let mut restraint = (is_new_successor && defect.needs_quarantine())
+            .then(|| run.cluster.setup.node_timeout() * RESTRAINT_TIMEOUTS);
         while run.cluster.world.now() < stable_since + STABLE_TIME {
             if let Some(refusal) = broken.find_refusal(run)? {
                 stable_since = run.cluster.world.now();
+                if let Some(restraint) = restraint.take_if(|_| stable_since >= deadline) {
+                    run.cluster.tolerate(host, Excuse::FaultAfterFailover);
+                    deadline += restraint;
+                }
                 ensure!(
                     stable_since < deadline,
                     "{limit:?} after {defect:?} at {host}, a write gets {refusal}{}",
@@ -120,6 +142,11 @@ impl Broken {
             }
         }
         Ok(broken)
+    }
+
+    fn sustain(&self, cluster: &mut Cluster) -> Result<(), SimError> {
+        let lasted = cluster.world.now().since(self.since);
+        self.defect.sustain(cluster, self.host, lasted)
     }
 
     /// Starts a spare, and checks that each shard gets its copies on working machines.
@@ -142,7 +169,7 @@ impl Broken {
         // An operator's rebalance can have given slots to nodes without replicas.
         for _ in 0..=needed.saturating_sub(run.cluster.hosts().len()) {
             let spare = run.cluster.add_machine();
-            self.defect.sustain(&mut run.cluster, self.host)?;
+            self.sustain(&mut run.cluster)?;
             run.cluster.record(spare, "check: redundancy with a spare");
             run.cluster.start(spare)?;
         }
@@ -166,7 +193,13 @@ impl Broken {
             &mut run.cluster,
         );
         // The node's own connections carry the cluster bus in both directions.
-        let is_usable = matches!(self.defect, Defect::Wiped | Defect::BlockedPort(BUS_PORT));
+        let is_usable = matches!(
+            self.defect,
+            Defect::Wiped
+                | Defect::OldImage(_)
+                | Defect::CrashInFailover(_)
+                | Defect::BlockedPort(BUS_PORT)
+        );
         let owners = cluster
             .probes()
             .map(|(db, tag)| cluster.owner_of(db, tag).unwrap_or(self.host));
@@ -192,7 +225,7 @@ impl Broken {
         });
         for _ in 0..REPLY_STEPS {
             run.advance(STEP)?;
-            self.defect.sustain(&mut run.cluster, self.host)?;
+            self.sustain(&mut run.cluster)?;
         }
         let replies = sessions.map(|session| {
             let (mut session, world) = (session?, &mut run.cluster.world);

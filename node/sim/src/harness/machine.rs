@@ -53,6 +53,8 @@ pub(super) struct Machine {
     pub(super) is_unclean: bool,
     /// The node's count of evicted keys.
     pub(super) evicted: u64,
+    /// An earlier copy of the disk, from which the machine is about to restart.
+    pub(super) image: Option<DiskImage>,
     owns_slots: bool,
     is_replica: bool,
     full_resyncs: u64,
@@ -108,6 +110,33 @@ impl Machine {
             self.demoted = world.elapsed();
         }
         was_replica && owns_slots
+    }
+}
+
+/// A copy of all files of a machine.
+#[derive(Clone, Debug)]
+pub(super) struct DiskImage {
+    nodes_conf: Option<String>,
+    files: Vec<(String, Vec<u8>)>,
+}
+
+impl DiskImage {
+    pub(super) fn of(world: &World, host: HostId) -> Self {
+        let copy = |(path, _): (String, usize)| {
+            let bytes = world.file(host, &path)?.to_vec();
+            Some((path, bytes))
+        };
+        Self {
+            nodes_conf: world.nodes_conf(host),
+            files: world.files(host).into_iter().filter_map(copy).collect(),
+        }
+    }
+
+    pub(super) fn restore(self, world: &mut World, host: HostId) {
+        world.replace_disk(host, self.nodes_conf);
+        for (path, bytes) in &self.files {
+            world.put_file(host, path, bytes);
+        }
     }
 }
 
