@@ -204,7 +204,7 @@ impl Editor {
         let record = cx.facts.record.as_ref().ok_or(EditError::NoVoters)?;
         let may_answer = |voter: &_| {
             let answer = self.proposer.poll.answer(voter);
-            !answer.is_some_and(Answer::is_negative)
+            answer.is_none_or(|answer| !answer.is_negative() || *answer == Answer::Undecided)
         };
         let counts = |voter: &_| record.online_voters.contains(voter) && may_answer(voter);
         (record.has_majority(counts).then_some(())).ok_or(EditError::NoMajority)

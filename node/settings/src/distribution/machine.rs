@@ -157,10 +157,11 @@ impl Distribution {
     /// the number `asker` follows.
     pub fn handle_request(&mut self, asker: u64, request: Request) {
         let cx = &mut self.cx;
-        // Other voters may have committed edits that no majority of the listed ones knows of.
-        let record = (cx.facts.record.as_ref()).filter(|record| !record.is_changing_voters);
-        let record = record.map(|record| record.position);
+        let is_undecided = (cx.facts.record.as_ref()).is_some_and(|it| it.is_changing_voters);
+        let record = cx.facts.record.as_ref().map(|record| record.position);
         let answer = match request.question {
+            // Other voters may have committed edits that no majority of the listed ones knows of.
+            Question::Version(_) if is_undecided => Some(Answer::Undecided),
             Question::Version(id) => (record.filter(|it| it.id == id))
                 .map(|it| Answer::Version(it.version, self.keeper.newest_base(id))),
             _ if cx.facts.cluster != Some(request.cluster) => None,

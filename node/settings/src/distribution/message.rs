@@ -99,6 +99,9 @@ pub(super) enum Answer {
     Unmanaged,
     /// The staging area is full, or the local settings are too large for a document.
     NoRoom,
+    /// The node has stored a change of the voters, whose outcome it will soon know. An earlier
+    /// release cannot parse this answer, and so takes it for `Declined`.
+    Undecided,
     Done,
     /// The version of the node's committed record, and the newest version of the register for which
     /// the node has staged a candidate.
@@ -111,7 +114,10 @@ pub(super) enum Answer {
 impl Answer {
     /// Returns whether the question is worth repeating.
     pub(super) const fn is_negative(&self) -> bool {
-        matches!(self, Self::Declined | Self::Unmanaged | Self::NoRoom)
+        matches!(
+            self,
+            Self::Declined | Self::Unmanaged | Self::NoRoom | Self::Undecided
+        )
     }
 }
 
@@ -167,6 +173,7 @@ impl Field for Answer {
                 write_tagged(8, version, out);
                 base.write(out);
             }
+            Self::Undecided => out.push(9),
         }
     }
 
@@ -180,6 +187,7 @@ impl Field for Answer {
             6 => Self::Edition(Field::read(input)?),
             7 => Self::Offer(Field::read(input)?),
             8 => Self::Version(Field::read(input)?, Some(Field::read(input)?)),
+            9 => Self::Undecided,
             _ => return None,
         })
     }

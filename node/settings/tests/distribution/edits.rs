@@ -78,6 +78,21 @@ fn edit_without_a_majority_fails_without_a_timer() {
 }
 
 #[test]
+fn edit_waits_for_the_end_of_a_change_of_the_voters() {
+    let mut world = World::settled(3);
+    let set_changing = |world: &mut World, is_changing| {
+        for voter in 0..3 {
+            world.change(voter, |node| node.is_changing_voters = is_changing);
+        }
+    };
+    set_changing(&mut world, true);
+    assert_eq!(world.edit(0, Add('a')), None);
+    set_changing(&mut world, false);
+    world.run();
+    assert!(matches!(world.node(0).last_result, Some(Ok(_))));
+}
+
+#[test]
 fn digest_is_not_proposed_before_a_majority_has_saved_the_document() {
     let mut world = World::settled(3);
     world.apply(&Action::Begin(0, Add('a')));
