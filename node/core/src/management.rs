@@ -35,7 +35,7 @@ pub enum ToManager {
     Closed(ClientId),
     /// The [`RegisterWrite`] with this ID has ended. After an error, it has had no effect.
     Written(u64, Result<Outcome, String>),
-    /// The process was frozen for so long that the other members may have gone on without it.
+    /// The process was frozen or blocked for so long that the other members may have gone on without it.
     Thawed,
 }
 

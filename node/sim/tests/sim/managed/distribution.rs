@@ -829,17 +829,30 @@ fn node_that_learns_of_a_revocation_late_closes_the_clients_of_that_user() {
 
 #[test]
 fn thawed_node_closes_a_login_that_was_revoked_during_its_freeze() {
+    assert_late_login_is_closed(World::suspend_process, World::resume_process);
+}
+
+#[test]
+fn node_closes_a_login_that_was_revoked_during_a_long_command() {
+    assert_late_login_is_closed(World::suspend_data_plane, World::resume_data_plane);
+}
+
+#[track_caller]
+fn assert_late_login_is_closed(
+    suspend: fn(&mut World, HostId),
+    resume: fn(&mut World, HostId) -> Result<(), shoal_sim::SimError>,
+) {
     let mut world = shared(34);
     let (first, frozen) = (world.hosts()[0], world.hosts()[3]);
     assert_eq!(set_user(&mut world, first, "app on >old +@all"), "OK");
     let (session, id) = (world.connect(frozen).unwrap(), world.id_of(frozen).unwrap());
-    world.suspend_process(frozen);
+    suspend(&mut world, frozen);
     wait_for(&mut world, "the failure", |world| {
         world.gossip(first).unwrap().node(&id).unwrap().is_failed()
     });
     assert_eq!(set_user(&mut world, first, "app resetpass >new"), "OK");
     world.send(session, b"AUTH app old\r\n");
-    world.resume_process(frozen).unwrap();
+    resume(&mut world, frozen).unwrap();
     wait_for(&mut world, "the close", |world| {
         !world.is_connected(session)
     });
