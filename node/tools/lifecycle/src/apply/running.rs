@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use shoal_config::info_fields::CLUSTER_SETTINGS_VERSION;
 use shoal_config::options::{self, Id};
 use shoal_observer::Info;
 use shoal_observer::reply::{acl_user, text_of};
@@ -110,11 +109,10 @@ impl<'a> Running<'a> {
                 .filter_map(|peer| peer.status.view.get(&node.id));
             views.filter(|seen| seen.is_down).count() * 2 >= self.cluster.up().count()
         };
-        let version = |node: &Node| -> Option<u64> {
-            node.status.cluster_info.number(CLUSTER_SETTINGS_VERSION)
-        };
-        let newest = self.cluster.up().filter_map(version).max();
-        let is_behind = |node: &Node| version(node).is_some() && version(node) < newest;
+        // A member that has missed a reset of the voters can have a higher version than the others.
+        let current = self.cluster.up().filter(|node| !is_flagged(node));
+        let newest = current.map(settings_version).max().unwrap_or(0);
+        let is_behind = |node: &Node| (1..newest).contains(&settings_version(node));
         let absent = self
             .staying()
             .filter(|node| !node.is_up() || is_flagged(node) || is_behind(node));
