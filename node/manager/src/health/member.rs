@@ -62,6 +62,9 @@ pub(super) struct Member {
     pub(super) replied_at: Option<Instant>,
     /// The member's offsets since it has had its current `primary`.
     pub(super) offsets: Offsets,
+    /// The member's count of changes, and the time of the last report in which it had changed.
+    changes: Option<u64>,
+    written_at: Option<Instant>,
     primary: Option<NodeId>,
     /// The time since which the member has had its current `primary`, or none.
     pub(super) role_since: Instant,
@@ -98,7 +101,15 @@ impl Member {
 
     /// Returns whether the member's recent checks have shown writes.
     pub(super) fn has_writes(&self, now: Instant, timing: &Timing) -> bool {
-        self.offsets.has_changed_within(now, timing.part * 2)
+        (self.written_at).is_some_and(|at| now.since(at) <= timing.part * 2)
+    }
+
+    /// Returns whether this replica has received anything from its primary within `age`.
+    pub(super) fn has_followed_within(&self, now: Instant, age: Duration) -> bool {
+        match self.is_of_earlier_release {
+            true => self.offsets.is_recent(now, age),
+            false => self.offsets.has_changed_within(now, age),
+        }
     }
 
     pub(super) fn is_writing_primary(&self, now: Instant, timing: &Timing) -> bool {
@@ -109,7 +120,7 @@ impl Member {
     pub(super) fn set_primary(&mut self, now: Instant, primary: Option<NodeId>) {
         if core::mem::replace(&mut self.primary, primary) != primary {
             self.offsets = Offsets::default();
-            self.role_since = now;
+            (self.role_since, self.written_at) = (now, None);
         }
     }
 
@@ -183,6 +194,10 @@ impl Member {
         self.declines_failover = info.get("health_may_take_over") == Some("0");
         let limits = info.get(LIMITS_ACTING_MS).unwrap_or_default();
         self.is_disk_failing = Info::subfield(limits, "disk").is_some();
+        let changes = core::mem::replace(&mut self.changes, info.number("health_changes"));
+        if changes.is_some() && self.changes != changes {
+            self.written_at = Some(now);
+        }
         let is_earlier = self.report.is_none();
         if core::mem::replace(&mut self.is_of_earlier_release, is_earlier) != is_earlier {
             self.offsets = Offsets::default();
@@ -195,5 +210,44 @@ impl Member {
             }
             None => {}
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Records one reply per second with these offsets and counts of changes.
+    fn checked(replies: &[(u64, u64)]) -> (Member, Instant, Timing) {
+        let (mut now, timing) = (Instant::ORIGIN, Timing::new(Duration::from_secs(5)));
+        let mut member = Member::new(now);
+        for (offset, changes) in replies {
+            now += Duration::from_secs(1);
+            let info = Info::new(format!(
+                "run_id:a\r\nhealth_lost_ms:0\r\nhealth_busy_ms:0\r\n\
+                 health_changes:{changes}\r\nhealth_offset:{offset}\r\n"
+            ));
+            let check = Check {
+                began: now,
+                opens_connection: false,
+            };
+            member.record(now, check, Outcome::Reply(&info), &timing);
+        }
+        (member, now, timing)
+    }
+
+    #[test]
+    fn replication_ping_is_no_write() {
+        for (changes, has_writes) in [(7, false), (8, true)] {
+            let (member, now, timing) = checked(&[(100, 7), (114, changes)]);
+            assert_eq!(member.has_writes(now, &timing), has_writes);
+        }
+    }
+
+    #[test]
+    fn replica_that_only_answers_checks_does_not_follow_its_primary() {
+        let (member, now, _) = checked(&[(100, 0), (114, 0), (114, 0), (114, 0)]);
+        assert!(member.has_followed_within(now, Duration::from_secs(2)));
+        assert!(!member.has_followed_within(now, Duration::from_secs(1)));
     }
 }

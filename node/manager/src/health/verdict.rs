@@ -204,7 +204,7 @@ impl Evidence<'_> {
             _ => timing.node_timeout,
         };
         if member.is_of_earlier_release {
-            return successor.offsets.is_recent(now, lag_max);
+            return successor.has_followed_within(now, lag_max);
         }
         // A primary that this node cannot reach may still take writes.
         let is_idle = member.offsets.is_recent(now, timing.window())

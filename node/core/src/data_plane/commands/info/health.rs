@@ -25,6 +25,7 @@ pub(super) fn health(plane: &DataPlane) -> Lines {
         "health_lost_ms": health.lost().as_millis(),
         "health_busy_ms": (health.busy() + lateness).as_millis(),
         "health_may_take_over": u8::from(has_copy && !declines_failover(&plane.env.config)),
+        "health_changes": plane.persistence.dirty,
         LIMITS_ACTING_MS: plane.telemetry.limits.acting(now),
     };
     if !plane.is_loading() && !matches!(status.link, PrimaryLinkStatus::Down { since: None, .. }) {
