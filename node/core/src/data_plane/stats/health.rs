@@ -8,9 +8,11 @@ use core::time::Duration;
 
 use shoal_slots::Instant;
 
-/// The time after which a disk operation is late although no reply waits for it. By then,
-/// `appendfsync everysec` has paused the writes.
-const BACKGROUND_DISK_MAX: Duration = Duration::from_secs(2);
+/// The time after which a disk operation is late although no reply waits for it. A write can wait for
+/// two fsyncs, so `appendfsync everysec` then pauses the writes to keep its bound of two seconds.
+const BACKGROUND_DISK_MAX: Duration = Duration::from_secs(1);
+/// The time after which not even a snapshot or the role of a replica excuses a disk operation.
+const DISK_MAX: Duration = Duration::from_secs(2);
 
 /// The state of the node at a cron tick.
 #[derive(Clone, Copy, Debug)]
@@ -25,7 +27,7 @@ pub(crate) struct Tick {
     pub(crate) oldest_operation: Duration,
     /// Whether every write is synced before its acknowledgment.
     pub(crate) syncs_always: bool,
-    /// Whether clients wait for that, and no snapshot competes for the disk.
+    /// Whether clients wait for this node's writes, and no snapshot competes for the disk.
     pub(crate) clients_await_disk: bool,
     /// Whether this synchronous primary refuses writes, because it cannot commit them.
     pub(crate) refuses_writes: bool,
@@ -94,10 +96,10 @@ impl Health {
         let oldest = tick.oldest_operation.min(now.since(self.resumed_at));
         let oldest = Some(oldest).filter(|age| *age > tick.good_time * 3);
         let wait = tick.slowest_operation.max(oldest.unwrap_or_default());
-        let is_late = tick.syncs_always && wait > tick.good_time;
-        if is_late && tick.clients_await_disk || wait > BACKGROUND_DISK_MAX {
+        let is_late = tick.syncs_always && wait > tick.good_time || wait > BACKGROUND_DISK_MAX;
+        if is_late && tick.clients_await_disk || wait > DISK_MAX {
             self.lost.add(now, wait);
-        } else if is_late || wait > BACKGROUND_DISK_MAX / 2 {
+        } else if is_late {
             self.busy.add(now, wait);
         }
     }
@@ -142,6 +144,15 @@ mod tests {
         assert_eq!(totals(&[(800, ended)]), [0, 0]);
         ended.slowest_operation = millis(3000);
         assert_eq!(totals(&[(3000, ended)]), [3000, 0]);
+    }
+
+    #[test]
+    fn background_fsync_that_pauses_the_writes_of_clients_is_lost_time() {
+        let mut ended = IDLE;
+        (ended.syncs_always, ended.slowest_operation) = (false, millis(1500));
+        assert_eq!(totals(&[(1500, ended)]), [1500, 0]);
+        ended.clients_await_disk = false;
+        assert_eq!(totals(&[(1500, ended)]), [0, 1500]);
     }
 
     #[test]

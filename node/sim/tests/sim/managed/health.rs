@@ -112,6 +112,7 @@ fn starved_primary_gives_way_without_losing_a_write() {
 fn primary_with_a_slow_disk_gives_way_without_losing_a_write() {
     let always = "appendfsync always\n";
     for (lines, millis) in [
+        ("", 1500),
         ("", 3000),
         (always, 300),
         (SYNCHRONOUS, 300),
