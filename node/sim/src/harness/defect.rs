@@ -38,6 +38,8 @@ pub(super) enum Defect {
 }
 
 const BREAK: Duration = Duration::from_millis(100);
+/// The time without a delay that ends a quarantine, with the short node timeouts of these runs.
+const QUARANTINE_MIN: Duration = Duration::from_millis(2400);
 
 impl Defect {
     pub(super) fn draw(draw: &mut Draw) -> Self {
@@ -85,6 +87,17 @@ impl Defect {
             self,
             Crashing(_) | BlockedPort(_) | HungDisk | SlowDisk(_) | Starved(_) | Flapping(_)
         )
+    }
+
+    /// Returns whether the machine passes its health checks at times, and so is not given up.
+    pub(super) fn leaves_a_copy(self) -> bool {
+        match self {
+            Self::Wiped | Self::OldImage(_) | Self::CrashInFailover(_) => true,
+            // The node's own connections carry the cluster bus in both directions.
+            Self::BlockedPort(port) => port == BUS_PORT,
+            Self::Crashing(uptime) => uptime > QUARANTINE_MIN,
+            _ => false,
+        }
     }
 
     pub(super) fn apply(self, cluster: &mut Cluster, host: HostId) -> Result<(), SimError> {

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use shoal_simnet::HostId;
-use shoal_simworld::{BUS_PORT, CLIENT_PORT, Session, SimError};
+use shoal_simworld::{CLIENT_PORT, Session, SimError};
 use shoal_slots::Instant;
 
 use super::cluster::{Cluster, TIMEOUT};
@@ -192,14 +192,7 @@ impl Broken {
             target::copies(&run.cluster, &run.operator),
             &mut run.cluster,
         );
-        // The node's own connections carry the cluster bus in both directions.
-        let is_usable = matches!(
-            self.defect,
-            Defect::Wiped
-                | Defect::OldImage(_)
-                | Defect::CrashInFailover(_)
-                | Defect::BlockedPort(BUS_PORT)
-        );
+        let is_usable = self.defect.leaves_a_copy();
         let owners = cluster
             .probes()
             .map(|(db, tag)| cluster.owner_of(db, tag).unwrap_or(self.host));
