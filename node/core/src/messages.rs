@@ -87,6 +87,9 @@ pub enum ToData {
     /// This replica has reached an offset that its primary announced after this process started. Sent
     /// at most once.
     CaughtUp,
+    /// The following [`Self::BecomePrimary`] ends the election of an earlier process. That one may have
+    /// served writes that this node's files lack.
+    InheritedPromotion,
     /// This node's place in its shard. Sent when that changes, before the messages that it concerns,
     /// and on a primary after nodes.conf lists all nodes of the shard.
     Shard(Box<ShardPlace>),

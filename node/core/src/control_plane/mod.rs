@@ -116,6 +116,8 @@ pub struct ControlPlane {
     /// The number of online replicas that the data plane last reported.
     replicas_online: u32,
     catch_up: catch_up::CatchUp,
+    /// Whether this process has run for an election.
+    has_requested_votes: bool,
     replicated_migrations: ReplicatedMigrations,
     primary_probe: PrimaryProbe<Ticket>,
     /// Delays the failover that the primary has requested in the replication stream. After a restart,
@@ -195,6 +197,7 @@ impl ControlPlane {
             config,
             replicas_online: 0,
             catch_up: catch_up::CatchUp::default(),
+            has_requested_votes: false,
             replicated_migrations: ReplicatedMigrations::default(),
             primary_probe: PrimaryProbe::new(),
             failover_probe: PrimaryProbe::new(),
@@ -881,6 +884,10 @@ impl ControlPlane {
                 }),
                 Output::Notice(notice) => {
                     self.history.record(self.now, &notice);
+                    self.has_requested_votes |= matches!(notice, Notice::VotesRequested { .. });
+                    if matches!(notice, Notice::Elected { .. }) && !self.has_requested_votes {
+                        self.send_to_data(ToData::InheritedPromotion);
+                    }
                     // Preallocate the log line. A mass failure logs hundreds of lines, and each
                     // would otherwise be reallocated several times while it is formatted.
                     let mut text = String::with_capacity(USUAL_LINE_LEN);

@@ -33,6 +33,8 @@ pub(crate) struct LostData {
     recovery: Option<Recovery>,
     /// The other nodes of the shard according to nodes.conf, once the control plane has named them.
     peers: Option<Vec<NodeId>>,
+    /// Whether an earlier process has won the promotion that is about to take effect.
+    pub(crate) is_promotion_inherited: bool,
 }
 
 /// The data with which a primary has restarted.
@@ -162,6 +164,21 @@ impl LostData {
             let text =
                 "This node was promoted without its data. Waiting for a replica to take over.";
             outbox.log(LogLevel::Warning, text);
+        }
+    }
+
+    /// Like [`Self::begin`], for a replica that learns of a promotion from before its restart.
+    pub(crate) fn begin_after_inherited_promotion(
+        &mut self,
+        loaded: LoadedCopy,
+        timeout: Duration,
+        outbox: &mut Outbox,
+    ) {
+        if !timeout.is_zero() {
+            self.collect_offers(Some(loaded), outbox);
+            let text = "This node was promoted before its restart. Checking whether a replica is \
+                ahead of the loaded data";
+            outbox.log(LogLevel::Notice, text);
         }
     }
 

@@ -121,6 +121,11 @@ impl Replication {
         self.lineage.dialect == Dialect::Mixed && self.upstream.is_some()
     }
 
+    /// Returns whether the shard has a registered sync set.
+    pub(crate) fn has_sync_set(&self) -> bool {
+        (self.sync.as_ref()).is_some_and(|sync| !sync.node.shard().members.is_empty())
+    }
+
     /// Returns whether a promotion that a running primary takes part in must fail.
     pub(crate) fn refuses_failover(&self, settings: &Settings) -> bool {
         self.data_may_differ() && settings.on_error != OnError::Ignore

@@ -273,6 +273,9 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
             }
         }
         ToData::CaughtUp => plane.persistence.provenance.is_catching_up = false,
+        ToData::InheritedPromotion => {
+            plane.persistence.lost_data.is_promotion_inherited = plane.is_replica();
+        }
         ToData::Shard(shard) => {
             plane.replication.primary.set_shard(shard.id, shard.epoch);
             plane.persistence.lost_data.set_peers(shard.peers);

@@ -189,8 +189,7 @@ pub(super) fn note_empty_start(plane: &mut DataPlane) {
 /// Makes a restarted primary wait for replicas that are ahead of `loaded`, unless a registered
 /// sync set already protects them.
 fn protect_replicas(plane: &mut DataPlane, loaded: Option<LoadedCopy>) {
-    let sync = plane.replication.sync.as_ref();
-    if !plane.is_replica() && sync.is_none_or(|sync| sync.node.shard().members.is_empty()) {
+    if !plane.is_replica() && !plane.replication.has_sync_set() {
         let timeout = plane.env.settings.lost_data_timeout;
         let lost_data = &mut plane.persistence.lost_data;
         lost_data.begin(loaded, &plane.env.view, timeout, &mut plane.outbox);

@@ -6,6 +6,7 @@ use super::pause_changed;
 use super::sync::update_sync_role;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{DataEvent, LogLevel};
+use crate::data_plane::persistence::lost_data::LoadedCopy;
 use crate::data_plane::persistence::save_pause::SavePause;
 use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::replication::{StatusReporter, link_config};
@@ -122,6 +123,7 @@ fn leave_primary(plane: &mut DataPlane) -> Option<Box<PrimaryLink>> {
 /// Promotes this replica to primary. It gets a new replication ID, and keeps the old one as its
 /// secondary ID so that other replicas can do a partial resync.
 pub(crate) fn become_primary(plane: &mut DataPlane) {
+    let is_inherited = core::mem::take(&mut plane.persistence.lost_data.is_promotion_inherited);
     super::link::apply_delayed(plane);
     if plane.replication.data_may_differ() {
         let text = "Promoting a replica whose data may differ from that in Valkey";
@@ -181,6 +183,18 @@ pub(crate) fn become_primary(plane: &mut DataPlane) {
         let timeout = plane.env.settings.lost_data_timeout;
         let lost_data = &mut plane.persistence.lost_data;
         lost_data.begin_after_promotion(timeout, &mut plane.outbox);
+    } else if is_inherited
+        && !plane.persistence.loading.is_starting()
+        && !plane.replication.has_sync_set()
+    {
+        let loaded = LoadedCopy {
+            replid: Some(second),
+            offset,
+            report_timeout: plane.env.config.cluster_node_timeout(),
+        };
+        let timeout = plane.env.settings.lost_data_timeout;
+        let lost_data = &mut plane.persistence.lost_data;
+        lost_data.begin_after_inherited_promotion(loaded, timeout, &mut plane.outbox);
     }
     update_sync_role(plane);
     SlotMigrator::of(plane).handle_promotion();

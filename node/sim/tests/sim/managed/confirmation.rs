@@ -115,6 +115,19 @@ fn synchronous_primary_that_restarts_from_an_old_disk_image_loses_no_write() {
 }
 
 #[test]
+fn asynchronous_primary_that_restarts_from_its_image_as_a_replica_loses_no_write() {
+    let (mut world, [_, replica, _]) = recommended("");
+    increment(&mut world).unwrap();
+    assert_old_image_loses_no_write(&mut world, replica, |world, node| {
+        assert_eq!(text(world, node, &["CLUSTER", "FAILOVER"]), "OK");
+        // The node then loads its files before it learns of its promotion.
+        for other in Vec::from_iter(world.running_hosts().filter(|other| *other != node)) {
+            (world.network_mut()).slow_down(other, node, Duration::from_millis(20));
+        }
+    });
+}
+
+#[test]
 fn newest_replica_wins_although_it_has_missed_the_failure_in_a_restart() {
     for swaps in [false, true] {
         let (mut world, [primary, one, other]) = recommended("");
