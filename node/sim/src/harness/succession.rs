@@ -73,6 +73,8 @@ struct Node {
     is_chosen: bool,
     /// Whether the node has changed its shard, and has not begun to copy the new one since.
     is_foreign: bool,
+    /// Whether the node has been a primary, and has not been in sync with another one since.
+    has_led: bool,
     /// The last time at which the node was down or loading.
     unready_at: Duration,
     /// The end of the previous process, until the node serves again or follows another one.
@@ -231,6 +233,7 @@ impl Succession {
         node.is_chosen &= former == primary;
         (node.slots, node.epoch) = (slots.clone(), me.config_epoch);
         let was_replica = core::mem::replace(&mut node.is_replica, !me.is_primary());
+        node.has_led |= !was_replica && node.is_replica;
         if gained.is_empty() {
             return;
         } else if !was_replica {
@@ -299,7 +302,8 @@ impl Succession {
         let can_win = |index: &usize| {
             let node = &self.nodes[*index];
             // A torn AOF can have writes after its last offset, which no election can rank.
-            let is_ranked = machines[*index].torn <= node.current_at;
+            // A former primary is ranked only by the writes that its replicas have confirmed.
+            let is_ranked = machines[*index].torn <= node.current_at && !node.has_led;
             // As in Redis, an unmanaged replica does not stand until it has synchronized once.
             let stands = setup.management.is_some() || node.stopped_at.is_none();
             is_fair
@@ -362,7 +366,7 @@ impl Succession {
         if status.loading || !world.is_in_sync(host(index)) {
             node.milestone = None;
         } else if node.is_replica {
-            node.stopped_at = None;
+            (node.stopped_at, node.has_led) = (None, false);
             node.is_foreign &= goal.is_none();
             // A stalled link can belong to an earlier process, whose offsets are not comparable.
             node.milestone = node
