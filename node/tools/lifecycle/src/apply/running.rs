@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use shoal_config::info_fields::CLUSTER_SETTINGS_VERSION;
 use shoal_config::options::{self, Id};
 use shoal_observer::Info;
 use shoal_observer::reply::{acl_user, text_of};
@@ -57,7 +58,14 @@ impl<'a> Running<'a> {
         file: &ConfigFile,
     ) -> Result<Self, Error> {
         let mut nodes = Vec::from_iter(cluster.up().filter(|it| !leaving.contains(&it.id)));
-        nodes.sort_by_key(|it| (core::cmp::Reverse(settings_version(it)), it.is_arbiter()));
+        // A member that has missed a reset of the voters can have a higher version than the others.
+        nodes.sort_by_cached_key(|it| {
+            (
+                is_flagged(cluster, it),
+                core::cmp::Reverse(settings_version(it)),
+                it.is_arbiter(),
+            )
+        });
         let Some(newest) = nodes.first().filter(|it| settings_version(it) > 0) else {
             refuse!(
                 "This cluster has no shared settings. They need 'cluster-managed yes' on all \
@@ -102,20 +110,17 @@ impl<'a> Running<'a> {
     /// Returns the members that stay, but do not reply, are flagged as failing by most of those that
     /// do, or have older shared settings than another.
     pub(super) fn absent(&self) -> Vec<Name> {
-        let is_flagged = |node: &Node| {
-            let views = self
-                .cluster
-                .up()
-                .filter_map(|peer| peer.status.view.get(&node.id));
-            views.filter(|seen| seen.is_down).count() * 2 >= self.cluster.up().count()
-        };
-        // A member that has missed a reset of the voters can have a higher version than the others.
-        let current = self.cluster.up().filter(|node| !is_flagged(node));
+        let current = self
+            .cluster
+            .up()
+            .filter(|node| !is_flagged(self.cluster, node));
         let newest = current.map(settings_version).max().unwrap_or(0);
-        let is_behind = |node: &Node| (1..newest).contains(&settings_version(node));
+        let is_behind = |node: &Node| {
+            node.cluster_info(CLUSTER_SETTINGS_VERSION).is_some() && settings_version(node) < newest
+        };
         let absent = self
             .staying()
-            .filter(|node| !node.is_up() || is_flagged(node) || is_behind(node));
+            .filter(|node| !node.is_up() || is_flagged(self.cluster, node) || is_behind(node));
         absent.map(Node::name).collect()
     }
 
@@ -163,7 +168,15 @@ fn id_of(name: &str) -> Option<Id> {
     Some(options::find(name.as_bytes())?.0.id)
 }
 
+/// Returns whether at least half of the running members flag `node` as failing.
+fn is_flagged(cluster: &Cluster, node: &Node) -> bool {
+    let views = cluster
+        .up()
+        .filter_map(|peer| peer.status.view.get(&node.id));
+    views.filter(|seen| seen.is_down).count() * 2 >= cluster.up().count()
+}
+
 fn settings_version(node: &Node) -> u64 {
-    let version = node.cluster_info("cluster_settings_version");
+    let version = node.cluster_info(CLUSTER_SETTINGS_VERSION);
     version.and_then(|it| it.parse().ok()).unwrap_or(0)
 }
