@@ -43,6 +43,9 @@ pub enum ToData {
     /// Become a primary after an election or reset: close the link to the primary and accept writes
     /// under a new replication ID. The old ID stays valid up to the current offset.
     BecomePrimary,
+    /// Like [`Self::BecomePrimary`], after an election that an earlier process has won. That process
+    /// may have served writes that this node's files lack.
+    InheritPromotion,
     /// Become a replica of `primary`. Also sent when only the address of the current primary has
     /// changed.
     BecomeReplicaOf {
@@ -87,9 +90,6 @@ pub enum ToData {
     /// This replica has reached an offset that its primary announced after this process started. Sent
     /// at most once.
     CaughtUp,
-    /// The following [`Self::BecomePrimary`] ends the election of an earlier process. That one may have
-    /// served writes that this node's files lack.
-    InheritedPromotion,
     /// This node's place in its shard. Sent when that changes, before the messages that it concerns,
     /// and on a primary after nodes.conf lists all nodes of the shard.
     Shard(Box<ShardPlace>),

@@ -33,6 +33,7 @@ pub struct ShardPlace {
 #[derive(Clone, Debug)]
 pub(crate) enum NewRole {
     Primary,
+    InheritedPrimary,
     ReplicaOf {
         primary: NodeId,
         host: String,
@@ -49,6 +50,7 @@ impl Topology {
         let (promotion, demotion) = match self.role {
             None => (None, None),
             Some(NewRole::Primary) => (Some(ToData::BecomePrimary), None),
+            Some(NewRole::InheritedPrimary) => (Some(ToData::InheritPromotion), None),
             Some(NewRole::ReplicaOf {
                 primary,
                 host,
@@ -78,6 +80,7 @@ impl Topology {
             ToData::Sync(sync) => topology.sync = Some(sync.clone()),
             ToData::View(view) => topology.view = Some(Arc::clone(view)),
             ToData::BecomePrimary => topology.role = Some(NewRole::Primary),
+            ToData::InheritPromotion => topology.role = Some(NewRole::InheritedPrimary),
             ToData::BecomeReplicaOf {
                 primary,
                 host,

@@ -82,6 +82,7 @@ pub struct Voters {
     /// The result of [`Cluster::reaches_majority`](shoal_gossip::Cluster::reaches_majority) in the
     /// last call.
     had_majority: bool,
+    is_promotion_inherited: bool,
     /// The slots that this node's shard has owned in earlier versions of the record, since startup.
     former_slots: SlotSet,
     events: VecDeque<VoterEvent>,
@@ -128,6 +129,7 @@ impl Voters {
             rng,
             abort_at: None,
             had_majority: true,
+            is_promotion_inherited: false,
             former_slots: SlotSet::new(),
             events: VecDeque::new(),
         };
@@ -252,6 +254,13 @@ impl Voters {
         self.verdicts.quarantined_since(node).is_some()
     }
 
+    /// Returns whether an earlier process of this node has won its last promotion. That process may
+    /// have served writes that this one has not loaded.
+    #[must_use]
+    pub const fn is_promotion_inherited(&self) -> bool {
+        self.is_promotion_inherited
+    }
+
     /// Returns whether `primary` is about to stop its writes, because voters have quarantined it.
     pub(crate) fn is_giving_way(&self, primary: NodeId) -> bool {
         !self.is_synchronous() && self.verdicts.names(primary)
@@ -338,7 +347,10 @@ impl Voters {
         let mut has_advanced = false;
         loop {
             while let Some(output) = self.agreement.poll_output() {
-                is_promoted |= self.perform(now, gossip, output);
+                if self.perform(now, gossip, output) {
+                    is_promoted = true;
+                    self.is_promotion_inherited = !self.sync.has_sought_promotion;
+                }
                 has_advanced = false;
             }
             self.sync.update(now.instant, gossip, &self.agreement);

@@ -116,8 +116,8 @@ pub struct ControlPlane {
     /// The number of online replicas that the data plane last reported.
     replicas_online: u32,
     catch_up: catch_up::CatchUp,
-    /// Whether this process has run for an election.
-    has_requested_votes: bool,
+    /// Whether an earlier process has won the promotion that is about to take effect.
+    is_promotion_inherited: bool,
     replicated_migrations: ReplicatedMigrations,
     primary_probe: PrimaryProbe<Ticket>,
     /// Delays the failover that the primary has requested in the replication stream. After a restart,
@@ -197,7 +197,7 @@ impl ControlPlane {
             config,
             replicas_online: 0,
             catch_up: catch_up::CatchUp::default(),
-            has_requested_votes: false,
+            is_promotion_inherited: false,
             replicated_migrations: ReplicatedMigrations::default(),
             primary_probe: PrimaryProbe::new(),
             failover_probe: PrimaryProbe::new(),
@@ -865,6 +865,9 @@ impl ControlPlane {
                     // The primary answers `PSYNC` only once it knows of this replica.
                     self.coordinator.ping(self.now, primary);
                 }
+                Output::StopReplicating if core::mem::take(&mut self.is_promotion_inherited) => {
+                    self.send_to_data(ToData::InheritPromotion);
+                }
                 Output::StopReplicating => self.send_to_data(ToData::BecomePrimary),
                 Output::DropAll => self.send_to_data(ToData::FlushAll),
                 Output::DropSlots(slots) => self.handle_lost_slots(slots),
@@ -884,9 +887,10 @@ impl ControlPlane {
                 }),
                 Output::Notice(notice) => {
                     self.history.record(self.now, &notice);
-                    self.has_requested_votes |= matches!(notice, Notice::VotesRequested { .. });
-                    if matches!(notice, Notice::Elected { .. }) && !self.has_requested_votes {
-                        self.send_to_data(ToData::InheritedPromotion);
+                    if matches!(notice, Notice::Elected { .. }) {
+                        let voters = self.coordinator.voters();
+                        self.is_promotion_inherited =
+                            voters.is_some_and(|it| it.is_promotion_inherited());
                     }
                     // Preallocate the log line. A mass failure logs hundreds of lines, and each
                     // would otherwise be reallocated several times while it is formatted.

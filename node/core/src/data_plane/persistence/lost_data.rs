@@ -33,8 +33,6 @@ pub(crate) struct LostData {
     recovery: Option<Recovery>,
     /// The other nodes of the shard according to nodes.conf, once the control plane has named them.
     peers: Option<Vec<NodeId>>,
-    /// Whether an earlier process has won the promotion that is about to take effect.
-    pub(crate) is_promotion_inherited: bool,
 }
 
 /// The data with which a primary has restarted.
@@ -170,12 +168,12 @@ impl LostData {
     /// Like [`Self::begin`], for a replica that learns of a promotion from before its restart.
     pub(crate) fn begin_after_inherited_promotion(
         &mut self,
-        loaded: LoadedCopy,
+        loaded: Option<LoadedCopy>,
         timeout: Duration,
         outbox: &mut Outbox,
     ) {
         if !timeout.is_zero() {
-            self.collect_offers(Some(loaded), outbox);
+            self.collect_offers(loaded, outbox);
             let text = "This node was promoted before its restart. Checking whether a replica is \
                 ahead of the loaded data";
             outbox.log(LogLevel::Notice, text);

@@ -136,6 +136,7 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
             }
         }
         ToData::BecomePrimary => become_primary(plane),
+        ToData::InheritPromotion => super::role::inherit_promotion(plane),
         // The control plane asks which slots contain keys. Ignore the question during loading
         // at startup, because the answer is sent anyway when loading completes.
         ToData::NameSlots if plane.persistence.loading.is_starting() => {}
@@ -273,9 +274,6 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
             }
         }
         ToData::CaughtUp => plane.persistence.provenance.is_catching_up = false,
-        ToData::InheritedPromotion => {
-            plane.persistence.lost_data.is_promotion_inherited = plane.is_replica();
-        }
         ToData::Shard(shard) => {
             plane.replication.primary.set_shard(shard.id, shard.epoch);
             plane.persistence.lost_data.set_peers(shard.peers);

@@ -123,7 +123,18 @@ fn leave_primary(plane: &mut DataPlane) -> Option<Box<PrimaryLink>> {
 /// Promotes this replica to primary. It gets a new replication ID, and keeps the old one as its
 /// secondary ID so that other replicas can do a partial resync.
 pub(crate) fn become_primary(plane: &mut DataPlane) {
-    let is_inherited = core::mem::take(&mut plane.persistence.lost_data.is_promotion_inherited);
+    promote(plane, false);
+}
+
+/// Like [`become_primary`], but serves only if no replica has newer data, as after any restart of a
+/// primary.
+pub(super) fn inherit_promotion(plane: &mut DataPlane) {
+    // The end of the load makes the same comparison, and a sync set makes it unnecessary.
+    let compares = !plane.persistence.loading.is_starting() && !plane.replication.has_sync_set();
+    promote(plane, compares);
+}
+
+fn promote(plane: &mut DataPlane, compares: bool) {
     super::link::apply_delayed(plane);
     if plane.replication.data_may_differ() {
         let text = "Promoting a replica whose data may differ from that in Valkey";
@@ -183,15 +194,13 @@ pub(crate) fn become_primary(plane: &mut DataPlane) {
         let timeout = plane.env.settings.lost_data_timeout;
         let lost_data = &mut plane.persistence.lost_data;
         lost_data.begin_after_promotion(timeout, &mut plane.outbox);
-    } else if is_inherited
-        && !plane.persistence.loading.is_starting()
-        && !plane.replication.has_sync_set()
-    {
-        let loaded = LoadedCopy {
-            replid: Some(second),
+    } else if compares {
+        let has_position = offset.0 > 0;
+        let loaded = (has_position || plane.keyspace.total_keys() > 0).then(|| LoadedCopy {
+            replid: has_position.then_some(second),
             offset,
             report_timeout: plane.env.config.cluster_node_timeout(),
-        };
+        });
         let timeout = plane.env.settings.lost_data_timeout;
         let lost_data = &mut plane.persistence.lost_data;
         lost_data.begin_after_inherited_promotion(loaded, timeout, &mut plane.outbox);

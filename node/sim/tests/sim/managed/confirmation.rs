@@ -128,6 +128,24 @@ fn asynchronous_primary_that_restarts_from_its_image_as_a_replica_loses_no_write
 }
 
 #[test]
+fn promotion_from_before_a_restart_without_data_erases_nothing() {
+    let (mut world, [primary, replica, other]) = recommended("appendonly no\nsave \"\"\n");
+    let last = increment(&mut world);
+    world.advance_ms(100);
+    for peer in [primary, other] {
+        (world.network_mut()).slow_down(peer, replica, Duration::from_millis(20));
+    }
+    assert_eq!(text(&mut world, replica, &["CLUSTER", "FAILOVER"]), "OK");
+    let nodes_conf = world.nodes_conf(replica);
+    world.wait_for(5000, |world| world.is_primary(replica));
+    world.crash_all(&[replica], Loss::Nothing);
+    world.replace_disk(replica, nodes_conf);
+    world.restart(replica).unwrap();
+    let next = (0..100).find_map(|_| increment(&mut world));
+    assert!(next > last, "{}", world.log());
+}
+
+#[test]
 fn newest_replica_wins_although_it_has_missed_the_failure_in_a_restart() {
     for swaps in [false, true] {
         let (mut world, [primary, one, other]) = recommended("");
