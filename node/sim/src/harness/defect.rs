@@ -33,7 +33,7 @@ pub(super) enum Defect {
     Flapping(Duration),
     /// The machine leads its shard for this time, and then restarts from an earlier copy of its disk.
     OldImage(Duration),
-    /// The machine restarts during a planned failover, and the successor is cut off for this time.
+    /// The machine restarts during a planned failover, and the successor's messages take this time.
     CrashInFailover(Duration),
 }
 
@@ -48,9 +48,11 @@ impl Defect {
         let period = Duration::from_millis(draw.pick(&[450, 500, 550]));
         let sync_time = Duration::from_millis(draw.pick(&[300, 700, 3000]));
         let delay = Duration::from_millis(draw.pick(&[500, 1500, 3000]));
+        // The restarted primary serves after two seconds, and the successor soon loses its vote.
+        let latency = Duration::from_millis(draw.pick(&[500, 2300, 2400]));
         draw.pick(&[
             OldImage(delay),
-            CrashInFailover(delay),
+            CrashInFailover(latency),
             Dead,
             DeadAfterOutage,
             DeadAfterOutage,
@@ -135,7 +137,7 @@ impl Defect {
                 cluster.machines[host.0 as usize].image = Some(DiskImage::of(world, host));
                 cluster.send(host, "CLUSTER FAILOVER");
             }
-            Self::CrashInFailover(_) => crash_in_failover(cluster, host)?,
+            Self::CrashInFailover(latency) => crash_in_failover(cluster, host, latency)?,
             Self::SlowDisk(delay) => world.slow_down_disk(host, delay),
             Self::BlockedPort(port) => world.network_mut().block_port(host, port),
             Self::HungDisk => world.suspend_disk(host),
@@ -176,7 +178,15 @@ impl Defect {
                 cluster.crash(host, Loss::Nothing)
             }
             Self::Crashing(_) | Self::FailingDisk | Self::FullDisk => cluster.start(host)?,
-            Self::CrashInFailover(delay) if lasted >= delay => network.heal(),
+            Self::CrashInFailover(latency) if lasted >= latency => {
+                network.heal();
+                // The late proposal arrives while the successor still lacks the newest writes.
+                if lasted >= latency + BREAK * 3 {
+                    for host in cluster.hosts() {
+                        cluster.world.resume_replication(host)?;
+                    }
+                }
+            }
             Self::OldImage(delay) if lasted >= delay => {
                 if let Some(image) = cluster.machine_mut(host).image.take() {
                     cluster.crash(host, Loss::Nothing);
@@ -193,7 +203,11 @@ impl Defect {
 }
 
 /// Restarts `host` as soon as one of its replicas has proposed to take over from it.
-fn crash_in_failover(cluster: &mut Cluster, host: HostId) -> Result<(), SimError> {
+fn crash_in_failover(
+    cluster: &mut Cluster,
+    host: HostId,
+    latency: Duration,
+) -> Result<(), SimError> {
     let successor = cluster.replica_near(host);
     cluster.send(successor, "CLUSTER FAILOVER");
     let deadline = cluster.world.now() + cluster.setup.node_timeout();
@@ -207,7 +221,10 @@ fn crash_in_failover(cluster: &mut Cluster, host: HostId) -> Result<(), SimError
         cluster.run_for(Duration::from_micros(100))?;
     }
     let others = cluster.hosts_where(|other, _| other != successor);
-    cluster.world.network_mut().isolate(successor, others);
+    for other in others {
+        (cluster.world.network_mut()).slow_down(successor, other, latency);
+    }
+    cluster.world.suspend_replication(successor);
     cluster.note_fault_until(&[successor], Duration::MAX);
     cluster.crash(host, Loss::Nothing);
     cluster.start(host)

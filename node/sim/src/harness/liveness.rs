@@ -1,7 +1,10 @@
 //! The check in which one machine of a managed cluster stays broken, and no operator acts.
 
+use core::cell::RefCell;
 use core::time::Duration;
+use std::collections::BTreeMap;
 
+use shoal_resp::Frame;
 use shoal_simnet::HostId;
 use shoal_simworld::{CLIENT_PORT, Session, SimError};
 use shoal_slots::Instant;
@@ -94,6 +97,8 @@ struct Broken {
     host: HostId,
     defect: Defect,
     since: Instant,
+    /// The last acknowledged value of each probe's counter.
+    counts: RefCell<BTreeMap<(usize, &'static str), i64>>,
 }
 
 impl Broken {
@@ -105,6 +110,7 @@ impl Broken {
             host,
             defect,
             since,
+            counts: RefCell::default(),
         };
         run.cluster.run_for(Duration::ZERO)?;
         let machine = run.cluster.machine(host);
@@ -211,7 +217,8 @@ impl Broken {
             Defect::BlockedPort(CLIENT_PORT) | Defect::Flapping(_)
         );
         let is_reachable = |owner: &HostId| *owner != self.host || !is_cut;
-        let sessions = run.cluster.probes().map(|(db, tag)| {
+        let probes = run.cluster.probes();
+        let sessions = probes.map(|(db, tag)| {
             let owner = run.cluster.owner_of(db, tag).filter(is_reachable)?;
             let key = format!("{KEY_PREFIX}alive{{{tag}}}");
             Session::open_in(&mut run.cluster.world, owner, db, &[&["INCR", &key]])
@@ -226,6 +233,19 @@ impl Broken {
             session.disconnect(world);
             reply
         });
+        // No fault follows the restart, so even an asynchronous shard must keep these writes.
+        for (probe, reply) in probes.into_iter().zip(&replies) {
+            if let (Defect::CrashInFailover(_), Some(Frame::Integer(count))) = (self.defect, reply)
+            {
+                let earlier = self.counts.borrow_mut().insert(probe, *count);
+                ensure!(
+                    earlier < Some(*count),
+                    "after {:?} at {}, a counter has gone from {earlier:?} to {count}",
+                    self.defect,
+                    self.host
+                );
+            }
+        }
         let failed = replies
             .iter()
             .find(|it| it.as_ref().is_none_or(|it| it.as_error().is_some()));
