@@ -40,6 +40,8 @@ pub(super) enum Defect {
 const BREAK: Duration = Duration::from_millis(100);
 /// The time without a delay that ends a quarantine, with the short node timeouts of these runs.
 const QUARANTINE_MIN: Duration = Duration::from_millis(2400);
+/// The time that the health checks allow for a disk operation of an asynchronous replica.
+const REPLICA_DISK_MAX: Duration = Duration::from_secs(2);
 
 impl Defect {
     pub(super) fn draw(draw: &mut Draw) -> Self {
@@ -92,12 +94,13 @@ impl Defect {
     }
 
     /// Returns whether the machine passes its health checks at times, and so is not given up.
-    pub(super) fn leaves_a_copy(self) -> bool {
+    pub(super) fn leaves_a_copy(self, is_synchronous: bool) -> bool {
         match self {
             Self::Wiped | Self::OldImage(_) | Self::CrashInFailover(_) => true,
             // The node's own connections carry the cluster bus in both directions.
             Self::BlockedPort(port) => port == BUS_PORT,
             Self::Crashing(uptime) => uptime > QUARANTINE_MIN,
+            Self::SlowDisk(delay) => !is_synchronous && delay < REPLICA_DISK_MAX,
             _ => false,
         }
     }

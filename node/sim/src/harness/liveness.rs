@@ -198,7 +198,7 @@ impl Broken {
             target::copies(&run.cluster, &run.operator),
             &mut run.cluster,
         );
-        let is_usable = self.defect.leaves_a_copy();
+        let is_usable = self.defect.leaves_a_copy(cluster.setup.is_synchronous());
         let owners = cluster
             .probes()
             .map(|(db, tag)| cluster.owner_of(db, tag).unwrap_or(self.host));
