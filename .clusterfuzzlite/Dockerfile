@@ -2,7 +2,7 @@
 FROM gcr.io/oss-fuzz-base/base-builder-rust
 
 # The image's own compiler can be older than the minimum Rust version.
-ENV RUSTUP_TOOLCHAIN=1.95.0 RUSTC_BOOTSTRAP=1
+ENV RUSTUP_TOOLCHAIN=1.100.1 RUSTC_BOOTSTRAP=1
 RUN rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component rust-src
 
 COPY . $SRC/shoal

@@ -46,7 +46,7 @@ jobs:
     # Several steps create namespaces and mount file systems. The step `kubernetes` also creates
     # overlay mounts, which cannot be on the container's own overlay.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
       volumes:
         - /var/tmp
@@ -62,7 +62,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - uses: actions/setup-go@v5
         if: matrix.step == 'rueidis'
         with:

@@ -318,7 +318,7 @@ struct Announced {
     cluster: ClusterTag,
     abilities: Capabilities,
     /// The heartbeat's extensions. Usually there is only the shard ID, which is stored inline.
-    extensions: SmallVec<[Extension; 1]>,
+    extensions: SmallVec<Extension, 1>,
 }
 
 impl Announced {

@@ -7,7 +7,7 @@ use smallvec::SmallVec;
 /// A node's slots as inclusive ranges (runs), ascending and never adjacent. Up to four ranges are
 /// stored inline, which saves a pointer dereference per heartbeat.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Runs(SmallVec<[(u16, u16); 4]>);
+pub(crate) struct Runs(SmallVec<(u16, u16), 4>);
 
 impl Runs {
     /// Returns the index of the slot range that contains `slot`, or of the first range after it.

@@ -61,7 +61,6 @@ static ALLOCATOR: shoal_slab::SlabAllocator<shoal_server::Allocator> =
 /// their names conflict, the function prints the conflict and fails.
 ///
 /// Call this from `main` before starting any thread, because a node changes process-wide settings.
-#[must_use]
 pub fn main(extensions: &[&'static Extension]) -> ExitCode {
     let args: Vec<Vec<u8>> = std::env::args_os()
         .skip(1)

@@ -55,6 +55,11 @@ impl Block {
         assert!(padding == 0 || slab.regions == 1, "{slab:?}");
         slab
     }
+
+    fn is_in_current_slab(&self, query: &Query) -> bool {
+        // SAFETY: the block is live until it is dropped.
+        unsafe { query.is_current(self.start, self.slab(query)) }
+    }
 }
 
 impl Drop for Block {
@@ -85,8 +90,7 @@ fn run(steps: &[Step]) {
             }),
             Step::Defragment => {
                 for block in &mut blocks {
-                    let slab = block.slab(&query);
-                    if slab.is_sparse() && !slab.is_current(block.start) {
+                    if block.slab(&query).is_sparse() && !block.is_in_current_slab(&query) {
                         *block = Block::new(block.size);
                     }
                 }
@@ -100,9 +104,8 @@ fn run(steps: &[Step]) {
 fn check_current_slabs(query: &Query, blocks: &mut [Block]) {
     blocks.sort_by_key(|block| block.size);
     for class in blocks.chunk_by(|a, b| a.size == b.size) {
-        let slabs = class.iter().map(|block| (block.slab(query), block.start));
-        let current = Vec::from_iter(slabs.filter(|(slab, start)| slab.is_current(*start)));
-        for (slab, _) in &current {
+        let current = Vec::from_iter(class.iter().filter(|it| it.is_in_current_slab(query)));
+        for slab in current.iter().map(|block| block.slab(query)) {
             assert!(slab.regions - slab.free >= current.len(), "{slab:?}");
         }
     }

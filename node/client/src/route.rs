@@ -205,7 +205,7 @@ impl<'a> Route<'a> {
     }
 
     pub(crate) fn request_to(&self, destination: Destination) -> Request {
-        let args: SmallVec<[&[u8]; 8]> = self.args.iter().collect();
+        let args: SmallVec<&[u8], 8> = self.args.iter().collect();
         let mut request = Request::new(destination, &args);
         if self.effect == Effect::Read {
             request = request.read_only();

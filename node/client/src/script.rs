@@ -45,7 +45,7 @@ impl Script {
         operands: &Command,
     ) -> Result<T, Error> {
         let call = Command::new(("EVAL", &self.source, operands));
-        let mut by_digest: SmallVec<[&[u8]; 8]> = SmallVec::new();
+        let mut by_digest: SmallVec<&[u8], 8> = SmallVec::new();
         by_digest.extend([&b"EVALSHA"[..], self.sha1.as_bytes()]);
         by_digest.extend(operands.args().iter());
         let request = Route::of(handle.catalog(), &call)?.request(handle);

@@ -50,6 +50,7 @@ impl Tls {
         }
         // `ClientConfig::builder` would panic if the program has two providers and no default.
         let provider = CryptoProvider::get_default().cloned();
+        #[expect(deprecated, reason = "ring lacks only post-quantum algorithms")]
         let provider = provider.unwrap_or_else(|| Arc::new(ring::default_provider()));
         let builder = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()

@@ -261,7 +261,7 @@ impl Libraries {
         if !name.iter().any(u8::is_ascii_uppercase) {
             return self.functions.get(name);
         }
-        let mut name = SmallVec::<[u8; 64]>::from_slice(name);
+        let mut name = SmallVec::<u8, 64>::from(name);
         name.make_ascii_lowercase();
         self.functions.get(&name[..])
     }

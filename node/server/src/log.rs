@@ -86,7 +86,7 @@ impl Log {
         }
     }
 
-    fn line(&self, time: &jiff::Zoned, level: LogLevel, text: &str) -> String {
+    fn line(&self, time: &jiff::ZonedDateTime, level: LogLevel, text: &str) -> String {
         let format = *context::lock(&self.format);
         let role = self.role.load(Ordering::Relaxed);
         format.line(std::process::id(), role, time, level, text)
@@ -158,11 +158,11 @@ pub(crate) fn flush() {
 }
 
 /// Returns the local time.
-fn now() -> jiff::Zoned {
+fn now() -> jiff::ZonedDateTime {
     let micros = i64::try_from(clock::unix_micros()).unwrap_or(i64::MAX);
     jiff::Timestamp::from_microsecond(micros)
         .unwrap_or_default()
-        .to_zoned(jiff::tz::TimeZone::system())
+        .to_zoned_datetime(jiff::tz::TimeZone::system())
 }
 
 #[cfg(test)]

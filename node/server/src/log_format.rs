@@ -58,7 +58,7 @@ impl LogFormat {
         self,
         pid: u32,
         role: u8,
-        now: &jiff::Zoned,
+        now: &jiff::ZonedDateTime,
         level: LogLevel,
         text: &str,
     ) -> String {

@@ -14,7 +14,7 @@ pub(crate) const SOCKET_PATH: &str = "/dev/log";
 pub(crate) fn send(
     log: &Syslog,
     path: &Path,
-    (level, time): (LogLevel, &jiff::Zoned),
+    (level, time): (LogLevel, &jiff::ZonedDateTime),
     text: &str,
 ) -> io::Result<()> {
     let socket = UnixDatagram::unbound()?;
@@ -47,7 +47,7 @@ mod tests {
             ident: "redis".into(),
             facility: 16,
         };
-        let time: jiff::Zoned = "2026-12-09T01:02:03[UTC]".parse().unwrap();
+        let time: jiff::ZonedDateTime = "2026-12-09T01:02:03[UTC]".parse().unwrap();
         let line = (LogLevel::Warning, &time);
         assert!(send(&log, &path, line, "no daemon listens").is_err());
         let system = UnixDatagram::bind(&path).unwrap();

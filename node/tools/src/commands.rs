@@ -121,7 +121,6 @@ pub fn summary() -> String {
 }
 
 /// Prints the help of the subcommand `name`.
-#[must_use]
 pub fn help(name: &str) -> ExitCode {
     find(name).map_or_else(|it| usage_error(&it), |it| print_help(it.definition))
 }
@@ -153,7 +152,7 @@ fn suggestion(word: &str) -> Option<&'static str> {
 }
 
 fn usage_error(text: &str) -> ExitCode {
-    print_error(text);
+    let _ = print_error(text);
     ExitCode::from(USAGE_ERROR)
 }
 

@@ -202,7 +202,7 @@ async fn query_if_allowed(
         Err(Failure::Refused(text))
             if text.starts_with("NOPERM ") || text.starts_with("ERR unknown command") =>
         {
-            print_error(&format!(
+            let _ = print_error(&format!(
                 "{node} readiness is not fully checked, because {} is not allowed: {text}",
                 command.join(" ")
             ));

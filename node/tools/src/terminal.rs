@@ -158,7 +158,7 @@ pub(crate) fn run_with_exit_code(
     match result {
         Ok(code) => code,
         Err(reason) => {
-            print_error(&reason);
+            let _ = print_error(&reason);
             failure
         }
     }

@@ -143,6 +143,7 @@ fn client_whose_runtime_has_shut_down_fails_instead_of_hanging() {
 
 #[tokio::test]
 async fn tls_offers_the_cipher_suites_of_the_applications_provider() {
+    #[expect(deprecated, reason = "ring lacks only post-quantum algorithms")]
     let provider = CryptoProvider {
         cipher_suites: vec![ring::cipher_suite::TLS13_CHACHA20_POLY1305_SHA256],
         ..ring::default_provider()

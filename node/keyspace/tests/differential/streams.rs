@@ -362,8 +362,8 @@ pub(crate) fn show(frame: &Frame, name: &str, old: bool) -> String {
             format!("{id:?} {fields:?} {} {count:?}", show(idle, "idle", old))
         }
         (_, _, Some([Frame::Bulk(first), ..])) if matches!(&first[..], b"name" | b"length") => {
-            let items = frame.as_items().unwrap().chunks_exact(2);
-            items.map(|item| pair((&item[0], &item[1]))).collect()
+            let items = frame.as_items().unwrap().as_chunks().0.iter();
+            items.map(|[name, value]| pair((name, value))).collect()
         }
         (_, _, Some(items)) => {
             let items: Vec<_> = items.iter().map(|item| show(item, name, old)).collect();

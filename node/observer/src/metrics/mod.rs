@@ -443,9 +443,9 @@ fn pairs(reply: &Frame) -> Vec<(String, String)> {
             .as_bytes()
             .map(|bytes| String::from_utf8_lossy(bytes).into_owned())
     };
-    let items = reply.as_items().unwrap_or_default().chunks_exact(2);
-    let pair = |pair: &[Frame]| Some((text(pair.first()?)?, text(pair.last()?)?));
-    items.filter_map(pair).collect()
+    let (items, _) = reply.as_items().unwrap_or_default().as_chunks();
+    let pair = |[name, value]: &[Frame; 2]| Some((text(name)?, text(value)?));
+    items.iter().filter_map(pair).collect()
 }
 
 fn value<'a>(config: &'a [(String, String)], name: &str) -> Option<&'a str> {

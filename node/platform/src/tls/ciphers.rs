@@ -4,11 +4,11 @@
 //! no effect.
 
 use tokio_rustls::rustls::crypto::CryptoProvider;
-use tokio_rustls::rustls::crypto::ring::{cipher_suite, default_provider};
+use tokio_rustls::rustls::crypto::ring::cipher_suite;
 use tokio_rustls::rustls::version::{TLS12, TLS13};
 use tokio_rustls::rustls::{SupportedCipherSuite, SupportedProtocolVersion};
 
-use super::p521;
+use super::{p521, ring};
 
 /// The supported cipher suites. Each row holds:
 ///
@@ -120,7 +120,7 @@ pub(super) fn provider(
     };
     Ok(p521::add_to(CryptoProvider {
         cipher_suites: [newer, older].concat(),
-        ..default_provider()
+        ..ring()
     }))
 }
 

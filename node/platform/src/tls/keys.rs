@@ -139,7 +139,7 @@ WTQyI0oJWG6Qth/3dFSIilyRSKk/lT+trLBYqr+ADuPNVrYSspeNFKr3yN6R2gYC
             file.write_all(text.as_bytes()).unwrap();
             let path = file.path().to_str().unwrap();
             let key = load(path, Some("swordfish")).unwrap();
-            let provider = tokio_rustls::rustls::crypto::ring::default_provider();
+            let provider = crate::tls::ring();
             assert!(provider.key_provider.load_private_key(key).is_ok());
             assert!(load(path, Some("herring")).is_err());
             let error = load(path, None).unwrap_err();

@@ -17,6 +17,7 @@ use std::io;
 use std::time::Duration;
 
 use tokio::net::TcpStream;
+use tokio_rustls::rustls::crypto::{self, CryptoProvider};
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::server::TlsStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
@@ -70,4 +71,10 @@ pub async fn accept(acceptor: &TlsAcceptor, stream: TcpStream) -> io::Result<Tls
     let result = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await;
     let result = result.unwrap_or_else(|elapsed| Err(elapsed.into()));
     result.map_err(|error| io::Error::new(error.kind(), errors::describe_io_error(&error)))
+}
+
+/// Returns the algorithms of the `ring` crate.
+#[expect(deprecated, reason = "ring lacks only post-quantum algorithms")]
+fn ring() -> CryptoProvider {
+    crypto::ring::default_provider()
 }

@@ -17,6 +17,8 @@ use tokio_rustls::rustls::pki_types::{
 use tokio_rustls::rustls::sign::{self, public_key_to_spki};
 use tokio_rustls::rustls::{Error, SignatureAlgorithm, SignatureScheme};
 
+use super::ring;
+
 const SCHEME: SignatureScheme = SignatureScheme::ECDSA_NISTP521_SHA512;
 
 pub(super) fn add_to(provider: CryptoProvider) -> CryptoProvider {
@@ -27,10 +29,6 @@ pub(super) fn add_to(provider: CryptoProvider) -> CryptoProvider {
         key_provider: &*KEYS,
         ..provider
     }
-}
-
-fn ring() -> CryptoProvider {
-    tokio_rustls::rustls::crypto::ring::default_provider()
 }
 
 /// Returns ring's signature verification algorithms, extended with those for P-521.

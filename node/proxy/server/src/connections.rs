@@ -202,7 +202,8 @@ impl Connections {
                 self.batch.push(id);
                 Some(socket.as_fd())
             });
-            let buffers = short_buffers.chunks_exact_mut(SHORT_READ);
+            let buffers = short_buffers.as_chunks_mut::<SHORT_READ>().0;
+            let buffers = buffers.iter_mut().map(|it| it.as_mut_slice());
             ring.read(sockets.zip(buffers), &mut self.lens)?;
         }
         let inputs =

@@ -180,8 +180,9 @@ impl Topology {
         for (slots, address) in ranges {
             let (primary, (slot, last)) = (self.index_of(&address), slots.into_inner());
             self.owners[slot.index()..=last.index()].fill(primary);
-            for block in slot.index().div_ceil(BLOCK_LEN)..(last.index() + 1) / BLOCK_LEN {
-                self.block_owners[block] = primary;
+            let whole_blocks = slot.index().div_ceil(BLOCK_LEN)..(last.index() + 1) / BLOCK_LEN;
+            if let Some(owners) = self.block_owners.get_mut(whole_blocks) {
+                owners.fill(primary);
             }
             let number = *numbers.entry(primary).or_insert_with(|| {
                 self.shards.push(Shard { primary, slot });

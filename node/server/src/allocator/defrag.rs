@@ -4,9 +4,9 @@
 use std::hint::black_box;
 
 use shoal_keyspace::{Allocation, DefragHint};
-use tikv_jemalloc_ctl::thread;
 
 use super::jemalloc::use_thread_cache;
+use super::mallctl;
 use super::slabs::Query;
 
 /// Selects the allocations in partly used slabs. Exists only if jemalloc is the global allocator.
@@ -15,10 +15,10 @@ pub(super) struct SparseSlabs(Query);
 impl SparseSlabs {
     /// Returns `None` if jemalloc is linked but is not the global allocator.
     pub(super) fn new() -> Option<Self> {
-        let allocated = thread::allocatedp::read().ok()?;
-        let before = allocated.get();
+        let allocated = || mallctl::read::<u64>("thread.allocated\0");
+        let before = allocated()?;
         drop(black_box(Box::new(0_u64)));
-        (allocated.get() != before).then(Query::new)?.map(Self)
+        (allocated()? != before).then(Query::new)?.map(Self)
     }
 }
 
@@ -30,8 +30,10 @@ impl DefragHint for SparseSlabs {
         let start = allocation.as_ptr().cast();
         // SAFETY: an `Allocation` is a live allocation of the global allocator. It is not from
         // `shoal-slab`, and `new` has checked that the others are from jemalloc.
-        let slab = unsafe { self.0.slab_of(start) };
-        slab.is_some_and(|slab| slab.is_sparse() && !slab.is_current(start))
+        unsafe {
+            let slab = self.0.slab_of(start);
+            slab.is_some_and(|slab| slab.is_sparse() && !self.0.is_current(start, slab))
+        }
     }
 
     fn begin_step(&mut self) {
@@ -100,7 +102,8 @@ mod tests {
             let should_move = |block: &Block| {
                 let slab = block.slab(&query);
                 assert!(slab.free < slab.regions && slab.size >= slab.regions * size, "{slab:?}");
-                slab.is_sparse() && !slab.is_current(block.0)
+                // SAFETY: the block is live, and `slab` is its utilization.
+                slab.is_sparse() && !unsafe { query.is_current(block.0, slab) }
             };
             for _ in 0..4 {
                 for block in blocks.iter_mut().filter(|block| should_move(block)) {

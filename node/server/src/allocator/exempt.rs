@@ -5,7 +5,8 @@
 use std::sync::OnceLock;
 
 use shoal_core::MemoryStats;
-use tikv_jemalloc_ctl::{Access, AsName};
+
+use super::mallctl;
 
 /// The index of the arena, once a thread has asked for it.
 static ARENA: OnceLock<Option<u32>> = OnceLock::new();
@@ -16,7 +17,7 @@ pub(super) struct Arena(u32);
 
 impl Arena {
     pub(super) fn get() -> Option<Self> {
-        (ARENA.get_or_init(|| "arenas.create\0".name().read().ok())).map(Self)
+        (ARENA.get_or_init(|| mallctl::read("arenas.create\0"))).map(Self)
     }
 
     pub(super) const fn index(self) -> usize {
@@ -28,7 +29,7 @@ impl Arena {
 pub(super) fn enter() {
     shoal_slab::exempt_thread();
     if let Some(Arena(arena)) = Arena::get() {
-        let _ = "thread.arena\0".name().write(arena);
+        mallctl::write("thread.arena\0", arena);
         super::flush_thread_cache();
     }
 }
@@ -38,7 +39,7 @@ pub(super) fn subtract(stats: &mut MemoryStats) {
     let Some(Some(arena)) = ARENA.get() else {
         return;
     };
-    let read = |name: &str| Access::<usize>::read(name.name()).unwrap_or(0) as u64;
+    let read = |name: &str| mallctl::read::<usize>(name).unwrap_or(0) as u64;
     let of_arena = |name: &str| read(&format!("stats.arenas.{arena}.{name}\0"));
     let allocated = of_arena("small.allocated") + of_arena("large.allocated");
     let in_use = allocated.saturating_sub(of_arena("tcache_bytes"));

@@ -14,6 +14,8 @@ mod gauge;
 #[cfg(feature = "jemalloc")]
 pub(crate) mod global;
 #[cfg(feature = "jemalloc")]
+mod mallctl;
+#[cfg(feature = "jemalloc")]
 mod slabs;
 #[cfg(feature = "jemalloc")]
 mod socket_buffers;
@@ -155,11 +157,12 @@ impl Probe {
 
 #[cfg(feature = "jemalloc")]
 mod jemalloc {
+    use std::ffi::{CStr, c_char};
+
     use shoal_core::MemoryStats;
-    use tikv_jemalloc_ctl::{
-        Access, AsName, Name, arenas, background_thread, epoch, epoch_mib, stats, stats_print,
-        version,
-    };
+    use tikv_jemalloc_ctl::{arenas, background_thread, epoch, epoch_mib, raw, stats, stats_print};
+
+    use super::mallctl::{self, Control, Number};
 
     /// The jemalloc statistic for the bytes in thread caches, which jemalloc counts as allocated.
     /// The arena index 4096 selects the sum of all arenas.
@@ -191,7 +194,7 @@ mod jemalloc {
             let names = self.0.as_ref()?;
             // jemalloc refreshes its statistics only when the epoch advances.
             names.epoch.advance().ok()?;
-            let cached: usize = CACHED.name().read().unwrap_or(0);
+            let cached: usize = mallctl::read(CACHED).unwrap_or(0);
             let mut stats = MemoryStats {
                 allocated: names.allocated.read().ok()?.saturating_sub(cached) as u64,
                 active: names.active.read().ok()? as u64,
@@ -208,7 +211,8 @@ mod jemalloc {
     }
 
     pub(super) fn name() -> String {
-        let text = version::read().unwrap_or_default();
+        let text = text(b"version".to_vec()).unwrap_or_default();
+        let text = String::from_utf8_lossy(&text);
         let number = text.split('-').next().unwrap_or_default();
         format!("jemalloc-{number}")
     }
@@ -220,12 +224,10 @@ mod jemalloc {
         for arena in 0..count {
             for what in ["dirty_decay_ms", "muzzy_decay_ms"] {
                 let name = format!("arena.{arena}.{what}\0");
-                let name = name.as_str().name();
                 // The read fails for an arena that no thread has used yet. Skip such arenas.
-                let before: Result<isize, _> = name.read();
-                if let Ok(before) = before {
-                    let _ = name.write(0_isize);
-                    let _ = name.write(before);
+                if let Some(before) = mallctl::read::<isize>(&name) {
+                    mallctl::write(&name, 0_isize);
+                    mallctl::write(&name, before);
                 }
             }
         }
@@ -241,7 +243,7 @@ mod jemalloc {
     /// Enables or disables the calling thread's caches. Disabling them flushes them.
     pub(super) fn use_thread_cache(enabled: bool) {
         shoal_slab::set_thread_cache(enabled);
-        let _ = "thread.tcache.enabled\0".name().write(enabled);
+        mallctl::write("thread.tcache.enabled\0", enabled);
     }
 
     /// Enables or disables jemalloc's background threads. Ignores failure, because without them
@@ -265,22 +267,18 @@ mod jemalloc {
     }
 
     /// Returns the value of a 64-bit, 32-bit or boolean jemalloc control (`mallctl`), and sets it
-    /// if `value` is given. Rejects controls that may hold pointers.
+    /// if `value` is given. Rejects controls that may hold pointers, or that concern threads.
     pub(super) fn control(mut name: Vec<u8>, value: Option<i64>) -> Result<i64, String> {
-        const POINTERS: [&[u8]; 4] = [b"hooks", b"experimental", b"prof", b"thread"];
-        let has = |part: &[u8]| name.windows(part.len()).any(|window| window == part);
-        if name.is_empty() || name.contains(&0) || POINTERS.iter().any(|part| has(part)) {
-            return Err("No such file or directory".to_owned());
-        }
         name.push(0);
-        let name = std::str::from_utf8(&name)
-            .map_err(|_| "No such file or directory".to_owned())?
-            .name();
+        let name = str::from_utf8(&name).ok();
+        let name = &(name.filter(|name| !name.contains("thread")))
+            .and_then(Control::new)
+            .ok_or("No such file or directory")?;
         // Find the control's type by trying each one. A read fails unless the size of the type
         // matches.
-        let swapped = if Access::<u64>::read(name).is_ok() {
+        let swapped = if name.read::<u64>().is_ok() {
             swap(name, value.map(i64::cast_unsigned)).map(u64::cast_signed)
-        } else if Access::<u32>::read(name).is_ok() {
+        } else if name.read::<u32>().is_ok() {
             swap(name, value.map(|value| value as u32)).map(i64::from)
         } else {
             swap(name, value.map(|value| value != 0)).map(i64::from)
@@ -304,18 +302,13 @@ mod jemalloc {
             return Err("No such file or directory".to_owned());
         }
         name.push(0);
-        let name = std::str::from_utf8(&name)
-            .map_err(|error| error.to_string())?
-            .name();
-        let text: &'static [u8] = name.read().map_err(|error| error.to_string())?;
-        Ok(text.strip_suffix(b"\0").unwrap_or(text).to_vec())
+        // SAFETY: each of these controls holds a pointer to a static C string.
+        let text = unsafe { raw::read::<*const c_char>(&name).map(|text| CStr::from_ptr(text)) };
+        Ok(text.map_err(|error| error.to_string())?.to_bytes().to_vec())
     }
 
     /// Returns the current value of a jemalloc control, and replaces it if `new` is given.
-    fn swap<T>(name: &Name, new: Option<T>) -> tikv_jemalloc_ctl::Result<T>
-    where
-        Name: Access<T>,
-    {
+    fn swap<T: Number>(name: &Control<'_>, new: Option<T>) -> tikv_jemalloc_ctl::Result<T> {
         let old = name.read()?;
         new.map_or(Ok(()), |new| name.write(new))?;
         Ok(old)

@@ -132,6 +132,7 @@ impl Authority {
         let mut roots = RootCertStore::empty();
         let ca = CertificateDer::from_pem_file(self.file("ca", "crt")).unwrap();
         roots.add(ca).unwrap();
+        #[expect(deprecated, reason = "the only provider in this build is ring")]
         let builder = ClientConfig::builder().with_root_certificates(roots);
         let config = match certificate {
             None => builder.with_no_client_auth(),

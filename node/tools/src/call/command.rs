@@ -80,9 +80,10 @@ impl<'a> Command<'a> {
     pub(super) fn new_password(&self, user: &str) -> Option<&'a [u8]> {
         match (self.spec?.name, self.args.get(2..)?) {
             ("config|set", pairs) if user == "default" => {
-                let mut pairs = pairs.chunks_exact(2);
-                let pair = pairs.find(|pair| pair[0].eq_ignore_ascii_case(b"requirepass"))?;
-                Some(pair[1]).filter(|password| !password.is_empty())
+                let mut pairs = pairs.as_chunks().0.iter();
+                let [_, password] =
+                    pairs.find(|[name, _]| name.eq_ignore_ascii_case(b"requirepass"))?;
+                (!password.is_empty()).then_some(password)
             }
             ("acl|setuser", [name, rules @ ..]) if *name == user.as_bytes() => {
                 rules.iter().rev().find_map(|rule| rule.strip_prefix(b">"))

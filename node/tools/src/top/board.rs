@@ -278,7 +278,7 @@ impl Board {
         let at = i64::try_from(entry.event.at).unwrap_or(i64::MAX);
         let time = Timestamp::from_millisecond(at).unwrap_or_default();
         let time = time
-            .to_zoned(TimeZone::system())
+            .to_zoned_datetime(TimeZone::system())
             .strftime("%H:%M:%S%.3f")
             .to_string();
         let offset = match entry.inferred.map(|it| (it.earliest, it.latest)) {

@@ -54,7 +54,7 @@ fn json_with_strings_and_scores_as_numbers_is_read() {
 #[test]
 fn binary_format_is_unchanged() {
     let stored = include_bytes!("../data/serialized/0788e80d.postcard");
-    assert_eq!(postcard::to_allocvec(&sample()).unwrap(), stored);
+    assert_eq!(postcard::to_vec(&sample()).unwrap(), stored);
     assert_eq!(postcard::from_bytes::<Vec<Change>>(stored), Ok(sample()));
 }
 
@@ -108,7 +108,7 @@ proptest! {
             let read: Change = from_str(&to_string(&change).unwrap()).unwrap();
             prop_assert_eq!(&read, &change);
             // Unlike `==`, the binary form distinguishes 0 from -0.
-            prop_assert_eq!(postcard::to_allocvec(&read), postcard::to_allocvec(&change));
+            prop_assert_eq!(postcard::to_vec(&read), postcard::to_vec(&change));
         }
     }
 }

@@ -35,7 +35,7 @@ impl Request<'_> {
 pub(crate) struct OwnedRequest {
     pub(crate) spec: &'static CommandSpec,
     bytes: Vec<u8>,
-    args: SmallVec<[ArgRange; INLINE_ARGS]>,
+    args: SmallVec<ArgRange, INLINE_ARGS>,
 }
 
 impl OwnedRequest {

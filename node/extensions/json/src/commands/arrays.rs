@@ -53,7 +53,7 @@ pub(super) fn arrinsert(call: &mut Call<'_>) -> Result<(), Error> {
     update::reply_with_integers(call, &path, &lens, NO_ARRAY)
 }
 
-type Elements<'a> = SmallVec<[Canonical<'a>; 1]>;
+type Elements<'a> = SmallVec<Canonical<'a>, 1>;
 
 /// Parses the path, and the new elements from the argument `first`.
 fn elements_for_path<'a>(

@@ -16,7 +16,7 @@ use crate::tree::Value;
 
 pub(super) fn get(call: &mut Call<'_>) -> Result<(), Error> {
     let (mut whitespace, mut format) = (Whitespace::default(), Format::Text);
-    let mut paths = SmallVec::<[&[u8]; 4]>::new();
+    let mut paths = SmallVec::<&[u8], 4>::new();
     let mut index = 2;
     while let Some(argument) = call.args.get(index) {
         let is = |keyword: &str| argument.eq_ignore_ascii_case(keyword.as_bytes());

@@ -163,7 +163,7 @@ fn store_by_steps(
 pub(super) struct Plan {
     /// The values to replace, or the parent of the new member. In `JSON.MSET`, an earlier triple
     /// can still turn a parent of another kind into an object.
-    locations: SmallVec<[Location; 1]>,
+    locations: SmallVec<Location, 1>,
     new_name: Option<Vec<u8>>,
     /// Upper bounds on the bytes that the command writes, and on the document's new length.
     added_len: usize,

@@ -11,7 +11,7 @@ use crate::path::{Location, Path};
 use crate::tree::{Kind, Node, Value};
 
 /// The result for each match, or `None` for a match of another kind.
-pub(super) type Results<R> = SmallVec<[Option<R>; 1]>;
+pub(super) type Results<R> = SmallVec<Option<R>, 1>;
 
 /// A match that a command is about to change.
 pub(super) struct Target<'a> {
@@ -41,7 +41,7 @@ pub(super) fn each<P, R>(
     let results = request::edit(&mut call.db, key, |document| {
         let root = document.value();
         budget.allow_for(root.text_len());
-        let mut plans = SmallVec::<[_; 1]>::new();
+        let mut plans = SmallVec::<_, 1>::new();
         let mut results = Results::new();
         let mut new_len = root.text_len();
         for (location, value) in path.locate(root, &mut budget)? {

@@ -7,7 +7,7 @@ use crate::limits::Budget;
 use crate::tree::{Kind, Value};
 
 /// The position of a value in each container from the root.
-pub(crate) type Location = SmallVec<[usize; 6]>;
+pub(crate) type Location = SmallVec<usize, 6>;
 
 /// A part of an address that stays valid when members move.
 #[derive(Debug)]

@@ -22,7 +22,7 @@ pub(crate) use select::{Matches, Values};
 pub(crate) struct Path<'a> {
     /// A legacy path does not start with `$`. Commands reply with one result instead of an array.
     pub(crate) is_legacy: bool,
-    pub(crate) segments: SmallVec<[Segment<'a>; 6]>,
+    pub(crate) segments: SmallVec<Segment<'a>, 6>,
     /// The paths from the root that occur in filters, innermost first. Their results do not depend
     /// on the filtered value, so they are evaluated once, beforehand. Every other recursion
     /// descends in the document, which bounds its depth.

@@ -11,8 +11,8 @@ use super::{Comparison, Filter, Location, Operand, Path, Segment, Slice};
 use crate::limits::Budget;
 use crate::tree::{Kind, Selector, Value, position};
 
-pub(crate) type Matches<'v> = SmallVec<[(Location, Value<'v>); 1]>;
-pub(crate) type Values<'v> = SmallVec<[Value<'v>; 2]>;
+pub(crate) type Matches<'v> = SmallVec<(Location, Value<'v>), 1>;
+pub(crate) type Values<'v> = SmallVec<Value<'v>, 2>;
 type Visit<'f, 'v> = &'f mut dyn FnMut(Value<'v>, &[usize]);
 
 impl Path<'_> {
@@ -35,7 +35,7 @@ impl Path<'_> {
     ) -> Result<Matches<'v>, Error> {
         let mut matches = SmallVec::new();
         self.select(root, budget, &mut |value, location| {
-            matches.push((Location::from_slice(location), value));
+            matches.push((Location::from(location), value));
         })?;
         Ok(matches)
     }
@@ -286,17 +286,17 @@ impl<'v> Search<'_, 'v> {
     {
         // `SmallVec` is invariant, so the values are copied to shorten their lifetime.
         Ok(match operand {
-            Operand::Literal(text) => Values::from_slice(&[Value::Text(text)]),
+            Operand::Literal(text) => Values::from(&[Value::Text(text)]),
             Operand::Relative(segments) => {
                 let values = self.collect(segments, value)?;
                 // The limit on matches bounds memory, and these are dropped after the comparison.
                 self.budget.refund_matches(values.len());
-                Values::from_slice(&values)
+                Values::from(values.as_slice())
             }
             Operand::Root(index) => {
                 let values = &self.root_operands[*index];
                 self.budget.spend(values.len() / 8)?;
-                Values::from_slice(values)
+                Values::from(values.as_slice())
             }
         })
     }

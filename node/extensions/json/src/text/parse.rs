@@ -60,7 +60,7 @@ struct Parser<'a> {
     copied: usize,
     depth: usize,
     /// The hashes of the member names of all open objects.
-    name_hashes: SmallVec<[u64; 32]>,
+    name_hashes: SmallVec<u64, 32>,
 }
 
 /// An error message and the offset of the offending byte.

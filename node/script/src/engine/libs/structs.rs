@@ -208,9 +208,9 @@ fn read_integer(bytes: &[u8], big_endian: bool, signed: bool) -> f64 {
 
 fn unpack(args: &mut Stack) -> Outcome {
     // Both strings are copied, because the results replace them on the stack.
-    let mut both = SmallVec::<[u8; 128]>::from_slice(&string(args, 0)?);
+    let mut both = SmallVec::<u8, 128>::from(&*string(args, 0)?);
     let text_len = both.len();
-    both.extend_from_slice(&string(args, 1)?);
+    both.extend(&*string(args, 1)?);
     let (text, data) = both.split_at(text_len);
     let mut format = Format::new(text);
     let first = integer_or(args, 2, 1)?;

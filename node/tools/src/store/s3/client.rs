@@ -51,6 +51,7 @@ impl Client {
             true => RootCerts::new_with_certs(&[]),
             false => environment::root_certificates()?,
         };
+        #[expect(deprecated, reason = "ring lacks only post-quantum algorithms")]
         let tls = TlsConfig::builder()
             .unversioned_rustls_crypto_provider(Arc::new(ring::default_provider()))
             .root_certs(roots);

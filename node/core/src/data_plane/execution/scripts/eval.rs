@@ -199,7 +199,7 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
             plane.executor.scripts.replay_db,
         ),
     };
-    let mut args = SmallVec::<[&[u8]; 16]>::new();
+    let mut args = SmallVec::<&[u8], 16>::new();
     args.extend((3..call.args.len()).filter_map(|index| call.arg(index)));
     let (keys, argv) = args.split_at_checked(keys).unwrap_or((&args, &[]));
     let mut restrictions = Restrictions {
