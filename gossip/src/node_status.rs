@@ -124,7 +124,7 @@ mod tests {
 
     #[test]
     fn cluster_health_hash_changes_when_any_node_becomes_pfail_or_fail() {
-        let [one, other] = [b'a', b'b'].map(|letter| NodeId::parse(&[letter; 40]).unwrap());
+        let [one, other] = b"ab".map(|letter| NodeId::parse(&[letter; 40]).unwrap());
         let mut statuses = NodeStatuses::default();
         statuses.insert(0, &one, Status::Alive);
         statuses.insert(1, &other, Status::Suspected);

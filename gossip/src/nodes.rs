@@ -538,7 +538,7 @@ mod tests {
             let shard = shoal_slots::ShardId::parse(&[letter; 40]).unwrap();
             Peer::new(id, shard, Instant::ORIGIN)
         };
-        let [me, primary, sibling, unrelated] = [b'a', b'b', b'c', b'd'].map(peer);
+        let [me, primary, sibling, unrelated] = b"abcd".map(peer);
         let ids = [me.id, primary.id, sibling.id];
         let mut table = NodeTable::new(me);
         for peer in [primary, sibling, unrelated] {

@@ -41,7 +41,7 @@ fn run(script: &[u8]) {
     let (mut disk, mut saving) = (Identity::default(), None);
     let mut machine = Membership::new(disk, true, &local);
     let mut others = [Some(Standing::Fresh); 4];
-    for (step, pair) in script.chunks_exact(2).enumerate() {
+    for (step, pair) in script.as_chunks::<2>().0.iter().enumerate() {
         let (letter, operand) = (pair[0], usize::from(pair[1]));
         let mut action = None;
         match letter {

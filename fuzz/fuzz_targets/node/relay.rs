@@ -16,7 +16,7 @@ fuzz_target!(|data: &[u8]| {
         assert_eq!(ClientState::decode(&state.encode()), Ok(state));
     }
     let mut link = Link::new();
-    for step in data.chunks_exact(2).take(200) {
+    for step in data.as_chunks::<2>().0.iter().take(200) {
         link.step(step[0], usize::from(step[1]).pow(2));
     }
     link.finish();

@@ -85,7 +85,7 @@ fn step(world: &mut World, letter: u8, script: &mut Script<'_>) -> bool {
         )),
         b'v' => {
             let is_first = world.last().voters.len() == 3;
-            Some(Action::ToggleVoter(script.index(NODES))).filter(|_| is_first)
+            is_first.then_some(Action::ToggleVoter(script.index(NODES)))
         }
         b't' => {
             for _ in 0..script.digit() {

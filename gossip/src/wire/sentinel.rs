@@ -89,7 +89,7 @@ impl SentinelStatus {
         };
         Some(Self {
             is_link_up: has(LINK_UP),
-            link_down_secs: Some(u32_at(12)?).filter(|_| has(HAS_DOWN_TIME)),
+            link_down_secs: has(HAS_DOWN_TIME).then_some(u32_at(12)?),
             priority: u32_at(8)?,
             is_announced: has(ANNOUNCED),
             is_electable: has(ELECTABLE),

@@ -156,7 +156,7 @@ mod tests {
             Frame::array(numbers.into_iter().chain([args]).chain(client))
         };
         let row = |at| row_of("", at);
-        let [one, two] = [b'1', b'2'].map(|digit| NodeId::parse(&[digit; 40]).unwrap());
+        let [one, two] = b"12".map(|digit| NodeId::parse(&[digit; 40]).unwrap());
         let mut command_stats = CommandStats::default();
         command_stats.record_commands(
             one,

@@ -383,7 +383,7 @@ impl Timeline {
         let flagged = self.nodes.values().any(|node| node.status.is_flagged());
         if self.disrupted && is_healthy && !flagged && self.outage.is_none() {
             self.disrupted = false;
-            let earliest = Some(at).filter(|_| !self.counts.follows_gap(at));
+            let earliest = (!self.counts.follows_gap(at)).then_some(at);
             self.emit(When::between(earliest, at), Kind::Well, &[], String::new());
         }
     }

@@ -8,11 +8,9 @@ pub fn sha1_hex(text: &[u8]) -> [u8; 40] {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     let digest = Sha1::digest(text);
     let mut hex = [b'0'; 40];
-    for (pair, byte) in hex.chunks_exact_mut(2).zip(digest) {
-        if let [high, low] = pair {
-            *high = *DIGITS.get(usize::from(byte >> 4)).unwrap_or(&b'0');
-            *low = *DIGITS.get(usize::from(byte & 15)).unwrap_or(&b'0');
-        }
+    for ([high, low], byte) in hex.as_chunks_mut().0.iter_mut().zip(digest) {
+        *high = *DIGITS.get(usize::from(byte >> 4)).unwrap_or(&b'0');
+        *low = *DIGITS.get(usize::from(byte & 15)).unwrap_or(&b'0');
     }
     hex
 }

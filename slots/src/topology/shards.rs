@@ -31,7 +31,7 @@ fn parse_shard(frame: &Frame) -> Result<Shard, TopologyError> {
                 if numbers.len() % 2 != 0 {
                     return Err(TopologyError::BadSlots);
                 }
-                for pair in numbers.chunks_exact(2) {
+                for pair in numbers.as_chunks::<2>().0 {
                     let (first, last) = (pair.first(), pair.get(1));
                     shard.slots.push(range(
                         integer(first, "first slot")?,

@@ -74,11 +74,9 @@ impl Data {
                 vec![slot(&args[2])?..=slot(&args[2])?]
             }
             Err(CallError::NeedsServer("trimslots")) => {
-                let range = |pair: &[Bytes]| Ok(slot(&pair[0])?..=slot(&pair[1])?);
-                args[3..]
-                    .chunks_exact(2)
-                    .map(range)
-                    .collect::<Result<_>>()?
+                let range = |[first, last]: &[Bytes; 2]| Ok(slot(first)?..=slot(last)?);
+                let (pairs, _) = args[3..].as_chunks();
+                pairs.iter().map(range).collect::<Result<_>>()?
             }
             // Pub/Sub messages and function libraries are not copied.
             Ok(_) | Err(CallError::NeedsServer(_)) => return Ok(()),

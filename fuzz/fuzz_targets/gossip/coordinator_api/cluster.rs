@@ -323,7 +323,7 @@ impl Node {
             } else {
                 it.address.port
             };
-            Some((it.id, it.address.ip.clone(), port)).filter(|_| port > 0)
+            (port > 0).then_some((it.id, it.address.ip.clone(), port))
         });
         assert_eq!(self.source, source);
     }

@@ -247,7 +247,7 @@ impl Run<'_> {
         let (mut theirs, own) = (self.copy(), self.stored.committed.clone());
         theirs.stamp.version -= self.draw.pick(&[0, 1]);
         let status = status(CLIENT, &theirs, !self.draw.one_in(4), true);
-        let status = Some(status).filter(|_| !self.draw.one_in(5));
+        let status = (!self.draw.one_in(5)).then_some(status);
         let known = self.node.status_of(&id(CLIENT)).filter(|it| !it.is_active);
         self.node.handle_heartbeat(id(CLIENT), status);
         assert_eq!(self.node.status_of(&id(CLIENT)), status.or(known));

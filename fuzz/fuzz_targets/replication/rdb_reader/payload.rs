@@ -57,7 +57,7 @@ fn check_footer(draw: &mut Draw) {
     };
     assert_eq!(
         dump::family(&bytes),
-        Some(family).filter(|_| is_known && version > 11)
+        (is_known && version > 11).then_some(family)
     );
     assert!(dump::strip_footer(&bytes[4..]).is_err());
     assert_eq!(dump::strip_footer(&payload(b"", 11)), Ok(&[][..]));
@@ -115,7 +115,7 @@ fn check_invalid(draw: &mut Draw) {
     assert_eq!(error, DumpError::BadFormat(kind));
     assert_eq!(
         error.unsupported_feature(&bytes),
-        Some(kind).filter(|_| body[0] >= 28)
+        (body[0] >= 28).then_some(kind)
     );
     let damage = error.damage(&bytes).unwrap();
     assert_eq!(

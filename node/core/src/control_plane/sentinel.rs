@@ -239,7 +239,7 @@ fn select_replica(gossip: &Gossip, primary: &Peer) -> Option<NodeId> {
         // A running primary lets any replica catch up. Without it, the offset decides how many
         // writes survive, and so outranks the priority.
         let offset = Reverse(peer.repl_offset);
-        let surviving = Some(offset).filter(|_| !primary.is_alive());
+        let surviving = (!primary.is_alive()).then_some(offset);
         let priority = (peer.replica_priority, status.priority);
         is_suitable.then_some((peer.id != me, surviving, priority, offset, peer.id))
     });

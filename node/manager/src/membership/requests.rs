@@ -28,7 +28,7 @@ pub(super) enum Request {
 
 impl Request {
     pub(super) fn parse(command: &ManagerCommand) -> Option<Self> {
-        let args = Some(&command.args).filter(|_| command.name == "cluster|manager")?;
+        let args = (command.name == "cluster|manager").then_some(&command.args)?;
         let (name, args) = args.split_first()?;
         Some(match (&name[..], args) {
             (b"MEMBERSHIP", [asker, is_member, ..]) => Self::Report {

@@ -141,7 +141,7 @@ pub(crate) fn certificate_lifetimes(info: &Info) -> impl Iterator<Item = (&'stat
 fn replica(value: &str) -> Option<(String, u16)> {
     let port = Info::subfield(value, "port")?.parse().ok()?;
     let is_server = port != 0 && Info::subfield(value, "state") == Some("online");
-    Some((Info::subfield(value, "ip")?.into(), port)).filter(|_| is_server)
+    is_server.then_some((Info::subfield(value, "ip")?.into(), port))
 }
 
 fn text(bytes: &[u8]) -> String {

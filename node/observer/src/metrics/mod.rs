@@ -338,14 +338,12 @@ impl Page {
         }
         let limits = value(config, "client-output-buffer-limit").unwrap_or_default();
         let tokens: Vec<&str> = limits.split(' ').collect();
-        for limit in tokens.chunks_exact(4) {
-            if let [class, hard, soft, seconds] = limit {
-                const BYTES: &str = "config_client_output_buffer_limit_bytes";
-                const SECONDS: &str = "config_client_output_buffer_limit_overcome_seconds";
-                self.gauge(BYTES, &[("class", class), ("limit", "hard")], hard);
-                self.gauge(BYTES, &[("class", class), ("limit", "soft")], soft);
-                self.gauge(SECONDS, &[("class", class), ("limit", "soft")], seconds);
-            }
+        for [class, hard, soft, seconds] in tokens.as_chunks().0 {
+            const BYTES: &str = "config_client_output_buffer_limit_bytes";
+            const SECONDS: &str = "config_client_output_buffer_limit_overcome_seconds";
+            self.gauge(BYTES, &[("class", class), ("limit", "hard")], hard);
+            self.gauge(BYTES, &[("class", class), ("limit", "soft")], soft);
+            self.gauge(SECONDS, &[("class", class), ("limit", "soft")], seconds);
         }
     }
 
@@ -385,8 +383,7 @@ impl Page {
     fn add_latencies(&mut self, latencies: Option<&Frame>) {
         const NAME: &str = "redis_commands_latencies_usec";
         let commands = latencies.and_then(Frame::as_items).unwrap_or_default();
-        for command in commands.chunks_exact(2) {
-            let [name, about] = command else { continue };
+        for [name, about] in commands.as_chunks().0 {
             let (Some(name), Some(about)) = (name.as_bytes(), about.as_items()) else {
                 continue;
             };
@@ -395,8 +392,7 @@ impl Page {
                 continue;
             };
             let calls = calls.as_integer().unwrap_or(0);
-            for bucket in buckets.as_items().unwrap_or_default().chunks_exact(2) {
-                let [micros, count] = bucket else { continue };
+            for [micros, count] in buckets.as_items().unwrap_or_default().as_chunks().0 {
                 let micros = micros.as_integer().unwrap_or(0).to_string();
                 let labels = [("cmd", &name[..]), ("le", &micros[..])];
                 let count = count.as_integer().unwrap_or(0);

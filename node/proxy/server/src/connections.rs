@@ -206,8 +206,8 @@ impl Connections {
             let buffers = buffers.iter_mut().map(|it| it.as_mut_slice());
             ring.read(sockets.zip(buffers), &mut self.lens)?;
         }
-        let inputs =
-            (short_buffers.chunks_exact(SHORT_READ).zip(&self.lens)).map(|(it, len)| &it[..*len]);
+        let (buffers, _) = short_buffers.as_chunks::<SHORT_READ>();
+        let inputs = (buffers.iter().zip(&self.lens)).map(|(it, len)| &it[..*len]);
         let mut inputs = self.batch.iter().zip(inputs).peekable();
         let mut reads = Reads::default();
         for id in self.to_read.drain(..count) {

@@ -17,7 +17,7 @@ fn owner_follows_the_slot_map() {
     for (ranges, expected) in cases {
         let member = |digit| ViewNode::new(node(digit), "127.0.0.1", 7000);
         let mut builder = ClusterView::builder(member(b'a'));
-        let [target, other] = [b'b', b'c'].map(|digit| builder.add(member(digit)).unwrap());
+        let [target, other] = b"bc".map(|digit| builder.add(member(digit)).unwrap());
         for (index, text) in [builder.myself(), target, other].into_iter().zip(ranges) {
             builder.table_mut().assign(&slots(text), index);
         }

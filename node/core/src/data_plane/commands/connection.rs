@@ -152,7 +152,7 @@ pub(crate) fn hello(cx: ConnectionContext<'_>, call: &Call<'_>) -> Outcome {
         ReportedRole::Replica(_) => "replica",
         ReportedRole::Sentinel => "sentinel",
     };
-    let role = Some(role).filter(|_| mode != Mode::Sentinel);
+    let role = (mode != Mode::Sentinel).then_some(role);
     let zone = cx.config.read_bytes(options::AVAILABILITY_ZONE);
     let mut reply = cx.clients.reply(call.client);
     reply.map(6 + usize::from(role.is_some()) + usize::from(zone.is_some()));

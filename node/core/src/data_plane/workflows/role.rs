@@ -52,7 +52,7 @@ pub(crate) fn follow(plane: &mut DataPlane, host: &str, port: u16) {
     plane
         .env
         .config
-        .set_primary(Some((host.as_bytes(), port)).filter(|_| !plane.env.settings.cluster_enabled));
+        .set_primary((!plane.env.settings.cluster_enabled).then_some((host.as_bytes(), port)));
     let config = link_config(&plane.env);
     let mut link = PrimaryLink::new(host, port, config, history, plane.outbox.now);
     if let Some(db) = old.as_ref().map(|old| old.stream_db()).or(loaded_db) {

@@ -102,7 +102,7 @@ fn find_comma(
             backslashes &= !escaped;
             escaped = 0;
             while backslashes != 0 {
-                let first = backslashes & backslashes.wrapping_neg();
+                let first = backslashes.isolate_lowest_one();
                 quotes &= !(first << 1);
                 backslashes &= !(first | first << 1);
                 escaped = first >> (BLOCK - 1);

@@ -201,7 +201,7 @@ impl Deletions {
                 limit: 0,
             });
             ids.iter().for_each(|id| self.release(stream, *id));
-            self.trimmed_to = Some(left).filter(|_| !ids.is_empty());
+            self.trimmed_to = (!ids.is_empty()).then_some(left);
         } else {
             let deleted = ids.iter().filter(|id| stream.delete(**id));
             self.entries.extend(deleted);

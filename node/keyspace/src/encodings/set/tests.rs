@@ -100,7 +100,7 @@ proptest! {
             }
             set
         }).collect();
-        let views: Vec<_> = made.iter().map(|set| Some(set.as_ref()).filter(|_| set.len() > 0)).collect();
+        let views: Vec<_> = made.iter().map(|set| (set.len() > 0).then_some(set.as_ref())).collect();
         let all = sets.iter().skip(1);
         let rest = all.clone().fold(BTreeSet::new(), |sum, set| &sum | set);
         prop_assert_eq!(members(&union(&views, context).into_set(context.hasher)), &rest | &sets[0]);

@@ -429,7 +429,7 @@ impl Access {
             self.users.authenticate(name, password).cloned()
         };
         outbox.record(|| {
-            let known = Some(name).filter(|_| is_node || self.users.get(name).is_some());
+            let known = (is_node || self.users.get(name).is_some()).then_some(name);
             let address = clients.peer_addr(call.client);
             self.with_port(Event::login(known, address, user.is_some()))
         });

@@ -46,7 +46,7 @@ impl Tracking {
         } else {
             Mode::Read
         };
-        let prefixes = Some(&state.prefixes).filter(|_| has(ClientFlags::BROADCAST));
+        let prefixes = has(ClientFlags::BROADCAST).then_some(&state.prefixes);
         let tracking = ClientTracking {
             mode,
             redirect: (state.redirect != 0).then_some((state.redirect, ClientId::REPLAY)),

@@ -220,7 +220,7 @@ impl Shutdown {
         let candidates = failover_candidates(primary, &self.electable, &self.priorities);
         let best = candidates.max_by_key(|(id, info)| {
             let priority = Reverse(priority_of(&self.priorities, id));
-            (Some(info.acked).filter(|_| over), priority, info.acked)
+            (over.then_some(info.acked), priority, info.acked)
         });
         match best {
             // The failover command commits this node to exiting, so `SAFE` allows it only for a
