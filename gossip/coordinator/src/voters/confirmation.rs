@@ -8,7 +8,7 @@ use alloc::collections::BTreeSet;
 use core::time::Duration;
 
 use shoal_gossip::Gossip;
-use shoal_slots::{Instant, NodeId};
+use shoal_slots::{Instant, NodeId, Now};
 
 /// The time after a start in which a primary proposes no fence. One that keeps crashing could
 /// otherwise cancel each promotion of its replicas. A starting primary serves no earlier anyway.
@@ -51,6 +51,19 @@ impl Startup {
 
     pub(super) fn forget(&mut self, member: &NodeId) {
         self.not_ahead.remove(member);
+    }
+
+    /// Asks the voters for a heartbeat, if this node needs one to know that it has caught up. Until
+    /// then, it would take its own promotion for that of an earlier process.
+    pub(super) fn request_heartbeats(&self, now: Now, gossip: &mut Gossip) {
+        if self.is_informed(gossip) {
+            return;
+        }
+        for voter in gossip.authority().voters().unwrap_or_default().to_vec() {
+            if voter != gossip.my_id() && !self.not_ahead.contains(&voter) {
+                gossip.ping(now, voter);
+            }
+        }
     }
 
     /// Returns whether a majority of the voters, including this node, have no later record.

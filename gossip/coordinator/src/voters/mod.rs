@@ -424,6 +424,7 @@ impl Voters {
             gossip.forget_database_layout();
         }
         self.update_gossip(now, gossip);
+        self.startup.request_heartbeats(now, gossip);
         let primary = gossip.myself().primary.unwrap_or(gossip.my_id());
         self.former_slots.union_with(&gossip.slots_of(&primary));
         let owners = record.shards().iter();
