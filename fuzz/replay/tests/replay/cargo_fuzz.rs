@@ -43,9 +43,9 @@ fn documented_commands_handle_a_crash_and_build_only_one_layer() {
     assert!(run(&root, minimize, true).contains("Minimized artifact"));
     assert!(run(&root, print, true).contains("[112, 108, 97,"));
 
-    let built = root.with_file_name("target").join("*/release/deps");
+    let built = root.with_file_name("target").join("*/release");
     let list = format!(
-        "ls {} | grep -o '^libshoal_[a-z_]*' | uniq",
+        "ls -R {} | grep -o '^libshoal_[a-z_]*' | sort -u",
         built.display()
     );
     assert_eq!(run(&root, &list, true), "libshoal_resp\n");
