@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io, thread};
 
-use shoal_testkit::Connection;
+use shoal_testkit::{Connection, symbol_pattern, symbol_patterns};
 
 use super::callgrind::Callgrind;
 use super::pool::{VALUE, key};
@@ -81,34 +81,17 @@ fn patterns(profile: &str) -> BTreeSet<String> {
             is_library = object.contains(".so");
         } else if let Some(function) = line.strip_prefix("fn=").filter(|_| !is_library) {
             // Valgrind appends the depth of a recursion.
-            patterns.extend(function.split('\'').next().and_then(pattern));
+            patterns.extend(function.split('\'').next().and_then(symbol_pattern));
         }
     }
     patterns
 }
 
-/// Counts the symbols of an executable by their pattern. Each symbol ends with a zero byte.
+/// Counts the symbols of an executable by their pattern.
 fn count_instances(executable: &[u8]) -> BTreeMap<String, usize> {
     let mut counts = BTreeMap::new();
-    let strings = executable.split(|byte| *byte == 0);
-    for pattern in strings.filter_map(|bytes| pattern(str::from_utf8(bytes).ok()?)) {
+    for pattern in symbol_patterns(executable) {
         *counts.entry(pattern).or_default() += 1;
     }
     counts
-}
-
-/// Replaces the hashes in a symbol with wildcards, because they differ between builds.
-fn pattern(symbol: &str) -> Option<String> {
-    if symbol.starts_with("_ZN") {
-        let (path, _hash) = symbol.rsplit_once("17h")?;
-        return Some(format!("{path}17h*"));
-    }
-    // The standard library has the newer format, with `Cs<hash>_` before each crate's name.
-    let mut parts = symbol.split("Cs");
-    let mut pattern = parts.next()?.to_owned();
-    for part in parts {
-        pattern += &format!("Cs*_{}", part.split_once('_')?.1);
-    }
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_*.".contains(&byte);
-    pattern.bytes().all(is_plain).then_some(pattern)
 }
