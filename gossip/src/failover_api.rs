@@ -127,11 +127,16 @@ impl Gossip {
         self.end();
     }
 
-    /// Sends a PING to a node on the outbound connection.
+    /// Sends a PING to a node on the outbound connection. The node timeout of an unanswered ping
+    /// keeps running.
     pub fn ping(&mut self, now: Now, node: NodeId) {
         self.begin(now);
         let cluster = &mut self.cluster;
+        let pending = cluster.nodes.known(&node).and_then(|peer| peer.ping_sent);
         self.sender.heartbeat_to(cluster, kind::PING, &node);
+        if let Some(peer) = cluster.nodes.get_mut_transient(&node) {
+            peer.ping_sent = pending.or(peer.ping_sent);
+        }
         self.end();
     }
 

@@ -37,6 +37,20 @@ fn isolated_node_is_flagged_fail_by_all_others() {
 }
 
 #[test]
+fn further_pings_do_not_delay_the_detection_of_a_failure() {
+    let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
+    let id = cluster.id(0);
+    cluster.isolate(0);
+    for _ in 0..20 {
+        for n in [1, 2] {
+            cluster.call(n, |gossip, now| gossip.ping(now, id));
+        }
+        cluster.run_for(T / 8);
+    }
+    assert!(cluster.sees_fail(1, 0), "{}", cluster.dump_nodes());
+}
+
+#[test]
 fn five_percent_packet_loss_causes_no_false_failures() {
     for seed in 0..20 {
         let mut cluster = Cluster::of_primaries(seed, 6, lossy(5));
