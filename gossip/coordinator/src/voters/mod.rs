@@ -339,6 +339,8 @@ impl Voters {
         is_stuck: bool,
     ) -> bool {
         let mut is_promoted = false;
+        // The next promotion can be an election without voters.
+        self.is_promotion_inherited &= gossip.myself().primary.is_none();
         self.verdicts.advance(now.instant, gossip);
         let has_majority = gossip.reaches_majority();
         if core::mem::replace(&mut self.had_majority, has_majority) != has_majority {
