@@ -4,8 +4,16 @@
 
 use tikv_jemalloc_ctl::{Result, raw};
 
-/// Parts of the names of controls that hold a pointer, or write through one.
-const POINTERS: [&str; 6] = ["dss", "experimental", "hooks", "lookup", "name", "prof"];
+/// Parts of the names of controls that hold a pointer, write through one, or return no value.
+const REFUSED: [&str; 7] = [
+    "dss",
+    "experimental",
+    "hooks",
+    "lookup",
+    "name",
+    "prof",
+    "reset",
+];
 
 /// A type that is valid for every numeric control of its size. jemalloc refuses another size.
 pub(super) trait Number: Copy {}
@@ -20,11 +28,11 @@ impl Number for usize {}
 pub(super) struct Control<'a>(&'a [u8]);
 
 impl<'a> Control<'a> {
-    /// Returns `None` unless the name ends with its only NUL, and the control involves no pointer.
+    /// Returns `None` unless the name ends with its only NUL, and the control holds a plain number.
     pub(super) fn new(name: &'a str) -> Option<Self> {
-        let is_pointer = POINTERS.iter().any(|part| name.contains(part));
+        let is_refused = REFUSED.iter().any(|part| name.contains(part));
         let text = name.strip_suffix('\0')?;
-        (!text.is_empty() && !text.contains('\0') && !is_pointer).then_some(Self(name.as_bytes()))
+        (!text.is_empty() && !text.contains('\0') && !is_refused).then_some(Self(name.as_bytes()))
     }
 
     pub(super) fn read<T: Number>(&self) -> Result<T> {
@@ -54,12 +62,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn controls_that_take_pointers_are_refused() {
+    fn controls_without_a_plain_number_are_refused() {
         assert!(read::<usize>("arenas.page\0").is_some_and(usize::is_power_of_two));
         for name in [
             "arena.0.name\0",
             "arena.0.dss\0",
             "arenas.lookup\0",
+            "stats.mutexes.reset\0",
             "\0",
             "a\0b\0",
             "epoch",
