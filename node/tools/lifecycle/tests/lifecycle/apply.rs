@@ -536,6 +536,45 @@ fn member_that_misses_a_revocation_is_named_in_every_run() {
     assert!(harness.apply(&revoked).plan.absence().is_some());
 }
 
+/// Makes `host` report this version of the shared settings.
+fn fake_settings_version(harness: &mut Harness, host: HostId, version: u64) {
+    const FIELD: &str = "cluster_settings_version:";
+    harness.intercept = Some(Box::new(move |harness, request| {
+        if *request.address() != address(host) {
+            return None;
+        }
+        let replace = |frame: &Frame| {
+            let (before, rest) = str::from_utf8(frame.as_bytes()?).ok()?.split_once(FIELD)?;
+            let after = rest.trim_start_matches(|it: char| it.is_ascii_digit());
+            Some(Frame::bulk(format!("{before}{FIELD}{version}{after}")))
+        };
+        let frames = harness.exchange(request).ok()?.into_iter();
+        Some(Ok(frames.map(|it| replace(&it).unwrap_or(it)).collect()))
+    }));
+}
+
+#[test]
+fn member_without_the_shared_settings_is_named() {
+    let mut harness = cluster(&THREE, "");
+    harness.is_dry_run = true;
+    fake_settings_version(&mut harness, C, 0);
+    let plan = harness.apply_killed(&target(""), 0).plan;
+    assert!(plan.absence().unwrap().ends_with(&address(C).to_string()));
+}
+
+#[test]
+fn settings_of_a_failing_member_do_not_count_although_their_version_is_higher() {
+    let mut harness = cluster(&THREE, "");
+    harness.apply(&target("user app on >old\n"));
+    harness.reach(&shoal_lifecycle::Goal::Promote(member(A)));
+    harness.world.network_mut().isolate(C, [A, B]);
+    harness.has_secret = true;
+    harness.advance(Duration::from_secs(12));
+    fake_settings_version(&mut harness, C, 1000);
+    let trace = harness.apply(&target("user app on >new\n"));
+    assert!(!trace.notices.concat().contains(&address(B).to_string()));
+}
+
 #[test]
 fn synchronous_primary_that_is_cut_off_and_replaced_is_named_but_not_awaited() {
     let mut harness = cluster(&[A, B, C], SYNCHRONOUS);
