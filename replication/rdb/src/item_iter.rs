@@ -19,7 +19,7 @@ const CHUNK_LEN: usize = 64 * 1024;
 /// # Errors
 /// The iteration ends after [`Item::Eof`], or after the first error. A truncated file yields
 /// [`ErrorKind::UnexpectedEof`], and an invalid one [`ErrorKind::InvalidData`]. Both contain an
-/// [`RdbError`], which [`io::Error::downcast`] returns. An error of the source is passed on, except
+/// [`RdbError`], which `io::Error::downcast` returns. An error of the source is passed on, except
 /// that an [interrupted](ErrorKind::Interrupted) read is repeated.
 #[non_exhaustive]
 pub struct ItemIter<R> {
