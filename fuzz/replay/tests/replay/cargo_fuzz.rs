@@ -11,9 +11,11 @@ use crate::layout::{README, fuzz_dir, targets};
 #[test]
 #[ignore = "needs cargo-fuzz and a C++ compiler"]
 fn documented_commands_handle_a_crash_and_build_only_one_layer() {
-    shoal_testkit::require("cargo-fuzz", || {
-        shoal_testkit::find_program("cargo-fuzz").ok_or("run `cargo install --locked cargo-fuzz`")
-    });
+    let probe = Command::new("cargo").args(["fuzz", "--version"]).output();
+    assert!(
+        probe.unwrap().status.success(),
+        "this test needs cargo-fuzz: run `cargo install --locked cargo-fuzz`"
+    );
     // The paths are the same in every run, so that the build is reused.
     let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join("cargo-fuzz/repository");
     copy_repository(&root);
