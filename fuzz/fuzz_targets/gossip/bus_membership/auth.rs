@@ -60,8 +60,10 @@ pub fn meet(mut draw: Draw) {
             .first()
             .is_some_and(|it| auths[1 - who].secrets.contains(it))
     };
-    let is_mutual = !requires(0) && !requires(1) || shares_secrets(0) && shares_secrets(1);
-    let joins = accepts(0) && accepts(1) && is_mutual && (!has_id || requires(1));
+    let trusts = |who: usize| !requires(who) || shares_secrets(0) && shares_secrets(1);
+    // A node replies with its nonce to a peer that it does not trust yet, and that peer may believe it.
+    let joins = accepts(0) && accepts(1) && trusts(1) && (!has_id || requires(1));
+    assert!(trusts(0) || nodes[0].node(&nodes[1].my_id()).is_none());
     let member = nodes[1].node(&nodes[0].my_id());
     assert_eq!(
         member.is_some(),
