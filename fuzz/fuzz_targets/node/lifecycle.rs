@@ -123,7 +123,7 @@ fn contains(request: &Request, word: &str) -> bool {
 
 /// Returns `true` if `request` is one of those that read the state of the cluster.
 fn is_survey(request: &Request) -> bool {
-    let subcommands = ["NODES", "SHARDS", "KEYSINSLOT", "LIST"];
+    let subcommands = ["NODES", "SHARDS", "INFO", "KEYSINSLOT", "LIST"];
     subcommands.iter().any(|word| contains(request, word))
 }
 
