@@ -75,7 +75,7 @@ impl Data {
             }
             Err(CallError::NeedsServer("trimslots")) => {
                 let range = |[first, last]: &[Bytes; 2]| Ok(slot(first)?..=slot(last)?);
-                let (pairs, _) = args[3..].as_chunks();
+                let (pairs, _) = args.get(3..).ok_or("TRIMSLOTS has no ranges")?.as_chunks();
                 pairs.iter().map(range).collect::<Result<_>>()?
             }
             // Pub/Sub messages and function libraries are not copied.
