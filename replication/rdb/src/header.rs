@@ -104,6 +104,10 @@ impl Header {
         if start.starts_with(COMPRESSED) {
             return Err(bad(RdbErrorKind::Compressed, 0));
         }
+        // The error must not depend on how much of the signature has arrived.
+        if COMPRESSED.starts_with(start) {
+            return Ok(None);
+        }
         let begins = |family: &Family| {
             let mut pairs = start.iter().zip(family.magic());
             pairs.all(|(found, expected)| found == expected)

@@ -273,14 +273,23 @@ fn partial_rdb_header_is_rejected_only_if_it_cannot_become_a_valid_one() {
         assert_eq!(Header::read(start.as_bytes()), Ok(Some(header)));
     }
     assert!(Header::read(b"REV").is_err());
-    assert_eq!(
-        Header::read(b"VC").unwrap_err().kind,
-        RdbErrorKind::BadSignature
-    );
-    assert_eq!(
-        Header::read(b"VCS\x01").unwrap_err().kind,
-        RdbErrorKind::Compressed
-    );
+}
+
+#[test]
+fn error_in_rdb_header_does_not_depend_on_the_length_of_the_input() {
+    for (start, kind) in [
+        (b"VCS\x01\x01\0\0\0\0", RdbErrorKind::Compressed),
+        (b"VCX\x01\x01\0\0\0\0", RdbErrorKind::BadSignature),
+        (b"VALKEX080", RdbErrorKind::BadSignature),
+        (b"REDIS00x1", RdbErrorKind::BadSignature),
+    ] {
+        let error = Header::read(start).unwrap_err();
+        assert_eq!(error.kind, kind);
+        for len in 0..Header::LEN {
+            let result = Header::read(&start[..len]);
+            assert!(result == Ok(None) || result == Err(error), "{result:?}");
+        }
+    }
 }
 
 /// Builds an RDB file from a header and body, with a zero checksum.
