@@ -71,7 +71,8 @@ impl Data {
         let slot = |arg: &Bytes| -> Result<Slot> { Ok(str::from_utf8(arg)?.parse()?) };
         let slots = match self.call(*db, args) {
             Err(CallError::NeedsServer("cluster|flushslot")) => {
-                vec![slot(&args[2])?..=slot(&args[2])?]
+                let slot = slot(args.get(2).ok_or("CLUSTER FLUSHSLOT has no slot")?)?;
+                vec![slot..=slot]
             }
             Err(CallError::NeedsServer("trimslots")) => {
                 let range = |[first, last]: &[Bytes; 2]| Ok(slot(first)?..=slot(last)?);
