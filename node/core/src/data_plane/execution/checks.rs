@@ -24,7 +24,9 @@ use super::shared_settings::{checked_as, may_queue, splits_transaction};
 use super::sync_checks::Verdict;
 use super::{Admission, Holds, KnownKeys, SyncChecks, only_key, serve_ready, sharding};
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{ClientId, Flow, MAY_WRITE, OwnedRequest, Request, SlowPath};
+use crate::data_plane::base::{
+    ClientId, Flow, MAY_WRITE, OwnedRequest, Request, SlowPath, is_word,
+};
 use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::blocking::Attempt;
 use crate::data_plane::clients::node_logins::{is_management_traffic, is_node_login};
@@ -113,6 +115,9 @@ pub(super) fn execute_slow(plane: &mut DataPlane, client: ClientId, request: Req
     if let Some(before) = unconfirmed {
         (plane.replication).exempt_reply(before, &mut plane.clients, client, start);
     }
+    if plane.clients.is_barrier_active() && is_health_check(plane, client, request.args) {
+        plane.clients.exempt_durable_output(client, start);
+    }
     let Some(session) = plane.clients.get_mut(client) else {
         return Flow::Stop;
     };
@@ -155,6 +160,16 @@ fn command_of_node(
     let spec = resolve(args).ok()?;
     let is_node = plane.clients.flags_of(client).contains(Flags::NODE);
     ((is_node && !spec.flags.intersects(MAY_WRITE)) || is_node_login(spec, args)).then_some(spec)
+}
+
+/// Returns whether a request is a step of a voter's health check: the node login, or `INFO health`.
+/// Their replies reveal no data, and must not wait for the slow disk that the check is to report.
+fn is_health_check(plane: &DataPlane, client: ClientId, args: Args<'_>) -> bool {
+    let has_word = |index, word| args.get(index).is_some_and(|arg| is_word(arg, word));
+    command_of_node(plane, client, args).is_some_and(|spec| {
+        is_node_login(spec, args)
+            || (args.len() == 2 && has_word(0, "info") && has_word(1, "health"))
+    })
 }
 
 /// Returns whether a command can send a Pub/Sub message, also from a script or a transaction.

@@ -6,7 +6,8 @@ use shoal_sim::{Connection, HostId, World};
 
 use super::autopilot::{await_idle, shards, share, sizes};
 use super::broken_machine::{RECOMMENDED, SYNCHRONOUS, increment, recommended};
-use super::{field, founded, text, wait_for};
+use super::login::log_in;
+use super::{SECRET, field, founded, text, wait_for};
 use crate::set_aside::files;
 use crate::support::WorldExt;
 
@@ -127,6 +128,46 @@ fn primary_with_a_slow_disk_gives_way_without_losing_a_write() {
             "{}",
             world.log()
         );
+    }
+}
+
+#[test]
+fn health_check_of_a_node_does_not_wait_for_the_disk_but_other_replies_do() {
+    for lines in ["appendfsync always\n", SYNCHRONOUS] {
+        let (mut world, [primary, ..]) = recommended(lines);
+        let [writer, user] = [(); 2].map(|()| world.connect(primary).unwrap());
+        world.suspend_disk(primary);
+        world.send(writer, b"INCR n\r\n");
+        let voter = log_in(&mut world, primary, SECRET);
+        world.send(voter, b"INFO health\r\nGET n\r\nINFO health\r\n");
+        world.send(user, b"INFO health\r\n");
+        world.advance_ms(100);
+        let output = world.read(voter);
+        assert_eq!(output.matches("health_lost_ms").count(), 1, "{output}");
+        assert!(!output.contains("$1\r\n1\r\n"), "{output}");
+        assert_eq!([writer, user].map(|client| world.read(client)), ["", ""]);
+        world.resume_disk(primary).unwrap();
+        world.advance_ms(100);
+        assert!(world.read(voter).starts_with("$1\r\n1\r\n"));
+    }
+}
+
+#[test]
+fn slow_disk_under_overlapping_writes_is_not_taken_for_the_network() {
+    for lines in ["appendfsync always\n", SYNCHRONOUS] {
+        let (mut world, [primary, ..]) = recommended(lines);
+        let client = world.connect(primary).unwrap();
+        world.slow_down_disk(primary, Duration::from_millis(1500));
+        for _ in 0..RECOVERY_MS / STEP_MS {
+            world.send(client, b"INCR n\r\n");
+            world.advance_ms(STEP_MS);
+        }
+        let log = world.log().to_string();
+        assert_ne!(world.owner_of(b"n"), Some(primary), "{log}");
+        let verdicts = Vec::from_iter(log.lines().filter(|line| line.contains("is quarantined")));
+        assert_eq!(verdicts.len(), 2, "{log}");
+        let spares_port = |line: &&str| line.contains("did not respond for 0 ms");
+        assert!(verdicts.iter().all(spares_port), "{log}");
     }
 }
 

@@ -100,7 +100,7 @@ impl Clients {
     /// Records that the client's output from offset `start` on is independent of the data. It still
     /// waits for any earlier output.
     pub(crate) fn exempt_output(&mut self, client: ClientId, start: usize) {
-        if self.barrier.commits.is_some()
+        if self.barrier.active
             && let Some(session) = self.sessions.get_mut(client)
             // A suppressed reply is about to be removed, and later output will take its place.
             && !session.flags.suppresses_reply()

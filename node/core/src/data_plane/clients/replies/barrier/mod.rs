@@ -226,6 +226,11 @@ impl Clients {
         }
     }
 
+    #[inline]
+    pub(crate) const fn is_barrier_active(&self) -> bool {
+        self.barrier.active
+    }
+
     fn activate_barrier(&mut self) {
         if !core::mem::replace(&mut self.barrier.active, true) {
             for client in self.ids() {
