@@ -167,7 +167,9 @@ fn needed_action(cluster: &Cluster, peer: &Peer) -> Action {
         && peer.ping_sent.is_none()
     {
         // Only a PONG clears a flag, so other packets of a flagged peer must not postpone the ping.
-        let last = match peer.is_alive() {
+        // Nor may rosters for a watched peer: it gets no random ping, and only a ping shows that the
+        // outbound link, which carries the messages of an election, has stopped working.
+        let last = match peer.is_alive() && !is_watched(nodes, &cluster.slots, peer) {
             true => nodes.last_pong(peer, config),
             false => peer.pong_received,
         };

@@ -367,6 +367,33 @@ fn two_shards() -> World {
 }
 
 #[test]
+fn broken_bus_link_of_a_primary_is_reopened_although_its_peer_is_heard() {
+    let mut world = two_shards();
+    let (hosts, primary) = (shards(&world).concat(), shards(&world)[0][0]);
+    let publish = |world: &mut World| {
+        let client = world.connect(primary).unwrap();
+        world.send(client, b"PUBLISH news text\r\n");
+        world.advance_ms(5);
+    };
+    // After a lost packet, the receiver rejects the MAC of each further one on that connection.
+    world.network_mut().isolate(primary, hosts.clone());
+    publish(&mut world);
+    world.network_mut().heal();
+    world.advance_ms(9000);
+    let subscribers = Vec::from_iter(hosts.iter().map(|host| world.connect(*host).unwrap()));
+    for subscriber in &subscribers {
+        world.send(*subscriber, b"SUBSCRIBE news\r\n");
+    }
+    publish(&mut world);
+    world.advance_ms(100);
+    for (host, subscriber) in hosts.into_iter().zip(subscribers) {
+        let output = world.read(subscriber);
+        assert!(output.contains("text"), "{host}\n{}", world.log());
+    }
+    assert!(world.log().to_string().contains("bus authentication"));
+}
+
+#[test]
 fn fault_that_follows_the_role_causes_one_failover_per_shard() {
     let mut world = two_shards();
     let before = epoch(&mut world, HostId(0));
