@@ -59,8 +59,9 @@ pub(crate) struct Health {
     lost: Total,
     busy: Total,
     ticked_at: Option<Instant>,
-    /// The last tick that was late. The result of a disk operation may have waited as long.
-    resumed_at: Instant,
+    /// The age of the oldest disk operation without the lateness of the ticks, during which its
+    /// result may only have waited for the data plane.
+    disk_wait: Duration,
 }
 
 impl Health {
@@ -83,18 +84,19 @@ impl Health {
         if tick.lateness > tick.good_time / 8 {
             self.busy.add(now, tick.lateness);
         }
-        if tick.lateness > tick.good_time {
-            self.resumed_at = now;
-        }
         if tick.is_occupied {
             self.busy.add(now, period);
         }
         if tick.refuses_writes {
             self.lost.add(now, period.saturating_sub(tick.lateness));
         }
+        if tick.oldest_operation <= period {
+            self.disk_wait = Duration::ZERO;
+        }
+        self.disk_wait += period.saturating_sub(tick.lateness);
+        self.disk_wait = self.disk_wait.min(tick.oldest_operation);
         // Under load, a result can wait for about the good time before it is handled.
-        let oldest = tick.oldest_operation.min(now.since(self.resumed_at));
-        let oldest = Some(oldest).filter(|age| *age > tick.good_time * 3);
+        let oldest = Some(self.disk_wait).filter(|age| *age > tick.good_time * 3);
         let wait = tick.slowest_operation.max(oldest.unwrap_or_default());
         let is_late = tick.syncs_always && wait > tick.good_time || wait > BACKGROUND_DISK_MAX;
         if is_late && tick.clients_await_disk || wait > DISK_MAX {
@@ -153,6 +155,26 @@ mod tests {
         assert_eq!(totals(&[(1500, ended)]), [1500, 0]);
         ended.clients_await_disk = false;
         assert_eq!(totals(&[(1500, ended)]), [0, 1500]);
+    }
+
+    #[test]
+    fn hung_disk_is_lost_time_despite_recurring_long_commands() {
+        for (clients_await_disk, late_every) in [(true, 3), (false, 15)] {
+            let (mut at, mut ticks) = (0, Vec::new());
+            for index in 0..200 {
+                let lateness = if index % late_every == 0 { 200 } else { 0 };
+                at += 100 + lateness;
+                let tick = Tick {
+                    lateness: millis(lateness),
+                    oldest_operation: millis(at),
+                    clients_await_disk,
+                    ..IDLE
+                };
+                ticks.push((at, tick));
+            }
+            let [lost, _] = totals(&ticks);
+            assert!(lost > 20_000, "{lost}");
+        }
     }
 
     #[test]
