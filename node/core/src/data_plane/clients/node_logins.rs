@@ -11,7 +11,7 @@ use shoal_resp::Args;
 use shoal_slots::Instant;
 
 use super::Flags;
-use crate::data_plane::base::{ClientId, MAY_WRITE, PeerInfo};
+use crate::data_plane::base::{ClientId, MAY_WRITE, PeerInfo, is_word};
 
 /// The number of connections beyond `maxclients` that only nodes may use.
 pub(crate) const RESERVED_CONNECTIONS: usize = 32;
@@ -104,7 +104,11 @@ impl NodeLogins {
 pub(crate) fn is_node_login(spec: &CommandSpec, args: Args<'_>) -> bool {
     let is_user = |index| args.get(index) == Some(NodeLogin::USER.as_bytes());
     spec.flags.contains(CommandFlags::NO_AUTH)
-        && (spec.group == Group::Cluster || (is_user(1) && args.len() == 3) || is_user(3))
+        && match spec.name {
+            "auth" => args.len() == 3 && is_user(1),
+            "hello" => args.get(2).is_some_and(|arg| is_word(arg, "auth")) && is_user(3),
+            _ => spec.group == Group::Cluster,
+        }
 }
 
 /// Returns whether a command is of the kind with which managers poll the nodes. Such commands and
