@@ -8,6 +8,8 @@ use crate::error::Error;
 
 /// The size limit in bytes. The largest state has less than 32 KiB.
 const MAX_LEN: u64 = 1 << 20;
+/// The longest chain of symbolic links to the file.
+const MAX_LINKS: usize = 40;
 
 #[derive(Debug)]
 pub(crate) struct StateFile {
@@ -20,7 +22,8 @@ impl StateFile {
     pub(crate) fn lock(path: &Path) -> Result<Self, Error> {
         let failed = |error| Error::state_file(path, error);
         // The program may change its working directory later.
-        let path = path::absolute(path).map_err(failed)?;
+        let path = path::absolute(path).and_then(follow_links);
+        let path = path.map_err(failed)?;
         let lock = File::create(path.with_added_extension("lock")).map_err(failed)?;
         match lock.try_lock() {
             Ok(()) => Ok(Self { path, _lock: lock }),
@@ -56,4 +59,16 @@ impl StateFile {
     pub(crate) fn error(&self, error: io::Error) -> Error {
         Error::state_file(&self.path, error)
     }
+}
+
+/// Returns the target of `path`, which need not exist. A save would otherwise replace a link, and
+/// leave an outdated state in its target.
+fn follow_links(mut path: PathBuf) -> io::Result<PathBuf> {
+    for _ in 0..=MAX_LINKS {
+        if !path.is_symlink() {
+            return Ok(path);
+        }
+        path.set_file_name(fs::read_link(&path)?);
+    }
+    Err(io::Error::other("too many levels of symbolic links"))
 }

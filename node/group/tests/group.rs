@@ -137,6 +137,23 @@ async fn unusable_state_file_is_refused() {
     assert!(matches!(refusal(&path).await, Error::StateFile { .. }));
 }
 
+#[cfg(unix)]
+#[tokio::test]
+async fn state_file_behind_a_link_is_saved_and_locked_in_its_target() {
+    let directory = tempdir().unwrap();
+    let [link, target, cycle] = ["link", "target", "cycle"].map(|name| directory.path().join(name));
+    std::os::unix::fs::symlink("target", &link).unwrap();
+    let mut owner = start_alone(&link, listener().await).await.unwrap();
+    next_token(&mut owner).await;
+    assert!(link.is_symlink() && target.is_file());
+    let rival = start_alone(&target, listener().await).await;
+    assert!(matches!(rival, Err(Error::StateInUse(_))));
+
+    std::os::unix::fs::symlink("cycle", &cycle).unwrap();
+    let endless = start_alone(&cycle, listener().await).await;
+    assert!(matches!(endless, Err(Error::StateFile { .. })));
+}
+
 #[tokio::test]
 async fn address_in_use_is_refused() {
     let (directory, taken) = (tempdir().unwrap(), listener().await);
