@@ -42,7 +42,9 @@ pub enum Error {
     #[error("cannot read a random seed: {0}")]
     Random(io::Error),
     /// An earlier call has failed to save the state.
-    #[error("this member has stopped, because it could not save its state; start it again")]
+    #[error(
+        "this member has stopped, because it could not save its state; drop it, and start it again"
+    )]
     Stopped,
 }
 
