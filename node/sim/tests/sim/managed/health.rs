@@ -359,8 +359,8 @@ fn busy_replicas_do_not_replace_their_primary() {
 }
 
 /// Returns six synchronous nodes in two shards.
-fn two_shards() -> World {
-    let mut world = founded(1, 6, 6, &format!("{RECOMMENDED}{SYNCHRONOUS}"));
+fn two_shards(lines: &str) -> World {
+    let mut world = founded(1, 6, 6, &format!("{RECOMMENDED}{lines}"));
     await_idle(&mut world);
     share(&mut world, "cluster-autopilot-shards", "2");
     wait_for(&mut world, "two shards", |world| sizes(world) == [3, 3]);
@@ -371,7 +371,7 @@ fn two_shards() -> World {
 
 #[test]
 fn broken_bus_link_of_a_primary_is_reopened_although_its_peer_is_heard() {
-    let mut world = two_shards();
+    let mut world = two_shards("cluster-autopilot-replicas 2\n");
     let (hosts, primary) = (shards(&world).concat(), shards(&world)[0][0]);
     let publish = |world: &mut World| {
         let client = world.connect(primary).unwrap();
@@ -398,7 +398,7 @@ fn broken_bus_link_of_a_primary_is_reopened_although_its_peer_is_heard() {
 
 #[test]
 fn fault_that_follows_the_role_causes_one_failover_per_shard() {
-    let mut world = two_shards();
+    let mut world = two_shards(SYNCHRONOUS);
     let before = epoch(&mut world, HostId(0));
     for _ in 0..75 {
         let mut primaries = world.hosts();
@@ -464,7 +464,7 @@ fn primary_is_checked_often_only_while_it_takes_writes() {
 #[test]
 fn synchronous_primary_is_not_blamed_for_absent_replicas() {
     for millis in [9000, 15_000] {
-        let mut world = two_shards();
+        let mut world = two_shards(SYNCHRONOUS);
         let is_voter = |host: &&HostId| world.view(**host).is_voter(&world.view(**host).my_id());
         let voting_replicas = |shard: &Vec<HostId>| shard[1..].iter().filter(is_voter).count();
         let shard = shards(&world)
@@ -509,7 +509,7 @@ fn freeze_during_an_fsync_counts_once() {
 
 #[test]
 fn synchronous_primary_that_is_cut_off_only_from_its_replicas_is_replaced() {
-    let mut world = two_shards();
+    let mut world = two_shards(SYNCHRONOUS);
     let is_voter = |host: &&HostId| world.view(**host).is_voter(&world.view(**host).my_id());
     let voters = |shard: &Vec<HostId>| shard.iter().filter(is_voter).count();
     let shard = shards(&world).into_iter().min_by_key(voters).unwrap();
