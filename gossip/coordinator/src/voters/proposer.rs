@@ -19,7 +19,11 @@ use super::voter_changes::usable_voters;
 const FIRST_RETRY: Duration = Duration::from_millis(200);
 /// The number of attempts after which the wait doubles, so that a slow disk or network can finish.
 const ATTEMPTS_PER_DOUBLING: u32 = 2;
-const MAX_DOUBLINGS: u32 = 4;
+/// The wait at which the doubling ends, unless [`MAX_RETRY_TIMEOUTS`] node timeouts are longer.
+const MAX_RETRY: Duration = Duration::from_millis(3200);
+/// A voter can take a node timeout for each of its two saves before it counts as failed. An earlier
+/// retry would start a new term, and so cancel every election that needs this voter.
+const MAX_RETRY_TIMEOUTS: u32 = 2;
 const MAX_REQUESTS: usize = 1024;
 
 #[derive(Clone, Debug)]
@@ -210,7 +214,7 @@ impl Proposer {
         self.sent = Some(step);
         if self.retry_at.is_none() {
             let attempts = self.attempts.max(self.voter_retries);
-            self.retry_at = Some(cx.now + retry_delay(attempts, cx.rng));
+            self.retry_at = Some(cx.now + retry_delay(attempts, cx));
         }
     }
 
@@ -298,9 +302,10 @@ impl Proposer {
 }
 
 /// Returns the wait before the next retry, after `attempts` earlier ones.
-pub(super) fn retry_delay(attempts: u32, rng: &mut Pcg64Mcg) -> Duration {
-    let doublings = (attempts / ATTEMPTS_PER_DOUBLING).min(MAX_DOUBLINGS);
-    let wait = FIRST_RETRY * (1 << doublings);
+pub(super) fn retry_delay(attempts: u32, cx: &mut Context<'_>) -> Duration {
+    let factor = 2_u32.saturating_pow(attempts / ATTEMPTS_PER_DOUBLING);
+    let limit = (cx.gossip.config().node_timeout).saturating_mul(MAX_RETRY_TIMEOUTS);
+    let wait = (FIRST_RETRY * factor).min(limit.max(MAX_RETRY));
     // Jitter keeps two candidates from interrupting each other repeatedly.
-    wait + wait * (rng.next_u32() % 100) / 200
+    wait + wait * (cx.rng.next_u32() % 100) / 200
 }

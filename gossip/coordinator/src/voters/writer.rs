@@ -89,7 +89,7 @@ impl Writer {
             }
         }
         self.retry_at
-            .get_or_insert_with(|| cx.now + retry_delay(self.attempts, cx.rng));
+            .get_or_insert_with(|| cx.now + retry_delay(self.attempts, cx));
     }
 
     /// Reports and removes the writes for which `outcome` returns a result.

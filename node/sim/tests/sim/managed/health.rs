@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use shoal_sim::{Connection, HostId, World};
+use shoal_sim::{Connection, HostId, Loss, World};
 
 use super::autopilot::{await_idle, shards, share, sizes};
 use super::broken_machine::{RECOMMENDED, SYNCHRONOUS, increment, recommended};
@@ -282,6 +282,32 @@ fn disks_that_are_all_slow_cause_no_quarantine() {
         world.set_disk_delay(Duration::from_millis(millis));
         Writer::default().run(&mut world, 60_000, no_fault);
         assert!(!has_quarantined(&world), "{}", world.log());
+    }
+}
+
+#[test]
+fn majority_that_needs_a_voter_with_a_slow_disk_still_decides() {
+    for (lines, kills_successor) in [("", true), (SYNCHRONOUS, true), (SYNCHRONOUS, false)] {
+        for millis in [1500, 2000] {
+            let (mut world, [slow, replica, _]) = recommended(lines);
+            let mut writer = Writer {
+                may_lose_writes: lines.is_empty(),
+                ..Writer::default()
+            };
+            let wait = if kills_successor { RECOVERY_MS } else { 4000 };
+            world.slow_down_disk(slow, Duration::from_millis(millis));
+            writer.run(&mut world, wait, no_fault);
+            let owner = world.owner_of(b"n").unwrap();
+            assert_eq!(owner != slow, kills_successor, "{}", world.log());
+            world.crash(if kills_successor { owner } else { replica }, Loss::Nothing);
+            writer.run(&mut world, 5000, no_fault);
+            // The primary closes a client whose write it cannot commit in time.
+            let is_served = (0..10).any(|_| {
+                writer.client = None;
+                writer.run(&mut world, 6000, no_fault) > 0
+            });
+            assert!(is_served, "{millis} ms\n{}", world.log());
+        }
     }
 }
 
