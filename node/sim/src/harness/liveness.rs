@@ -126,16 +126,20 @@ impl Broken {
         })?;
         let mut stable_since = run.cluster.world.now();
         // The machine can be the one that has closed a database, or can delay the survey.
-        let is_converting = run.operator.problem().is_some()
-            && run.cluster.converted_from.is_some()
-            || !run.cluster.layout.closed.is_empty();
-        let limit = defect.outage_max() + CLOSED_MAX * is_converting.into();
+        let is_converting =
+            run.operator.problem().is_some() && run.cluster.converted_from.is_some();
+        let mut limit = defect.outage_max() + CLOSED_MAX * is_converting.into();
         let mut deadline = stable_since + limit;
         let mut restraint = (is_new_successor && defect.needs_quarantine())
             .then(|| run.cluster.setup.node_timeout() * RESTRAINT_TIMEOUTS);
         while run.cluster.world.now() < stable_since + STABLE_TIME {
             if let Some(refusal) = broken.find_refusal(run)? {
                 stable_since = run.cluster.world.now();
+                // The voters can commit the closing after the operator has lost its connection.
+                if limit == defect.outage_max() && !run.cluster.layout.closed.is_empty() {
+                    limit += CLOSED_MAX;
+                    deadline += CLOSED_MAX;
+                }
                 if let Some(restraint) = restraint.take_if(|_| stable_since >= deadline) {
                     run.cluster.tolerate(host, Excuse::FaultAfterFailover);
                     deadline += restraint;
