@@ -93,7 +93,12 @@ impl Health {
         if tick.oldest_operation <= period {
             self.disk_wait = Duration::ZERO;
         }
-        self.disk_wait += period.saturating_sub(tick.lateness);
+        let on_time = period.saturating_sub(tick.lateness);
+        // A long command may have begun at any time before its late tick was due.
+        self.disk_wait += match tick.lateness > tick.good_time {
+            true => on_time.min(tick.good_time),
+            false => on_time,
+        };
         self.disk_wait = self.disk_wait.min(tick.oldest_operation);
         // Under load, a result can wait for about the good time before it is handled.
         let oldest = Some(self.disk_wait).filter(|age| *age > tick.good_time * 3);
@@ -139,7 +144,8 @@ mod tests {
     fn slow_fsync_counts_once_and_is_lost_only_if_clients_wait_for_it() {
         let (mut pending, mut ended) = (IDLE, IDLE);
         (pending.oldest_operation, ended.slowest_operation) = (millis(700), millis(800));
-        assert_eq!(totals(&[(700, pending), (800, ended)]), [800, 0]);
+        assert_eq!(totals(&[(0, IDLE), (700, pending)]), [700, 0]);
+        assert_eq!(totals(&[(0, IDLE), (700, pending), (800, ended)]), [800, 0]);
         ended.clients_await_disk = false;
         assert_eq!(totals(&[(800, ended)]), [0, 800]);
         ended.syncs_always = false;
@@ -182,5 +188,8 @@ mod tests {
         let mut late = IDLE;
         (late.lateness, late.oldest_operation) = (millis(4000), millis(4100));
         assert_eq!(totals(&[(0, IDLE), (4100, late)]), [0, 4000]);
+        // With `hz 1`, the tick is less late.
+        late.lateness = millis(3100);
+        assert_eq!(totals(&[(0, IDLE), (4100, late)]), [0, 3100]);
     }
 }
