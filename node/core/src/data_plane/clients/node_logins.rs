@@ -103,10 +103,12 @@ impl NodeLogins {
 /// Returns whether a request is `CLUSTER IDENTIFY`, or `AUTH` or `HELLO` with the user of nodes.
 pub(crate) fn is_node_login(spec: &CommandSpec, args: Args<'_>) -> bool {
     let is_user = |index| args.get(index) == Some(NodeLogin::USER.as_bytes());
+    let is_auth = |index| args.get(index).is_some_and(|arg| is_word(arg, "auth"));
     spec.flags.contains(CommandFlags::NO_AUTH)
         && match spec.name {
             "auth" => args.len() == 3 && is_user(1),
-            "hello" => args.get(2).is_some_and(|arg| is_word(arg, "auth")) && is_user(3),
+            // A later `AUTH` would replace the first.
+            "hello" => is_auth(2) && is_user(3) && !(5..args.len()).any(is_auth),
             _ => spec.group == Group::Cluster,
         }
 }
