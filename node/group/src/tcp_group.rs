@@ -45,7 +45,8 @@ impl TcpGroup {
     /// Listens on [`Config::address`], and starts a member that keeps its state in `state_file`.
     ///
     /// The file is created if necessary, but its directory must exist. Two more files have the same
-    /// name with `.lock` and `.tmp` appended.
+    /// name with `.lock` and `.tmp` appended. If `state_file` is a symbolic link, they are created
+    /// next to its target.
     ///
     /// # Errors
     /// Returns an error if the address cannot be bound, if the configuration is invalid, or if the
