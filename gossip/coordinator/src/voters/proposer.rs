@@ -1,6 +1,7 @@
 //! The queue of this node's requests: sends their proposals, repeats them, and reports results.
 
 use alloc::collections::VecDeque;
+use alloc::vec::Vec;
 use core::mem::discriminant;
 use core::time::Duration;
 
@@ -82,6 +83,8 @@ pub(super) struct Proposer {
     /// The last probe or proposal, which is not sent again before `retry_at`.
     sent: Option<Step>,
     retry_at: Option<Instant>,
+    /// The usable voters when `retry_at` was set.
+    awaited_voters: Vec<NodeId>,
     /// The number of retries since the last progress.
     attempts: u32,
     /// The number of times since the last progress that this voter has retried or given up its own
@@ -188,6 +191,12 @@ impl Proposer {
 
     /// Reports finished requests, and sends what the first unfinished one needs.
     pub(super) fn advance(&mut self, cx: &mut Context<'_>) {
+        // A long wait is for a slow voter, which the majority may no longer need.
+        if self.retry_at > Some(cx.now + MAX_RETRY * 2)
+            && self.awaited_voters != usable_voters(cx.gossip, cx.agreement)
+        {
+            self.reset_backoff();
+        }
         let step = self.next_step(cx);
         let is_due = self.retry_at.take_if(|at| *at <= cx.now).is_some();
         self.attempts += u32::from(is_due);
@@ -215,6 +224,7 @@ impl Proposer {
         if self.retry_at.is_none() {
             let attempts = self.attempts.max(self.voter_retries);
             self.retry_at = Some(cx.now + retry_delay(attempts, cx));
+            self.awaited_voters = usable_voters(cx.gossip, cx.agreement);
         }
     }
 

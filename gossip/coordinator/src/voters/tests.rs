@@ -29,6 +29,8 @@ struct Bus {
     accepted: u64,
     /// Whether the packets of `THIRD` lack the capabilities for registers and read leases.
     is_third_older: bool,
+    /// Whether all packets from and to `THIRD` are lost.
+    is_third_cut_off: bool,
     loses_record_messages: bool,
     /// Whether only the record messages to `WRITER` are lost.
     loses_replies: bool,
@@ -132,6 +134,9 @@ impl Bus {
                     packet.header.mflags.remove(MessageFlags::READ_LEASES);
                 }
                 let (to, link) = self.ends[&(node, transmit.link)];
+                if self.is_third_cut_off && (node == THIRD || to == THIRD) {
+                    return;
+                }
                 if let Body::Record(bytes) = &packet.body {
                     self.writes +=
                         usize::from(matches!(Message::decode(bytes), Ok(Message::Write(_))));
@@ -253,6 +258,33 @@ fn write_waits_for_the_promotion_of_its_node() {
     bus.run_for(2);
     assert!(bus.nodes[WRITER].gossip().myself().is_primary());
     assert!(matches!(bus.outcome(held), Some(Outcome::Applied(_))));
+}
+
+#[test]
+fn long_wait_for_a_retry_ends_when_a_voter_returns() {
+    let mut bus = Bus::start(&[WRITER, THIRD], false);
+    let added = [bus.id(WRITER), bus.id(THIRD)];
+    let added = added.each_ref().map(NodeId::as_str);
+    bus.nodes[VOTER].add_voters(bus.now, &added).unwrap();
+    bus.run_for(5);
+    bus.is_third_cut_off = true;
+    bus.run_for(40);
+    bus.loses_record_messages = true;
+    let slots = Command::AddSlots(&[Slot::of_key(b"bar")]);
+    bus.nodes[WRITER].submit(bus.now, slots).unwrap();
+    bus.run_for(200);
+    bus.last_lost = None;
+    while bus.last_lost.as_ref().is_none_or(|(to, ..)| *to != VOTER) {
+        bus.run_for(1);
+    }
+    let is_decided = |bus: &Bus| {
+        let voters = bus.nodes[WRITER].voters().unwrap();
+        voters.agreement().undecided().is_none()
+    };
+    assert!(!is_decided(&bus));
+    (bus.is_third_cut_off, bus.loses_record_messages) = (false, false);
+    bus.run_for(20);
+    assert!(is_decided(&bus));
 }
 
 #[test]
