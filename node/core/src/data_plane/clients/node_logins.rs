@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use shoal_acl::{NodeClaim, NodeLogin};
 use shoal_config::{Config, options};
-use shoal_keyspace::command::{CommandFlags, CommandSpec, Group};
+use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, Group, attributes};
 use shoal_resp::Args;
 use shoal_slots::Instant;
 
@@ -103,14 +103,15 @@ impl NodeLogins {
 /// Returns whether a request is `CLUSTER IDENTIFY`, or `AUTH` or `HELLO` with the user of nodes.
 pub(crate) fn is_node_login(spec: &CommandSpec, args: Args<'_>) -> bool {
     let is_user = |index| args.get(index) == Some(NodeLogin::USER.as_bytes());
-    let is_auth = |index| args.get(index).is_some_and(|arg| is_word(arg, "auth"));
+    let has = |attribute| attributes(spec).contains(attribute);
+    let is_auth = || has(Attributes::SECRET_ARGS) && args.len() == 3 && is_user(1);
+    let is_hello = || {
+        has(Attributes::SECRET_HELLO_OPTIONS)
+            && args.get(2).is_some_and(|arg| is_word(arg, "auth"))
+            && is_user(3)
+    };
     spec.flags.contains(CommandFlags::NO_AUTH)
-        && match spec.name {
-            "auth" => args.len() == 3 && is_user(1),
-            // A later `AUTH` would replace the first.
-            "hello" => is_auth(2) && is_user(3) && !(5..args.len()).any(is_auth),
-            _ => spec.group == Group::Cluster,
-        }
+        && (spec.group == Group::Cluster || is_auth() || is_hello())
 }
 
 /// Returns whether a command is of the kind with which managers poll the nodes. Such commands and

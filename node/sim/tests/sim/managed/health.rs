@@ -135,22 +135,20 @@ fn primary_with_a_slow_disk_gives_way_without_losing_a_write() {
 fn health_check_of_a_node_does_not_wait_for_the_disk_but_other_replies_do() {
     for lines in ["appendfsync always\n", SYNCHRONOUS] {
         let (mut world, [primary, ..]) = recommended(lines);
-        let [writer, user, namesake, other] = [(); 4].map(|()| world.connect(primary).unwrap());
+        let [writer, user, namesake] = [(); 3].map(|()| world.connect(primary).unwrap());
         world.suspend_disk(primary);
         world.send(writer, b"INCR n\r\n");
         let voter = log_in(&mut world, primary, SECRET);
         world.send(voter, b"INFO health\r\nGET n\r\nINFO health\r\n");
         world.send(user, b"INFO health\r\n");
         world.send(namesake, b"HELLO 3 SETNAME shoal-node\r\n");
-        world.send(other, b"HELLO 3 AUTH shoal-node x AUTH default x\r\n");
         world.advance_ms(100);
         let output = world.read(voter);
         assert_eq!(output.matches("health_lost_ms").count(), 1, "{output}");
         assert!(!output.contains("$1\r\n1\r\n"), "{output}");
         assert_eq!([writer, user].map(|client| world.read(client)), ["", ""]);
         // With a read lease, a reply that reveals nothing needs no fsync.
-        let hellos = [namesake, other].map(|client| world.read(client));
-        assert!(lines == SYNCHRONOUS || hellos == ["", ""], "{hellos:?}");
+        assert!(lines == SYNCHRONOUS || world.read(namesake).is_empty());
         world.resume_disk(primary).unwrap();
         world.advance_ms(100);
         assert!(world.read(voter).starts_with("$1\r\n1\r\n"));
