@@ -11,6 +11,7 @@ mod proposer;
 mod register_commands;
 mod request;
 mod reset;
+mod roll_call;
 #[cfg(test)]
 mod search;
 mod sync;
@@ -184,6 +185,10 @@ impl Voters {
         {
             self.missed_commits
                 .handle_message(&mut self.agreement, from, &message);
+            if matches!(message, Message::Status(_)) {
+                self.proposer.handle_status(from);
+                self.writer.handle_status(from);
+            }
             let accept = |record: &Record| founding::accepts(gossip, record);
             self.agreement.handle_message(from, message, accept);
         }

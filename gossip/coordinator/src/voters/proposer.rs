@@ -1,7 +1,6 @@
 //! The queue of this node's requests: sends their proposals, repeats them, and reports results.
 
 use alloc::collections::VecDeque;
-use alloc::vec::Vec;
 use core::mem::discriminant;
 use core::time::Duration;
 
@@ -13,6 +12,7 @@ use shoal_slots::{Instant, NodeId};
 
 use super::goal::{Goal, Step, StepResult};
 use super::request::{RequestError, RequestId, VoterEvent};
+use super::roll_call::{MIN_TICKS, RollCall};
 use super::sync::SyncTracker;
 use super::voter_changes::usable_voters;
 
@@ -20,11 +20,7 @@ use super::voter_changes::usable_voters;
 const FIRST_RETRY: Duration = Duration::from_millis(200);
 /// The number of attempts after which the wait doubles, so that a slow disk or network can finish.
 const ATTEMPTS_PER_DOUBLING: u32 = 2;
-/// The wait at which the doubling ends, unless [`MAX_RETRY_TIMEOUTS`] node timeouts are longer.
-const MAX_RETRY: Duration = Duration::from_millis(3200);
-/// A voter can take a node timeout for each of its two saves before it counts as failed. An earlier
-/// retry would start a new term, and so cancel every election that needs this voter.
-const MAX_RETRY_TIMEOUTS: u32 = 2;
+const MAX_DOUBLINGS: u32 = 4;
 const MAX_REQUESTS: usize = 1024;
 
 #[derive(Clone, Debug)]
@@ -80,11 +76,11 @@ impl Request {
 pub(super) struct Proposer {
     requests: VecDeque<Request>,
     next_id: u64,
-    /// The last probe or proposal, which is not sent again before `retry_at`.
+    /// The last probe or proposal, which is not sent again before a retry.
     sent: Option<Step>,
+    /// The next retry, or the next tick of the roll call that precedes it.
     retry_at: Option<Instant>,
-    /// The usable voters when `retry_at` was set.
-    awaited_voters: Vec<NodeId>,
+    roll_call: RollCall,
     /// The number of retries since the last progress.
     attempts: u32,
     /// The number of times since the last progress that this voter has retried or given up its own
@@ -181,9 +177,14 @@ impl Proposer {
 
     fn become_idle(&mut self) {
         (self.sent, self.retry_at, self.attempts) = (None, None, 0);
+        self.roll_call = RollCall::default();
     }
 
-    /// Returns the next retry, or the next deadline after `now`.
+    pub(super) fn handle_status(&mut self, from: NodeId) {
+        self.roll_call.handle_answer(from);
+    }
+
+    /// Returns the next retry or tick, or the next deadline after `now`.
     pub(super) fn poll_timeout(&self, now: Instant) -> Option<Instant> {
         let deadlines = self.requests.iter().filter_map(|request| request.deadline);
         deadlines.filter(|at| *at > now).chain(self.retry_at).min()
@@ -191,14 +192,8 @@ impl Proposer {
 
     /// Reports finished requests, and sends what the first unfinished one needs.
     pub(super) fn advance(&mut self, cx: &mut Context<'_>) {
-        // A long wait is for a slow voter, which the majority may no longer need.
-        if self.retry_at > Some(cx.now + MAX_RETRY * 2)
-            && self.awaited_voters != usable_voters(cx.gossip, cx.agreement)
-        {
-            self.reset_backoff();
-        }
         let step = self.next_step(cx);
-        let is_due = self.retry_at.take_if(|at| *at <= cx.now).is_some();
+        let is_due = self.is_retry_due(cx, &step);
         self.attempts += u32::from(is_due);
         let is_new = match (&self.sent, &step) {
             (Some(sent @ Step::Probe(_)), _) => discriminant(sent) != discriminant(&step),
@@ -220,12 +215,26 @@ impl Proposer {
         if matches!(step, Step::Done | Step::Wait) && !cx.agreement.needs_retry() {
             return self.become_idle();
         }
+        let ticks = if needs_roll_call(cx, &step) {
+            MIN_TICKS
+        } else {
+            1
+        };
         self.sent = Some(step);
         if self.retry_at.is_none() {
             let attempts = self.attempts.max(self.voter_retries);
-            self.retry_at = Some(cx.now + retry_delay(attempts, cx));
-            self.awaited_voters = usable_voters(cx.gossip, cx.agreement);
+            self.retry_at = Some(cx.now + retry_delay(attempts, cx.rng) / ticks);
         }
+    }
+
+    /// Advances the wait for a retry, and returns whether it has ended.
+    fn is_retry_due(&mut self, cx: &mut Context<'_>, step: &Step) -> bool {
+        let needs_roll_call = needs_roll_call(cx, step);
+        if !needs_roll_call {
+            self.roll_call = RollCall::default();
+        }
+        self.retry_at.take_if(|at| *at <= cx.now).is_some()
+            && (!needs_roll_call || self.roll_call.tick(cx.now, cx.gossip, cx.agreement))
     }
 
     /// Completes the requests that have reached their goal or failed. Returns the step for the next
@@ -311,11 +320,15 @@ impl Proposer {
     }
 }
 
+/// Returns whether the retry of `step` can start a new term, and so waits for a [`RollCall`].
+fn needs_roll_call(cx: &Context<'_>, step: &Step) -> bool {
+    (matches!(step, Step::Propose(_)) || cx.agreement.needs_retry()) && cx.gossip.reaches_majority()
+}
+
 /// Returns the wait before the next retry, after `attempts` earlier ones.
-pub(super) fn retry_delay(attempts: u32, cx: &mut Context<'_>) -> Duration {
-    let factor = 2_u32.saturating_pow(attempts / ATTEMPTS_PER_DOUBLING);
-    let limit = (cx.gossip.config().node_timeout).saturating_mul(MAX_RETRY_TIMEOUTS);
-    let wait = (FIRST_RETRY * factor).min(limit.max(MAX_RETRY));
+pub(super) fn retry_delay(attempts: u32, rng: &mut Pcg64Mcg) -> Duration {
+    let doublings = (attempts / ATTEMPTS_PER_DOUBLING).min(MAX_DOUBLINGS);
+    let wait = FIRST_RETRY * (1 << doublings);
     // Jitter keeps two candidates from interrupting each other repeatedly.
-    wait + wait * (cx.rng.next_u32() % 100) / 200
+    wait + wait * (rng.next_u32() % 100) / 200
 }

@@ -29,15 +29,17 @@ struct Bus {
     accepted: u64,
     /// Whether the packets of `THIRD` lack the capabilities for registers and read leases.
     is_third_older: bool,
-    /// Whether all packets from and to `THIRD` are lost.
-    is_third_cut_off: bool,
     loses_record_messages: bool,
+    /// Whether only the writes of registers are lost.
+    loses_writes: bool,
     /// Whether only the record messages to `WRITER` are lost.
     loses_replies: bool,
     /// The receiver, link and packet of the last record message that was lost.
     last_lost: Option<(usize, LinkId, Vec<u8>)>,
     /// The number of writes that have been sent.
     writes: usize,
+    /// The number of proposals that have been sent.
+    proposals: usize,
     events: Vec<(usize, VoterEvent)>,
 }
 
@@ -134,13 +136,15 @@ impl Bus {
                     packet.header.mflags.remove(MessageFlags::READ_LEASES);
                 }
                 let (to, link) = self.ends[&(node, transmit.link)];
-                if self.is_third_cut_off && (node == THIRD || to == THIRD) {
-                    return;
-                }
                 if let Body::Record(bytes) = &packet.body {
-                    self.writes +=
-                        usize::from(matches!(Message::decode(bytes), Ok(Message::Write(_))));
-                    if self.loses_record_messages || self.loses_replies && to == WRITER {
+                    let message = Message::decode(bytes);
+                    let is_write = matches!(message, Ok(Message::Write(_)));
+                    self.writes += usize::from(is_write);
+                    self.proposals += usize::from(matches!(message, Ok(Message::Propose(..))));
+                    if self.loses_record_messages
+                        || self.loses_writes && is_write
+                        || self.loses_replies && to == WRITER
+                    {
                         self.last_lost = Some((to, link, packet.encode().to_vec()));
                         return;
                     }
@@ -261,30 +265,16 @@ fn write_waits_for_the_promotion_of_its_node() {
 }
 
 #[test]
-fn long_wait_for_a_retry_ends_when_a_voter_returns() {
-    let mut bus = Bus::start(&[WRITER, THIRD], false);
-    let added = [bus.id(WRITER), bus.id(THIRD)];
-    let added = added.each_ref().map(NodeId::as_str);
-    bus.nodes[VOTER].add_voters(bus.now, &added).unwrap();
-    bus.run_for(5);
-    bus.is_third_cut_off = true;
-    bus.run_for(40);
+fn proposal_is_repeated_once_per_node_timeout_while_no_probe_is_answered() {
+    let mut bus = Bus::start(&[WRITER], false);
     bus.loses_record_messages = true;
     let slots = Command::AddSlots(&[Slot::of_key(b"bar")]);
     bus.nodes[WRITER].submit(bus.now, slots).unwrap();
-    bus.run_for(200);
-    bus.last_lost = None;
-    while bus.last_lost.as_ref().is_none_or(|(to, ..)| *to != VOTER) {
-        bus.run_for(1);
-    }
-    let is_decided = |bus: &Bus| {
-        let voters = bus.nodes[WRITER].voters().unwrap();
-        voters.agreement().undecided().is_none()
-    };
-    assert!(!is_decided(&bus));
-    (bus.is_third_cut_off, bus.loses_record_messages) = (false, false);
-    bus.run_for(20);
-    assert!(is_decided(&bus));
+    // By now, the request has expired, and the node proposes its cancellation.
+    bus.run_for(60);
+    bus.proposals = 0;
+    bus.run_for(60);
+    assert!((3..=4).contains(&bus.proposals), "{}", bus.proposals);
 }
 
 #[test]
@@ -316,9 +306,21 @@ fn write_waits_for_a_sync_set_change_and_is_rejected_if_it_was_never_sent() {
 }
 
 #[test]
-fn unanswered_write_is_repeated_and_ends_as_unknown() {
+fn write_is_not_repeated_while_the_voters_answer_no_probe() {
     let mut bus = Bus::start(&[WRITER], false);
     bus.loses_record_messages = true;
+    let request = bus.begin(Some(b"a")).unwrap();
+    bus.run_for(3);
+    assert_eq!(bus.writes, 1);
+    bus.loses_record_messages = false;
+    bus.run_for(1);
+    assert!(matches!(bus.outcome(request), Some(Outcome::Applied(_))));
+}
+
+#[test]
+fn unanswered_write_is_repeated_and_ends_as_unknown() {
+    let mut bus = Bus::start(&[WRITER], false);
+    bus.loses_writes = true;
     let request = bus.begin(Some(b"a")).unwrap();
     bus.run_for(4);
     assert!(bus.writes > 2 && bus.outcome(request).is_none());
@@ -382,11 +384,11 @@ fn concurrent_writes_are_sent_once_each() {
 #[test]
 fn delayed_first_write_is_ignored_once_an_older_node_has_joined() {
     let mut bus = Bus::start(&[WRITER], true);
-    bus.loses_record_messages = true;
+    bus.loses_writes = true;
     bus.begin(Some(b"a")).unwrap();
     bus.run_for(5);
     let (to, link, packet) = &bus.last_lost.take().unwrap();
-    bus.loses_record_messages = false;
+    bus.loses_writes = false;
     bus.meet(THIRD);
     let mut deliver = |is_third_older| {
         bus.is_third_older = is_third_older;

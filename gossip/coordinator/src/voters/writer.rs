@@ -12,6 +12,7 @@ use shoal_slots::{Instant, NodeId};
 use super::founding;
 use super::proposer::{Context, retry_delay};
 use super::request::{RequestId, VoterEvent};
+use super::roll_call::{MIN_TICKS, RollCall};
 use super::voter_changes::usable_voters;
 
 /// No more concurrent writes can all apply, and a voter may answer each with the whole record.
@@ -21,8 +22,9 @@ const MAX_PENDING: usize = Register::MAX_COUNT;
 pub(super) struct Writer {
     /// Oldest first.
     pending: Vec<Pending>,
-    /// When to repeat all writes.
+    /// The next tick of the roll call, after which all writes are repeated.
     retry_at: Option<Instant>,
+    roll_call: RollCall,
     /// The number of retries for the oldest write since `leader` changed.
     attempts: u32,
     /// The term of the committed record, and the first usable voter. `None` while nothing can be
@@ -54,6 +56,10 @@ impl Writer {
         self.finish(events, |pending| pending.write.outcome(record));
     }
 
+    pub(super) fn handle_status(&mut self, from: NodeId) {
+        self.roll_call.handle_answer(from);
+    }
+
     /// Gives up the writes that have expired, and sends the others unless `must_yield`.
     pub(super) fn advance(&mut self, cx: &mut Context<'_>, must_yield: bool) {
         let has_record = cx.agreement.is_bound();
@@ -78,9 +84,10 @@ impl Writer {
         let leader = Some((record.stamp().term, *first));
         let is_new_leader = core::mem::replace(&mut self.leader, leader) != leader;
         if is_new_leader {
-            (self.retry_at, self.attempts) = (None, 0);
+            self.reset_backoff();
         }
-        let is_due = self.retry_at.take_if(|at| *at <= cx.now).is_some();
+        let is_due = self.retry_at.take_if(|at| *at <= cx.now).is_some()
+            && self.roll_call.tick(cx.now, cx.gossip, cx.agreement);
         self.attempts += u32::from(is_due);
         let via = voters[self.attempts as usize % voters.len()];
         for pending in &mut self.pending {
@@ -89,7 +96,12 @@ impl Writer {
             }
         }
         self.retry_at
-            .get_or_insert_with(|| cx.now + retry_delay(self.attempts, cx));
+            .get_or_insert_with(|| cx.now + retry_delay(self.attempts, cx.rng) / MIN_TICKS);
+    }
+
+    fn reset_backoff(&mut self) {
+        (self.retry_at, self.attempts) = (None, 0);
+        self.roll_call = RollCall::default();
     }
 
     /// Reports and removes the writes for which `outcome` returns a result.
@@ -112,7 +124,7 @@ impl Writer {
             false
         });
         if self.pending.first().map(|pending| pending.id) != oldest {
-            (self.retry_at, self.attempts) = (None, 0);
+            self.reset_backoff();
         }
     }
 }

@@ -288,7 +288,8 @@ fn disks_that_are_all_slow_cause_no_quarantine() {
 #[test]
 fn majority_that_needs_a_voter_with_a_slow_disk_still_decides() {
     for (lines, kills_successor) in [("", true), (SYNCHRONOUS, true), (SYNCHRONOUS, false)] {
-        for millis in [1500, 2000] {
+        // The duration of a whole save of nodes.conf, for which a real disk needs two fsyncs.
+        for millis in [3000, 4000] {
             let (mut world, [slow, replica, _]) = recommended(lines);
             let mut writer = Writer {
                 may_lose_writes: lines.is_empty(),
@@ -302,9 +303,11 @@ fn majority_that_needs_a_voter_with_a_slow_disk_still_decides() {
             world.crash(if kills_successor { owner } else { replica }, Loss::Nothing);
             writer.run(&mut world, 5000, no_fault);
             // The primary closes a client whose write it cannot commit in time.
-            let is_served = (0..10).any(|_| {
+            let is_served = (0..15).any(|_| {
+                let before = writer.last;
                 writer.client = None;
-                writer.run(&mut world, 6000, no_fault) > 0
+                writer.run(&mut world, 10_000, no_fault);
+                writer.last != before
             });
             assert!(is_served, "{millis} ms\n{}", world.log());
         }
