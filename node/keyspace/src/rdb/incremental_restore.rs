@@ -4,6 +4,8 @@
 //! Duplicates are detected during insertion into the collection, because checking the payload
 //! beforehand could require sorting millions of elements.
 
+use core::panic::UnwindSafe;
+
 use bytes::Bytes;
 use shoal_rdb::dump::{DumpError, Parts};
 use shoal_rdb::listpack::ListpackRef;
@@ -39,6 +41,10 @@ pub struct IncrementalRestore {
     /// find the size of the whole value.
     discarded: usize,
 }
+
+// This trait is part of the released interface. The compiler cannot derive it through the trait
+// objects of extensions, but a restore shares only immutable data.
+impl UnwindSafe for IncrementalRestore {}
 
 /// The reason why a payload is not restored.
 #[derive(Clone, Copy, Debug)]

@@ -170,3 +170,9 @@ fn restore_asking_of_existing_key_with_identical_value_succeeds() {
         assert_eq!(restore(&mut node, b"RESTORE-ASKING"), busy, "{command}");
     }
 }
+
+#[test]
+fn incremental_restore_can_cross_an_unwind_boundary() {
+    let restore: Option<shoal_keyspace::IncrementalRestore> = None;
+    assert!(std::panic::catch_unwind(move || drop(restore)).is_ok());
+}
