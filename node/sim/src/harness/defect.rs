@@ -212,14 +212,20 @@ fn crash_in_failover(
     latency: Duration,
 ) -> Result<(), SimError> {
     let successor = cluster.replica_near(host);
-    cluster.send(successor, "CLUSTER FAILOVER");
-    let deadline = cluster.world.now() + cluster.setup.node_timeout();
     let has_proposed = |world: &mut World| {
         let undecided = world.with_planes(successor, |control, _, _| {
             control.voters()?.agreement().undecided()
         });
         undecided.flatten().is_some()
     };
+    // A proposal that has already left cannot be delayed. The latency would then hit a new primary,
+    // and its replacement may lose asynchronous writes.
+    if has_proposed(&mut cluster.world) {
+        cluster.crash(host, Loss::Nothing);
+        return cluster.start(host);
+    }
+    cluster.send(successor, "CLUSTER FAILOVER");
+    let deadline = cluster.world.now() + cluster.setup.node_timeout();
     while cluster.world.now() < deadline && !has_proposed(&mut cluster.world) {
         cluster.run_for(Duration::from_micros(100))?;
     }
