@@ -13,15 +13,15 @@ use shoal_slots::{Instant, NodeId};
 
 use super::voter_changes::has_lost_state;
 
-/// One round for each save that a decision can need of one voter: its term, the copy and the commit.
+/// One round for each save of a voter in a decision: its term, the copy and the commit.
 const ROUNDS: u32 = 3;
 /// The number of ticks of a roll call that all voters answer at once.
 pub(super) const MIN_TICKS: u32 = ROUNDS + 1;
 
 /// Rounds of probes, each of which ends when a majority of the voters has answered.
 ///
-/// Any status message counts as an answer, because none names its probe. A voter that has saved
-/// answers all repeated probes at once, so a round begins only at a tick, which usually follows them.
+/// Any status message counts as an answer, because none names its probe. A slow voter answers all
+/// queued probes at once. Rounds begin only at ticks, so that one such burst rarely ends two.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RollCall {
     /// The number of rounds that have begun.
@@ -47,17 +47,14 @@ impl RollCall {
         gossip: &Gossip,
         agreement: &mut Agreement,
     ) -> bool {
-        let voters: Vec<NodeId> = match agreement.record() {
+        let mut voters: Vec<NodeId> = match agreement.record() {
             Some(record) => record.voters().keys().copied().collect(),
             None => return true,
         };
-        let can_help = |it: &&NodeId| {
-            !has_lost_state(agreement, it) && agreement.pending_removal() != Some(**it)
-        };
-        let answers = voters
-            .iter()
-            .filter(|it| self.answered.contains(it))
-            .filter(can_help);
+        // The copy that removes a voter needs a majority of the others.
+        voters.retain(|voter| agreement.pending_removal() != Some(*voter));
+        let counts = |it: &&NodeId| self.answered.contains(it) && !has_lost_state(agreement, it);
+        let answers = voters.iter().filter(counts);
         if self.round == 0 || answers.count() > voters.len() / 2 {
             self.round += 1;
             self.began = now;

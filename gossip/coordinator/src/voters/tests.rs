@@ -30,6 +30,8 @@ struct Bus {
     /// Whether the packets of `THIRD` lack the capabilities for registers and read leases.
     is_third_older: bool,
     loses_record_messages: bool,
+    /// Whether only the record messages to `THIRD` are lost.
+    is_third_deaf: bool,
     /// Whether only the writes of registers are lost.
     loses_writes: bool,
     /// Whether only the record messages to `WRITER` are lost.
@@ -38,6 +40,8 @@ struct Bus {
     last_lost: Option<(usize, LinkId, Vec<u8>)>,
     /// The number of writes that have been sent.
     writes: usize,
+    /// The number of copies that have been sent to `THIRD` for storing.
+    copies_to_third: usize,
     /// The number of proposals that have been sent.
     proposals: usize,
     events: Vec<(usize, VoterEvent)>,
@@ -140,9 +144,12 @@ impl Bus {
                     let message = Message::decode(bytes);
                     let is_write = matches!(message, Ok(Message::Write(_)));
                     self.writes += usize::from(is_write);
+                    let is_copy = matches!(message, Ok(Message::Store(_)));
+                    self.copies_to_third += usize::from(is_copy && to == THIRD);
                     self.proposals += usize::from(matches!(message, Ok(Message::Propose(..))));
                     if self.loses_record_messages
                         || self.loses_writes && is_write
+                        || self.is_third_deaf && to == THIRD
                         || self.loses_replies && to == WRITER
                     {
                         self.last_lost = Some((to, link, packet.encode().to_vec()));
@@ -275,6 +282,22 @@ fn proposal_is_repeated_once_per_node_timeout_while_no_probe_is_answered() {
     bus.proposals = 0;
     bus.run_for(60);
     assert!((3..=4).contains(&bus.proposals), "{}", bus.proposals);
+}
+
+#[test]
+fn answers_of_a_voter_that_is_being_removed_cause_no_retry() {
+    let mut bus = Bus::start(&[WRITER, THIRD], false);
+    let added = [bus.id(WRITER), bus.id(THIRD)];
+    let added = added.each_ref().map(NodeId::as_str);
+    bus.nodes[VOTER].add_voters(bus.now, &added).unwrap();
+    bus.run_for(5);
+    (bus.is_third_deaf, bus.copies_to_third) = (true, 0);
+    let removal = bus.nodes[VOTER].remove_voter(bus.now, added[0]).unwrap();
+    bus.run_for(3);
+    assert_eq!(bus.copies_to_third, 1);
+    bus.is_third_deaf = false;
+    bus.run_for(1);
+    assert_eq!(bus.result(VOTER, removal), Some(Ok(())));
 }
 
 #[test]
