@@ -42,8 +42,8 @@ pub struct IncrementalRestore {
     discarded: usize,
 }
 
-// This trait is part of the released interface. The compiler cannot derive it through the trait
-// objects of extensions, but a restore shares only immutable data.
+// This trait is part of the released interface. The compiler cannot derive it, because the value of
+// an extension is a trait object. The restore owns that value.
 impl UnwindSafe for IncrementalRestore {}
 
 /// The reason why a payload is not restored.
