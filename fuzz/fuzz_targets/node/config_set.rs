@@ -4,7 +4,7 @@
 
 use libfuzzer_sys::arbitrary::{self, Arbitrary};
 use libfuzzer_sys::fuzz_target;
-use shoal_config::options::{self, Definition};
+use shoal_config::options::{self, Definition, Id};
 use shoal_config::{Config, Flags, Host, SetContext};
 
 /// An option, selected by index, and its new value.
@@ -171,6 +171,11 @@ fn assert_get_round_trips(config: &Config, name: &[u8], context: SetContext) {
         name.escape_ascii(),
         text.escape_ascii()
     );
+    // CONFIG GET shows the default `auto` as a number, because clients parse this option.
+    if name == b"repl-backlog-size" && config.has_default(Id::REPL_BACKLOG_SIZE) {
+        assert_eq!(again.repl_backlog_size(), config.repl_backlog_size());
+        again.update(&[(name, b"auto")], context).unwrap();
+    }
     assert_eq!(&again, config, "{}", name.escape_ascii());
 }
 
