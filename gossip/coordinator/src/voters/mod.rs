@@ -11,7 +11,7 @@ mod proposer;
 mod register_commands;
 mod request;
 mod reset;
-mod roll_call;
+mod retry_timer;
 #[cfg(test)]
 mod search;
 mod sync;

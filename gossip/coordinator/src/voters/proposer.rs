@@ -2,9 +2,7 @@
 
 use alloc::collections::VecDeque;
 use core::mem::discriminant;
-use core::time::Duration;
 
-use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
 use shoal_gossip::Gossip;
 use shoal_record::{Agreement, Change, Key, Record};
@@ -12,15 +10,10 @@ use shoal_slots::{Instant, NodeId};
 
 use super::goal::{Goal, Step, StepResult};
 use super::request::{RequestError, RequestId, VoterEvent};
-use super::roll_call::{MIN_TICKS, RollCall};
+use super::retry_timer::RetryTimer;
 use super::sync::SyncTracker;
 use super::voter_changes::usable_voters;
 
-/// The wait before the first retry. It covers two round trips and four fsyncs.
-const FIRST_RETRY: Duration = Duration::from_millis(200);
-/// The number of attempts after which the wait doubles, so that a slow disk or network can finish.
-const ATTEMPTS_PER_DOUBLING: u32 = 2;
-const MAX_DOUBLINGS: u32 = 4;
 const MAX_REQUESTS: usize = 1024;
 
 #[derive(Clone, Debug)]
@@ -78,9 +71,7 @@ pub(super) struct Proposer {
     next_id: u64,
     /// The last probe or proposal, which is not sent again before a retry.
     sent: Option<Step>,
-    /// The next retry, or the next tick of the roll call that precedes it.
-    retry_at: Option<Instant>,
-    roll_call: RollCall,
+    timer: RetryTimer,
     /// The number of retries since the last progress.
     attempts: u32,
     /// The number of times since the last progress that this voter has retried or given up its own
@@ -176,24 +167,26 @@ impl Proposer {
     }
 
     fn become_idle(&mut self) {
-        (self.sent, self.retry_at, self.attempts) = (None, None, 0);
-        self.roll_call = RollCall::default();
+        (self.sent, self.timer, self.attempts) = (None, RetryTimer::default(), 0);
     }
 
     pub(super) fn handle_status(&mut self, from: NodeId) {
-        self.roll_call.handle_answer(from);
+        self.timer.handle_status(from);
     }
 
     /// Returns the next retry or tick, or the next deadline after `now`.
     pub(super) fn poll_timeout(&self, now: Instant) -> Option<Instant> {
         let deadlines = self.requests.iter().filter_map(|request| request.deadline);
-        deadlines.filter(|at| *at > now).chain(self.retry_at).min()
+        deadlines
+            .filter(|at| *at > now)
+            .chain(self.timer.poll_timeout())
+            .min()
     }
 
     /// Reports finished requests, and sends what the first unfinished one needs.
     pub(super) fn advance(&mut self, cx: &mut Context<'_>) {
         let step = self.next_step(cx);
-        let is_due = self.is_retry_due(cx, &step);
+        let is_due = self.timer.advance(cx.now, cx.gossip, cx.agreement);
         self.attempts += u32::from(is_due);
         let is_new = match (&self.sent, &step) {
             (Some(sent @ Step::Probe(_)), _) => discriminant(sent) != discriminant(&step),
@@ -215,26 +208,11 @@ impl Proposer {
         if matches!(step, Step::Done | Step::Wait) && !cx.agreement.needs_retry() {
             return self.become_idle();
         }
-        let ticks = if needs_roll_call(cx, &step) {
-            MIN_TICKS
-        } else {
-            1
-        };
+        let can_start_term = matches!(step, Step::Propose(_)) || cx.agreement.needs_retry();
+        let attempts = self.attempts.max(self.voter_retries);
+        self.timer
+            .schedule(cx.now, attempts, can_start_term, cx.gossip, cx.rng);
         self.sent = Some(step);
-        if self.retry_at.is_none() {
-            let attempts = self.attempts.max(self.voter_retries);
-            self.retry_at = Some(cx.now + retry_delay(attempts, cx.rng) / ticks);
-        }
-    }
-
-    /// Advances the wait for a retry, and returns whether it has ended.
-    fn is_retry_due(&mut self, cx: &mut Context<'_>, step: &Step) -> bool {
-        let needs_roll_call = needs_roll_call(cx, step);
-        if !needs_roll_call {
-            self.roll_call = RollCall::default();
-        }
-        self.retry_at.take_if(|at| *at <= cx.now).is_some()
-            && (!needs_roll_call || self.roll_call.tick(cx.now, cx.gossip, cx.agreement))
     }
 
     /// Completes the requests that have reached their goal or failed. Returns the step for the next
@@ -318,17 +296,4 @@ impl Proposer {
         let index = (self.attempts as usize).checked_rem(voters.len())?;
         voters.get(index).copied()
     }
-}
-
-/// Returns whether the retry of `step` can start a new term, and so waits for a [`RollCall`].
-fn needs_roll_call(cx: &Context<'_>, step: &Step) -> bool {
-    (matches!(step, Step::Propose(_)) || cx.agreement.needs_retry()) && cx.gossip.reaches_majority()
-}
-
-/// Returns the wait before the next retry, after `attempts` earlier ones.
-pub(super) fn retry_delay(attempts: u32, rng: &mut Pcg64Mcg) -> Duration {
-    let doublings = (attempts / ATTEMPTS_PER_DOUBLING).min(MAX_DOUBLINGS);
-    let wait = FIRST_RETRY * (1 << doublings);
-    // Jitter keeps two candidates from interrupting each other repeatedly.
-    wait + wait * (rng.next_u32() % 100) / 200
 }

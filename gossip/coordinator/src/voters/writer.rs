@@ -10,9 +10,9 @@ use shoal_record::{Outcome, Record, Register, Write};
 use shoal_slots::{Instant, NodeId};
 
 use super::founding;
-use super::proposer::{Context, retry_delay};
+use super::proposer::Context;
 use super::request::{RequestId, VoterEvent};
-use super::roll_call::{MIN_TICKS, RollCall};
+use super::retry_timer::RetryTimer;
 use super::voter_changes::usable_voters;
 
 /// No more concurrent writes can all apply, and a voter may answer each with the whole record.
@@ -22,9 +22,8 @@ const MAX_PENDING: usize = Register::MAX_COUNT;
 pub(super) struct Writer {
     /// Oldest first.
     pending: Vec<Pending>,
-    /// The next tick of the roll call, after which all writes are repeated.
-    retry_at: Option<Instant>,
-    roll_call: RollCall,
+    /// When to repeat all writes.
+    timer: RetryTimer,
     /// The number of retries for the oldest write since `leader` changed.
     attempts: u32,
     /// The term of the committed record, and the first usable voter. `None` while nothing can be
@@ -48,7 +47,7 @@ impl Writer {
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         let deadline = self.pending.first().map(|pending| pending.deadline);
-        deadline.into_iter().chain(self.retry_at).min()
+        deadline.into_iter().chain(self.timer.poll_timeout()).min()
     }
 
     /// Reports the writes that a committed record decides.
@@ -57,7 +56,7 @@ impl Writer {
     }
 
     pub(super) fn handle_status(&mut self, from: NodeId) {
-        self.roll_call.handle_answer(from);
+        self.timer.handle_status(from);
     }
 
     /// Gives up the writes that have expired, and sends the others unless `must_yield`.
@@ -67,7 +66,7 @@ impl Writer {
             (pending.deadline <= cx.now || !has_record).then_some(Outcome::Unknown)
         });
         let Some(record) = cx.agreement.record().filter(|_| !self.pending.is_empty()) else {
-            self.retry_at = None;
+            self.timer = RetryTimer::default();
             return;
         };
         // A member without registers may have joined since the write was accepted.
@@ -76,7 +75,7 @@ impl Writer {
             && founding::check_register_support(cx.gossip, record).is_ok();
         let voters = usable_voters(cx.gossip, cx.agreement);
         let Some(first) = voters.first().filter(|_| may_send) else {
-            (self.retry_at, self.leader) = (None, None);
+            (self.timer, self.leader) = (RetryTimer::default(), None);
             return;
         };
         // Promotions start with the first voter. A write to another would cause a competing
@@ -86,8 +85,7 @@ impl Writer {
         if is_new_leader {
             self.reset_backoff();
         }
-        let is_due = self.retry_at.take_if(|at| *at <= cx.now).is_some()
-            && self.roll_call.tick(cx.now, cx.gossip, cx.agreement);
+        let is_due = self.timer.advance(cx.now, cx.gossip, cx.agreement);
         self.attempts += u32::from(is_due);
         let via = voters[self.attempts as usize % voters.len()];
         for pending in &mut self.pending {
@@ -95,13 +93,12 @@ impl Writer {
                 cx.agreement.send_write(via, &pending.write);
             }
         }
-        self.retry_at
-            .get_or_insert_with(|| cx.now + retry_delay(self.attempts, cx.rng) / MIN_TICKS);
+        self.timer
+            .schedule(cx.now, self.attempts, true, cx.gossip, cx.rng);
     }
 
     fn reset_backoff(&mut self) {
-        (self.retry_at, self.attempts) = (None, 0);
-        self.roll_call = RollCall::default();
+        (self.timer, self.attempts) = (RetryTimer::default(), 0);
     }
 
     /// Reports and removes the writes for which `outcome` returns a result.
