@@ -18,8 +18,9 @@ use crate::{Output, RequestError, RequestId, Submitted, Timing, VoterEvent};
 const VOTER: usize = 0;
 const WRITER: usize = 1;
 const THIRD: usize = 2;
+const FOURTH: usize = 3;
 
-/// Three coordinators on a network without latency. `VOTER` is the only voter.
+/// Four coordinators on a network without latency. `VOTER` is the only voter.
 #[derive(Default)]
 struct Bus {
     nodes: Vec<Coordinator>,
@@ -53,7 +54,7 @@ impl Bus {
             is_third_older,
             ..Self::default()
         };
-        for seed in 0..3 {
+        for seed in 0..4 {
             let gossip = Gossip::new(GossipConfig::new(6379, 16379), seed, bus.now);
             let options = Options::new(Timing::shoal(Duration::from_secs(15)));
             let mut node = Coordinator::new(gossip, options, seed, bus.now);
@@ -74,6 +75,13 @@ impl Bus {
 
     fn id(&self, node: usize) -> NodeId {
         self.nodes[node].gossip().my_id()
+    }
+
+    fn add_voters(&mut self, nodes: &[usize]) {
+        let ids: Vec<NodeId> = nodes.iter().map(|node| self.id(*node)).collect();
+        let ids: Vec<&str> = ids.iter().map(NodeId::as_str).collect();
+        self.nodes[VOTER].add_voters(self.now, &ids).unwrap();
+        self.run_for(5);
     }
 
     fn meet(&mut self, node: usize) {
@@ -117,7 +125,7 @@ impl Bus {
         match output {
             Output::Connect { link, ip: peer, .. } => {
                 self.accepted += 1;
-                let to = (0..3).find(|it| ip(*it) == peer).unwrap();
+                let to = (0..4).find(|it| ip(*it) == peer).unwrap();
                 let inbound = LinkId::inbound(self.accepted);
                 self.ends.insert((node, link), (to, inbound));
                 self.ends.insert((to, inbound), (node, link));
@@ -287,16 +295,32 @@ fn proposal_is_repeated_once_per_node_timeout_while_no_probe_is_answered() {
 #[test]
 fn answers_of_a_voter_that_is_being_removed_cause_no_retry() {
     let mut bus = Bus::start(&[WRITER, THIRD], false);
-    let added = [bus.id(WRITER), bus.id(THIRD)];
-    let added = added.each_ref().map(NodeId::as_str);
-    bus.nodes[VOTER].add_voters(bus.now, &added).unwrap();
-    bus.run_for(5);
+    bus.add_voters(&[WRITER, THIRD]);
+    let removed = bus.id(WRITER);
     (bus.is_third_deaf, bus.copies_to_third) = (true, 0);
-    let removal = bus.nodes[VOTER].remove_voter(bus.now, added[0]).unwrap();
+    let removal = bus.nodes[VOTER]
+        .remove_voter(bus.now, removed.as_str())
+        .unwrap();
     bus.run_for(3);
     assert_eq!(bus.copies_to_third, 1);
     bus.is_third_deaf = false;
     bus.run_for(1);
+    assert_eq!(bus.result(VOTER, removal), Some(Ok(())));
+}
+
+#[test]
+fn lost_removal_of_a_fourth_voter_is_repeated_once_two_others_answer() {
+    let mut bus = Bus::start(&[WRITER, THIRD, FOURTH], false);
+    bus.add_voters(&[WRITER, THIRD, FOURTH]);
+    let removed = bus.id(WRITER);
+    (bus.is_third_deaf, bus.loses_record_messages) = (true, true);
+    let removal = bus.nodes[VOTER]
+        .remove_voter(bus.now, removed.as_str())
+        .unwrap();
+    bus.run_for(1);
+    assert_eq!(bus.result(VOTER, removal), None);
+    bus.loses_record_messages = false;
+    bus.run_for(2);
     assert_eq!(bus.result(VOTER, removal), Some(Ok(())));
 }
 
