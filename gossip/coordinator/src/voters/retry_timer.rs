@@ -50,7 +50,7 @@ impl RetryTimer {
         if self.tick_at.is_some() {
             return;
         }
-        if can_start_term && gossip.reaches_majority() {
+        if can_start_term && gossip.reaches_majority() && is_connected_to_majority(gossip) {
             self.probes.get_or_insert_default();
         }
         // The rounds fit into the backoff if the voters answer at once.
@@ -110,7 +110,7 @@ impl ProbeRounds {
             self.began = now;
             self.answered = BTreeSet::from([gossip.my_id()]);
         }
-        // Rosters can report voters that this node cannot reach. Another voter may reach them.
+        // A connection can lose packets unnoticed. Another voter may have one that works.
         if self.round > ROUNDS || now.since(self.began) > gossip.config().node_timeout {
             return true;
         }
@@ -121,6 +121,15 @@ impl ProbeRounds {
         }
         false
     }
+}
+
+/// Returns whether probes can reach a majority. If not, a retry through another voter may still work.
+fn is_connected_to_majority(gossip: &Gossip) -> bool {
+    let voters = gossip.authority().voters().unwrap_or_default();
+    let is_connected = |id: &&NodeId| {
+        **id == gossip.my_id() || gossip.node(id).is_some_and(|it| gossip.is_connected_to(it))
+    };
+    voters.iter().filter(is_connected).count() > voters.len() / 2
 }
 
 /// Returns the least wait before the next retry, after `attempts` earlier ones.

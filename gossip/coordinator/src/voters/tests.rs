@@ -31,6 +31,8 @@ struct Bus {
     /// Whether the packets of `THIRD` lack the capabilities for registers and read leases.
     is_third_older: bool,
     loses_record_messages: bool,
+    /// Whether the connection attempts of `WRITER` to `VOTER` get no answer.
+    cannot_dial_voter: bool,
     /// Whether only the record messages to `THIRD` are lost.
     is_third_deaf: bool,
     /// Whether only the writes of registers are lost.
@@ -123,6 +125,8 @@ impl Bus {
 
     fn perform(&mut self, node: usize, output: Output) {
         match output {
+            Output::Connect { ip: peer, .. }
+                if self.cannot_dial_voter && node == WRITER && peer == ip(VOTER) => {}
             Output::Connect { link, ip: peer, .. } => {
                 self.accepted += 1;
                 let to = (0..4).find(|it| ip(*it) == peer).unwrap();
@@ -362,6 +366,21 @@ fn write_is_not_repeated_while_the_voters_answer_no_probe() {
     bus.loses_record_messages = false;
     bus.run_for(1);
     assert!(matches!(bus.outcome(request), Some(Outcome::Applied(_))));
+}
+
+#[test]
+fn write_goes_to_another_voter_if_the_first_is_not_connected() {
+    let mut bus = Bus::start(&[WRITER, THIRD], false);
+    bus.add_voters(&[THIRD]);
+    bus.cannot_dial_voter = true;
+    let to_voter = |(from, to): (&(usize, LinkId), &(usize, LinkId))| {
+        (from.0 == WRITER && to.0 == VOTER).then_some(from.1)
+    };
+    for link in bus.ends.iter().filter_map(to_voter).collect::<Vec<_>>() {
+        let change = LinkChange::Closed;
+        bus.handle(WRITER, Input::Link { link, change });
+    }
+    bus.commit(Some(b"a"));
 }
 
 #[test]
