@@ -61,6 +61,8 @@ pub(crate) struct Settings {
     /// How long a primary that restarted without its data waits for a replica to take over
     /// (`cluster-lost-data-patience`). Zero disables the wait.
     pub(crate) lost_data_timeout: Duration,
+    /// The time limit of one attempt at a failover (`cluster-manual-failover-timeout`).
+    pub(crate) manual_failover_timeout: Duration,
 }
 
 impl Settings {
@@ -128,6 +130,7 @@ impl Settings {
             saving: PersistenceSettings::of(config),
             percentiles: config.percentiles(),
             lost_data_timeout: config.cluster_lost_data_patience(),
+            manual_failover_timeout: config.cluster_manual_failover_timeout(),
         }
     }
 }

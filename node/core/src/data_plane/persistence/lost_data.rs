@@ -15,7 +15,7 @@ use shoal_keyspace::command::{Attributes, CommandSpec, attributes};
 use shoal_replication::{History, Primary, PsyncRequest, ReplicaKey};
 use shoal_slots::{ClusterView, Instant, NodeId, ReplId, ReplOffset, Role, ViewNode};
 
-use crate::data_plane::base::{Followup, LogLevel, Outbox};
+use crate::data_plane::base::{Followup, LogLevel, Outbox, Settings};
 use crate::messages::ToControl;
 
 /// How long a primary without data collects its replicas' offsets before it chooses one to promote.
@@ -24,8 +24,8 @@ const COLLECTION_PERIOD: Duration = Duration::from_millis(1500);
 /// A replica that has not sent `PSYNC` for this long is no longer considered for promotion, because
 /// it is down or follows another primary.
 const OFFER_AGE_MAX: Duration = Duration::from_secs(5);
-/// How long to wait for the chosen replica to win its election.
-const ELECTION_MAX: Duration = Duration::from_secs(5);
+/// How long to wait for the chosen replica to win an election, unless one attempt may take longer.
+const ELECTION_WAIT: Duration = Duration::from_secs(5);
 
 /// The recovery state of a primary that has lost its data.
 #[derive(Debug, Default)]
@@ -79,6 +79,17 @@ struct Recovery {
     /// The replicas that have sent `PSYNC`, by address.
     offers: BTreeMap<String, ReplicaOffer>,
     stage: Stage,
+    /// The latest request to take over, while the stage is [`Stage::Electing`].
+    request: Option<TakeoverRequest>,
+}
+
+/// A request that a replica start a failover.
+#[derive(Clone, Debug)]
+pub(crate) struct TakeoverRequest {
+    pub(crate) id: NodeId,
+    /// The replica's address.
+    pub(crate) name: String,
+    sent_at: Instant,
 }
 
 /// The replication ID and offset that a replica has reported in its `PSYNC` request.
@@ -103,8 +114,7 @@ struct ReplicaOffer {
 enum Stage {
     /// The primary has been collecting its replicas' offsets since this time.
     Collecting(Instant),
-    /// This primary has asked a replica to start a failover. The value is the deadline for that
-    /// replica to win its election.
+    /// This primary has been asking a replica to start a failover since this time.
     Electing(Instant),
     /// This node has stopped responding on the cluster bus, so that the cluster marks it as failed
     /// and promotes a replica.
@@ -188,6 +198,7 @@ impl LostData {
             suspected_at: outbox.now.instant,
             offers: BTreeMap::new(),
             stage: Stage::Collecting(outbox.now.instant),
+            request: None,
         });
         outbox.send_to_control(ToControl::DataLost(true));
     }
@@ -262,7 +273,12 @@ impl LostData {
         if !collected || best != name || offer.id.is_none() {
             return None;
         }
-        recovery.stage = Stage::Electing(now + ELECTION_MAX);
+        recovery.stage = Stage::Electing(now);
+        recovery.request = offer.id.map(|id| TakeoverRequest {
+            id,
+            name,
+            sent_at: now,
+        });
         let history = offer.history?;
         // Another replica, or a change capture that this node knows nothing of, may have different
         // bytes at the offsets of the failover command, so that command needs a new ID.
@@ -270,18 +286,40 @@ impl LostData {
         offer.id
     }
 
+    /// Returns the request to send again, if the chosen replica has given up its attempt and a whole
+    /// further one fits into the wait. An attempt lasts for `cluster-manual-failover-timeout`.
+    pub(crate) fn poll_request(
+        &mut self,
+        settings: &Settings,
+        now: Instant,
+    ) -> Option<TakeoverRequest> {
+        let recovery = self.recovery.as_mut()?;
+        let Stage::Electing(since) = recovery.stage else {
+            return None;
+        };
+        let request = recovery.request.as_mut()?;
+        let attempt = settings.manual_failover_timeout;
+        if now.since(request.sent_at) <= attempt || now.since(since) + attempt > ELECTION_WAIT {
+            return None;
+        }
+        request.sent_at = now;
+        Some(request.clone())
+    }
+
     /// Advances the search for a replica that still has this primary's lost data and can take over.
     /// If there is no such replica, the search ends and this node serves the data that it has.
     pub(crate) fn poll(
         &mut self,
         view: &ClusterView,
-        timeout: Duration,
+        settings: &Settings,
         primary: &mut Primary,
         outbox: &mut Outbox,
     ) {
         let Some(recovery) = &mut self.recovery else {
             return;
         };
+        let timeout = settings.lost_data_timeout;
+        let election_wait = ELECTION_WAIT.max(settings.manual_failover_timeout);
         let now = outbox.now.instant;
         recovery
             .offers
@@ -303,7 +341,7 @@ impl LostData {
         let is_choice_pending = best.is_some() && waited < COLLECTION_PERIOD * 2;
         let reason = match recovery.stage {
             _ if timeout.is_zero() => "cluster-lost-data-patience is 0",
-            Stage::Electing(until) if until <= now => {
+            Stage::Electing(since) if now.since(since) >= election_wait => {
                 recovery.stage = Stage::Collecting(now);
                 recovery.offers.clear();
                 // The chosen replica did not win its election in time. This node still uses that

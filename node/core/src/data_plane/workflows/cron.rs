@@ -4,6 +4,7 @@
 //! fire when due. Other periodic work runs `hz` times per second, in bounded amounts: idle client
 //! checks, active expiry, rate sampling and reports to the control plane.
 
+use shoal_replication::ManualKind;
 use shoal_slots::Instant;
 
 use super::gate::abort_obstructing_script;
@@ -12,7 +13,7 @@ use super::load::{advance_load, load_due};
 use super::options::share_budget;
 use super::pending_work::control_flow;
 use super::set_aside::poll_set_aside;
-use super::shutdown::shut_down_despite_script;
+use super::shutdown::{send_failover_command, shut_down_despite_script};
 use super::{
     advance_key_migrations, begin_shutdown, follow_up, health, one_server, pause_changed,
     poll_shutdown,
@@ -281,9 +282,7 @@ fn cron(plane: &mut DataPlane) {
         .aof
         .cron(is_loading, importing, aof_context, outbox);
     persistence.snapshots.poll_held(&plane.keyspace, outbox);
-    let (view, timeout) = (&plane.env.view, plane.env.settings.lost_data_timeout);
-    let primary = &mut plane.replication.primary;
-    persistence.lost_data.poll(view, timeout, primary, outbox);
+    poll_lost_data(plane);
     if let Some(sync) = &mut plane.replication.sync {
         sync.discard_overdue(&mut plane.clients, &mut plane.outbox);
     }
@@ -295,5 +294,23 @@ fn cron(plane: &mut DataPlane) {
         StatusReporter::of(plane).report_if_changed();
         guard::age_writes(plane);
         plane.outbox.send_to_control(ToControl::Heartbeat);
+    }
+}
+
+/// Advances the recovery of a primary that has restarted with missing or older data.
+fn poll_lost_data(plane: &mut DataPlane) {
+    let (lost_data, outbox) = (&mut plane.persistence.lost_data, &mut plane.outbox);
+    let (settings, primary) = (&plane.env.settings, &mut plane.replication.primary);
+    lost_data.poll(&plane.env.view, settings, primary, outbox);
+    if let Some(request) = lost_data.poll_request(settings, outbox.now.instant) {
+        let stream = &mut plane.replication.stream;
+        send_failover_command(
+            request.id,
+            ManualKind::Force,
+            &request.name,
+            stream,
+            primary,
+            outbox,
+        );
     }
 }

@@ -369,6 +369,36 @@ fn failover_command_has_a_new_id_although_all_replicas_have_reported() {
 }
 
 #[test]
+fn newer_replica_takes_over_whatever_the_time_limit_of_a_failover() {
+    for (limit_ms, outage_ms) in [(400, 1000), (20_000, 6000)] {
+        let options = format!(
+            "{RDB}\ncluster-lost-data-patience 2\ncluster-manual-failover-timeout {limit_ms}\n"
+        );
+        let mut world = plain_cluster(3, 1, &options);
+        world.add_voters(&[A, B, C]).unwrap();
+        ok(&mut world, C, "CONFIG SET cluster-replica-no-failover yes");
+        ok(&mut world, A, "SAVE");
+        assert_eq!(world.run(A, &["SET key new", "WAIT 2 0"]), ":2\r\n");
+        world.kill(A);
+        world.restart(A).unwrap();
+        world.wait_for(5000, |it| {
+            it.logged(A, "Checking whether a replica is ahead")
+        });
+        world.advance_ms(1400);
+        // Only A can vote for now.
+        world.suspend_process(C);
+        world.suspend_disk(B);
+        world.wait_for(5000, |it| it.logged(A, "Sending CLUSTER FAILOVER FORCE"));
+        world.advance_ms(outage_ms);
+        world.resume_disk(B).unwrap();
+        world.resume_process(C).unwrap();
+        let primary = converge(&mut world);
+        assert!(!world.logged(A, "may be outdated"), "{}", world.log());
+        assert_eq!(call(&mut world, primary, "GET key"), bulk("new"));
+    }
+}
+
+#[test]
 fn primary_without_a_majority_keeps_waiting_for_its_replicas() {
     let mut world = plain_cluster(3, 1, RDB);
     world.add_voters(&[A, B, C]).unwrap();
