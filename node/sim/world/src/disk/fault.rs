@@ -46,6 +46,11 @@ const fn changes(operation: &DiskOperation) -> bool {
     )
 }
 
+/// Returns whether `error` is the result of a [`DiskFault`].
+pub(crate) fn is_injected(error: &DiskError) -> bool {
+    *error == no_space() || *error == broken()
+}
+
 fn no_space() -> DiskError {
     DiskError {
         kind: DiskErrorKind::Full,

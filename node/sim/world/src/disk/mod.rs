@@ -16,6 +16,7 @@ mod strip_multi;
 
 use crate::bug::InjectedBug;
 pub use fault::DiskFault;
+pub(crate) use fault::is_injected;
 
 /// The ticket of all disk operations of the manager.
 pub(crate) const MANAGER_TICKET: DiskTicket = DiskTicket(u64::MAX);

@@ -169,7 +169,9 @@ impl Driver<'_, '_> {
         let line = format_args!("fatal: {reason}");
         self.world.log.add(now, self.host, line);
         self.process.died = Some(reason);
-        self.process.has_died_of_disk = self.disk.is_faulty() || self.disk.capacity.is_some();
+        self.process.has_died_of_disk = self.disk.is_faulty()
+            || self.disk.capacity.is_some()
+            || self.process.disk_failed_at == Some(self.world.now.instant);
     }
 }
 

@@ -112,7 +112,10 @@ pub(crate) struct Process {
     pub(crate) has_loaded: bool,
     /// The fatal error that the process exited with.
     pub(crate) died: Option<String>,
-    /// Whether the disk was faulty or limited at that moment.
+    /// When the process last learned that a fault had made a disk operation fail. A suspended
+    /// process can learn that after the repair.
+    pub(crate) disk_failed_at: Option<Instant>,
+    /// Whether the disk was faulty or limited at the exit, or had just reported such a failure.
     pub(crate) has_died_of_disk: bool,
     /// When the node last sent a vote request.
     pub(crate) asked_votes: Option<Instant>,
@@ -142,6 +145,9 @@ impl Process {
     }
 
     fn handle_disk_answer(&mut self, now: Now, answer: DiskAnswer) {
+        if answer.result.as_ref().is_err_and(crate::disk::is_injected) {
+            self.disk_failed_at = Some(now.instant);
+        }
         match &mut self.manager {
             Some(it) if answer.ticket == crate::disk::MANAGER_TICKET => {
                 it.handle_disk_answer(now.instant, answer)
@@ -168,6 +174,7 @@ impl Process {
                 self.control.saved(now, generation);
             }
             Done::NotSaved(generation) => {
+                self.disk_failed_at = Some(now.instant);
                 self.control
                     .save_failed(now, generation, "Input/output error");
             }
@@ -313,6 +320,7 @@ impl Node {
             catch_up_at: None,
             has_loaded: false,
             died: None,
+            disk_failed_at: None,
             has_died_of_disk: false,
             asked_votes: None,
             ended: false,
