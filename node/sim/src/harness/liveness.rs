@@ -14,7 +14,7 @@ use super::defect::Defect;
 use super::fault::repair_all;
 use super::known::Excuse;
 use super::layout::CLOSED_MAX;
-use super::recovery::time_limit;
+use super::recovery::{has_slow_disk, time_limit};
 use super::run::Run;
 use super::survival::may_lose_nodes;
 use super::target;
@@ -77,6 +77,10 @@ fn is_dispensable(cluster: &mut Cluster, host: HostId) -> bool {
             .is_none_or(|it| it.is_shutting_down())
     };
     !cluster.hosts().into_iter().any(is_stopping)
+        && !cluster
+            .hosts()
+            .into_iter()
+            .any(|it| it != host && has_slow_disk(cluster, it))
         && may_lose_nodes(cluster, &[host])
         && (is_unplaced
             || others.len() > usize::from(cluster.setup.is_synchronous())

@@ -192,8 +192,7 @@ pub(super) fn find_problem(run: &mut Run) -> Option<String> {
         if is_busy || !cluster.world.is_in_sync(host) {
             return Some(format!("{host} is down or disconnected from its primary"));
         }
-        let world = &cluster.world;
-        if world.disk_busy_until(host) > world.now() + cluster.setup.node_timeout() / 4 {
+        if has_slow_disk(cluster, host) {
             return Some(format!("the disk of {host} is still slow"));
         }
         if !cluster.is_member(host) || is_unused(cluster, host) || is_outsider(cluster, host) {
@@ -366,4 +365,10 @@ fn cannot_stand(cluster: &Cluster, host: HostId, slots: &SlotSet) -> bool {
     cluster.setup.management.is_none()
         || !cluster.setup.has_aof()
         || cluster.ledger.visible(host) & keys == 0
+}
+
+/// Returns whether the disk of `host` still performs operations that began while it was slow.
+pub(super) fn has_slow_disk(cluster: &Cluster, host: HostId) -> bool {
+    let world = &cluster.world;
+    world.disk_busy_until(host) > world.now() + cluster.setup.node_timeout() / 4
 }
