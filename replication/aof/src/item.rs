@@ -76,6 +76,10 @@ pub enum AofErrorKind {
     /// An annotation exceeds the line length limit.
     #[error("annotation too long")]
     AnnotationTooLong,
+    /// The bytes before an annotation of [`AofChecksum`](crate::AofChecksum) have changed. The items
+    /// since the previous checksum, which the reader has already returned, may be wrong.
+    #[error("wrong checksum")]
+    Checksum,
 }
 
 /// The error for a truncated AOF, such as one left by a crash.

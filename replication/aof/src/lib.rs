@@ -5,6 +5,7 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
+mod checksum;
 mod compat;
 mod form;
 mod item;
@@ -13,6 +14,7 @@ mod names;
 mod reader;
 mod writer;
 
+pub use checksum::AofChecksum;
 #[doc(hidden)]
 pub use compat::*;
 pub use form::{BaseFormat, FileFormat};

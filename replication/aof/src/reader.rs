@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use shoal_resp::{Limits, Progress, RequestParser};
 
+use crate::checksum::Verifier;
 use crate::{AofEntry, AofError, AofErrorKind, TransactionPosition, TruncatedAof, TruncationKind};
 
 /// Size limits for reading an AOF.
@@ -50,6 +51,11 @@ pub struct AofReader {
     scanned: usize,
     /// File offset of the open transaction's `MULTI`.
     transaction: Option<u64>,
+    verifier: Verifier,
+    /// Index in `buffer` of the first item that `verifier` has not seen.
+    unverified: usize,
+    /// The value of [`Self::valid_len`] after the last checksum annotation.
+    verified_len: u64,
     failed: Option<AofError>,
 }
 
@@ -74,6 +80,9 @@ impl AofReader {
             position: offset,
             scanned: 0,
             transaction: None,
+            verifier: Verifier::default(),
+            unverified: 0,
+            verified_len: offset,
             failed: None,
         }
     }
@@ -83,8 +92,11 @@ impl AofReader {
         // Remove consumed bytes only once they fill at least half of the buffer, so that the rest
         // is not moved on every call.
         if self.head * 2 >= self.buffer.len() {
+            let items = self.buffer.get(self.unverified..self.head);
+            self.verifier.add_unverified(items.unwrap_or_default());
             self.buffer.drain(..self.head);
             self.head = 0;
+            self.unverified = 0;
         }
         self.buffer.extend_from_slice(bytes);
     }
@@ -109,16 +121,13 @@ impl AofReader {
             Some(got) => Err(AofErrorKind::UnexpectedByte { got }),
         };
         match found {
+            Ok(Some(len)) if first == Some(b'#') => {
+                self.verify(len)?;
+                Ok(self.take(len))
+            }
             Ok(Some(len)) => Ok(self.take(len)),
             Ok(None) => Ok(None),
-            Err(kind) => {
-                let error = AofError {
-                    offset: self.position,
-                    kind,
-                };
-                self.failed = Some(error);
-                Err(error)
-            }
+            Err(kind) => Err(self.fail(self.position, kind)),
         }
     }
 
@@ -129,10 +138,35 @@ impl AofReader {
     }
 
     /// Returns the number of bytes at the start of the file that are known to be valid. This covers
-    /// all items read so far, but excludes a transaction whose `EXEC` has not been read.
+    /// all items read so far, but excludes a transaction whose `EXEC` has not been read. After
+    /// [`AofErrorKind::Checksum`], it covers only the items up to the last correct checksum.
     #[must_use]
     pub fn valid_len(&self) -> u64 {
-        self.transaction.unwrap_or(self.position)
+        match self.failed.map(|error| error.kind) {
+            Some(AofErrorKind::Checksum) => self.verified_len,
+            _ => self.transaction.unwrap_or(self.position),
+        }
+    }
+
+    /// Returns whether the file has checksums, and none has covered the last item yet.
+    #[must_use]
+    pub fn awaits_checksum(&self) -> bool {
+        matches!(self.verifier, Verifier::Running(_)) && self.verified_len < self.position
+    }
+
+    /// Checks that damage has not made the last checksums look like a part of a command. Call this
+    /// after reading the last item, and before [`Self::finish`], which would report such damage as
+    /// a truncation, or not at all.
+    ///
+    /// # Errors
+    /// Returns [`AofError`] if the file is corrupt.
+    pub fn check_end(&mut self) -> Result<(), AofError> {
+        if let Some(error) = self.failed {
+            return Err(error);
+        }
+        let rest = self.buffer.get(self.unverified..).unwrap_or_default();
+        let checked = self.verifier.check_end(rest);
+        checked.map_err(|offset| self.fail(offset, AofErrorKind::Checksum))
     }
 
     /// Checks that the file can end here. Call this after reading the last item.
@@ -179,6 +213,26 @@ impl AofReader {
         }
         self.scanned = if end.is_some() { 0 } else { input.len() };
         Ok(end)
+    }
+
+    /// Verifies the annotation of `len` bytes at `head`, if it belongs to the checksums.
+    fn verify(&mut self, len: usize) -> Result<(), AofError> {
+        let end = self.head + len;
+        let line = self.buffer.get(self.head..end).unwrap_or_default();
+        if !Verifier::is_annotation(line) {
+            return Ok(());
+        }
+        let items = self.buffer.get(self.unverified..self.head);
+        let items = items.unwrap_or_default();
+        let verified = self.verifier.handle_annotation(items, line, self.position);
+        verified.map_err(|offset| self.fail(offset, AofErrorKind::Checksum))?;
+        self.unverified = end;
+        self.verified_len = self.transaction.unwrap_or(self.position + len as u64);
+        Ok(())
+    }
+
+    fn fail(&mut self, offset: u64, kind: AofErrorKind) -> AofError {
+        *self.failed.insert(AofError { offset, kind })
     }
 
     fn take(&mut self, len: usize) -> Option<AofEntry<'_>> {

@@ -27,6 +27,10 @@ pub enum ManifestErrorKind {
     /// The file type is not `b`, `i` or `h`.
     #[error("Unknown AOF file type")]
     UnknownType,
+    /// A line has changed since [`Manifest::with_checksums`](super::Manifest::with_checksums)
+    /// wrote it. Redis has no such error.
+    #[error("A line of the AOF manifest has a wrong checksum")]
+    Checksum,
 }
 
 /// An error from parsing a manifest, with its location.

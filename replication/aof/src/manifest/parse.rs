@@ -10,6 +10,7 @@ use core::str::FromStr;
 
 use shoal_resp::{Args, Limits, Progress, RequestParser};
 
+use super::write::{CHECKSUM_FIELD, checksum_suffix};
 use super::{FileInfo, FileKind, Manifest, ManifestError, ManifestErrorKind as Kind};
 
 /// Maximum line length in bytes, including the newline.
@@ -118,9 +119,21 @@ fn read_line(line: &[u8]) -> Result<FileInfo, Kind> {
     request.push(b'\n');
     let mut parser = RequestParser::new(Limits::default());
     match parser.parse(&request) {
-        Ok(Progress::Request { .. }) => read_tokens(parser.args(&request)),
-        _ => Err(Kind::Format),
+        Ok(Progress::Request { .. }) => {}
+        _ => return Err(Kind::Format),
     }
+    let tokens = parser.args(&request);
+    let file = read_tokens(tokens)?;
+    let mut names = tokens.iter().step_by(2);
+    if names.any(|name| name == CHECKSUM_FIELD.as_bytes()) && !has_correct_checksum(line) {
+        return Err(Kind::Checksum);
+    }
+    Ok(file)
+}
+
+fn has_correct_checksum(line: &[u8]) -> bool {
+    let fields = line.rsplitn(3, |byte| *byte == b' ').nth(2);
+    fields.is_some_and(|fields| line.ends_with(checksum_suffix(fields).as_bytes()))
 }
 
 fn read_tokens(tokens: Args<'_>) -> Result<FileInfo, Kind> {

@@ -1,17 +1,47 @@
 //! Manifest serialization, one line per file: the base file, the history, then incremental files.
 
+use alloc::string::{String, ToString};
 use core::fmt::{self, Display, Formatter, Write};
 
+use shoal_rdb::Crc64;
+
 use super::{FileInfo, Manifest};
+use crate::checksum::digits;
+
+/// The name of the last field of a line, whose value is the checksum of the other fields.
+pub(super) const CHECKSUM_FIELD: &str = "shoal-crc";
+
+impl Manifest {
+    /// Returns the text of the manifest, with a checksum at the end of each line.
+    ///
+    /// [`Self::parse`] verifies that field, and Redis ignores it. Without it, one wrong bit can turn
+    /// an incremental file into a history file, which the server then deletes.
+    #[must_use]
+    pub fn with_checksums(&self) -> String {
+        let line = |file: &FileInfo| {
+            let fields = file.to_string();
+            let checksum = checksum_suffix(fields.as_bytes());
+            fields + &checksum + "\n"
+        };
+        self.lines().map(line).collect()
+    }
+
+    fn lines(&self) -> impl Iterator<Item = &FileInfo> {
+        let base = self.base.iter();
+        base.chain(&self.history).chain(&self.increments)
+    }
+}
+
+/// Returns the text that follows `fields` in a line with a checksum.
+pub(super) fn checksum_suffix(fields: &[u8]) -> String {
+    let mut crc = Crc64::new();
+    crc.update(fields);
+    alloc::format!(" {CHECKSUM_FIELD} {}", digits(&crc).escape_ascii())
+}
 
 impl Display for Manifest {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let mut lines = self
-            .base
-            .iter()
-            .chain(&self.history)
-            .chain(&self.increments);
-        lines.try_for_each(|file| writeln!(f, "{file}"))
+        self.lines().try_for_each(|file| writeln!(f, "{file}"))
     }
 }
 
@@ -53,8 +83,6 @@ fn write_quoted(f: &mut Formatter<'_>, name: &str) -> fmt::Result {
 
 #[cfg(test)]
 mod tests {
-    use alloc::string::{String, ToString};
-
     use super::*;
     use crate::Names;
 

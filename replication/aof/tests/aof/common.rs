@@ -33,7 +33,7 @@ pub(crate) fn read(
             }
         }
     }
-    (seen, Ok(reader.finish()))
+    (seen, reader.check_end().map(|()| reader.finish()))
 }
 
 fn own(item: &AofEntry<'_>) -> OwnedItem {

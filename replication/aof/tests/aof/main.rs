@@ -5,4 +5,5 @@
 mod common;
 
 mod captures;
+mod checksums;
 mod log;
