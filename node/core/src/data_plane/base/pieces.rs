@@ -106,6 +106,16 @@ impl Pieces {
         Some(piece)
     }
 
+    /// Returns the bytes after the first `skipped`, piece by piece.
+    pub(crate) fn after(&self, mut skipped: usize) -> impl Iterator<Item = &[u8]> {
+        let pieces = self.sealed.iter().map(|piece| &piece[..]);
+        pieces.chain([&self.tail[..]]).map(move |piece| {
+            let (head, rest) = piece.split_at(skipped.min(piece.len()));
+            skipped -= head.len();
+            rest
+        })
+    }
+
     /// Removes all bytes. The tail keeps its capacity.
     pub(crate) fn clear(&mut self) {
         self.sealed.clear();

@@ -84,24 +84,35 @@ pub(crate) fn replay_commands(
         if plane.gate.holds_loads() {
             return Ok(true);
         }
-        let is_from_valkey = loader.positions.is_from_valkey;
-        match loader.next()? {
-            AofItem::Command { db, args, offset } => {
-                let may_differ =
-                    is_from_valkey && is_ambiguous(args, &plane.keyspace, db) == Some(true);
-                replay_command(plane, db, args, offset)?;
-                if may_differ {
-                    let text = "Data may differ from that in Valkey, which began this append only \
+        match replay_item(plane, loader) {
+            Ok(true) => {}
+            Ok(false) => return Ok(false),
+            Err(error) => loader.defer(error)?,
+        }
+    }
+    Ok(true)
+}
+
+/// Replays the next item. Returns `false` if the input is used up.
+#[inline]
+fn replay_item(plane: &mut DataPlane, loader: &mut AofLoader) -> Result<bool, AofLoadError> {
+    let is_from_valkey = loader.positions.is_from_valkey;
+    match loader.next()? {
+        AofItem::Command { db, args, offset } => {
+            let may_differ =
+                is_from_valkey && is_ambiguous(args, &plane.keyspace, db) == Some(true);
+            replay_command(plane, db, args, offset)?;
+            if may_differ {
+                let text = "Data may differ from that in Valkey, which began this append only \
                                 file and has its own rules for some of its commands. Run \
                                 BGREWRITEAOF on Valkey after its last write, and copy the new files";
-                    plane.outbox.log(LogLevel::Warning, text);
-                    // One warning is enough.
-                    loader.positions.is_from_valkey = false;
-                }
+                plane.outbox.log(LogLevel::Warning, text);
+                // One warning is enough.
+                loader.positions.is_from_valkey = false;
             }
-            AofItem::Nothing => {}
-            AofItem::End => return Ok(false),
         }
+        AofItem::Nothing => {}
+        AofItem::End => return Ok(false),
     }
     Ok(true)
 }

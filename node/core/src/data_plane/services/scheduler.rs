@@ -101,7 +101,7 @@ fn begin_snapshot(plane: &mut DataPlane, purpose: Purpose) {
             ))
         }
     };
-    let file = paths.map(|(temp_path, target)| {
+    let mut file = paths.map(|(temp_path, target)| {
         SnapshotFile::create(
             temp_path,
             target,
@@ -112,6 +112,9 @@ fn begin_snapshot(plane: &mut DataPlane, purpose: Purpose) {
     let writer = if purpose == Purpose::Rewrite
         && plane.persistence.aof.base_form() == BaseFormat::Commands
     {
+        if let Some(file) = &mut file {
+            file.begin_checksum(&mut plane.outbox);
+        }
         let with_time = plane.persistence.aof.writes_timestamps();
         SnapshotWriter::Commands(snapshot_header(plane).commands(with_time))
     } else {

@@ -55,25 +55,22 @@ fn aof_extended_by_another_server_has_no_position() {
 }
 
 #[test]
-fn aof_with_a_removed_command_has_no_position() {
-    let (rig, _) = primary();
-    let (mut file, command) = (increment(&rig), encode("INCR n"));
-    let at = file
-        .windows(command.len())
-        .rposition(|it| it == command)
-        .unwrap();
-    file.drain(at..at + command.len());
-    assert!(resumed(&rig, &file).is_none());
-}
-
-#[test]
-fn aof_with_a_command_and_its_annotation_removed_has_no_position() {
-    let (rig, _) = primary();
+fn aof_with_a_removed_batch_is_damaged() {
+    let (mut rig, _) = primary();
     let (mut file, command) = (increment(&rig), encode("INCR n"));
     let starts: Vec<usize> = (0..file.len())
         .filter(|at| file[*at..].starts_with(&command))
         .collect();
     file.drain(starts[1]..starts[2]);
+    rig.disk.put(&aof_path("1.incr.aof"), &file);
+    let rig = Rig::boot(AOF, rig.disk);
+    assert!(fatal(&rig) && rig.logged("wrong checksum"));
+}
+
+#[test]
+fn aof_with_an_accepted_edit_has_no_position() {
+    let (rig, _) = primary();
+    let file = [&increment(&rig)[..], b"#CRC:off\r\n"].concat();
     assert!(resumed(&rig, &file).is_none());
 }
 

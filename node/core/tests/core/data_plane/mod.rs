@@ -3,6 +3,7 @@
 mod acl;
 mod active_expiry;
 mod aof;
+mod aof_checksums;
 mod aof_legacy;
 mod aof_position;
 mod aof_rewrite;

@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use shoal_sim::{HostId, Loss, World};
+use shoal_simworld::Draw;
 
 use super::autopilot::{id, pass};
 use super::broken_machine::{SYNCHRONOUS, increment, recommended};
@@ -96,6 +97,80 @@ fn damaged_node_keeps_its_data_in_files_and_rejoins_with_a_new_id() {
             );
         }
     }
+}
+
+/// Stops a random node, flips a random bit of one of its data files, and starts it again.
+fn assert_flipped_bit_is_harmless(seed: u64) {
+    let mut draw = Draw::new(seed);
+    let (mut world, shard) = counted(if seed.is_multiple_of(2) {
+        ""
+    } else {
+        SYNCHRONOUS
+    });
+    let host = draw.pick(&shard);
+    if draw.one_in(2) {
+        text(&mut world, host, &["BGREWRITEAOF"]);
+        pass(&mut world, Duration::from_secs(1));
+    }
+    let primary = shard[0];
+    for command in [
+        &["RPUSH", "{n}list", "a", "b"][..],
+        &["SET", "{n}text", "0123456789"],
+    ] {
+        world.command(primary, command);
+    }
+    pass(&mut world, Duration::from_secs(2));
+    let digest = world.digest_of(primary);
+    // After a crash of all nodes, the damaged copy competes with the others in an election.
+    let stopped = if draw.one_in(2) { &shard[..] } else { &[host] };
+    match draw.one_in(2) {
+        true => world.crash_all(stopped, Loss::Nothing),
+        false => stopped.iter().for_each(|host| {
+            world.command(*host, &["SHUTDOWN", "NOW"]);
+            wait_for(&mut world, "the shutdown", |world| !world.is_running(*host));
+        }),
+    }
+    let mut files = world.files(host);
+    files.retain(|(path, len)| {
+        *len > 0 && !path.starts_with("nodes.conf") && !path.ends_with(".reserve")
+    });
+    let (path, len) = &files[draw.below(files.len() as u32) as usize];
+    let bit = draw.below(*len as u32 * 8) as usize;
+    world.edit_file(host, path, |bytes| bytes[bit / 8] ^= 1 << (bit % 8));
+    world.restart_all(stopped);
+    let case = format!("seed {seed}, bit {bit} of {path}");
+    for _ in 0..100 {
+        pass(&mut world, Duration::from_millis(200));
+        for host in shard.into_iter().filter(|host| world.has_loaded(*host)) {
+            let is_copying = host_lacks_keys(&world, host);
+            assert!(
+                is_copying || world.digest_of(host) == digest,
+                "{case}\n{}",
+                world.log()
+            );
+        }
+    }
+    let owner = world.owner_of(b"n").expect(&case);
+    assert_eq!(text(&mut world, owner, &["GET", "n"]), "5", "{case}");
+    for other in shard.into_iter().filter(|other| *other != host) {
+        assert_eq!(world.digest_of(other), digest, "{case}");
+    }
+}
+
+/// Returns whether `host` is an empty node that serves no slot.
+fn host_lacks_keys(world: &World, host: HostId) -> bool {
+    keys(world, host) == 0 && !world.owns_slots(host)
+}
+
+#[test]
+fn flipped_bit_reaches_no_client_and_no_other_copy() {
+    (0..6).for_each(assert_flipped_bit_is_harmless);
+}
+
+#[test]
+#[ignore = "slow"]
+fn flipped_bit_reaches_no_client_and_no_other_copy_in_500_runs_of_each_variant() {
+    (0..1000).for_each(assert_flipped_bit_is_harmless);
 }
 
 #[test]

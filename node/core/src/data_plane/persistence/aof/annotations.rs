@@ -1,22 +1,24 @@
 //! The annotations that store the replication position in the AOF. Redis skips them.
 //!
 //! ```text
-//! #REPL:<distance> <position>   the position after the preceding commands
-//! #REPL:<distance> <offset>     the previous position, with another offset
-//! #SETTLED:<offset>             no ordinary failover loses the writes up to this offset
-//! #DIVERGED                     no position in this AOF is valid, and it proves no claim
-//! #SKIPPED                      the AOF lacks a write, so its positions only show how new it is
+//! #REPL:- <position>          the position after the preceding commands
+//! #REPL:- <offset>            the previous position, with another offset
+//! #REPL:<distance> <offset>   after a checksum: a repetition for releases without checksums
+//! #SETTLED:<offset>           no ordinary failover loses the writes up to this offset
+//! #DIVERGED                   no position in this AOF is valid, and it proves no claim
+//! #SKIPPED                    the AOF lacks a write, so its positions only show how new it is
 //! ```
 //!
-//! A position follows each batch of commands. The distance is `-` in the first position that a
-//! process appends to a file. Otherwise it is the number of bytes since the end of that first one,
-//! and reveals commands that were removed in an editor.
+//! A position follows each batch of commands. The distance is the number of bytes since the end of
+//! the last position with `-`. Only releases without checksums compare it.
 
 use std::io::Write;
 
+use shoal_aof::AofChecksum;
 use shoal_replication::History;
 use shoal_slots::ReplOffset;
 
+use super::output::Output;
 use crate::data_plane::persistence::ancestry::Ancestry;
 use crate::data_plane::persistence::position::ReplPosition;
 
@@ -24,20 +26,27 @@ const POSITION: &str = "#REPL:";
 const SETTLED: &str = "#SETTLED:";
 const DIVERGED: &str = "#DIVERGED";
 const SKIPPED: &str = "#SKIPPED";
+const CHECKSUM: &[u8] = b"#CRC:";
 
 /// Appends the annotations to one file.
 #[derive(Debug, Default)]
 pub(super) struct PositionWriter {
-    /// The last replication position, and the AOF position at which its annotation ends.
-    last: Option<(ReplPosition, u64)>,
-    /// The AOF position at which the first annotation ends.
-    origin: u64,
+    last: Option<Written>,
     has_skipped: bool,
 }
 
+/// A position in the file.
+#[derive(Clone, Copy, Debug)]
+struct Written {
+    position: ReplPosition,
+    /// The AOF position at which the annotation ends.
+    end: u64,
+    /// The value of [`Output::content_len`] there.
+    content_len: u64,
+}
+
 impl PositionWriter {
-    /// Appends `position` to `out`, which ends at the AOF position `end`. Returns whether the
-    /// replication ID has changed.
+    /// Appends `position`. Returns whether the replication ID has changed.
     ///
     /// An offset that has advanced without a command is written only if it `is_final`. Otherwise each
     /// `PING` and each commit marker in the stream would cost an fsync.
@@ -45,11 +54,10 @@ impl PositionWriter {
         &mut self,
         position: ReplPosition,
         is_final: bool,
-        out: &mut Vec<u8>,
-        end: u64,
+        out: &mut Output,
     ) -> bool {
-        let (offset, start) = (position.offset().unwrap_or_default(), out.len());
-        let last = self.last.map(|(last, _)| last).unwrap_or_default();
+        let offset = position.offset().unwrap_or_default();
+        let last = self.last.map(|last| last.position).unwrap_or_default();
         // At offset 0, only a cluster node that replicates writes a position. It distinguishes the
         // files of an empty shard from those that a start without data has created.
         let is_shard_copy = position.history.is_some() && position.version.is_some();
@@ -57,19 +65,31 @@ impl PositionWriter {
             return false;
         }
         let is_same_stream = last.at(offset) == position;
-        let distance = end - self.origin;
         // Writing to a `Vec` cannot fail.
-        let _ = match self.last.map(|(_, at)| end - at) {
+        let _ = match self.last.map(|last| out.content_len() - last.content_len) {
             Some(0) if last == position || is_same_stream && !is_final => return false,
-            Some(_) if is_same_stream => write!(out, "{POSITION}{distance} {offset}\r\n"),
-            Some(_) => write!(out, "{POSITION}{distance} {position}\r\n"),
-            None => write!(out, "{POSITION}- {position}\r\n"),
+            Some(_) if is_same_stream => write!(out.buffer(), "{POSITION}- {offset}\r\n"),
+            _ => write!(out.buffer(), "{POSITION}- {position}\r\n"),
         };
-        let end = end + (out.len() - start) as u64;
-        if self.last.replace((position, end)).is_none() {
-            self.origin = end;
-        }
+        self.last = Some(Written {
+            position,
+            end: out.appended(),
+            content_len: out.content_len(),
+        });
         last.history.map(|it| it.replid) != position.history.map(|it| it.replid)
+    }
+
+    /// Repeats the last position after its checksum, if no command has followed it. A release without
+    /// checksums allows a partial resync only if the file ends with a position.
+    pub(super) fn repeat(&self, out: &mut Output) {
+        if let Some(last) = self.last
+            && last.content_len == out.content_len()
+            && let Some(offset) = last.position.offset()
+        {
+            out.write_checksum();
+            let distance = out.appended() - last.end;
+            out.write_trailer(format!("{POSITION}{distance} {offset}\r\n").as_bytes());
+        }
     }
 
     /// A position must follow, because that of a file with a later line is inexact.
@@ -83,8 +103,9 @@ impl PositionWriter {
     }
 
     /// Marks the file as lacking a write, unless it already has that mark.
-    pub(super) fn write_skipped(&mut self, out: &mut Vec<u8>) {
+    pub(super) fn write_skipped(&mut self, out: &mut Output) {
         if !core::mem::replace(&mut self.has_skipped, true) {
+            let out = out.buffer();
             out.extend_from_slice(SKIPPED.as_bytes());
             out.extend_from_slice(b"\r\n");
         }
@@ -98,8 +119,8 @@ pub(crate) struct PositionReader {
     ancestry: Ancestry,
     /// The number of bytes after `last`.
     tail_len: u64,
-    /// The number of bytes from the last position without a distance to the end of `last`.
-    distance: u64,
+    /// Whether only repetitions have followed the last checksum.
+    follows_checksum: bool,
     /// Whether a `SELECT` follows `last`. Every server appends one before its first command.
     has_select: bool,
     is_torn: bool,
@@ -118,12 +139,13 @@ impl PositionReader {
 
     /// Handles an annotation without its line terminator.
     pub(super) fn handle_annotation(&mut self, line: &[u8]) {
+        if line.starts_with(CHECKSUM) {
+            self.is_edited |= line == AofChecksum::WAIVER.as_bytes();
+            self.follows_checksum = true;
+            return;
+        }
+        let follows_checksum = core::mem::take(&mut self.follows_checksum);
         let text = str::from_utf8(line).unwrap_or_default();
-        // Damage that overwrites a line terminator turns the next commands into a part of this line.
-        // A node writes only annotations with names in capital letters.
-        let mut name = line.iter().skip(1).take_while(|it| **it != b':');
-        self.is_edited |= self.distance > 0
-            && (!name.all(u8::is_ascii_uppercase) || text.is_empty() || line.contains(&0));
         let Some(fields) = text.strip_prefix(POSITION) else {
             if let Some(Ok(offset)) = text.strip_prefix(SETTLED).map(str::parse) {
                 self.ancestry.settled = offset;
@@ -134,12 +156,10 @@ impl PositionReader {
             return;
         };
         let (distance, position) = fields.split_once(' ').unwrap_or_default();
-        if distance == "-" {
-            self.distance = 0;
-        } else {
-            self.distance += self.tail_len;
-            self.is_edited |= distance.parse() != Ok(self.distance);
-            self.distance += line.len() as u64 + 2;
+        // No checksum covers a repetition, so it could be damaged.
+        if follows_checksum && distance != "-" {
+            self.follows_checksum = true;
+            return;
         }
         self.last = match position.parse() {
             Ok(offset) => self.last.at(offset),
@@ -154,6 +174,7 @@ impl PositionReader {
 
     pub(super) fn handle_command(&mut self, name: &[u8], len: usize) {
         self.tail_len += len as u64;
+        self.follows_checksum = false;
         self.has_select |= name.eq_ignore_ascii_case(b"select");
     }
 
@@ -172,7 +193,7 @@ impl PositionReader {
         self.is_diverged || self.is_edited
     }
 
-    /// Returns whether a distance shows that commands were removed or inserted.
+    /// Returns whether an operator has accepted an edit with `check-aof`.
     pub(crate) const fn is_edited(&self) -> bool {
         self.is_edited
     }
@@ -219,26 +240,5 @@ impl PositionReader {
         let History { replid, mut offset } = self.last.reached()?;
         offset.0 = offset.0.saturating_add(self.tail_len);
         Some(History { replid, offset })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn overwritten_annotation_ends_the_claim_but_an_unknown_one_does_not() {
-        for (line, is_intact) in [
-            (&b"#TS:1\0\0 7"[..], false),
-            (b"#REPLggL:9 7", false),
-            (b"#RggPL:9 7", false),
-            (b"#REPL:9\xff 7", false),
-            (b"#LATER:1", true),
-        ] {
-            let mut reader = PositionReader::default();
-            reader.handle_annotation(b"#REPL:0 7");
-            reader.handle_annotation(line);
-            assert_eq!(reader.is_intact(), is_intact, "{line:?}");
-        }
     }
 }

@@ -193,12 +193,11 @@ impl Appender {
 
     /// Stores the replication position after the commands appended so far.
     pub(super) fn annotate(&mut self, position: ReplPosition, is_final: bool) {
-        let end = self.position();
-        if self
-            .positions
-            .write(position, is_final, self.output.buffer(), end)
-            && self.fsync != AppendFsync::No
-        {
+        let has_new_id = self.positions.write(position, is_final, &mut self.output);
+        if is_final {
+            self.positions.repeat(&mut self.output);
+        }
+        if has_new_id && self.fsync != AppendFsync::No {
             // After a crash, a primary recognizes the replicas that are ahead of it by this ID.
             self.request_sync();
         }
@@ -219,7 +218,7 @@ impl Appender {
 
     pub(super) fn mark_skipped(&mut self) {
         if self.is_appending() {
-            self.positions.write_skipped(self.output.buffer());
+            self.positions.write_skipped(&mut self.output);
         }
     }
 
@@ -227,6 +226,7 @@ impl Appender {
     pub(super) fn begin_file(&mut self) {
         self.writer.forget_db();
         self.positions = PositionWriter::default();
+        self.output.end_checksum();
     }
 
     /// Returns the current AOF position: the number of bytes appended since the process started.

@@ -147,7 +147,7 @@ impl Files {
         let file = outbox.new_file_key();
         let (name, temporary) = (self.names.manifest(), self.names.temporary_manifest());
         let path = self.path(&temporary);
-        let bytes = Bytes::from(manifest.to_string());
+        let bytes = Bytes::from(manifest.with_checksums());
         vec![
             Step::new(
                 DiskOperation::Create {

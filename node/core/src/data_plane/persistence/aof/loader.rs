@@ -195,6 +195,8 @@ pub(crate) struct AofLoader {
     done: u64,
     /// The annotations of this file and the preceding ones.
     pub(crate) positions: PositionReader,
+    /// The error of a command whose checksum has not been read yet.
+    deferred: Option<AofLoadError>,
 }
 
 impl AofLoader {
@@ -214,6 +216,7 @@ impl AofLoader {
             transaction: Transaction::default(),
             done: 0,
             positions,
+            deferred: None,
         }
     }
 
@@ -303,11 +306,30 @@ impl AofLoader {
         self.stage = Stage::Commands(Box::new(reader));
     }
 
+    /// Returns `error`, or keeps it until the next checksum has shown whether the command is damaged.
+    /// No further command is returned then.
+    pub(crate) fn defer(&mut self, error: AofLoadError) -> Result<(), AofLoadError> {
+        match &self.stage {
+            Stage::Commands(reader) if reader.awaits_checksum() && !error.is_corrupt() => {
+                self.deferred = Some(error);
+                Ok(())
+            }
+            _ => Err(error),
+        }
+    }
+
     /// Parses the next item from the buffered input.
     pub(crate) fn next(&mut self) -> Result<AofItem<'_>, AofLoadError> {
         let Stage::Commands(reader) = &mut self.stage else {
             return Ok(AofItem::End);
         };
+        if self.deferred.is_some() {
+            if reader.next().map_err(AofLoadError::Corrupt)?.is_none() {
+                return Ok(AofItem::End);
+            }
+            let error = self.deferred.take_if(|_| !reader.awaits_checksum());
+            return error.map_or(Ok(AofItem::Nothing), Err);
+        }
         let transaction = &mut self.transaction;
         let (args, offset) = if let Some(offset) = transaction.complete {
             if transaction.done == transaction.commands.front().len()
@@ -385,6 +407,14 @@ impl AofLoader {
     /// Returns whether the file was complete, truncated or corrupt. Called after all input has been
     /// processed.
     pub(crate) fn finish(&mut self) -> AofOutcome {
+        if let Stage::Commands(reader) = &mut self.stage
+            && let Err(error) = reader.check_end()
+        {
+            return AofLoadError::Corrupt(error).into();
+        }
+        if let Some(error) = self.deferred.take() {
+            return error.into();
+        }
         match &mut self.stage {
             Stage::Start(_) => AofOutcome::Whole,
             Stage::Snapshot(rdb) => match rdb.finish() {

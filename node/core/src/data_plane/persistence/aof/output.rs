@@ -5,8 +5,11 @@
 //!
 //! A write that contains a large unit has several [`Pieces`], which go to the disk one after the
 //! other. It still succeeds or fails as a whole, so no position and no truncation is inside a unit.
+//!
+//! Each write ends with a checksum, so every acknowledged command in a file has one.
 
 use bytes::Bytes;
+use shoal_aof::AofChecksum;
 
 use crate::data_plane::base::Pieces;
 use crate::disk::FileKey;
@@ -64,6 +67,12 @@ pub(super) struct Output {
     submitted: u64,
     written: u64,
     synced: u64,
+    /// The checksum of this process's part of the file, unless it has appended nothing yet.
+    checksum: Option<AofChecksum>,
+    /// The AOF position up to which `checksum` has seen the bytes.
+    checksummed: u64,
+    /// The total length of the annotations that `checksum` has written, and of trailers.
+    overhead: u64,
 }
 
 impl Output {
@@ -75,9 +84,60 @@ impl Output {
         self.file.is_some_and(|current| current.key == file)
     }
 
+    /// Returns the buffer, to which the caller must append.
     #[inline]
-    pub(super) const fn buffer(&mut self) -> &mut Vec<u8> {
+    pub(super) fn buffer(&mut self) -> &mut Vec<u8> {
+        if self.checksum.is_none() {
+            self.begin_checksum();
+        }
         self.buffer.tail()
+    }
+
+    #[cold]
+    fn begin_checksum(&mut self) {
+        let start = self.appended();
+        self.checksum = Some(AofChecksum::begin(self.buffer.tail()));
+        self.note_overhead(start);
+    }
+
+    /// Appends a checksum, unless the last one covers all bytes.
+    pub(super) fn write_checksum(&mut self) {
+        let start = self.appended();
+        let Some(checksum) = self.checksum.as_mut().filter(|_| self.checksummed < start) else {
+            return;
+        };
+        let seen = (self.checksummed - self.submitted) as usize;
+        for bytes in self.buffer.after(seen) {
+            checksum.update(bytes);
+        }
+        checksum.write(self.buffer.tail());
+        self.note_overhead(start);
+    }
+
+    /// Appends an annotation that needs no checksum. Call [`Self::write_checksum`] first.
+    pub(super) fn write_trailer(&mut self, line: &[u8]) {
+        let start = self.appended();
+        if let Some(checksum) = &mut self.checksum {
+            checksum.update(line);
+            self.buffer.tail().extend_from_slice(line);
+            self.note_overhead(start);
+        }
+    }
+
+    /// Writes the last checksum of a file, so that the following bytes can go to another one.
+    pub(super) fn end_checksum(&mut self) {
+        self.write_checksum();
+        self.checksum = None;
+    }
+
+    const fn note_overhead(&mut self, start: u64) {
+        self.checksummed = self.appended();
+        self.overhead += self.checksummed - start;
+    }
+
+    /// Returns the number of appended bytes other than checksums and trailers.
+    pub(super) const fn content_len(&self) -> u64 {
+        self.appended() - self.overhead
     }
 
     /// Appends a piece of a large unit.
@@ -187,6 +247,7 @@ impl Output {
     /// Removes the bytes that can be written now from the buffer, and records them as the write in
     /// progress.
     pub(super) fn begin_write(&mut self) {
+        self.write_checksum();
         let mut ready = self.ready();
         self.submitted += ready as u64;
         self.submitted_memory = 0;
@@ -319,6 +380,7 @@ impl Output {
     /// instead. Appending them would corrupt the file.
     pub(super) fn end(&mut self) -> Option<(File, Vec<Bytes>)> {
         let file = self.file.take()?;
+        self.end_checksum();
         let mut buffer = core::mem::take(&mut self.buffer);
         self.submitted += buffer.len() as u64;
         self.written = self.submitted;

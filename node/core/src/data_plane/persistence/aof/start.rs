@@ -8,7 +8,9 @@
 use core::time::Duration;
 use std::borrow::Cow;
 
-use shoal_aof::{Manifest, ManifestError, TruncatedAof, TruncationKind};
+use shoal_aof::{
+    AofErrorKind, Manifest, ManifestError, ManifestErrorKind, TruncatedAof, TruncationKind,
+};
 use shoal_config::read_text;
 use shoal_slots::Now;
 
@@ -162,7 +164,12 @@ impl AofLoad {
                 let text = read_text(&bytes).unwrap_or(Cow::Borrowed(&bytes));
                 Manifest::parse(&text).map_err(|error| {
                     log_manifest_error(&path, &error, outbox);
-                    error.kind.to_string()
+                    match error.kind {
+                        ManifestErrorKind::Checksum => {
+                            format!("{}. {}", error.kind, edit_command(files))
+                        }
+                        kind => kind.to_string(),
+                    }
                 })?
             }
             Err(error) if error.kind != DiskErrorKind::NotFound => {
@@ -296,11 +303,17 @@ impl AofLoad {
             LoadOutcome::Aof(AofOutcome::Torn(torn)) => self.repair(torn, took, files, outbox),
             LoadOutcome::Aof(AofOutcome::Damaged(damage)) => {
                 let is_old = name == files.names().file();
-                let is_repairable = matches!(damage, AofLoadError::Corrupt(_));
+                let corruption = match &damage {
+                    AofLoadError::Corrupt(error) => Some(error.kind),
+                    _ => None,
+                };
                 let (line, mut reason) = damage.describe(name, is_old, outbox.redaction);
                 outbox.log(LogLevel::Warning, line);
-                if is_repairable {
+                if corruption.is_some() {
                     reason += &format!(". {}", repair_command(files));
+                }
+                if corruption == Some(AofErrorKind::Checksum) {
+                    reason += &format!(". {}", edit_command(files));
                 }
                 Err(reason)
             }
@@ -447,6 +460,12 @@ fn check_unlisted(result: DiskResult, files: &Files, outbox: &mut Outbox) -> Out
 fn repair_command(files: &Files) -> String {
     let manifest = files.path(&files.names().manifest());
     format!("For this node, the command is: shoal check-aof --fix {manifest}")
+}
+
+/// Returns a sentence with the command that accepts a deliberate edit.
+fn edit_command(files: &Files) -> String {
+    let manifest = files.path(&files.names().manifest());
+    format!("If you have edited the file on purpose, run: shoal check-aof --accept-edit {manifest}")
 }
 
 /// Moves a single-file AOF from before Redis 7.0 into the AOF directory as the base file.

@@ -515,7 +515,7 @@ impl IncomingSnapshot {
     /// Lets the snapshot replace the old data. Starts the final fsync and rename of its file.
     pub(crate) fn approve(&mut self, outbox: &mut Outbox) {
         self.is_approved = true;
-        if let Destination::Stored(stored) = &self.destination {
+        if let Destination::Stored(stored) = &mut self.destination {
             stored.file.finish(outbox);
         }
     }

@@ -3,6 +3,7 @@
 //! The old file is untouched until the new one is durable. Any error removes the temporary file.
 
 use bytes::Bytes;
+use shoal_aof::AofChecksum;
 
 use crate::data_plane::base::{DiskPurpose, Outbox, PersistenceSettings, SnapshotStep};
 use crate::disk::{DiskError, DiskOperation, FileKey, Lane};
@@ -19,6 +20,8 @@ pub(crate) struct SnapshotFile {
     outstanding_max: usize,
     unsynced: usize,
     incremental: bool,
+    /// The checksum of an AOF base file that consists of commands. An RDB writer has its own.
+    checksum: Option<AofChecksum>,
 }
 
 impl SnapshotFile {
@@ -53,6 +56,7 @@ impl SnapshotFile {
             outstanding_max: outbox.sizes.snapshot_outstanding,
             unsynced: 0,
             incremental,
+            checksum: None,
         };
         file.submit(create, SnapshotStep::Created, outbox);
         file
@@ -76,11 +80,22 @@ impl SnapshotFile {
         &self.temp_path
     }
 
+    /// Protects the commands that follow with a checksum.
+    pub(crate) fn begin_checksum(&mut self, outbox: &mut Outbox) {
+        let mut start = Vec::new();
+        let checksum = AofChecksum::begin(&mut start);
+        self.write(start.into(), outbox);
+        self.checksum = Some(checksum);
+    }
+
     /// Queues a write, followed by an incremental fsync if one is due.
     pub(crate) fn write(&mut self, bytes: Bytes, outbox: &mut Outbox) {
         let (file, len) = (self.key, bytes.len());
         if len == 0 {
             return;
+        }
+        if let Some(checksum) = &mut self.checksum {
+            checksum.update(&bytes);
         }
         self.outstanding += len;
         self.unsynced += len;
@@ -97,7 +112,12 @@ impl SnapshotFile {
     }
 
     /// Requests the final fsync, after the last write.
-    pub(crate) fn finish(&self, outbox: &mut Outbox) {
+    pub(crate) fn finish(&mut self, outbox: &mut Outbox) {
+        if let Some(mut checksum) = self.checksum.take() {
+            let mut end = Vec::new();
+            checksum.write(&mut end);
+            self.write(end.into(), outbox);
+        }
         let sync = DiskOperation::Sync { file: self.key };
         self.submit(sync, SnapshotStep::Synced, outbox);
     }

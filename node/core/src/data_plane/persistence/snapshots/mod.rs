@@ -535,7 +535,7 @@ impl Snapshots {
         job.queue_output(rest, primary, outbox);
         job.writing = false;
         self.throttle.forget_overflows();
-        if let Some(file) = &job.file {
+        if let Some(file) = &mut job.file {
             file.finish(outbox);
             self.retry_delayed_writes(outbox);
             return None;
