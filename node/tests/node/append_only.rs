@@ -2,7 +2,9 @@
 
 use std::path::Path;
 
-use crate::harness::{Client, Server, shoal, tool, words};
+use crate::harness::{
+    Client, Server, expect_failure, expect_success, shoal, shoal_command, tool, words,
+};
 
 const AOF_OPTIONS: &[&str] = &[
     "--appendonly",
@@ -140,4 +142,47 @@ fn replica_aof_contains_replicated_writes_but_not_publish() {
     assert!(log.contains("MULTI") && !log.contains("PUBLISH"), "{log}");
     let alone = Server::start_on(&shoal(), AOF_OPTIONS, replica.home.path());
     assert_eq!(alone.client().text(&["DEBUG", "DIGEST"]), digest);
+}
+
+#[test]
+fn edited_aof_loads_only_after_the_edit_is_accepted() {
+    let mut first = Server::start(AOF_OPTIONS);
+    let mut client = first.client();
+    for line in ["SET kept 1", "FLUSHALL", "SET later 2"] {
+        client.text(&words(line));
+    }
+    first.signal("TERM");
+    first.wait_for_exit();
+    let directory = first.home.path().join("appendonlydir");
+    let manifest = directory.join("appendonly.aof.manifest");
+    let edit = |path: &Path, from: &str, to: &str| {
+        let text = std::fs::read_to_string(path).unwrap();
+        assert_contains!(text, from);
+        std::fs::write(path, text.replace(from, to)).unwrap();
+    };
+    let check = |flags: &[&str]| {
+        let output = shoal_command(&["check-aof"])
+            .args(flags)
+            .arg(&manifest)
+            .output()
+            .unwrap();
+        (
+            output.status.success(),
+            String::from_utf8(output.stdout).unwrap(),
+        )
+    };
+    edit(
+        &directory.join("appendonly.aof.1.incr.aof"),
+        "*1\r\n$8\r\nFLUSHALL\r\n",
+        "",
+    );
+    expect_failure(check(&[]), "--accept-edit");
+    edit(&manifest, "seq 1 type i", "seq 2 type i");
+    expect_failure(check(&[]), "manifest has a wrong checksum");
+    for _ in 0..2 {
+        expect_success(check(&["--accept-edit"]));
+        expect_success(check(&[]));
+    }
+    let second = Server::start_on(&shoal(), AOF_OPTIONS, first.home.path());
+    assert_eq!(second.client().text(&["EXISTS", "kept", "later"]), "2");
 }

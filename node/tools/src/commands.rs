@@ -168,10 +168,13 @@ fn run_check(definition: fn() -> Command, main: fn(&str, &[String]) -> ExitCode)
 
 fn check_aof_definition() -> Command {
     let fix = Arg::new("fix").long("fix").action(ArgAction::SetTrue);
+    let accept = Arg::new("accept").long("accept-edit");
+    let accept = accept.action(ArgAction::SetTrue);
     let truncate = Arg::new("truncate").long("truncate-to-timestamp");
     Command::new("shoal check-aof")
         .about("Verify or repair an AOF")
         .arg(fix.help("Truncate the AOF after its last valid command"))
+        .arg(accept.help("Waive the checksums that a deliberate edit has broken"))
         .arg((truncate.value_name("SECONDS")).help("Remove the commands after this Unix time"))
         .arg(
             Arg::new("FILE")

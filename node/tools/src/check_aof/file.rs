@@ -4,12 +4,22 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 
-use shoal_aof::{AofEntry, AofLimits, AofReader, TransactionPosition, TruncationKind};
+use shoal_aof::{
+    AofEntry, AofErrorKind, AofLimits, AofReader, TransactionPosition, TruncationKind,
+};
 use shoal_platform::error_text;
 
 use super::{Invalid, claim};
 use crate::check_rdb;
 use crate::terminal::{print, print_raw};
+
+/// The limits of a check, which does not know the node's `proto-max-bulk-len`.
+pub(super) const LIMITS: AofLimits = AofLimits {
+    bulk_len_max: i64::MAX as u64,
+    line_len_max: 1024,
+};
+/// The size of each read, in bytes.
+pub(super) const READ_LEN: usize = 1 << 20;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Mode {
@@ -130,11 +140,7 @@ fn read_commands(
         ))
     };
     file.seek(SeekFrom::Start(start)).map_err(failed)?;
-    let limits = AofLimits {
-        bulk_len_max: i64::MAX as u64,
-        ..AofLimits::default()
-    };
-    let mut reader = AofReader::starting_at(start, limits);
+    let mut reader = AofReader::starting_at(start, LIMITS);
     let mut parsed = ParseResult {
         valid_len: start,
         line: 1,
@@ -142,7 +148,7 @@ fn read_commands(
         truncate_at: None,
         not_aof: true,
     };
-    let mut buffer = vec![0; 1 << 20];
+    let mut buffer = vec![0; READ_LEN];
     loop {
         let len = file.read(&mut buffer).map_err(failed)?;
         reader.feed(buffer.get(..len).unwrap_or_default());
@@ -156,7 +162,10 @@ fn read_commands(
         }
     }
     parsed.not_aof = false;
-    if let Err(torn) = reader.finish() {
+    if let Err(error) = reader.check_end() {
+        parsed.valid_len = reader.valid_len();
+        parsed.error = Some((error.offset, error.kind.to_string()));
+    } else if let Err(torn) = reader.finish() {
         let text = match torn.kind {
             TruncationKind::Item => "Unexpected end of file in a command",
             TruncationKind::Transaction => "Reached EOF before reading EXEC for MULTI",
@@ -214,9 +223,12 @@ fn take_items(
                 return Ok(false);
             }
             Err(error) => {
-                let not_aof = matches!(error.kind, shoal_aof::AofErrorKind::UnexpectedByte { .. });
+                let not_aof = matches!(error.kind, AofErrorKind::UnexpectedByte { .. });
                 if not_aof {
                     print(&format!("AOF {name} format error"));
+                }
+                if error.kind == AofErrorKind::Checksum {
+                    print("If you have edited the AOF on purpose, use --accept-edit.");
                 }
                 parsed.not_aof &= not_aof;
                 parsed.error = Some((error.offset, error.kind.to_string()));

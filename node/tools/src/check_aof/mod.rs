@@ -2,6 +2,7 @@
 //! startup, and optionally truncates an invalid tail.
 
 mod claim;
+mod edit;
 mod file;
 
 use std::borrow::Cow;
@@ -17,7 +18,7 @@ use shoal_platform::error_text;
 use crate::terminal::print;
 use file::{Checked, Mode, Start, check_file};
 
-/// The advice after a point-in-time recovery.
+/// The advice after a point-in-time recovery or an edit.
 const OTHER_COPIES: &str = "In a cluster, a node that still has the removed commands takes over and \
     undoes this. Before you start this node, stop all other nodes of its shard, and move their AOF \
     directories and RDB files away.";
@@ -45,13 +46,14 @@ fn run(program: &str, args: &[String]) -> Result<(), Invalid> {
     let (name, mode) = match args {
         [path] => (path, Mode::Check),
         [fix, path] if fix == "--fix" => (path, Mode::Fix),
+        [accept, path] if accept == "--accept-edit" => return accept_edit(Path::new(path)),
         [truncate, time, path] if truncate == "--truncate-to-timestamp" => match time.parse() {
             Ok(time) => (path, Mode::TruncateTo(time)),
             Err(_) => return Err(Invalid::because("Invalid timestamp, aborting...")),
         },
         _ => {
             return Err(Invalid::because(&format!(
-                "Usage: {program} [--fix|--truncate-to-timestamp $timestamp] <file.manifest|file.aof>"
+                "Usage: {program} [--fix|--accept-edit|--truncate-to-timestamp $timestamp] <file.manifest|file.aof>"
             )));
         }
     };
@@ -69,6 +71,16 @@ fn run(program: &str, args: &[String]) -> Result<(), Invalid> {
         print_result(checked, name, "AOF", mode);
         Ok(())
     }
+}
+
+fn accept_edit(path: &Path) -> Result<(), Invalid> {
+    match is_manifest(&read_start(path)?) {
+        true => edit::accept_parts(path)?,
+        false => edit::accept_single(path)?,
+    }
+    let path = path.display();
+    print(&format!("Accepted the edit of AOF {path}\n{OTHER_COPIES}"));
+    Ok(())
 }
 
 /// Reads enough of the start of a file to detect its format.
