@@ -10,7 +10,7 @@ use super::options::share_budget;
 use super::role::mark_diverged;
 use super::sync::update_sync_role;
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{LogLevel, ReloadOptions, rdb_path};
+use crate::data_plane::base::{Followup, LogLevel, ReloadOptions, rdb_path};
 use crate::data_plane::execution::{replay_chunk, replay_commands};
 use crate::data_plane::persistence::loading::{
     Accepted, Content, Duplicates, LoadChunk, LoadFor, LoadOutcome, LoadedFile, RdbLoader,
@@ -141,6 +141,9 @@ pub(super) fn file_loaded(plane: &mut DataPlane, file: LoadedFile) {
             .persistence
             .aof
             .file_ended(end, file.took, &mut plane.outbox),
+        (LoadFor::Start, LoadOutcome::Missing) if plane.persistence.aof.is_loading() => {
+            plane.outbox.then(Followup::OpenAof);
+        }
         (LoadFor::Start, LoadOutcome::Missing) => {
             note_empty_start(plane);
             begin_service(plane, None);
@@ -150,6 +153,10 @@ pub(super) fn file_loaded(plane: &mut DataPlane, file: LoadedFile) {
             let text = format!("DB loaded from disk: {seconds:.3} seconds");
             plane.outbox.log(LogLevel::Notice, text);
             plane.persistence.use_rdb_file(file.path.clone());
+            plane
+                .persistence
+                .aof
+                .handle_loaded_snapshot(&mut plane.outbox);
             begin_service(plane, Some(loader));
         }
         (LoadFor::Start, end) => {
@@ -215,7 +222,7 @@ fn restore_position(plane: &mut DataPlane, position: ReplPosition) {
                 let (own, primary) = (&plane.persistence.provenance, &plane.replication.primary);
                 fresh.ranking_offset = own.has_led(primary).then(|| own.settled());
                 // A primary that has lost its files begins a history at offset 0.
-                fresh.has_loaded_copy = plane.env.config.append_only().enabled
+                fresh.has_loaded_copy = plane.persistence.aof.is_appending()
                     && (!own.has_led(primary) || history.offset.0 > 0);
             }
             if let Some(node) = upstream.node() {

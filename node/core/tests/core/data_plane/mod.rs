@@ -4,6 +4,7 @@ mod acl;
 mod active_expiry;
 mod aof;
 mod aof_checksums;
+mod aof_from_snapshot;
 mod aof_legacy;
 mod aof_position;
 mod aof_rewrite;

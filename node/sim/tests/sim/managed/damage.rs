@@ -200,6 +200,26 @@ fn command_of_another_build_is_no_damage() {
 }
 
 #[test]
+fn cluster_that_restarts_with_the_aof_enabled_keeps_the_data_of_its_snapshots() {
+    let (mut world, shard) = counted("");
+    for host in shard {
+        assert_eq!(text(&mut world, host, &["SAVE"]), "OK");
+    }
+    world.crash_all(&shard, Loss::Nothing);
+    for host in shard {
+        world.lose_files(host, |path| path.starts_with("appendonlydir"));
+    }
+    world.restart_all(&shard);
+    pass(&mut world, Duration::from_secs(10));
+    assert_eq!(increment(&mut world), Some(6), "{}", world.log());
+    assert!(
+        shard
+            .iter()
+            .all(|host| has_file(&world, *host, ".manifest"))
+    );
+}
+
+#[test]
 fn node_with_a_corrupt_snapshot_rejoins() {
     let (mut world, [_, host, _]) = counted("appendonly no\n");
     assert_eq!(text(&mut world, host, &["SAVE"]), "OK");

@@ -16,7 +16,8 @@
 //! are refused until the disk recovers, and the buffer is kept.
 //!
 //! After a full resync, nothing is durable until a rewrite has ended. With `always`, a replica that is
-//! promoted before then pauses client writes, and refuses them if the rewrite fails.
+//! promoted before then pauses client writes, and refuses them if the rewrite fails. So does a primary
+//! with any policy that has started from an RDB file.
 //!
 //! A replica cannot refuse its primary's writes. Once [`UNWRITABLE_MAX`] bytes are buffered for a
 //! failing disk, the replica discards them and appends nothing more to the existing files, so that
@@ -56,7 +57,7 @@ const UNWRITABLE_MAX: usize = 16 * 1024 * 1024;
 const UNSYNCED_MAX: Duration = Duration::from_secs(2);
 /// The minimum interval between log messages about write errors.
 const ERROR_LOG_INTERVAL: Duration = Duration::from_secs(30);
-const NO_BASE: &str = "the rewrite after a full resync has failed";
+const NO_BASE: &str = "the rewrite that creates its base file has failed";
 
 /// Whether commands are appended to the AOF.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
@@ -95,7 +96,9 @@ pub(super) struct Appender {
     writes_paused: bool,
     /// Whether a full resync has replaced the dataset, and no rewrite has stored it yet.
     is_outdated: bool,
-    /// Whether a rewrite has failed since the last full resync.
+    /// Whether startup has found only an RDB file, and no rewrite has stored its data yet.
+    lacks_files: bool,
+    /// Whether a rewrite has failed since startup, or since the last full resync.
     has_rewrite_failed: bool,
     /// Whether a slot import waits for the buffer to drain.
     import_waits: bool,
@@ -336,7 +339,8 @@ impl Appender {
     /// writes may have to begin or end.
     #[inline]
     pub(super) const fn wants_flush(&self) -> bool {
-        let may_pause = self.writes_paused || self.import_waits || self.is_outdated;
+        let may_pause =
+            self.writes_paused || self.import_waits || self.is_outdated || self.lacks_files;
         (self.output.has_unsynced_bytes() || may_pause) && !self.fatal_error
     }
 
@@ -479,10 +483,16 @@ impl Appender {
         self.writes_paused
     }
 
-    /// Returns whether `always` allows no write to be acknowledged, because a restart would load the
-    /// data from before the last full resync.
+    /// Returns whether no write may be acknowledged, because a restart would load the RDB file again
+    /// or, despite `always`, the data from before the last full resync.
     pub(super) fn needs_base(&self) -> bool {
-        self.is_outdated && self.fsync == AppendFsync::Always
+        self.lacks_files || self.is_outdated && self.fsync == AppendFsync::Always
+    }
+
+    /// Enables an AOF that has no files yet, after startup has loaded the RDB file.
+    pub(super) fn wait_for_first_base(&mut self, outbox: &mut Outbox) {
+        self.wait_for_base(outbox);
+        self.lacks_files = true;
     }
 
     /// Records that a full resync has replaced the dataset.
@@ -759,6 +769,7 @@ impl Appender {
         }
         self.state = State::On;
         (self.discard_error, self.is_outdated) = (None, false);
+        self.lacks_files = false;
         let increment = self.output.file().map_or(0, |file| file.len);
         self.set_sizes(base_len + increment, base_len + increment);
     }
@@ -842,6 +853,7 @@ impl Appender {
     pub(super) fn close(&mut self, outbox: &mut Outbox) {
         self.state = State::Off;
         (self.discard_error, self.is_outdated) = (None, false);
+        self.lacks_files = false;
         let Some((file, rest)) = self.output.end() else {
             return;
         };

@@ -592,7 +592,7 @@ impl Aof {
         self.appender.pauses_writes()
     }
 
-    /// Returns whether `appendfsync always` can keep no write until a rewrite has ended.
+    /// Returns whether no write may be acknowledged until a rewrite has ended.
     pub(crate) fn needs_base(&self) -> bool {
         self.appender.needs_base()
     }
@@ -751,7 +751,9 @@ impl Aof {
     /// Looks for data files that startup ignored because of the `appendonly` setting, in order to
     /// warn about them. `snapshot` is the path of `dbfilename`.
     pub(crate) fn check_ignored_files(&self, snapshot: String, outbox: &mut Outbox) {
-        IgnoredFile::probe(&self.files, snapshot, outbox);
+        if !self.awaits_base() {
+            IgnoredFile::probe(&self.files, snapshot, outbox);
+        }
     }
 
     /// Logs a message if a data file exists but was not loaded because of the `appendonly` setting.
@@ -798,6 +800,7 @@ impl Aof {
                     self.loaded.handle_skipped_data();
                 }
                 match start.reason() {
+                    Reason::Start if start.is_empty() => outbox.then(Followup::LoadSavedSnapshot),
                     Reason::Start => outbox.then(Followup::OpenAof),
                     Reason::Reload(ticket) => {
                         let text = "Append Only File loaded by DEBUG LOADAOF";
@@ -821,6 +824,17 @@ impl Aof {
                 self.end_reload(ticket, false, outbox);
             }
             _ => outbox.fatal(reason),
+        }
+    }
+
+    /// Ends a startup that has loaded the RDB file. If the AOF is enabled, it has no files, so client
+    /// writes wait until a rewrite has created them.
+    pub(crate) fn handle_loaded_snapshot(&mut self, outbox: &mut Outbox) {
+        if self.start.take().is_some() {
+            let text = "There is no append only file. Creating one from the loaded RDB file";
+            outbox.log(LogLevel::Warning, text);
+            self.appender.wait_for_first_base(outbox);
+            self.schedule_rewrite();
         }
     }
 

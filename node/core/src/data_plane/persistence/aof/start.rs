@@ -1,9 +1,9 @@
 //! Locates and loads the AOF's files, at startup and for `DEBUG LOADAOF`.
 //!
 //! The manifest is read even if the AOF is disabled, to learn which file names are in use. The
-//! files are then loaded in order. If the AOF is disabled, `dbfilename` is loaded instead. Startup
-//! fails if a listed file is missing or corrupt. Only the last file may be incomplete, because a
-//! crash can interrupt a write to it.
+//! files are then loaded in order. If the AOF is disabled or missing, `dbfilename` is loaded instead.
+//! Startup fails if a listed file is missing or corrupt. Only the last file may be incomplete,
+//! because a crash can interrupt a write to it.
 
 use core::time::Duration;
 use std::borrow::Cow;
@@ -447,7 +447,7 @@ fn check_unlisted(result: DiskResult, files: &Files, outbox: &mut Outbox) -> Out
         )),
         Ok(_) => Err(format!(
             "Fatal error: the AOF manifest {} is missing, but its directory has AOF files. Restore \
-             or write the manifest, or move the directory away to start empty. A manifest has one \
+             or write the manifest, or move the directory away to start from the RDB file. A manifest has one \
              line per file, such as 'file {name}.2.base.rdb seq 2 type b' and \
              'file {name}.2.incr.aof seq 2 type i'",
             files.path(&files.names().manifest()),

@@ -67,10 +67,7 @@ impl IgnoredFile {
             return outbox.log(LogLevel::Notice, text);
         }
         let advice = match self {
-            Self::Snapshot => {
-                "restart it with 'appendonly no', and then enable the AOF: CONFIG SET appendonly \
-                 yes"
-            }
+            Self::Snapshot => "move the directory of the append only file away, and restart it",
             Self::Aof | Self::LegacyAof => "then restart it with 'appendonly yes'",
         };
         let text = format!(
