@@ -139,11 +139,11 @@ impl AofReader {
 
     /// Returns the number of bytes at the start of the file that are known to be valid. This covers
     /// all items read so far, but excludes a transaction whose `EXEC` has not been read. After
-    /// [`AofErrorKind::Checksum`], it covers only the items up to the last correct checksum.
+    /// an error in a file with checksums, it covers only the items up to the last correct one.
     #[must_use]
     pub fn valid_len(&self) -> u64 {
-        match self.failed.map(|error| error.kind) {
-            Some(AofErrorKind::Checksum) => self.verified_len,
+        match self.failed {
+            Some(_) if self.awaits_checksum() => self.verified_len,
             _ => self.transaction.unwrap_or(self.position),
         }
     }
@@ -164,7 +164,12 @@ impl AofReader {
         if let Some(error) = self.failed {
             return Err(error);
         }
-        let rest = self.buffer.get(self.unverified..).unwrap_or_default();
+        // An incomplete annotation hides no other line, and can be the checksum itself.
+        let rest = match self.buffer.get(self.head) {
+            Some(b'#') => self.buffer.get(self.unverified..self.head),
+            _ => self.buffer.get(self.unverified..),
+        };
+        let rest = rest.unwrap_or_default();
         let checked = self.verifier.check_end(rest);
         checked.map_err(|offset| self.fail(offset, AofErrorKind::Checksum))
     }

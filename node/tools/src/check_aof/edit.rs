@@ -38,24 +38,29 @@ pub(super) fn accept_single(path: &Path) -> Result<(), Invalid> {
     accept_file(path, true)
 }
 
-/// Removes the last field, which is the checksum, from each edited line of a manifest.
+/// Blanks the last field, which is the checksum, in each edited line of a manifest.
 fn remove_wrong_checksums(path: &Path) -> io::Result<()> {
     let bytes = fs::read(path)?;
     let original = read_text(&bytes).unwrap_or(Cow::Borrowed(&bytes));
     let mut text = String::from_utf8_lossy(&original).into_owned();
-    let len = text.len();
+    let mut is_changed = false;
     while let Err(error) = text.parse::<Manifest>()
         && error.kind == ManifestErrorKind::Checksum
         && let Some(line) = error.text
         && let Some(fields) = line.rsplitn(3, ' ').nth(2)
     {
-        text = text.replacen(&line, fields, 1);
+        let padding = " ".repeat(line.len() - fields.len());
+        text = text.replacen(&line, &format!("{fields}{padding}"), 1);
+        is_changed = true;
     }
-    if text.len() == len {
+    if !is_changed {
         return Ok(());
     }
-    fs::write(path, text)?;
-    File::open(path)?.sync_all()
+    // Truncating first would leave an empty manifest after an interruption.
+    let mut file = OpenOptions::new().write(true).open(path)?;
+    file.write_all(text.as_bytes())?;
+    file.set_len(text.len() as u64)?;
+    file.sync_all()
 }
 
 /// Waives the checksums that do not match. Marks the `last` file even if all do, because the edit

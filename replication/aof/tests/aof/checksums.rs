@@ -95,11 +95,15 @@ fn valid_prefix_ends_at_the_last_correct_checksum() {
     append_run(&mut intact, &[b"1"]);
     let mut file = Vec::new();
     append_run(&mut file, &[b"1", b"x", b"3"]);
-    let text = String::from_utf8(file).unwrap().replace('x', "y");
-    let mut reader = AofReader::new(AofLimits::default());
-    reader.feed(text.as_bytes());
-    while let Ok(Some(_)) = reader.next() {}
-    assert_eq!(reader.valid_len(), intact.len() as u64);
+    let rest = str::from_utf8(&file[intact.len()..]).unwrap();
+    // The second damage leaves a shorter command, and then invalid data.
+    for damaged in [rest.replace('x', "y"), rest.replace("*3", "*2")] {
+        let mut reader = AofReader::new(AofLimits::default());
+        reader.feed(&intact);
+        reader.feed(damaged.as_bytes());
+        while let Ok(Some(_)) = reader.next() {}
+        assert_eq!(reader.valid_len(), intact.len() as u64);
+    }
 }
 
 #[test]

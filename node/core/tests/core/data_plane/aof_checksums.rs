@@ -22,7 +22,7 @@ fn primary(options: &str) -> Rig {
 
 fn flipped(rig: &Rig, path: &str, bit: usize) -> MemoryDisk {
     let mut disk = rig.disk.clone();
-    let mut bytes = disk.file(path).unwrap().to_vec();
+    let mut bytes = disk.file(path).expect("the file exists").to_vec();
     bytes[bit / 8] ^= 1 << (bit % 8);
     disk.put(path, &bytes);
     disk
