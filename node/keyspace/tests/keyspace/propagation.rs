@@ -138,6 +138,36 @@ fn propagated_commands_are_rewritten_as_in_redis() {
     }
 }
 
+#[test]
+fn command_whose_result_could_differ_on_a_replica_propagates_that_result() {
+    let mut node = Node::new(Keyspace::new(KeyspaceConfig::standalone(16), 1));
+    for command in [
+        "ZADD equal 0 a 0 b",
+        "ZADD mixed 1 a 2 b",
+        "GEOADD g 13 38 a",
+    ] {
+        node.send(command, NOW);
+    }
+    for (command, expected) in [
+        (
+            "ZRANGESTORE to equal [b + BYLEX",
+            &["ZRANGESTORE to equal [b + BYLEX"][..],
+        ),
+        ("ZREMRANGEBYLEX equal [b +", &["ZREMRANGEBYLEX equal [b +"]),
+        (
+            "ZRANGESTORE to mixed [b + BYLEX",
+            &["DEL to", "ZADD to 2.0 b"],
+        ),
+        ("ZREMRANGEBYLEX mixed [b +", &["ZREMRANGEBYRANK mixed 1 1"]),
+        (
+            "GEOSEARCHSTORE to g FROMMEMBER a BYRADIUS 1 m STOREDIST",
+            &["DEL to", "ZADD to 0.0 a"],
+        ),
+    ] {
+        assert_eq!(propagated(&mut node, command), expected, "{command}");
+    }
+}
+
 /// Returns the DUMP payload of a one-character string.
 fn payload(node: &mut Node) -> Vec<u8> {
     node.send("SET dumped x", NOW);

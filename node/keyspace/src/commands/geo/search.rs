@@ -83,8 +83,9 @@ fn search(ctx: &mut Ctx<'_>, form: Form) -> Outcome {
         reply(&mut ctx.reply, &found, &options);
         return Ok(());
     };
-    let is_polygon = matches!(options.region.shape, Some(Shape::Polygon(_)));
-    let to = if is_polygon {
+    // Some replicas lack polygons, and the last bit of a distance depends on the C library.
+    let sends_result = matches!(options.region.shape, Some(Shape::Polygon(_))) || target.distances;
+    let to = if sends_result {
         Destination::PropagatedKey
     } else {
         Destination::Key
@@ -92,7 +93,7 @@ fn search(ctx: &mut Ctx<'_>, form: Form) -> Outcome {
     let extent = Extent::of(found.iter().map(|it| it.member));
     to.admit(ctx, extent, size_of::<Found<'_>>() + ELEMENT_BYTES)?;
     let result = to_store(&found, &options, target, ctx)?;
-    if is_polygon {
+    if sends_result {
         propagate_result(ctx, target.key, &result);
     }
     let event = if form.is_search() {

@@ -35,7 +35,7 @@ pub(super) struct Form {
 /// A parsed range with its options.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Query<'a> {
-    range: Range<'a>,
+    pub(super) range: Range<'a>,
     reverse: bool,
     offset: i64,
     limit: i64,

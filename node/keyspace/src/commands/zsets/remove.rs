@@ -44,10 +44,18 @@ pub(crate) fn zremrangebylex(ctx: &mut Ctx<'_>) -> Outcome {
 fn remove_range(ctx: &mut Ctx<'_>, range: &Range<'_>, event: &'static str) -> Outcome {
     let key = ctx.arg(1);
     let location = ctx.locate_for_write::<Zset>(key)?;
+    let mut exact_ranks = None;
     let updated = ctx.update(key, location, |zset: &mut Zset, context| {
         let ranks = zset.as_ref().ranks(range);
+        if !ranks.is_empty() && zset.as_ref().depends_on_encoding(range) {
+            exact_ranks = Some([ranks.start, ranks.end - 1].map(|rank| rank.to_string()));
+        }
         zset.remove_ranks(ranks, context.hasher)
     });
+    if let Some([first, last]) = exact_ranks {
+        ctx.effects
+            .instead(&[b"ZREMRANGEBYRANK", key, first.as_bytes(), last.as_bytes()]);
+    }
     reply_if_error(ctx, updated, event);
     Ok(())
 }

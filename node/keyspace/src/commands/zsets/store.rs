@@ -25,14 +25,18 @@ pub(crate) fn zrangestore(ctx: &mut Ctx<'_>) -> Outcome {
     let query = Query::parse(ctx, form)?;
     let location = ctx.locate_for_read::<Zset>(ctx.arg(2))?;
     let mut result = Zset::default();
+    let mut destination = Destination::Key;
     if let Some(zset) = zset_at(ctx.keyspace, location) {
+        if zset.depends_on_encoding(&query.range) {
+            destination = Destination::PropagatedKey;
+        }
         let context = ctx.keyspace.edit_context();
         let selected = query.select(zset);
         let (count, text) = (
             selected.len(),
             ctx.keyspace.entry(location).map_or(0, Entry::memory),
         );
-        let admit = |extent| Destination::Key.admit(ctx, extent, ELEMENT_BYTES);
+        let admit = |extent| destination.admit(ctx, extent, ELEMENT_BYTES);
         admit(Extent { count, text })
             .or_else(|_| admit(Extent::of(query.select(zset).map(|it| it.0))))?;
         let mut members = Vec::from_iter(selected);
@@ -45,6 +49,9 @@ pub(crate) fn zrangestore(ctx: &mut Ctx<'_>) -> Outcome {
         };
     }
     ctx.room().end_probe()?;
+    if matches!(destination, Destination::PropagatedKey) {
+        propagate_result(ctx, ctx.arg(1), &result);
+    }
     store_result(ctx, ctx.arg(1), result, "zrangestore");
     Ok(())
 }
@@ -89,7 +96,7 @@ fn store_combined(ctx: &mut Ctx<'_>, name: &'static str, operation: Operation) -
 }
 
 /// Propagates `DEL` and `ZADD` commands that replace `key` with `result`. Call this for a command
-/// with an option that some supported replicas lack.
+/// with an option that some supported replicas lack, or whose result could differ on a replica.
 pub(crate) fn propagate_result(ctx: &mut Ctx<'_>, key: &[u8], result: &Zset) {
     if !ctx.effects.enabled {
         return;

@@ -75,7 +75,9 @@ impl TransferCursor for Cursor {
             }
             "zremrangebyscore" => write_args(out.bytes, args),
             // A lexicographical range is defined only if all scores are equal.
-            "zremrangebylex" if zset.is_some_and(has_equal_scores) => write_args(out.bytes, args),
+            "zremrangebylex" if zset.is_some_and(ZsetRef::has_equal_scores) => {
+                write_args(out.bytes, args)
+            }
             _ => return None,
         }
         self.len = zset.map_or(0, ZsetRef::len);
@@ -136,13 +138,4 @@ fn remove_ranks(ranks: Range<usize>, out: &mut Commands<'_>) {
 fn is_zadd_option(word: &[u8]) -> bool {
     let options = ["NX", "XX", "GT", "LT", "CH", "INCR"];
     options.iter().any(|option| is_word(word, option))
-}
-
-fn has_equal_scores(zset: ZsetRef<'_>) -> bool {
-    let score_at = |rank: usize| {
-        zset.walk(rank..rank + 1, false)
-            .next()
-            .map(|(_, score)| score)
-    };
-    score_at(0) == score_at(zset.len().saturating_sub(1))
 }

@@ -124,6 +124,17 @@ impl<'a> ZsetRef<'a> {
         }
     }
 
+    /// Returns whether a replica could find other members in `range`. A range of names needs equal
+    /// scores, and otherwise each encoding searches in its own way.
+    pub(crate) fn depends_on_encoding(self, range: &Range<'_>) -> bool {
+        matches!(range, Range::Lex(_)) && !self.has_equal_scores()
+    }
+
+    pub(super) fn has_equal_scores(self) -> bool {
+        let score = |reverse| Some(self.walk(0..self.len(), reverse).next()?.1);
+        score(false) == score(true)
+    }
+
     /// Iterates over the members and scores in `ranks`, descending if `reverse` is set.
     pub(crate) fn walk(self, ranks: Ranks<usize>, reverse: bool) -> ZsetWalk<'a> {
         let left = ranks.len();
