@@ -267,6 +267,8 @@ fn restore_to_a_standalone_replica_overwrites_no_key_of_its_primary() {
     let restore = |option| archive.restore(&replica.address(), &["--until", "latest", option]);
     let notice = format!("is a replica of {}", primary.address());
     expect_failure(restore("--replace"), &notice);
-    assert_contains!(expect_success(restore("--keep")), &notice);
+    let output = expect_success(restore("--keep"));
+    assert_contains!(output, &notice);
+    assert_contains!(output, "Kept the existing key 'key' in database 0");
     assert_eq!(primary.text(&["GET", "key"]), "new");
 }

@@ -3,6 +3,7 @@
 use core::ops::RangeInclusive;
 use core::time::Duration;
 
+use bytes::Bytes;
 use shoal_capture::{Change, Position};
 use shoal_slots::{Address, SlotSet, UnixMillis};
 
@@ -56,6 +57,14 @@ pub enum Event {
         slots: Box<SlotSet>,
         /// The unsharded databases in those slots.
         databases: Vec<u32>,
+    },
+    /// A restore has not written this key, because the target has one of that name.
+    #[non_exhaustive]
+    Kept {
+        /// The key's database in the target.
+        database: u32,
+        /// The key's name.
+        key: Bytes,
     },
 }
 

@@ -1,15 +1,21 @@
 //! `shoal restore --until`: writes the keys as they were at a point in time.
 
+use bytes::Bytes;
+use serde_json::json;
 use shoal_archive::{DatabaseMap, Error, Event, Plan, RestoreConfig, Task};
 
 use super::session::{Session, show};
 use super::time::{Until, timestamp};
-use crate::console::PlanStep;
+use crate::console::{Console, PlanStep};
 use crate::extensions::extensions;
 use crate::terminal::{interruptible, plural};
 
 const INCOMPLETE: &str =
     "The restore is incomplete. Run the command again with --replace or --keep";
+/// The number of skipped keys that a restore names.
+const KEPT_LISTED_MAX: usize = 100;
+/// The length at which such a name is cut off.
+const NAME_LEN_MAX: usize = 200;
 
 /// The keys to restore, and the treatment of those that the target has.
 pub(crate) struct Scope<'a> {
@@ -52,9 +58,14 @@ pub(crate) async fn run(session: &Session<'_>, scope: &Scope<'_>) -> Result<Stri
     }
     let write = async {
         let (mut summary, time) = (String::new(), timestamp(plan.time));
+        let mut kept_keys = Vec::new();
         while let Some(event) = driver.next().await.map_err(|error| error.to_string())? {
             match event {
+                Event::Kept { database, key, .. } if kept_keys.len() < KEPT_LISTED_MAX => {
+                    kept_keys.push((database, key));
+                }
                 Event::Restored { written, kept, .. } => {
+                    list_kept_keys(console, &kept_keys, kept);
                     summary = format!("Restored {} as of {time}", plural(written, "key", "keys"));
                     let keys = plural(kept, "existing key", "existing keys");
                     summary.extend((kept > 0).then(|| format!(", and kept {keys}")));
@@ -65,6 +76,29 @@ pub(crate) async fn run(session: &Session<'_>, scope: &Scope<'_>) -> Result<Stri
         Ok(summary)
     };
     (interruptible("Stopped", write).await).map_err(|why| format!("{why}\n{INCOMPLETE}"))
+}
+
+/// Names the first of the `count` keys that the restore has skipped.
+fn list_kept_keys(console: &Console, keys: &[(u32, Bytes)], count: u64) {
+    for (database, key) in keys {
+        let key = key[..key.len().min(NAME_LEN_MAX)]
+            .escape_ascii()
+            .to_string();
+        let text = format!("Kept the existing key '{key}' in database {database}");
+        console.emit(
+            json!({"event": "kept", "database": database, "key": key}),
+            &text,
+        );
+    }
+    if count > 0 {
+        let unlisted = count.saturating_sub(keys.len() as u64);
+        let more = (unlisted > 0).then(|| format!(", nor were {unlisted} more"));
+        console.warn(&format!(
+            "The archived values of those keys were not restored{}. To restore one, repeat the \
+             command with --match and its name, and with --replace in place of --keep",
+            more.unwrap_or_default()
+        ));
+    }
 }
 
 /// Returns the message for an error before the first write.

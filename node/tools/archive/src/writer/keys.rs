@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use super::{Boxed, Command, Conflict, Entry, Writer};
 use crate::error::{Error, Result};
+use crate::event::Event;
 
 /// The length at which the name of a key is cut off in a message.
 const NAME_LEN_MAX: usize = 100;
@@ -108,15 +109,18 @@ impl Writer {
         replace: bool,
     ) -> Result<Copied> {
         self.sweep().await?;
-        let mut written = 0;
+        let (mut written, mut reached) = (0, 0);
         loop {
             let mut pass = Copied::default();
-            let result = self.copy_once(source, libraries, replace, &mut pass).await;
+            let result = self
+                .copy_once(source, libraries, replace, reached, &mut pass)
+                .await;
             if let Err(error) = &result {
                 self.give_up(error).await;
             }
             // A later pass takes the keys of an earlier one for existing keys.
             written += pass.written;
+            reached = reached.max(pass.written + pass.kept);
             let Err(error @ Error::Lost(_)) = result else {
                 let total = pass.written + pass.kept;
                 let written = total.min(written);
@@ -128,11 +132,13 @@ impl Writer {
         }
     }
 
+    /// Makes one pass. Earlier passes have written or kept the first `reached` keys.
     async fn copy_once(
         &mut self,
         source: &mut impl Source,
         libraries: &[Bytes],
         replace: bool,
+        reached: u64,
         copied: &mut Copied,
     ) -> Result<()> {
         let (mut first_rejected, mut rejected) = (None, 0u64);
@@ -141,6 +147,10 @@ impl Writer {
             for (entry, outcome) in entries.iter().zip(self.put(&entries, replace).await?) {
                 copied.written += u64::from(outcome == Outcome::Written);
                 copied.kept += u64::from(outcome == Outcome::Kept);
+                if outcome == Outcome::Kept && copied.written + copied.kept > reached {
+                    let (database, key) = (entry.database, entry.key.clone());
+                    self.io.emit(Event::Kept { database, key });
+                }
                 if let Outcome::Rejected(why) = outcome {
                     let name = entry.key[..entry.key.len().min(NAME_LEN_MAX)].escape_ascii();
                     first_rejected.get_or_insert_with(|| format!("{why} (for the key '{name}')"));

@@ -187,8 +187,14 @@ fn failover_of_the_target_makes_the_restore_write_the_lost_keys_again() {
     rig.spawn(|seed| Task::restore(RestoreConfig::new(node()), seed));
     rig.run_until(|it| it.target.data(FIRST).unwrap().keyspace().total_keys() > 0);
     take_over(&mut rig.target, HostId(3));
+    let mut events = rig.join().unwrap();
+    assert!(
+        !events
+            .iter()
+            .any(|event| matches!(event, Event::Kept { .. }))
+    );
     assert!(matches!(
-        rig.join().unwrap().pop(),
+        events.pop(),
         Some(Event::Restored {
             written: 1,
             kept: 0
