@@ -10,20 +10,20 @@ use crate::harness::{expect_success, shoal};
 /// A key in the slots of the first shard.
 const KEY: &str = "b";
 
-/// Runs the recipe's commands for one node. The second command applies only with an AOF.
-fn install_backup(node: &Node, backup: &Path, appendonly: bool) {
+/// Runs the recipe's command for one node.
+fn install_backup(node: &Node, backup: &Path) {
     let manual = include_str!("../../docs/backups.md").lines();
     let steps: Vec<&str> = manual.filter(|line| line.contains("\"$backup\"")).collect();
-    assert_eq!(steps.len(), 2);
-    for step in &steps[..=usize::from(appendonly)] {
-        let mut command = Command::new("sh");
-        command
-            .args(["-c", &format!("shoal() {{ \"$program\" \"$@\"; }}; {step}")])
-            .env("program", shoal())
-            .env("dir", node.file(""))
-            .env("backup", backup);
-        expect_success(run_to_end(command));
-    }
+    let [step] = steps[..] else {
+        panic!("the recipe has one command: {steps:?}");
+    };
+    let mut command = Command::new("sh");
+    command
+        .args(["-c", &format!("shoal() {{ \"$program\" \"$@\"; }}; {step}")])
+        .env("program", shoal())
+        .env("dir", node.file(""))
+        .env("backup", backup);
+    expect_success(run_to_end(command));
 }
 
 fn restore_in_both_orders(appendonly: bool) {
@@ -56,7 +56,7 @@ fn restore_in_both_orders(appendonly: bool) {
             cluster.nodes[index].wait_for_exit();
         }
         for index in order {
-            install_backup(&cluster.nodes[index], &backup, appendonly);
+            install_backup(&cluster.nodes[index], &backup);
         }
         for index in order {
             cluster.nodes[index].restart();

@@ -5,7 +5,7 @@ use core::time::Duration;
 use shoal_core::{ClientId, DataEvent, DiskOperation, Lane, MemoryDisk};
 
 use crate::support::Rig;
-use crate::support::files::{aof_path, ask, digest, fatal, full, info};
+use crate::support::files::{aof_path, aof_text, ask, digest, fatal, full, info};
 
 fn start(text: &str, disk: MemoryDisk) -> Rig {
     let text = format!("appendonly yes\nenable-debug-command yes\nsave \"\"\n{text}");
@@ -22,10 +22,6 @@ fn file<'a>(rig: &'a Rig, name: &str) -> &'a [u8] {
         .expect("the file should exist")
 }
 
-fn text(rig: &Rig, name: &str) -> String {
-    String::from_utf8_lossy(file(rig, name)).into_owned()
-}
-
 #[test]
 fn first_start_creates_aof_base_incr_and_manifest() {
     let rig = fresh("");
@@ -39,7 +35,7 @@ fn first_start_creates_aof_base_incr_and_manifest() {
         ]
     );
     assert_eq!(
-        text(&rig, "manifest"),
+        aof_text(&rig, "manifest"),
         "file appendonly.aof.1.base.rdb seq 1 type b\nfile appendonly.aof.1.incr.aof seq 1 type i\n"
     );
     assert!(file(&rig, "1.base.rdb").starts_with(b"REDIS00"));
@@ -63,7 +59,7 @@ fn aof_restores_writes_after_restart() {
     ] {
         ask(&mut rig, client, command);
     }
-    let text = text(&rig, "1.incr.aof");
+    let text = aof_text(&rig, "1.incr.aof");
     assert_eq!(text.matches("SELECT").count(), 2);
     assert!(text.contains("*1\r\n$5\r\nMULTI\r\n*3\r\n$3\r\nSET\r\n$1\r\nb"));
     assert!(text.contains("PXAT") && !text.contains("GET\r\n$1\r\na"));
@@ -77,7 +73,7 @@ fn aof_restores_writes_after_restart() {
     let client = restarted.client();
     ask(&mut restarted, client, "SET d 4");
     assert_eq!(
-        restarted.disk.file(&aof_path("1.incr.aof")).unwrap().len(),
+        aof_text(&restarted, "1.incr.aof").len(),
         text.len() + 23 + 27
     );
 }
@@ -214,7 +210,7 @@ fn appendfsync_everysec_syncs_once_per_second() {
     rig.advance(Duration::from_secs(2));
     rig.run_pending();
     rig.disk.crash();
-    assert!(text(&rig, "1.incr.aof").ends_with("$2\r\n49\r\n"));
+    assert!(aof_text(&rig, "1.incr.aof").ends_with("$2\r\n49\r\n"));
 }
 
 /// With `appendfsync no` and `everysec`, the reply does not wait for an fsync.
@@ -225,7 +221,7 @@ fn write_is_appended_to_the_aof_before_the_client_gets_its_reply() {
         rig.disk_stalls = true;
         for n in 0..10 {
             rig.expect(client, &format!("SET key {n}"), "+OK\r\n");
-            assert!(text(&rig, "1.incr.aof").ends_with(&format!("\r\n{n}\r\n")));
+            assert!(aof_text(&rig, "1.incr.aof").ends_with(&format!("\r\n{n}\r\n")));
         }
     }
 }
@@ -447,7 +443,7 @@ fn loaded_file_is_synced_although_a_later_one_is_listed() {
     ask(&mut rig, client, "SET a 1");
     // A rewrite has listed the next file, but the process exits before it syncs the first one.
     rig.disk.close_all();
-    let manifest = text(&rig, "manifest") + "file appendonly.aof.2.incr.aof seq 2 type i\n";
+    let manifest = aof_text(&rig, "manifest") + "file appendonly.aof.2.incr.aof seq 2 type i\n";
     rig.disk.put(&aof_path("manifest"), manifest.as_bytes());
     rig.disk.put(&aof_path("2.incr.aof"), b"");
     let (mut restarted, [client]) = start("appendfsync always", rig.disk.clone()).with_clients();
@@ -523,7 +519,7 @@ fn single_file_aof_is_upgraded_to_base_file() {
     let client = rig.client();
     rig.expect(client, "GET a", "$1\r\n1\r\n");
     assert_eq!(
-        text(&rig, "manifest"),
+        aof_text(&rig, "manifest"),
         "file appendonly.aof seq 1 type b\nfile appendonly.aof.1.incr.aof seq 1 type i\n"
     );
     assert!(rig.logged("Successfully migrated an old-style AOF file (appendonly.aof)"));

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use shoal_core::{ClientId, MemoryDisk};
 
-use crate::support::files::{aof_path, ask, digest, fatal, info, io_error, stat};
+use crate::support::files::{aof_path, aof_text, ask, digest, fatal, info, io_error, stat};
 use crate::support::net::Net;
 use crate::support::{Rig, encode};
 
@@ -14,8 +14,7 @@ fn start(text: &str, disk: MemoryDisk) -> Rig {
 }
 
 fn manifest(rig: &Rig) -> String {
-    let text = rig.disk.file(&aof_path("manifest")).expect("a manifest");
-    String::from_utf8_lossy(text).into_owned()
+    aof_text(rig, "manifest")
 }
 
 const STARTED: &str = "+Background append only file rewriting started\r\n";
@@ -53,8 +52,8 @@ fn aof_rewrite_replaces_base_and_incr_files() {
             [aof_path(base), aof_path("2.incr.aof"), aof_path("manifest")]
         );
         ask(&mut rig, client, "SET after rewrite");
-        let increment = rig.disk.file(&aof_path("2.incr.aof")).unwrap();
-        assert!(increment.starts_with(b"*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n"));
+        let increment = aof_text(&rig, "2.incr.aof");
+        assert!(increment.starts_with("*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n"));
         let before = digest(&mut rig);
         let mut restarted = start("appendonly yes", rig.disk.clone());
         assert_eq!(digest(&mut restarted), before);
@@ -228,7 +227,8 @@ fn aof_growth_triggers_automatic_rewrite() {
         assert!(rounds < 500);
     }
     assert!(rig.logged("Starting automatic rewriting of AOF on "));
-    assert!(rounds * 40 + base >= 4096, "{rounds} {base}");
+    // Each round appends a command of 35 bytes, and its checksum.
+    assert!(rounds * 56 + base >= 4096, "{rounds} {base}");
 }
 
 #[test]
@@ -419,12 +419,11 @@ fn aof_timestamp_enabled_annotates_base_and_incr_files() {
     let mut rig = filled("aof-timestamp-enabled yes\naof-use-rdb-preamble no");
     let client = rig.client();
     ask(&mut rig, client, "BGREWRITEAOF");
-    let base = rig.disk.file(&aof_path("2.base.aof")).unwrap();
-    assert!(base.starts_with(b"#TS:17672256"), "{}", base.escape_ascii());
+    let base = aof_text(&rig, "2.base.aof");
+    assert!(base.starts_with("#TS:17672256"), "{base}");
     rig.advance(Duration::from_secs(2));
     ask(&mut rig, client, "SET a 1");
-    let increment = rig.disk.file(&aof_path("2.incr.aof")).unwrap();
-    assert!(increment.starts_with(b"#TS:17672256"));
+    assert!(aof_text(&rig, "2.incr.aof").starts_with("#TS:17672256"));
     let before = digest(&mut rig);
     assert_eq!(
         digest(&mut start("appendonly yes", rig.disk.clone())),

@@ -90,8 +90,8 @@ fn truncated_incr_aof_is_repaired_to_last_complete_command() {
         }
     }
     assert_eq!(
-        last, 15,
-        "every key but the last, truncated one should load"
+        last, 16,
+        "a command should load even if its checksum is cut off"
     );
 }
 
@@ -143,7 +143,7 @@ fn truncated_aof_base_file_is_fatal_unless_cut_between_commands() {
             // also loads the incremental file.
             let count = keys(&mut restarted);
             let count: usize = count[1..].trim().parse().expect("a number");
-            assert!((8..16).contains(&count), "{cut_to}: {count}");
+            assert!((8..=16).contains(&count), "{cut_to}: {count}");
         }
     }
 }

@@ -39,8 +39,8 @@ fn io_thread_withholds_reply_to_a_write_until_the_aof_is_written() {
         assert!(!rig.plane.can_execute_inline());
 
         catch_up(&mut rig);
-        let aof = rig.disk.file("appendonlydir/appendonly.aof.1.incr.aof");
-        assert!(aof.unwrap().ends_with(&encode("SET a 1")));
+        let aof = crate::support::files::aof_text(&rig, "1.incr.aof");
+        assert!(aof.as_bytes().ends_with(&encode("SET a 1")));
 
         // The AOF has been written, so an I/O thread may reply to a read without waiting for the
         // fsync.

@@ -419,7 +419,12 @@ fn startup_warns_if_appendonly_setting_leaves_a_nonempty_data_file_unloaded() {
         ("appendonly yes", "dump.rdb", &empty, ""),
         ("appendonly no", "dump.rdb", &saved, ""),
     ] {
-        let disk = disk_with(name, file);
+        // Without any AOF files, a node loads its RDB file.
+        let mut disk = match text {
+            "appendonly yes" => Rig::boot(text, Default::default()).disk,
+            _ => Default::default(),
+        };
+        disk.put(name, file);
         let rig = Rig::boot(text, disk);
         let warned = rig.logged("and this node is empty. To load the file");
         assert_eq!(warned, !warning.is_empty(), "{text} {name}");

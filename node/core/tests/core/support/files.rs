@@ -22,6 +22,20 @@ pub fn aof_path(suffix: &str) -> String {
     format!("appendonlydir/appendonly.aof.{suffix}")
 }
 
+/// Returns the text of an AOF file or a manifest, without its checksums.
+pub fn aof_text(rig: &Rig, suffix: &str) -> String {
+    let file = rig.disk.file(&aof_path(suffix)).expect("the file exists");
+    let text = String::from_utf8_lossy(file);
+    let lines = text
+        .split_inclusive('\n')
+        .filter(|line| !line.starts_with("#CRC:"));
+    let lines = lines.map(|line| match line.split_once(" shoal-crc ") {
+        Some((fields, _)) => format!("{fields}\n"),
+        None => line.to_owned(),
+    });
+    lines.collect()
+}
+
 /// Returns a disk that holds one file.
 pub fn disk_with(path: &str, bytes: &[u8]) -> MemoryDisk {
     let mut disk = MemoryDisk::default();

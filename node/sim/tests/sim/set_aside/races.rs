@@ -379,7 +379,12 @@ fn reset_of_a_primary_spares_a_file_that_it_has_ignored() {
         let mut names = world.files(A).into_iter().map(|it| it.0);
         let file = names.find(|it| it.ends_with("dump.rdb")).unwrap();
         world.kill(A);
-        world.append_conf(A, "\nappendonly yes\n");
+        // The node creates an empty AOF while it does not find the file.
+        world.append_conf(A, "\nappendonly yes\ndbfilename other.rdb\n");
+        world.restart(A).unwrap();
+        world.advance_ms(100);
+        world.kill(A);
+        world.append_conf(A, "dbfilename dump.rdb\n");
         world.restart(A).unwrap();
         world.advance_ms(100);
         assert_eq!(world.run(A, &["CLUSTER RESET SOFT"]), OK);

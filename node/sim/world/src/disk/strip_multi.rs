@@ -19,7 +19,10 @@ pub(super) fn without_transactions(operation: DiskOperation) -> DiskOperation {
 fn strip(bytes: &[u8]) -> Bytes {
     let (mut out, mut rest) = (BytesMut::with_capacity(bytes.len()), bytes);
     while let [first, others @ ..] = rest {
-        match MARKERS.iter().find_map(|word| rest.strip_prefix(*word)) {
+        let marker = MARKERS.iter().find_map(|word| rest.strip_prefix(*word));
+        // A checksum would reveal the bug before any check of the data.
+        let checksum = rest.strip_prefix(b"#CRC:");
+        match marker.or_else(|| checksum?.splitn(2, |byte| *byte == b'\n').nth(1)) {
             Some(after) => rest = after,
             None => {
                 out.extend_from_slice(&[*first]);

@@ -196,6 +196,10 @@ impl Appender {
 
     /// Stores the replication position after the commands appended so far.
     pub(super) fn annotate(&mut self, position: ReplPosition, is_final: bool) {
+        // A start accepts a first incremental file without a manifest only if that file is empty.
+        if self.lacks_files {
+            return;
+        }
         let has_new_id = self.positions.write(position, is_final, &mut self.output);
         if is_final {
             self.positions.repeat(&mut self.output);
@@ -214,7 +218,7 @@ impl Appender {
     }
 
     pub(super) fn mark_settled(&mut self, offset: ReplOffset) {
-        if self.is_appending() {
+        if self.is_appending() && !self.lacks_files {
             PositionWriter::write_settled(offset, self.output.buffer());
         }
     }
@@ -900,9 +904,9 @@ impl Appender {
         false
     }
 
-    /// Returns whether all appended commands are written, or `None` after a write error.
+    /// Returns whether all appended commands are written, or `None` if the files lack data.
     pub(super) const fn has_written_all(&self) -> Option<bool> {
-        if self.output.has_failed() || self.has_discarded() {
+        if self.output.has_failed() || self.has_discarded() || self.lacks_files {
             None
         } else {
             Some(self.output.written() == self.output.appended())
