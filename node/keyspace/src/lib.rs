@@ -7,6 +7,7 @@ mod call_state;
 pub mod command;
 mod commands;
 mod compaction;
+mod comparison;
 mod compat;
 mod ctx;
 mod database;
@@ -54,6 +55,8 @@ mod value;
 pub use blocking::{Awaited, BlockOn, Blocking, NullReply};
 #[doc(hidden)]
 pub use commands::streams::idmpauto_id;
+#[doc(hidden)]
+pub use comparison::RangeCursor;
 #[doc(hidden)]
 pub use compat::*;
 pub use ctx::Ctx;

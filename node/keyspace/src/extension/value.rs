@@ -271,6 +271,11 @@ impl ModuleBox {
         }
     }
 
+    /// Returns the saved form of the value of `entry`.
+    pub(crate) fn payload(entry: &Entry) -> Vec<u8> {
+        dump_uncompressed(entry)
+    }
+
     /// Returns whether `entry` holds a module value that takes more than `len_max` bytes when saved.
     pub(crate) fn exceeds(entry: &Entry, len_max: usize) -> bool {
         // Only a value that is nearly that large in memory is worth serializing.

@@ -4,6 +4,7 @@
 mod commands;
 #[path = "../common/mod.rs"]
 mod common;
+mod comparison;
 mod export;
 mod model;
 mod queues;
