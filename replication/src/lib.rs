@@ -6,6 +6,7 @@ extern crate alloc;
 extern crate std;
 
 mod backlog;
+mod comparison;
 mod compat;
 mod config;
 mod election;
@@ -23,6 +24,11 @@ mod timing;
 mod voter;
 
 pub use backlog::Backlog;
+#[doc(hidden)]
+pub use comparison::{
+    Comparison, ComparisonAnswer, ComparisonContext, ComparisonMessage, ComparisonStep,
+    RangeDigest, WantedRange,
+};
 #[doc(hidden)]
 pub use compat::*;
 pub use config::{BACKLOG_SIZE_MIN, Credentials, LagLimit, PrimaryConfig, ReplicaConfig};

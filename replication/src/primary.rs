@@ -13,7 +13,9 @@
 //! - `snapshot`: full resyncs.
 //! - `consumers`: the commit limit for replicas outside synchronous replication.
 //! - `lag`: the measurement and the spooling of unsent bytes.
+//! - `comparison`: the messages that interrupt the stream of a single replica.
 
+mod comparison;
 mod consumers;
 mod lag;
 mod peer;
@@ -664,7 +666,10 @@ impl Primary {
         if !peer.is_online() {
             return &[];
         }
-        self.released_stream(peer, peer.cursor)
+        match peer.due_insertion() {
+            Some(bytes) => bytes,
+            None => self.released_stream(peer, peer.cursor),
+        }
     }
 
     /// Returns the pieces of the replication stream that follow [`Primary::output`], for a vectored
@@ -688,6 +693,9 @@ impl Primary {
         };
         peer.progressed = now.instant;
         let Some(front) = peer.queue.front_mut() else {
+            if peer.due_insertion().is_some() {
+                return peer.advance_insertion(written);
+            }
             peer.cursor = peer.cursor.advance(written as u64);
             if !peer.unspooled.is_empty() {
                 peer.unspooled = match written < peer.unspooled.len() {

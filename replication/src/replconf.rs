@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use shoal_resp::write_command;
 use shoal_slots::{Epoch, Incarnation, NodeId, ReplOffset};
 
+use crate::comparison::CAPABILITY;
 use crate::error::PsyncError;
 use crate::psync::signed;
 use crate::sync::SyncIdentity;
@@ -70,6 +71,9 @@ pub enum ReplconfOption {
     /// `capa passive`: the connection only reads the stream. See
     /// [`ReplicaConfig::passive`](crate::ReplicaConfig::passive).
     CapaPassive,
+    /// `capa compare-1`: the replica compares its data with its primary's.
+    #[doc(hidden)]
+    CapaCompare,
 }
 
 impl ReplconfOption {
@@ -103,6 +107,7 @@ impl ReplconfOption {
             b"capa" if value.eq_ignore_ascii_case(b"foreign-data") => Ok(Self::CapaForeignData),
             b"capa" if value.eq_ignore_ascii_case(b"no-keys") => Ok(Self::CapaNoKeys),
             b"capa" if value.eq_ignore_ascii_case(b"passive") => Ok(Self::CapaPassive),
+            b"capa" if value.eq_ignore_ascii_case(CAPABILITY) => Ok(Self::CapaCompare),
             b"capa" => Ok(Self::CapaOther),
             b"ack" => number(value).map(position).map(Self::Ack),
             b"fack" => number(value).map(position).map(Self::FsyncedAck),

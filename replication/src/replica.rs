@@ -10,6 +10,7 @@
 //! `input` buffers the commands that follow, and `stream` parses them.
 
 mod backoff;
+mod comparison;
 mod handshake;
 mod input;
 mod payload;
@@ -24,6 +25,7 @@ use core::fmt;
 use bytes::{Bytes, BytesMut};
 use shoal_slots::{Instant, NodeId, Now, ReplOffset};
 
+use crate::comparison::ComparisonMessage;
 use crate::config::ReplicaConfig;
 use crate::error::{LineError, StreamError};
 use crate::event::{DisconnectReason, History, ReplicaEvent};
@@ -185,6 +187,9 @@ pub struct Replica {
     announce_no_failover: bool,
     announce_foreign_data: bool,
     announce_no_keys: bool,
+    announce_comparison: bool,
+    /// The message of a comparison at which the stream has stopped.
+    comparison: Option<ComparisonMessage>,
     /// When the next ACK or keepalive newline is due.
     next_heartbeat: Instant,
     out: VecDeque<Bytes>,
@@ -236,6 +241,8 @@ impl Replica {
             announce_no_failover: false,
             announce_foreign_data: false,
             announce_no_keys: false,
+            announce_comparison: false,
+            comparison: None,
             next_heartbeat: now.instant,
             out: VecDeque::new(),
             events: VecDeque::new(),
@@ -588,6 +595,7 @@ impl Replica {
 
     fn start_streaming(&mut self, now: Now) {
         self.phase = Phase::Streaming;
+        self.comparison = None;
         self.sync.acked = None;
         self.down_since = None;
         self.backoff.link_up(now.instant);
@@ -661,7 +669,7 @@ impl Replica {
     fn find_command(&mut self, now: Now, stream: &mut Stream, scope: Scope) -> bool {
         // Besides its parts, a long transaction costs several buffers of this size.
         let part_len = self.config.buffer_len_max / 4;
-        while matches!(self.phase, Phase::Streaming) {
+        while matches!(self.phase, Phase::Streaming) && self.comparison.is_none() {
             debug_assert!(
                 self.offset() <= stream.offset(),
                 "the offset must not decrease, or a partial resync would apply commands twice"
@@ -684,6 +692,11 @@ impl Replica {
                     self.update_offset(stream.offset());
                     self.acknowledge();
                     stream.applied();
+                }
+                Ok(Advance::Comparison) => {
+                    self.update_offset(stream.offset());
+                    let message = stream.comparison.take();
+                    self.comparison = message.filter(|_| self.announce_comparison);
                 }
                 Err(error) => self.handle_stream_error(now, error),
             }

@@ -34,7 +34,8 @@ impl Primary {
         let skipped = usize::try_from(offset.0 - peer.cursor.0).unwrap_or(usize::MAX);
         let unspooled = peer.unspooled.get(skipped..).filter(|it| !it.is_empty());
         let bytes = unspooled.unwrap_or_else(|| self.stream.read(offset));
-        let Some(limit) = self.limit_for(peer) else {
+        let limits = [self.limit_for(peer), peer.next_insertion()];
+        let Some(limit) = limits.into_iter().flatten().min() else {
             return bytes;
         };
         let len = usize::try_from(limit.0.saturating_sub(offset.0)).unwrap_or(usize::MAX);

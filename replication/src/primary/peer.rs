@@ -98,6 +98,7 @@ pub(super) struct Peer {
     pub(super) capa_no_failover: bool,
     pub(super) capa_foreign_data: bool,
     pub(super) capa_no_keys: bool,
+    pub(super) capa_compare: bool,
     /// Whether the client has announced `capa passive`, so that nothing may wait for it.
     pub(super) is_passive: bool,
     /// Whether the caller has decided that writes do not wait for this replica.
@@ -121,6 +122,8 @@ pub(super) struct Peer {
     pub(super) queue: VecDeque<Bytes>,
     /// Total length in bytes of the buffers in `queue`.
     pub(super) queued: usize,
+    /// The unsent messages of a comparison, each with the offset at which it interrupts the stream.
+    pub(super) insertions: VecDeque<(ReplOffset, Bytes)>,
     /// Offset up to which the stream has been written to the socket.
     pub(super) cursor: ReplOffset,
     /// The stream from `cursor` on, if it had to be read from the spool.

@@ -259,6 +259,7 @@ impl Peer {
             ReplconfOption::CapaNoFailover => self.capa_no_failover = true,
             ReplconfOption::CapaForeignData => self.capa_foreign_data = true,
             ReplconfOption::CapaNoKeys => self.capa_no_keys = true,
+            ReplconfOption::CapaCompare => self.capa_compare = true,
             ReplconfOption::CapaPassive => self.is_passive = true,
             ReplconfOption::Epoch(epoch) => self.epoch = Some(epoch),
             ReplconfOption::Incarnation(incarnation) => self.incarnation = Some(incarnation),

@@ -178,6 +178,9 @@ impl Replica {
             awaited.push_back(Reply::Replconf);
         }
         let mut args = Vec::from([b"REPLCONF".as_slice(), b"capa", b"eof", b"capa", b"psync2"]);
+        if self.announce_comparison {
+            args.extend([b"capa", crate::comparison::CAPABILITY]);
+        }
         if self.config.passive {
             args.extend([b"capa".as_slice(), b"passive"]);
         }

@@ -133,6 +133,12 @@ impl Input {
         self.parts_len += len;
     }
 
+    /// Drops the `len` bytes at position `at`, which must be in the tail.
+    pub(super) fn remove(&mut self, at: usize, len: usize) {
+        self.seal(at);
+        self.tail.advance(len);
+    }
+
     /// Removes the first part, or without parts the bytes before position `end`. That position must
     /// not be inside a part, nor zero.
     pub(super) fn take(&mut self, end: usize) -> StreamPart {

@@ -12,6 +12,7 @@ use shoal_resp::{Args, Limits, Progress, RequestParser};
 use shoal_slots::{Epoch, ReplOffset, ShardId};
 
 use super::input::{Input, StreamPart};
+use crate::comparison::ComparisonMessage;
 use crate::error::StreamError;
 
 /// A command from the primary, to be applied unchanged.
@@ -58,6 +59,8 @@ pub(super) enum Advance {
     Command,
     /// The primary sent `REPLCONF GETACK`.
     GetAck,
+    /// The primary sent `REPLCONF COMPARE`, which is now in [`Stream::comparison`] if it was valid.
+    Comparison,
     Nothing,
 }
 
@@ -92,6 +95,8 @@ enum CommandKind {
     },
     /// `REPLCONF PRIMARY-EPOCH`.
     Epoch(ShardId, Epoch),
+    /// `REPLCONF COMPARE`, which is meant for this replica alone, and does not advance the offset.
+    Comparison,
     /// Input that is not applied, such as a PING. It only advances the replication offset.
     Nothing,
     Command,
@@ -119,6 +124,7 @@ pub(super) struct Stream {
     pub(super) is_lease_released: bool,
     /// The arguments of the last `REPLCONF PRIMARY-EPOCH`.
     pub(super) epoch: Option<(ShardId, Epoch)>,
+    pub(super) comparison: Option<ComparisonMessage>,
 }
 
 impl Default for Stream {
@@ -137,6 +143,7 @@ impl Default for Stream {
             committed: None,
             is_lease_released: false,
             epoch: None,
+            comparison: None,
         }
     }
 }
@@ -408,6 +415,10 @@ impl Stream {
                     Advance::Command
                 });
             }
+            CommandKind::Comparison if matches!(self.transaction, Transaction::None) => {
+                self.take_comparison(len);
+                return Some(Advance::Comparison);
+            }
             CommandKind::Select(db) => self.db = db,
             CommandKind::Commit {
                 offset,
@@ -418,10 +429,19 @@ impl Stream {
             CommandKind::Multi
             | CommandKind::Exec
             | CommandKind::Discard
+            | CommandKind::Comparison
             | CommandKind::Nothing => {}
         }
         self.consume_to(end);
         None
+    }
+
+    /// Removes the `len`-byte message after the processed bytes, so that it is not forwarded.
+    #[cold]
+    fn take_comparison(&mut self, len: usize) {
+        let args = self.parser.args(self.input.contiguous(self.processed));
+        self.comparison = ComparisonMessage::parse(args.slice(2..));
+        self.input.remove(self.processed, len);
     }
 
     /// Marks the input up to buffer position `end` as consumed, and advances the replication
@@ -472,6 +492,8 @@ fn kind(args: Args<'_>) -> Result<CommandKind, StreamError> {
         let option = args.get(1).unwrap_or_default();
         if option.eq_ignore_ascii_case(b"GETACK") {
             CommandKind::GetAck
+        } else if option == b"COMPARE" {
+            CommandKind::Comparison
         } else if option.eq_ignore_ascii_case(b"COMMIT")
             && let Some(offset) = args.get(2).and_then(crate::psync::signed)
             && let Ok(offset) = u64::try_from(offset)
