@@ -665,6 +665,9 @@ options! {
     /// Seconds for which a primary keeps the replication backlog after its last replica
     /// disconnects. `0` keeps the backlog indefinitely.
     (REPL_BACKLOG_TTL: Option<Duration>, "repl-backlog-ttl", "", nonzero_seconds(0, LONG_MAX), "3600", MUTABLE) => repl_backlog_ttl,
+    /// Seconds between the comparisons of a primary's data with that of its replicas. With `0`, a
+    /// comparison runs only on request.
+    (REPL_COMPARE_INTERVAL: Option<Duration>, "repl-compare-interval", "", nonzero_seconds(0, INT_MAX), "3600", MUTABLE),
     /// Whether connections to replicas use Nagle's algorithm, which sends fewer packets but adds
     /// replication lag.
     (REPL_DISABLE_TCP_NODELAY: bool, "repl-disable-tcp-nodelay", "", BOOL, "no", MUTABLE) => repl_disable_tcp_nodelay,

@@ -59,9 +59,10 @@ const MUTATIONS: usize = 3;
 /// The targets that decode their input with `arbitrary`. Any bytes are a valid input for them, and
 /// a corpus entry can lose its meaning when the target changes, so they also run on random inputs.
 /// The script of `proxy` does too, because random bytes contain many of its steps.
-const STRUCTURED: [&str; 12] = [
+const STRUCTURED: [&str; 13] = [
     "client_options",
     "cluster_auth",
+    "comparison",
     "config_set",
     "election",
     "function_load",
@@ -296,6 +297,7 @@ targets! {
         cluster_commands "../../../fuzz_targets/node/cluster_commands.rs"
         combined_run "../../../fuzz_targets/node/combined_run.rs"
         commands "../../../fuzz_targets/node/commands/main.rs"
+        comparison "../../../fuzz_targets/node/comparison.rs"
         config_set "../../../fuzz_targets/node/config_set.rs"
         function_load "../../../fuzz_targets/node/function_load.rs"
         hyperloglog "../../../fuzz_targets/node/hyperloglog.rs"

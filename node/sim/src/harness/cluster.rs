@@ -29,6 +29,8 @@ pub(super) const TAGS: [&str; 3] = ["a", "b", "c"];
 pub(super) const TIMEOUT: Duration = Duration::from_secs(150);
 /// The time that a failover may take beyond the node timeout.
 pub(super) const FAILOVER_MARGIN: Duration = Duration::from_secs(2);
+/// The start of the log message with which a primary reports a difference between its copies.
+const DIFFERENCE: &str = "The copies of the data differ";
 pub(super) const INCARNATION_FILE: &str = "nodes.conf.incarnation";
 
 pub(super) struct Cluster {
@@ -39,6 +41,8 @@ pub(super) struct Cluster {
     pub(super) ledger: Ledger,
     pub(super) losses: Losses,
     pub(super) damage: Damage,
+    /// Whether a node has been given a wrong value, so that a comparison may find a difference.
+    pub(super) has_wrong_value: bool,
     succession: Succession,
     pub(super) memory: Memory,
     /// The slots of the shards that have had an unclean failover.
@@ -124,6 +128,7 @@ impl Cluster {
             machines: Vec::new(),
             proxies: Vec::new(),
             damage: Damage::default(),
+            has_wrong_value: false,
             succession: Succession::default(),
             abandoned: SlotSet::new(),
             deletions: Vec::new(),
@@ -306,6 +311,9 @@ impl Cluster {
         for (_, event) in self.world.log_mut().take_recorded() {
             match event {
                 NodeEvent::Decided(host, decision) => self.follow_decision(host, decision)?,
+                NodeEvent::Noted(host, text) if text.starts_with(DIFFERENCE) => {
+                    ensure!(self.has_wrong_value, "{host} raises a false alarm: {text}");
+                }
                 NodeEvent::Discards(host) if !self.setup.sets_aside => self.ledger.waive(host, !0),
                 _ => {}
             }

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use shoal_simnet::HostId;
-use shoal_simworld::{SimError, World};
+use shoal_simworld::{Draw, SimError, World};
 use shoal_slots::{ClusterState, SlotSet};
 
 use super::setup::{Persistence, Setup};
@@ -100,4 +100,27 @@ pub(super) fn corrupt(world: &mut World, host: HostId, path: &str) -> Vec<u8> {
         content.clone_from(bytes);
     });
     content
+}
+
+/// Flips one bit in the first commands of an AOF file that have a checksum. Returns `false` if the
+/// file does not begin with such commands.
+pub(super) fn flip_bit(world: &mut World, host: HostId, path: &str, draw: &mut Draw) -> bool {
+    const START: &[u8] = b"#CRC:-\r\n";
+    let rest = world
+        .file(host, path)
+        .and_then(|file| file.strip_prefix(START));
+    let rest = rest.unwrap_or_default();
+    let end = rest
+        .windows(7)
+        .position(|bytes| bytes.starts_with(b"\n#CRC:"));
+    // A crash can have cut the first checksum off.
+    let is_whole = |end: &usize| rest[end + 6].is_ascii_digit() && rest[end + 1..].contains(&b'\n');
+    let Some(end) = end.filter(is_whole) else {
+        return false;
+    };
+    let bit = draw.below(end as u32 * 8) as usize;
+    world.edit_file(host, path, |bytes| {
+        bytes[START.len() + bit / 8] ^= 1 << (bit % 8)
+    });
+    true
 }

@@ -6,7 +6,7 @@ use shoal_simnet::HostId;
 use shoal_simworld::{DiskFault, Draw, EXACT, Jump, Loss, SimError, World};
 
 use super::cluster::{Cluster, INCARNATION_FILE, Removed};
-use super::damage::{corrupt, essential_files, has_renamed_files};
+use super::damage::{corrupt, essential_files, flip_bit, has_renamed_files};
 use super::setup::Caution;
 use super::survival::{may_crash, may_lose_data, may_remove};
 
@@ -387,7 +387,9 @@ fn damage_file(cluster: &mut Cluster, host: HostId, draw: &mut Draw) {
     cluster.crash(host, Loss::Nothing);
     let paths = essential_files(&cluster.world, &cluster.setup, host);
     let path = &paths[draw.below(paths.len() as u32) as usize];
-    corrupt(&mut cluster.world, host, path);
+    if !flip_bit(&mut cluster.world, host, path, draw) {
+        corrupt(&mut cluster.world, host, path);
+    }
     cluster.damage.watch(&cluster.world, host);
     cluster.retire(host);
 }

@@ -196,7 +196,7 @@ impl Setup {
             nodes: u32::from(shards) * copies,
             node_timeout: NODE_TIMEOUT,
             disk_delay: Duration::from_millis(draw.pick(&[1, 3, 15])),
-            conf: "save \"\"\nshutdown-timeout 1\n".into(),
+            conf: "save \"\"\nshutdown-timeout 1\nrepl-compare-interval 1\n".into(),
             ..Options::default()
         };
         let mut setup = Self::with_options(options, shards);

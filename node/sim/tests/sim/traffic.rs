@@ -60,7 +60,8 @@ fn rates(nodes: u32, conf: &str) -> String {
         nodes,
         // The nodes start with slots but without data. Set `cluster-lost-data-patience 0`, so that
         // the primaries do not treat this as data loss and wait for a replica to take over.
-        conf: format!("{conf}cluster-lost-data-patience 0\n"),
+        // A comparison of the copies would draw other random delays for the bus.
+        conf: format!("{conf}cluster-lost-data-patience 0\nrepl-compare-interval 0\n"),
         ..Options::default()
     };
     let shards = u16::try_from(nodes / 2).expect("a small number");

@@ -264,6 +264,13 @@ impl DataPlane {
         &self.keyspace
     }
 
+    /// Executes a write in database 0 that neither the replicas nor the AOF get. A simulation uses
+    /// this for a fault of the memory.
+    #[doc(hidden)]
+    pub fn corrupt_memory(&mut self, args: shoal_resp::Args<'_>) {
+        let _ = crate::data_plane::execution::apply_replicated(self, 0, args);
+    }
+
     /// Returns the data plane's current snapshot of the cluster's nodes and slot map.
     #[must_use]
     pub const fn view(&self) -> &Arc<ClusterView> {

@@ -66,6 +66,11 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
+    /// Returns whether a replica may change its own data, because it is writable or evicts keys.
+    pub(crate) const fn replica_changes_data(&self) -> bool {
+        !self.replica_read_only || (self.maxmemory > 0 && !self.replica_ignore_maxmemory)
+    }
+
     /// Returns whether `min-replicas-to-write` applies. A zero count or maximum lag disables it.
     pub(crate) const fn wants_replicas(&self) -> bool {
         self.min_replicas > 0 && !self.min_replicas_lag.is_zero()

@@ -5,7 +5,8 @@ use core::time::Duration;
 use shoal_config::options;
 use shoal_keyspace::Keyspace;
 use shoal_replication::{
-    ManualKind, PsyncError, PsyncOutcome, PsyncRequest, ReplconfReply, ReplicaStage, Upstream,
+    ComparisonAnswer, ManualKind, PsyncError, PsyncOutcome, PsyncRequest, ReplconfReply,
+    ReplicaStage, Upstream,
 };
 
 use super::role::ReportedRole;
@@ -23,7 +24,8 @@ use crate::data_plane::resharding::slot_changes::SlotReplicator;
 use crate::data_plane::services::unblock;
 use crate::data_plane::stats::Stats;
 use crate::data_plane::workflows::{
-    apply_delayed, become_primary, follow, follow_up, poll_shutdown, send_failover_command,
+    advance_comparison, apply_delayed, become_primary, follow, follow_up, poll_shutdown,
+    send_failover_command,
 };
 
 const NOT_A_NUMBER: &str = "ERR value is not an integer or out of range";
@@ -149,6 +151,17 @@ pub(crate) fn role(cx: ReplicationContext<'_>, call: &Call<'_>) -> Flow {
 
 /// `REPLCONF option value ...`.
 pub(crate) fn replconf(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    if call.args.len() == 3 && call.arg_is(1, "compare") && call.arg_is(2, "now") {
+        return request_comparison(plane, call);
+    }
+    if plane.replication.primary.is_replica(key_of(call.client))
+        && let Some(answer) = ComparisonAnswer::parse(call.args.slice(1..))
+    {
+        let protocol = &mut plane.replication.comparison.protocol;
+        protocol.handle_answer(key_of(call.client), answer);
+        advance_comparison(plane);
+        return Flow::Next;
+    }
     plane.clients.set_flag(call.client, Flags::HANDSHAKE, true);
     if call.arg_is(1, "set-cluster-node-id") {
         // The client is a cluster replica, which sends `CLUSTER MYID` next.
@@ -178,6 +191,21 @@ pub(crate) fn replconf(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         }
     }
     Flow::Next
+}
+
+/// `REPLCONF COMPARE NOW`.
+fn request_comparison(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    let replication = &mut plane.replication;
+    if !replication.is_serving_primary(&plane.persistence) {
+        let text = "ERR Only a primary compares the copies of its data";
+        return plane.clients.error(call.client, text);
+    }
+    if replication.primary.comparable_replicas().next().is_none() {
+        let text = "ERR No connected replica can compare its data";
+        return plane.clients.error(call.client, text);
+    }
+    replication.comparison.protocol.request();
+    plane.clients.ok(call.client)
 }
 
 /// `PSYNC replid offset`.

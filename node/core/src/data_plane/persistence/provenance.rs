@@ -20,8 +20,14 @@ pub(crate) struct Provenance {
     pub(crate) source: Option<NodeId>,
     /// Whether the data lacks writes of its ancestry, because this replica has skipped them.
     pub(crate) is_incomplete: bool,
+    /// Whether a comparison has found other data at the same offset, so that no snapshot
+    /// supersedes this copy.
+    pub(crate) is_disputed: bool,
     /// Whether the data comes from files, and may still lack writes that this node had acknowledged.
     pub(crate) is_catching_up: bool,
+    /// Whether the data comes from the RDB file of a node whose AOF is missing, and so may be much
+    /// older than the writes that the node had. This ends once the node serves or replicates.
+    pub(crate) has_lost_aof: bool,
     /// Whether `REPLICAOF` has chosen a primary with which this node has yet to synchronize.
     pub(crate) has_consent: bool,
     /// The number of keys that only the RDB file can still have, because an unfinished full resync

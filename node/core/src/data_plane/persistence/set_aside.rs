@@ -28,6 +28,8 @@ const AT_LIMIT: &str = "set-aside-max-files is reached. Move a file away, or rai
 pub(crate) enum Cause {
     /// A full resync is about to replace the dataset, which may be that of another shard.
     Resync { is_foreign: bool },
+    /// A majority of the shard's copies has other data, which is about to replace the dataset.
+    Outvoted,
     /// The node is about to delete the keys of these slots.
     LostSlots(Box<SlotSet>),
     /// The manager is about to reset this forgotten node, and waits for the reply with this ticket.
@@ -74,6 +76,11 @@ impl SetAside {
         config.read(options::SET_ASIDE_MAX_FILES) > 0
     }
 
+    /// Returns whether data must be set aside before it is dropped, and no further file is allowed.
+    pub(crate) fn is_at_limit(&self, config: &Config) -> bool {
+        Self::is_enabled(config) && self.files.len() >= config.read(options::SET_ASIDE_MAX_FILES)
+    }
+
     /// Returns the path of the file that is being written.
     pub(crate) fn target(&self, config: &Config) -> Option<String> {
         self.job.as_ref().map(|job| path_of(config, &job.name))
@@ -98,7 +105,9 @@ impl SetAside {
         }
         let time = outbox.now.unix().secs();
         let usual = match cause {
-            Cause::Resync { is_foreign: false } => format!("{}{time}.rdb", PREFIXES[0]),
+            Cause::Resync { is_foreign: false } | Cause::Outvoted => {
+                format!("{}{time}.rdb", PREFIXES[0])
+            }
             // The owners of these keys may have newer values.
             Cause::Resync { .. } | Cause::LostSlots(_) => format!("{}{time}.rdb", PREFIXES[1]),
             Cause::Forgotten(_) => set_aside_file(env.view.me().id),

@@ -3,6 +3,7 @@
 //! [`shoal_replication`] implements the protocol. `link.rs` and `replicas.rs` in `workflows` handle
 //! the events of its two state machines, and `role.rs` there changes the role.
 
+pub(crate) mod comparison;
 pub(crate) mod flow;
 pub(crate) mod handover;
 pub(crate) mod lineage;
@@ -24,6 +25,7 @@ use super::persistence::Persistence;
 use super::persistence::loading::IncomingSnapshot;
 use super::persistence::position::ReplPosition;
 use crate::messages::{ReplicationStatus, ToControl};
+use comparison::CopyComparison;
 use flow::FlowControl;
 use handover::Handover;
 use lineage::Lineage;
@@ -48,6 +50,7 @@ pub(crate) struct Replication {
     /// The time until which a primary may hold a read lease from before the mode was turned off.
     pub(crate) orphaned_lease_end: Instant,
     pub(crate) lineage: Lineage,
+    pub(crate) comparison: CopyComparison,
     /// The last replication status sent to the control plane, and when it was sent.
     pub(crate) reported: Option<status::Reported>,
     /// The last [`ToControl::RefuseFailover`].
@@ -67,6 +70,7 @@ impl Replication {
             sync: None,
             orphaned_lease_end: Instant::ORIGIN,
             lineage: Lineage::default(),
+            comparison: CopyComparison::default(),
             reported: None,
             reported_refusal: false,
             last_applied: None,

@@ -63,6 +63,8 @@ pub(crate) struct PrimaryLink {
     pub(crate) ranking_offset: Option<ReplOffset>,
     /// Whether a managed node has loaded an AOF with a position, which is a copy even without keys.
     pub(crate) has_loaded_copy: bool,
+    /// Whether the keys are too old for an election, because the node has lost its AOF.
+    pub(crate) has_lost_aof: bool,
     login: Login,
     /// `masteruser` and `masterauth`, which `link` gets unless it is logged in as a node.
     credentials: Option<Credentials>,
@@ -100,6 +102,7 @@ impl PrimaryLink {
             port,
             ranking_offset: None,
             has_loaded_copy: false,
+            has_lost_aof: false,
             login: Login::None,
             credentials: config.credentials.clone(),
             link: Replica::new(config, history, now),
@@ -243,6 +246,7 @@ impl PrimaryLink {
     /// Clears the last failure, because the link is up.
     pub(crate) fn note_up(&mut self) {
         self.ranking_offset = None;
+        self.has_lost_aof = false;
         self.failure = None;
     }
 

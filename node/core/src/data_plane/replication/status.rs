@@ -93,7 +93,8 @@ pub(crate) fn status(
             // A replica can restart from a file that it saved in its former shard.
             let history = upstream.history();
             let is_foreign = history.is_some_and(|it| primary.is_of_other_shard(it.replid));
-            upstream.status((keyspace.total_keys() > 0 || upstream.has_loaded_copy) && !is_foreign)
+            let has_data = keyspace.total_keys() > 0 || upstream.has_loaded_copy;
+            upstream.status(has_data && !is_foreign && !upstream.has_lost_aof)
         }
     };
     let is_online = |info: &ReplicaInfo<'_>| info.stage == ReplicaStage::Online;

@@ -146,6 +146,8 @@ pub(crate) struct Stream {
     scratch: Vec<u8>,
     /// Whether `unit` has a write that goes to the replicas but not to the AOF.
     skips_aof: bool,
+    /// Whether a script or `DEBUG` has changed the data without the replicas, since the node started.
+    pub(crate) has_unreplicated_writes: bool,
     /// The destinations of newly buffered commands: the replicas, the AOF or both. Scripts change
     /// this with `redis.set_repl`.
     destinations: Destinations,

@@ -68,10 +68,13 @@ fn has_other_copy(plane: &DataPlane, offer: &Offer) -> bool {
     // A node that joins a shard has often been given the cluster's libraries beforehand.
     let has_libraries =
         plane.dataset.functions.sources().next().is_some() && !plane.replication.lineage.is_foreign;
-    if keys == 0 && !has_libraries || own.has_consent || own.is_superseded_by(offer) {
+    if keys == 0 && !has_libraries {
         return true;
     }
-    if has_committed_writes(plane, offer) {
+    if own.is_disputed {
+        return false;
+    }
+    if own.has_consent || own.is_superseded_by(offer) || has_committed_writes(plane, offer) {
         return true;
     }
     let is_comparable = offer.keys.saturating_mul(2) >= keys;
@@ -322,5 +325,6 @@ pub(crate) fn track(plane: &mut DataPlane) {
     }
     own.advance(history, last_write);
     own.has_unplaced_writes = false;
+    own.has_lost_aof = false;
     plane.persistence.set_aside.clear_resync();
 }

@@ -15,8 +15,8 @@ use super::pending_work::control_flow;
 use super::set_aside::poll_set_aside;
 use super::shutdown::{send_failover_command, shut_down_despite_script};
 use super::{
-    advance_key_migrations, begin_shutdown, follow_up, health, one_server, pause_changed,
-    poll_shutdown,
+    advance_comparison, advance_key_migrations, begin_shutdown, follow_up, health, one_server,
+    pause_changed, poll_shutdown,
 };
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::Settings;
@@ -283,6 +283,7 @@ fn cron(plane: &mut DataPlane) {
         .cron(is_loading, importing, aof_context, outbox);
     persistence.snapshots.poll_held(&plane.keyspace, outbox);
     poll_lost_data(plane);
+    advance_comparison(plane);
     if let Some(sync) = &mut plane.replication.sync {
         sync.discard_overdue(&mut plane.clients, &mut plane.outbox);
     }

@@ -5,8 +5,8 @@ use shoal_replication::{CommandContext, DisconnectReason, History, Received, Rep
 use shoal_resp::Args;
 use shoal_slots::{ReplId, ReplOffset};
 
-use super::follow_up;
 use super::role::{complete_failover, mark_diverged};
+use super::{comparison, follow_up};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{DataEvent, LogLevel, MemberLogin, PrimaryLinkInput};
 use crate::data_plane::clients::pause::Slowdown;
@@ -32,6 +32,7 @@ impl ReplicaEventHandler for DataPlane {
             upstream.link.announce_no_failover(declines);
             let is_foreign = self.replication.lineage.is_foreign;
             upstream.link.announce_foreign_data(is_foreign);
+            upstream.link.announce_comparison();
             let is_empty = self.keyspace.total_keys() == 0;
             upstream.link.announce_no_keys(is_empty);
             let (address, env) = ((upstream.host.as_str(), upstream.port), &mut self.env);
@@ -234,17 +235,25 @@ fn apply_stream(plane: &mut DataPlane, is_ending: bool) -> bool {
         return false;
     }
     let mut any = false;
-    let lent = plane
-        .replication
-        .upstream
-        .as_mut()
-        .and_then(|link| link.lend_received());
-    if let Some(mut received) = lent {
-        any = apply_received(plane, &mut received, is_ending);
+    while let Some(upstream) = &mut plane.replication.upstream
+        && let Some(mut received) = upstream.lend_received()
+    {
+        any |= apply_received(plane, &mut received, is_ending);
         if let Some(upstream) = &mut plane.replication.upstream {
             upstream.link.take_back(received);
         }
+        forward_stream(plane);
+        if !comparison::handle_message(plane) {
+            break;
+        }
+        any = true;
     }
+    forward_stream(plane);
+    any
+}
+
+/// Forwards the applied commands to sub-replicas, and sends the link's output.
+fn forward_stream(plane: &mut DataPlane) {
     if let Some(upstream) = &mut plane.replication.upstream {
         while let Some(part) = upstream.link.poll_stream_part() {
             let primary = &mut plane.replication.primary;
@@ -260,7 +269,6 @@ fn apply_stream(plane: &mut DataPlane, is_ending: bool) -> bool {
         }
         upstream.send(&mut plane.outbox);
     }
-    any
 }
 
 /// Returns whether the next command or transaction from the primary must wait, because it would
@@ -416,8 +424,7 @@ fn apply_received(plane: &mut DataPlane, received: &mut Received, is_ending: boo
                 distrust_data(plane, command.args);
             }
             let settings = &plane.env.settings;
-            let has_local_changes = !settings.replica_read_only
-                || (settings.maxmemory > 0 && !settings.replica_ignore_maxmemory);
+            let has_local_changes = settings.replica_changes_data();
             match settings.on_error.on_replica(&error, has_local_changes) {
                 ErrorAction::Resume if error.implies_replica_divergence(has_local_changes) => {
                     plane.replication.note_skipped_command(

@@ -40,6 +40,7 @@ pub(super) fn slots_with_keys(keyspace: &Keyspace) -> SlotSet {
 pub(crate) fn reload_snapshot(plane: &mut DataPlane, ticket: Ticket, options: ReloadOptions) {
     // A slot migration may have started while the file was being saved.
     SlotMigrator::of(plane).end_for_reload();
+    plane.replication.stream.has_unreplicated_writes |= !plane.is_replica();
     if options.flush {
         plane.keyspace.flush(None);
         plane.dataset.functions.forget();
@@ -265,6 +266,7 @@ fn restore_provenance(plane: &mut DataPlane, loader: Option<&RdbLoader>) {
     provenance.has_unplaced_writes = position.history.is_none();
     provenance.has_consent = plane.persistence.provenance.has_consent;
     provenance.is_catching_up = plane.env.settings.cluster_enabled;
+    provenance.has_lost_aof = plane.persistence.aof.awaits_base();
     plane.persistence.provenance = provenance;
     SetAside::list(&plane.env.config, &mut plane.outbox);
 }
@@ -292,6 +294,10 @@ pub(super) fn begin_service(plane: &mut DataPlane, loader: Option<Box<RdbLoader>
         .as_ref()
         .map_or_else(|| aof.position(), |it| it.position());
     restore_position(plane, position);
+    let has_lost_aof = plane.persistence.provenance.has_lost_aof;
+    if let Some(upstream) = &mut plane.replication.upstream {
+        upstream.has_lost_aof = has_lost_aof;
+    }
     if aof.is_diverged() {
         mark_diverged(plane, "the AOF is marked as diverged, or was edited");
     }
@@ -300,12 +306,16 @@ pub(super) fn begin_service(plane: &mut DataPlane, loader: Option<Box<RdbLoader>
     let unknown = (has_keys && !aof.is_edited()).then_some(ReplOffset(0));
     if let Some(offset) = position.offset().or(aof.reached_offset()).or(unknown) {
         let history = aof.estimated_history().or(position.reached());
+        let report_timeout = match has_lost_aof {
+            true => plane.env.settings.lost_data_timeout,
+            false => plane.env.config.cluster_node_timeout(),
+        };
         protect_replicas(
             plane,
             Some(LoadedCopy {
                 replid: history.map(|it| it.replid),
                 offset: history.map_or(offset, |it| it.offset.max(offset)),
-                report_timeout: plane.env.config.cluster_node_timeout(),
+                report_timeout,
             }),
         );
     } else if !has_keys && !plane.persistence.lost_data.is_lost() {

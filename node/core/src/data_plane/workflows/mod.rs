@@ -3,6 +3,7 @@
 //! A workflow may execute commands and start other workflows, so any state can change during a
 //! call to one. `pending_work.rs` lists the steps that end every call into the data plane.
 
+mod comparison;
 mod control;
 mod cron;
 mod disk;
@@ -23,6 +24,7 @@ mod set_aside;
 mod shutdown;
 mod sync;
 
+pub(crate) use comparison::advance_comparison;
 pub(crate) use cron::{fire_timers, next_timer};
 pub(crate) use followup::{follow_up, pause_changed};
 pub(crate) use gate::submit;

@@ -75,6 +75,7 @@ pub(crate) fn follow(plane: &mut DataPlane, host: &str, port: u16) {
             .provenance
             .latest()
             .is_some_and(|it| it.offset.0 > 0);
+    link.has_lost_aof = plane.persistence.provenance.has_lost_aof;
     if let Some(until) = last_up_at {
         link.link.set_down_since(until);
     }

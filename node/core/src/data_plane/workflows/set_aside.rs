@@ -2,6 +2,7 @@
 
 use shoal_slots::SlotSet;
 
+use super::comparison::discard_copy;
 use super::link::serve_link;
 use super::migrations::delete_slots;
 use crate::data_plane::DataPlane;
@@ -20,6 +21,7 @@ pub(super) fn set_aside_ended(plane: &mut DataPlane, is_durable: bool) {
             }
             serve_link(plane);
         }
+        Some((Cause::Outvoted, Ok(_))) => discard_copy(plane),
         Some((Cause::LostSlots(slots), Ok(_))) => {
             let slots = guard::take_lost_slots(plane, &slots);
             delete_slots(plane, &slots);

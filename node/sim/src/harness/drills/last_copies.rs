@@ -5,12 +5,35 @@ use core::time::Duration;
 
 use shoal_simworld::{Loss, World};
 
-use super::shard::{Performed, Shard, check_reply, id_of};
+use super::shard::{Performed, Shard, check_reply, id_of, stores};
 use super::slots::await_sole_owner;
 use crate::harness::cluster::{Cluster, TIMEOUT};
+use crate::harness::known::Excuse;
 use crate::harness::recovery::{STARTUP, recover};
 use crate::harness::run::Run;
 use crate::harness::set_aside;
+
+/// Gives one of three copies a wrong value. Only a managed primary gives way by itself.
+pub(super) fn corrupt_memory(run: &mut Run, shard: &Shard) -> Performed {
+    let (cluster, key) = (&mut run.cluster, shard.key("marker"));
+    let host = match cluster.setup.management.is_some() && run.draw.one_in(2) {
+        true => shard.primary,
+        false => run.draw.pick(&shard.replicas),
+    };
+    cluster.has_wrong_value = true;
+    cluster.excuse_for_files = Some(Excuse::FileAfterFault);
+    cluster.note_fault_until(&[host], Duration::MAX);
+    cluster.world.corrupt_memory(host, &["DEL", &key]);
+    run.advance_until(TIMEOUT, |cluster| {
+        (!stores(&cluster.world, host, &key)).then(|| format!("{host} keeps its wrong copy"))
+    })?;
+    let files = set_aside::files(&run.cluster);
+    ensure!(
+        matches!(&files[..], [(owner, _)] if *owner == host),
+        "{host} had a wrong copy, and these files were set aside: {files:?}"
+    );
+    Ok(())
+}
 
 /// Restarts a primary once or twice with older data or none, while no replica may take over.
 pub(super) fn roll_primary_back(run: &mut Run, shard: &Shard) -> Performed {

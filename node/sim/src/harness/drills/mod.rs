@@ -63,6 +63,7 @@ drills! {
 // These drills take data from the clients.
 drills! {
     perform:
+    last_copies::corrupt_memory: Recommended, Voters, Synchronous, RecommendedSync;
     last_copies::roll_primary_back: Plain, Voters;
     last_copies::steal_slot: Plain, Voters;
     proxy::flush_behind_proxy: Plain, Managed;

@@ -42,7 +42,8 @@ const TIMERS: [&str; 14] = [
 /// add the line `cluster-autopilot-shards 2` to the file.
 ///
 /// Otherwise, the run sets only addresses, zones and sizes, and divides all timeouts by ten. Its nodes
-/// also accept clients without a password, and the `DEBUG` command that forces a full resync.
+/// compare their copies every second. They also accept clients without a password, and the `DEBUG`
+/// command that forces a full resync.
 #[derive(Clone, Debug)]
 pub struct RecommendedRun {
     seed: u64,
@@ -203,6 +204,7 @@ fn draw_setup(draw: &mut Draw, file: &str, growth: Growth) -> Setup {
     TIMERS
         .into_iter()
         .for_each(|name| setup.set(name, scaled(name)));
+    setup.set("repl-compare-interval", 1);
     setup.options.node_timeout = Duration::from_millis(scaled("cluster-node-timeout"));
     setup.unsharded = (usize::from(growth == Growth::Configured)..16).collect();
     let sync = config.sync_options();
@@ -237,8 +239,8 @@ mod tests {
 
     #[test]
     fn simulated_nodes_differ_from_the_file_only_in_addresses_sizes_and_timers() {
-        let allowed =
-            "port repl-backlog-size repl-ping-slave-period protected-mode enable-debug-command";
+        let allowed = "port repl-backlog-size repl-compare-interval repl-ping-slave-period \
+                       protected-mode enable-debug-command";
         for seed in 0..8 {
             let setup = RecommendedRun::from_seed(seed).plan().setup;
             assert_eq!(setup.is_synchronous(), seed % 2 == 1);

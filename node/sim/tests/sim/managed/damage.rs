@@ -220,6 +220,29 @@ fn cluster_that_restarts_with_the_aof_enabled_keeps_the_data_of_its_snapshots() 
 }
 
 #[test]
+fn old_snapshot_of_a_node_that_has_lost_its_aof_waits_for_the_newer_copy() {
+    // The newer copy is that of the primary, and then that of a replica.
+    for (newer, older) in [(0, [1, 2]), (1, [0, 2])] {
+        let (mut world, shard) = counted("");
+        let older = older.map(|position| shard[position]);
+        for host in older {
+            assert_eq!(text(&mut world, host, &["SAVE"]), "OK");
+        }
+        assert_eq!(increment(&mut world), Some(6));
+        world.crash_all(&shard, Loss::Nothing);
+        for host in older {
+            world.lose_files(host, |path| path.starts_with("appendonlydir"));
+        }
+        world.restart_all(&older);
+        pass(&mut world, Duration::from_secs(30));
+        assert_eq!(increment(&mut world), None, "{}", world.log());
+        world.restart(shard[newer]).unwrap();
+        pass(&mut world, Duration::from_secs(20));
+        assert_eq!(increment(&mut world), Some(7), "{}", world.log());
+    }
+}
+
+#[test]
 fn node_with_a_corrupt_snapshot_rejoins() {
     let (mut world, [_, host, _]) = counted("appendonly no\n");
     assert_eq!(text(&mut world, host, &["SAVE"]), "OK");

@@ -14,6 +14,7 @@ mod lock;
 
 mod autopilot;
 mod broken_machine;
+mod comparison;
 mod confirmation;
 mod conversion;
 mod damage;

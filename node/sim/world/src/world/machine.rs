@@ -275,6 +275,18 @@ impl World {
         self.run_for(Duration::ZERO)
     }
 
+    /// Changes database 0 of a running node by a write that the node does not notice.
+    #[doc(hidden)]
+    pub fn corrupt_memory(&mut self, host: HostId, command: &[&str]) {
+        let args = Vec::from_iter(command.iter().map(|word| word.as_bytes()));
+        if let Some(process) = self.node_mut(host).and_then(|node| node.process.as_mut()) {
+            process
+                .data
+                .corrupt_memory(shoal_resp::Args::from_slices(&args));
+            self.note(host, format_args!("memory corrupted by {command:?}"));
+        }
+    }
+
     /// Blocks a node's data plane, as an endless command would, until [`Self::resume_data_plane`].
     ///
     /// Meanwhile the data plane's timers do not fire, and its input is queued. The control plane

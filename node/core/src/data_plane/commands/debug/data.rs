@@ -98,6 +98,7 @@ pub(super) fn populate(plane: &mut DataPlane, db: usize, call: &Call<'_>) -> Out
     }
     let (prefix, now) = (call.arg(3).unwrap_or(b"key"), call.now.unix());
     plane.keyspace.populate(db, count, prefix, size, now);
+    plane.replication.stream.has_unreplicated_writes |= !plane.is_replica();
     let reason = "DEBUG POPULATE created keys that are not propagated";
     plane.resharding.slot_migrations.fail_all(call.now, reason);
     check_maxmemory(plane);

@@ -415,6 +415,8 @@ impl<'a> Host<'a> {
             plane.dataset.command_room.is_retrying = true;
             self.state.restart = Restart::Required;
         }
+        plane.replication.stream.has_unreplicated_writes |=
+            !call.to_replicas && plane.dataset.effects.dirty > 0;
         // An export must see every change to a value that it is sending.
         if !call.to_replicas && !call.to_log && !plane.resharding.slot_migrations.has_exports() {
             plane.dataset.effects.propagation = Propagation::Nothing;

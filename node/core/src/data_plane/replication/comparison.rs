@@ -1,0 +1,114 @@
+//! The progress and the last result of this primary's comparisons of its shard's copies.
+//!
+//! [`Comparison`] schedules the checks and counts the votes, the keyspace hashes the ranges, and
+//! `workflows/comparison.rs` acts on the results.
+
+use bytes::Bytes;
+use shoal_keyspace::{Keyspace, RangeCursor};
+use shoal_replication::{
+    Comparison, ComparisonContext, ComparisonStep, Primary, RangeDigest, WantedRange,
+};
+use shoal_slots::Instant;
+
+use crate::data_plane::base::{Lines, lines};
+
+#[derive(Debug, Default)]
+pub(crate) struct CopyComparison {
+    pub(crate) protocol: Comparison,
+    cursor: RangeCursor,
+    /// The range of the latest check.
+    range: Bytes,
+    /// The difference that no later cycle has shown to be gone.
+    pub(crate) difference: Option<Difference>,
+    /// The number of full resyncs that this primary had served when its data became disputed.
+    pub(crate) full_resyncs_at_dispute: Option<u64>,
+    /// The end of the last cycle with equal copies, and their number.
+    last_equal: Option<(Instant, usize)>,
+    /// The number of such cycles since the node started.
+    equal_cycles: u64,
+}
+
+/// The kind of a difference between the copies.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Difference {
+    Replica,
+    Primary,
+    Tie,
+}
+
+impl CopyComparison {
+    pub(crate) fn advance(
+        &mut self,
+        now: Instant,
+        context: ComparisonContext<'_>,
+        keyspace: &Keyspace,
+    ) -> Option<ComparisonStep> {
+        let step = self.protocol.advance(now, context, |wanted| {
+            if wanted == WantedRange::First {
+                self.cursor = RangeCursor::default();
+            }
+            let digest = if wanted == WantedRange::Same {
+                keyspace.digest_range(&self.range).unwrap_or_default()
+            } else {
+                let (range, digest) = keyspace.next_range(&mut self.cursor);
+                self.range = range.into();
+                digest
+            };
+            RangeDigest::new(digest, self.cursor.is_finished())
+        });
+        if !self.protocol.is_running() {
+            self.free_cycle();
+        }
+        step
+    }
+
+    pub(crate) fn range(&self) -> Bytes {
+        self.range.clone()
+    }
+
+    pub(crate) const fn note_equal(&mut self, now: Instant, copies: usize) {
+        self.difference = None;
+        self.full_resyncs_at_dispute = None;
+        self.last_equal = Some((now, copies));
+        self.equal_cycles += 1;
+    }
+
+    /// Ends the comparisons of a node that is no serving primary. Returns their last difference.
+    pub(crate) fn stop(&mut self) -> Option<Difference> {
+        self.protocol.stop();
+        self.free_cycle();
+        self.last_equal = None;
+        self.full_resyncs_at_dispute = None;
+        self.difference.take()
+    }
+
+    fn free_cycle(&mut self) {
+        self.cursor = RangeCursor::default();
+        self.range = Bytes::new();
+    }
+
+    /// Returns the fields of `INFO replication`, if there is anything to compare or to report.
+    pub(crate) fn lines(&self, primary: &Primary, now: Instant) -> Lines {
+        let has_replica = !primary.is_following() && primary.comparable_replicas().next().is_some();
+        if !has_replica && self.difference.is_none() && self.last_equal.is_none() {
+            return Lines::new();
+        }
+        let mut lines = lines! {
+            "comparison_in_progress": u8::from(self.protocol.is_running()),
+            "comparison_equal_cycles": self.equal_cycles,
+            "comparison_difference": match self.difference {
+                None => "none",
+                Some(Difference::Replica) => "replica",
+                Some(Difference::Primary) => "primary",
+                Some(Difference::Tie) => "tie",
+            },
+        };
+        if let Some((at, copies)) = self.last_equal {
+            lines.extend(lines! {
+                "comparison_seconds_ago": now.since(at).as_secs(),
+                "comparison_copies": copies,
+            });
+        }
+        lines
+    }
+}

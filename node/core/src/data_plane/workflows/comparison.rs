@@ -1,0 +1,214 @@
+//! Compares the copies of a shard, and replaces a copy that differs from the majority.
+//!
+//! A copy that is replaced, or that may be the correct one, is always set aside first.
+
+use shoal_config::options;
+use shoal_replication::{
+    ComparisonAnswer, ComparisonContext, ComparisonMessage, ComparisonStep, ManualKind, ReplicaKey,
+};
+
+use super::role::mark_diverged;
+use super::send_failover_command;
+use crate::data_plane::DataPlane;
+use crate::data_plane::base::LogLevel;
+use crate::data_plane::clients::{client_of, replica_name};
+use crate::data_plane::persistence::set_aside::{Cause, SetAside};
+use crate::data_plane::replication::comparison::Difference;
+use crate::data_plane::services::guard;
+
+/// Takes the next step of a primary's comparison, if one is due.
+pub(crate) fn advance_comparison(plane: &mut DataPlane) {
+    // The data must be that of the current offset.
+    if plane.gate.is_closed() || plane.replication.stream.is_open() || plane.is_loading() {
+        return;
+    }
+    if !plane.replication.is_serving_primary(&plane.persistence) {
+        let was_outvoted = plane.replication.comparison.stop() == Some(Difference::Primary);
+        if was_outvoted && plane.is_replica() {
+            replace_copy(plane);
+        }
+        return;
+    }
+    let replicas = Vec::from_iter(plane.replication.primary.comparable_replicas());
+    let interval = plane.env.config.read(options::REPL_COMPARE_INTERVAL);
+    let is_running = plane.replication.comparison.protocol.is_running();
+    let copies = if is_running { count_copies(plane) } else { 0 };
+    let context = ComparisonContext::new(&replicas, copies, interval);
+    let now = plane.outbox.now.instant;
+    let comparison = &mut plane.replication.comparison;
+    match comparison.advance(now, context, &plane.keyspace) {
+        Some(ComparisonStep::Check(id)) => {
+            let range = comparison.range();
+            send(plane, &replicas, &ComparisonMessage::Check { id, range });
+        }
+        // The copies that differ may only be disconnected.
+        Some(ComparisonStep::Equal(equal))
+            if comparison.difference.is_some() && 2 * (equal.len() + 1) <= copies => {}
+        Some(ComparisonStep::Equal(equal)) => handle_equal_copies(plane, &equal),
+        Some(_) if !is_vote_valid(plane) => dispute(plane, &replicas),
+        Some(ComparisonStep::ReplicasDiffer(minority)) => outvote(plane, &minority),
+        Some(ComparisonStep::PrimaryDiffers(majority)) => give_way(plane, &replicas, &majority),
+        Some(_) => dispute(plane, &replicas),
+        None => {}
+    }
+}
+
+/// Returns the number of copies of this primary's shard, including those that are down.
+fn count_copies(plane: &DataPlane) -> usize {
+    let view = &plane.env.view;
+    let nodes = view.nodes().iter();
+    let listed = nodes.filter(|node| node.primary == Some(view.myself()));
+    let attached = plane.replication.primary.replicas();
+    // A change capture or a backup announces no port.
+    1 + listed
+        .count()
+        .max(attached.filter(|info| info.port != 0).count())
+}
+
+/// Returns `false` if the copies may differ on purpose, or a replica has copied this primary's
+/// disputed data, and so is no independent witness.
+fn is_vote_valid(plane: &DataPlane) -> bool {
+    let replication = &plane.replication;
+    let disputed_at = replication.comparison.full_resyncs_at_dispute;
+    !replication.stream.has_unreplicated_writes
+        && disputed_at.is_none_or(|count| count == replication.primary.stats().full)
+}
+
+fn send(plane: &mut DataPlane, replicas: &[ReplicaKey], message: &ComparisonMessage) {
+    plane.replication.primary.send_comparison(replicas, message);
+}
+
+fn handle_equal_copies(plane: &mut DataPlane, replicas: &[ReplicaKey]) {
+    let (comparison, copies) = (&mut plane.replication.comparison, replicas.len() + 1);
+    let level = match comparison.difference {
+        Some(_) => LogLevel::Notice,
+        None => LogLevel::Verbose,
+    };
+    comparison.note_equal(plane.outbox.now.instant, copies);
+    let text = format!("Compared {copies} copies of the data. They are equal");
+    plane.outbox.log(level, text);
+    plane.persistence.provenance.is_disputed = false;
+    send(plane, replicas, &ComparisonMessage::Equal);
+}
+
+/// Records a difference, and logs it unless the previous cycle had the same result.
+fn report(plane: &mut DataPlane, difference: Difference, details: &str) {
+    if plane.replication.comparison.difference.replace(difference) != Some(difference) {
+        let text = format!("The copies of the data differ: {details}");
+        plane.outbox.log(LogLevel::Warning, text);
+    }
+}
+
+fn outvote(plane: &mut DataPlane, minority: &[ReplicaKey]) {
+    let names = Vec::from_iter(minority.iter().map(|replica| name_of(plane, *replica)));
+    let details = format!("the majority is equal, unlike {}", names.join(", "));
+    report(plane, Difference::Replica, &details);
+    send(plane, minority, &ComparisonMessage::Outvoted);
+}
+
+fn dispute(plane: &mut DataPlane, replicas: &[ReplicaKey]) {
+    report(
+        plane,
+        Difference::Tie,
+        "it is unknown which is correct, so all are kept",
+    );
+    mark_disputed(plane, replicas);
+}
+
+/// Keeps a full resync from discarding any version of the data.
+fn mark_disputed(plane: &mut DataPlane, replicas: &[ReplicaKey]) {
+    plane.persistence.provenance.is_disputed = true;
+    let full_resyncs = plane.replication.primary.stats().full;
+    (plane.replication.comparison.full_resyncs_at_dispute).get_or_insert(full_resyncs);
+    send(plane, replicas, &ComparisonMessage::Disputed);
+}
+
+/// Asks a replica of the `majority` to take over from a managed primary.
+fn give_way(plane: &mut DataPlane, replicas: &[ReplicaKey], majority: &[ReplicaKey]) {
+    report(
+        plane,
+        Difference::Primary,
+        "the majority is equal, unlike this primary",
+    );
+    mark_disputed(plane, replicas);
+    // A primary that must keep its copy would gain nothing. This also ends a series of failovers.
+    let is_at_limit = plane.persistence.set_aside.is_at_limit(&plane.env.config);
+    if plane.clients.management.is_none() || is_at_limit {
+        return;
+    }
+    let primary = &plane.replication.primary;
+    let mut candidates = majority
+        .iter()
+        .filter(|replica| !primary.declines_failover(**replica));
+    let successor =
+        candidates.find_map(|replica| Some((*replica, primary.replica(*replica)?.node_id?)));
+    if let Some((replica, id)) = successor {
+        let name = name_of(plane, replica);
+        let (stream, primary) = (
+            &mut plane.replication.stream,
+            &mut plane.replication.primary,
+        );
+        send_failover_command(
+            id,
+            ManualKind::Plain,
+            &name,
+            stream,
+            primary,
+            &mut plane.outbox,
+        );
+    }
+}
+
+fn name_of(plane: &DataPlane, replica: ReplicaKey) -> String {
+    replica_name(
+        &plane.replication.primary,
+        &plane.clients,
+        client_of(replica),
+    )
+}
+
+/// Handles the message at which this replica's stream has stopped. Returns `false` if there is none.
+pub(super) fn handle_message(plane: &mut DataPlane) -> bool {
+    let upstream = plane.replication.upstream.as_mut();
+    let Some(message) = upstream.and_then(|upstream| upstream.link.poll_comparison()) else {
+        return false;
+    };
+    match message {
+        ComparisonMessage::Check { id, range } => {
+            let is_exact = !plane.env.settings.replica_changes_data()
+                && !plane.replication.data_may_differ()
+                && !plane.replication.lineage.is_diverged();
+            let digest = is_exact.then(|| plane.keyspace.digest_range(&range));
+            if let Some(upstream) = &mut plane.replication.upstream {
+                let answer = ComparisonAnswer::new(id, digest.flatten());
+                upstream.link.answer_comparison(answer);
+            }
+        }
+        ComparisonMessage::Equal => plane.persistence.provenance.is_disputed = false,
+        ComparisonMessage::Disputed => plane.persistence.provenance.is_disputed = true,
+        ComparisonMessage::Outvoted => replace_copy(plane),
+        _ => {}
+    }
+    true
+}
+
+/// Makes this replica set its data aside, and copy its primary's.
+fn replace_copy(plane: &mut DataPlane) {
+    plane.persistence.provenance.is_disputed = true;
+    if SetAside::is_enabled(&plane.env.config) {
+        // After a failure, the node keeps replicating, and the next cycle outvotes it again.
+        let _ = guard::set_aside(plane, Cause::Outvoted);
+    } else {
+        discard_copy(plane);
+    }
+}
+
+/// Starts the full resync of an outvoted replica, which no longer needs its data.
+pub(super) fn discard_copy(plane: &mut DataPlane) {
+    if plane.is_replica() && core::mem::take(&mut plane.persistence.provenance.is_disputed) {
+        mark_diverged(
+            plane,
+            "the data differs from that of the majority of its copies",
+        );
+    }
+}
