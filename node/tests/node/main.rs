@@ -33,6 +33,7 @@ mod cluster_reshard;
 mod cluster_secret;
 #[cfg(all(feature = "bloom", feature = "json"))]
 mod command_reference;
+mod comparison;
 mod config;
 mod connections;
 mod crash;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use shoal_resp::Frame;
 use shoal_slots::DatabaseSet;
 
+use super::comparison::ComparisonStatus;
 use super::recovery::CopyStatus;
 use crate::Info;
 use crate::management::printable;
@@ -32,6 +33,7 @@ pub(crate) struct Inspection {
     pub(super) unsharded: DatabaseSet,
     pub(super) uses: Vec<CountedUse>,
     pub(super) copy: CopyStatus,
+    pub(super) comparison: Option<ComparisonStatus>,
     pub(super) has_import_lease: bool,
     pub(super) is_aof_stalled: bool,
     pub(super) is_quarantined: bool,
@@ -92,6 +94,7 @@ impl Inspection {
         let zone = info.get("availability_zone").filter(|it| !it.is_empty());
         self.zone = zone.map(Into::into);
         self.copy = CopyStatus::parse(info);
+        self.comparison = ComparisonStatus::parse(info);
         self.has_import_lease = info.get("import_lease") == Some("1");
         self.is_aof_stalled = info.get("aof_stalled") == Some("1");
         self.is_quarantined = crate::readiness::check_health(info).is_err();

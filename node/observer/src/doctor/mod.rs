@@ -6,6 +6,7 @@
 mod access;
 mod advice;
 mod builds;
+pub(crate) mod comparison;
 mod import_mode;
 mod inspection;
 mod limits;
@@ -95,6 +96,7 @@ const COMMON_RULES: &[Rule] = &[
     unexamined::report,
     nodes::loading,
     nodes::inexact_copies,
+    comparison::differences,
     nodes::disks,
     nodes::hung_disks,
     nodes::quarantined,

@@ -1,6 +1,7 @@
 //! Prometheus metrics for a node. The series match those of redis_exporter and derive from the same
 //! replies, so that existing dashboards and alerts keep working.
 
+mod comparison;
 mod families;
 mod help;
 mod management;
@@ -67,6 +68,7 @@ pub fn page(now: u64, replies: &[Frame]) -> String {
     page.gauge("up", &[], u8::from(info != Info::default()));
     let config = reply(1).map(pairs).unwrap_or_default();
     page.add_info(now, &info);
+    comparison::add(&mut page.families, &info);
     sync::add(&mut page.families, &info);
     page.add_config(&config);
     page.add_cluster_info(&reply(2).map(Info::from).unwrap_or_default());

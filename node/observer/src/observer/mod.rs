@@ -325,6 +325,14 @@ impl Observer {
         unexamined::list(&self.cluster)
     }
 
+    /// Returns the address of each primary that compares its data with its replicas', and the time
+    /// since it last found them equal.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn comparison_ages(&self) -> Vec<(String, Option<core::time::Duration>)> {
+        crate::doctor::comparison::ages(&self.cluster)
+    }
+
     /// Returns `true` once discovery is complete: every reachable node has replied to the queries
     /// that the health checks need, so [`Self::findings`] is meaningful.
     #[must_use]

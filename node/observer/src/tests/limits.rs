@@ -104,6 +104,37 @@ fn metrics_of_a_server_without_a_budget_field_omit_the_limits() {
 }
 
 #[test]
+fn difference_between_copies_is_reported_by_its_kind() {
+    for (kind, level, title) in [
+        (
+            "replica",
+            Level::Warning,
+            "has had other data than the majority",
+        ),
+        ("primary", Level::Error, "has other data than the majority"),
+        ("tie", Level::Error, "differ, and none was replaced"),
+    ] {
+        let (mut servers, _) = cluster_with(&format!("comparison_difference:{kind}\n"));
+        servers.expect(level, title);
+    }
+}
+
+#[test]
+fn metrics_show_the_last_comparison_of_the_copies() {
+    let info = "comparison_difference:tie\ncomparison_seconds_ago:7\ncomparison_copies:3\n";
+    let expected = [
+        "shoal_copies_compared 3",
+        "shoal_copies_compared_seconds_ago 7",
+        "shoal_copies_differ 1",
+    ];
+    assert_eq!(samples(info), expected);
+    assert_eq!(
+        samples("comparison_difference:none\n"),
+        ["shoal_copies_differ 0"]
+    );
+}
+
+#[test]
 fn damaged_files_are_reported() {
     let (mut servers, _) = cluster_with("damaged_files:3\n");
     servers.expect(Level::Warning, "keeps its damaged files");

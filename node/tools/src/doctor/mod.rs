@@ -1,5 +1,7 @@
 //! `shoal doctor`: reports a cluster's problems with advice, and sets an exit code for scripts.
 
+mod comparison;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
@@ -7,7 +9,7 @@ use clap::{Parser, ValueEnum};
 use serde_json::{Value, json};
 use shoal_observer::{Finding, Level};
 
-use crate::remote::Seeds;
+use crate::remote::{Seeds, Watcher};
 use crate::terminal::{options, plural, print, run_with_exit_code};
 
 /// Diagnose a cluster or a standalone server, and suggest fixes. The exit code is 0 if there is no
@@ -18,6 +20,10 @@ pub(crate) struct Options {
     /// The lowest severity that causes exit code 1.
     #[arg(long, value_name = "LEVEL", default_value = "warning")]
     fail_on: Severity,
+    /// First compare the data of each primary with that of its replicas, and wait for the result.
+    /// The exit code is 1 unless the copies are equal.
+    #[arg(long)]
+    compare: bool,
     /// Print one JSON object per line instead of text.
     #[arg(long)]
     json: bool,
@@ -46,13 +52,23 @@ async fn examine(options: Options) -> Result<ExitCode, String> {
         (false, Some(text)) => print(text),
         (false, None) => {}
     };
-    let watcher = options.seeds.discover().await;
-    let watcher =
-        watcher.inspect_err(|text| emit(json!({"event": "error", "text": text}), None))?;
+    let discover = async || {
+        let watcher = options.seeds.discover().await;
+        watcher.inspect_err(|text| emit(json!({"event": "error", "text": text}), None))
+    };
+    let mut watcher = discover().await?;
+    let mut uncompared = Vec::new();
+    if options.compare {
+        uncompared = compare_now(&watcher, &emit).await;
+        watcher = discover().await?;
+    } else {
+        report_comparison_ages(&watcher, &emit);
+    }
     let nodes = watcher.nodes().nodes;
     let addresses = BTreeMap::from_iter(nodes.iter().map(|node| (&node.id, &node.address)));
 
-    let findings = watcher.observer().findings(watcher.now()).findings;
+    let mut findings = watcher.observer().findings(watcher.now()).findings;
+    findings.splice(..0, uncompared);
     let login = options.seeds.login_options();
     for finding in &findings {
         let (title, advice) = (&finding.title, login.insert_into(&finding.advice));
@@ -98,6 +114,67 @@ async fn examine(options: Options) -> Result<ExitCode, String> {
     };
     let fails = findings.iter().any(|finding| finding.level <= lowest);
     Ok(ExitCode::from(u8::from(fails)))
+}
+
+/// Compares the copies of all shards. Returns an error for each whose copies are not known to be equal.
+async fn compare_now(watcher: &Watcher, emit: &impl Fn(Value, Option<&str>)) -> Vec<Finding> {
+    let progress = |primary: &str| {
+        let text = format!("Still comparing the copies of {primary}");
+        emit(json!({"event": "comparing", "node": primary}), Some(&text));
+    };
+    let outcomes = comparison::run(watcher, progress).await;
+    let mut reasons = Vec::new();
+    if outcomes.is_empty() {
+        reasons.push("No primary has slots or replicas, so nothing was compared".into());
+    }
+    for comparison::Outcome { primary, copies } in outcomes {
+        match copies {
+            Ok(copies) => emit(
+                json!({"event": "compared", "node": primary, "seconds_ago": 0, "copies": copies}),
+                Some(&format!(
+                    "{copies} copies of the data of {primary} are equal."
+                )),
+            ),
+            Err(reason) => reasons.push(format!(
+                "The copies of {primary} were not found equal: {reason}"
+            )),
+        }
+    }
+    let finding = |title| Finding {
+        level: Level::Error,
+        title,
+        advice: "Repeat the command once the replicas are connected and repaired".into(),
+        nodes: Vec::new(),
+    };
+    reasons.into_iter().map(finding).collect()
+}
+
+/// Prints the age of the oldest comparison, once there is one.
+fn report_comparison_ages(watcher: &Watcher, emit: &impl Fn(Value, Option<&str>)) {
+    let ages = watcher.observer().comparison_ages();
+    let known = ages
+        .iter()
+        .filter_map(|(primary, age)| Some(((*age)?.as_secs(), primary)));
+    let oldest = known.clone().max();
+    for entry @ (seconds, primary) in known {
+        let minutes = plural(seconds / 60, "minute", "minutes");
+        let text = match ages.len() {
+            1 => format!("The copies were last found equal {minutes} ago."),
+            _ => format!("The oldest comparison of copies, by {primary}, was {minutes} ago."),
+        };
+        let event = json!({"event": "compared", "node": primary, "seconds_ago": seconds});
+        emit(event, (Some(entry) == oldest).then_some(&text));
+    }
+    let uncompared = ages
+        .iter()
+        .filter(|(_, age)| age.is_none() && oldest.is_some());
+    for (primary, _) in uncompared {
+        let text = format!("{primary} has not found its copies equal yet.");
+        emit(
+            json!({"event": "compared", "node": primary, "seconds_ago": null}),
+            Some(&text),
+        );
+    }
 }
 
 /// Returns a text such as `1 error and 2 warnings`, or `None` if there are only notes.

@@ -1,0 +1,75 @@
+//! Real processes compare their copies for `shoal doctor --compare`.
+
+use crate::harness::{
+    Server, expect_failure, expect_success, run_shoal, shoal, wait_for, with_each_peer,
+};
+
+const OPTIONS: &[&str] = &[
+    "--enable-debug-command",
+    "yes",
+    "--repl-diskless-sync-delay",
+    "0",
+];
+
+/// Returns a primary with keys that need several checks.
+fn primary() -> Server {
+    let primary = Server::start(OPTIONS);
+    let script =
+        "for n = 1, 3000 do redis.call('SET', n, n) redis.call('SADD', 'set', n .. 'x') end";
+    primary.text(&["EVAL", script, "0"]);
+    primary
+}
+
+fn replica_of(primary: &Server, program: &std::path::Path) -> Server {
+    let replica = Server::start_program(program, OPTIONS);
+    replica.ok(&["REPLICAOF", "127.0.0.1", &primary.port.to_string()]);
+    (replica.client()).wait_for_text(&["INFO", "replication"], "master_link_status:up");
+    replica
+}
+
+fn await_replicas(primary: &Server, count: &str) {
+    let mut client = primary.client();
+    client.ok(&["SET", "marker", "1"]);
+    client.wait_for_reply(&["WAIT", count, "1000"], count);
+}
+
+fn compare(primary: &Server) -> (bool, String) {
+    run_shoal(&[
+        "doctor",
+        "--compare",
+        "--fail-on",
+        "error",
+        &primary.address(),
+    ])
+}
+
+#[test]
+fn doctor_reports_equal_copies_and_a_replica_that_is_then_repaired() {
+    let primary = primary();
+    expect_failure(compare(&primary), "No connected replica can compare");
+    let replicas = [(); 2].map(|()| replica_of(&primary, &shoal()));
+    await_replicas(&primary, "2");
+    assert_contains!(expect_success(compare(&primary)), "3 copies of the data");
+    let (_, report) = run_shoal(&["doctor", &primary.address()]);
+    assert_contains!(report, "last found equal 0 minutes ago");
+
+    replicas[0].ok(&["DEBUG", "POPULATE", "1"]);
+    expect_failure(compare(&primary), "has had other data than the majority");
+    let report = wait_for("the repair", || Some(compare(&primary)).filter(|run| run.0));
+    assert_contains!(report.1, "has set data aside");
+    assert_eq!(replicas[0].text(&["EXISTS", "key:0"]), "0");
+}
+
+#[test]
+#[ignore = "needs redis-server and valkey-server"]
+fn replica_of_another_server_gets_no_check_and_is_not_reported_as_equal() {
+    with_each_peer(|peer| {
+        let primary = primary();
+        let _own = replica_of(&primary, &shoal());
+        let other = replica_of(&primary, peer);
+        await_replicas(&primary, "2");
+        expect_failure(compare(&primary), "only 2 of the 3 have taken part");
+        await_replicas(&primary, "2");
+        assert_contains!(other.text(&["INFO", "stats"]), "unexpected_error_replies:0");
+    });
+}
