@@ -232,3 +232,24 @@ fn fix_flag_empties_an_incremental_file_without_a_command_only_through_its_manif
         assert_eq!(std::fs::read(&file).unwrap(), b"");
     }
 }
+
+#[test]
+fn fix_flag_removes_a_transaction_whose_start_is_damaged() {
+    let mut server = crate::harness::Server::start(&["--appendonly", "yes"]);
+    let mut client = server.client();
+    for line in ["SET kept 1", "MULTI", "INCR a", "INCR b", "EXEC"] {
+        client.text(&crate::harness::words(line));
+    }
+    server.signal("TERM");
+    server.wait_for_exit();
+    let home = server.home.path().join("appendonlydir");
+    let file = home.join("appendonly.aof.1.incr.aof");
+    let text = std::fs::read_to_string(&file).unwrap();
+    std::fs::write(&file, text.replace("MULTI", "MULTH")).unwrap();
+    expect_success(check(&["--fix"], &manifest(&home), "y\n"));
+    let fixed = std::fs::read_to_string(&file).unwrap();
+    assert!(
+        fixed.contains("kept") && !fixed.contains("MULTH"),
+        "{fixed}"
+    );
+}

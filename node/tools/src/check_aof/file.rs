@@ -185,6 +185,7 @@ fn take_items(
 ) -> Result<bool, Invalid> {
     loop {
         let valid_len = reader.valid_len();
+        let awaits_checksum = reader.awaits_checksum();
         match reader.next() {
             Ok(None) => return Ok(true),
             Ok(Some(AofEntry::Annotation {
@@ -211,9 +212,10 @@ fn take_items(
                 ..
             })) => {
                 parsed.not_aof = false;
+                // The checksum shows where the damage begins, which can be an earlier command.
                 let wrong = match place {
-                    TransactionPosition::NestedBegin => "MULTI",
-                    TransactionPosition::StrayEnd => "EXEC",
+                    TransactionPosition::NestedBegin if !awaits_checksum => "MULTI",
+                    TransactionPosition::StrayEnd if !awaits_checksum => "EXEC",
                     _ => {
                         parsed.line += 1 + 2 * args.len() as u64;
                         continue;
