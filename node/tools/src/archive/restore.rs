@@ -95,7 +95,8 @@ fn list_kept_keys(console: &Console, keys: &[(u32, Bytes)], count: u64) {
         let more = (unlisted > 0).then(|| format!(", nor were {unlisted} more"));
         console.warn(&format!(
             "The archived values of those keys were not restored{}. To restore one, repeat the \
-             command with --match and its name, and with --replace in place of --keep",
+             command with --replace in place of --keep, and with --match and its name. That is a \
+             pattern, so put a backslash before any of * ? [ \\",
             more.unwrap_or_default()
         ));
     }
