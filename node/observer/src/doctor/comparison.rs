@@ -57,7 +57,7 @@ pub(super) fn differences(cluster: &ClusterView, _: Instant, findings: &mut Find
             "primary" => (
                 Level::Error,
                 format!("{address} has other data than the majority of its copies"),
-                "A managed primary fails over by itself, unless it has reached set-aside-max-files. \
+                "A managed primary fails over by itself, but only once after each start. \
                  Otherwise fail over to a replica. Then check the machine's memory and disk",
             ),
             _ => (

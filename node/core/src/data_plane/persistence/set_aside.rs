@@ -76,11 +76,6 @@ impl SetAside {
         config.read(options::SET_ASIDE_MAX_FILES) > 0
     }
 
-    /// Returns whether data must be set aside before it is dropped, and no further file is allowed.
-    pub(crate) fn is_at_limit(&self, config: &Config) -> bool {
-        Self::is_enabled(config) && self.files.len() >= config.read(options::SET_ASIDE_MAX_FILES)
-    }
-
     /// Returns the path of the file that is being written.
     pub(crate) fn target(&self, config: &Config) -> Option<String> {
         self.job.as_ref().map(|job| path_of(config, &job.name))

@@ -22,6 +22,10 @@ pub(crate) struct CopyComparison {
     pub(crate) difference: Option<Difference>,
     /// The number of full resyncs that this primary had served when its data became disputed.
     pub(crate) full_resyncs_at_dispute: Option<u64>,
+    /// Whether this node's data was already disputed when it became the primary.
+    inherits_dispute: bool,
+    /// Whether this process has been replaced as the primary because its data differed.
+    pub(crate) has_given_way: bool,
     /// The end of the last cycle with equal copies, and their number.
     last_equal: Option<(Instant, usize)>,
     /// The number of such cycles since the node started.
@@ -66,15 +70,23 @@ impl CopyComparison {
         self.range.clone()
     }
 
+    /// Returns `false` if a node may have copied disputed data, and so would only repeat its vote.
+    pub(crate) fn are_votes_independent(&self, primary: &Primary) -> bool {
+        let disputed_at = self.full_resyncs_at_dispute;
+        !self.inherits_dispute && disputed_at.is_none_or(|count| count == primary.stats().full)
+    }
+
     pub(crate) const fn note_equal(&mut self, now: Instant, copies: usize) {
         self.difference = None;
+        self.inherits_dispute = false;
         self.full_resyncs_at_dispute = None;
         self.last_equal = Some((now, copies));
         self.equal_cycles += 1;
     }
 
     /// Ends the comparisons of a node that is no serving primary. Returns their last difference.
-    pub(crate) fn stop(&mut self) -> Option<Difference> {
+    pub(crate) fn stop(&mut self, is_disputed: bool) -> Option<Difference> {
+        self.inherits_dispute = is_disputed;
         self.protocol.stop();
         self.free_cycle();
         self.last_equal = None;

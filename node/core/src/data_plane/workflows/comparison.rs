@@ -23,8 +23,10 @@ pub(crate) fn advance_comparison(plane: &mut DataPlane) {
         return;
     }
     if !plane.replication.is_serving_primary(&plane.persistence) {
-        let was_outvoted = plane.replication.comparison.stop() == Some(Difference::Primary);
-        if was_outvoted && plane.is_replica() {
+        let is_disputed = plane.persistence.provenance.is_disputed;
+        let difference = plane.replication.comparison.stop(is_disputed);
+        if difference == Some(Difference::Primary) && plane.is_replica() {
+            plane.replication.comparison.has_given_way = true;
             replace_copy(plane);
         }
         return;
@@ -41,9 +43,7 @@ pub(crate) fn advance_comparison(plane: &mut DataPlane) {
             let range = comparison.range();
             send(plane, &replicas, &ComparisonMessage::Check { id, range });
         }
-        // The copies that differ may only be disconnected.
-        Some(ComparisonStep::Equal(equal))
-            if comparison.difference.is_some() && 2 * (equal.len() + 1) <= copies => {}
+        Some(ComparisonStep::Equal(equal)) if !is_conclusive(plane, equal.len() + 1, copies) => {}
         Some(ComparisonStep::Equal(equal)) => handle_equal_copies(plane, &equal),
         Some(_) if !is_vote_valid(plane) => dispute(plane, &replicas),
         Some(ComparisonStep::ReplicasDiffer(minority)) => outvote(plane, &minority),
@@ -65,13 +65,23 @@ fn count_copies(plane: &DataPlane) -> usize {
         .max(attached.filter(|info| info.port != 0).count())
 }
 
-/// Returns `false` if the copies may differ on purpose, or a replica has copied this primary's
-/// disputed data, and so is no independent witness.
+/// Returns whether `equal` of all `copies` are enough to end a dispute, if there is one. The copies
+/// that differ may only be disconnected.
+fn is_conclusive(plane: &DataPlane, equal: usize, copies: usize) -> bool {
+    let comparison = &plane.replication.comparison;
+    match comparison.are_votes_independent(&plane.replication.primary) {
+        true => comparison.difference.is_none() || 2 * equal > copies,
+        false => equal >= copies,
+    }
+}
+
+/// Returns whether a majority shows which copies are wrong. It does not if they may differ on purpose.
 fn is_vote_valid(plane: &DataPlane) -> bool {
     let replication = &plane.replication;
-    let disputed_at = replication.comparison.full_resyncs_at_dispute;
     !replication.stream.has_unreplicated_writes
-        && disputed_at.is_none_or(|count| count == replication.primary.stats().full)
+        && replication
+            .comparison
+            .are_votes_independent(&replication.primary)
 }
 
 fn send(plane: &mut DataPlane, replicas: &[ReplicaKey], message: &ComparisonMessage) {
@@ -131,9 +141,8 @@ fn give_way(plane: &mut DataPlane, replicas: &[ReplicaKey], majority: &[ReplicaK
         "the majority is equal, unlike this primary",
     );
     mark_disputed(plane, replicas);
-    // A primary that must keep its copy would gain nothing. This also ends a series of failovers.
-    let is_at_limit = plane.persistence.set_aside.is_at_limit(&plane.env.config);
-    if plane.clients.management.is_none() || is_at_limit {
+    // A difference that recurs on every primary must not cause an endless series of failovers.
+    if plane.clients.management.is_none() || plane.replication.comparison.has_given_way {
         return;
     }
     let primary = &plane.replication.primary;

@@ -1,6 +1,8 @@
 //! Runs the steps of loading an RDB or AOF file, and acts on the result: completes startup, answers
 //! `DEBUG RELOAD`, or finishes a full resync.
 
+use core::time::Duration;
+
 use shoal_keyspace::Keyspace;
 use shoal_replication::History;
 use shoal_slots::{Instant, ReplOffset, Slot, SlotSet};
@@ -204,6 +206,14 @@ fn protect_replicas(plane: &mut DataPlane, loaded: Option<LoadedCopy>) {
     }
 }
 
+/// Returns the time for which a restarted primary waits for a node that may have newer data.
+pub(super) fn report_timeout(plane: &DataPlane) -> Duration {
+    match plane.persistence.provenance.has_lost_aof {
+        true => plane.env.settings.lost_data_timeout,
+        false => plane.env.config.cluster_node_timeout(),
+    }
+}
+
 /// Restores the replication ID and offset from the data files. This node can then request a
 /// partial resync from its primary, and grant one to its own replicas.
 fn restore_position(plane: &mut DataPlane, position: ReplPosition) {
@@ -306,10 +316,7 @@ pub(super) fn begin_service(plane: &mut DataPlane, loader: Option<Box<RdbLoader>
     let unknown = (has_keys && !aof.is_edited()).then_some(ReplOffset(0));
     if let Some(offset) = position.offset().or(aof.reached_offset()).or(unknown) {
         let history = aof.estimated_history().or(position.reached());
-        let report_timeout = match has_lost_aof {
-            true => plane.env.settings.lost_data_timeout,
-            false => plane.env.config.cluster_node_timeout(),
-        };
+        let report_timeout = report_timeout(plane);
         protect_replicas(
             plane,
             Some(LoadedCopy {

@@ -1,6 +1,7 @@
 //! Role changes between primary and replica.
 
 use super::link::{CONNECTION_ENDED, poll_link_events, serve_link};
+use super::load::report_timeout;
 use super::options::share_budget;
 use super::pause_changed;
 use super::sync::update_sync_role;
@@ -200,7 +201,7 @@ fn promote(plane: &mut DataPlane, compares: bool) {
         let loaded = (has_position || plane.keyspace.total_keys() > 0).then(|| LoadedCopy {
             replid: has_position.then_some(second),
             offset,
-            report_timeout: plane.env.config.cluster_node_timeout(),
+            report_timeout: report_timeout(plane),
         });
         let timeout = plane.env.settings.lost_data_timeout;
         let lost_data = &mut plane.persistence.lost_data;

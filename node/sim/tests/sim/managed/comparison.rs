@@ -124,8 +124,34 @@ fn node_that_has_copied_a_disputed_primary_does_not_break_the_tie() {
     pass(&mut world, Duration::from_secs(20));
     assert_eq!(world.digest_of(absent), world.digest_of(primary));
     assert_eq!(compare(&mut world, primary), "tie");
+    // The two wrong copies are a majority of equal ones while the third is away.
+    world.suspend_process(replica);
+    text(&mut world, primary, &["CLIENT", "KILL", "TYPE", "replica"]);
+    pass(&mut world, Duration::from_secs(2));
+    assert_eq!(compare(&mut world, primary), "tie");
+    world.resume_process(replica).unwrap();
+    pass(&mut world, Duration::from_secs(5));
+    assert_eq!(text(&mut world, replica, &["CLUSTER", "FAILOVER"]), "OK");
+    pass(&mut world, Duration::from_secs(5));
+    assert_eq!(compare(&mut world, replica), "tie");
     pass(&mut world, Duration::from_secs(5));
     assert_eq!(world.digest_of(replica), digest);
+}
+
+#[test]
+fn difference_that_recurs_on_every_primary_ends_its_failovers() {
+    let (mut world, _) = counted("set-aside-max-files 0\nrepl-compare-interval 1\n");
+    let mut primaries = Vec::new();
+    for _ in 0..5 {
+        let primary = world.owner_of(b"n").unwrap();
+        primaries.push(primary);
+        world.corrupt_memory(primary, &WRONG);
+        pass(&mut world, Duration::from_secs(30));
+    }
+    assert!(
+        primaries[0] != primaries[1] && primaries[3] == primaries[4],
+        "{primaries:?}"
+    );
 }
 
 #[test]

@@ -163,14 +163,8 @@ fn host_lacks_keys(world: &World, host: HostId) -> bool {
 }
 
 #[test]
-fn flipped_bit_reaches_no_client_and_no_other_copy() {
-    (0..6).for_each(assert_flipped_bit_is_harmless);
-}
-
-#[test]
-#[ignore = "slow"]
-fn flipped_bit_reaches_no_client_and_no_other_copy_in_500_runs_of_each_variant() {
-    (0..1000).for_each(assert_flipped_bit_is_harmless);
+fn flipped_bit_reaches_no_client_and_no_other_copy_for_all_seeds() {
+    crate::seeds::seeds(1000).for_each(assert_flipped_bit_is_harmless);
 }
 
 #[test]
