@@ -10,7 +10,7 @@ use bytes::Bytes;
 use shoal_core::{ClientId, DataEvent, MemoryDisk, PrimaryLinkInput, PrimaryLinkStatus, ToControl};
 use shoal_rdb::{Writer, WriterConfig};
 
-use crate::support::files::{disk_with, fatal, info};
+use crate::support::files::{aof_text, disk_with, fatal, info};
 use crate::support::{Rig, assert_contains, encode, node, node_id};
 
 const ID: &str = "0123456789abcdef0123456789abcdef01234567";
@@ -451,4 +451,20 @@ fn info_names_the_disk_until_a_full_resync_can_be_stored() {
             is_full
         );
     }
+}
+
+#[test]
+fn aof_of_a_replica_ends_with_a_position_although_writes_arrive_during_its_shutdown() {
+    let text = "appendonly yes\nsave \"\"\nreplicaof 10.0.0.1 6379";
+    let (mut rig, [client]) = Rig::boot(text, MemoryDisk::default()).with_clients();
+    full_resync(&mut rig, &snapshot(&[("key", b"value")]));
+    rig.advance_ms(1000);
+    receive(&mut rig, &encode("INCR n"));
+    rig.disk_stalls = true;
+    rig.ask(client, "SHUTDOWN NOW");
+    receive(&mut rig, &encode("INCR last"));
+    rig.resume_disk();
+    let text = aof_text(&rig, "2.incr.aof");
+    let (_, end) = text.split_once("last\r\n").expect("the write is stored");
+    assert_eq!(end.matches("#REPL:").count(), 2, "{end}");
 }

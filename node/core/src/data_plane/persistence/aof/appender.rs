@@ -201,13 +201,15 @@ impl Appender {
             return;
         }
         let has_new_id = self.positions.write(position, is_final, &mut self.output);
-        if is_final {
-            self.positions.repeat(&mut self.output);
-        }
         if has_new_id && self.fsync != AppendFsync::No {
             // After a crash, a primary recognizes the replicas that are ahead of it by this ID.
             self.request_sync();
         }
+    }
+
+    /// Lets the file end with its last position, if no command has followed that.
+    pub(super) fn repeat_position(&mut self) {
+        self.positions.repeat(&mut self.output);
     }
 
     pub(super) fn mark_diverged(&mut self) {

@@ -153,7 +153,12 @@ impl Aof {
 
     /// Stores the replication position after the commands appended so far.
     pub(crate) fn annotate(&mut self, position: ReplPosition, is_final: bool) {
+        let end = self.position();
         self.appender.annotate(position, is_final);
+        // A replica keeps applying its stream until it exits.
+        if is_final || self.is_final && self.position() > end {
+            self.appender.repeat_position();
+        }
     }
 
     /// Durably invalidates the positions in the current files, and any claim about them.
