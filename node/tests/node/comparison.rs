@@ -55,7 +55,10 @@ fn doctor_reports_equal_copies_and_a_replica_that_is_then_repaired() {
 
     replicas[0].ok(&["DEBUG", "POPULATE", "1"]);
     expect_failure(compare(&primary), "has had other data than the majority");
-    let report = wait_for("the repair", || Some(compare(&primary)).filter(|run| run.0));
+    // A standalone primary does not count the replica until it has reconnected.
+    let report = wait_for("the repair", || {
+        Some(compare(&primary)).filter(|run| run.0 && run.1.contains("3 copies of the data"))
+    });
     assert_contains!(report.1, "has set data aside");
     assert_eq!(replicas[0].text(&["EXISTS", "key:0"]), "0");
 }
