@@ -103,6 +103,22 @@ fn follow_of_a_source_that_restarts_empty_warns_or_fails_and_keeps_the_copy() {
 }
 
 #[test]
+fn follow_keeps_the_copy_after_a_loss_that_clients_have_refilled() {
+    let (mut source, target) = (Server::start(&OPTIONS), Cluster::start());
+    source.ok(&["SET", "key", "value"]);
+    let mut follower = Follower::start_until_ready(source.port, target.0[0].port, &["--keep-copy"]);
+    follower.signal("STOP");
+    source.kill();
+    let _ = std::fs::remove_file(source.file("dump.rdb"));
+    source.restart();
+    source.ok(&["MSET", "a", "1", "b", "2"]);
+    follower.signal("CONT");
+    follower.wait_for("has lost its data");
+    follower.expect_exit(1);
+    assert_eq!(target.text(&["GET", "key"]), "value");
+}
+
+#[test]
 #[ignore = "slow"]
 fn loss_during_a_snapshot_fails_and_keeps_the_incomplete_copy() {
     let options = [&OPTIONS[..], &["--rdbcompression", "no"]].concat();

@@ -430,6 +430,18 @@ fn import_fails_and_keeps_its_copy_if_the_source_restarts_empty_before_the_compa
 }
 
 #[test]
+fn import_with_replace_keeps_the_copy_after_a_loss_that_clients_have_refilled() {
+    let mut setup = Setup::new();
+    setup.run(&["SET", "key", "value"]);
+    succeeded(&setup.import(&[]));
+    setup.source.kill();
+    setup.source.restart();
+    setup.run(&["MSET", "a", "1", "b", "2"]);
+    assert_fails(&setup.import(&["--replace"]), "has lost most of its keys");
+    assert_eq!(setup.cluster.text(&["GET", "key"]), "value");
+}
+
+#[test]
 #[ignore = "slow"]
 fn import_with_replace_keeps_the_copy_of_a_shard_that_restarts_empty_among_the_deletions() {
     let (mut source, cluster, home) = (Cluster::start(), Cluster::start(), TempDir::new().unwrap());

@@ -326,6 +326,17 @@ fn backup_with_keep_of_an_emptied_source_keeps_the_newest_backup_with_keys() {
 
 #[test]
 fn backup_with_keep_never_deletes_the_last_backup_from_before_a_loss() {
+    // The backup also stays once the source has more keys than before.
+    assert_backup_before_a_loss_stays(&[1, 1, 200, 200]);
+}
+
+#[test]
+fn backup_with_keep_notices_a_loss_that_clients_have_refilled() {
+    assert_backup_before_a_loss_stays(&[200, 200]);
+}
+
+/// Takes a backup with each of these numbers of keys after a restart without data.
+fn assert_backup_before_a_loss_stays(later_keys: &[usize]) {
     let (mut node, home) = (
         single_shard(&[&CONF[..], &["save \"\""]].concat()),
         tempfile::tempdir().unwrap(),
@@ -344,8 +355,7 @@ fn backup_with_keep_never_deletes_the_last_backup_from_before_a_loss() {
     let (good, _) = back_up(&node, 100);
     node.kill();
     node.restart();
-    // The backup also stays once the source has more keys than before.
-    for keys in [1, 1, 200, 200] {
+    for &keys in later_keys {
         let (_, output) = back_up(&node, keys);
         assert!(good.join("manifest.json").exists(), "{output}");
         assert_contains!(

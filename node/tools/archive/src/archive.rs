@@ -9,7 +9,8 @@ use shoal_slots::UnixMillis;
 
 use crate::error::{Error, Result};
 use crate::format::{
-    Cut, INDEX_PREFIX, Index, PRECISION_MS, Series, decode, index_name, index_number, open,
+    Cut, INDEX_PREFIX, Index, PRECISION_MS, Series, Snapshot, decode, index_name, index_number,
+    open,
 };
 use crate::io::Job;
 use crate::libraries::Libraries;
@@ -181,6 +182,15 @@ impl Archive {
         let is_early = |index: &Index| index.time.0 + PRECISION_MS <= time.0;
         let oldest = self.oldest(head).await?;
         self.search(oldest..head.number, &is_early).await
+    }
+
+    /// Returns the empty start of the data in `snapshot`, if that is stored and readable.
+    pub(crate) async fn empty_start(&self, snapshot: &Snapshot) -> Result<Option<u64>> {
+        let name = snapshot.empty_start_name();
+        match self.store.clone().get(name.clone()).await {
+            Err(Error::Missing(_)) => Ok(None),
+            object => Ok(open(&name, &object?).ok().and_then(|it| decode(&it))),
+        }
     }
 
     pub(crate) async fn libraries(&self, segment: Option<Series>) -> Result<Libraries> {

@@ -1,5 +1,6 @@
 //! The evidence that relates a replication stream to times and slots.
 
+use core::num::NonZeroU64;
 use std::rc::Rc;
 
 use shoal_slots::{DatabaseSet, NodeId, ReplId, Slot, SlotSet, UnixMillis};
@@ -46,6 +47,8 @@ pub struct Mark {
     pub importing: Vec<Slot>,
     /// The cluster's unsharded databases, or `None` for a standalone server.
     pub unsharded: Option<DatabaseSet>,
+    /// The shard's empty start, if it has had one. An archive stores it beside the snapshot instead.
+    pub(crate) empty_start: Option<NonZeroU64>,
 }
 
 /// Slot 0, which stands for all keys of a standalone server.

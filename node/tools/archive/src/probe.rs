@@ -13,6 +13,7 @@ use shoal_slots::{Address, DatabaseLayout, DatabaseSet, Host, NodeId, SlotSet, U
 use crate::connection::{Connection, text};
 use crate::error::Result;
 use crate::io::Io;
+use crate::lineage::Lineage;
 use crate::mark::Mark;
 
 /// The state of a node at one moment.
@@ -137,6 +138,7 @@ fn standalone_mark(info: &Info, asked: UnixMillis, time: UnixMillis) -> Option<M
         migrating: Vec::new(),
         importing: Vec::new(),
         unsharded: None,
+        empty_start: info.number(Lineage::EMPTY_START_FIELD),
     })
 }
 

@@ -158,6 +158,13 @@ impl Node {
         &self.status.run_id
     }
 
+    /// Returns the field `empty_start_ms` of the node's reply to `INFO`.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn empty_start_ms(&self) -> Option<u64> {
+        self.status.empty_start_ms
+    }
+
     /// Returns a field of the node's reply to `CLUSTER INFO`.
     #[must_use]
     pub fn cluster_info(&self, name: &str) -> Option<&str> {

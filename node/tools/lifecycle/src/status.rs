@@ -117,6 +117,7 @@ pub(crate) struct Status {
     pub(crate) options: BTreeMap<String, String>,
     pub(crate) voters: Voters,
     pub(crate) run_id: String,
+    pub(crate) empty_start_ms: Option<u64>,
     /// The reply to `CLUSTER INFO`.
     pub(crate) cluster_info: Info,
     /// Whether the node has left voter mode with `CLUSTER RESETVOTERS`.
@@ -208,6 +209,7 @@ impl Status {
             options: options.map(|it| (text_of(it.0), text_of(it.1))).collect(),
             voters: voters.map(|it| Voters::parse(&it)).unwrap_or_default(),
             run_id: info.get("run_id").unwrap_or_default().into(),
+            empty_start_ms: info.number("empty_start_ms"),
             cluster_info: cluster,
         };
         Ok((myself.id, status))

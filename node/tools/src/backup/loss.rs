@@ -1,7 +1,7 @@
 //! Decides whether the source has lost its data between two backups, by the rule of imports.
 
 use super::manifest::{KeyCount, Manifest, Shard};
-use crate::import::origin::Origin;
+use crate::import::origin::{Holder, Origin};
 
 /// Returns whether data that the source had at the start of `older` is lost at the end of `newer`.
 /// A loss during a backup thus counts both before and after it, because it may or may not have the data.
@@ -31,14 +31,22 @@ fn is_lost(old: &[&Shard], new: &[&Shard]) -> bool {
 
 fn counts(shards: &[&Shard], count: fn(&Shard) -> &Option<KeyCount>) -> Option<Origin> {
     let counts = shards.iter().map(|shard| count(shard).clone());
-    counts
-        .map(|count| count.map(|count| (count.holder, count.keys)))
-        .collect()
+    let holder = |count: KeyCount| Holder {
+        id: count.holder,
+        keys: count.keys,
+        empty_start: count.empty_start_ms,
+        ..Holder::default()
+    };
+    counts.map(|count| count.map(holder)).collect()
 }
 
 fn size(holder: &str, shards: &[&Shard]) -> Origin {
     let bytes = shards.iter().map(|shard| shard.bytes);
-    Origin::from_iter([(holder.to_owned(), bytes.fold(0, u64::saturating_add))])
+    Origin::from_iter([Holder {
+        id: holder.to_owned(),
+        keys: bytes.fold(0, u64::saturating_add),
+        ..Holder::default()
+    }])
 }
 
 #[cfg(test)]
@@ -51,7 +59,11 @@ mod tests {
     fn backup(shards: &[(&str, &str, u64)]) -> Manifest {
         let shards = shards.iter().map(|&(slots, holder, keys)| {
             let holder = Some(holder.to_owned()).filter(|holder| !holder.is_empty());
-            let count = holder.map(|holder| KeyCount { holder, keys });
+            let count = holder.map(|holder| KeyCount {
+                holder,
+                keys,
+                empty_start_ms: None,
+            });
             Shard {
                 file: String::new(),
                 slots: slots.into(),

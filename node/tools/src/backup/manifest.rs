@@ -110,6 +110,9 @@ pub(super) struct KeyCount {
     /// replication ID of a standalone replica.
     pub(super) holder: String,
     pub(super) keys: u64,
+    /// The time at which the shard last started without its data, or 0. Missing for other servers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) empty_start_ms: Option<u64>,
 }
 
 impl Manifest {

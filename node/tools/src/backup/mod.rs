@@ -22,6 +22,7 @@ use futures_util::future::try_join_all;
 use indicatif::HumanBytes;
 use jiff::Timestamp;
 use serde_json::json;
+use shoal_archive::Lineage;
 use shoal_lifecycle::Cluster;
 use shoal_slots::{NodeId, SlotSet};
 use tokio::time::Instant;
@@ -183,7 +184,7 @@ async fn back_up(options: &Options, console: &Console) -> Result<String, String>
                 &format!("     Deleted {dir}"),
             ),
             Outcome::KeptBeforeLoss => console.warn(&format!(
-                "{dir} is the last backup before the source lost most keys of a shard, probably in \
+                "{dir} is the last backup before the source lost the data of a shard, probably in \
                  a restart. It stays until you delete it"
             )),
         };
@@ -290,6 +291,7 @@ fn parts(deployment: &Deployment) -> Result<Vec<Part>, String> {
                     false => info.get("run_id").unwrap_or_default().into(),
                 },
                 keys: info.key_count(),
+                empty_start_ms: info.number(Lineage::EMPTY_START_FIELD),
             },
             file: "shard-1.rdb".into(),
             received: Cell::new(0),
@@ -327,6 +329,7 @@ fn cluster_parts(cluster: &Cluster) -> Result<Vec<Part>, String> {
             count: KeyCount {
                 holder: primary.run_id().into(),
                 keys: primary.keys(),
+                empty_start_ms: primary.empty_start_ms(),
             },
             file: format!("shard-{number}.rdb"),
             received: Cell::new(0),

@@ -1,55 +1,129 @@
 //! Detects that a source has lost its data since an import or a backup. Performs no I/O.
 
-use std::collections::BTreeMap;
-
 use shoal_archive::Lineage;
 use shoal_observer::Info;
 
-/// The `run_id` of each process from which keys were copied, and its number of keys at that time.
-pub(crate) struct Origin(BTreeMap<String, u64>);
+use crate::remote::Address;
 
-impl FromIterator<(String, u64)> for Origin {
-    fn from_iter<T: IntoIterator<Item = (String, u64)>>(processes: T) -> Self {
-        Self(processes.into_iter().collect())
+/// The primaries of a source at one time.
+pub(crate) struct Origin(Vec<Holder>);
+
+/// A primary, and the data that it has reported.
+#[derive(Default)]
+pub(crate) struct Holder {
+    /// An ID that changes if the data is replaced: a `run_id`, or a replication ID.
+    pub(crate) id: String,
+    /// The ID that `id` is known to continue.
+    pub(crate) former_id: Option<String>,
+    pub(crate) address: Option<Address>,
+    pub(crate) keys: u64,
+    /// The value of [`Lineage::EMPTY_START_FIELD`].
+    pub(crate) empty_start: Option<u64>,
+}
+
+impl Holder {
+    fn is_related(&self, old: &Self) -> bool {
+        self.id == old.id || self.former_id.as_ref() == Some(&old.id)
+    }
+}
+
+impl FromIterator<Holder> for Origin {
+    fn from_iter<T: IntoIterator<Item = Holder>>(holders: T) -> Self {
+        Self(holders.into_iter().collect())
     }
 }
 
 impl Origin {
-    /// Describes the primaries with these replies to `INFO`.
+    /// Describes the processes with these replies to `INFO`.
     pub(super) fn of<'a>(infos: impl IntoIterator<Item = &'a Info>) -> Self {
         let process = |info: &Info| {
-            let keys = sum(info.databases(), |(_, keys)| keys);
-            Some((info.get("run_id")?.to_owned(), keys))
+            Some(Holder {
+                id: info.get("run_id")?.to_owned(),
+                keys: sum(info.databases(), |(_, keys)| keys),
+                empty_start: info.number(Lineage::EMPTY_START_FIELD),
+                ..Holder::default()
+            })
         };
-        Self(infos.into_iter().filter_map(process).collect())
+        infos.into_iter().filter_map(process).collect()
     }
 
+    /// Parses `origin`, followed by `<ID>=<keys>[@<empty start>]` for each process.
     pub(super) fn parse(line: &str) -> Option<Self> {
         let process = |word: &str| {
-            let (id, keys) = word.rsplit_once('=')?;
-            Some((id.to_owned(), keys.parse().ok()?))
+            let (id, numbers) = word.rsplit_once('=')?;
+            let mut numbers = numbers.split('@').map(str::parse);
+            Some(Holder {
+                id: id.to_owned(),
+                keys: numbers.next()?.ok()?,
+                empty_start: numbers.next().transpose().ok()?,
+                ..Holder::default()
+            })
         };
         let words = line.strip_prefix("origin ")?.split_whitespace();
-        words.map(process).collect::<Option<_>>().map(Self)
+        words.map(process).collect()
     }
 
     pub(super) fn line(&self) -> String {
-        let words = Vec::from_iter(self.0.iter().map(|(id, keys)| format!("{id}={keys}")));
+        let word = |holder: &Holder| match holder.empty_start {
+            Some(time) => format!("{}={}@{time}", holder.id, holder.keys),
+            None => format!("{}={}", holder.id, holder.keys),
+        };
+        let words = Vec::from_iter(self.0.iter().map(word));
         format!("origin {}", words.join(" "))
     }
 
-    /// Returns whether processes are gone `now`, and either no others have gained half of their keys,
-    /// or the successor of one is empty. The other shards can hide the former.
+    /// Returns whether the source, whose primaries are those of `now`, has lost the data of this time.
     pub(crate) fn is_lost(&self, now: &Self) -> bool {
-        let gone = self.0.iter().filter(|(id, _)| !now.0.contains_key(*id));
-        let gained = sum(&now.0, |(id, keys)| {
-            keys.saturating_sub(self.0.get(id).copied().unwrap_or(0))
+        self.has_new_empty_start(now) || self.lacks_keys(now) || self.has_empty_successor(now)
+    }
+
+    fn has_new_empty_start(&self, now: &Self) -> bool {
+        let known = Vec::from_iter(self.0.iter().map(|old| old.empty_start));
+        let ended = self.0.iter().filter(|old| !now.has_successor_of(old));
+        let copied = sum(ended, |old| old.keys);
+        now.0.iter().any(|new| {
+            let lineage = Lineage::of_new_history(&known, new.empty_start);
+            lineage == Lineage::Lost && new.keys < lineage.keys_min(copied)
+        })
+    }
+
+    /// Returns whether primaries are gone, and the others have not gained enough of their keys.
+    fn lacks_keys(&self, now: &Self) -> bool {
+        // A primary that has restarted with its data has another ID. The address then identifies it,
+        // unless an ID identifies either side.
+        let continues = |old: &Holder, new: &Holder| {
+            new.is_related(old)
+                || old.address.is_some()
+                    && old.address == new.address
+                    && !self.0.iter().any(|other| new.is_related(other))
+                    && !now.has_successor_of(old)
+                    && new.keys >= Lineage::Unrelated.keys_min(old.keys)
+        };
+        let is_gone = |old: &&Holder| !now.0.iter().any(|new| continues(old, new));
+        let gone = sum(self.0.iter().filter(is_gone), |old| old.keys);
+        let gained = sum(&now.0, |new| {
+            let own = self.0.iter().find(|old| continues(old, new));
+            new.keys.saturating_sub(own.map_or(0, |old| old.keys))
         });
-        let successors = now.0.iter().filter(|(id, _)| !self.0.contains_key(*id));
-        let (empty, filled): (Vec<_>, Vec<_>) = successors.partition(|(_, keys)| **keys == 0);
-        let needed = gone.clone().filter(|(_, keys)| **keys > 0).count();
-        gained < Lineage::Unrelated.keys_min(sum(gone, |(_, keys)| *keys))
-            || (!empty.is_empty() && filled.len() < needed)
+        gained < Lineage::Unrelated.keys_min(gone)
+    }
+
+    /// Returns whether an empty primary has replaced one with keys. The gains of other shards, or a
+    /// continued history, can hide that from [`Self::lacks_keys`].
+    fn has_empty_successor(&self, now: &Self) -> bool {
+        let replaced = self.0.iter().filter(|old| !now.has_id(&old.id));
+        let successors = now.0.iter().filter(|new| !self.has_id(&new.id));
+        let (empty, filled): (Vec<_>, Vec<_>) = successors.partition(|new| new.keys == 0);
+        let needed = sum(replaced, |old| Lineage::Successor.keys_min(old.keys));
+        !empty.is_empty() && (filled.len() as u64) < needed
+    }
+
+    fn has_id(&self, id: &str) -> bool {
+        self.0.iter().any(|holder| holder.id == id)
+    }
+
+    fn has_successor_of(&self, old: &Holder) -> bool {
+        self.0.iter().any(|new| new.is_related(old))
     }
 }
 
@@ -79,5 +153,19 @@ mod tests {
         assert!(!before.is_lost(&of("a=100 b=100 c=100 d=0")));
         assert!(!before.is_lost(&of("a=0 b=100 d=90")));
         assert!(!before.is_lost(&of("a=150 b=150")));
+    }
+
+    #[test]
+    fn new_empty_start_is_a_loss_however_many_keys_follow() {
+        let of = |text| Origin::parse(&format!("origin {text}")).unwrap();
+        let before = Origin::parse(&of("a=100@0 b=100@5").line()).unwrap();
+        assert!(before.is_lost(&of("c=900@7 b=100@5")));
+        assert!(before.is_lost(&of("a=100@0 c=900@7")));
+        // Failovers, also to a node that records nothing, and an added shard.
+        assert!(!before.is_lost(&of("c=100@0 d=100@5")));
+        assert!(!before.is_lost(&of("a=100@0 d=100")));
+        assert!(!before.is_lost(&of("a=50@0 b=100@5 c=50@0")));
+        assert!(!of("a=100").is_lost(&of("b=100@5")));
+        assert!(!of("a=0@5").is_lost(&of("b=1@7")));
     }
 }

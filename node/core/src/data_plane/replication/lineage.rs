@@ -4,7 +4,7 @@
 //! or else [`Replication::diverge`]. Data files take their position from here.
 
 use shoal_replication::{History, Primary, ShardState};
-use shoal_slots::{Epoch, ReplId, ReplOffset};
+use shoal_slots::{Epoch, ReplId, ReplOffset, UnixMillis};
 
 use super::primary_link::PrimaryLink;
 use super::sync::SyncReplication;
@@ -30,6 +30,9 @@ pub(crate) struct Lineage {
     /// Whether this replica has not synchronized since it joined its shard.
     pub(crate) is_foreign: bool,
     pub(crate) dialect: Dialect,
+    /// The time of the *empty start*: when this data began without what its shard had before. It
+    /// travels with snapshots, so it becomes the shard's only if this node then leads.
+    pub(crate) empty_start: Option<UnixMillis>,
 }
 
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
@@ -97,8 +100,9 @@ impl Lineage {
     }
 
     /// Records that a full resync is about to discard the data.
-    pub(crate) const fn begin_resync(&mut self) {
+    pub(crate) const fn begin_resync(&mut self, now: UnixMillis) {
         (self.state, self.version) = (State::Discarded, None);
+        self.empty_start = Some(now);
     }
 
     /// Records that a full resync has loaded a snapshot of this `version`.

@@ -149,7 +149,8 @@ pub(crate) fn discard_dataset(plane: &mut DataPlane) {
     if let Some(sync) = &mut plane.replication.sync {
         sync.node.begin_resync();
     }
-    plane.replication.lineage.begin_resync();
+    let now = plane.outbox.now.unix();
+    plane.replication.lineage.begin_resync(now);
     plane.replication.primary.abandon_history();
     if let Some(upstream) = &mut plane.replication.upstream {
         upstream.link.discard_history();
@@ -288,6 +289,7 @@ pub(crate) fn finish(plane: &mut DataPlane, loader: &mut RdbLoader) {
     let lineage = &mut plane.replication.lineage;
     lineage.finish_resync(loader.position().version);
     lineage.dialect = loader.metadata.dialect;
+    lineage.empty_start = loader.metadata.empty_start;
     if link.has_skipped_keys {
         // The link stays up, because another full resync would skip the same keys.
         let reason = "the full resync has skipped keys";

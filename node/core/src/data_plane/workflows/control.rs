@@ -235,6 +235,7 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
         ToData::FlushAll => {
             mark_diverged(plane, "the node was reset");
             guard::disown(plane);
+            plane.replication.lineage.empty_start = None;
             plane.keyspace.flush(None);
             plane.persistence.dirty += 1;
             scheduler::save_reset(plane);

@@ -144,10 +144,11 @@ pub(super) fn file_loaded(plane: &mut DataPlane, file: LoadedFile) {
             .persistence
             .aof
             .file_ended(end, file.took, &mut plane.outbox),
-        (LoadFor::Start, LoadOutcome::Missing) if plane.persistence.aof.is_loading() => {
-            plane.outbox.then(Followup::OpenAof);
-        }
         (LoadFor::Start, LoadOutcome::Missing) => {
+            record_empty_start(plane);
+            if plane.persistence.aof.is_loading() {
+                return plane.outbox.then(Followup::OpenAof);
+            }
             note_empty_start(plane);
             begin_service(plane, None);
         }
@@ -189,6 +190,14 @@ pub(super) fn file_loaded(plane: &mut DataPlane, file: LoadedFile) {
             serve_link(plane);
         }
     }
+}
+
+/// Records that startup has found no data file, unless the node is known to have had no data.
+fn record_empty_start(plane: &mut DataPlane) {
+    let is_new_member = plane.env.settings.cluster_enabled
+        && !plane.is_replica()
+        && plane.env.view.my_slots().is_empty();
+    plane.replication.lineage.empty_start = (!is_new_member).then(|| plane.outbox.now.unix());
 }
 
 /// Keeps a primary that has started without data from erasing its replicas.
@@ -304,6 +313,9 @@ pub(super) fn begin_service(plane: &mut DataPlane, loader: Option<Box<RdbLoader>
         .as_ref()
         .map_or_else(|| aof.position(), |it| it.position());
     restore_position(plane, position);
+    let stored = (loader.as_ref()).map_or(aof.empty_start, |it| it.metadata.empty_start);
+    let lineage = &mut plane.replication.lineage;
+    lineage.empty_start = lineage.empty_start.or(stored);
     let has_lost_aof = plane.persistence.provenance.has_lost_aof;
     if let Some(upstream) = &mut plane.replication.upstream {
         upstream.has_lost_aof = has_lost_aof;

@@ -27,6 +27,7 @@ mod departures;
 mod diskless;
 mod driver;
 mod dump_restore;
+mod empty_start;
 mod extensions;
 mod extreme_arguments;
 mod failover;

@@ -442,6 +442,7 @@ impl Archiver {
             writer.state.end = position;
         }
         writer.save_libraries(&mut self.uploads);
+        writer.save_empty_start(&mark, &mut self.uploads);
         let (snapshot, libraries, index) = (
             writer.state.snapshot,
             writer.state.libraries,

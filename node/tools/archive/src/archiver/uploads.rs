@@ -7,7 +7,7 @@ use bytes::Bytes;
 use shoal_slots::Instant;
 
 use crate::error::Result;
-use crate::format::{Index, Series, encode, index_name, seal};
+use crate::format::{Index, Series, Snapshot, encode, index_name, seal};
 use crate::io::{Io, Job};
 use crate::receipt;
 use crate::store::Store;
@@ -83,6 +83,11 @@ impl Uploads {
             content.clear();
             content.shrink_to(2 * self.segment_len);
         }
+    }
+
+    pub(super) fn push_empty_start(&mut self, snapshot: &Snapshot, time: u64) {
+        let name = snapshot.empty_start_name();
+        self.push(seal(&name, &encode(&time)), name, None);
     }
 
     pub(super) fn push_index(&mut self, index: &Index) {

@@ -13,7 +13,7 @@ use crate::error::{Error, Result};
 use crate::format::{Record, Snapshot, TrackState, seal, seal_pieces};
 use crate::io::Io;
 use crate::libraries::Libraries;
-use crate::mark::{TrackId, slot_of};
+use crate::mark::{Mark, TrackId, slot_of};
 use crate::piece::Splitter;
 
 /// The least amount of writes that causes a snapshot ahead of schedule.
@@ -140,6 +140,8 @@ pub(super) struct TrackWriter {
     repair_at: Instant,
     repair_pause: Duration,
     libraries: Libraries,
+    /// Whether this archiver has stored the empty start beside the current snapshot.
+    has_saved_empty_start: bool,
     records: Vec<u8>,
 }
 
@@ -154,6 +156,7 @@ impl TrackWriter {
             repair_at: Instant::ORIGIN,
             repair_pause: REPAIR_PAUSE_MIN,
             libraries,
+            has_saved_empty_start: false,
             records: Vec::new(),
         }
     }
@@ -232,6 +235,16 @@ impl TrackWriter {
         self.state.used = writer.used.union(&self.recently_used);
         // Pruning deletes all segments that are older than the snapshot.
         self.state.libraries = None;
+        self.has_saved_empty_start = false;
+    }
+
+    /// Stores the empty start that `mark` reports, once for each snapshot.
+    pub(super) fn save_empty_start(&mut self, mark: &Mark, uploads: &mut Uploads) {
+        if let Some(time) = mark.empty_start
+            && !core::mem::replace(&mut self.has_saved_empty_start, true)
+        {
+            uploads.push_empty_start(&self.state.snapshot, time.get());
+        }
     }
 
     /// Stores the libraries if they have changed.

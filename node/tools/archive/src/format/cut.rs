@@ -193,6 +193,12 @@ impl Point {
 }
 
 impl Snapshot {
+    /// Returns the name of the object with the empty start of the data, which exists only if there
+    /// was one. No index refers to it, so that earlier releases still read the archive, and prune it.
+    pub(crate) fn empty_start_name(&self) -> String {
+        format!("{}-empty-start", self.keys.name(0))
+    }
+
     /// Returns whether the archiver has found that a replay from this snapshot would fail.
     pub(crate) const fn is_broken(&self) -> bool {
         self.time.0 == 0
@@ -222,6 +228,7 @@ mod tests {
             migrating: Vec::new(),
             importing: Vec::new(),
             unsharded: unsharded.parse().ok(),
+            empty_start: None,
         };
         Rc::new(Point {
             track: TrackId(time.unsigned_abs()),

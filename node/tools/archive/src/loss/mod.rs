@@ -65,6 +65,8 @@ struct Handover {
     /// Whether the new history does not continue the old one, so that other keys cannot make up for
     /// the old keys.
     is_foreign: bool,
+    /// Whether the new track has had slots before, so that its own start has been judged.
+    is_other_shard: bool,
     /// The place in the new track from which its writes may be an import.
     import: Option<Place>,
 }
@@ -179,6 +181,7 @@ impl Search<'_> {
                 all.push(Handover {
                     import: None,
                     is_foreign: is_other_shard || first.mark.offset <= offset_min,
+                    is_other_shard,
                     old: Some(Part {
                         slots: slots.clone(),
                         point: last.clone(),
@@ -218,6 +221,7 @@ impl Search<'_> {
                     ..part.clone()
                 },
                 is_foreign,
+                is_other_shard: false,
             }
         }))
     }
@@ -227,6 +231,7 @@ impl Search<'_> {
         if handover.new.slots.is_empty() {
             return Ok(None);
         }
+        let lineage = self.keep_alive(handover.lineage(self.archive)).await?;
         // A standby is cheaper to read than the old state, but may have keys that the source had deleted.
         let archived = handover.old.as_ref().filter(|_| self.standby.is_none());
         let (mut new, mut import) = (vec![handover.new.clone()], handover.import);
@@ -240,10 +245,11 @@ impl Search<'_> {
             import = None;
             counts = KeyCounts::take(self, archived, &new, import).await;
         }
-        match (handover.evidence(&counts?), &handover.old) {
+        match (handover.evidence(lineage, &counts?), &handover.old) {
             (Some(evidence), Some(old)) if archived.is_none() => {
                 let exact = KeyCounts::take(self, Some(old), &new, import).await;
-                Ok(unless_broken(exact)?.map_or(Some(evidence), |it| handover.evidence(&it)))
+                Ok(unless_broken(exact)?
+                    .map_or(Some(evidence), |it| handover.evidence(lineage, &it)))
             }
             (evidence, _) => Ok(evidence),
         }
@@ -257,14 +263,27 @@ impl Handover {
             .is_some_and(|it| it.point.mark.node == self.new.point.mark.node)
     }
 
-    fn evidence(&self, counts: &KeyCounts) -> Option<String> {
-        let others = if self.is_foreign { 0 } else { counts.new };
-        let kept = others.max(counts.old - counts.missing);
-        (kept < Lineage::Unrelated.keys_min(counts.old)).then(|| {
-            format!(
-                "a new replication history lacks {} of {} keys",
-                counts.missing, counts.old
-            )
+    async fn lineage(&self, archive: &Archive) -> Result<Lineage> {
+        let Some(old) = self.old.as_ref().filter(|_| !self.is_other_shard) else {
+            return Ok(Lineage::Unrelated);
+        };
+        let Some(start) = archive.empty_start(&self.new.point.snapshot).await? else {
+            return Ok(Lineage::Unrelated);
+        };
+        // An earlier release stores none, so its absence says nothing about an earlier start.
+        let is_later = start > old.point.mark.time.0.unsigned_abs();
+        let known = archive.empty_start(&old.point.snapshot).await?;
+        let known = known.or(is_later.then_some(0));
+        Ok(Lineage::of_new_history(&[known], Some(start)))
+    }
+
+    fn evidence(&self, lineage: Lineage, counts: &KeyCounts) -> Option<String> {
+        let KeyCounts { old, new, missing } = *counts;
+        let others = if self.is_foreign { 0 } else { new };
+        let kept = others.max(old - missing);
+        (kept < lineage.keys_min(old)).then(|| match lineage {
+            Lineage::Lost => format!("a shard with {old} keys has started without its data"),
+            _ => format!("a new replication history lacks {missing} of {old} keys"),
         })
     }
 

@@ -51,6 +51,63 @@ fn latest_after_a_restart_without_data_is_refused_with_the_time_before_it() {
 }
 
 #[test]
+fn latest_after_a_loss_that_clients_have_refilled_unseen_is_refused() {
+    for shards in [0, 1] {
+        let mut rig = Rig::new(start(1, shards, ""), start(1, 1, ""));
+        fill(&mut rig, "k", 20, 1);
+        rig.checkpoint();
+        rig.kill_archiver();
+        restart(&mut rig);
+        fill(&mut rig, "k", 20, 2);
+        rig.start_archiver();
+        rig.checkpoint();
+        assert_eq!(refusal(&mut rig).len(), 1);
+    }
+}
+
+#[test]
+fn empty_start_of_a_primary_whose_replica_takes_over_needs_no_consent() {
+    let mut rig = Rig::new(start(6, 3, ""), start(1, 1, ""));
+    fill(&mut rig, "k", 20, 1);
+    rig.checkpoint();
+    rig.kill_archiver();
+    restart(&mut rig);
+    rig.run(20_000);
+    on(&mut rig.source, FIRST, "CLUSTER FAILOVER");
+    rig.run(10_000);
+    let info = format!("{:?}", on(&mut rig.source, FIRST, "INFO replication"));
+    assert!(
+        info.contains("role:master") && info.contains("empty_start_ms:0"),
+        "{info}"
+    );
+    rig.start_archiver();
+    rig.checkpoint();
+    assert_restores_the_source(&mut rig, false);
+}
+
+#[test]
+fn earlier_empty_start_is_no_loss_at_a_restart_with_data() {
+    for has_record in [true, false] {
+        let source = start(1, 0, "appendonly yes\nappendfsync always\n");
+        let mut rig = Rig::new(source, start(1, 1, ""));
+        fill(&mut rig, "k", 20, 1);
+        rig.checkpoint();
+        rig.kill_archiver();
+        // An earlier release has stored no such object.
+        let (objects, count) = (&mut rig.store.objects, usize::from(!has_record));
+        let is_record = |name: &String, _: &mut _| !has_record && name.ends_with("-empty-start");
+        assert_eq!(objects.extract_if(.., is_record).count(), count);
+        restart(&mut rig);
+        // This exceeds the backlog, so that a new track begins.
+        on(&mut rig.source, FIRST, "CONFIG SET repl-backlog-size 16kb");
+        fill(&mut rig, "large", 5, 100_000);
+        rig.start_archiver();
+        rig.checkpoint();
+        assert_restores_the_source(&mut rig, false);
+    }
+}
+
+#[test]
 fn losses_are_found_after_a_refill_and_later_snapshots_until_they_are_pruned() {
     let mut rig = Rig::idle(start(1, 1, ""), start(1, 1, ""));
     rig.config.snapshot_interval = Duration::from_secs(10);

@@ -78,6 +78,8 @@ fn source_that_is_refilled_before_the_follower_returns_halts_the_standby() {
     for (shards, prefix, is_archived, keep_for) in [
         (0, "k", true, None),
         (1, "k", true, None),
+        (0, "k", false, None),
+        (1, "k", false, None),
         (1, "new", false, None),
         (1, "new", true, Some(4)),
     ] {

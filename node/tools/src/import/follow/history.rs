@@ -1,4 +1,4 @@
-//! Detects a source that has lost its data, before the import deletes the copy. Performs no I/O.
+//! What the import has copied from each shard, in the terms of [`Origin`]. Performs no I/O.
 
 use shoal_archive::Lineage;
 use shoal_capture::ReplId;
@@ -6,6 +6,7 @@ use shoal_observer::Info;
 use shoal_slots::Slot;
 
 use super::replay::Scope;
+use crate::import::origin::{Holder, Origin};
 use crate::remote::Address;
 use crate::terminal::plural;
 
@@ -14,6 +15,7 @@ use crate::terminal::plural;
 pub(super) struct History {
     pub(super) replid: ReplId,
     pub(super) keys: u64,
+    pub(super) empty_start: Option<u64>,
     /// Whether the target has loaded the whole snapshot.
     pub(super) is_copied: bool,
 }
@@ -24,6 +26,7 @@ impl History {
         Some(Self {
             replid: ReplId::parse(info.get("master_replid")?.as_bytes()).ok()?,
             keys: count_keys(info.databases(), scope),
+            empty_start: info.number(Lineage::EMPTY_START_FIELD),
             is_copied: false,
         })
     }
@@ -31,28 +34,40 @@ impl History {
     /// Fails if the shard's primary `source`, whose reply to `INFO` is `info`, has another
     /// replication ID and has lost the keys.
     pub(super) fn check(self, source: &Address, info: &Info, scope: Scope) -> Result<(), String> {
-        match count_keys(info.databases(), scope) {
-            keys if keys >= self.lineage(info).keys_min(self.keys) => Ok(()),
-            keys => Err(format!(
-                "The source {source} has lost its data, probably in a restart: it has a new \
-                 replication ID and {} instead of {}{}",
-                plural(keys, "key", "keys"),
-                self.keys,
-                match self.is_copied {
-                    true => "",
-                    false => ". Its snapshot was interrupted, so the copy is incomplete",
-                }
-            )),
+        let now = current_holder(source, info, scope);
+        let keys = plural(now.keys, "key", "keys");
+        if !Origin::from_iter([self.holder(source)]).is_lost(&Origin::from_iter([now])) {
+            return Ok(());
         }
+        Err(format!(
+            "The source {source} has lost its data, probably in a restart: it has a new \
+             replication ID and {keys} instead of {}{}",
+            self.keys,
+            match self.is_copied {
+                true => "",
+                false => ". Its snapshot was interrupted, so the copy is incomplete",
+            }
+        ))
     }
 
-    fn lineage(self, info: &Info) -> Lineage {
-        let is_known = |name| info.number(name) == Some(self.replid);
-        match (is_known("master_replid"), is_known("master_replid2")) {
-            (true, _) => Lineage::Same,
-            (false, true) => Lineage::Successor,
-            (false, false) => Lineage::Unrelated,
+    fn holder(self, address: &Address) -> Holder {
+        Holder {
+            id: self.replid.to_string(),
+            former_id: None,
+            address: Some(address.clone()),
+            keys: self.keys,
+            empty_start: self.empty_start,
         }
+    }
+}
+
+fn current_holder(address: &Address, info: &Info, scope: Scope) -> Holder {
+    Holder {
+        id: info.get("master_replid").unwrap_or_default().into(),
+        former_id: info.get("master_replid2").map(String::from),
+        address: Some(address.clone()),
+        keys: count_keys(info.databases(), scope),
+        empty_start: info.number(Lineage::EMPTY_START_FIELD),
     }
 }
 
@@ -71,34 +86,15 @@ pub(super) fn check_gone(
     primaries: &[(Address, Info)],
     scope: Scope,
 ) -> Result<(), String> {
-    let is_related =
-        |shard: &CopiedShard, info: &Info| shard.history.lineage(info) != Lineage::Unrelated;
-    // A primary that has restarted with its data can have an unrelated history. The address then
-    // identifies it, unless a history identifies either side.
-    let continues = |shard: &CopiedShard, (node, info): &(Address, Info)| {
-        is_related(shard, info)
-            || shard.primary == *node
-                && !shards.iter().any(|it| is_related(it, info))
-                && !primaries.iter().any(|it| is_related(shard, &it.1))
-                && shard.history.check(node, info, scope).is_ok()
-    };
-    let is_gone = |shard: &&CopiedShard| !primaries.iter().any(|it| continues(shard, it));
-    let ended: u64 = shards
+    let before = Origin::from_iter(shards.iter().map(|it| it.history.holder(&it.primary)));
+    let now = primaries
         .iter()
-        .filter(is_gone)
-        .map(|it| it.history.keys)
-        .sum();
-    let gains = primaries.iter().map(|primary| {
-        let own = shards.iter().find(|it| continues(it, primary));
-        count_keys(primary.1.databases(), scope).saturating_sub(own.map_or(0, |it| it.history.keys))
-    });
-    match gains.sum::<u64>() {
-        gained if gained >= Lineage::Unrelated.keys_min(ended) => Ok(()),
-        gained => Err(format!(
-            "The source has lost its data: shards with {} are gone, and the others have gained only \
-             {gained}",
-            plural(ended, "key", "keys")
-        )),
+        .map(|(node, info)| current_holder(node, info, scope));
+    match before.is_lost(&now.collect()) {
+        true => Err(
+            "The source has lost its data: shards are gone, and no others have their keys".into(),
+        ),
+        false => Ok(()),
     }
 }
 
@@ -122,6 +118,7 @@ mod tests {
         let history = History {
             replid: ReplId::parse(&[b'a'; 40]).unwrap(),
             keys: copied,
+            empty_start: None,
             is_copied: true,
         };
         (history.check(&Address::local(1), &info, Scope::OnlyDb0)).is_ok()
@@ -135,6 +132,7 @@ mod tests {
             history: History {
                 replid: ReplId::parse(&[digit; 40]).unwrap(),
                 keys: 100,
+                empty_start: None,
                 is_copied: true,
             },
         });

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use shoal_archive::Lineage;
 use shoal_archive::command::Dialect;
 use shoal_archive::writer::Refusal;
 use shoal_archive::{Mark, TrackId};
@@ -168,6 +169,7 @@ impl Shard {
         self.history = Some(History {
             replid,
             keys,
+            empty_start: self.history.and_then(|it| it.empty_start),
             is_copied: true,
         });
         if self.replay.handle_stream_start(position) {
@@ -214,6 +216,7 @@ impl Shard {
                     && checkpoint.belongs_to(&self.replay)
                 {
                     history.keys = count_keys(info.databases(), scope);
+                    history.empty_start = info.number(Lineage::EMPTY_START_FIELD);
                 }
             }
             None if can_fail_over => {}

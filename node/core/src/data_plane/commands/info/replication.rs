@@ -67,6 +67,8 @@ pub(super) fn replication(plane: &DataPlane, caller: Flags) -> Lines {
         "repl_backlog_first_byte_offset": backlog.map_or(0, |backlog| backlog.start().0 + 1),
         "repl_backlog_histlen": backlog.map_or(0, Backlog::len),
     });
+    let empty_start = plane.replication.lineage.empty_start;
+    lines.extend(lines! { "empty_start_ms": empty_start.map_or(0, |time| time.0) });
     lines.extend(plane.replication.comparison.lines(primary, now.instant));
     lines.extend(sync::info_lines(
         &plane.replication,

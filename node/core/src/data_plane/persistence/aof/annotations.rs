@@ -16,7 +16,7 @@ use std::io::Write;
 
 use shoal_aof::AofChecksum;
 use shoal_replication::History;
-use shoal_slots::ReplOffset;
+use shoal_slots::{ReplOffset, UnixMillis};
 
 use super::output::Output;
 use crate::data_plane::persistence::ancestry::Ancestry;
@@ -129,6 +129,8 @@ pub(crate) struct PositionReader {
     has_skipped_data: bool,
     /// Whether Valkey wrote the base file, and no position has followed yet.
     pub(crate) is_from_valkey: bool,
+    /// The empty start that the base file records.
+    pub(crate) empty_start: Option<UnixMillis>,
 }
 
 impl PositionReader {

@@ -9,7 +9,7 @@ use shoal_rdb::{
     VersionCheck,
 };
 use shoal_replication::History;
-use shoal_slots::{NodeId, Now, ReplId, ReplOffset, Slot};
+use shoal_slots::{NodeId, Now, ReplId, ReplOffset, Slot, UnixMillis};
 
 use super::prefetch::{Prefetched, ReadItem};
 use crate::data_plane::base::{Env, LogLevel, Outbox, Redaction};
@@ -19,7 +19,7 @@ use crate::data_plane::persistence::ancestry::{ANCESTRY_AUX, Ancestry};
 use crate::data_plane::persistence::position::{
     CopyVersion, REPLID_AUX, ReplPosition, VERSION_AUX,
 };
-use crate::data_plane::persistence::snapshots::{CLUSTER_AUX, JOURNAL_AUX};
+use crate::data_plane::persistence::snapshots::{CLUSTER_AUX, EMPTY_START_AUX, JOURNAL_AUX};
 
 /// The maximum number of expired keys that a primary deletes in one step at the end of a load. Active
 /// expiry deletes the others.
@@ -257,6 +257,7 @@ pub(crate) struct Metadata {
     inexact_replid: Option<ReplId>,
     pub(crate) ancestry: Option<Ancestry>,
     pub(crate) dialect: Dialect,
+    pub(crate) empty_start: Option<UnixMillis>,
     /// When the snapshot started, in Unix seconds on the writer's clock.
     pub(crate) created: Option<i64>,
     /// The name and version of the server that wrote the file.
@@ -604,6 +605,7 @@ impl RdbLoader {
             REPLID_AUX => self.metadata.inexact_replid = ReplId::parse(value).ok(),
             ANCESTRY_AUX => self.metadata.ancestry = Some(Ancestry::parse(&text)),
             DIALECT_AUX => self.metadata.dialect = Dialect::parse(&text),
+            EMPTY_START_AUX => self.metadata.empty_start = text.parse().ok().map(UnixMillis),
             CLUSTER_AUX => self.metadata.is_from_cluster = true,
             JOURNAL_AUX => {
                 if let Err(error) = self.metadata.journal.decode(value) {

@@ -5,7 +5,7 @@ use shoal_keyspace::CommandWriter;
 use shoal_migration::Journal;
 use shoal_rdb::{Family, VERSION_MAX, Writer, WriterConfig};
 use shoal_replication::SnapshotFilter;
-use shoal_slots::Now;
+use shoal_slots::{Now, UnixMillis};
 
 use super::Purpose;
 use crate::data_plane::base::PersistenceSettings;
@@ -19,6 +19,9 @@ pub(crate) const JOURNAL_AUX: &[u8] = b"shoal-slot-migrations";
 /// The name of the AUX field that marks the snapshots of a cluster node.
 pub(crate) const CLUSTER_AUX: &[u8] = b"shoal-cluster";
 
+/// The name of the AUX field that holds the time of the data's empty start.
+pub(crate) const EMPTY_START_AUX: &[u8] = b"shoal-empty-start";
+
 /// The metadata of a snapshot.
 pub(crate) struct Header<'a> {
     pub(crate) now: Now,
@@ -31,6 +34,7 @@ pub(crate) struct Header<'a> {
     pub(crate) timed_fields: Option<Family>,
     pub(crate) position: ReplPosition,
     pub(crate) ancestry: Ancestry,
+    pub(crate) empty_start: Option<UnixMillis>,
     /// The source code of the function libraries.
     pub(crate) functions: Vec<&'a [u8]>,
     /// The unfinished atomic slot migrations.
@@ -85,6 +89,9 @@ impl Header<'_> {
         }
         let ancestry = self.ancestry.with(history);
         writer.aux(ANCESTRY_AUX, ancestry.to_string().as_bytes());
+        if let Some(time) = self.empty_start {
+            writer.aux(EMPTY_START_AUX, time.0.to_string().as_bytes());
+        }
         if self.is_from_cluster {
             writer.aux(CLUSTER_AUX, b"1");
         }
