@@ -155,6 +155,7 @@ fn snapshot_header(plane: &DataPlane) -> Header<'_> {
         memory: plane.keyspace.memory_used(),
         timed_fields: (plane.keyspace.has_field_ttls()).then_some(plane.keyspace.options().family),
         position: plane.replication.position(),
+        has_lost_aof: plane.persistence.provenance.has_lost_aof,
         empty_start: plane.replication.lineage.empty_start,
         ancestry: plane.persistence.provenance.stored_ancestry(
             plane

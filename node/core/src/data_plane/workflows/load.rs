@@ -285,7 +285,7 @@ fn restore_provenance(plane: &mut DataPlane, loader: Option<&RdbLoader>) {
     provenance.has_unplaced_writes = position.history.is_none();
     provenance.has_consent = plane.persistence.provenance.has_consent;
     provenance.is_catching_up = plane.env.settings.cluster_enabled;
-    provenance.has_lost_aof = plane.persistence.aof.awaits_base();
+    provenance.has_lost_aof = plane.persistence.aof.awaits_base() || aof.has_lost_aof;
     plane.persistence.provenance = provenance;
     SetAside::list(&plane.env.config, &mut plane.outbox);
 }

@@ -227,9 +227,15 @@ fn old_snapshot_of_a_node_that_has_lost_its_aof_waits_for_the_newer_copy() {
         for host in older {
             world.lose_files(host, |path| path.starts_with("appendonlydir"));
         }
-        world.restart_all(&older);
-        pass(&mut world, Duration::from_secs(30));
-        assert_eq!(increment(&mut world), None, "{}", world.log());
+        // The second start loads the AOF that the first one has created from the snapshot.
+        for start in 0..2 {
+            if start > 0 {
+                world.crash_all(&older, Loss::Nothing);
+            }
+            world.restart_all(&older);
+            pass(&mut world, Duration::from_secs(30));
+            assert_eq!(increment(&mut world), None, "{}", world.log());
+        }
         world.restart(shard[newer]).unwrap();
         pass(&mut world, Duration::from_secs(20));
         assert_eq!(increment(&mut world), Some(7), "{}", world.log());

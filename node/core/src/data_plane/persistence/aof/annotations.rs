@@ -129,6 +129,8 @@ pub(crate) struct PositionReader {
     has_skipped_data: bool,
     /// Whether Valkey wrote the base file, and no position has followed yet.
     pub(crate) is_from_valkey: bool,
+    /// Whether the base file has replaced a lost AOF, and the data has not advanced since.
+    pub(crate) has_lost_aof: bool,
     /// The empty start that the base file records.
     pub(crate) empty_start: Option<UnixMillis>,
 }
@@ -163,10 +165,12 @@ impl PositionReader {
             self.follows_checksum = true;
             return;
         }
+        let earlier = self.last.offset();
         self.last = match position.parse() {
             Ok(offset) => self.last.at(offset),
             Err(_) => ReplPosition::parse(position).unwrap_or_default(),
         };
+        self.has_lost_aof &= self.last.offset() <= earlier;
         if let Some(history) = self.last.history {
             self.ancestry.record(history);
         }

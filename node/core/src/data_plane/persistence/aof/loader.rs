@@ -293,12 +293,14 @@ impl AofLoader {
         let (rest, position, ancestry) = (rdb.rest(), rdb.position(), rdb.ancestry());
         let is_from_valkey = rdb.metadata.is_from_valkey();
         let empty_start = rdb.metadata.empty_start;
+        let has_lost_aof = rdb.metadata.has_lost_aof;
         if rdb.counts.left_out > 0 {
             self.positions.handle_skipped_data();
         }
         self.positions.handle_base(position, ancestry);
         self.positions.is_from_valkey = is_from_valkey;
         self.positions.empty_start = empty_start;
+        self.positions.has_lost_aof = has_lost_aof;
         if self.old {
             let text = "Reading the remaining AOF tail...";
             outbox.log(LogLevel::Notice, text);

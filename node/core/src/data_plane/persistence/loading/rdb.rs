@@ -19,7 +19,9 @@ use crate::data_plane::persistence::ancestry::{ANCESTRY_AUX, Ancestry};
 use crate::data_plane::persistence::position::{
     CopyVersion, REPLID_AUX, ReplPosition, VERSION_AUX,
 };
-use crate::data_plane::persistence::snapshots::{CLUSTER_AUX, EMPTY_START_AUX, JOURNAL_AUX};
+use crate::data_plane::persistence::snapshots::{
+    CLUSTER_AUX, EMPTY_START_AUX, JOURNAL_AUX, LOST_AOF_AUX,
+};
 
 /// The maximum number of expired keys that a primary deletes in one step at the end of a load. Active
 /// expiry deletes the others.
@@ -257,6 +259,7 @@ pub(crate) struct Metadata {
     inexact_replid: Option<ReplId>,
     pub(crate) ancestry: Option<Ancestry>,
     pub(crate) dialect: Dialect,
+    pub(crate) has_lost_aof: bool,
     pub(crate) empty_start: Option<UnixMillis>,
     /// When the snapshot started, in Unix seconds on the writer's clock.
     pub(crate) created: Option<i64>,
@@ -606,6 +609,7 @@ impl RdbLoader {
             ANCESTRY_AUX => self.metadata.ancestry = Some(Ancestry::parse(&text)),
             DIALECT_AUX => self.metadata.dialect = Dialect::parse(&text),
             EMPTY_START_AUX => self.metadata.empty_start = text.parse().ok().map(UnixMillis),
+            LOST_AOF_AUX => self.metadata.has_lost_aof = true,
             CLUSTER_AUX => self.metadata.is_from_cluster = true,
             JOURNAL_AUX => {
                 if let Err(error) = self.metadata.journal.decode(value) {

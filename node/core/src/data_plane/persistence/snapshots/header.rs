@@ -22,6 +22,10 @@ pub(crate) const CLUSTER_AUX: &[u8] = b"shoal-cluster";
 /// The name of the AUX field that holds the time of the data's empty start.
 pub(crate) const EMPTY_START_AUX: &[u8] = b"shoal-empty-start";
 
+/// The name of the AUX field that marks an AOF base with data that may be much older than the lost
+/// AOF that it replaces.
+pub(crate) const LOST_AOF_AUX: &[u8] = b"shoal-lost-aof";
+
 /// The metadata of a snapshot.
 pub(crate) struct Header<'a> {
     pub(crate) now: Now,
@@ -34,6 +38,7 @@ pub(crate) struct Header<'a> {
     pub(crate) timed_fields: Option<Family>,
     pub(crate) position: ReplPosition,
     pub(crate) ancestry: Ancestry,
+    pub(crate) has_lost_aof: bool,
     pub(crate) empty_start: Option<UnixMillis>,
     /// The source code of the function libraries.
     pub(crate) functions: Vec<&'a [u8]>,
@@ -91,6 +96,9 @@ impl Header<'_> {
         writer.aux(ANCESTRY_AUX, ancestry.to_string().as_bytes());
         if let Some(time) = self.empty_start {
             writer.aux(EMPTY_START_AUX, time.0.to_string().as_bytes());
+        }
+        if is_base && self.has_lost_aof {
+            writer.aux(LOST_AOF_AUX, b"1");
         }
         if self.is_from_cluster {
             writer.aux(CLUSTER_AUX, b"1");

@@ -33,7 +33,7 @@ use transfer::Transfer;
 
 pub(crate) use cow_buffer::{CowGauge, CowLimiter};
 pub(crate) use file::SnapshotFile;
-pub(crate) use header::{CLUSTER_AUX, EMPTY_START_AUX, Header, JOURNAL_AUX};
+pub(crate) use header::{CLUSTER_AUX, EMPTY_START_AUX, Header, JOURNAL_AUX, LOST_AOF_AUX};
 pub(crate) use pace::Pace;
 
 /// The delay before an automatic save is retried after a failure.
