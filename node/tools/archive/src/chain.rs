@@ -1,11 +1,10 @@
 //! Checks that the *chain* of a track exists: its newest snapshot, and all indexes and writes since.
-//! Segments are only listed, so damage inside one is left to [`crate::verify`].
 
 use shoal_slots::UnixMillis;
 
 use crate::archive::Archive;
 use crate::error::{Error, Result};
-use crate::format::{INDEX_PREFIX, Index, SEGMENT_PREFIX, Series, TrackState, index_name};
+use crate::format::{INDEX_PREFIX, Index, SEGMENT_PREFIX, Series, TrackState, index_name, open};
 use crate::mark::TrackId;
 use crate::store::Store;
 
@@ -15,7 +14,10 @@ const PAGE_LEN: usize = 1000;
 pub(crate) enum Depth {
     /// The snapshot, its first index and the libraries. A deletion by age removes those first.
     Start,
+    /// All objects. Segments are only listed.
     Whole,
+    /// Like `Whole`, but reads each segment, and verifies its checksum.
+    Contents,
 }
 
 /// The first lost object of a chain.
@@ -49,6 +51,7 @@ pub(crate) async fn find_breaks(
     let mut segments = Objects {
         store: &archive.store,
         prefix: SEGMENT_PREFIX,
+        verifies: depth == Depth::Contents,
         page: Vec::new(),
     };
     let (mut intact, mut breaks) = (Vec::new(), Vec::new());
@@ -67,7 +70,7 @@ pub(crate) async fn find_breaks(
         }
     }
     let first = intact.iter().map(|it| it.snapshot.keys.index).min();
-    let Some(first) = first.filter(|_| depth == Depth::Whole) else {
+    let Some(first) = first.filter(|_| depth != Depth::Start) else {
         return Ok(breaks);
     };
     let (mut indexes, mut settled) = (archive.indexes(first..head.number + 1), UnixMillis(0));
@@ -98,6 +101,7 @@ pub(crate) async fn lacks_index(archive: &Archive, head: &Index) -> Result<bool>
     let mut indexes = Objects {
         store: &archive.store,
         prefix: INDEX_PREFIX,
+        verifies: false,
         page: Vec::new(),
     };
     let tracks = head.tracks.iter().filter(|it| !it.snapshot.is_broken());
@@ -113,13 +117,19 @@ pub(crate) async fn lacks_index(archive: &Archive, head: &Index) -> Result<bool>
 struct Objects<'a> {
     store: &'a Store,
     prefix: &'static str,
+    /// Whether objects are read instead of listed.
+    verifies: bool,
     page: Vec<String>,
 }
 
 impl Objects<'_> {
-    /// Fails with [`Error::Missing`] unless all `names` exist.
+    /// Fails with [`Error::Missing`] unless all `names` exist, or with [`Error::Damaged`].
     async fn find(&mut self, names: impl Iterator<Item = String>) -> Result<()> {
         for name in names {
+            if self.verifies {
+                open(&name, &self.store.clone().get(name.clone()).await?)?;
+                continue;
+            }
             if self.page.binary_search(&name).is_ok() {
                 continue;
             }

@@ -21,6 +21,9 @@ pub(super) struct Checks {
     /// The number of the head at which the next check is due.
     due: u64,
     whole_at: Instant,
+    /// The check of the contents, which can take hours, and so runs beside the others.
+    reread: Job<Result<Vec<Break>>>,
+    reread_at: Option<Instant>,
     /// The number of checks so far, which selects the next track.
     count: usize,
 }
@@ -31,12 +34,31 @@ impl Checks {
             job: Job::Idle,
             due: 0,
             whole_at: Instant::ORIGIN,
+            reread: Job::Idle,
+            reread_at: None,
             count: 0,
         }
     }
 
     /// Starts a check if one is due, and returns the findings of one that has ended.
-    pub(super) fn poll(&mut self, io: &Io, head: &Rc<Index>) -> Result<Vec<Break>> {
+    pub(super) fn poll(
+        &mut self,
+        io: &Io,
+        head: &Rc<Index>,
+        snapshot_interval: Duration,
+    ) -> Result<Vec<Break>> {
+        let start = |tracks, depth| {
+            let (archive, head) = (Archive::new(Store::retrying_forever(io)), head.clone());
+            Job::start(async move { find_breaks(&archive, &head, tracks, depth).await })
+        };
+        // The offset lets a check fall in the middle of a snapshot's time as the newest.
+        let reread_at = self
+            .reread_at
+            .get_or_insert(io.now() + snapshot_interval / 2);
+        if self.reread.is_idle() && *reread_at <= io.now() {
+            *reread_at = io.now() + snapshot_interval;
+            self.reread = start(head.tracks.clone(), Depth::Contents);
+        }
         if self.job.is_idle() && self.due <= head.number {
             (self.due, self.count) = (head.number + START_INTERVAL, self.count + 1);
             let (tracks, depth) = if self.whole_at <= io.now() {
@@ -46,10 +68,10 @@ impl Checks {
                 let next = head.tracks.get(self.count % head.tracks.len().max(1));
                 (Vec::from_iter(next.cloned()), Depth::Start)
             };
-            let (archive, head) = (Archive::new(Store::retrying_forever(io)), head.clone());
-            self.job = Job::start(async move { find_breaks(&archive, &head, tracks, depth).await });
+            self.job = start(tracks, depth);
         }
-        let breaks = self.job.poll().transpose()?.unwrap_or_default();
+        let mut breaks = self.job.poll().transpose()?.unwrap_or_default();
+        breaks.extend(self.reread.poll().transpose()?.unwrap_or_default());
         // The same cause has probably broken other chains.
         if !breaks.is_empty() {
             (self.due, self.whole_at) = (head.number + 1, Instant::ORIGIN);

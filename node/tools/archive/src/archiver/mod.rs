@@ -465,7 +465,10 @@ impl Archiver {
                 writer.wanted_from = self.uploads.index + 1;
             }
         }
-        for found in self.checks.poll(&self.io, &self.head)? {
+        for found in self
+            .checks
+            .poll(&self.io, &self.head, self.config.snapshot_interval)?
+        {
             // Pruning may have deleted a chain that has been replaced during the check.
             if let Some(writer) = self.tracks.get_mut(&found.track)
                 && writer.state.snapshot.keys == found.snapshot

@@ -140,6 +140,25 @@ fn running_archiver_repairs_a_missing_segment_of_writes_within_an_hour() {
 }
 
 #[test]
+fn running_archiver_rereads_and_repairs_a_damaged_segment() {
+    for position in 0..2 {
+        let mut rig = Rig::idle(start(1, 1, ""), start(1, 1, ""));
+        rig.config.snapshot_interval = Duration::from_secs(60);
+        call(&mut rig.source, "INCR b");
+        rig.start_archiver();
+        rig.checkpoint();
+        call(&mut rig.source, "INCR b");
+        rig.checkpoint();
+        // These are the snapshot and the write.
+        let name = rig.segments().remove(position);
+        rig.store.objects.get_mut(&name).unwrap().truncate(20);
+        rig.run(35_000);
+        assert!(has_notice(&rig.archivers[0], &name));
+        rig.assert_restores_the_present();
+    }
+}
+
+#[test]
 fn damaged_head_affects_neither_earlier_times_nor_the_next_archiver() {
     let mut rig = archived();
     rig.kill_archiver();
