@@ -1,7 +1,9 @@
-//! Real processes compare their copies for `shoal doctor --compare`.
+//! Real processes compare their copies for `shoal doctor --compare`, and before a backup.
+
+use std::collections::BTreeSet;
 
 use crate::harness::{
-    Server, expect_failure, expect_success, run_shoal, shoal, wait_for, with_each_peer,
+    Server, expect_failure, expect_success, path_of, run_shoal, shoal, wait_for, with_each_peer,
 };
 
 const OPTIONS: &[&str] = &[
@@ -61,6 +63,61 @@ fn doctor_reports_equal_copies_and_a_replica_that_is_then_repaired() {
     });
     assert_contains!(report.1, "has set data aside");
     assert_eq!(replicas[0].text(&["EXISTS", "key:0"]), "0");
+}
+
+#[test]
+fn backup_of_copies_that_differ_is_marked_and_replaces_no_earlier_one() {
+    let primary = primary();
+    let replica = replica_of(&primary, &shoal());
+    await_replicas(&primary, "1");
+    let home = tempfile::tempdir().unwrap();
+    let back_up = |keep| {
+        run_shoal(&[
+            "backup",
+            &primary.address(),
+            path_of(&home),
+            "--keep",
+            keep,
+            "--yes",
+        ])
+    };
+    let backups = || {
+        let entries = home.path().read_dir().unwrap();
+        BTreeSet::from_iter(entries.map(|entry| entry.unwrap().path()))
+    };
+    expect_success(back_up("1"));
+    let good = backups();
+
+    replica.ok(&["DEBUG", "POPULATE", "1"]);
+    expect_failure(back_up("1"), "may have wrong values");
+    let disputed = backups().pop_last().unwrap();
+    assert_eq!(backups().len(), 2);
+    let verified = expect_success(run_shoal(&["backup", "--verify", path_of(&home)]));
+    assert_contains!(verified, "may have wrong values");
+    let target = Server::start(&[]);
+    let restore = [
+        "restore",
+        disputed.to_str().unwrap(),
+        &target.address(),
+        "--yes",
+    ];
+    assert_contains!(expect_success(run_shoal(&restore)), "may have wrong values");
+
+    primary.ok(&["CONFIG", "SET", "repl-compare-interval", "0"]);
+    expect_success(back_up("2"));
+    assert!(backups().is_superset(&good));
+}
+
+#[test]
+fn backup_saves_the_primary_if_a_replica_is_outvoted() {
+    let primary = primary();
+    let replicas = [(); 2].map(|()| replica_of(&primary, &shoal()));
+    await_replicas(&primary, "2");
+    replicas[0].ok(&["DEBUG", "POPULATE", "1"]);
+    let home = tempfile::tempdir().unwrap();
+    let output = run_shoal(&["backup", &primary.address(), path_of(&home), "--yes"]);
+    let output = expect_success(output);
+    assert_contains!(output, "so the primary's is saved");
 }
 
 #[test]

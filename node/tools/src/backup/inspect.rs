@@ -6,6 +6,7 @@ use indicatif::HumanBytes;
 use serde_json::json;
 use shoal_platform::error_text;
 
+use super::copies::DISPUTED;
 use super::manifest::{FILE_NAME, Manifest};
 use super::retention;
 use crate::archive;
@@ -105,6 +106,9 @@ fn list(dir: &Store, manifest: &Manifest, console: &Console) {
 fn verify(dir: &Store, manifest: &Manifest, console: &Console) -> Result<(), String> {
     for attachment in manifest.users.iter().chain(&manifest.options) {
         attachment.read(dir)?;
+    }
+    if manifest.disputed {
+        console.warn(&format!("{dir}: {DISPUTED}"));
     }
     let (keys, time) = (count_keys(manifest.shard_files(dir)?)?, &manifest.created);
     let event = json!({"event": "verified", "dir": dir.to_string(), "time": time, "keys": keys});

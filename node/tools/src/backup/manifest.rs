@@ -36,6 +36,9 @@ pub(crate) struct Manifest {
     /// Whether the source reported no keys. Backups of earlier releases count as having keys.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) empty: bool,
+    /// Whether the copies of a shard differed, and no majority confirmed the saved one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) disputed: bool,
 }
 
 /// The identity of the cluster or the server that was saved.
@@ -125,6 +128,7 @@ impl Manifest {
             users: None,
             options: None,
             empty: false,
+            disputed: false,
         }
     }
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod apply;
 pub(crate) mod checked;
+pub(crate) mod copies;
 mod destination;
 mod download;
 mod inspect;
@@ -18,7 +19,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{ArgGroup, Parser};
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use indicatif::HumanBytes;
 use jiff::Timestamp;
 use serde_json::json;
@@ -100,6 +101,7 @@ pub(crate) struct Options {
 struct Part {
     /// The shard's primary, or the standalone server.
     primary: Address,
+    primary_id: Option<NodeId>,
     source: Address,
     /// The ID of `source` in a cluster.
     source_id: Option<NodeId>,
@@ -110,6 +112,15 @@ struct Part {
     count: KeyCount,
     file: String,
     received: Cell<u64>,
+}
+
+impl Part {
+    fn use_primary(&mut self) {
+        self.source = self.primary.clone();
+        self.source_id = self.primary_id;
+        self.is_from_replica = false;
+        self.offset = None;
+    }
 }
 
 pub(crate) fn main() -> ExitCode {
@@ -176,6 +187,12 @@ async fn back_up(options: &Options, console: &Console) -> Result<String, String>
     let stopped = "Stopped. The backup is incomplete; run the same command again";
     let (summary, saved) =
         interruptible(stopped, save_all(&access, node, options, &dir, console)).await?;
+    if saved.disputed {
+        return Err(format!(
+            "{summary}. {}. No earlier backup was deleted. Run 'shoal doctor'",
+            copies::DISPUTED
+        ));
+    }
     if let Some((keep, step)) = pruning {
         console.begin(&step);
         let report = |dir: &Store, outcome| match outcome {
@@ -212,7 +229,11 @@ async fn save_all(
     let destination = Destination::open(dir, options.keep.is_some())?;
     let created = Timestamp::now().strftime("%FT%TZ").to_string();
     let before = Deployment::find(access, node).await?;
-    let parts = parts(&before)?;
+    let mut parts = parts(&before)?;
+    let checks = parts
+        .iter_mut()
+        .map(|part| copies::check(access, part, console));
+    let is_disputed = join_all(checks).await.contains(&true);
     let mut steps = steps(&parts, dir);
     let settings_step = steps.pop();
     steps.iter().for_each(|step| console.begin(step));
@@ -244,6 +265,7 @@ async fn save_all(
     let mut manifest = Manifest::new(created, origin(&before), shards);
     let is_empty = |parts: &[Part]| parts.iter().all(|it| it.count.keys == 0);
     manifest.empty = is_empty(&parts) || is_empty(&after);
+    manifest.disputed = is_disputed;
     settings_step.inspect(|step| console.begin(step));
     let primaries = Vec::from_iter(after.into_iter().map(|part| part.primary));
     settings::save(access, &primaries, &destination, &mut manifest, console).await?;
@@ -280,6 +302,7 @@ fn parts(deployment: &Deployment) -> Result<Vec<Part>, String> {
         Deployment::Standalone(address, info) => Ok(vec![Part {
             primary: address.clone(),
             source: address.clone(),
+            primary_id: None,
             source_id: None,
             is_from_replica: deployment.is_replica(),
             offset: None,
@@ -321,6 +344,7 @@ fn cluster_parts(cluster: &Cluster) -> Result<Vec<Part>, String> {
         let replica = replicas.max_by_key(|it| it.offset());
         parts.push(Part {
             primary: address.into(),
+            primary_id: Some(primary.id),
             source: (&replica.unwrap_or(primary).address).into(),
             source_id: Some(replica.unwrap_or(primary).id),
             is_from_replica: replica.is_some(),

@@ -112,7 +112,7 @@ pub(super) fn prune(
         } else if newer_count >= keep.get() && !is_newest_with_keys {
             surplus.push(name);
         }
-        newer_count += 1;
+        newer_count += usize::from(!backup.manifest.disputed);
         are_all_empty &= backup.manifest.empty;
         successor = Some(backup.manifest);
     }

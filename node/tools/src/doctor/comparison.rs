@@ -1,15 +1,9 @@
 //! `shoal doctor --compare`: has each primary compare its data with its replicas', and waits.
 
-use std::time::Duration;
-
 use futures_util::future::join_all;
-use shoal_observer::{Info, Node, Role};
-use tokio::time::{Instant, sleep};
+use shoal_observer::{Node, Role};
 
-use crate::remote::{Access, Address, Client, Failure, Watcher};
-
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+use crate::remote::{Access, Address, Client, Comparison, Watcher};
 
 /// The result for one shard.
 pub(super) struct Outcome {
@@ -47,37 +41,13 @@ pub(super) async fn run(watcher: &Watcher, progress: impl Fn(&str)) -> Vec<Outco
 
 async fn compare(access: &Access, primary: &str, progress: impl Fn()) -> Result<u64, String> {
     let address: Address = primary.parse()?;
-    let cycle = run_cycle(access, &address, progress).await;
-    let (before, after) = cycle.map_err(|failure| failure.to_string())?;
-    let cycles = |info: &Info| info.number::<u64>("comparison_equal_cycles");
-    match after.get("comparison_difference") {
-        Some("none") if cycles(&after) > cycles(&before) => {
-            Ok(after.number("comparison_copies").unwrap_or_default())
-        }
-        Some("none") | None => Err("its replicas have changed, or have declined".into()),
-        Some(_) => Err("they differ".into()),
-    }
-}
-
-/// Returns `INFO replication` from the start and from the end of a new cycle.
-async fn run_cycle(
-    access: &Access,
-    primary: &Address,
-    progress: impl Fn(),
-) -> Result<(Info, Info), Failure> {
-    let mut client = Client::connect(access, primary).await?;
-    let before = client.info(&["INFO", "replication"]).await?;
-    client.query(&["REPLCONF", "COMPARE", "NOW"]).await?;
-    let mut reported = Instant::now();
-    loop {
-        let info = client.info(&["INFO", "replication"]).await?;
-        if info.get("comparison_in_progress") != Some("1") {
-            return Ok((before, info));
-        }
-        if reported.elapsed() >= PROGRESS_INTERVAL {
-            reported = Instant::now();
-            progress();
-        }
-        sleep(POLL_INTERVAL).await;
+    let comparison = async {
+        let mut client = Client::connect(access, &address).await?;
+        Comparison::run(&mut client, progress).await
+    };
+    match comparison.await.map_err(|failure| failure.to_string())? {
+        Comparison::Equal(copies) => Ok(copies),
+        Comparison::Undecided => Err("its replicas have changed, or have declined".into()),
+        Comparison::ReplicaDiffers | Comparison::Disputed => Err("they differ".into()),
     }
 }

@@ -16,6 +16,7 @@ use super::target::{Target, connect};
 use super::{Conflicts, Import, STOPPED};
 use crate::archive::{self, MetricsOptions, Session, Until, standby};
 use crate::backup::apply::{Changes, Selection};
+use crate::backup::copies::DISPUTED;
 use crate::backup::manifest::Manifest;
 use crate::backup::retention;
 use crate::console::{Console, ConsoleOptions, PlanStep};
@@ -145,6 +146,7 @@ async fn restore(options: &Options, console: &Console) -> Result<String, String>
             format!("Copy {keys} and the functions from the backup of {created} to the {target}");
         steps.push(PlanStep::new("restore", text));
         warnings.extend_from_slice(source.warnings());
+        warnings.extend(manifest.disputed.then(|| DISPUTED.into()));
         let warning = format!("Keys that are in the {target} and in the backup are overwritten");
         warnings.extend(options.conflicts.replace.then_some(warning));
         if import.existing == Existing::Keep && !options.conflicts.keep {

@@ -5,6 +5,7 @@ mod address;
 mod advice;
 mod certificates;
 mod client;
+mod comparison;
 mod deployment;
 mod endpoint;
 mod member;
@@ -24,6 +25,7 @@ pub(crate) use access::{
 };
 pub(crate) use address::Address;
 pub(crate) use client::{Client, Failure, encode};
+pub(crate) use comparison::Comparison;
 pub(crate) use deployment::{Deployment, Role, Server, is_in_cluster};
 pub(crate) use endpoint::Endpoint;
 pub(crate) use member::{parse_member, resolve_dead_members};
