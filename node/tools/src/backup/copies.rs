@@ -17,11 +17,13 @@ const WAIT_PER_KEY: Duration = Duration::from_micros(50);
 pub(crate) const DISPUTED: &str = "The copies of a shard differed when this backup was taken, and \
     no majority confirmed the saved one, so it may have wrong values";
 
-/// Lets `part` use its primary if a replica has other data. Returns whether no majority confirms
+/// Lets `part` use its primary if a replica is not known to be equal. Returns whether no majority confirms
 /// the copy that is saved.
 pub(super) async fn check(access: &Access, part: &mut Part, console: &Console) -> bool {
     let primary = &part.primary;
     match compare(access, part, console).await {
+        // The chosen replica may be one that cannot compare.
+        Ok(Some(Comparison::Equal(equal))) if equal < part.copies => part.use_primary(),
         Ok(None | Some(Comparison::Equal(_))) => {}
         Ok(Some(Comparison::Disputed)) => return true,
         Ok(Some(Comparison::ReplicaDiffers)) => {
@@ -57,10 +59,12 @@ async fn compare(
         console.progress_with(text, serde_json::json!({}));
     };
     let comparison = Comparison::run(&mut client, progress);
-    match timeout(WAIT_MIN + WAIT_PER_KEY * keys, comparison).await {
-        Ok(result) => result.map(Some),
-        // An earlier difference still counts.
-        Err(_) => Ok(Some(Comparison::between(&before, &before))),
+    let result = timeout(WAIT_MIN + WAIT_PER_KEY * keys, comparison).await;
+    // Without a new result, an earlier difference still counts.
+    match (result, Comparison::between(&before, &before)) {
+        (Ok(Ok(comparison)), _) => Ok(Some(comparison)),
+        (Ok(Err(failure)), Comparison::Undecided) => Err(failure),
+        (_, earlier) => Ok(Some(earlier)),
     }
 }
 

@@ -106,6 +106,8 @@ struct Part {
     /// The ID of `source` in a cluster.
     source_id: Option<NodeId>,
     is_from_replica: bool,
+    /// The number of nodes that could be `source`.
+    copies: u64,
     /// The replication offset that `source` must reach first, if it is not `primary`.
     offset: Option<u64>,
     slots: SlotSet,
@@ -305,6 +307,7 @@ fn parts(deployment: &Deployment) -> Result<Vec<Part>, String> {
             primary_id: None,
             source_id: None,
             is_from_replica: deployment.is_replica(),
+            copies: 1,
             offset: None,
             slots: SlotSet::full(),
             count: KeyCount {
@@ -341,13 +344,15 @@ fn cluster_parts(cluster: &Cluster) -> Result<Vec<Part>, String> {
         }
         covered.union_with(&primary.slots);
         let replicas = cluster.replicas_of(primary.id).filter(|it| it.is_synced());
-        let replica = replicas.max_by_key(|it| it.offset());
+        let replicas = Vec::from_iter(replicas);
+        let replica = replicas.iter().copied().max_by_key(|it| it.offset());
         parts.push(Part {
             primary: address.into(),
             primary_id: Some(primary.id),
             source: (&replica.unwrap_or(primary).address).into(),
             source_id: Some(replica.unwrap_or(primary).id),
             is_from_replica: replica.is_some(),
+            copies: 1 + replicas.len() as u64,
             offset: replica.map(|_| primary.offset()),
             slots: primary.slots.clone(),
             count: KeyCount {

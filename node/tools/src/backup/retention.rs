@@ -112,9 +112,12 @@ pub(super) fn prune(
         } else if newer_count >= keep.get() && !is_newest_with_keys {
             surplus.push(name);
         }
-        newer_count += usize::from(!backup.manifest.disputed);
-        are_all_empty &= backup.manifest.empty;
-        successor = Some(backup.manifest);
+        // A disputed backup cannot stand in for an earlier one.
+        if !backup.manifest.disputed {
+            newer_count += 1;
+            are_all_empty &= backup.manifest.empty;
+            successor = Some(backup.manifest);
+        }
     }
 
     let mut result = Ok(());
