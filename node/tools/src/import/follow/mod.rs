@@ -48,7 +48,7 @@ use crate::console::{Console, PlanStep};
 use crate::remote::sentinels::Sentinels;
 use crate::remote::{Access, Address, may_retry};
 use crate::terminal;
-use history::CopiedShard;
+use history::{CopiedShard, History};
 use import_mode::{EnabledNodes, IMPORT_SOURCE};
 use mirror::Mirror;
 use replay::{ReplayError, Scope};
@@ -287,6 +287,12 @@ impl Follower<'_> {
             let mut nodes = source.nodes().iter();
             if let Some((node, info)) = nodes.find(|it| primary.as_ref().is_none_or(|p| *p == it.0))
             {
+                // The slot may have moved to a shard with an earlier empty start of its own, which
+                // only the comparison of all shards can tell from a new one.
+                let history = History {
+                    empty_start: None,
+                    ..history
+                };
                 history.check(node, info, self.scope)?;
             }
         }
