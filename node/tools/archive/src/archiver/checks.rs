@@ -47,8 +47,8 @@ impl Checks {
         head: &Rc<Index>,
         snapshot_interval: Duration,
     ) -> Result<Vec<Break>> {
-        let start = |tracks, depth| {
-            let (archive, head) = (Archive::new(Store::retrying_forever(io)), head.clone());
+        let start = |store, tracks, depth| {
+            let (archive, head) = (Archive::new(store), head.clone());
             Job::start(async move { find_breaks(&archive, &head, tracks, depth).await })
         };
         // The offset lets a check fall in the middle of a snapshot's time as the newest.
@@ -57,7 +57,7 @@ impl Checks {
             .get_or_insert(io.now() + snapshot_interval / 2);
         if self.reread.is_idle() && *reread_at <= io.now() {
             *reread_at = io.now() + snapshot_interval;
-            self.reread = start(head.tracks.clone(), Depth::Contents);
+            self.reread = start(Store::new(io), head.tracks.clone(), Depth::Contents);
         }
         if self.job.is_idle() && self.due <= head.number {
             (self.due, self.count) = (head.number + START_INTERVAL, self.count + 1);
@@ -68,10 +68,15 @@ impl Checks {
                 let next = head.tracks.get(self.count % head.tracks.len().max(1));
                 (Vec::from_iter(next.cloned()), Depth::Start)
             };
-            self.job = start(tracks, depth);
+            self.job = start(Store::retrying_forever(io), tracks, depth);
         }
         let mut breaks = self.job.poll().transpose()?.unwrap_or_default();
-        breaks.extend(self.reread.poll().transpose()?.unwrap_or_default());
+        match self.reread.poll() {
+            Some(Ok(found)) => breaks.extend(found),
+            // One unreadable object must not end all later checks.
+            Some(Err(error)) => io.notice(format!("Cannot reread the archive. {error}")),
+            None => {}
+        }
         // The same cause has probably broken other chains.
         if !breaks.is_empty() {
             (self.due, self.whole_at) = (head.number + 1, Instant::ORIGIN);
