@@ -4,8 +4,9 @@ use super::families::Families;
 use super::families::Kind::Gauge;
 use crate::Info;
 
-/// Adds the metrics of a primary that compares its copies.
-pub(super) fn add(families: &mut Families, info: &Info) {
+/// Adds the metrics of a primary that compares its copies. `interval` is the value of
+/// `repl-compare-interval`.
+pub(super) fn add(families: &mut Families, info: &Info, interval: Option<&str>) {
     let Some(difference) = info.get("comparison_difference") else {
         return;
     };
@@ -15,6 +16,8 @@ pub(super) fn add(families: &mut Families, info: &Info) {
         &[],
         u8::from(difference != "none"),
     );
+    let name = "shoal_copies_compare_interval_seconds";
+    families.add(Gauge, name, &[], interval.unwrap_or_default());
     for (field, name) in [
         (
             "comparison_seconds_ago",

@@ -39,6 +39,7 @@ pub const COMMANDS: [&[&str]; 10] = [
         "maxclients",
         "maxmemory",
         "repl-backlog-size",
+        "repl-compare-interval",
         "client-output-buffer-limit",
         "commandlog-*",
     ],
@@ -68,7 +69,8 @@ pub fn page(now: u64, replies: &[Frame]) -> String {
     page.gauge("up", &[], u8::from(info != Info::default()));
     let config = reply(1).map(pairs).unwrap_or_default();
     page.add_info(now, &info);
-    comparison::add(&mut page.families, &info);
+    let interval = value(&config, "repl-compare-interval");
+    comparison::add(&mut page.families, &info, interval);
     sync::add(&mut page.families, &info);
     page.add_config(&config);
     page.add_cluster_info(&reply(2).map(Info::from).unwrap_or_default());
@@ -138,6 +140,9 @@ impl Page {
                 self.add_migrations("export", value);
             } else if field == "slot_imports" {
                 self.add_migrations("import", value);
+            } else if field == "maxmemory" {
+                // Rules and dashboards divide by this metric, so it must also reflect the budget.
+                self.add_field(field, info.get(MAXMEMORY_EFFECTIVE).unwrap_or(value));
             } else {
                 self.add_field(field, value);
             }
@@ -203,6 +208,11 @@ impl Page {
                 ("dirty", of("redis_git_dirty")),
             ];
             self.families.add(Gauge, "shoal_build_info", &labels, 1);
+            // `INFO` omits these fields while there is no such file.
+            for field in ["damaged_files", "set_aside_files"] {
+                let count = info.get(field).unwrap_or("0");
+                (self.families).add(Gauge, &format!("shoal_{field}"), &[], count);
+            }
         }
     }
 

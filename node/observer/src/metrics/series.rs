@@ -132,6 +132,7 @@ const SERIES: &[(&str, Kind, &str)] = &[
     ("total_net_repl_input_bytes", Counter, "net_repl_input_bytes_total"),
     ("total_net_repl_output_bytes", Counter, "net_repl_output_bytes_total"),
     ("total_reads_processed", Counter, "total_reads_processed"),
+    ("total_system_memory", Gauge, "total_system_memory_bytes"),
     ("total_watched_keys", Gauge, "total_watched_keys"),
     ("total_writes_processed", Counter, "total_writes_processed"),
     ("tracking_clients", Gauge, "tracking_clients"),

@@ -99,6 +99,19 @@ fn metrics_give_the_budget_in_bytes_and_each_limit_in_seconds() {
 }
 
 #[test]
+fn standard_memory_metric_is_the_effective_limit_if_the_server_has_one() {
+    for (info, limit) in [
+        ("maxmemory:0\nmaxmemory_effective:600\n", 600),
+        ("maxmemory:900\nmaxmemory_effective:600\n", 600),
+        ("maxmemory:900\n", 900),
+    ] {
+        let page = crate::metrics::page(0, &[Frame::bulk(info)]);
+        let sample = format!("\nredis_memory_max_bytes {limit}\n");
+        assert!(page.contains(&sample), "{page}");
+    }
+}
+
+#[test]
 fn metrics_of_a_server_without_a_budget_field_omit_the_limits() {
     assert_eq!(samples("maxmemory:1000\n"), [""; 0]);
 }
