@@ -20,6 +20,7 @@ mount --bind "$work/admin" /var/log/shoal
 # The files and the user of the package.
 install "$binary" /usr/bin/shoal
 install -D "$root/node/packaging/recommended.conf" /usr/share/shoal/recommended.conf
+cp "$root/node/packaging/helm/shoal/files/alerts.yml" /usr/share/shoal
 cp "$root/node/packaging/debian/shoal@.service" /etc/systemd/system
 id shoal >/dev/null 2>&1 || useradd --system shoal
 install "$root/.ci/guide/systemctl.py" /usr/bin/systemctl

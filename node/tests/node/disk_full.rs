@@ -11,14 +11,14 @@ use crate::harness::{
 };
 
 /// An 8 MiB file system that is unmounted on drop.
-struct SmallDisk {
-    path: PathBuf,
+pub(crate) struct SmallDisk {
+    pub(crate) path: PathBuf,
     _home: tempfile::TempDir,
 }
 
 impl SmallDisk {
     /// Mounts the file system. Requires root.
-    fn mount() -> Self {
+    pub(crate) fn mount() -> Self {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("disk");
         fs::create_dir(&path).unwrap();
@@ -34,7 +34,7 @@ impl SmallDisk {
     }
 
     /// Fills the disk until about `left` KiB are free.
-    fn fill(&self, left: usize) {
+    pub(crate) fn fill(&self, left: usize) {
         let mut len = 8 << 10;
         while fs::write(self.ballast(), vec![0; len << 10]).is_err() {
             len -= 64;
@@ -42,7 +42,7 @@ impl SmallDisk {
         fs::write(self.ballast(), vec![0; (len - left) << 10]).unwrap();
     }
 
-    fn free_space(&self) {
+    pub(crate) fn free_space(&self) {
         fs::remove_file(self.ballast()).unwrap();
     }
 

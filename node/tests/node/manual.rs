@@ -72,7 +72,7 @@ pub(crate) fn code(line: &str) -> impl Iterator<Item = &str> {
     line.split('`').skip(1).step_by(2)
 }
 
-fn anchors(text: &str) -> BTreeSet<String> {
+pub(crate) fn anchors(text: &str) -> BTreeSet<String> {
     let headings = lines(text, None)
         .into_iter()
         .filter(|line| line.starts_with('#'));

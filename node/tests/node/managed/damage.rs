@@ -10,7 +10,7 @@ use crate::harness::cluster::{Node, wait_long};
 use crate::harness::{shoal, uninterrupted};
 
 /// Damages the last AOF file of a stopped node. Returns its name and its new content.
-fn damage_aof(node: &Node) -> (String, Vec<u8>) {
+pub(super) fn damage_aof(node: &Node) -> (String, Vec<u8>) {
     let manifest = fs::read_to_string(node.file("appendonlydir/appendonly.aof.manifest")).unwrap();
     let name = manifest
         .split(' ')

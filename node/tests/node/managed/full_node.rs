@@ -6,7 +6,7 @@ use crate::harness::javascript::javascript;
 use crate::harness::{Client, expect_success};
 
 const BUDGET: &str = "maxmemory-rss 256mb\n";
-const SYNC: &str = "sync-replication yes\nappendfsync always\ncluster-autopilot-replicas 2\n\
+pub(super) const SYNC: &str = "sync-replication yes\nappendfsync always\ncluster-autopilot-replicas 2\n\
     sync-read-lease 1000";
 
 /// Returns the cluster, and the data port and proxy port of its primary.
@@ -23,7 +23,7 @@ fn connect(port: u16) -> Client {
 }
 
 /// Adds strings until a write is refused.
-fn fill(port: u16) {
+pub(super) fn fill(port: u16) {
     let (mut client, value) = (connect(port), "v".repeat(50_000));
     let mut replies = (0..6000).map(|key| client.text(&["SET", &format!("{port}:{key}"), &value]));
     assert_contains!(replies.find(|reply| reply != "OK").unwrap(), "OOM");

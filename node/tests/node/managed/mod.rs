@@ -10,6 +10,8 @@ mod full_node;
 
 pub(crate) mod recommended;
 
+mod alerts;
+
 mod balancer;
 
 mod one_server;

@@ -5,7 +5,9 @@ use std::process::Command;
 use super::{founding_lines, start_node_at};
 use crate::harness::cluster::{AGREEMENT_TIMEOUT, Node, wait_long};
 use crate::harness::javascript::javascript;
-use crate::harness::{Process, application_user, expect_success, free_port, python, run_shoal};
+use crate::harness::{
+    Process, application_user, expect_success, free_port, python, run_shoal, wait_for_long,
+};
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
@@ -13,6 +15,8 @@ pub(crate) struct Recommended {
     pub(crate) nodes: Vec<Node>,
     /// The `proxy-port` of each node.
     pub(crate) proxies: Vec<u16>,
+    /// The `metrics-port` of each node.
+    pub(crate) metrics: Vec<u16>,
     founding: String,
 }
 
@@ -28,6 +32,7 @@ impl Recommended {
         let mut cluster = Self {
             nodes: Vec::new(),
             proxies: Vec::new(),
+            metrics: Vec::new(),
             founding: founding_lines(&ports) + "\n" + lines,
         };
         cluster.start(ports);
@@ -45,6 +50,15 @@ impl Recommended {
         self.start([(); 3].map(|()| free_port()));
     }
 
+    /// Makes each founder a shard. The cluster must have `cluster-autopilot-replicas 0`.
+    pub(super) fn shard_over_founders(&self) {
+        self.share("cluster-autopilot-grace", "1");
+        let address = self.nodes[0].address();
+        let shard = ["shard", &address, "--shards", "3", "--force", "--yes"];
+        expect_success(run_shoal(&shard));
+        wait_for_long("three shards", || self.has_settled_at("3"));
+    }
+
     pub(crate) fn share(&self, name: &str, value: &str) {
         let mut client = self.nodes[0].client().long_timeout();
         wait_long("all nodes to confirm the option", || {
@@ -59,16 +73,21 @@ impl Recommended {
             && status().contains("at its target")
     }
 
+    /// Starts a node with `more` at the end of its file, and does not wait for it to join.
+    pub(super) fn add(&mut self, port: u16, more: &str) {
+        let (proxy, metrics) = (free_port(), free_port());
+        let lines = format!(
+            "include '{ROOT}/packaging/recommended.conf'\nproxy-port {proxy}\n\
+             metrics-port {metrics}\nmaxmemory-rss 1gb"
+        );
+        (self.nodes).push(start_node_at(port, &[&lines, &self.founding, more]));
+        self.proxies.push(proxy);
+        self.metrics.push(metrics);
+    }
+
     fn start(&mut self, ports: [u16; 3]) {
         for port in ports {
-            let proxy = free_port();
-            let lines = format!(
-                "include '{ROOT}/packaging/recommended.conf'\nproxy-port {proxy}\n\
-                 metrics-port {}\nmaxmemory-rss 1gb",
-                free_port()
-            );
-            (self.nodes).push(start_node_at(port, &[&lines, &self.founding]));
-            self.proxies.push(proxy);
+            self.add(port, "");
         }
         wait_long("one shard", || self.has_settled_at("1"));
         for node in &self.nodes {

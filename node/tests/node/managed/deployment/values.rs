@@ -149,7 +149,9 @@ fn chart_alerts_fire_only_for_their_faults() {
         ARCHIVE,
         [
             "SlotsNotServed redis_cluster_slots_ok pod='a' 16384 8192",
+            "SlotsNotServed redis_cluster_state pod='a' 1 0",
             "NodeDown up pod='a' 1 0",
+            "NodeDown redis_cluster_nodes_fail pod='a' 0 1",
             "AutopilotWaiting shoal_autopilot_state state='waiting' 0 1",
             "SettingsLag shoal_settings_version pod='a' 2 1",
             "SettingsLag shoal_settings_version pod='b' 2 3",
@@ -158,11 +160,17 @@ fn chart_alerts_fire_only_for_their_faults() {
             "ProxyFailing shoal_proxy_refused_connections_total pod='a' 5 5+1",
             "BackupOld kube_cronjob_status_last_successful_time cronjob='orders-shoal-backup' 0+60 0",
             "ArchiveLag shoal_archive_lag_seconds service='orders-shoal-archive' 5 61",
+            "ArchiveLag up service='orders-shoal-archive' 1 0",
         ],
     );
     // The value `_` is a missing sample, as from a pod that is down.
     let standby = "StandbyLag shoal_standby_lag_seconds service='orders-shoal-standby' 5 _";
-    check_alerts(STANDBY, [standby]);
+    let nodes = [
+        "SlotsNotServed up pod='a' 1 _",
+        "SlotsNotServed redis_cluster_slots_ok pod='a' 16384 _",
+        "SlotsNotServed redis_cluster_state pod='a' 1 _",
+    ];
+    check_alerts(STANDBY, [standby, nodes[0], nodes[1], nodes[2]]);
 }
 
 /// Checks the alerts of a release with `values`. Each of `series` has an alert, its metric, a further
@@ -220,6 +228,29 @@ fn chart_alerts_link_to_their_runbooks() {
             assert!(runbooks.contains(&format!("# {name}\n")), "{name}");
         }
     }
+}
+
+#[test]
+#[ignore = "needs helm and PyYAML"]
+fn chart_installs_the_alerts_of_the_guide_for_its_own_targets() {
+    let file = parse_yaml(&read("packaging/helm/shoal/files/alerts.yml")).remove(0);
+    let shared = file["groups"][0]["rules"].as_array().unwrap();
+    let release = Release::render(&format!("{ALERTS},{ARCHIVE},archive.alertAfterSeconds=77"));
+    let rules = &release.object("PrometheusRule")["spec"]["groups"][0]["rules"];
+    let (common, own) = rules.as_array().unwrap().split_at(shared.len());
+    for (rule, original) in common.iter().zip(shared) {
+        let selector = r#"namespace="shop", service="orders-shoal-metrics""#;
+        assert!(!text(&rule["expr"]).contains("job"), "{rule}");
+        let expression = text(&rule["expr"])
+            .replace(selector, r#"job="shoal""#)
+            .replace("(namespace, service)", "(job)");
+        let mut rule = rule.clone();
+        rule["expr"] = expression.into();
+        assert_eq!(rule, *original);
+    }
+    let names = Vec::from_iter(own.iter().map(|rule| text(&rule["alert"])));
+    assert_eq!(names, ["ShoalArchiveLag", "ShoalBackupOld"]);
+    assert_contains!(text(&own[0]["expr"]), "> 77 ");
 }
 
 #[test]
