@@ -1,4 +1,5 @@
-# A cluster of six nodes: three primaries, and a replica for each.
+# An unmanaged cluster of six nodes: three primaries, and a replica for each. For the recommended
+# setup, use the chart in node/packaging/helm/shoal.
 #
 #   kubectl apply -f node/packaging/kubernetes/shoal.yaml
 #   kubectl exec shoal-0 -- shoal ping --cluster --wait 60

@@ -5,7 +5,8 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# The number of pods, at least 3. If you lower it, the last pods are drained first.
+# The number of pods, at least 3, which is enough for one shard. If you lower it, the last pods are
+# drained first. The default must not change, because that would resize the releases that rely on it.
 nodes: 6
 
 # Whether the first three pods may form a new cluster. Set this to false after the installation, so
@@ -106,6 +107,8 @@ archive:
   url: ""
   existingSecret: ""
   existingClaim: ""
+  # An account for this pod alone, so that the nodes do not share its access to the bucket.
+  serviceAccount: {create: false, name: "", annotations: {}}
   keepFor: 7d
   # The lag that raises an alert.
   alertAfterSeconds: 60
@@ -120,6 +123,7 @@ standby:
   url: ""
   existingSecret: ""
   existingClaim: ""
+  serviceAccount: {create: false, name: "", annotations: {}}
   alertAfterSeconds: 60
   resources:
     requests: {cpu: 100m, memory: 256Mi}
@@ -141,7 +145,13 @@ hook:
     limits: {memory: 256Mi}
 
 service:
-  # ClusterIP if empty, NodePort or LoadBalancer.
+  # ClusterIP if empty, NodePort or LoadBalancer. The last two also publish port 6379.
+  type: ""
+  annotations: {}
+
+# A further Service that has only port 6380, for applications outside Kubernetes.
+proxyService:
+  # None if empty, ClusterIP, NodePort or LoadBalancer.
   type: ""
   annotations: {}
 

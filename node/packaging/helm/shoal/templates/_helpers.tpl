@@ -61,6 +61,17 @@ generated. The result is cached, so that all templates get the same random value
 {{ $account.name | default (ternary "default" (include "shoal.name" .) (not $account.create)) | quote }}
 {{- end -}}
 
+{{/* The account of the archiver or the follower. The arguments are the root context and the role. */}}
+{{- define "shoal.storeAccountName" -}}
+{{- $root := index . 0 -}}
+{{- $account := (get $root.Values (index . 1)).serviceAccount | default dict -}}
+{{- if or $account.name $account.create -}}
+{{ $account.name | default (print (include "shoal.name" $root) "-" (index . 1)) | quote }}
+{{- else -}}
+{{ include "shoal.serviceAccountName" $root }}
+{{- end -}}
+{{- end -}}
+
 {{- define "shoal.labels" -}}
 app.kubernetes.io/name: shoal
 app.kubernetes.io/instance: {{ .Release.Name | quote }}

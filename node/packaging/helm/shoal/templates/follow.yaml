@@ -6,6 +6,15 @@
 {{- end }}
 {{- $metadata := include "shoal.metadata" (list $ (print "-" $role)) }}
 {{- $labels := printf "%s\napp.kubernetes.io/component: %s" (include "shoal.labels" $) $role }}
+{{- if ($values.serviceAccount).create }}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ include "shoal.storeAccountName" (list $ $role) }}
+  {{- omit (fromYaml $metadata) "name" | toYaml | nindent 2 }}
+  annotations: {{ $values.serviceAccount.annotations | default dict | toJson }}
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -27,7 +36,7 @@ spec:
       {{- include "shoal.podMetadata" (list $ $role dict $checksum) | nindent 6 }}
     spec:
       {{- include "shoal.pod" $ | nindent 6 }}
-      serviceAccountName: {{ include "shoal.serviceAccountName" $ }}
+      serviceAccountName: {{ include "shoal.storeAccountName" (list $ $role) }}
       containers:
         - name: {{ $role }}
           {{- include "shoal.container" $ | nindent 10 }}

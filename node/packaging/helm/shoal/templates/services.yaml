@@ -18,6 +18,21 @@ spec:
     {{- if .Values.sentinel.enabled }}
     - {name: sentinel, port: 26379}
     {{- end }}
+{{- if (.Values.proxyService).type }}
+---
+# The entry point for applications outside Kubernetes. It omits the port for administration.
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "shoal.metadata" (list . "-proxy") | nindent 2 }}
+  annotations: {{ .Values.proxyService.annotations | default dict | toJson }}
+spec:
+  type: {{ .Values.proxyService.type }}
+  selector:
+    {{- include "shoal.selector" . | nindent 4 }}
+  ports:
+    - {name: proxy, port: 6380}
+{{- end }}
 ---
 # Gives each pod a DNS name. It includes pods that are not ready, because nodes must find each other
 # before they can become ready.

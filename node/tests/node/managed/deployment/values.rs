@@ -4,7 +4,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use super::release::{CHART, Release, selects};
+use super::release::{CHART, Release, helm_offline, selects};
 use super::{parse_yaml, text};
 use crate::harness::cluster::run_to_end;
 use crate::harness::{expect_success, tool};
@@ -82,6 +82,70 @@ fn chart_passes_on_the_values_for_kubernetes() {
     assert_contains!(own["from"].to_string(), "orders");
     let has_bus = |rule: &Value| rule["ports"].is_null() || rule.to_string().contains("16379");
     assert!(has_bus(own) && !others.iter().any(has_bus));
+}
+
+#[test]
+#[ignore = "needs helm and PyYAML"]
+fn chart_publishes_only_the_proxy_port_in_its_proxy_service() {
+    let name = "orders-shoal-proxy";
+    let plain = Release::render("proxyService=null");
+    assert!(plain.find("Service", name).is_none());
+    let release = Release::render("proxyService.type=LoadBalancer,proxyService.annotations.a=b");
+    let service = release.find("Service", name).unwrap();
+    assert_eq!(service["metadata"]["annotations"], json!({"a": "b"}));
+    let spec = &service["spec"];
+    assert_eq!(spec["type"], "LoadBalancer");
+    assert_eq!(spec["ports"], json!([{"name": "proxy", "port": 6380}]));
+    let labels = &release.node_template()["metadata"]["labels"];
+    assert!(selects(&spec["selector"], labels));
+    assert_eq!(release.object("Service"), plain.object("Service"));
+}
+
+#[test]
+#[ignore = "needs helm and PyYAML"]
+fn chart_gives_the_archiver_and_the_follower_an_account_that_the_nodes_lack() {
+    for (role, values) in [("archive", ARCHIVE), ("standby", STANDBY)] {
+        let render = |account: &str| {
+            Release::render(&format!(
+                "{values},serviceAccount.name=common,{role}.serviceAccount{account}"
+            ))
+        };
+        let own = format!("orders-shoal-{role}");
+        for (account, expected) in [
+            ("=null", "common"),
+            (".name=mine", "mine"),
+            (".create=true", &own),
+        ] {
+            let release = render(account);
+            let pod = &release.object("Deployment")["spec"]["template"];
+            assert_eq!(pod["spec"]["serviceAccountName"], expected);
+            let node = release.node_template();
+            assert_eq!(node["spec"]["serviceAccountName"], "common");
+        }
+        let release = render(&format!(
+            ".create=true,{role}.serviceAccount.annotations.role=writer"
+        ));
+        let account = release.find("ServiceAccount", &own).unwrap();
+        assert_eq!(account["metadata"]["annotations"]["role"], "writer");
+    }
+}
+
+#[test]
+#[ignore = "needs helm"]
+fn chart_notes_point_out_surplus_pods_and_a_published_administration_port() {
+    let advice = ["Set nodes=3 unless", "use proxyService.type instead"];
+    for (values, expected) in [
+        ("founders=true", [true, false]),
+        ("nodes=3,service.type=LoadBalancer", [false, true]),
+        ("autopilot.shards=3,service=null", [false, false]),
+    ] {
+        let notes = expect_success(helm_offline("install orders --dry-run=client", values));
+        assert_eq!(
+            advice.map(|text| notes.contains(text)),
+            expected,
+            "{values}"
+        );
+    }
 }
 
 #[test]
