@@ -32,6 +32,7 @@ turn_tls_off() {
     eventually has_all_orders
 }
 
+has_home() { grep --null-data ^HOME=/ "/proc/$(<"/run/units/$1.pid")/environ"; }
 run_cron_job() { env --ignore-environment PATH=/usr/bin:/bin sh -c "$(cut -d' ' -f7- "$1")"; }
 
 # Sets TIME to the next second, and waits until the archive has passed it.

@@ -33,6 +33,8 @@ def start(unit: str) -> None:
         shutil.chown(Path("/var/lib", directory), user)
     address = f"@{unit}"
     environment = {"NOTIFY_SOCKET": address}
+    if "User" in service:
+        environment["HOME"] = os.path.expanduser(f"~{user}")
     if file := service.get("EnvironmentFile"):
         for line in Path(file).read_text().splitlines():
             variable, _, value = line.partition("=")
