@@ -22,6 +22,12 @@ start_old_server() {
         REDISCLI_AUTH=old-password redis-cli -h old.example >/dev/null
 }
 
+find_primary() {
+    for m in $MACHINES; do
+        curl --silent --fail --output /dev/null "http://$m:9121/primary" && echo "$m" && return
+    done
+}
+
 # The later commands of the guide are written for a cluster without TLS.
 turn_tls_off() {
     sed -i '/^port 0/d; /^tls-/d' shoal.conf

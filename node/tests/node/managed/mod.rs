@@ -14,6 +14,8 @@ mod alerts;
 
 mod balancer;
 
+mod back_to_redis;
+
 mod one_server;
 
 mod rights;
