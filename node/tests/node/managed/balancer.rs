@@ -6,12 +6,15 @@ use std::process::{Command, Stdio};
 
 use super::recommended::Recommended;
 use crate::harness::cluster::wait_long;
-use crate::harness::{Client, Process, free_port, tool};
+use crate::harness::{Client, Process, free_port, run, tool, words};
 use crate::metrics::get;
+use crate::tls::Authority;
+
+const GUIDE: &str = include_str!("../../../docs/guide/connect.md");
 
 /// Returns the configuration of the manual, with the ports of this test.
 fn configuration(port: u16, proxies: &[u16], metrics: &[u16]) -> String {
-    let mut blocks = include_str!("../../../docs/guide/connect.md").split("```");
+    let mut blocks = GUIDE.split("```");
     let block = blocks.find(|it| it.contains("use_backend")).unwrap();
     let mut conf = block.replacen("text", "global\nmaxconn 100", 1);
     for (index, (proxy, metrics)) in proxies.iter().zip(metrics).enumerate() {
@@ -25,22 +28,21 @@ fn configuration(port: u16, proxies: &[u16], metrics: &[u16]) -> String {
     conf.replace("bind :6380", &format!("bind 127.0.0.1:{port}"))
 }
 
+/// Returns a running HAProxy, and its configuration file.
+fn start_haproxy(configuration: &str) -> (Process, tempfile::NamedTempFile) {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, configuration).unwrap();
+    let mut command = Command::new(tool("haproxy"));
+    command.args(["-db", "-q", "-f"]).arg(file.path());
+    (Process::spawn(command.stdout(Stdio::null())), file)
+}
+
 #[test]
 #[ignore = "needs HAProxy"]
 fn haproxy_prefers_the_primary_and_falls_back_to_the_other_nodes() {
-    let mut command = Command::new(tool("haproxy"));
     let (mut cluster, port) = (Recommended::found(""), free_port());
-    let metrics = [(); 3].map(|()| free_port());
-    for (node, port) in cluster.nodes.iter().zip(metrics) {
-        assert_eq!(
-            node.text(&["CONFIG", "SET", "metrics-port", &port.to_string()]),
-            "OK"
-        );
-    }
-    let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&file, configuration(port, &cluster.proxies, &metrics)).unwrap();
-    command.args(["-db", "-q", "-f"]).arg(file.path());
-    let _haproxy = Process::spawn(command.stdout(Stdio::null()));
+    let metrics = cluster.metrics.clone();
+    let _haproxy = start_haproxy(&configuration(port, &cluster.proxies, &metrics));
 
     // Without a failover, a replica answers only after this time.
     cluster.share("proxy-hold-timeout", "5000");
@@ -91,4 +93,54 @@ fn haproxy_prefers_the_primary_and_falls_back_to_the_other_nodes() {
     });
     forbid_failover(&cluster, "no");
     assert_ne!(wait_for_primary(&cluster), primary);
+}
+
+#[test]
+#[ignore = "needs HAProxy and redis-cli"]
+fn applications_move_to_tls_one_at_a_time_before_the_nodes_do() {
+    let (mut cluster, authority) = (Recommended::found(""), Authority::new());
+    let [plain, encrypted] = [(); 2].map(|()| free_port());
+    let [ca, certificate, key] = [("ca", "crt"), ("node", "crt"), ("node", "key")]
+        .map(|(name, kind)| authority.path(name, kind));
+    let pem = authority.path("node", "pem");
+    let joined = [&certificate, &key].map(|path| std::fs::read_to_string(path).unwrap());
+    std::fs::write(&pem, joined.concat()).unwrap();
+    let documented = |line: &str| {
+        assert_contains!(GUIDE, &format!("`{line}`"));
+        let line = line.replace(":6381", &format!("127.0.0.1:{encrypted}"));
+        line.replace("/etc/haproxy/node.pem", &pem)
+    };
+    let original = configuration(plain, &cluster.proxies, &cluster.metrics);
+    let plain_bind = format!("bind 127.0.0.1:{plain}");
+    let wait_for_tls_reply = |command: &str, expected: &str| {
+        let args = format!("--tls --cacert {ca} -h 127.0.0.1 -p {encrypted} {command}");
+        wait_long("a reply over TLS", || {
+            run(&tool("redis-cli"), &words(&args)).stdout.trim_ascii() == expected.as_bytes()
+        });
+    };
+
+    let tls_bind = documented("bind :6381 ssl crt /etc/haproxy/node.pem");
+    let haproxy =
+        start_haproxy(&original.replace(&plain_bind, &format!("{plain_bind}\n{tls_bind}")));
+    wait_for_tls_reply("set key value", "OK");
+    wait_long("a reply without TLS", || {
+        let reply = Client::try_connect(plain)?.try_text(&["GET", "key"]);
+        reply.filter(|value| value == "value")
+    });
+    drop(haproxy);
+
+    cluster.nodes.iter_mut().for_each(|node| node.terminate());
+    for node in &mut cluster.nodes {
+        let options = std::fs::read_to_string(node.file("redis.conf")).unwrap();
+        let options = format!(
+            "{options}port 0\ntls-port {}\ntls-cluster yes\ntls-replication yes\n\
+             tls-ca-cert-file {ca}\ntls-cert-file {certificate}\ntls-key-file {key}\n\
+             tls-auth-clients optional\n",
+            node.port
+        );
+        std::fs::write(node.file("redis.conf"), options).unwrap();
+        node.restart_without_waiting();
+    }
+    let _haproxy = start_haproxy(&original.replace(&plain_bind, &documented("bind :6381")));
+    wait_for_tls_reply("get key", "value");
 }
