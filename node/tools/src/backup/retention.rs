@@ -482,6 +482,24 @@ mod tests {
     }
 
     #[test]
+    fn disputed_backup_before_a_loss_does_not_replace_its_predecessor() {
+        let parent = tempfile::tempdir().unwrap();
+        let dirs = [0, 1, 2].map(|second| write(parent.path(), second, "abc"));
+        for (dir, (bytes, disputed)) in dirs.iter().zip([(100, false), (100, true), (4, false)]) {
+            let store = Store::open(dir).unwrap();
+            let mut manifest = Manifest::read(&store).unwrap();
+            manifest.shards[0].bytes = bytes;
+            manifest.disputed = disputed;
+            fs::remove_file(dir.join(FILE_NAME)).unwrap();
+            manifest.write(&store).unwrap();
+        }
+        for intact in &dirs[..2] {
+            fs::write(intact.join("shard-1.rdb"), [0; 100]).unwrap();
+        }
+        assert_eq!(remaining(parent.path(), 2, 1), [0, 1, 2]);
+    }
+
+    #[test]
     fn interrupted_deletion_is_finished_by_the_next_run() {
         let parent = tempfile::tempdir().unwrap();
         let [_, begun, almost, _] = [0, 1, 2, 3].map(|it| write(parent.path(), it, "abc"));
