@@ -6,6 +6,7 @@ use bytes::Bytes;
 use shoal_resp::{Args, Frame, write_args, write_command};
 use shoal_slots::{DatabaseSet, Slot, SlotSet};
 
+use super::error_counts::ErrorCounts;
 use super::marker::{self, Marker};
 use super::refusal;
 use crate::command::{highest_db, is, number, rewrite_idempotent_add};
@@ -51,6 +52,7 @@ pub(super) struct Batch {
     limits: [usize; 2],
     /// The slots whose first load is incomplete after the next commit.
     pub(super) loading: SlotSet,
+    error_counts: ErrorCounts,
 }
 
 #[derive(Default)]
@@ -61,6 +63,15 @@ struct Transaction {
     db_max: u32,
     /// The size of the batch after the last command that may need memory.
     grown_at: usize,
+}
+
+/// A transaction that has been sent.
+struct Sent {
+    slot: Slot,
+    /// The number of commands before the one that appends the new value to the marker.
+    writes: usize,
+    /// The marker's old value, whose removal makes the new one valid.
+    old: Vec<u8>,
 }
 
 impl Batch {
@@ -78,6 +89,7 @@ impl Batch {
             largest: 0,
             limits: DIVISORS.map(|it| (memory_limit / it).clamp(LEN_MIN, LEN_MAX) as usize),
             loading: SlotSet::new(),
+            error_counts: ErrorCounts::default(),
         }
     }
 
@@ -114,7 +126,8 @@ impl Batch {
                     None => transaction.add(0, &[b"FLUSHALL", b"ASYNC"]),
                 }
                 let db = marker::database(self.unsharded, slot);
-                transaction.add(db, &[b"RPUSH", &marker::key(slot), &self.archive_name]);
+                let key = marker::key(slot);
+                transaction.add(db, &[b"RPUSH", &key, &self.archive_name, marker::EMPTY]);
             }
             transaction
         })
@@ -191,11 +204,14 @@ impl Batch {
         }
     }
 
-    /// Executes the transactions, and gives their slots the marker `new`.
+    /// Executes the transactions, and gives the marker `new` to the slots whose writes succeed.
     pub(super) async fn commit(&mut self, target: &mut Target, new: Marker) -> Result<()> {
         // A transaction would continue after a failed `SELECT` or `MOVE`, and update its marker.
         let db_max = self.transactions.values().map(|it| it.db_max).max();
         target.check_database(db_max.unwrap_or(0)).await?;
+        if self.transactions.values().any(Transaction::has_writes) {
+            self.error_counts.refresh(target).await?;
+        }
         let mut transactions = Vec::from_iter(core::mem::take(&mut self.transactions));
         // A write that takes the node beyond its limit must not overtake those that still fitted.
         transactions.sort_by_key(|it| it.1.grown_at);
@@ -205,14 +221,18 @@ impl Batch {
         let values = [new, loading].map(|it| (it, encode(&it)));
         for (slot, mut transaction) in transactions {
             let (new, value) = &values[usize::from(self.loading.contains(slot))];
-            let (key, old) = (
-                marker::key(slot),
-                self.stored.insert(slot, Some(*new)).flatten(),
-            );
-            let db = marker::database(self.unsharded, slot);
+            let old = self.stored.insert(slot, Some(*new)).flatten();
+            let old = old.map_or(marker::EMPTY.into(), |marker| encode(&marker));
+            let (key, db) = (marker::key(slot), marker::database(self.unsharded, slot));
+            let has_writes = transaction.has_writes();
             transaction.add(db, &[b"RPUSH", &key, value]);
-            if let Some(old) = &old {
-                transaction.add(db, &[b"LREM", &key, b"1", &encode(old)]);
+            // `MULTI` has no element in the reply to `EXEC`.
+            let writes = transaction.commands - 2;
+            let owner = target.owner(slot);
+            if !has_writes {
+                transaction.add(db, &[b"LREM", &key, b"1", &old]);
+            } else if let Some(command) = self.error_counts.remove_if_unchanged(owner, &key, &old) {
+                transaction.add(db, &command);
             }
             transaction.add(0, &[b"EXEC"]);
             commands.push(Command::encoded(
@@ -220,33 +240,50 @@ impl Batch {
                 transaction.bytes,
                 transaction.commands,
             ));
-            sent.push((slot, db, old.is_some()));
+            sent.push(Sent { slot, writes, old });
         }
-        let (mut result, mut failed) = (Ok(()), SlotSet::new());
-        for ((slot, db, had_marker), reply) in
-            sent.into_iter().zip(target.exchange(&commands).await?)
-        {
-            let replies = reply.as_items().unwrap_or_default();
-            // The last command may be `SELECT 0`.
-            let replies = &replies[..replies.len().saturating_sub(usize::from(db != 0))];
-            if let Some(error) = reply.as_error() {
-                result = result.and_then(|()| Err(refusal(target, slot, error)));
-            } else if had_marker && !replies.ends_with(&[Frame::Integer(3), Frame::Integer(1)]) {
-                result = result.and(Err(target
-                    .connection_for(slot)
-                    .unavailable(marker::UNEXPECTED)));
-            } else if let Some(error) = replies.iter().find_map(Frame::as_error) {
-                let error = refusal(target, slot, error);
-                result = Err(Error::Replay(format!("a write in slot {slot} on {error}")));
-                failed.insert(slot);
-            }
+        let replies = target.exchange(&commands).await?;
+        settle(target, sent, replies).await
+    }
+}
+
+/// Checks the replies, and completes the marker updates that the transactions have left open.
+async fn settle(target: &mut Target, sent: Vec<Sent>, replies: Vec<Frame>) -> Result<()> {
+    let (mut result, mut open, mut failures) = (Ok(()), Vec::new(), BTreeMap::new());
+    for (Sent { slot, writes, old }, reply) in sent.into_iter().zip(replies) {
+        if let Some(error) = reply.as_error() {
+            result = result.and_then(|()| Err(refusal(target, slot, error)));
+            continue;
         }
-        marker::invalidate(target, &failed).await?;
-        result
+        let replies = reply.as_items().unwrap_or_default();
+        let (writes, update) = replies.split_at_checked(writes).unwrap_or_default();
+        let failure = writes.iter().find_map(Frame::as_error);
+        let removed = update.get(1).and_then(Frame::as_integer);
+        if update.first() != Some(&Frame::Integer(3)) || removed == Some(0) {
+            result = result.and(Err(marker::unexpected(target, slot)));
+        } else if failure.is_some() || removed.is_none() {
+            failures.extend(failure.map(|error| (slot, refusal(target, slot, error))));
+            open.push((slot, old));
+        }
+    }
+    // The removal also shows whether a write has failed because its slot was in another state.
+    marker::invalidate(target, &failures.keys().copied().collect()).await?;
+    let missing = marker::remove_old_values(target, &open).await?;
+    if let Some((slot, error)) = failures.iter().find(|(slot, _)| !missing.contains(**slot)) {
+        return Err(Error::Replay(format!("a write in slot {slot} on {error}")));
+    }
+    match missing.first() {
+        Some(slot) => result.and(Err(marker::unexpected(target, slot))),
+        None => result,
     }
 }
 
 impl Transaction {
+    /// Returns whether any command follows `MULTI`.
+    const fn has_writes(&self) -> bool {
+        self.commands > 1
+    }
+
     fn add(&mut self, db: u32, args: &[&[u8]]) {
         self.add_args(db, Args::from_slices(args));
     }

@@ -1,9 +1,10 @@
 //! The key that stores the progress of one slot, in that slot.
 //!
 //! A marker is a list of the archive's name and one [`Marker`]. Each transaction appends the new
-//! value and removes the one that the follower expects. If the slot was in another state, the list
-//! therefore keeps a wrong shape, and the slot is rebuilt. A rebuild stores the new value at its
-//! start, behind an extra element that it removes at its end.
+//! value. The value that the follower expects is removed only once all writes are known to have
+//! succeeded. If one has failed, or the slot was in another state, the list therefore keeps a wrong
+//! shape, and the slot is rebuilt. A rebuild stores the new value at its start, behind an extra
+//! element that it removes at its end.
 //!
 //! The conversion of a database moves its markers like any keys. They are then *strays*, which still
 //! identify the archive, but store no slot's progress.
@@ -21,7 +22,8 @@ use crate::replay::Place;
 use crate::target::{Primary, Target};
 use crate::writer::Command;
 
-pub(super) const UNEXPECTED: &str = "a slot has an unexpected marker";
+/// Takes the place of the old value in the first transaction of a slot.
+pub(super) const EMPTY: &[u8] = b"empty";
 const ARCHIVE_PREFIX: &str = "archive-";
 /// The value of [`Marker::snapshot`] while a slot whose place is in the stream may lack keys.
 const REBUILDING: u64 = u64::MAX;
@@ -269,9 +271,27 @@ pub(super) fn incomplete(all: &Inventory, target: &Target, usable: &SlotSet) -> 
 
 /// Records that the keys of `slots` correspond to no place in the archive.
 pub(super) async fn invalidate(target: &mut Target, slots: &SlotSet) -> Result<()> {
-    edit(target, slots, &[&[b"RPUSH", b"invalid"]])
-        .await
-        .map(drop)
+    edit_all(target, slots, &[&[b"RPUSH", b"invalid"]]).await
+}
+
+/// Removes one value from the marker of each slot. Returns the slots that did not have theirs.
+pub(super) async fn remove_old_values(
+    target: &mut Target,
+    values: &[(Slot, impl AsRef<[u8]>)],
+) -> Result<SlotSet> {
+    let edits = (values.iter()).map(|(slot, value)| {
+        let remove: [&[u8]; 3] = [b"LREM", b"1", value.as_ref()];
+        edit(target, *slot, &[&remove])
+    });
+    let replies = execute(target, Vec::from_iter(edits)).await?;
+    let is_removed =
+        |reply: &Frame| (reply.as_items().unwrap_or_default()).contains(&Frame::Integer(1));
+    let missing = (values.iter().zip(&replies)).filter(|(_, reply)| !is_removed(reply));
+    Ok(missing.map(|((slot, _), _)| *slot).collect())
+}
+
+pub(super) fn unexpected(target: &mut Target, slot: Slot) -> Error {
+    (target.connection_for(slot)).unavailable("a slot has an unexpected marker")
 }
 
 /// Gives `slots` the marker `new`, which is invalid until [`end_rebuild`] with the same `token`.
@@ -288,40 +308,40 @@ pub(super) async fn begin_rebuild(
         token.as_bytes(),
         &encode(&new),
     ];
-    edit(target, slots, &[&[b"DEL"], &push]).await.map(drop)
+    edit_all(target, slots, &[&[b"DEL"], &push]).await
 }
 
 pub(super) async fn end_rebuild(target: &mut Target, slots: &SlotSet, token: &str) -> Result<()> {
-    let replies = edit(target, slots, &[&[b"LREM", b"1", token.as_bytes()]]).await?;
-    let is_removed = |it: &Frame| {
-        it.as_items()
-            .is_some_and(|it| it.contains(&Frame::Integer(1)))
-    };
-    match slots.iter().zip(replies).find(|it| !is_removed(&it.1)) {
-        Some((slot, _)) => Err(target.connection_for(slot).unavailable(UNEXPECTED)),
+    let tokens = Vec::from_iter(slots.iter().map(|slot| (slot, token)));
+    match remove_old_values(target, &tokens).await?.first() {
+        Some(slot) => Err(unexpected(target, slot)),
         None => Ok(()),
     }
 }
 
-/// Executes one transaction for each slot. Each command gets the marker as its first argument.
-async fn edit(target: &mut Target, slots: &SlotSet, commands: &[&[&[u8]]]) -> Result<Vec<Frame>> {
-    let transactions = Vec::from_iter(slots.iter().map(|slot| {
-        let (key, db, mut bytes) = (key(slot), database(target.unsharded, slot), Vec::new());
-        write_command(&mut bytes, &[b"MULTI"]);
-        write_command(&mut bytes, &[b"SELECT", db.to_string().as_bytes()]);
-        for args in commands {
-            write_command(&mut bytes, &[&[args[0], &key], &args[1..]].concat());
-        }
-        write_command(&mut bytes, &[b"SELECT", b"0"]);
-        write_command(&mut bytes, &[b"EXEC"]);
-        Command::encoded(slot, bytes, commands.len() + 4)
-    }));
+async fn edit_all(target: &mut Target, slots: &SlotSet, commands: &[&[&[u8]]]) -> Result<()> {
+    let edits = Vec::from_iter(slots.iter().map(|slot| edit(target, slot, commands)));
+    execute(target, edits).await.map(drop)
+}
+
+/// Returns a transaction in which each command gets the slot's marker as its first argument.
+fn edit(target: &Target, slot: Slot, commands: &[&[&[u8]]]) -> (Slot, Command) {
+    let (key, db, mut bytes) = (key(slot), database(target.unsharded, slot), Vec::new());
+    write_command(&mut bytes, &[b"MULTI"]);
+    write_command(&mut bytes, &[b"SELECT", db.to_string().as_bytes()]);
+    for args in commands {
+        write_command(&mut bytes, &[&[args[0], &key], &args[1..]].concat());
+    }
+    write_command(&mut bytes, &[b"SELECT", b"0"]);
+    write_command(&mut bytes, &[b"EXEC"]);
+    (slot, Command::encoded(slot, bytes, commands.len() + 4))
+}
+
+async fn execute(target: &mut Target, edits: Vec<(Slot, Command)>) -> Result<Vec<Frame>> {
+    let (slots, transactions): (Vec<_>, Vec<_>) = edits.into_iter().unzip();
     let replies = target.exchange(&transactions).await?;
-    match slots
-        .iter()
-        .zip(&replies)
-        .find_map(|(slot, it)| Some((slot, it.as_error()?)))
-    {
+    let mut pairs = slots.into_iter().zip(&replies);
+    match pairs.find_map(|(slot, reply)| Some((slot, reply.as_error()?))) {
         Some((slot, error)) => Err(super::refusal(target, slot, error)),
         None => Ok(replies),
     }

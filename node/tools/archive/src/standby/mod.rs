@@ -1,6 +1,7 @@
 //! Keeps a standby current, and promotes it.
 
 mod batch;
+mod error_counts;
 mod fence;
 mod follower;
 mod large;

@@ -5,6 +5,7 @@
 mod archiver;
 mod conversions;
 mod damage;
+mod failed_writes;
 mod format;
 mod gaps;
 mod latest;
