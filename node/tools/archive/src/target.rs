@@ -254,6 +254,15 @@ pub(crate) struct Primary {
 }
 
 impl Target {
+    /// Moves the connections into the result.
+    pub(crate) fn take(&mut self) -> Self {
+        Self {
+            primaries: core::mem::take(&mut self.primaries),
+            owners: core::mem::take(&mut self.owners),
+            ..*self
+        }
+    }
+
     /// Returns the index of a slot's primary.
     pub(crate) fn owner(&self, slot: Slot) -> usize {
         self.owners[slot.index()].into()

@@ -9,15 +9,15 @@ use bytes::Bytes;
 use shoal_rdb::Crc64;
 
 use super::leftovers::unlink;
+use super::memory;
 use super::note::Note;
 use super::room::{PAUSES_MAX, Room};
-use super::{is_denial, memory};
 use crate::error::Result;
 use crate::mark::slot_of;
-use crate::piece::{Piece, aside_name};
+use crate::piece::Piece;
 use crate::restore::{Spool, Spooled};
 use crate::target::Target;
-use crate::writer::{Command, Entry, Joiner};
+use crate::writer::{Command, Entry, Writer};
 
 /// The divisor of a node's limit for the size of a value that its margin can hold a second time.
 const SPARE_DIVISOR: u64 = 64;
@@ -100,18 +100,8 @@ impl LargeValues {
             room.target
                 .io()
                 .progress("Rebuilding large values", done, total);
-            let is_written = match self.write_value(room, keys, &mut value, None).await {
-                // One `RESTORE` needs fewer rights than the pieces do.
-                Err(error) if is_denial(&error) => {
-                    abandon(room, &value).await?;
-                    let joiner = Joiner::new(room.target.io())?;
-                    self.write_value(room, keys, &mut value, Some(joiner))
-                        .await?
-                }
-                result => result?,
-            };
-            if !is_written {
-                abandon(room, &value).await?;
+            if !self.write_value(room, keys, &mut value).await? {
+                room.writer.using(room.target, Writer::sweep_own).await?;
                 self.values.push(value);
             } else if self.is_displaced(&value) {
                 self.set_displaced(room.target, None).await?;
@@ -126,24 +116,17 @@ impl LargeValues {
         room: &mut Room<'_>,
         keys: &mut Spool,
         value: &mut Value,
-        mut joiner: Option<Joiner>,
     ) -> Result<bool> {
         let mut staged = 0;
         for chunk in value.chunks.clone() {
-            for mut entry in
-                Spooled::parse(&room.target.keep_alive(keys.read(chunk)).await?.into())?
-            {
+            for entry in Spooled::parse(&room.target.keep_alive(keys.read(chunk)).await?.into())? {
                 let is_own = entry.database == value.db && entry.key == value.key;
                 let Some(piece) = Piece::parse(&entry.payload).filter(|_| is_own) else {
                     continue;
                 };
                 room.make().await?;
-                if let Some(joiner) = &mut joiner {
-                    match joiner.add(piece)? {
-                        Some(payload) => entry.payload = payload.into(),
-                        None => continue,
-                    }
-                } else if !piece.is_last
+                if !piece.is_last
+                    && room.writer.is_building()
                     && is_crowded(room.target, value, staged).await?
                     && !self.displace(room.target, value).await?
                 {
@@ -200,19 +183,4 @@ async fn is_crowded(target: &mut Target, value: &Value, staged: u64) -> Result<b
     let owner = target.owner(slot_of(target.unsharded, value.db, &value.key));
     let memory::Usage { used, limit } = memory::usage(target).await?.swap_remove(owner);
     Ok(used > limit && staged > limit / SPARE_DIVISOR)
-}
-
-/// Frees the memory of an unfinished value.
-async fn abandon(room: &mut Room<'_>, value: &Value) -> Result<()> {
-    let name = room.staging_name(&value.key);
-    match unlink(
-        room.target,
-        &[aside_name(&name), name].map(|it| (value.db, it.into())),
-    )
-    .await
-    {
-        // The first piece has then been denied too.
-        Err(error) if is_denial(&error) => Ok(()),
-        result => result,
-    }
 }

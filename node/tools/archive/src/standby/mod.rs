@@ -37,7 +37,7 @@ use crate::probe;
 use crate::restore::{Evaluator, RestoreConfig, Spooled};
 use crate::store::{RETRY_TIMEOUT, Store};
 use crate::target::{Locator, Target};
-use crate::writer::Writer;
+use crate::writer::{Writer, is_forbidden};
 use fence::{Fence, become_writer};
 use follower::Follower;
 pub(crate) use marker::Marker;
@@ -322,12 +322,12 @@ impl Standby {
             }
         }
         if moved.plan.keys > 0 {
-            let (mut writer, mut keys) = (
-                Writer::on(target),
-                Spooled::new(&self.io, moved.keys, moved.plan.keys),
-            );
-            writer.copy(&mut keys, &[], false).await?;
-            target = writer.into_target().await?;
+            let mut keys = Spooled::new(&self.io, moved.keys, moved.plan.keys);
+            let copy = async |writer: &mut Writer| writer.copy(&mut keys, &[], false).await;
+            Writer::for_standby(&target)
+                .using(&mut target, copy)
+                .await?;
+            target.select(0).await?;
         }
         memory::check_fit(&mut target).await?;
         if let Some(replica) = target.lagging_replica(REPLICA_PATIENCE).await? {
@@ -458,7 +458,7 @@ async fn delete_own_keys(target: &mut Target, incomplete: &SlotSet) -> Result<Ve
 
 /// Returns whether the follower may not use a command or a key.
 fn is_denial(error: &Error) -> bool {
-    matches!(error, Error::Refused(_, it) if it.contains("NOPERM") || it.contains("unknown command"))
+    matches!(error, Error::Refused(_, text) if is_forbidden(text))
 }
 
 /// Classifies the error reply to a write in `slot`.

@@ -6,9 +6,9 @@ use super::leftovers::Leftovers;
 use super::{memory, refusal};
 use crate::error::{Error, Result};
 use crate::mark::slot_of;
-use crate::piece::{Piece, staging_name};
+use crate::piece::Piece;
 use crate::target::Target;
-use crate::writer::{Command, Entry};
+use crate::writer::{Command, Entry, Outcome, Writer};
 
 /// The pause in which a node frees memory, and the greatest number of them without progress.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -21,8 +21,8 @@ pub(super) struct Room<'a> {
     leftovers: Leftovers,
     /// The usage of each primary above which leftovers are deleted.
     ceilings: Vec<u64>,
-    /// Distinguishes the temporary names from those among the leftovers.
-    owner: u64,
+    /// Builds the large values.
+    pub(super) writer: Writer,
     /// The last error for lack of memory.
     pub(super) refusal: Option<Error>,
 }
@@ -34,15 +34,11 @@ impl<'a> Room<'a> {
             ceilings: usage
                 .map(|it| it.used.clamp(it.limit / 4 * 3, it.limit))
                 .collect(),
-            owner: target.io().random(),
+            writer: Writer::for_standby(target),
             refusal: None,
             target,
             leftovers,
         })
-    }
-
-    pub(super) fn staging_name(&self, key: &[u8]) -> Vec<u8> {
-        staging_name(self.owner, key)
     }
 
     /// Frees memory ahead of any refusal, because a node first slows writes for a long time.
@@ -62,7 +58,8 @@ impl<'a> Room<'a> {
         Ok(())
     }
 
-    /// Writes entries of one database. Returns those that do not fit even without any leftovers.
+    /// Writes keys of one database, or one piece. Returns the entries that do not fit even without
+    /// any leftovers.
     pub(super) async fn write(&mut self, mut entries: Vec<Entry>) -> Result<Vec<Entry>> {
         let mut count = DELETIONS_MIN;
         loop {
@@ -92,34 +89,36 @@ impl<'a> Room<'a> {
 
     /// Returns the entries for which the standby has no room.
     async fn send(&mut self, entries: Vec<Entry>) -> Result<Vec<Entry>> {
-        let commands = Vec::from_iter(entries.iter().map(|entry| {
-            let Some(piece) = Piece::parse(&entry.payload) else {
-                return Command::restore(entry);
-            };
-            let (staging, mut all) = (self.staging_name(&entry.key), Vec::new());
-            piece.commands(&staging, &entry.key, entry.expires, &mut |args| {
-                all.push(Vec::from_iter(args.iter().map(<[u8]>::to_vec)));
-            });
-            Command::transaction(entry.database, &entry.key, all)
-        }));
-        let (target, mut refused) = (&mut *self.target, Vec::new());
-        target.select(entries[0].database).await?;
-        for (entry, reply) in entries.into_iter().zip(target.exchange(&commands).await?) {
-            let mut replies = reply.as_items().into_iter().flatten().chain([&reply]);
-            let Some(error) = replies.find_map(|it| it.as_error()) else {
-                continue;
-            };
-            match refusal(
-                target,
-                slot_of(target.unsharded, entry.database, &entry.key),
-                error,
-            ) {
-                // A piece that has failed halfway cannot be repeated.
-                full @ Error::Full(..) if reply.as_error().is_some() => self.refusal = Some(full),
-                error => return Err(error),
+        let mut errors = Vec::new();
+        if Piece::parse(&entries[0].payload).is_some() {
+            let put = async |writer: &mut Writer| writer.put(&entries, true).await;
+            let result = self.writer.using(self.target, put).await;
+            if let Ok([Outcome::Rejected(why)]) = result.as_deref() {
+                // The writer has given up the value, so even a lack of memory is final.
+                return Err(self.classify(&entries[0], why.as_bytes()));
+            }
+            errors.push(result.err());
+        } else {
+            let commands = Vec::from_iter(entries.iter().map(Command::restore));
+            self.target.select(entries[0].database).await?;
+            for (entry, reply) in entries.iter().zip(self.target.exchange(&commands).await?) {
+                errors.push(reply.as_error().map(|error| self.classify(entry, error)));
+            }
+        }
+        let mut refused = Vec::new();
+        for (entry, error) in entries.into_iter().zip(errors) {
+            match error {
+                None => continue,
+                Some(full @ Error::Full(..)) => self.refusal = Some(full),
+                Some(error) => return Err(error),
             }
             refused.push(entry);
         }
         Ok(refused)
+    }
+
+    fn classify(&self, entry: &Entry, error: &[u8]) -> Error {
+        let slot = slot_of(self.target.unsharded, entry.database, &entry.key);
+        refusal(self.target, slot, error)
     }
 }

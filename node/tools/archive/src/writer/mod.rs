@@ -44,7 +44,6 @@ pub use command::Command;
 pub use entry::Entry;
 pub use flushes::Flushes;
 pub use functions::{Conflict, Loaded, parse_libraries};
-pub(crate) use joiner::Joiner;
 pub use keys::{Copied, Outcome, Source};
 pub use refusal::Refusal;
 pub use replicas::Checkpoint;
@@ -124,19 +123,35 @@ impl Writer {
         }
     }
 
-    /// Returns a writer that uses only the connections of `target`, and fails instead of waiting.
-    pub(crate) fn on(target: Target) -> Self {
+    /// Returns a writer for the connections of a standby, which works only within [`Self::using`].
+    /// It fails instead of waiting, and writes no key outside the slots of its values.
+    pub(crate) fn for_standby(target: &Target) -> Self {
         let Connection { io, address, .. } = &target.primaries[0].connection;
         let mut writer = Self::new(io, WriteConfig::new(address.clone()));
-        (writer.locator, writer.target) = (None, Some(target));
+        (writer.locator, writer.staging.is_unlisted) = (None, true);
         writer
     }
 
-    /// Returns the connections, with database 0 selected. They outlast an error reply.
-    pub(crate) async fn into_target(mut self) -> Result<Target> {
-        let mut target = self.take_target().await?;
-        target.select(0).await?;
-        Ok(target)
+    /// Runs `work` on the connections of `target`, which may then have any database selected.
+    /// A possible loss of writes becomes [`Error::Unavailable`], after which `target` is unusable.
+    pub(crate) async fn using<T>(
+        &mut self,
+        target: &mut Target,
+        work: impl AsyncFnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        self.target = Some(target.take());
+        let result = work(self).await;
+        let result = self.watch.take_loss().and(result);
+        let cause = match (self.target.take(), result) {
+            (_, Err(error @ Error::Unavailable(..))) => return Err(error),
+            (_, Err(error @ Error::Lost(_))) | (None, Err(error)) => error.to_string(),
+            (None, Ok(_)) => "disconnected".into(),
+            (Some(connections), result) => {
+                *target = connections;
+                return result;
+            }
+        };
+        Err(Error::Unavailable(self.config.node.clone(), cause))
     }
 
     /// Returns the settings. A change of the node or the timeout does not affect the connections.

@@ -17,6 +17,8 @@ const INTERRUPTIONS_MAX: u8 = 5;
 
 #[derive(Default)]
 pub(super) struct Staging {
+    /// Whether [`UNFINISHED`] is not written, because the caller finds temporary keys by name.
+    pub(super) is_unlisted: bool,
     /// The random ID of the writer, once it has begun a value.
     owner: Option<u64>,
     builds: BTreeMap<(u32, Vec<u8>), Build>,
@@ -38,6 +40,8 @@ struct Build {
     outcome: Option<Outcome>,
     /// The value so far, if the target may refuse one of its pieces.
     whole: Option<Box<Joiner>>,
+    /// The payload that `whole` has become.
+    joined: Option<Bytes>,
 }
 
 impl Writer {
@@ -48,7 +52,7 @@ impl Writer {
     }
 
     /// Deletes the temporary keys of the values that this writer has not finished.
-    pub(super) async fn sweep_own(&mut self) -> Result<()> {
+    pub(crate) async fn sweep_own(&mut self) -> Result<()> {
         match self.staging.owner {
             Some(owner) => self.sweep_matching(&format!("{owner} ")).await,
             None => Ok(()),
@@ -84,6 +88,11 @@ impl Writer {
             }
         }
         Ok(())
+    }
+
+    /// Returns whether the target holds a part of a value.
+    pub(crate) fn is_building(&self) -> bool {
+        !self.staging.names.is_empty()
     }
 
     /// Returns whether `entry` needs [`Self::stage`].
@@ -129,8 +138,28 @@ impl Writer {
             Some(build) if piece.number == build.next => build,
             _ => return Err(self.watch.lose("a large value was interrupted".into())),
         };
+        let result = self.extend(&mut build, entry, piece, replace).await;
+        match result {
+            Ok(_) if !piece.is_last => build.next += 1,
+            // The caller may free memory, and then repeat the piece.
+            Err(Error::Full(..)) => {}
+            _ => return result,
+        }
+        self.staging.builds.insert(id, build);
+        result
+    }
+
+    /// Adds `piece` to the value. The outcome is pending until the last one.
+    async fn extend(
+        &mut self,
+        build: &mut Build,
+        entry: &Entry,
+        piece: Piece<'_>,
+        replace: bool,
+    ) -> Result<Outcome> {
+        let id = (entry.database, entry.key.to_vec());
         if build.outcome.is_none() {
-            build.outcome = match self.send_piece(entry, piece, &build, replace).await {
+            build.outcome = match self.send_piece(entry, piece, build, replace).await {
                 // The next check reports the loss.
                 Err(Error::Lost(_)) => {
                     let (furthest, count) =
@@ -163,24 +192,19 @@ impl Writer {
             }
             match build.whole.as_mut().map_or(Ok(None), |it| it.add(piece)) {
                 Ok(None) => {}
-                Ok(Some(payload)) => {
-                    drop(build);
-                    let mut whole = entry.clone();
-                    whole.payload = payload.into();
-                    return Ok(self.restore(&[whole], replace).await?.remove(0));
-                }
+                Ok(Some(payload)) => (build.joined, build.whole) = (Some(payload.into()), None),
                 Err(error) => (*why, build.whole) = (format!("{why} ({error})"), None),
             }
         } else if build.outcome.is_none() {
             // A value that outgrows one `RESTORE` can still succeed in pieces.
             build.whole.take_if(|it| it.add(piece).is_err());
         }
-        if piece.is_last {
-            return Ok(build.outcome.unwrap_or(Outcome::Pending));
+        if let Some(payload) = &build.joined {
+            let mut whole = entry.clone();
+            whole.payload = payload.clone();
+            return Ok(self.restore(&[whole], replace).await?.remove(0));
         }
-        build.next += 1;
-        self.staging.builds.insert(id, build);
-        Ok(Outcome::Pending)
+        Ok((build.outcome.take_if(|_| piece.is_last)).unwrap_or(Outcome::Pending))
     }
 
     async fn begin(&mut self, entry: &Entry, kind: Kind, replace: bool) -> Result<Build> {
@@ -224,6 +248,7 @@ impl Writer {
             losses: self.watch.losses,
             outcome,
             whole: whole.transpose()?,
+            joined: None,
         })
     }
 
@@ -337,6 +362,9 @@ impl Writer {
     }
 
     async fn register(&mut self, command: &str, entry: &Entry, name: &[u8]) -> Result<()> {
+        if self.staging.is_unlisted {
+            return Ok(());
+        }
         let (owner, name) = (
             self.staging.owner.unwrap_or(0),
             String::from_utf8_lossy(name),

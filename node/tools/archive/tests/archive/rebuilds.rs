@@ -313,6 +313,35 @@ fn large_values_need_no_more_rights_than_small_ones() {
 }
 
 #[test]
+fn large_value_that_must_be_written_whole_displaces_its_old_version() {
+    // The payload must not be compressible, or it would fit into the memory of the old version.
+    let extend = |rig: &mut Rig| {
+        let script = "for i = 1, 2000 do local parts = {} \
+            for j = 1, 100 do parts[j] = redis.sha1hex(i .. ' ' .. j) end \
+            redis.call('RPUSH', 'l', table.concat(parts)) end";
+        on(&mut rig.source, FIRST, &format!("EVAL {script:?} 1 l"));
+    };
+    let mut rig = twins(0, "");
+    extend(&mut rig);
+    change_unseen(&mut rig, extend);
+    // The standby is then over its limit for as long as it has the old version.
+    on(&mut rig.target, FIRST, "CONFIG SET maxmemory 4mb");
+    let rights = "resetkeys ~[a-r]* ~shoal:standby:*";
+    on(
+        &mut rig.target,
+        FIRST,
+        &format!("ACL SETUSER default {rights}"),
+    );
+    let old = memory(&rig.target);
+    rig.start_follower();
+    rig.run_until(|it| memory(&it.target) > old * 3 / 2);
+    assert_eq!(
+        contents(&mut rig.target)["0/l"],
+        contents(&mut rig.source)["0/l"]
+    );
+}
+
+#[test]
 fn moved_slot_of_a_large_standby_loses_its_last_key() {
     let mut rig = following(start(2, 2, ""), start(1, 1, STANDBY));
     let script = "for i = 1, 6000 do redis.call('SET', '{a}' .. i, 1) end";
