@@ -66,6 +66,23 @@ fn standby_serves_reads_and_refuses_writes_until_it_is_promoted() {
 }
 
 #[test]
+fn follower_and_promotion_accept_further_nodes() {
+    let (source, archive) = (start_server(), Archive::in_directory());
+    let standby = Server::start(&["--standby", "yes"]);
+    let (down, up) = (format!("127.0.0.1:{}", free_port()), standby.address());
+    source.ok(&["SET", "n", "1"]);
+    let mut archiver = archive.record(&source.address(), &[]);
+    archiver.wait_for_position(Timestamp::UNIX_EPOCH);
+    expect_failure(archive.restore(&down, &["--follow"]), &down);
+    let mut follower = archive.follow(&down, &[&up]);
+    follower.wait_for_position(Timestamp::UNIX_EPOCH);
+    let until = archive.restore(&down, &[&up, "--until", "latest"]);
+    expect_failure(until, "--follow|--promote");
+    expect_success(archive.restore(&down, &[&up, "--promote"]));
+    assert_eq!(standby.text(&["INCR", "n"]), "2");
+}
+
+#[test]
 #[ignore = "slow"]
 fn former_source_becomes_a_standby_only_when_empty_and_is_promoted_without_the_store() {
     let (former, current, archive) = (start_server(), start_server(), Archive::in_directory());

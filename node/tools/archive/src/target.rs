@@ -107,7 +107,8 @@ impl Locator {
         self.failure = None;
     }
 
-    async fn try_connect(&mut self, open: &mut Vec<Primary>) -> Result<Target> {
+    /// Makes one attempt of [`Self::reconnect`], with the connections that are still `open`.
+    pub(crate) async fn try_connect(&mut self, open: &mut Vec<Primary>) -> Result<Target> {
         let member = (self.attempts % (self.members.len() + 1)).checked_sub(1);
         let address = member.map_or(&self.seed, |it| &self.members[it]);
         let (mut first, is_cluster) = probe::connect(&self.io, address).await?;

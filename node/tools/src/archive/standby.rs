@@ -12,6 +12,7 @@ use super::session::{Session, show};
 use super::time::timestamp;
 use crate::console::PlanStep;
 use crate::extensions::extensions;
+use crate::remote::Address;
 use crate::terminal::{interruptible, stop_signal};
 
 /// The exit code of a follower that must not be restarted: its target is not a standby, a promotion
@@ -20,6 +21,7 @@ const RELIEVED: u8 = 3;
 
 pub(crate) async fn follow(
     session: &Session<'_>,
+    other_nodes: &[Address],
     metrics: &MetricsOptions,
     accepts_loss: bool,
     exit_code: &Cell<Option<ExitCode>>,
@@ -35,7 +37,7 @@ pub(crate) async fn follow(
         check_archive(session).await?;
         return Ok(ending);
     }
-    let mut config = config(session, false);
+    let mut config = config(session, other_nodes, false);
     config.accepts_loss = accepts_loss;
     let mut driver = session.start(Task::follow, config);
     let mut stopped = pin!(stop_signal()?);
@@ -62,7 +64,11 @@ pub(crate) async fn follow(
     }
 }
 
-pub(crate) async fn promote(session: &Session<'_>, force: bool) -> Result<String, String> {
+pub(crate) async fn promote(
+    session: &Session<'_>,
+    other_nodes: &[Address],
+    force: bool,
+) -> Result<String, String> {
     let Session {
         store,
         node,
@@ -85,7 +91,7 @@ pub(crate) async fn promote(session: &Session<'_>, force: bool) -> Result<String
         }
         return Ok(ending);
     }
-    let mut driver = session.start(Task::promote, config(session, force));
+    let mut driver = session.start(Task::promote, config(session, other_nodes, force));
     let explain = |error| match error {
         Error::Missing(_) | Error::Damaged(_) => {
             format!("{error}. To promote the standby's data as it is, add --force")
@@ -142,8 +148,9 @@ async fn check_archive(session: &Session<'_>) -> Result<(), String> {
     Ok(())
 }
 
-fn config(session: &Session<'_>, force: bool) -> StandbyConfig {
+fn config(session: &Session<'_>, other_nodes: &[Address], force: bool) -> StandbyConfig {
     let mut config = StandbyConfig::new(session.node.clone());
     (config.extensions, config.force) = (extensions().clone(), force);
+    config.other_nodes = other_nodes.iter().cloned().map(Into::into).collect();
     config
 }

@@ -20,7 +20,7 @@ use crate::backup::copies::DISPUTED;
 use crate::backup::manifest::Manifest;
 use crate::backup::retention;
 use crate::console::{Console, ConsoleOptions, PlanStep};
-use crate::remote::{Access, Deployment, Endpoint, Login};
+use crate::remote::{Access, Address, Deployment, Endpoint, Login};
 use crate::store::Store;
 use crate::terminal::{interruptible, options, plural};
 
@@ -35,6 +35,9 @@ pub(crate) struct Options {
     dest: PathBuf,
     /// Any member of a cluster, or a standalone server.
     node: Endpoint,
+    /// With --follow or --promote, further nodes of the standby, in case NODE is down.
+    #[arg(value_name = "OTHER_NODE", requires = "standby")]
+    other_nodes: Vec<Address>,
     #[command(flatten)]
     conflicts: Conflicts,
     #[command(flatten)]
@@ -58,6 +61,7 @@ pub(crate) struct Options {
         .args(["until", "follow", "promote"])
         .conflicts_with_all(["databases", "users", "options", "save", "skip_data"])
 ))]
+#[command(group(ArgGroup::new("standby").args(["follow", "promote"])))]
 struct ArchiveOptions {
     /// Restore the data as of this time: 2026-05-04T13:45:09Z, Unix seconds, or 'latest'.
     #[arg(long, value_name = "TIME")]
@@ -94,6 +98,7 @@ pub(crate) fn main() -> ExitCode {
     let (mode, Conflicts { replace, keep, .. }) = (&options.archive, options.conflicts.clone());
     let code = options.console.run(async |console| {
         let session = || Session::new(&options.dest, &options.node, &options.login, console);
+        let others = &options.other_nodes;
         match mode.until {
             Some(until) => {
                 let scope = archive::restore::Scope {
@@ -109,9 +114,14 @@ pub(crate) fn main() -> ExitCode {
                 archive::restore::run(&session()?, &scope).await
             }
             None if mode.follow => {
-                standby::follow(&session()?, &mode.metrics, mode.accept_loss, &exit_code).await
+                let ArchiveOptions {
+                    metrics,
+                    accept_loss,
+                    ..
+                } = mode;
+                standby::follow(&session()?, others, metrics, *accept_loss, &exit_code).await
             }
-            None if mode.promote => standby::promote(&session()?, mode.force).await,
+            None if mode.promote => standby::promote(&session()?, others, mode.force).await,
             None => restore(&options, console).await,
         }
     });

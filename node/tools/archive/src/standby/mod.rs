@@ -69,6 +69,8 @@ pub struct StandbyConfig {
     pub accepts_loss: bool,
     /// Like [`RestoreConfig::partition_len`], for a rebuild.
     pub partition_len: usize,
+    /// Further nodes of the standby, which are tried if `node` is down at the start. Default: none.
+    pub other_nodes: Vec<Address>,
 }
 
 impl StandbyConfig {
@@ -81,7 +83,26 @@ impl StandbyConfig {
             extensions: Extensions::default(),
             force: false,
             accepts_loss: false,
+            other_nodes: Vec::new(),
         }
+    }
+
+    /// Returns a locator for the first node that leads to all primaries, or else for the first that
+    /// answers.
+    async fn locate(&self, io: &Io, timeout: Duration) -> Locator {
+        let mut fallback = Locator::new(io, &self.node, timeout);
+        if self.other_nodes.is_empty() {
+            return fallback;
+        }
+        for node in [&self.node].into_iter().chain(&self.other_nodes) {
+            let mut locator = Locator::new(io, node, timeout);
+            if locator.try_connect(&mut Vec::new()).await.is_ok() {
+                return locator;
+            } else if fallback.members.is_empty() && !locator.members.is_empty() {
+                fallback = locator;
+            }
+        }
+        fallback
     }
 
     fn for_restore(&self) -> RestoreConfig {
@@ -93,10 +114,8 @@ impl StandbyConfig {
 
 pub(crate) async fn follow(io: Io, config: StandbyConfig) -> Result<()> {
     let mut head = Archive::new(Store::new(&io)).head().await?;
-    let (mut locator, mut pause) = (
-        Locator::new(&io, &config.node, Duration::MAX),
-        REPAIR_PAUSE_MIN,
-    );
+    let mut locator = config.locate(&io, Duration::MAX).await;
+    let mut pause = REPAIR_PAUSE_MIN;
     let standby = Standby {
         archive: Archive::new(Store::retrying_forever(&io)),
         fence: Fence::new(&io, false),
@@ -128,7 +147,7 @@ pub(crate) async fn follow(io: Io, config: StandbyConfig) -> Result<()> {
 }
 
 pub(crate) async fn promote(io: Io, config: StandbyConfig) -> Result<()> {
-    let mut locator = Locator::new(&io, &config.node, RETRY_TIMEOUT);
+    let mut locator = config.locate(&io, RETRY_TIMEOUT).await;
     let standby = Standby {
         archive: Archive::new(Store::new(&io)),
         fence: Fence::new(&io, true),

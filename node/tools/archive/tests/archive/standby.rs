@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use shoal_archive::{Error, Event, StandbyConfig, Task, UnixMillis};
 use shoal_resp::Frame;
-use shoal_sim::{HostId, Loss, Slot, World};
+use shoal_sim::{ArchiveProcess, HostId, Loss, Slot, World};
 
 use crate::rebuilds::{force, memory};
 use crate::support::*;
@@ -592,6 +592,23 @@ fn forced_promotion_while_a_moved_slot_is_rebuilt_reports_no_time() {
         let slots = Vec::from_iter(is_interrupted.then(|| Slot::of_key(b"b")));
         assert_eq!(force(&mut rig), (slots, Vec::new()));
     }
+}
+
+#[test]
+fn follower_and_promotion_start_from_another_node_while_the_first_is_down() {
+    let mut rig = following(start(1, 1, ""), start(2, 1, STANDBY));
+    rig.kill_writer();
+    let mut config = StandbyConfig::new(ArchiveProcess::address(HostId(9)));
+    rig.spawn(|seed| Task::follow(config.clone(), seed));
+    assert!(matches!(rig.join(), Err(Error::Unavailable(..))));
+
+    config.other_nodes = Vec::from([8, 1].map(|host| ArchiveProcess::address(HostId(host))));
+    call(&mut rig.source, "INCR b");
+    rig.spawn(|seed| Task::follow(config.clone(), seed));
+    rig.assert_standby_catches_up();
+    rig.spawn(|seed| Task::promote(config, seed));
+    rig.join().unwrap();
+    assert_eq!(call(&mut rig.target, "INCR b"), Frame::Integer(3));
 }
 
 #[test]
