@@ -40,6 +40,7 @@ pub(crate) struct NodeInfo {
     /// Whether the server evicts keys at `maxmemory` instead of rejecting writes.
     pub(crate) evicts: bool,
     pub(crate) loading: bool,
+    pub(crate) is_standby: bool,
     pub(crate) snapshot_failed: bool,
     pub(crate) aof_failed: bool,
     /// Commands processed since startup, without monitoring commands.
@@ -84,6 +85,7 @@ impl NodeInfo {
             acting_limits: info.get(LIMITS_ACTING_MS).unwrap_or_default().into(),
             evicts: is_not("maxmemory_policy", "noeviction"),
             loading: info.get("loading") == Some("1"),
+            is_standby: info.get("standby") == Some("1"),
             snapshot_failed: is_not("rdb_last_bgsave_status", "ok"),
             aof_failed: is_not("aof_last_write_status", "ok")
                 || is_not("aof_last_bgrewrite_status", "ok"),

@@ -302,6 +302,19 @@ impl Observer {
         self.cluster.is_standalone
     }
 
+    /// Returns the address of a responsive primary that has the option `standby yes`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn standby_node(&self) -> Option<&str> {
+        let is_standby_primary = |info: &NodeInfo| info.is_standby && info.link_up.is_none();
+        let mut members = self.cluster.members.values();
+        let member = members.find(|member| {
+            member.contact == Contact::Responded
+                && member.info.as_ref().is_some_and(is_standby_primary)
+        });
+        member.map(|member| member.address.as_str())
+    }
+
     /// Returns the CPU usage of the node with the ID `node` over the last five seconds, where 1.0
     /// is one fully used core. Returns `None` if it is unknown.
     #[must_use]

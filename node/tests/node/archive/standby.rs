@@ -1,6 +1,7 @@
 //! `shoal restore --follow` and `--promote`.
 
 use super::*;
+use crate::harness::json_lines;
 
 const STANDBY: &str = "standby yes";
 
@@ -63,6 +64,56 @@ fn standby_serves_reads_and_refuses_writes_until_it_is_promoted() {
     let mut restarted = archive.follow(&standby.address(), &[]);
     assert_eq!(restarted.process.wait_for_exit().code(), Some(3));
     assert_eq!(standby.text(&["KEYS", "*"]), "n");
+}
+
+#[test]
+fn doctor_reports_the_position_of_a_standby_and_a_missing_follower() {
+    let (cluster, archive) = (start_cluster(&shoal(), 1, ""), Archive::in_directory());
+    let source = &cluster.nodes[0];
+    let standby = start_cluster(&shoal(), 1, STANDBY);
+    let address = standby.nodes[1].address();
+    let doctor = |more: &[&str]| run_shoal(&[&["doctor", &address], more].concat());
+    let output = expect_failure(doctor(&[]), "warning  No follower is connected");
+    assert_contains!(output, "This is a standby. Its data is incomplete.");
+    assert_contains!(
+        run_shoal(&["top", &address, "--once"]).1,
+        "standby, 2 nodes"
+    );
+
+    source.client().ok(&["SET", "n", "1"]);
+    let mut archiver = archive.record(&source.address(), &[]);
+    archiver.wait_for_position(Timestamp::UNIX_EPOCH);
+    let mut follower = archive.follow(&address, &[]);
+    follower.wait_for_position(Timestamp::UNIX_EPOCH);
+    let grant = |rules: &str| {
+        for node in &standby.nodes {
+            node.client()
+                .ok(&words(&format!("ACL SETUSER doctor {rules}")));
+        }
+    };
+    let restricted = || doctor(&words("--user doctor -a secret --json")).1;
+    grant(&format!("on >secret {}", documented_rules("+info")));
+    assert_contains!(restricted(), r#""check":"standby""#);
+    grant(documented_rules("+client|list"));
+    let events = json_lines(&restricted());
+    let position = events.iter().find(|event| event["event"] == "standby");
+    let position = position.unwrap_or_else(|| panic!("{events:?}"));
+    assert!(position["lag_seconds"].is_u64() && position["follower"] == true);
+    assert!(!doctor(&[]).1.contains("follower"));
+
+    drop(follower);
+    wait_long("the missing follower", || {
+        doctor(&[]).1.contains("No follower")
+    });
+    assert_contains!(doctor(&[]).1, " old, as of 2");
+    expect_success(archive.restore(&address, &["--promote"]));
+    assert!(!doctor(&[]).1.contains("standby"));
+}
+
+/// Returns the line of ACL rules for `shoal doctor` that starts with `first`.
+fn documented_rules(first: &str) -> &'static str {
+    let mut lines = include_str!("../../../docs/monitoring.md").lines();
+    lines.find(|line| line.starts_with(first)).unwrap()
 }
 
 #[test]

@@ -8,6 +8,7 @@ use shoal_capture::{Change, Position};
 use shoal_slots::{Address, SlotSet, UnixMillis};
 
 use crate::mark::{Mark, TrackId};
+use crate::standby::status::StandbyStatus;
 
 /// A report of a [`Task`](crate::Task).
 #[derive(Clone, Debug)]
@@ -66,6 +67,9 @@ pub enum Event {
         /// The key's name.
         key: Bytes,
     },
+    /// The result of [`Task::inspect_standby`](crate::Task::inspect_standby).
+    #[doc(hidden)]
+    Standby(StandbyStatus),
 }
 
 /// The state of an archiver.

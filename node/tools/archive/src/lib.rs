@@ -49,6 +49,8 @@ pub use piece::{PIECE_LEN, Piece, Splitter};
 pub use reader::ReadConfig;
 pub use restore::RestoreConfig;
 pub use standby::StandbyConfig;
+#[doc(hidden)]
+pub use standby::status::StandbyStatus;
 pub use task::Task;
 
 // The crates that appear in the public API, and their most used types.

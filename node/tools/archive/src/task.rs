@@ -70,6 +70,13 @@ impl Task {
         Self::new(seed, |io| standby::promote(io, config))
     }
 
+    /// Creates a task that reports [`Event::Standby`] for the standby of `node`. It uses no store.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn inspect_standby(node: Address) -> Self {
+        Self::new(0, |io| standby::status::report(io, node))
+    }
+
     /// Creates a task that reports the changes of every primary as [`Event::Read`].
     #[must_use]
     pub fn read(config: ReadConfig, seed: u64) -> Self {

@@ -40,6 +40,6 @@ pub(crate) fn interval(text: &str) -> Result<Duration, &'static str> {
     valid.ok_or("expected a duration from 1s to 30s")
 }
 
-pub(super) fn timestamp(time: UnixMillis) -> Timestamp {
+pub(crate) fn timestamp(time: UnixMillis) -> Timestamp {
     Timestamp::from_millisecond(time.0).unwrap_or(Timestamp::MAX)
 }

@@ -1,11 +1,13 @@
 //! `shoal doctor`: reports a cluster's problems with advice, and sets an exit code for scripts.
 
 mod comparison;
+mod standby;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum};
+use jiff::Timestamp;
 use serde_json::{Value, json};
 use shoal_observer::{Finding, Level};
 
@@ -69,6 +71,23 @@ async fn examine(options: Options) -> Result<ExitCode, String> {
 
     let mut findings = watcher.observer().findings(watcher.now()).findings;
     findings.splice(..0, uncompared);
+    let mut incomplete = BTreeSet::new();
+    if let Some(node) = watcher.observer().standby_node() {
+        match standby::read(&watcher, node).await {
+            Ok(status) => {
+                let now = Timestamp::now();
+                let (event, text) = standby::position(&status, now);
+                emit(event, Some(&text));
+                findings.extend(standby::problem(&status, now));
+            }
+            Err(reason) => {
+                findings.push(standby::unexamined(&reason));
+                emit(unexamined(node, "standby", &reason), None);
+                incomplete.insert(node.to_owned());
+            }
+        }
+        findings.sort_by_key(|finding| finding.level);
+    }
     let login = options.seeds.login_options();
     for finding in &findings {
         let (title, advice) = (&finding.title, login.insert_into(&finding.advice));
@@ -83,12 +102,9 @@ async fn examine(options: Options) -> Result<ExitCode, String> {
             Some(&format!("{level:<9}{title}\n         {advice}")),
         );
     }
-    let mut incomplete = BTreeSet::new();
     for gap in watcher.observer().unexamined() {
-        let (node, check, reason) = (gap.address, gap.check, gap.reason);
-        let event = json!({"event": "unexamined", "node": node, "check": check, "reason": reason});
-        emit(event, None);
-        incomplete.insert(node);
+        emit(unexamined(&gap.address, gap.check, &gap.reason), None);
+        incomplete.insert(gap.address);
     }
 
     let count = |level| findings.iter().filter(|it| it.level == level).count();
@@ -114,6 +130,10 @@ async fn examine(options: Options) -> Result<ExitCode, String> {
     };
     let fails = findings.iter().any(|finding| finding.level <= lowest);
     Ok(ExitCode::from(u8::from(fails)))
+}
+
+fn unexamined(node: &str, check: &str, reason: &str) -> Value {
+    json!({"event": "unexamined", "node": node, "check": check, "reason": reason})
 }
 
 /// Compares the copies of all shards. Returns an error for each whose copies are not known to be equal.

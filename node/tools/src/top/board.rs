@@ -27,6 +27,7 @@ const OPTIONAL_COLUMNS: [&str; 6] = ["latency", "cpu", "memory", "keys", "slots"
 pub(super) struct Board {
     cluster: Option<Cluster>,
     is_standalone: bool,
+    is_standby: bool,
     nodes: BTreeMap<NodeId, Node>,
     /// The CPU usage of each node, in percent of one core.
     cpu: BTreeMap<NodeId, Option<f64>>,
@@ -44,6 +45,7 @@ pub(super) struct Board {
 impl Board {
     pub(super) fn take(&mut self, message: Message, observer: &Observer) {
         self.is_standalone = observer.is_standalone();
+        self.is_standby = observer.standby_node().is_some();
         match message {
             Message::Cluster(cluster) => self.cluster = Some(cluster),
             Message::Nodes(update) => {
@@ -170,7 +172,8 @@ impl Board {
         let rate = rates.fold(0.0, |sum, rate| sum + rate);
         let problems = count_problems(&self.findings).map(|it| format!("; {it} (shoal doctor)"));
         let problems = problems.unwrap_or_default();
-        format!("{name}: {nodes}, {slots}, {rate:.0} ops/sec{problems}")
+        let role = if self.is_standby { "standby, " } else { "" };
+        format!("{name}: {role}{nodes}, {slots}, {rate:.0} ops/sec{problems}")
     }
 
     /// Returns each primary followed by its replicas, with the indentation of each node's row. The

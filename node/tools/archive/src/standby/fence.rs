@@ -2,6 +2,7 @@
 
 use shoal_observer::Info;
 
+use crate::connection::Connection;
 use crate::error::{Error, Result};
 use crate::io::Io;
 use crate::target::{Primary, Target};
@@ -31,17 +32,10 @@ impl Fence {
                 .query(&format!("CLIENT SETNAME {}", self.0))
                 .await?;
             let own_id = connection.query("CLIENT ID").await?.as_integer();
-            let clients = connection.query("CLIENT LIST TYPE normal").await?;
-            for line in String::from_utf8_lossy(clients.as_bytes().unwrap_or_default()).lines() {
-                let field = |name| {
-                    line.split(' ')
-                        .find_map(|it| it.strip_prefix(name))
-                        .unwrap_or_default()
-                };
-                let (id, name) = (field("id="), field("name="));
-                if !name.starts_with(NAME_PREFIX) || id.parse().ok() == own_id {
+            for Client { id, name } in writers(connection).await? {
+                if id.parse().ok() == own_id {
                     continue;
-                } else if *name > *self.0 {
+                } else if name > self.0 {
                     // The promotion may still fail, and the follower must then continue.
                     return Err(match name.contains(PROMOTE) && !self.0.contains(PROMOTE) {
                         true => connection.unavailable("a promotion is running"),
@@ -53,6 +47,37 @@ impl Fence {
         }
         Ok(())
     }
+}
+
+/// Returns whether a follower is connected to any primary.
+pub(super) async fn has_follower(target: &mut Target) -> Result<bool> {
+    for Primary { connection, .. } in &mut target.primaries {
+        let clients = writers(connection).await?;
+        if clients.iter().any(|client| !client.name.contains(PROMOTE)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+struct Client {
+    id: String,
+    name: String,
+}
+
+/// Returns the followers and the promotions among a node's clients.
+async fn writers(connection: &mut Connection) -> Result<Vec<Client>> {
+    let list = connection.query("CLIENT LIST TYPE normal").await?;
+    let list = String::from_utf8_lossy(list.as_bytes().unwrap_or_default());
+    let clients = list.lines().filter_map(|line| {
+        let field = |name| line.split(' ').find_map(|word| word.strip_prefix(name));
+        let name = field("name=").filter(|name| name.starts_with(NAME_PREFIX))?;
+        Some(Client {
+            id: field("id=")?.into(),
+            name: name.into(),
+        })
+    });
+    Ok(clients.collect())
 }
 
 /// Permits the connections to write for as long as their nodes are standbys.

@@ -14,6 +14,7 @@ mod overwrite;
 mod rebuild;
 mod room;
 mod round_trip;
+pub(crate) mod status;
 
 use core::cmp::Reverse;
 use core::convert::Infallible;

@@ -6,7 +6,7 @@ use shoal_archive::{Error, Event, StandbyConfig, Task};
 use shoal_resp::Frame;
 use shoal_sim::{HostId, Loss, Slot, World};
 
-use crate::standby::{following, promote};
+use crate::standby::{following, inspect, promote};
 use crate::support::*;
 
 const CACHE: &str = "maxmemory-policy allkeys-lru\n";
@@ -400,6 +400,7 @@ fn source_that_restarts_without_its_data_halts_the_standby_until_the_operator_de
                 Err(Error::SourceLostData(_))
             ));
             assert_eq!(contents(&mut rig.target), good);
+            assert!(inspect(&mut rig).source_loss.is_some());
         }
         if accepts_loss {
             let mut config = StandbyConfig::new(node());

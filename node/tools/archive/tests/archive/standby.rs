@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use shoal_archive::{Error, Event, StandbyConfig, Task, UnixMillis};
+use shoal_archive::{Error, Event, StandbyConfig, StandbyStatus, Task, UnixMillis};
 use shoal_resp::Frame;
 use shoal_sim::{ArchiveProcess, HostId, Loss, Slot, World};
 
@@ -609,6 +609,49 @@ fn follower_and_promotion_start_from_another_node_while_the_first_is_down() {
     rig.spawn(|seed| Task::promote(config, seed));
     rig.join().unwrap();
     assert_eq!(call(&mut rig.target, "INCR b"), Frame::Integer(3));
+}
+
+pub(crate) fn inspect(rig: &mut Rig) -> StandbyStatus {
+    rig.spawn(|_| Task::inspect_standby(node()));
+    match rig.join().unwrap().pop() {
+        Some(Event::Standby(status)) => status,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn inspection_reports_the_position_and_the_follower() {
+    for shards in [0, 2] {
+        let mut rig = Rig::new(
+            start(1, 1, ""),
+            start(shards.max(1).into(), shards, STANDBY),
+        );
+        let empty = inspect(&mut rig);
+        assert!(empty.incomplete.is_full() && empty.applied.is_none() && !empty.has_follower);
+
+        call(&mut rig.source, "SET b 1");
+        let written = rig.now();
+        rig.start_follower();
+        rig.assert_standby_catches_up();
+        let current = inspect(&mut rig);
+        assert!(current.incomplete.is_empty() && current.has_follower);
+        assert!(current.applied > Some(written));
+        assert!(!current.is_promoting && current.source_loss.is_none());
+
+        rig.kill_archiver();
+        let stopped = rig.now();
+        rig.run(10_000);
+        let stalled = inspect(&mut rig);
+        assert!(stalled.has_follower && stalled.applied <= Some(stopped));
+        rig.kill_writer();
+        let abandoned = inspect(&mut rig);
+        assert!(!abandoned.has_follower && abandoned.applied == stalled.applied);
+    }
+}
+
+#[test]
+fn inspection_reports_an_interrupted_promotion() {
+    assert!(inspect(&mut outdated_after_the_decision()).is_promoting);
 }
 
 #[test]

@@ -1,0 +1,46 @@
+//! Reads the state of a standby without its archive, and without disturbing its follower.
+
+use core::time::Duration;
+
+use shoal_slots::{Address, SlotSet, UnixMillis};
+
+use super::note::Note;
+use super::{fence, marker};
+use crate::error::Result;
+use crate::event::Event;
+use crate::io::Io;
+use crate::target::Locator;
+
+/// The state of a standby.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct StandbyStatus {
+    /// The time of the source's state that all complete slots have reached.
+    pub applied: Option<UnixMillis>,
+    /// The slots that may lack keys, or mix two states. A standalone server has all or none.
+    pub incomplete: Box<SlotSet>,
+    /// Whether a follower is connected.
+    pub has_follower: bool,
+    /// Whether a promotion has been decided, and is not finished.
+    pub is_promoting: bool,
+    /// The evidence that the source has lost its data, if that has stopped the follower.
+    pub source_loss: Option<String>,
+}
+
+pub(crate) async fn report(io: Io, node: Address) -> Result<()> {
+    let target = &mut Locator::new(&io, &node, Duration::ZERO).connect().await?;
+    let all = marker::read_all(target).await?;
+    let usable = marker::usable_slots(target).await?;
+    let mut incomplete = marker::incomplete(&all, target, &usable);
+    if target.unsharded.is_none() && !incomplete.is_empty() {
+        incomplete = SlotSet::full();
+    }
+    io.emit(Event::Standby(StandbyStatus {
+        applied: marker::applied(&all.markers, target, &usable),
+        incomplete: Box::new(incomplete),
+        has_follower: fence::has_follower(target).await?,
+        is_promoting: Note::PROMOTED.read(target).await?.is_some(),
+        source_loss: Note::HALTED.read(target).await?,
+    }));
+    Ok(())
+}
