@@ -176,6 +176,7 @@ fn import_copies_keys_from_a_cluster_and_from_an_rdb_file() {
     let file = file.to_str().unwrap();
     let text = succeeded(&cluster.import(file, &["--keep", "--databases", "merge"]));
     assert_contains!(text, "Skipped 2 keys whose name is already used");
+    assert_contains!(text, "Kept the existing key 'key:7' in database 0");
     assert_eq!(cluster.text(&["GET", "key:7"]), "old");
     assert_eq!(cluster.size(), 6000);
 

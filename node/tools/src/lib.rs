@@ -15,6 +15,7 @@ mod doctor;
 mod drain;
 mod extensions;
 mod import;
+mod kept_keys;
 mod lifecycle;
 mod local;
 mod man;

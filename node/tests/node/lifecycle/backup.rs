@@ -36,6 +36,40 @@ fn back_up_and_restore_cluster(program: &Path) {
     assert_eq!(target.text(&["FCALL", "one", "0"]), "1");
 }
 
+#[test]
+fn restore_with_keep_names_the_first_keys_whose_values_it_skips() {
+    let (server, dir) = (
+        Server::start(&["--repl-diskless-sync-delay", "0"]),
+        tempfile::tempdir().unwrap(),
+    );
+    let (address, path) = (server.address(), format!("{}/backup", path_of(&dir)));
+    let mut client = server.client();
+    client.ok(&["MSET", "equal", "1", "missing", "1", "jobs\n", "5000"]);
+    client.text(&["SETRANGE", "large", "9000000", "x"]);
+    let set_many = |value: &str| {
+        let script = "for i = 1, 101 do redis.call('SET', 'many:' .. i, ARGV[1]) end";
+        server.text(&["EVAL", script, "0", value]);
+    };
+    set_many("old");
+    execute(&["backup", &address, &path]);
+    client.text(&["DEL", "missing"]);
+    client.ok(&["MSET", "jobs\n", "1", "large", "1"]);
+    let restore = || execute(&["restore", &path, &address, "--keep"]);
+    let output = restore();
+    assert_contains!(output, r"Kept the existing key 'jobs\n' in database 0");
+    assert_contains!(output, "Kept the existing key 'large' in database 0");
+    assert_eq!(
+        output.matches("Kept the existing key").count(),
+        2,
+        "{output}"
+    );
+
+    set_many("new");
+    let output = restore();
+    assert_eq!(output.matches("Kept the existing key").count(), 100);
+    assert_contains!(output, "were not copied, nor were 3 more");
+}
+
 /// Returns an address that forwards its connections to each of `targets` in turn.
 pub(super) fn start_load_balancer(targets: Vec<String>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();

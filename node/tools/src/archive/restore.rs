@@ -1,6 +1,5 @@
 //! `shoal restore --until`: writes the keys as they were at a point in time.
 
-use bytes::Bytes;
 use serde_json::json;
 use shoal_archive::{DatabaseMap, Error, Event, Plan, RestoreConfig, Task};
 
@@ -8,14 +7,11 @@ use super::session::{Session, show};
 use super::time::{Until, timestamp};
 use crate::console::{Console, PlanStep};
 use crate::extensions::extensions;
+use crate::kept_keys::KeptKeys;
 use crate::terminal::{interruptible, plural};
 
 const INCOMPLETE: &str =
     "The restore is incomplete. Run the command again with --replace or --keep";
-/// The number of skipped keys that a restore names.
-const KEPT_LISTED_MAX: usize = 100;
-/// The length at which such a name is cut off.
-const NAME_LEN_MAX: usize = 200;
 
 /// The keys to restore, and the treatment of those that the target has.
 pub(crate) struct Scope<'a> {
@@ -58,12 +54,10 @@ pub(crate) async fn run(session: &Session<'_>, scope: &Scope<'_>) -> Result<Stri
     }
     let write = async {
         let (mut summary, time) = (String::new(), timestamp(plan.time));
-        let mut kept_keys = Vec::new();
+        let mut kept_keys = KeptKeys::default();
         while let Some(event) = driver.next().await.map_err(|error| error.to_string())? {
             match event {
-                Event::Kept { database, key, .. } if kept_keys.len() < KEPT_LISTED_MAX => {
-                    kept_keys.push((database, key));
-                }
+                Event::Kept { database, key, .. } => kept_keys.add(database, &key),
                 Event::Restored { written, kept, .. } => {
                     list_kept_keys(console, &kept_keys, kept);
                     summary = format!("Restored {} as of {time}", plural(written, "key", "keys"));
@@ -79,25 +73,17 @@ pub(crate) async fn run(session: &Session<'_>, scope: &Scope<'_>) -> Result<Stri
 }
 
 /// Names the first of the `count` keys that the restore has skipped.
-fn list_kept_keys(console: &Console, keys: &[(u32, Bytes)], count: u64) {
-    for (database, key) in keys {
-        let key = key[..key.len().min(NAME_LEN_MAX)]
-            .escape_ascii()
-            .to_string();
-        let text = format!("Kept the existing key '{key}' in database {database}");
-        console.emit(
-            json!({"event": "kept", "database": database, "key": key}),
-            &text,
-        );
+fn list_kept_keys(console: &Console, keys: &KeptKeys, count: u64) {
+    for key in keys.listed() {
+        let event = json!({"event": "kept", "database": key.database, "key": key.name});
+        console.emit(event, &key.to_string());
     }
     if count > 0 {
-        let unlisted = count.saturating_sub(keys.len() as u64);
-        let more = (unlisted > 0).then(|| format!(", nor were {unlisted} more"));
         console.warn(&format!(
             "The archived values of those keys were not restored{}. To restore one, repeat the \
              command with --replace in place of --keep, and with --match and its name. That is a \
              pattern, so put a backslash before any of * ? [ \\",
-            more.unwrap_or_default()
+            keys.nor_the_rest(count)
         ));
     }
 }

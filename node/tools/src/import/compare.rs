@@ -52,6 +52,8 @@ impl Import {
                 break;
             }
         }
+        // Unlike the copy, a comparison skips only the keys whose values differ.
+        self.pass.list_kept(stats.taken, self.print);
         Ok(Some(stats))
     }
 

@@ -120,10 +120,12 @@ impl Import {
             let written = (entries.iter().zip(&outcomes)).filter(|it| *it.1 == Outcome::Written);
             self.record_copies(written.map(|(entry, _)| entry))?;
         }
-        for (entry, outcome) in entries.iter().zip(outcomes) {
+        for ((entry, placed), outcome) in entries.iter().zip(&placed).zip(outcomes) {
             stats.written += u64::from(outcome == Outcome::Written);
-            stats.taken += u64::from(outcome == Outcome::Kept);
-            if let Outcome::Rejected(error) = outcome {
+            if outcome == Outcome::Kept {
+                stats.taken += 1;
+                self.pass.add_kept(placed.database, &placed.key);
+            } else if let Outcome::Rejected(error) = outcome {
                 let why = explain_rejection(&entry.payload, &error);
                 (self.refused).extend([KeyError::new(entry.database, &entry.key, &why)]);
             }

@@ -60,7 +60,10 @@ impl LargeComparison {
             (Some(there), Some(left)) if is_same && (there == -2 || is_same_ttl(there, left)) => {
                 self.equal += 1
             }
-            (Some(-1..), _) if import.existing != Existing::Replace => stats.taken += 1,
+            (Some(-1..), _) if import.existing != Existing::Replace => {
+                stats.taken += 1;
+                import.pass.add_kept(placed.database, &placed.key);
+            }
             _ => _ = self.stale.insert((entry.database, entry.key.to_vec())),
         }
         Ok(())

@@ -8,6 +8,7 @@ use indicatif::{HumanCount, ProgressBar, ProgressState, ProgressStyle};
 use serde_json::json;
 
 use crate::console::Console;
+use crate::kept_keys::KeptKeys;
 use crate::terminal::plural;
 
 /// The maximum number of rejected keys that the summary lists.
@@ -56,20 +57,49 @@ impl CopyErrors {
     }
 }
 
-/// A shared handle to the progress bar of the latest pass over the source.
+/// A shared handle to the latest pass over the source.
 #[derive(Clone, Default)]
-pub(super) struct CurrentPass(Rc<RefCell<Option<ProgressBar>>>);
+pub(super) struct CurrentPass(Rc<RefCell<Pass>>);
+
+#[derive(Default)]
+struct Pass {
+    bar: Option<ProgressBar>,
+    kept: KeptKeys,
+}
 
 impl CurrentPass {
-    /// Records `bar` as that of the latest pass, and returns it.
+    /// Begins a pass with the progress bar `bar`, and returns that.
     pub(super) fn watch(&self, bar: ProgressBar) -> ProgressBar {
-        self.0.replace(Some(bar.clone()));
+        self.0.replace(Pass {
+            bar: Some(bar.clone()),
+            kept: KeptKeys::default(),
+        });
         bar
+    }
+
+    /// Records a key that the pass has not written, by its database and name in the target.
+    pub(super) fn add_kept(&self, database: u32, key: &[u8]) {
+        self.0.borrow_mut().kept.add(database, key);
+    }
+
+    /// Names the first of the `count` keys that the pass has not written.
+    pub(super) fn list_kept(&self, count: u64, print: fn(&str)) {
+        let kept = &self.0.borrow().kept;
+        for key in kept.listed() {
+            print(&key.to_string());
+        }
+        if count > 0 {
+            print(&format!(
+                "The other values of those keys were not copied{}. To overwrite all such keys, \
+                 repeat the command with --replace",
+                kept.nor_the_rest(count)
+            ));
+        }
     }
 
     /// Passes the bar's counters to `console` if it prints JSON.
     pub(super) fn report(&self, console: &Console) {
-        if let Some(bar) = self.0.borrow().as_ref().filter(|_| console.is_json()) {
+        if let Some(bar) = self.0.borrow().bar.as_ref().filter(|_| console.is_json()) {
             let (phase, keys, total) = (bar.message(), bar.position(), bar.length().unwrap_or(0));
             console.progress_with(
                 format!("{phase}: {keys} of {total} keys"),
