@@ -1,7 +1,8 @@
 //! `shoal restore --follow` and `--promote`.
 
 use super::*;
-use crate::harness::json_lines;
+use crate::harness::{json_lines, path_of};
+use crate::managed::founded;
 
 const STANDBY: &str = "standby yes";
 
@@ -131,6 +132,48 @@ fn follower_and_promotion_accept_further_nodes() {
     expect_failure(until, "--follow|--promote");
     expect_success(archive.restore(&down, &[&up, "--promote"]));
     assert_eq!(standby.text(&["INCR", "n"]), "2");
+}
+
+#[test]
+#[ignore = "slow"]
+fn users_that_are_applied_to_a_standby_log_in_after_its_promotion() {
+    let (cluster, archive) = (start_cluster(&shoal(), 1, ""), Archive::in_directory());
+    let source = &cluster.nodes[0];
+    let (standby, home) = (founded(3, &[STANDBY]), tempfile::tempdir().unwrap());
+    let address = standby[0].address();
+    source.client().ok(&["SET", "n", "1"]);
+    let mut archiver = archive.record(&source.address(), &[]);
+    archiver.wait_for_position(Timestamp::UNIX_EPOCH);
+    let mut follower = archive.follow(&address, &[]);
+    follower.wait_for_position(Timestamp::UNIX_EPOCH);
+
+    let (file, backup) = (
+        format!("{}/users.conf", path_of(&home)),
+        format!("{}/backup", path_of(&home)),
+    );
+    std::fs::write(&file, "user applied on >secret ~* +@all\n").unwrap();
+    expect_success(run_shoal(&["apply", &file, &address, "--yes"]));
+    source
+        .client()
+        .ok(&words("ACL SETUSER restored on >secret ~* +@all"));
+    expect_success(run_shoal(&["backup", &source.address(), &backup, "--yes"]));
+    let restore = [
+        "restore",
+        &backup,
+        &address,
+        "--users",
+        "--skip-data",
+        "--yes",
+    ];
+    expect_success(run_shoal(&restore));
+    follower.catch_up();
+
+    expect_success(archive.restore(&address, &["--promote"]));
+    for node in &standby {
+        for user in ["applied", "restored"] {
+            (node.client()).wait_for_reply(&["AUTH", user, "secret"], "OK");
+        }
+    }
 }
 
 #[test]
