@@ -34,15 +34,19 @@ const DRIFT: u8 = 4;
 const FILE_LEN_MAX: u64 = 16 << 20;
 
 /// Compare a configuration file with a managed cluster, and change the cluster to match it. What the
-/// file does not mention is left alone.
+/// file does not mention is left alone, unless you add --complete.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "shoal apply", bin_name = "shoal apply", version)]
+#[command(mut_arg("yes", |yes| yes.requires("nodes")))]
 pub(crate) struct Options {
     /// The configuration file, or - for standard input.
     file: PathBuf,
     /// Any running member, or several with commas. Without one, the file is only validated.
     #[arg(value_name = "NODE", value_parser = parse_nodes)]
     nodes: Option<Nodes>,
+    /// Take the file as complete: reset the options that it omits, and delete the users that it omits.
+    #[arg(long)]
+    complete: bool,
     /// A member to drain, named as for shoal drain.
     #[arg(long, value_name = "MEMBER", value_parser = parse_members, requires = "nodes")]
     drain: Vec<Members>,
@@ -87,7 +91,10 @@ async fn run(
     let file = read_file(options)?;
     file.warnings().iter().for_each(|it| console.warn(it));
     let Some(Nodes(nodes)) = &options.nodes else {
-        return Ok(format!("{} is valid", options.file.display()));
+        return Ok(format!(
+            "{} is valid. Nothing was compared, because no node was named",
+            options.file.display()
+        ));
     };
     let mut target = target_of(options, file);
     let own = ["cluster-auth-secret", "cluster-auth-other-secret"].map(|it| target.file.value(it));
@@ -118,37 +125,55 @@ async fn run(
     }
     if plan.steps.is_empty() {
         plan.warnings.iter().for_each(|it| console.warn(it));
-        let remaining = Vec::from_iter(plan.unmet.iter().cloned().chain(restart_advice(&plan)));
-        return match (is_met, &remaining[..]) {
-            (true, []) => Ok(match plan.absence() {
-                None => "Nothing to do: the cluster matches the file".into(),
-                Some(text) => {
-                    format!("Nothing to do: the reachable members match the file. {text}")
-                }
-            }),
-            (true, _) => Ok(remaining.join("\n")),
-            (false, _) => Err(remaining.join("\n")),
-        };
+        if !is_met {
+            return Err(
+                Vec::from_iter(plan.unmet.iter().cloned().chain(remarks(&plan))).join("\n"),
+            );
+        }
+        let mut verdict = verdict(&plan, options);
+        if plan.needs_restart.is_empty() {
+            verdict[..1].make_ascii_lowercase();
+            verdict.insert_str(0, "Nothing to do: ");
+        }
+        return Ok(
+            Vec::from_iter(remarks(&plan).chain(plan.absence()).chain([verdict])).join("\n"),
+        );
     }
     let warnings = plan.warnings.iter().chain(&plan.unmet).cloned();
-    let warnings = Vec::from_iter(warnings.chain(restart_advice(&plan)));
+    let warnings = Vec::from_iter(warnings.chain(remarks(&plan)));
     if let Some(ending) = console.confirm(&steps_of(&plan), &warnings)? {
         return Ok(ending);
     }
     let stopped = "Stopped. A step that has begun may continue on the nodes";
     let notices = (interruptible(stopped, execute(&mut driver, &plan, console)).await)
         .map_err(|reason| format!("{reason}\nTo continue, run the same command again"))?;
-    let result = restart_advice(&plan).unwrap_or_else(|| verdict(&notices).into());
-    Ok(Vec::from_iter([result].into_iter().chain(notices)).join("\n"))
+    let last = driver.last_plan().unwrap_or(plan);
+    let lines = remarks(&last).chain(notices);
+    Ok(Vec::from_iter(lines.chain([verdict(&last, options)])).join("\n"))
 }
 
-/// Returns the result of a run whose `notices` may include one from [`Plan::absence`].
-fn verdict(notices: &[String]) -> &'static str {
-    let is_absence = |notice: &String| notice.starts_with("These members are down or cut off");
-    match notices.iter().any(is_absence) {
-        true => "The reachable members match the file",
-        false => "The cluster matches the file",
-    }
+/// Returns a sentence for each part of the file that is not known to be in force.
+fn remarks(plan: &Plan) -> impl Iterator<Item = String> {
+    (restart_advice(plan).into_iter()).chain(plan.unverified.iter().cloned())
+}
+
+/// Returns what a successful run with this last plan has established.
+fn verdict(plan: &Plan, options: &Options) -> String {
+    let subject = match plan.absent.is_empty() {
+        true => "The cluster matches",
+        false => "The reachable members match",
+    };
+    let object = match (remarks(plan).next(), options.complete) {
+        (Some(_), _) => "the rest of the file",
+        (None, true) => "the file",
+        (None, false) => "the file's lines",
+    };
+    // A deployment tool, and not its operator, chooses the flags of a run before a restart.
+    let advice = match options.complete || options.before_restart {
+        true => "",
+        false => ". To compare the options and users that it omits too, add --complete",
+    };
+    format!("{subject} {object}{advice}")
 }
 
 fn restart_advice(plan: &Plan) -> Option<String> {
@@ -195,7 +220,8 @@ async fn find_member(
                 let is_managed = field("cluster_managed").any(|it| it == "1");
                 let has_settings = field("cluster_settings_version").any(|it| it != "0");
                 let has_slots = cluster.nodes().iter().any(|it| !it.slots.is_empty());
-                if !is_managed || has_settings && has_slots && cluster.nodes().len() > 1 {
+                let has_member = field("cluster_membership").any(|it| it == "member");
+                if !is_managed || has_settings && has_slots && has_member {
                     return Ok(Ok(address));
                 }
                 reasons.push(format!(
@@ -241,7 +267,12 @@ fn read_file(options: &Options) -> Result<ConfigFile, String> {
         false => ConfigFile::parse_part,
     };
     let (path, catalog) = (path.as_os_str().as_bytes(), extensions().catalog());
-    parse(path, &text, &mut Includes(PathBuf::new()), catalog).map_err(|error| error.to_string())
+    let file = parse(path, &text, &mut Includes(PathBuf::new()), catalog);
+    let file = match options.complete {
+        true => file.and_then(ConfigFile::into_complete),
+        false => file,
+    };
+    file.map_err(|error| error.to_string())
 }
 
 /// Reads included files. Its path is the value of `dir`, which need not exist on this machine.
@@ -259,18 +290,5 @@ impl Host for Includes {
 
     fn knows_command(&self, name: &[u8]) -> bool {
         shoal_keyspace::command::lookup(name).is_some()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn verdict_is_qualified_only_by_absent_members() {
-        let mut notices = vec!["Continuing without the topology lock".to_owned()];
-        assert_eq!(verdict(&notices), "The cluster matches the file");
-        notices.push("These members are down or cut off, and may lack changes".into());
-        assert_eq!(verdict(&notices), "The reachable members match the file");
     }
 }

@@ -22,7 +22,7 @@ pub(crate) async fn make_plan(
 }
 
 pub(crate) fn steps_of(plan: &Plan) -> Vec<PlanStep> {
-    plan.steps.iter().map(describe).collect()
+    plan.steps.iter().map(|step| describe(plan, step)).collect()
 }
 
 /// Runs the operation from its confirmed `plan` to its end.
@@ -41,7 +41,7 @@ pub(crate) async fn execute(
                 let text = step.to_string();
                 let index = planned.iter().position(|(other, _)| *other == text);
                 let number = index.map(|index| planned.remove(index).1);
-                console.begin_numbered(&describe(&step), number);
+                console.begin_numbered(&describe(plan, &step), number);
             }
             Action::Progress(text) => {
                 console.progress_with(text, driver.counters().iter().copied().collect());
@@ -63,8 +63,8 @@ fn explain(error: &Error) -> String {
     }
 }
 
-fn describe(step: &Step) -> PlanStep {
-    let described = PlanStep::new(step.kind(), step);
+fn describe(plan: &Plan, step: &Step) -> PlanStep {
+    let described = PlanStep::new(step.kind(), plan.describe(step));
     match step {
         Step::Migrate {
             slots,
@@ -85,6 +85,7 @@ fn describe(step: &Step) -> PlanStep {
         Step::Shard(databases) | Step::Unshard(databases) => described.with("databases", databases),
         Step::Join(node)
         | Step::AwaitSync(node)
+        | Step::AwaitAof(node)
         | Step::Promote(node)
         | Step::TakeOver(node)
         | Step::Elect(node)

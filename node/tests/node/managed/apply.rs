@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use super::recommended::Recommended;
-use super::{SECRET, founded};
-use crate::harness::cluster::wait_long;
+use super::{SECRET, cluster_info, edit, founded};
+use crate::harness::cluster::{Node, wait_long};
 use crate::harness::load::{ClusterClient, Outcome};
 use crate::harness::{
     Worker, expect_success, free_port, run_shoal_with, shoal_command, text_of, words,
@@ -45,6 +45,10 @@ fn file_is_validated_without_a_node() {
          cluster-auth-secret {NEW_SECRET}\nuser app on +json.get\ndir /no/such/directory\n"
     );
     expect(run(&file, ""), 0, "shoal.conf is valid");
+    expect(run(&file, "--dry-run"), 0, "Nothing was compared");
+    expect(run(&file, "--yes"), 2, "<NODE>");
+    expect(run(&file, "--complete"), 0, "shoal.conf is valid");
+    expect(run("timeout 60", "--complete"), 1, "is not complete");
     expect(
         run(&format!("{file}requirepas hidden"), ""),
         1,
@@ -92,6 +96,80 @@ fn dry_run_reports_drift_and_the_password_changes_with_the_file() {
     expect_success(run_shoal_with(&args, &environment[..1]));
     assert_eq!(login("newer"), "OK");
     assert_contains!(login("hidden"), "WRONGPASS");
+}
+
+/// Returns a file with the lines that all `nodes` have in their own.
+fn common_file(nodes: &[Node]) -> String {
+    let read = |node: &Node| std::fs::read_to_string(node.file("redis.conf")).unwrap();
+    let (first, second) = (read(&nodes[0]), read(&nodes[1]));
+    let lines = first
+        .lines()
+        .filter(|line| second.lines().any(|other| other == *line));
+    let threads = std::env::var("SHOAL_IO_THREADS").ok();
+    let threads =
+        threads.map(|count| format!("io-threads {count}\nio-threads-always-active yes\n"));
+    lines
+        .map(|line| format!("{line}\n"))
+        .chain(threads)
+        .collect()
+}
+
+#[test]
+fn verdict_covers_only_what_was_compared() {
+    let (nodes, home) = (founded(3, &[]), tempfile::tempdir().unwrap());
+    let (file, address) = (common_file(&nodes), nodes[0].address());
+    let run = |lines: &str, args: &str| {
+        apply(
+            home.path(),
+            &(file.clone() + lines),
+            &format!("{address} {args}"),
+        )
+    };
+    let matches = "Nothing to do: the cluster matches the file\n";
+    expect(run("", "--dry-run --complete"), 0, matches);
+    expect(
+        run("timeout 3600", "--yes"),
+        0,
+        "to 3600 in the cluster (was 0)",
+    );
+    edit(&nodes[0], "ACL SETUSER intern on nopass ~* +@all");
+    let mut intern = nodes[1].client();
+    assert_eq!(intern.text(&["AUTH", "intern", "any"]), "OK");
+
+    let advice = "matches the file's lines. To compare the options and users that it omits too";
+    expect(run("", "--dry-run"), 0, advice);
+    expect(run("", "--dry-run --complete"), 4, "Delete the user intern");
+    expect(run("hz often", "--yes --complete"), 1, "hz: ");
+    expect(
+        run("", "--yes --complete"),
+        0,
+        "The cluster matches the file\n",
+    );
+    assert_contains!(nodes[2].text(&["AUTH", "intern", "any"]), "WRONGPASS");
+    assert_eq!(intern.try_text(&["PING"]), None);
+    expect(run("", "--dry-run --complete"), 0, matches);
+
+    for lines in ["rename-command FLUSHDB hidden", "hz 17\ndir /other"] {
+        let (code, output) = run(lines, "--yes");
+        assert!(!output.contains("matches the file"), "{output}");
+        expect((code, output), 0, "matches the rest of the file");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn lone_survivor_is_a_cluster() {
+    let mut nodes = founded(3, &["cluster-node-timeout 2000"]);
+    nodes.sort_by_key(Node::is_replica);
+    nodes[1..].iter_mut().for_each(|node| node.kill());
+    let (address, home) = (nodes[0].address(), tempfile::tempdir().unwrap());
+    let args = ["failover", &address, "--reset-voters", "--yes"];
+    wait_long("the reset of the voters", || {
+        run_shoal_with(&args, &[("SHOAL_CLUSTER_SECRET", SECRET)]);
+        cluster_info(&nodes[0]).is_some_and(|info| info.get("cluster_known_nodes") == Some("1"))
+    });
+    let result = apply(home.path(), "hz 17", &format!("{address} --yes"));
+    expect(result, 0, "Set hz to 17");
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use shoal_config::info_fields::CLUSTER_MEMBERSHIP;
 use shoal_observer::reply::field;
 use shoal_resp::Frame;
 use shoal_slots::{Address, Instant, NodeId};
@@ -41,7 +42,9 @@ impl<'a> Contacts<'a> {
     pub(crate) async fn survey(&mut self) -> Result<Cluster, Error> {
         let mut surveyor = Surveyor::new(self.io.clone(), self.current().clone(), Vec::new());
         let result = match surveyor.survey().await {
-            Ok(cluster) if cluster.nodes().len() == 1 => Err(in_no_cluster(self.current())),
+            Ok(cluster) if matches!(cluster.nodes(), [node] if !is_member(node)) => {
+                Err(in_no_cluster(self.current()))
+            }
             result => result,
         };
         result.inspect_err(|_| self.addresses.rotate_left(1))
@@ -72,6 +75,12 @@ impl<'a> Contacts<'a> {
     pub(crate) async fn autopilot(&mut self) -> Result<AutopilotStatus, Error> {
         self.ask_autopilot(&["STATUS"]).await.map(AutopilotStatus)
     }
+}
+
+/// Returns whether `node` is in a managed cluster. After a reset of the voters, it may be the only
+/// member.
+fn is_member(node: &Node) -> bool {
+    node.cluster_info(CLUSTER_MEMBERSHIP) == Some("member")
 }
 
 pub(crate) fn in_no_cluster(address: &Address) -> Error {

@@ -193,6 +193,7 @@ struct Mailbox {
     poll_interval: Option<Duration>,
     /// The token of the topology lock, and the addresses whose requests carry it.
     token: (u64, BTreeSet<Address>),
+    last_plan: Option<Plan>,
 }
 
 /// A handle to the mailbox. The lock is never contended; it only makes an operation `Send`.
@@ -206,6 +207,14 @@ impl Io {
 
     pub(crate) fn set_now(&self, now: Instant) {
         self.mailbox().now = now;
+    }
+
+    pub(crate) fn last_plan(&self) -> Option<Plan> {
+        self.mailbox().last_plan.clone()
+    }
+
+    pub(crate) fn set_last_plan(&self, plan: Plan) {
+        self.mailbox().last_plan = Some(plan);
     }
 
     pub(crate) fn take_effect(&self) -> Option<Effect> {

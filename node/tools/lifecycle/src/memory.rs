@@ -27,6 +27,8 @@ pub struct Memory {
     backlog_max: u64,
     /// `repl-backlog-size`, which becomes `backlog_max` once the node replicates or has a replica.
     pub(crate) backlog_size: u64,
+    /// The budget that `maxmemory-rss` results in, or 0 for none.
+    pub(crate) budget: u64,
     /// The usage beyond the baseline, without replication buffers.
     pub(crate) data: u64,
     limit: u64,
@@ -68,6 +70,7 @@ impl Memory {
             backlog: buffers.min(backlog_max),
             backlog_max,
             backlog_size,
+            budget: number("maxmemory_rss"),
             data: number("used_memory").saturating_sub(baseline.saturating_add(buffers)),
             limit: info.memory_limit().unwrap_or(0),
             evicts: info.get("maxmemory_policy") != Some("noeviction"),

@@ -101,6 +101,13 @@ impl Operation {
         Self::start(|io| Box::pin(drain::run(io, member, members, config)))
     }
 
+    /// Returns the result of the last comparison of [`Self::apply`]. At the end, it shows what the
+    /// operation has left undone, which can differ from the confirmed plan.
+    #[must_use]
+    pub fn last_plan(&self) -> Option<Plan> {
+        self.io.last_plan()
+    }
+
     /// Passes the answer to the last [`Action::Surveyed`]. The changes must be independent of each
     /// other, because they can be made in any order. Without any, the operation ends.
     pub fn handle_changes(&mut self, changes: Vec<Change>) {

@@ -92,6 +92,8 @@ pub(crate) struct Status {
     pub(crate) is_valkey: bool,
     pub(crate) is_shoal: bool,
     pub(crate) has_aof: bool,
+    /// Whether the AOF is on, but does not hold the node's data yet.
+    pub(crate) is_awaiting_aof: bool,
     /// Whether the process has saved a snapshot, or loaded keys from one.
     pub(crate) has_used_snapshot: bool,
     /// The number of changes since the last snapshot.
@@ -184,6 +186,7 @@ impl Status {
             is_valkey: info.get("server_name") == Some("valkey"),
             is_shoal: info.get(SHOAL_VERSION).is_some(),
             has_aof: info.get("aof_enabled") == Some("1"),
+            is_awaiting_aof: info.get("aof_awaiting_base") == Some("1"),
             has_used_snapshot: ["rdb_saves", "rdb_last_load_keys_loaded"]
                 .iter()
                 .any(|it| info.number::<u64>(it) > Some(0)),

@@ -1,6 +1,7 @@
 //! The steps that plans consist of, and their expected effects.
 
 use core::fmt;
+use std::collections::BTreeMap;
 
 use shoal_gossip::nodes_conf::OpenSlot;
 use shoal_observer::{SyncState, VoterHealth, Voters};
@@ -30,11 +31,26 @@ pub struct Plan {
     /// The members that are down or cut off, and so get the users of a [`Target`](crate::Target) only
     /// when they return.
     pub absent: Vec<Name>,
+    /// The lines of a [`Target`](crate::Target) that have no effect, or that could not be compared.
+    /// Each sentence has a remedy. The cluster is known to match only the other lines.
+    pub unverified: Vec<String>,
+    /// The values that the steps replace, by the text of each step.
+    pub(crate) details: BTreeMap<String, String>,
     /// Whether a warning announces that a node will evict keys.
     pub(crate) expects_eviction: bool,
 }
 
 impl Plan {
+    /// Returns the text of `step`, followed by the value that it replaces, if that is no secret.
+    #[must_use]
+    pub fn describe(&self, step: &Step) -> String {
+        let text = step.to_string();
+        match self.details.get(&text) {
+            Some(detail) => format!("{text} ({detail})"),
+            None => text,
+        }
+    }
+
     /// Returns a sentence about the [absent](Self::absent) members, if there are any.
     #[must_use]
     pub fn absence(&self) -> Option<String> {
@@ -188,6 +204,12 @@ pub enum Step {
     Undrain(Name),
     /// Makes these nodes the only voters, without the agreement of the present ones.
     ReplaceVoters(Vec<Name>),
+    /// Deletes this ACL user, and closes its connections.
+    DeleteUser(String),
+    /// Waits until the AOF of this node holds its data.
+    AwaitAof(Name),
+    /// Waits until all members have given the keys of a converted database their new slots.
+    AwaitConversion,
 }
 
 impl Step {
@@ -228,6 +250,9 @@ impl Step {
             Self::AwaitCommits => "await-commits",
             Self::Drain { .. } => "drain",
             Self::Undrain(_) => "undrain",
+            Self::DeleteUser(_) => "delete-user",
+            Self::AwaitAof(_) => "await-aof",
+            Self::AwaitConversion => "await-conversion",
         }
     }
 
@@ -443,6 +468,9 @@ impl fmt::Display for Step {
                 )
             }
             Self::Undrain(node) => write!(f, "Cancel the drain of {node}"),
+            Self::DeleteUser(name) => write!(f, "Delete the user {name}, which the file lacks"),
+            Self::AwaitAof(node) => write!(f, "Wait until {node} has written its AOF"),
+            Self::AwaitConversion => f.write_str("Wait until all keys have their new slots"),
         }
     }
 }

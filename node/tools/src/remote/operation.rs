@@ -25,6 +25,13 @@ pub(crate) struct OperationDriver<T = ()> {
     lock_connection: Option<Client>,
 }
 
+impl OperationDriver {
+    /// See [`Operation::last_plan`].
+    pub(crate) fn last_plan(&self) -> Option<shoal_lifecycle::Plan> {
+        self.operation.last_plan()
+    }
+}
+
 impl<T> OperationDriver<T> {
     pub(crate) fn new(access: Access, operation: Operation<T>) -> Self {
         Self {

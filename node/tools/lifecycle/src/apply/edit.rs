@@ -6,7 +6,8 @@ use shoal_config::options::Id;
 use shoal_observer::{Info, SyncState};
 use shoal_slots::NodeId;
 
-use super::{Target, secret};
+use super::running::Running;
+use super::{ConfigFile, Target, effects, secret};
 use crate::cluster::{Cluster, Node};
 use crate::contacts::{AutopilotStatus, AutopilotWatch, Contacts};
 use crate::error::{Error, refuse};
@@ -25,10 +26,13 @@ pub(super) enum Edit {
     /// Like `Share`, once every shard has this many replicas, and no slot is migrating.
     Synchronize(Id, Vec<u8>, usize),
     AwaitCommits,
+    AwaitAof(Name),
+    AwaitConversion,
     Unshare(Id),
     SetLocal(Id, Vec<u8>, Vec<Name>),
     /// The arguments of `ACL SETUSER`.
     SetUser(Step, Vec<Vec<u8>>),
+    DeleteUser(Vec<u8>),
     RotateSecret,
     Merge(usize),
     Grow(usize),
@@ -47,6 +51,9 @@ impl Edit {
                 Step::SetOption { name, value }
             }
             Self::AwaitCommits => Step::AwaitCommits,
+            Self::AwaitAof(node) => Step::AwaitAof(node.clone()),
+            Self::AwaitConversion => Step::AwaitConversion,
+            Self::DeleteUser(name) => Step::DeleteUser(printable(name)),
             Self::Unshare(id) => Step::UnsetOption(id.definition().name),
             Self::SetLocal(id, value, nodes) => Step::SetLocalOption {
                 name: id.definition().name,
@@ -59,6 +66,24 @@ impl Edit {
             Self::Drain(_, steps) => return steps.clone(),
             Self::Undrain(node) => Step::Undrain(node.clone()),
         }]
+    }
+
+    /// Describes the value that this edit replaces, if it changes an option that is no secret.
+    pub(super) fn detail(&self, running: &Running<'_>, file: &ConfigFile) -> Option<String> {
+        let (id, old) = match self {
+            Self::Share(id, _)
+            | Self::Prepare(id, ..)
+            | Self::Synchronize(id, ..)
+            | Self::Unshare(id) => (id, running.shown(*id, |_| true)),
+            Self::SetLocal(id, _, nodes) if !id.definition().is_sensitive() => {
+                (id, running.shown(*id, |node| nodes.contains(&node.name())))
+            }
+            _ => return None,
+        };
+        Some(match file.omitted.contains(id) {
+            true => format!("was {old}; the file omits it"),
+            false => format!("was {old}"),
+        })
     }
 
     pub(super) async fn execute(
@@ -77,6 +102,11 @@ impl Edit {
                 share(contacts, *id, value).await
             }
             Self::AwaitCommits => await_cluster(contacts, config, uncommitted_shard).await,
+            Self::AwaitAof(node) => await_file(contacts, node, config).await,
+            Self::AwaitConversion => {
+                await_cluster(contacts, config, |it| effects::unplaced_keys(it.up())).await
+            }
+            Self::DeleteUser(name) => contacts.send("ACL DELUSER", &[name]).await.map(drop),
             Self::Unshare(id) => {
                 let args = [id.definition().name];
                 contacts.send("CLUSTER CONFIG-UNSET", &args).await.map(drop)
@@ -148,6 +178,7 @@ async fn await_file(contacts: &Contacts<'_>, node: &Name, config: &Config) -> Re
     loop {
         let info = Info::from(&io.query(request.clone()).await?[0]);
         let fields = [
+            "aof_awaiting_base",
             "aof_rewrite_in_progress",
             "aof_rewrite_scheduled",
             "rdb_bgsave_in_progress",
@@ -160,7 +191,7 @@ async fn await_file(contacts: &Contacts<'_>, node: &Name, config: &Config) -> Re
     }
 }
 
-fn shown(value: &[u8]) -> String {
+pub(super) fn shown(value: &[u8]) -> String {
     match value {
         [] => "\"\"".into(),
         _ => printable(value),

@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use shoal_config::options::{self, Id};
 use shoal_config::{Config, FatalError, Host, read_text, split_args};
 use shoal_settings::managed_options::{UNEXPANDED, check_options, unexpanded_secrets};
-use shoal_settings::shoal_acl::{Catalog, Policy};
+use shoal_settings::shoal_acl::{Catalog, PasswordHash, Policy};
 
 use super::editor::Editor;
+use super::omitted;
+use super::users::DEFAULT;
 use crate::error::{Error, refuse};
 use crate::io::printable;
 
@@ -30,8 +32,14 @@ const SIMILARITY_MIN: f64 = 0.7;
 #[derive(Clone)]
 pub struct ConfigFile {
     pub(super) config: Config,
-    /// The options that the file mentions, even with their default values.
+    /// The options that the file mentions, even with their default values. A complete file also
+    /// states those in `omitted`.
     pub(super) stated: BTreeSet<Id>,
+    /// The options that have their default because a complete file omits them.
+    pub(super) omitted: BTreeSet<Id>,
+    pub(super) is_complete: bool,
+    /// The reasons why the file's password or users cannot be put into effect.
+    pub(super) unverified_logins: Vec<String>,
     /// The rules of each user of the file, or of its `aclfile`.
     pub(super) users: BTreeMap<Vec<u8>, Vec<Vec<u8>>>,
     pub(super) catalog: Catalog,
@@ -69,6 +77,32 @@ impl ConfigFile {
         Self::load(config, path, text, host, catalog)
     }
 
+    /// Declares that the file describes the whole cluster. An option that it omits then has its
+    /// default, and a user that it omits must not exist.
+    ///
+    /// # Errors
+    /// Returns [`Error::Refused`] if the file is only a part of a node's file, if its `aclfile` could
+    /// not be read, or if its users override its `requirepass`.
+    pub fn into_complete(mut self) -> Result<Self, Error> {
+        if let Some(id) = (omitted::REQUIRED.iter()).find(|id| !self.stated.contains(id)) {
+            refuse!(
+                "The file is not complete, because it lacks {}. Use the file with which the nodes \
+                 start",
+                id.definition().name
+            );
+        }
+        if !self.unverified_logins.is_empty() {
+            return Err(Error::Refused(self.unverified_logins.join("\n")));
+        }
+        let ids = omitted::options_with_defaults().filter(|id| !self.stated.contains(id));
+        self.omitted.extend(ids);
+        self.stated.extend(&self.omitted);
+        let omits_shards = self.omitted.contains(&Id::CLUSTER_AUTOPILOT_SHARDS);
+        omitted::add_initial_layout(&mut self.config, omits_shards);
+        self.is_complete = true;
+        Ok(self)
+    }
+
     /// Returns the remarks that a node would log about the file.
     #[must_use]
     pub fn warnings(&self) -> &[String] {
@@ -78,10 +112,16 @@ impl ConfigFile {
     /// Returns the file's value of the option `name`, if it mentions that option.
     #[must_use]
     pub fn value(&self, name: &str) -> Option<Vec<u8>> {
-        self.stated_value(options::find(name.as_bytes())?.0.id)
+        let id = options::find(name.as_bytes())?.0.id;
+        self.stated_value(id).filter(|_| self.has_line(id))
     }
 
-    /// Returns the value of an option as `CONFIG GET` formats it, if the file mentions it.
+    /// Returns whether the file has a line for the option `id`.
+    pub(super) fn has_line(&self, id: Id) -> bool {
+        self.stated.contains(&id) && !self.omitted.contains(&id)
+    }
+
+    /// Returns the value of an option as `CONFIG GET` formats it, if the file states it.
     pub(super) fn stated_value(&self, id: Id) -> Option<Vec<u8>> {
         self.stated.contains(&id).then(|| self.config.display(id))
     }
@@ -100,13 +140,14 @@ impl ConfigFile {
             stated: BTreeSet::new(),
         };
         let loaded = config.load(Some(path), text, &mut recorder);
-        let mut warnings = loaded.map_err(|error| explain(error, path, &recorder.path))?;
+        let warnings = loaded.map_err(|error| explain(error, path, &recorder.path))?;
         let shown = printable(path);
         check_options(&config).map_err(|reason| Error::Refused(format!("{shown}: {reason}")))?;
         if !unexpanded_secrets(&config).is_empty() {
             refuse!("{shown}: {UNEXPANDED}");
         }
         let mut lines = config.directives().users.clone();
+        let mut unverified_logins = Vec::new();
         if let Some(acl_path) = config.read_bytes(options::ACLFILE) {
             if !lines.is_empty() {
                 refuse!("{shown}: aclfile cannot be combined with user lines");
@@ -115,16 +156,22 @@ impl ConfigFile {
             recorder.stated.remove(&Id::REQUIREPASS);
             match recorder.host.read(acl_path) {
                 Ok(text) => lines = parse_acl_file(acl_path, &text, &recorder.editor)?,
-                Err(reason) => warnings.push(format!(
-                    "The users of {} are left alone, because it cannot be read here: {reason}",
+                Err(reason) => unverified_logins.push(format!(
+                    "The users of {} cannot be compared: {reason}. Run the command where that file \
+                     can be read",
                     printable(acl_path)
                 )),
             }
         }
         let users = lines.into_iter().map(|mut rules| (rules.remove(0), rules));
+        let users = BTreeMap::from_iter(users);
+        unverified_logins.extend(overridden_password(&config, &users, &recorder.editor));
         Ok(Self {
             stated: recorder.stated,
-            users: users.collect(),
+            omitted: BTreeSet::new(),
+            is_complete: false,
+            unverified_logins,
+            users,
             warnings: warnings.iter().map(|it| printable(it.as_bytes())).collect(),
             config,
             catalog,
@@ -172,6 +219,27 @@ impl Host for Recorder<'_> {
         path.clone_into(&mut self.path);
         self.stated.extend(option);
     }
+}
+
+/// Describes a `requirepass` that the user `default` will not have.
+fn overridden_password(
+    config: &Config,
+    users: &BTreeMap<Vec<u8>, Vec<Vec<u8>>>,
+    editor: &Editor,
+) -> Option<String> {
+    let hash = PasswordHash::of(&config.requirepass()?);
+    let user = (users.get(DEFAULT)).and_then(|rules| editor.user(DEFAULT, rules).ok());
+    let source = match (config.read_bytes(options::ACLFILE), user) {
+        // `CONFIG REWRITE` writes both lines.
+        (_, Some(user)) if user.passwords().contains(&hash) => return None,
+        (Some(_), _) => "the aclfile",
+        (None, Some(_)) => "the line 'user default'",
+        (None, None) => return None,
+    };
+    Some(format!(
+        "requirepass has no effect, because {source} overrides it. Put the password there, or \
+         remove one of the two"
+    ))
 }
 
 /// Returns the name and the rules of each user.

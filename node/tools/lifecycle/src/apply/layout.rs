@@ -6,7 +6,7 @@
 use shoal_config::options::{self, Id};
 use shoal_slots::DatabaseSet;
 
-use super::edit::{Edit, short_shard, uncommitted_shard};
+use super::edit::{Edit, short_shard};
 use super::running::Running;
 use super::{Target, limits};
 use crate::cluster::Node;
@@ -38,10 +38,9 @@ pub(super) struct Changes {
     pub(super) first: Vec<Edit>,
     /// The edits that follow those of other options, such as `appendfsync`.
     pub(super) second: Vec<Edit>,
-    /// The wait for synchronous replication that an earlier operation has turned on.
-    pub(super) last: Option<Edit>,
     pub(super) warnings: Vec<String>,
     pub(super) unmet: Vec<String>,
+    pub(super) unverified: Vec<String>,
 }
 
 /// The values that decide how many nodes a cluster needs.
@@ -160,6 +159,14 @@ impl<'a> Layout<'a> {
     fn fit_shards_to_nodes(&mut self) -> Result<usize, Error> {
         let (running, target) = (self.running, self.target);
         let drains = !running.leaving.is_empty();
+        let merges = self.new.shards.is_some_and(|shards| shards < self.count);
+        if merges && target.file.omitted.contains(&SHARDS) {
+            refuse!(
+                "The file omits cluster-autopilot-shards, so it describes one shard. Add \
+                 'cluster-autopilot-shards {}' to keep the present ones, or state 1 to merge them",
+                self.count
+            );
+        }
         let mut kept = self.new.shards.map_or(self.count, |it| it.min(self.count));
         // A series ends at the count, and further members are not the deployment's own.
         let has_series = target
@@ -286,12 +293,6 @@ impl<'a> Layout<'a> {
     fn synchronize(&mut self, kept: usize) -> Result<(), Error> {
         self.share(Id::SYNC_READ_LEASE);
         let Some(count) = self.new.min_sync_replicas.filter(|_| self.tightens_sync()) else {
-            let is_stated = self.target.file.stated.contains(&Id::SYNC_REPLICATION);
-            // A restart may be the very repair that a shard needs.
-            let is_due =
-                is_stated && self.new.min_sync_replicas.is_some() && !self.target.is_before_restart;
-            let is_pending = is_due && uncommitted_shard(self.running.cluster).is_some();
-            self.changes.last = is_pending.then_some(Edit::AwaitCommits);
             return Ok(());
         };
         // A merge frees nodes, which then become the missing replicas.
@@ -319,12 +320,19 @@ impl<'a> Layout<'a> {
             cluster.unsharded(),
             config.read(options::CLUSTER_UNSHARDED_DATABASES),
         );
+        let listed = new;
         if self.target.is_before_restart {
             new = old;
-        } else if new.is_empty() {
+        } else if new.is_empty() && !self.target.file.is_complete {
             // As at the founding, a number of shards above 1 means that database 0 is sharded.
             let shards_first = splits && self.new.shards.is_some();
             new = old.iter().filter(|db| *db > 0 || !shards_first).collect();
+        }
+        if new != listed && self.target.file.has_line(Id::CLUSTER_UNSHARDED_DATABASES) {
+            self.changes.unverified.push(format!(
+                "cluster-unsharded-databases has no effect in this run. The cluster has '{old}'. To \
+                 convert a database, use shoal shard or shoal unshard"
+            ));
         }
         if splits && new.contains(0) {
             // `CONFIG REWRITE` adds this line by itself.
@@ -337,9 +345,9 @@ impl<'a> Layout<'a> {
         }
         if new != old && kept > 1 {
             refuse!(
-                "The file's cluster-unsharded-databases differs from the cluster's ({old}), but a \
-                 database can be converted only while the cluster has one shard. Correct or remove \
-                 that line"
+                "The file means other unsharded databases ({new}) than the cluster has ({old}), but \
+                 a database can be converted only while the cluster has one shard. State the \
+                 cluster's in cluster-unsharded-databases"
             );
         }
         let without = |all: DatabaseSet, some: DatabaseSet| {

@@ -1,4 +1,4 @@
-//! Checks that the data fits into the memory that a file leaves to it.
+//! Checks that the data fits into the memory and the databases that a file leaves to it.
 
 use shoal_config::budget::{data_share, extra_backlog};
 use shoal_config::options::{self, Id};
@@ -48,6 +48,20 @@ pub(super) fn check_data(running: &Running<'_>, target: &Target) -> Result<Optio
         );
     }
     Ok(Some(format!("{text}. It will evict keys")))
+}
+
+/// Fails if a node that restarts with a complete file would lack a database that has keys.
+pub(super) fn check_databases(running: &Running<'_>, target: &Target) -> Result<(), Error> {
+    let count = target.file.config.databases();
+    let used = (running.data_nodes()).flat_map(|(node, _)| &node.status.databases);
+    match used.max() {
+        Some(last) if *last >= count && target.file.is_complete => refuse!(
+            "Database {last} has keys, but the file provides only {}, so no node could restart with \
+             it. Raise cluster-databases",
+            plural(count as usize, "database", "databases")
+        ),
+        _ => Ok(()),
+    }
 }
 
 /// Fails unless some `count` of the shards have room for the data of all.

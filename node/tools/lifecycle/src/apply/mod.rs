@@ -6,16 +6,18 @@
 
 mod edit;
 mod editor;
+mod effects;
 mod file;
 mod layout;
 mod limits;
+mod omitted;
 mod options;
 mod running;
 mod secret;
+mod unverified;
 mod users;
 
 use core::time::Duration;
-use std::collections::BTreeSet;
 
 use shoal_config::options::Id;
 use shoal_slots::{Address, Instant, Rejection};
@@ -42,7 +44,8 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct Target {
-    /// The options and users. Those that it does not mention are left alone.
+    /// The options and users. Those that it does not mention are left alone, unless it is
+    /// [complete](ConfigFile::into_complete).
     pub file: ConfigFile,
     /// The members to drain.
     pub drain: Vec<Members>,
@@ -101,7 +104,7 @@ pub(crate) async fn run(
         target: &target,
         config: &config,
         leaving,
-        unshared: BTreeSet::new(),
+        changed: options::Changed::default(),
         prepared: Vec::new(),
         failed_at: None,
     };
@@ -126,8 +129,7 @@ struct Run<'a> {
     target: &'a Target,
     config: &'a Config,
     leaving: Leaving,
-    /// The options that this run has stopped sharing.
-    unshared: BTreeSet<Id>,
+    changed: options::Changed,
     /// The options that this run has changed for a merge or a drain, with their former values.
     prepared: Vec<(Id, Vec<u8>)>,
     /// The time of the first error since the last progress.
@@ -217,8 +219,9 @@ impl Run<'_> {
                 )),
             }
         }
-        let options = options::compare(&running, target, &self.unshared)?;
+        let options = options::compare(&running, target, &self.changed)?;
         warnings.extend(limits::check_data(&running, target)?);
+        limits::check_databases(&running, target)?;
         let was_auto = |it: &(Id, Vec<u8>)| it.0 == Id::CLUSTER_AUTOPILOT_SHARDS && it.1 == b"auto";
         let was_auto = self.prepared.iter().any(was_auto);
         let layout = Layout::compare(&running, target, &self.leaving, was_auto)?;
@@ -234,6 +237,12 @@ impl Run<'_> {
             needs_restart: options.needs_restart,
             unmet: [options.unmet, layout.unmet].concat(),
             absent: running.absent(),
+            unverified: [
+                options.unverified,
+                layout.unverified,
+                unverified::lines(&running, target),
+            ]
+            .concat(),
             warnings,
             ..Plan::default()
         };
@@ -250,16 +259,26 @@ impl Run<'_> {
                 .chain(layout.second),
         );
         edits.extend(secret);
-        match users::compare(&running, target, &mut plan.warnings)? {
-            // A shard that stays down must not keep the credentials from changing.
-            users if users.is_empty() => edits.extend(layout.last),
-            users => {
-                let text = "A shard does not commit writes yet";
-                plan.unmet.extend(layout.last.map(|_| text.into()));
-                edits.extend(users);
-            }
+        let users = users::compare(&running, target, &mut plan)?;
+        let (waits, missing): (Vec<_>, Vec<_>) =
+            effects::pending(&running, target).into_iter().unzip();
+        match users.is_empty() {
+            true => edits.extend(waits),
+            // An effect that never completes must not keep the credentials from changing.
+            false => plan.unmet.extend(missing),
         }
-        plan.steps = edits.iter().flat_map(Edit::steps).collect();
+        edits.extend(users);
+        if edits.is_empty() {
+            (plan.unverified).extend(unverified::missing_replicas(&running, target));
+        }
+        for edit in &edits {
+            let steps = edit.steps();
+            if let Some(detail) = edit.detail(&running, &target.file) {
+                plan.details.insert(steps[0].to_string(), detail);
+            }
+            plan.steps.extend(steps);
+        }
+        io.set_last_plan(plan.clone());
         Ok((edits, plan))
     }
 
@@ -282,7 +301,8 @@ impl Run<'_> {
                 (Edit::Merge(_) | Edit::Drain(..), Err(Error::Refused(reason))) => {
                     return Err(Error::Refused(reason + &self.restore().await));
                 }
-                (Edit::Unshare(id), Ok(())) => drop(self.unshared.insert(*id)),
+                (Edit::Unshare(id), Ok(())) => drop(self.changed.unshared.insert(*id)),
+                (Edit::Share(id, _), Ok(())) => drop(self.changed.shared.insert(*id)),
                 (Edit::Merge(_) | Edit::Drain(..) | Edit::Grow(_), Ok(())) => self.failed_at = None,
                 (_, result) => result?,
             }

@@ -3,15 +3,16 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
+use shoal_config::budget::extra_backlog;
 use shoal_config::options::{CLUSTER_NODE_TIMEOUT, Id, is_local};
-use shoal_config::{Flags, SetContext, memory};
+use shoal_config::{Config, Flags, SetContext, memory};
 use shoal_settings::document::can_share;
 use shoal_settings::shoal_acl::Policy;
 
-use super::edit::Edit;
+use super::edit::{Edit, shown};
 use super::editor::Editor;
 use super::running::Running;
-use super::{Target, layout};
+use super::{Target, layout, omitted};
 use crate::cluster::Node;
 use crate::error::{Error, refuse};
 use crate::io::printable;
@@ -36,6 +37,8 @@ const CONNECTION_PARTS: [&str; 7] = [
 ];
 
 const NODE_TIMEOUT_MIN: Duration = Duration::from_millis(500);
+const TLS_ADVICE: &str = "Nodes with and without tls-cluster cannot reach each other. Stop all \
+    nodes before you change it";
 /// The values that keep a node from being promoted, or from counting as a copy.
 const EXCLUSIONS: [(Id, &[u8]); 3] = [
     (Id::CLUSTER_REPLICA_NO_FAILOVER, b"yes"),
@@ -43,12 +46,11 @@ const EXCLUSIONS: [(Id, &[u8]); 3] = [
     (Id::SYNC_ELIGIBLE, b"no"),
 ];
 /// The options that name the files from which a node starts.
-const DATA_FILES: [Id; 5] = [
+const DATA_FILES: [Id; 4] = [
     Id::APPENDDIRNAME,
     Id::APPENDFILENAME,
     Id::CLUSTER_CONFIG_FILE,
     Id::DBFILENAME,
-    Id::DIR,
 ];
 
 /// The differences between the file's options and the cluster's.
@@ -59,13 +61,20 @@ pub(super) struct Differences {
     pub(super) needs_restart: Vec<&'static str>,
     pub(super) warnings: Vec<String>,
     pub(super) unmet: Vec<String>,
+    pub(super) unverified: Vec<String>,
 }
 
-/// `unshared` has the options that this operation has already stopped sharing.
+/// The options that an operation has changed so far, where the nodes cannot show that.
+#[derive(Default)]
+pub(super) struct Changed {
+    pub(super) shared: BTreeSet<Id>,
+    pub(super) unshared: BTreeSet<Id>,
+}
+
 pub(super) fn compare(
     running: &Running<'_>,
     target: &Target,
-    unshared: &BTreeSet<Id>,
+    changed: &Changed,
 ) -> Result<Differences, Error> {
     check_standby(running, target)?;
     let mut found = Differences::default();
@@ -78,13 +87,17 @@ pub(super) fn compare(
             values: values.collect(),
             // Without a report, any option may be shared.
             is_shared: (running.shared.as_ref())
-                .map_or(!unshared.contains(&id), |it| it.contains(&id)),
+                .map_or(!changed.unshared.contains(&id), |it| it.contains(&id)),
+            is_known: changed.shared.contains(&id),
+            running,
             target,
         };
         if option.values.is_empty() {
             // An upgrade can bring the option.
             (found.needs_restart)
                 .extend((!target.file.config.has_default(id)).then_some(option.name()));
+        } else if id == Id::DIR {
+            option.compare_dir(&mut found)?;
         } else if can_share(id) {
             option.compare_shared(&mut found)?;
         } else {
@@ -106,6 +119,9 @@ struct Comparison<'a> {
     /// The nodes that know the option, each with its value.
     values: Vec<(&'a Node, &'a [u8])>,
     is_shared: bool,
+    /// Whether this operation has shared the file's value.
+    is_known: bool,
+    running: &'a Running<'a>,
     target: &'a Target,
 }
 
@@ -128,24 +144,9 @@ impl Comparison<'_> {
         }
         // In these cases, `CONFIG GET` shows the same text for different values.
         let may_differ = match self.id {
-            // A node shows the absolute path. Only a coming restart makes a difference dangerous.
-            Id::DIR => {
-                let parts = |path: &[u8]| {
-                    let parts = path.split(|it| *it == b'/');
-                    Vec::from_iter(parts.filter(|it| !matches!(*it, b"" | b".")).map(Vec::from))
-                };
-                let is_common = self.values.iter().all(|it| it.1 == value);
-                return self.target.is_before_restart
-                    && is_common
-                    && shown.starts_with(b"/")
-                    && parts(&shown) != parts(value);
-            }
             Id::MAXMEMORY_RSS => return memory(value) != memory(&shown),
             Id::NOTIFY_KEYSPACE_EVENTS => exact_value(self.id, self.target) != shown,
-            Id::REPL_BACKLOG_SIZE => {
-                !config.has_default(self.id)
-                    && node.memory().backlog_size > config.repl_backlog_size()
-            }
+            Id::REPL_BACKLOG_SIZE if value == shown => return self.has_other_backlog(node),
             _ => false,
         };
         // `CONFIG SET` raises some values that a file may have to a minimum.
@@ -158,6 +159,99 @@ impl Comparison<'_> {
             || may_differ && !self.is_shared && !self.target.is_before_restart
     }
 
+    /// Returns whether `node` has a fixed backlog in place of an automatic one, or the reverse.
+    /// `CONFIG GET` shows the same size for both, but a node enlarges the automatic one.
+    fn has_other_backlog(&self, node: &Node) -> bool {
+        let mut config = self.target.file.config.clone();
+        let own = self.running.nodes.iter().find(|(it, _)| it.id == node.id);
+        if let Some(limit) = own.and_then(|(_, values)| values.get(&Id::MAXMEMORY)) {
+            // The node's backlog follows the limit that is in force, which may not be the file's.
+            let _ = config.update(&[(b"maxmemory", limit)], SetContext::default());
+        }
+        let (size, actual) = (config.repl_backlog_size(), node.memory().backlog_size);
+        let is_enlarged = actual > size;
+        let should_be_enlarged = extra_backlog(&config, node.memory().budget) > 0;
+        // Before a restart, only a shared value needs an edit.
+        actual > 0
+            && is_enlarged != should_be_enlarged
+            && config.display(self.id) == Config::new().display(self.id)
+            && (self.is_shared || !self.target.is_before_restart)
+    }
+
+    /// Returns whether a restart with this file is certain to follow, sooner or later.
+    const fn is_for_nodes(&self) -> bool {
+        self.target.is_before_restart || self.target.file.is_complete
+    }
+
+    /// Fails if an omitted line would change the option in a harmful way.
+    fn check_omission(&self) -> Result<(), Error> {
+        let is_omitted = self.target.file.omitted.contains(&self.id);
+        if let Some(harm) = omitted::harm_of_default(self.id).filter(|_| is_omitted) {
+            let (name, default) = (self.name(), shown(&self.wanted()));
+            refuse!(
+                "The file omits {name}, so {harm}. Add a line with the present value, or \
+                 '{name} {default}' to change it"
+            );
+        }
+        Ok(())
+    }
+
+    /// Records that the option changes only at a restart.
+    fn require_restart(&self, found: &mut Differences) {
+        let (id, name) = (self.id, self.name());
+        found.needs_restart.push(name);
+        if !id.definition().is_sensitive() {
+            let differs = |node: &Node| {
+                let mut values = self.values.iter();
+                values.any(|(it, value)| it.id == node.id && self.differs(it, value))
+            };
+            let old = self.running.shown(id, differs);
+            let new = shown(&exact_value(id, self.target));
+            (found.warnings).push(format!("{name} changes from {old} to {new} at a restart"));
+        }
+        if id == Id::TLS_CLUSTER {
+            found.warnings.push(TLS_ADVICE.into());
+        }
+    }
+
+    /// A node shows the absolute path, with all symbolic links resolved.
+    fn compare_dir(&self, found: &mut Differences) -> Result<(), Error> {
+        let parts = |path: &[u8]| {
+            let parts = path.split(|it| *it == b'/');
+            let names = parts.filter(|it| !matches!(*it, b"" | b".")).map(Vec::from);
+            (path.starts_with(b"/"), Vec::from_iter(names))
+        };
+        let (wanted, first) = (self.wanted(), self.values[0].1);
+        let is_common = self.values.iter().all(|(_, value)| *value == first);
+        let has_line = self.target.file.has_line(self.id);
+        let is_same = |(_, value): &(&Node, &[u8])| parts(value) == parts(&wanted);
+        if self.values.iter().all(is_same) || !has_line && !is_common {
+            return Ok(());
+        }
+        let (old, new) = (self.running.shown(self.id, |_| true), shown(&wanted));
+        if !wanted.starts_with(b"/") {
+            let text = format!(
+                "dir cannot be compared, because the file has no absolute path. The nodes use \
+                 {old}. Write that path into the file"
+            );
+            // The line may have been deleted by mistake.
+            if is_common && self.target.file.is_complete {
+                refuse!("{text}");
+            }
+            found.unverified.push(text);
+            return Ok(());
+        }
+        let text = format!(
+            "The file has dir {new}, but the nodes use {old}. With another dir, a node restarts \
+             without its files. Correct that line, or move the files while the node is stopped"
+        );
+        if is_common && self.is_for_nodes() {
+            refuse!("{text}");
+        }
+        found.unverified.push(text);
+        Ok(())
+    }
+
     fn compare_shared(&self, found: &mut Differences) -> Result<(), Error> {
         let (id, file) = (self.id, &self.target.file);
         let others = self
@@ -166,8 +260,18 @@ impl Comparison<'_> {
             .filter(|(node, value)| self.differs(node, value));
         let others = Vec::from_iter(others.map(|(node, _)| node.name()));
         if others.is_empty() {
+            let hides_class = id == Id::NOTIFY_KEYSPACE_EVENTS && self.wanted().contains(&b'A');
+            if hides_class && !self.is_known {
+                found.unverified.push(format!(
+                    "The class n of {0} was not compared, because CONFIG GET hides it beside A. To \
+                     be certain of it, send CLUSTER CONFIG-SET {0} '{1}'",
+                    self.name(),
+                    printable(&exact_value(id, self.target))
+                ));
+            }
             return Ok(());
         }
+        self.check_omission()?;
         // A cluster that this value breaks could not commit the correction.
         if id == Id::CLUSTER_NODE_TIMEOUT
             && file.config.read(CLUSTER_NODE_TIMEOUT) < NODE_TIMEOUT_MIN
@@ -182,7 +286,7 @@ impl Comparison<'_> {
             found
                 .shared
                 .extend(self.is_shared.then_some(Edit::Unshare(id)));
-            found.needs_restart.push(self.name());
+            self.require_restart(found);
             return Ok(());
         }
         let (value, editor) = (
@@ -212,8 +316,8 @@ impl Comparison<'_> {
             ));
         }
         for (node, value) in kept {
-            (found.warnings).push(format!(
-                "{} keeps its own {name} {}",
+            found.unverified.push(format!(
+                "{} keeps its own {name} {}. To change that, send it CONFIG SET",
                 node.name(),
                 printable(value)
             ));
@@ -229,6 +333,7 @@ impl Comparison<'_> {
             );
         }
         check_difference(id, other, self.target)?;
+        self.check_omission()?;
         // A node that restarts with `appendonly yes` ignores its snapshot, so it needs an AOF first.
         let is_urgent = id == Id::APPENDONLY && wanted == b"yes";
         if is_changeable(id) && (is_urgent || !self.target.is_before_restart) {
@@ -239,7 +344,13 @@ impl Comparison<'_> {
         let renaming = DATA_FILES.contains(&id).then(|| {
             format!("With another {name}, a node restarts without its files. Move them while it is stopped")
         });
-        if let Some(text) = renaming.as_ref().filter(|_| self.target.is_before_restart) {
+        // While the nodes are being moved to the new name, a complete file stays usable.
+        let is_unsafe = self.target.is_before_restart
+            || self.is_for_nodes() && others.len() == self.values.len();
+        if let Some(text) = renaming
+            .as_ref()
+            .filter(|_| is_unsafe && !self.omits_own_values())
+        {
             refuse!("{text}");
         }
         // Two values usually mean that only some nodes have restarted with the file.
@@ -247,11 +358,23 @@ impl Comparison<'_> {
         let has_own_values = others.iter().any(|(_, value)| value != other)
             || may_have_two && others.len() < self.values.len();
         if has_own_values && (is_local(name) || id == Id::PORT) {
+            if self.target.file.has_line(id) {
+                found.unverified.push(format!(
+                    "{name} has no effect on the nodes that have a value of their own. Remove that \
+                     line, or restart them without theirs"
+                ));
+            }
             return Ok(());
         }
         found.warnings.extend(renaming);
-        found.needs_restart.push(name);
+        self.require_restart(found);
         Ok(())
+    }
+
+    /// Returns whether the file omits the option, and the nodes have different values of it.
+    fn omits_own_values(&self) -> bool {
+        let first = self.values[0].1;
+        !self.target.file.has_line(self.id) && self.values.iter().any(|(_, value)| *value != first)
     }
 }
 
@@ -284,10 +407,7 @@ fn check_difference(id: Id, running: &[u8], target: &Target) -> Result<(), Error
             printable(&target.file.config.display(id)),
             printable(running)
         ),
-        Id::TLS_CLUSTER if target.is_before_restart => refuse!(
-            "Nodes with and without tls-cluster cannot reach each other. Stop all nodes before you \
-             change it"
-        ),
+        Id::TLS_CLUSTER if target.is_before_restart => refuse!("{TLS_ADVICE}"),
         _ => Ok(()),
     }
 }

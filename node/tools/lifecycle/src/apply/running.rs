@@ -4,19 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_config::info_fields::CLUSTER_SETTINGS_VERSION;
 use shoal_config::options::{self, Id};
+use shoal_config::{Config, memory};
 use shoal_observer::Info;
 use shoal_observer::reply::{acl_user, text_of};
 use shoal_resp::Frame;
 use shoal_slots::NodeId;
 
 use super::ConfigFile;
+use super::edit::shown;
 use crate::cluster::{Cluster, Node};
 use crate::error::{Error, refuse};
 use crate::io::{Io, Request};
 use crate::step::Name;
 
 /// The options that a plan depends on, whether the file mentions them or not.
-const NEEDED: [Id; 11] = [
+const NEEDED: [Id; 12] = [
     Id::ACL_PUBSUB_DEFAULT,
     Id::CLUSTER_AUTH_OTHER_SECRET,
     Id::CLUSTER_AUTH_SECRET,
@@ -25,6 +27,7 @@ const NEEDED: [Id; 11] = [
     Id::CLUSTER_AUTOPILOT_REPLICAS,
     Id::CLUSTER_AUTOPILOT_SHARDS,
     Id::ENCODING_VERSION,
+    Id::MAXMEMORY,
     Id::MAXMEMORY_POLICY,
     Id::MIN_SYNC_REPLICAS,
     Id::SYNC_REPLICATION,
@@ -133,6 +136,20 @@ impl<'a> Running<'a> {
     pub(super) fn text(&self, id: Id) -> String {
         let value = self.nodes[0].1.get(&id);
         String::from_utf8_lossy(value.map_or(&[], Vec::as_slice)).into()
+    }
+
+    /// Returns the distinct values of an option on the nodes that `filter` selects, for a person.
+    pub(super) fn shown(&self, id: Id, filter: impl Fn(&Node) -> bool) -> String {
+        let nodes = self.data_nodes().filter(|(node, _)| filter(node));
+        let values = nodes.filter_map(|(node, values)| {
+            let value = values.get(&id)?;
+            // `CONFIG GET` shows a number in place of `auto`.
+            let is_enlarged = id == Id::REPL_BACKLOG_SIZE
+                && Config::new().display(id) == *value
+                && memory(value) < Some(node.memory().backlog_size);
+            Some(shown(if is_enlarged { b"auto" } else { value }))
+        });
+        Vec::from_iter(BTreeSet::from_iter(values)).join(" or ")
     }
 
     /// Returns the value that an option of the whole cluster has once `file` is applied.

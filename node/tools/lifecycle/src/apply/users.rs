@@ -13,18 +13,18 @@ use super::editor::Editor;
 use super::running::Running;
 use crate::error::{Error, refuse};
 use crate::io::printable;
-use crate::step::Step;
+use crate::step::{Plan, Step, plural};
 
-const DEFAULT: &[u8] = b"default";
+pub(super) const DEFAULT: &[u8] = b"default";
 
 /// Returns the edits in an order in which the cluster always has an administrator, and the
-/// operation keeps its own rights until the last.
+/// operation keeps its own rights until the last. Adds its remarks to `plan`.
 pub(super) fn compare(
     running: &Running<'_>,
     target: &Target,
-    warnings: &mut Vec<String>,
+    plan: &mut Plan,
 ) -> Result<Vec<Edit>, Error> {
-    let file = &target.file;
+    let (file, warnings) = (&target.file, &mut plan.warnings);
     let policy = Policy {
         open_channels: running.future_text(Id::ACL_PUBSUB_DEFAULT, file) == "allchannels",
         as_7_0: running.text(Id::ENCODING_VERSION) == "7.0",
@@ -42,10 +42,24 @@ pub(super) fn compare(
     };
     let had_administrator = users.values().any(is_administrator);
 
-    let sets_password = file.stated.contains(&Id::REQUIREPASS) && !file.users.contains_key(DEFAULT);
+    let omits_default = !file.users.contains_key(DEFAULT);
+    let sets_password = file.has_line(Id::REQUIREPASS) && omits_default;
+    let resets_default = file.is_complete && omits_default;
     let default = users.get(DEFAULT);
-    if sets_password && default.is_some_and(|it| it.flags().contains(UserFlags::OFF)) {
-        warnings.push("The user default is disabled, so requirepass lets nobody log in".into());
+    let is_disabled = default.is_some_and(|it| it.flags().contains(UserFlags::OFF));
+    if sets_password && is_disabled && !resets_default {
+        plan.unverified.push(
+            "requirepass lets nobody log in, because the user default is disabled. To enable it, \
+             give the file a line for that user"
+                .into(),
+        );
+    }
+    let is_open = default.is_some_and(|it| it.accepts_any_password());
+    if resets_default && !sets_password && !is_open {
+        refuse!(
+            "The file has no password for the user default, so anyone could log in. Add \
+             requirepass, or a line for that user"
+        );
     }
     // A deployment tool may also add a password that the cluster has never had.
     if let Some(password) =
@@ -61,21 +75,28 @@ pub(super) fn compare(
         }
     }
 
+    let mut wanted = file.users.clone();
+    if resets_default {
+        let mut rules = Vec::from_iter(["on", "~*", "&*", "+@all"].map(Vec::from));
+        rules.extend(password_rules(target));
+        let user = editor.user(DEFAULT, &rules).map_err(Error::Refused)?;
+        // A new password alone is a step of its own.
+        if default.is_none_or(|it| permissions(it, policy) != permissions(&user, policy)) {
+            wanted.insert(DEFAULT.into(), rules);
+        }
+    }
     let mut edits = Vec::new();
-    for (name, rules) in &file.users {
+    for (name, rules) in &wanted {
         let user = editor.user(name, rules).map_err(Error::Refused)?;
-        let rules = user.describe(policy);
-        if users
-            .get(&name[..])
-            .is_none_or(|it| it.describe(policy) != rules)
-        {
+        let (old, rules) = (users.get(&name[..]), user.describe(policy));
+        if old.is_none_or(|it| it.describe(policy) != rules) {
             let words = [&name[..], b"reset"]
                 .into_iter()
                 .chain(rules.split(|it| *it == b' '));
-            let edit = Edit::SetUser(
-                Step::SetUser(printable(name)),
-                words.map(Vec::from).collect(),
-            );
+            let step = Step::SetUser(printable(name));
+            let detail = describe_change(old.map(Arc::as_ref), &user, policy);
+            plan.details.insert(step.to_string(), detail);
+            let edit = Edit::SetUser(step, words.map(Vec::from).collect());
             if user.accepts_any_password() {
                 warnings.push(format!(
                     "The user {} will need no password",
@@ -86,6 +107,18 @@ pub(super) fn compare(
         }
         users.insert(name, user);
     }
+    let deleted = Vec::from_iter(unlisted(running, target));
+    if deleted.contains(&&running.own_user) {
+        refuse!(
+            "The file lacks the user {}, as which this command has logged in. Add that user, or \
+             log in with the cluster secret",
+            printable(&running.own_user)
+        );
+    }
+    for name in deleted {
+        users.remove(&name[..]);
+        edits.push(((false, true), Edit::DeleteUser(name.clone())));
+    }
     if had_administrator && !users.values().any(is_administrator) {
         refuse!(
             "With the file's users, nobody could log in and run ACL SETUSER. Add an administrator"
@@ -94,14 +127,64 @@ pub(super) fn compare(
     edits.sort_by_key(|(rank, _)| *rank);
     let mut edits = Vec::from_iter(edits.into_iter().map(|(_, edit)| edit));
     // As on a node, a line for the user `default` overrides `requirepass`.
-    if sets_password {
+    if sets_password && !wanted.contains_key(DEFAULT) {
         edits.splice(..0, compare_password(running, target));
     }
     Ok(edits)
 }
 
-fn compare_password(running: &Running<'_>, target: &Target) -> Option<Edit> {
-    let password = target.file.stated_value(Id::REQUIREPASS)?;
+/// Returns the users that a complete file lacks.
+fn unlisted<'a>(running: &'a Running<'_>, target: &Target) -> impl Iterator<Item = &'a Vec<u8>> {
+    let (file, built_in) = (&target.file, [DEFAULT, NodeLogin::USER.as_bytes()]);
+    running.users.keys().filter(move |name| {
+        file.is_complete && !file.users.contains_key(*name) && !built_in.contains(&&name[..])
+    })
+}
+
+/// Returns the rules of `user`, except those for its passwords.
+fn permissions(user: &User, policy: Policy) -> Vec<u8> {
+    let rules = user.describe(policy);
+    let rules = rules.split(|byte| *byte == b' ');
+    let is_kept = |rule: &&[u8]| {
+        !rule.starts_with(b"#") && ![&b"nopass"[..], b"sanitize-payload"].contains(rule)
+    };
+    Vec::from_iter(rules.filter(is_kept)).join(&b' ')
+}
+
+/// Describes the old and the new rules of a user, without passwords or their hashes.
+fn describe_change(old: Option<&User>, new: &User, policy: Policy) -> String {
+    let rules = |user| {
+        let words = permissions(user, policy);
+        Vec::from_iter(words.split(|byte| *byte == b' ').map(printable)).join(" ")
+    };
+    let Some(old) = old else {
+        return format!("a new user: {}", rules(new));
+    };
+    let missing = |from: &User, to: &User| {
+        let hashes = from.passwords().iter();
+        hashes.filter(|hash| !to.passwords().contains(hash)).count()
+    };
+    let mut parts = Vec::new();
+    if rules(old) != rules(new) {
+        parts.push(format!("was {}; becomes {}", rules(old), rules(new)));
+    }
+    for (verb, count) in [("adds", missing(new, old)), ("revokes", missing(old, new))] {
+        let passwords = plural(count, "password", "passwords");
+        parts.extend((count > 0).then(|| format!("{verb} {passwords}")));
+    }
+    match parts.is_empty() {
+        true => "changes only nopass or the order of the passwords".into(),
+        false => parts.join("; "),
+    }
+}
+
+/// Returns the rules that give the user `default` the passwords of `target`.
+fn password_rules(target: &Target) -> Vec<Vec<u8>> {
+    let file = &target.file;
+    let password = match file.has_line(Id::REQUIREPASS) {
+        true => file.config.display(Id::REQUIREPASS),
+        false => Vec::new(),
+    };
     let rule = |it: &Vec<u8>| [b"#", PasswordHash::of(it).as_bytes()].concat();
     let mut wanted = match password.is_empty() {
         true => vec![b"nopass".to_vec()],
@@ -112,12 +195,17 @@ fn compare_password(running: &Running<'_>, target: &Target) -> Option<Edit> {
             .collect(),
     };
     wanted.dedup();
+    wanted
+}
+
+fn compare_password(running: &Running<'_>, target: &Target) -> Option<Edit> {
+    let wanted = password_rules(target);
     let rules = running.users.get(DEFAULT).into_iter().flatten();
     let present = Vec::from_iter(rules.filter(|it| it.starts_with(b"#") || *it == b"nopass"));
     if present.len() == wanted.len() && wanted.iter().all(|it| present.contains(&it)) {
         return None;
     }
-    let step = match password.is_empty() {
+    let step = match wanted == [b"nopass"] {
         true => Step::RemovePassword,
         false => Step::SetPassword,
     };

@@ -174,6 +174,9 @@ impl Executor<'_> {
             | Step::RotateSecret
             | Step::AwaitShards(_)
             | Step::AwaitCommits
+            | Step::AwaitAof(_)
+            | Step::AwaitConversion
+            | Step::DeleteUser(_)
             | Step::Drain { .. }
             | Step::Undrain(_) => unreachable!("no goal has the step '{step}'"),
         };

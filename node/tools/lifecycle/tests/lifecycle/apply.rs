@@ -1,8 +1,13 @@
 //! Applying a configuration file to the recommended setup.
 
+mod complete;
+mod report;
+
 use core::time::Duration;
 
-use shoal_lifecycle::{Catalog, ConfigFile, Error, Frame, Host, Members, Operation, Target};
+use shoal_lifecycle::{
+    Catalog, ConfigFile, Error, Force, Frame, Goal, Host, Members, Operation, Shards, Step, Target,
+};
 use shoal_sim::{HostId, Options, World};
 
 use crate::harness::*;
@@ -104,6 +109,11 @@ fn await_idle(harness: &mut Harness, hosts: &[HostId]) {
 fn option(harness: &mut Harness, host: HostId, name: &str) -> String {
     let reply = harness.command(host, &format!("CONFIG GET {name}"));
     reply.lines().last().unwrap().into()
+}
+
+/// Returns the steps of `plan` as the operator sees them, one on each line.
+fn described(plan: &shoal_lifecycle::Plan) -> String {
+    Vec::from_iter(plan.steps.iter().map(|step| plan.describe(step))).join("\n")
 }
 
 impl Harness {
@@ -524,13 +534,12 @@ fn member_that_misses_a_revocation_is_named_in_every_run() {
             .notices
             .is_empty()
     );
-    harness.reach(&shoal_lifecycle::Goal::Promote(member(A)));
+    harness.reach(&Goal::Promote(member(A)));
     harness.world.network_mut().isolate(C, [A, B]);
     harness.has_secret = true;
     harness.advance(Duration::from_secs(12));
     let revoked = target("user app on >new\n");
     let notices = harness.apply(&revoked).notices.concat();
-    // `shoal apply` recognizes the notice by these words.
     assert!(notices.contains("These members are down or cut off"));
     assert!(notices.ends_with(&address(C).to_string()), "{notices}");
     assert!(harness.apply(&revoked).plan.absence().is_some());
@@ -566,7 +575,7 @@ fn member_without_the_shared_settings_is_named() {
 fn settings_of_a_failing_member_do_not_count_although_their_version_is_higher() {
     let mut harness = cluster(&THREE, "");
     harness.apply(&target("user app on >old\n"));
-    harness.reach(&shoal_lifecycle::Goal::Promote(member(A)));
+    harness.reach(&Goal::Promote(member(A)));
     harness.world.network_mut().isolate(C, [A, B]);
     harness.has_secret = true;
     harness.advance(Duration::from_secs(12));
@@ -578,7 +587,7 @@ fn settings_of_a_failing_member_do_not_count_although_their_version_is_higher() 
 #[test]
 fn synchronous_primary_that_is_cut_off_and_replaced_is_named_but_not_awaited() {
     let mut harness = cluster(&[A, B, C], SYNCHRONOUS);
-    harness.reach(&shoal_lifecycle::Goal::Promote(member(C)));
+    harness.reach(&Goal::Promote(member(C)));
     harness.world.network_mut().isolate(C, [A, B]);
     harness.has_secret = true;
     harness.advance(Duration::from_secs(12));
@@ -622,7 +631,9 @@ fn values_that_belong_to_single_nodes_and_other_spellings_are_no_difference() {
         "{plan:#?}"
     );
     assert!(
-        plan.warnings[1].ends_with("keeps its own replica-priority 0"),
+        plan.unverified
+            .concat()
+            .contains("keeps its own replica-priority 0"),
         "{plan:#?}"
     );
     // One node has restarted with a new port already.
@@ -664,6 +675,26 @@ fn aof_is_written_before_a_restart_that_would_load_it() {
     }
     // A node that restarted with its former file would load an AOF that has ended.
     assert_eq!(harness.apply(&before_restart("appendonly no")).kinds(), "");
+}
+
+#[test]
+fn lone_survivor_accepts_a_file_and_is_reported_to_lack_replicas() {
+    let mut harness = cluster(&THREE, "");
+    harness.has_secret = true;
+    harness.reach(&Goal::Promote(member(A)));
+    harness.kill(C);
+    harness.kill(B);
+    harness.writer.is_paused = true;
+    harness.advance(Duration::from_secs(8));
+    harness.reach(&Goal::Failover {
+        shards: Shards::Stopped,
+        force: Force::ResetVoters,
+        unclean: false,
+    });
+    let trace = harness.apply(&target("hz 17\ncluster-autopilot-replicas 1"));
+    assert_eq!(option(&mut harness, A, "hz"), "17");
+    let remarks = trace.last_plan.unwrap().unverified.concat();
+    assert!(remarks.contains("has 0 of the 1 replica"), "{remarks}");
 }
 
 #[test]

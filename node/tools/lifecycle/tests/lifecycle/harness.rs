@@ -26,7 +26,7 @@ pub const Y: HostId = HostId(7);
 
 const TICK: Duration = Duration::from_millis(5);
 /// The parts of commands that change a cluster.
-const MUTATIONS: [&str; 15] = [
+const MUTATIONS: [&str; 16] = [
     "ADDSLOTS",
     "ADDVOTER",
     "DELVOTER",
@@ -41,6 +41,7 @@ const MUTATIONS: [&str; 15] = [
     "RESTORE",
     "SET\r",
     "SETUSER",
+    "DELUSER",
     "DRAIN",
 ];
 
@@ -71,6 +72,7 @@ pub fn replace(old: HostId, force: bool) -> Goal {
 #[derive(Debug, Default)]
 pub struct Trace {
     pub plan: Plan,
+    pub last_plan: Option<Plan>,
     pub steps: Vec<Step>,
     pub reports: Vec<Report>,
     pub notices: Vec<String>,
@@ -287,6 +289,7 @@ impl Harness {
                 Action::Begin(step) => trace.steps.push(step),
                 Action::Finished(result) => {
                     trace.result = Some(result);
+                    trace.last_plan = operation.last_plan();
                     return trace;
                 }
                 Action::Progress(text) => trace.reports.push(Report {
