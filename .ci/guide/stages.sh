@@ -84,6 +84,8 @@ lose_the_cluster() {
     destroy db-{0..7}.example
     provision db-{0..3}.example
     sed -i 's/db-4.example/db-1.example/; s/db-5.example/db-2.example/' env.sh shoal.conf
+    # The remaining incidents happen to a cluster that is one server.
+    sed -i '/^cluster-unsharded-databases /d' shoal.conf
     # shellcheck source=/dev/null
     . ./env.sh
 }
