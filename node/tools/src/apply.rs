@@ -18,7 +18,7 @@ use crate::drain::{parse_members, single_names};
 use crate::extensions::extensions;
 use crate::plan::{execute, make_plan, steps_of};
 use crate::remote::{
-    Access, Address, CLUSTER_SECRET, Endpoint, Login, OperationDriver, bypass_proxy, environment,
+    Access, Address, CLUSTER_SECRET, Endpoints, Login, OperationDriver, bypass_proxy, environment,
     resolve_dead_members,
 };
 use crate::terminal::{interruptible, options};
@@ -42,8 +42,8 @@ pub(crate) struct Options {
     /// The configuration file, or - for standard input.
     file: PathBuf,
     /// Any running member, or several with commas. Without one, the file is only validated.
-    #[arg(value_name = "NODE", value_parser = parse_nodes)]
-    nodes: Option<Nodes>,
+    #[arg(value_name = "NODE")]
+    nodes: Option<Endpoints>,
     /// Take the file as complete: reset the options that it omits, and delete the users that it omits.
     #[arg(long)]
     complete: bool,
@@ -68,15 +68,6 @@ pub(crate) struct Options {
     login: Login,
 }
 
-#[derive(Clone, Debug)]
-struct Nodes(Vec<Endpoint>);
-
-fn parse_nodes(text: &str) -> Result<Nodes, String> {
-    // The password in a URL may contain a comma.
-    let parts = text.split(|it| it == ',' && !text.contains("://"));
-    parts.map(str::parse).collect::<Result<_, _>>().map(Nodes)
-}
-
 pub(crate) fn main() -> ExitCode {
     let (options, code): (Options, _) = (options(), Cell::new(None));
     let usual = (options.console).run(async |console| run(&options, console, &code).await);
@@ -90,7 +81,7 @@ async fn run(
 ) -> Result<String, String> {
     let file = read_file(options)?;
     file.warnings().iter().for_each(|it| console.warn(it));
-    let Some(Nodes(nodes)) = &options.nodes else {
+    let Some(nodes) = &options.nodes else {
         return Ok(format!(
             "{} is valid. Nothing was compared, because no node was named",
             options.file.display()
@@ -100,7 +91,7 @@ async fn run(
     let own = ["cluster-auth-secret", "cluster-auth-other-secret"].map(|it| target.file.value(it));
     let secrets = target.secrets.iter().chain(own.iter().flatten());
     let password = target.file.value("requirepass").filter(|it| !it.is_empty());
-    let access = (options.login.prepare_with_secrets(&nodes[0], secrets)?)
+    let access = (options.login.prepare_with_secrets(nodes.first(), secrets)?)
         .with_other_password(password.and_then(|it| String::from_utf8(it).ok()));
     let member = find_member(&access, nodes).await.map_err(|text| {
         match text.contains(CLUSTER_SECRET) && target.secrets.is_empty() {
@@ -199,10 +190,10 @@ fn target_of(options: &Options, file: ConfigFile) -> Target {
 /// is. The outer one is any other failure, such as a refused login.
 async fn find_member(
     access: &Access,
-    nodes: &[Endpoint],
+    nodes: &Endpoints,
 ) -> Result<Result<Address, String>, String> {
     let (mut reasons, mut refusal) = (Vec::new(), None);
-    for node in nodes {
+    for node in nodes.iter() {
         let address = bypass_proxy(access, &node.address).await?;
         let mut driver =
             OperationDriver::new(access.clone(), Operation::survey(address.clone().into()));

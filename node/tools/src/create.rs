@@ -9,7 +9,7 @@ use serde_json::json;
 use shoal_lifecycle::{Action, Blueprint, Config, Goal, Node, Operation, State, Summary};
 
 use crate::console::{Console, ConsoleOptions};
-use crate::remote::{Access, Address, Endpoint, Login, OperationDriver};
+use crate::remote::{Access, Address, Endpoints, Login, OperationDriver};
 use crate::terminal::options;
 
 /// The longest wait for the nodes to connect, to serve, or to agree.
@@ -22,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) struct Options {
     /// The nodes, at addresses that are also reachable from the other nodes.
     #[arg(value_name = "HOST:PORT", required = true)]
-    nodes: Vec<Endpoint>,
+    nodes: Vec<Endpoints>,
     /// Replicas per primary in a new cluster [default: 2 with --sync-replication, 1 with six or
     /// more nodes or with --voters, otherwise 0. Nodes with sentinel-port form one shard].
     #[arg(long, value_name = "COUNT")]
@@ -73,10 +73,14 @@ impl SyncOptions {
 pub fn main() -> ExitCode {
     let options: Options = options();
     let mut blueprint = options.sync.blueprint(options.replicas, options.voters);
-    blueprint.nodes = Vec::from_iter(options.nodes.iter().map(|it| it.address.clone().into()));
+    let nodes = options.nodes.iter().flat_map(Endpoints::iter);
+    blueprint.nodes = Vec::from_iter(nodes.map(|it| it.address.clone().into()));
     blueprint.start_timeout = Duration::from_secs(options.wait.into());
     ConsoleOptions::without_plan(options.json).run(async |console| {
-        let (access, print) = (options.login.prepare(&options.nodes[0])?, console.printer());
+        let (access, print) = (
+            options.login.prepare(options.nodes[0].first())?,
+            console.printer(),
+        );
         Ok(show(&form(access, blueprint, print, print).await?, console))
     })
 }

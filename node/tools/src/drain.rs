@@ -9,7 +9,7 @@ use shoal_lifecycle::{Config, Members, NodeRef, Operation};
 use crate::console::{Console, ConsoleOptions};
 use crate::plan::{execute, make_plan, steps_of};
 use crate::remote::{
-    Endpoint, Login, OperationDriver, bypass_proxy, parse_member, resolve_dead_members,
+    Endpoints, Login, OperationDriver, bypass_proxy, parse_member, resolve_dead_members,
 };
 use crate::terminal::{interruptible, options, plural};
 
@@ -19,7 +19,7 @@ use crate::terminal::{interruptible, options, plural};
 #[command(name = "shoal drain", bin_name = "shoal drain", version)]
 pub(crate) struct Options {
     /// Any running member.
-    node: Endpoint,
+    node: Endpoints,
     /// The address or ID of a member to drain, its announced hostname, or that name's first label.
     /// db-3.. stands for db-3, db-4 and so on.
     #[arg(value_name = "MEMBER", required = true)]
@@ -72,8 +72,8 @@ pub(crate) fn single_names(members: &mut [Members]) -> Vec<&mut NodeRef> {
 async fn run(options: &Options, console: &Console) -> Result<String, String> {
     let members = options.members.iter().map(|it| parse_members(it));
     let mut members = members.collect::<Result<Vec<_>, _>>()?;
-    let access = options.login.prepare(&options.node)?;
-    let address = bypass_proxy(&access, &options.node.address).await?;
+    let access = options.login.prepare(options.node.first())?;
+    let address = bypass_proxy(&access, options.node.choose(&access).await).await?;
     resolve_dead_members(&access, &address, single_names(&mut members)).await;
     let mut config = Config::default();
     config.timeout = Duration::from_secs(options.timeout.into());

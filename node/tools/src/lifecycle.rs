@@ -12,7 +12,7 @@ use shoal_lifecycle::{
 use crate::console::{Console, ConsoleOptions};
 use crate::plan::{execute, make_plan, steps_of};
 use crate::remote::{
-    Address, Endpoint, Login, LoginOptions, OperationDriver, bypass_proxy, parse_member,
+    Address, Endpoints, Login, LoginOptions, OperationDriver, bypass_proxy, parse_member,
     resolve_dead_members,
 };
 use crate::terminal::{interruptible, options};
@@ -44,7 +44,7 @@ struct Common {
 #[derive(Clone, Debug, Args)]
 struct Conversion {
     /// Any member.
-    node: Endpoint,
+    node: Endpoints,
     /// The databases to convert, such as 0,2-5.
     #[arg(long, value_name = "LIST", default_value = "0", value_parser = parse_databases)]
     databases: DatabaseSet,
@@ -112,7 +112,7 @@ pub(crate) struct Unshard {
 #[command(name = "shoal add-shard", bin_name = "shoal add-shard", version)]
 pub(crate) struct AddShard {
     /// Any member that stays in the cluster.
-    node: Endpoint,
+    node: Endpoints,
     /// The primary of the new shard.
     primary: Address,
     /// Its replicas.
@@ -127,7 +127,7 @@ pub(crate) struct AddShard {
 #[command(name = "shoal add-replica", bin_name = "shoal add-replica", version)]
 pub(crate) struct AddReplica {
     /// Any member that stays in the cluster.
-    node: Endpoint,
+    node: Endpoints,
     /// The new node.
     new: Address,
     /// The address or ID of a node in the shard to join [default: the shard with the fewest running
@@ -143,7 +143,7 @@ pub(crate) struct AddReplica {
 #[command(name = "shoal rebalance", bin_name = "shoal rebalance", version)]
 pub(crate) struct Rebalance {
     /// Any member that stays in the cluster.
-    node: Endpoint,
+    node: Endpoints,
     /// The quantity to even out.
     #[arg(long, default_value = "slots")]
     by: By,
@@ -166,7 +166,7 @@ enum By {
 #[command(name = "shoal remove-shard", bin_name = "shoal remove-shard", version)]
 pub(crate) struct RemoveShard {
     /// Any member that stays in the cluster.
-    node: Endpoint,
+    node: Endpoints,
     /// The address or ID of any node in the shard to remove.
     #[arg(value_parser = parse_member)]
     member: NodeRef,
@@ -184,7 +184,7 @@ pub(crate) struct RemoveShard {
 )]
 pub(crate) struct RemoveReplica {
     /// Any member that stays in the cluster.
-    node: Endpoint,
+    node: Endpoints,
     /// The address or ID of the node to remove.
     #[arg(value_parser = parse_member)]
     member: NodeRef,
@@ -200,7 +200,7 @@ pub(crate) struct RemoveReplica {
     .args(["from", "to", "force", "takeover", "reset_voters", "unclean"]))]
 pub(crate) struct Failover {
     /// Any running member.
-    node: Endpoint,
+    node: Endpoints,
     /// The address or ID of the primary, whose replica with the newest data is promoted.
     #[arg(long, value_name = "PRIMARY", value_parser = parse_member, conflicts_with = "to")]
     from: Option<NodeRef>,
@@ -230,7 +230,7 @@ pub(crate) struct Failover {
 #[command(name = "shoal replace", bin_name = "shoal replace", version)]
 pub(crate) struct Replace {
     /// Any member that stays in the cluster.
-    node: Endpoint,
+    node: Endpoints,
     /// The address or ID of the member to remove.
     #[arg(value_parser = parse_member)]
     old: NodeRef,
@@ -272,7 +272,7 @@ pub(crate) fn add_shard() -> ExitCode {
         primary: options.primary.into(),
         replicas: options.replicas.into_iter().map(Into::into).collect(),
     };
-    let node = &options.node.address;
+    let node = &options.node;
     let done = format!("The shard has joined. To give it slots, run: shoal rebalance {node}");
     reach(
         &options.node,
@@ -364,7 +364,7 @@ pub(crate) fn failover() -> ExitCode {
         force,
         unclean: options.unclean,
     };
-    let node = &options.node.address;
+    let node = &options.node;
     let loses_nodes = |step: &Step| {
         matches!(
             step,
@@ -419,15 +419,15 @@ fn removed(plan: &Plan) -> String {
 /// Runs the operation for `goal`. Prints the result of `done` afterwards, or `unneeded` if the plan
 /// is empty.
 fn reach(
-    node: &Endpoint,
+    node: &Endpoints,
     common: &Common,
     goal: Goal,
     done: impl FnOnce(&Plan) -> String,
     unneeded: &str,
 ) -> ExitCode {
-    let login = LoginOptions::new(&common.login, node);
+    let login = LoginOptions::new(&common.login, node.first());
     let work = async |console: &Console| {
-        let access = common.login.prepare(node)?;
+        let access = common.login.prepare(node.first())?;
         let mut config = Config::default();
         config.timeout = Duration::from_secs(common.timeout.into());
         config.transfer_timeout = 10 * config.timeout;
@@ -437,7 +437,7 @@ fn reach(
         config.migrate_auth = access.auth_args();
         // A dry run must not interrupt the autopilot.
         config.lock = (!console.is_dry_run()).then(|| format!("shoal {}", command_of(&goal)));
-        let seed = bypass_proxy(&access, &node.address).await?;
+        let seed = bypass_proxy(&access, node.choose(&access).await).await?;
         let mut goal = goal;
         resolve_dead_members(&access, &seed, Vec::from_iter(member_of(&mut goal))).await;
         let operation = Operation::new(seed.into(), goal, config);

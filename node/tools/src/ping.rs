@@ -9,7 +9,7 @@ use shoal_observer::{Frame, Info, readiness};
 use tokio::time::{Instant, timeout};
 
 use crate::console::ConsoleOptions;
-use crate::remote::{Access, Address, Client, Endpoint, Failure, Login, may_retry};
+use crate::remote::{Access, Address, Client, Endpoints, Failure, Login, may_retry};
 use crate::terminal::{options, print, print_error, run};
 
 const POLL: Duration = Duration::from_millis(100);
@@ -30,7 +30,7 @@ pub(crate) struct Options {
         default_value = ":6379",
         hide_default_value = true
     )]
-    nodes: Vec<Endpoint>,
+    nodes: Vec<Endpoints>,
     /// Accept any reply, even from a node that is loading or requires a password.
     #[arg(long, conflicts_with = "cluster")]
     alive: bool,
@@ -82,7 +82,7 @@ pub fn main() -> ExitCode {
 async fn ping(options: &Options) -> Result<(), String> {
     let deadline = Instant::now() + Duration::from_secs(options.wait.into());
     let mut errors = Vec::new();
-    for endpoint in &options.nodes {
+    for endpoint in options.nodes.iter().flat_map(Endpoints::iter) {
         let (access, node) = (options.login.prepare(endpoint)?, &endpoint.address);
         let mut result = query(options, &access, node).await;
         while result.is_err() && may_retry(deadline, POLL).await {

@@ -23,7 +23,7 @@ use shoal_platform::{error_text, http, net};
 use shoal_proxy_server::{AuditLog, Handle, Server};
 
 use crate::extensions::extensions;
-use crate::remote::{Endpoint, Login};
+use crate::remote::{Endpoints, Login};
 use crate::terminal::{self, stop_signal};
 
 /// The descriptors for listeners, runtimes and files.
@@ -40,7 +40,7 @@ static LOG: LazyLock<LogWriter> = LazyLock::new(LogWriter::default);
 pub(crate) struct Options {
     /// One or more nodes of the cluster. The other nodes are discovered automatically.
     #[arg(value_name = "NODE", required = true)]
-    nodes: Vec<Endpoint>,
+    nodes: Vec<Endpoints>,
     /// Port for clients, or 0 for any free port.
     #[arg(long, default_value_t = 6379)]
     port: u16,
@@ -167,8 +167,9 @@ impl Options {
     }
 
     fn server_options(&self, config: &Config) -> Result<shoal_proxy_server::Options, String> {
-        let access = self.login.prepare(&self.nodes[0])?;
-        let seeds = Vec::from_iter(self.nodes.iter().map(|it| it.address.clone().into()));
+        let access = self.login.prepare(self.nodes[0].first())?;
+        let nodes = self.nodes.iter().flat_map(Endpoints::iter);
+        let seeds = Vec::from_iter(nodes.map(|it| it.address.clone().into()));
         let mut options = shoal_proxy_server::Options::new(Clone::clone(&seeds[0]));
         options.apply(config);
         options.proxy.seeds = seeds;

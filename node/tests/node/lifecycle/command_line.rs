@@ -41,6 +41,26 @@ fn exit_code_distinguishes_invalid_arguments_from_failures() {
 }
 
 #[test]
+fn list_of_nodes_works_while_the_first_is_down() {
+    let nodes = crate::managed::founded(3, &[]);
+    let list = format!("{},{}", free_port(), nodes[0].address());
+    for (args, part) in [
+        (&["call", &list, "PING"][..], "PONG"),
+        (&["top", "--once", &list], "3 nodes"),
+        (
+            &["drain", &list, "absent-9..", "--dry-run"],
+            "Nothing to do",
+        ),
+        (&["rebalance", &list, "--dry-run"], "Nothing to do"),
+    ] {
+        assert_contains!(expect_success(run(args)), part);
+    }
+    let running = format!("{},{}", nodes[0].address(), nodes[1].address());
+    assert_eq!(exit_code(&["ping", &running]), Some(0));
+    assert_eq!(exit_code(&["ping", &list]), Some(1));
+}
+
+#[test]
 fn manual_page_has_exit_status_environment_and_examples() {
     for args in [&["man"][..], &["man", "call"]] {
         let page = run(args).1;

@@ -14,7 +14,7 @@ use shoal_resp::Frame;
 
 use crate::console::{Console, ConsoleOptions, PlanStep};
 use crate::remote::{
-    Access, Address, Client, Deployment, Endpoint, Failure, Login, OTHER_PASSWORD, Role, Server,
+    Access, Address, Client, Deployment, Endpoints, Failure, Login, OTHER_PASSWORD, Role, Server,
     encode, environment, field, parse_member,
 };
 use crate::terminal::{interruptible, options, plural};
@@ -25,7 +25,7 @@ use command::Command;
 #[command(name = "shoal call", bin_name = "shoal call", version)]
 pub(crate) struct Options {
     /// Any member of a cluster, or a standalone server, whose replicas are included.
-    node: Endpoint,
+    node: Endpoints,
     /// The command and its arguments. Put '--' before them if one begins with a hyphen.
     #[arg(required = true, allow_negative_numbers = true)]
     command: Vec<OsString>,
@@ -78,9 +78,9 @@ async fn call(options: &Options, console: &Console) -> Result<String, String> {
     }
     let access = options
         .login
-        .prepare(&options.node)?
+        .prepare(options.node.first())?
         .with_other_password(options.other_password());
-    let address = &options.node.address;
+    let address = options.node.choose(&access).await;
     let is_only_node = options.selected == [address.to_string()];
     let nodes = match Deployment::find(&access, address).await {
         Ok(deployment) => choose(options, &access, deployment.servers(&access).await).await?,

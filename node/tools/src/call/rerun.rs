@@ -20,11 +20,8 @@ pub(super) fn report(
     console: &Console,
 ) {
     let mut variables = Variables::default();
-    let mut words = vec![
-        "shoal call".into(),
-        shell_word(options.node.address.to_string()),
-    ];
-    let login = options.login.to_args(&options.node).into_iter();
+    let mut words = vec!["shoal call".into(), shell_word(options.node.to_string())];
+    let login = options.login.to_args(options.node.first()).into_iter();
     words.extend(login.map(shell_word));
     for node in nodes {
         let name = node
@@ -57,7 +54,11 @@ pub(super) fn report(
     if let Some(other) = other {
         words.insert(0, format!("{OTHER_PASSWORD}={other}"));
     }
-    if options.login.explicit_password(&options.node).is_some() {
+    if options
+        .login
+        .explicit_password(options.node.first())
+        .is_some()
+    {
         legend.push("PASSWORD to the password of this run".into());
         words.insert(0, format!(r#"{PASSWORD}="${{PASSWORD:?}}""#));
     }

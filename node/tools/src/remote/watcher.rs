@@ -12,7 +12,7 @@ use shoal_slots::Now;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
-use super::{Access, Address, Client, Endpoint, Failure, Login, bypass_proxy, encode};
+use super::{Access, Address, Client, Endpoints, Failure, Login, bypass_proxy, encode};
 
 /// The timeout after which a node counts as unresponsive.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -31,7 +31,7 @@ pub(crate) struct Seeds {
     /// One or more nodes of the cluster, or a standalone server. The other nodes are discovered
     /// automatically.
     #[arg(value_name = "HOST:PORT", default_value = "127.0.0.1:6379")]
-    nodes: Vec<Endpoint>,
+    nodes: Vec<Endpoints>,
     #[command(flatten)]
     login: Login,
 }
@@ -39,10 +39,11 @@ pub(crate) struct Seeds {
 impl Seeds {
     /// Returns a watcher that has queried every node of the cluster once.
     pub(crate) async fn discover(&self) -> Result<Watcher, String> {
-        let access = self.login.prepare(&self.nodes[0])?;
+        let access = self.login.prepare(self.nodes[0].first())?;
         let nodes = self
             .nodes
             .iter()
+            .flat_map(Endpoints::iter)
             .map(|it| bypass_proxy(&access, &it.address));
         let results = join_all(nodes).await;
         let nodes = Vec::from_iter(results.iter().flatten().cloned());
@@ -53,7 +54,7 @@ impl Seeds {
     }
 
     pub(crate) fn login_options(&self) -> super::LoginOptions {
-        super::LoginOptions::new(&self.login, &self.nodes[0])
+        super::LoginOptions::new(&self.login, self.nodes[0].first())
     }
 }
 
