@@ -35,7 +35,7 @@ Usage: shoal [/path/to/redis.conf] [-] [--option value ...]
        shoal -v or --version
        shoal -h or --help
 
-Subcommands (NODE is HOST:PORT, a local PORT, or a redis:// or rediss:// URL):
+In the subcommands, NODE is HOST:PORT, a local PORT, or a redis:// or rediss:// URL.
 ";
 const EXAMPLES: &str = "
 Examples:
@@ -85,7 +85,7 @@ pub fn main(extensions: &[&'static Extension]) -> ExitCode {
         Some(b"-v" | b"--version") => print_version(),
         Some(b"help") if args.len() > 1 => shoal_tools::help(&String::from_utf8_lossy(&args[1])),
         Some(b"-h" | b"--help" | b"help") => {
-            print(&[USAGE, &shoal_tools::summary(), EXAMPLES].concat())
+            print(&[USAGE, &shoal_tools::grouped_summary(), EXAMPLES].concat())
         }
         _ => shoal_tools::dispatch()
             .unwrap_or_else(|| shoal_server::main_with_extensions(&args, COMMIT, extensions)),

@@ -26,6 +26,13 @@ struct Subcommand {
     run: fn() -> ExitCode,
 }
 
+impl Subcommand {
+    fn line(&self) -> String {
+        let usage = format!("shoal {} {}", self.name, self.arguments);
+        format!("  {usage:<43}{}\n", self.summary)
+    }
+}
+
 macro_rules! subcommands {
     ($($name:literal $arguments:literal, $summary:literal, $definition:expr, $run:expr;)*) => {
         &[$(Subcommand {
@@ -95,6 +102,20 @@ const SUBCOMMANDS: &[Subcommand] = subcommands! {
         Man::command, man;
 };
 
+/// The headings of the help, each with the names of its subcommands. The guide uses those of the
+/// first three.
+const GROUPS: [(&str, &str); 6] = [
+    ("Inspect a cluster", "ping top doctor call"),
+    ("Change or repair a cluster", "apply drain failover replace"),
+    ("Save and load data", "backup restore import check-aof"),
+    ("Try Shoal on this machine", "local simulate"),
+    (
+        "Change the layout by hand, as a cluster without the autopilot needs",
+        "create add-shard add-replica rebalance remove-shard remove-replica shard unshard",
+    ),
+    ("Other tools", "dashboard proxy check-rdb completions man"),
+];
+
 /// Runs the subcommand that the process's first argument names. Returns `None` if that argument is
 /// meant for the server: an option, or the path of a configuration file.
 #[must_use]
@@ -113,11 +134,19 @@ pub fn dispatch() -> Option<ExitCode> {
 /// Returns one line per subcommand, with its arguments and its purpose.
 #[must_use]
 pub fn summary() -> String {
-    let line = |it: &Subcommand| {
-        let usage = format!("shoal {} {}", it.name, it.arguments);
-        format!("  {usage:<43}{}\n", it.summary)
+    SUBCOMMANDS.iter().map(Subcommand::line).collect()
+}
+
+/// Returns the lines of [`summary`] in groups, each after an empty line and a heading. The
+/// subcommands of the operator's guide come first.
+#[must_use]
+pub fn grouped_summary() -> String {
+    let group = |(heading, names): (&str, &str)| {
+        let subcommands = names.split(' ').flat_map(find);
+        let lines = String::from_iter(subcommands.map(Subcommand::line));
+        format!("\n{heading}:\n{lines}")
     };
-    SUBCOMMANDS.iter().map(line).collect()
+    GROUPS.map(group).concat()
 }
 
 /// Prints the help of the subcommand `name`.

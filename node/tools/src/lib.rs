@@ -31,7 +31,7 @@ mod top;
 
 pub use check_aof::main as check_aof;
 pub use check_rdb::main as check_rdb;
-pub use commands::{dispatch, help, summary};
+pub use commands::{dispatch, grouped_summary, help, summary};
 pub use create::main as create;
 pub use dashboard::main as dashboard;
 pub use doctor::main as doctor;

@@ -27,6 +27,18 @@ fn every_listed_subcommand_has_help_a_manual_page_and_completion() {
 }
 
 #[test]
+fn help_lists_each_subcommand_once_and_those_of_the_guide_first() {
+    let (usage, summary) = (run(&["help"]).1, shoal_tools::summary());
+    for line in summary.lines() {
+        assert_eq!(usage.matches(line).count(), 1, "{line}");
+    }
+    let position = |name: &str| usage.find(&format!("\n  shoal {name} ")).unwrap();
+    let guide = "apply backup call check-aof doctor drain failover import ping replace restore top";
+    let last = guide.split(' ').map(position).max().unwrap();
+    assert_eq!(usage[..last].matches("\n  shoal ").count(), 11, "{usage}");
+}
+
+#[test]
 fn misspelled_subcommand_gets_a_suggestion_but_a_file_name_does_not() {
     assert_contains!(run(&["rebalence", "7000"]).1, "Did you mean 'rebalance'?");
     assert_contains!(run(&["help", "nothing"]).1, "is not a subcommand");
