@@ -31,7 +31,13 @@ struct Replica {
 }
 
 fn draw_copy(draw: &mut Draw) -> Copy {
-    [(); RANGES].map(|()| if draw.one_in(6) { 1 + draw.below(2) as u64 } else { 0 })
+    [(); RANGES].map(|()| {
+        if draw.one_in(6) {
+            1 + draw.below(2) as u64
+        } else {
+            0
+        }
+    })
 }
 
 fn check_votes(draw: &mut Draw) {
@@ -109,7 +115,9 @@ fn digest_of(range: &[u8], seed: u64) -> Option<u64> {
         "PFADD p a",
     ] {
         let words = Vec::from_iter(line.split(' '));
-        store.call(UnixMillis(0), &words).expect("the command is valid");
+        store
+            .call(UnixMillis(0), &words)
+            .expect("the command is valid");
     }
     store.keyspace().digest_range(range)
 }
