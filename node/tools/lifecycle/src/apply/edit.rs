@@ -68,6 +68,21 @@ impl Edit {
         }]
     }
 
+    /// Returns the option or the user that this edit resets or deletes because `file` omits it.
+    pub(super) fn omission(&self, file: &ConfigFile) -> Option<String> {
+        match self {
+            Self::DeleteUser(name) => Some(format!("the user {}", printable(name))),
+            Self::Share(id, _)
+            | Self::Prepare(id, ..)
+            | Self::Synchronize(id, ..)
+            | Self::Unshare(id)
+            | Self::SetLocal(id, ..) => {
+                (file.omitted.contains(id)).then(|| id.definition().name.into())
+            }
+            _ => None,
+        }
+    }
+
     /// Describes the value that this edit replaces, if it changes an option that is no secret.
     pub(super) fn detail(&self, running: &Running<'_>, file: &ConfigFile) -> Option<String> {
         let (id, old) = match self {

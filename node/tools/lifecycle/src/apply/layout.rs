@@ -321,9 +321,18 @@ impl<'a> Layout<'a> {
             config.read(options::CLUSTER_UNSHARDED_DATABASES),
         );
         let listed = new;
+        let file = &self.target.file;
+        // Beside an option that allows keys of any slots, `cluster-start-unsharded` implies no list.
+        let states_none = file.is_complete && !config.read(options::CLUSTER_START_UNSHARDED);
+        if file.is_complete && !file.has_line(Id::CLUSTER_UNSHARDED_DATABASES) {
+            // Further databases exist only after a restart.
+            let count = self.running.text(Id::CLUSTER_DATABASES).parse();
+            let count = count.unwrap_or(usize::MAX);
+            new = new.iter().filter(|db| *db < count).collect();
+        }
         if self.target.is_before_restart {
             new = old;
-        } else if new.is_empty() && !self.target.file.is_complete {
+        } else if new.is_empty() && !states_none {
             // As at the founding, a number of shards above 1 means that database 0 is sharded.
             let shards_first = splits && self.new.shards.is_some();
             new = old.iter().filter(|db| *db > 0 || !shards_first).collect();

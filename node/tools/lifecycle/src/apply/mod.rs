@@ -18,6 +18,7 @@ mod unverified;
 mod users;
 
 use core::time::Duration;
+use std::collections::BTreeSet;
 
 use shoal_config::options::Id;
 use shoal_slots::{Address, Instant, Rejection};
@@ -25,7 +26,7 @@ use shoal_slots::{Address, Instant, Rejection};
 use crate::cluster::{Cluster, State};
 use crate::contacts::Contacts;
 use crate::drain::{Leaving, Members};
-use crate::error::Error;
+use crate::error::{Error, refuse};
 use crate::goal::Config;
 use crate::io::{Counters, Effect, Io};
 use crate::step::Plan;
@@ -106,10 +107,13 @@ pub(crate) async fn run(
         leaving,
         changed: options::Changed::default(),
         prepared: Vec::new(),
+        confirmed_omissions: BTreeSet::new(),
         failed_at: None,
     };
     let (edits, plan) = run.compare(&cluster).await?;
     io.perform(Effect::Confirm(plan.clone())).await;
+    let omissions = edits.iter().filter_map(|edit| edit.omission(&target.file));
+    run.confirmed_omissions = omissions.collect();
     match edits.is_empty() {
         true => conclude(&plan),
         false => run.converge().await,
@@ -132,6 +136,8 @@ struct Run<'a> {
     changed: options::Changed,
     /// The options that this run has changed for a merge or a drain, with their former values.
     prepared: Vec<(Id, Vec<u8>)>,
+    /// The [omissions](Edit::omission) that the confirmed plan has shown.
+    confirmed_omissions: BTreeSet<String>,
     /// The time of the first error since the last progress.
     failed_at: Option<Instant>,
 }
@@ -202,7 +208,17 @@ impl Run<'_> {
             (cluster.members()).filter(|it| self.leaving.ids.contains(&it.id) || is_numbered(it));
         self.leaving.ids = leaving.map(|it| it.id).collect();
         self.contacts = Contacts::new(io, &cluster, |it| !self.leaving.ids.contains(&it.id))?;
-        self.compare(&cluster).await
+        let (edits, plan) = self.compare(&cluster).await?;
+        let mut omissions = edits
+            .iter()
+            .filter_map(|edit| edit.omission(&self.target.file));
+        if let Some(name) = omissions.find(|name| !self.confirmed_omissions.contains(name)) {
+            refuse!(
+                "The file omits {name}, which has changed since the plan was shown. Run the command \
+                 again"
+            );
+        }
+        Ok((edits, plan))
     }
 
     /// Returns the edits in their order, and their description. Fails if any of them is unsafe.

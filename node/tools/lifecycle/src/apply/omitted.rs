@@ -40,6 +40,8 @@ pub(super) const fn harm_of_default(id: Id) -> Option<&'static str> {
     match id {
         Id::APPENDONLY => Some("the nodes would stop writing their AOF"),
         Id::PROTECTED_MODE => Some("clients without a password could be locked out"),
+        Id::MAXMEMORY | Id::MAXMEMORY_RSS => Some("the nodes could run out of memory"),
+        Id::MAXMEMORY_POLICY => Some("a full node would refuse writes"),
         _ => None,
     }
 }

@@ -54,7 +54,7 @@ pub(super) fn compare(
                 .into(),
         );
     }
-    let is_open = default.is_some_and(|it| it.accepts_any_password());
+    let is_open = default.is_some_and(|it| it.accepts_any_password() && is_administrator(it));
     if resets_default && !sets_password && !is_open {
         refuse!(
             "The file has no password for the user default, so anyone could log in. Add \

@@ -220,6 +220,48 @@ fn omission_that_endangers_data_or_access_changes_nothing() {
 }
 
 #[test]
+fn omission_neither_removes_a_limit_nor_empowers_anonymous_clients() {
+    let mut harness = cluster(&THREE, "");
+    harness.apply(&target("maxmemory-policy allkeys-lru"));
+    harness.assert_not_applied(&complete(&whole("")), "would refuse writes");
+    harness.apply(&target("maxmemory-policy noeviction\nmaxmemory 1gb"));
+    harness.assert_not_applied(&complete(&whole("")), "run out of memory");
+    harness.apply(&target(
+        "maxmemory 0\nuser root on >a ~* +@all\nuser default on nopass ~* &* +@all -acl|setuser",
+    ));
+    let file = complete(&whole("user root on >a ~* +@all"));
+    harness.assert_not_applied(&file, "anyone could log in");
+}
+
+#[test]
+fn option_for_a_restart_converts_no_database() {
+    let mut harness = cluster(&THREE, "");
+    for line in ["sentinel-port 26379", "cluster-databases 32"] {
+        let trace = harness.apply_killed(&complete(&whole(line)), usize::MAX);
+        assert_eq!(trace.kinds(), "", "{trace:#?}");
+        assert!(!trace.plan.needs_restart.is_empty(), "{trace:#?}");
+    }
+}
+
+#[test]
+fn change_that_the_plan_has_not_shown_is_not_undone() {
+    fn run(harness: &mut Harness, command: &str) {
+        harness.command(A, command);
+        harness.advance(Duration::from_secs(1));
+    }
+    let changes: [fn(&mut Harness); 2] = [
+        |harness| run(harness, "ACL SETUSER late on"),
+        |harness| run(harness, "CLUSTER CONFIG-SET hz 17"),
+    ];
+    for change in changes {
+        let mut harness = cluster(&THREE, "");
+        harness.before_confirmation = Some(change);
+        let file = complete(&whole("timeout 3600"));
+        harness.assert_not_applied(&file, "since the plan was shown");
+    }
+}
+
+#[test]
 fn run_before_a_restart_stops_sharing_an_omitted_option() {
     let mut harness = cluster(&THREE, "");
     harness.apply(&target("timeout 3600"));
