@@ -184,12 +184,12 @@ impl Archive {
         self.search(oldest..head.number, &is_early).await
     }
 
-    /// Returns the empty start of the data in `snapshot`, if that is stored and readable.
+    /// Returns the empty start of the data in `snapshot`, if that is stored.
     pub(crate) async fn empty_start(&self, snapshot: &Snapshot) -> Result<Option<u64>> {
         let name = snapshot.empty_start_name();
         match self.store.clone().get(name.clone()).await {
             Err(Error::Missing(_)) => Ok(None),
-            object => Ok(open(&name, &object?).ok().and_then(|it| decode(&it))),
+            object => (decode(&open(&name, &object?)?).map(Some)).ok_or(Error::Damaged(name)),
         }
     }
 

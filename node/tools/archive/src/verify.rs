@@ -104,6 +104,11 @@ impl Verifier<'_> {
         let of_points = index.points.iter().map(|it| (it.snapshot, it.libraries));
         let of_tracks = index.tracks.iter().map(|it| (it.snapshot, it.libraries));
         for (snapshot, libraries) in of_points.chain(of_tracks) {
+            if !self.seen.contains(&snapshot.keys.id)
+                && let Err(error) = self.archive.empty_start(&snapshot).await
+            {
+                self.report(snapshot.keys.index, error).await?;
+            }
             for series in libraries.into_iter().chain([snapshot.keys]) {
                 if self.seen.insert(series.id) {
                     self.read(series, false).await?;

@@ -231,7 +231,8 @@ impl Search<'_> {
         if handover.new.slots.is_empty() {
             return Ok(None);
         }
-        let lineage = self.keep_alive(handover.lineage(self.archive)).await?;
+        let lineage = self.keep_alive(handover.lineage(self.archive)).await;
+        let lineage = unless_broken(lineage)?.unwrap_or(Lineage::Unrelated);
         // A standby is cheaper to read than the old state, but may have keys that the source had deleted.
         let archived = handover.old.as_ref().filter(|_| self.standby.is_none());
         let (mut new, mut import) = (vec![handover.new.clone()], handover.import);

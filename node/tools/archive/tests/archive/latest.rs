@@ -68,18 +68,20 @@ fn latest_after_a_loss_that_clients_have_refilled_unseen_is_refused() {
 #[test]
 fn empty_start_of_a_primary_whose_replica_takes_over_needs_no_consent() {
     let mut rig = Rig::new(start(6, 3, ""), start(1, 1, ""));
-    fill(&mut rig, "k", 20, 1);
+    let field = |rig: &mut Rig, name| {
+        let info = shoal_observer::Info::from(&on(&mut rig.source, FIRST, "INFO replication"));
+        info.get(name).unwrap().to_owned()
+    };
+    let earlier = field(&mut rig, "empty_start_ms");
+    fill(&mut rig, "{b}", 20, 1);
     rig.checkpoint();
     rig.kill_archiver();
     restart(&mut rig);
     rig.run(20_000);
     on(&mut rig.source, FIRST, "CLUSTER FAILOVER");
     rig.run(10_000);
-    let info = format!("{:?}", on(&mut rig.source, FIRST, "INFO replication"));
-    assert!(
-        info.contains("role:master") && info.contains("empty_start_ms:0"),
-        "{info}"
-    );
+    assert_eq!(field(&mut rig, "role"), "master");
+    assert_eq!(field(&mut rig, "empty_start_ms"), earlier);
     rig.start_archiver();
     rig.checkpoint();
     assert_restores_the_source(&mut rig, false);
@@ -95,7 +97,7 @@ fn earlier_empty_start_is_no_loss_at_a_restart_with_data() {
         rig.kill_archiver();
         // An earlier release has stored no such object.
         let (objects, count) = (&mut rig.store.objects, usize::from(!has_record));
-        let is_record = |name: &String, _: &mut _| !has_record && name.ends_with("-empty-start");
+        let is_record = |name: &String, _: &mut _| !has_record && name.ends_with(EMPTY_START);
         assert_eq!(objects.extract_if(.., is_record).count(), count);
         restart(&mut rig);
         // This exceeds the backlog, so that a new track begins.

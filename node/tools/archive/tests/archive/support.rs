@@ -13,6 +13,7 @@ use shoal_sim::{ArchiveProcess, HostId, Options, Slot, World};
 const TICK: Duration = Duration::from_millis(10);
 const CONF: &str = "save \"\"\ncluster-databases 3\n";
 pub(crate) const STANDBY: &str = "standby yes\n";
+pub(crate) const EMPTY_START: &str = "-empty-start";
 pub(crate) const FIRST: HostId = HostId(0);
 pub(crate) const LIBRARY: &str = r##"FUNCTION LOAD "#!lua name=l\nredis.register_function{function_name='f', callback=function() return 7 end, flags={'no-writes'}}""##;
 
@@ -344,7 +345,7 @@ impl Rig {
     pub(crate) fn segments(&self) -> Vec<String> {
         let names = self.store.objects.keys();
         names
-            .filter(|it| it.starts_with("segment/"))
+            .filter(|it| it.starts_with("segment/") && !it.ends_with(EMPTY_START))
             .cloned()
             .collect()
     }
