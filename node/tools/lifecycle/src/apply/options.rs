@@ -145,6 +145,10 @@ impl Comparison<'_> {
         // In these cases, `CONFIG GET` shows the same text for different values.
         let may_differ = match self.id {
             Id::MAXMEMORY_RSS => return memory(value) != memory(&shown),
+            // A node lowers the default to fit its limit of open files.
+            Id::MAXCLIENTS if !self.is_shared && self.target.file.omitted.contains(&self.id) => {
+                return memory(value) > memory(&shown);
+            }
             Id::NOTIFY_KEYSPACE_EVENTS => exact_value(self.id, self.target) != shown,
             Id::REPL_BACKLOG_SIZE if value == shown => return self.has_other_backlog(node),
             _ => false,

@@ -234,6 +234,17 @@ fn omission_neither_removes_a_limit_nor_empowers_anonymous_clients() {
 }
 
 #[test]
+fn omitted_maxclients_may_be_lower_unless_the_cluster_shares_it() {
+    let mut harness = cluster(&THREE, "maxclients 6144\n");
+    let file = complete(&whole(""));
+    assert_eq!(harness.apply(&file).kinds(), "");
+    harness.apply(&target("maxclients 5000"));
+    harness.is_dry_run = true;
+    let steps = described(&harness.apply_killed(&file, 0).plan);
+    assert!(steps.contains("Set maxclients to 10000"), "{steps}");
+}
+
+#[test]
 fn option_for_a_restart_converts_no_database() {
     let mut harness = cluster(&THREE, "");
     for line in ["sentinel-port 26379", "cluster-databases 32"] {
