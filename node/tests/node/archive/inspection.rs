@@ -81,6 +81,7 @@ fn damaged_snapshot_fails_verify_and_is_replaced_after_a_signal() {
     );
     let snapshot = paths
         .iter()
+        .filter(|path| !path.to_string_lossy().ends_with("-empty-start"))
         .find(|it| it.is_file() && it.starts_with(&segments));
     fs::write(snapshot.unwrap(), "damaged").unwrap();
     expect_failure(verify(), "send SIGUSR1");

@@ -282,10 +282,13 @@ impl Handover {
         let KeyCounts { old, new, missing } = *counts;
         let others = if self.is_foreign { 0 } else { new };
         let kept = others.max(old - missing);
-        (kept < lineage.keys_min(old)).then(|| match lineage {
-            Lineage::Lost => format!("a shard with {old} keys has started without its data"),
-            _ => format!("a new replication history lacks {missing} of {old} keys"),
-        })
+        if kept < Lineage::Unrelated.keys_min(old) {
+            return Some(format!(
+                "a new replication history lacks {missing} of {old} keys"
+            ));
+        }
+        (kept < lineage.keys_min(old))
+            .then(|| format!("a shard with {old} keys has started without its data"))
     }
 
     /// Adds the evidence of a migration between `previous` and the index `number`.
