@@ -71,6 +71,8 @@ fn other_value_of_any_option_is_reported() {
                     let value = match (key.as_bytes() == Some(name.as_bytes()), value.as_bytes()) {
                         (false, _) => value.clone(),
                         (true, Some(b"no")) => Frame::bulk("yes"),
+                        // A lower value can come from the limit of open files.
+                        (true, _) if name == "maxclients" => Frame::bulk("77777"),
                         (true, _) => Frame::bulk("77"),
                     };
                     [key.clone(), value]
