@@ -82,6 +82,8 @@ struct Scale {
     scenarios: usize,
     /// The number of failovers per run.
     failovers: usize,
+    /// The number of requests of each kind whose wake-ups Valgrind records.
+    wake_ups: usize,
     /// The factor applied to the duration of timed runs.
     time: f64,
     /// The number of scenarios or sections that run concurrently.
@@ -99,6 +101,7 @@ const FULL: Scale = Scale {
     commands: 60_000,
     scenarios: 3,
     failovers: 7,
+    wake_ups: 30,
     time: 1.0,
     concurrency: 1,
     settle_time: Duration::from_secs(20),
@@ -111,6 +114,7 @@ const SMOKE: Scale = Scale {
     commands: 2_000,
     scenarios: 1,
     failovers: 1,
+    wake_ups: 8,
     time: 0.03,
     concurrency: 8,
     settle_time: Duration::ZERO,
@@ -151,11 +155,12 @@ fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
         cluster_proxy::compare,
         proxy_port::compare,
         recommended::compare,
-        recommended::wake_ups::compare,
         replicas::compare,
         values::compare,
     ];
     parts::for_each(&sections, scale.concurrency, |compare| compare(scale))?;
+    // This section needs every core, even in a smoke test.
+    recommended::wake_ups::compare(scale)?;
     compare_memory(scale)?;
     let _pinned = OneCore::pin()?;
     compare_speed(scale)?;

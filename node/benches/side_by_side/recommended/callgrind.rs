@@ -14,7 +14,6 @@ use tempfile::TempDir;
 use crate::program::Program;
 use crate::server::Server;
 
-const REQUESTS: usize = 30;
 /// Long enough for every node to write its profile, and to wait for the next request.
 const PAUSE: Duration = Duration::from_millis(15);
 
@@ -66,11 +65,16 @@ impl Callgrind {
         Ok(())
     }
 
-    /// Sends a request several times, and returns the profiles that were written meanwhile.
-    pub(super) fn repeat(&self, port: u16, request: &[&str]) -> io::Result<Vec<PathBuf>> {
+    /// Sends a request `count` times, and returns the profiles that were written meanwhile.
+    pub(super) fn repeat(
+        &self,
+        port: u16,
+        request: &[&str],
+        count: usize,
+    ) -> io::Result<Vec<PathBuf>> {
         let mut connection = Connection::open(port)?;
         let before = self.profiles()?;
-        for _ in 0..REQUESTS {
+        for _ in 0..count {
             connection.run_all(&[request])?;
             thread::sleep(PAUSE);
         }

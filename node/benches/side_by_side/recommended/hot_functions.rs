@@ -11,6 +11,7 @@ use shoal_testkit::{Connection, symbol_pattern, symbol_patterns};
 use super::callgrind::Callgrind;
 use super::pool::{VALUE, key};
 use super::trio::Trio;
+use crate::FULL;
 use crate::program::Program;
 
 const HEADER: &str = "\
@@ -52,7 +53,11 @@ fn record(callgrind: &Callgrind) -> Result<Vec<BTreeMap<String, usize>>, Box<dyn
     callgrind.start(&trio.nodes[..2])?;
     let mut counts = Vec::new();
     for (port, request) in [(direct, &get[..]), (direct, &set), (relayed, &get)] {
-        counts.push(count_wake_ups(&callgrind.repeat(port, request)?)?);
+        counts.push(count_wake_ups(&callgrind.repeat(
+            port,
+            request,
+            FULL.wake_ups,
+        )?)?);
     }
     let before = callgrind.profiles()?;
     thread::sleep(IDLE_TIME);

@@ -24,6 +24,8 @@ pub(super) struct Trio {
     sentinels: Vec<Server>,
     /// Shoal's proxy ports, in the order of `nodes`.
     pub(super) proxies: Vec<u16>,
+    /// Shoal's nodes reread their configuration file.
+    _file: Option<NamedTempFile>,
 }
 
 /// Returns the command that runs a program.
@@ -55,6 +57,7 @@ impl Trio {
             nodes,
             sentinels,
             proxies,
+            _file: Some(file),
         })
     }
 
@@ -82,6 +85,7 @@ impl Trio {
             nodes,
             sentinels,
             proxies,
+            _file: None,
         })
     }
 

@@ -17,6 +17,9 @@ use crate::{Scale, chosen};
 
 const CACHE_LINE: u64 = 64;
 const LINES_PER_PAGE: u64 = 4096 / CACHE_LINE;
+/// Valgrind stops all threads while it writes a profile, so the voters would replace the primary for
+/// its late writes. The counted wake-ups run no timer, so the option does not affect them.
+const PATIENT: [&str; 2] = ["--cluster-node-timeout", "600000"];
 /// Each layer, with the text that the names of its functions contain. The first match counts.
 const LAYERS: [(&str, &[&str]); 4] = [
     ("Driver", &["shoal_server", "shoal_platform"]),
@@ -25,7 +28,7 @@ const LAYERS: [(&str, &[&str]); 4] = [
     ("Runtime", &["tokio::", "mio::"]),
 ];
 
-pub(crate) fn compare(_: Scale) -> Result<(), Box<dyn Error>> {
+pub(crate) fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
     if !chosen("wake-ups", "wake-ups") || parts::is_training() {
         return Ok(());
     }
@@ -34,10 +37,10 @@ pub(crate) fn compare(_: Scale) -> Result<(), Box<dyn Error>> {
         let callgrind = Callgrind::new()?;
         let launch = |program| callgrind.command(program, true);
         let trio = match program {
-            Program::Shoal => Trio::shoal(&launch, false, &[])?,
+            Program::Shoal => Trio::shoal(&launch, false, &PATIENT)?,
             _ => Trio::peer(&launch, program, false)?,
         };
-        for (name, wake_up) in measure(&trio, &callgrind)? {
+        for (name, wake_up) in measure(&trio, &callgrind, scale.wake_ups)? {
             rows.push(format!(
                 "| {}, {name} | {} |",
                 program.label(),
@@ -58,12 +61,13 @@ pub(crate) fn compare(_: Scale) -> Result<(), Box<dyn Error>> {
 fn measure(
     trio: &Trio,
     callgrind: &Callgrind,
+    requests: usize,
 ) -> Result<Vec<(&'static str, WakeUp)>, Box<dyn Error>> {
     let [primary, replica] = [0, 1].map(|index| trio.nodes[index].pid());
     callgrind.start(&trio.nodes[..2])?;
     let (port, key) = (trio.proxies.first().copied().unwrap_or(trio.port()), key(0));
-    let writes = callgrind.repeat(port, &["SET", &key, str::from_utf8(&VALUE)?])?;
-    let reads = callgrind.repeat(port, &["GET", &key])?;
+    let writes = callgrind.repeat(port, &["SET", &key, str::from_utf8(&VALUE)?], requests)?;
+    let reads = callgrind.repeat(port, &["GET", &key], requests)?;
     Ok(vec![
         ("`GET`", typical(&reads, primary)?),
         ("`SET`", typical(&writes, primary)?),
