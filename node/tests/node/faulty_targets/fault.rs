@@ -25,6 +25,8 @@ pub(super) enum Fault {
     FailsOverAtTheEnd,
     /// A client flushes the shard when the tool has written all keys and waits for the replica.
     FlushedAtTheEnd,
+    /// Like `FlushedAtTheEnd`, but the client deletes each key, so that no statistic shows a flush.
+    EmptiedAtTheEnd,
     /// Nearly all slots migrate atomically.
     MovesSlots,
     /// A slot migrates key by key, and stays open until a write is redirected.
@@ -50,7 +52,7 @@ impl Incident {
         match fault {
             TooSmall => configure("CONFIG SET maxmemory 100kb maxmemory-policy allkeys-lru"),
             RejectsKey => configure("ACL SETUSER default resetkeys ~[^u]*"),
-            ReplicaLags | FailsOver | FailsOverAtTheEnd | FlushedAtTheEnd => {
+            ReplicaLags | FailsOver | FailsOverAtTheEnd | FlushedAtTheEnd | EmptiedAtTheEnd => {
                 target.world.suspend_replication(REPLICA)
             }
             _ => {}
@@ -87,9 +89,8 @@ impl Incident {
                 .any(|it| has_replied(target, it, "NOPERM")),
             FailsOver => target.primaries().contains(&REPLICA),
             MovesSlots => self.has_begun && target.keyspace(OTHER).total_keys() == KEYS,
-            BrieflyFull | ReplicaLags | FailsOverAtTheEnd | FlushedAtTheEnd | MovesKeys => {
-                self.has_ended
-            }
+            BrieflyFull | ReplicaLags | FailsOverAtTheEnd | FlushedAtTheEnd | EmptiedAtTheEnd
+            | MovesKeys => self.has_ended,
         }
     }
 
@@ -138,6 +139,10 @@ impl Incident {
                 target.call(PRIMARY, "FLUSHALL");
                 target.world.resume_replication(REPLICA).unwrap();
             }
+            (Fault::EmptiedAtTheEnd, _) if awaits_replica(target) => {
+                delete_each_key(target);
+                target.world.resume_replication(REPLICA).unwrap();
+            }
             (_, Some(slot)) if has_replied(target, PRIMARY, "ASK") => finish_move(target, slot),
             _ => return false,
         }
@@ -169,6 +174,15 @@ fn evict(target: &mut Target) {
         PRIMARY,
         &format!("CONFIG SET maxmemory 0 standby {standby}"),
     );
+}
+
+fn delete_each_key(target: &mut Target) {
+    let keyspace = target.keyspace(PRIMARY);
+    let keys = Slot::all().flat_map(|slot| keyspace.keys_of(0, slot, KEYS));
+    for key in Vec::from_iter(keys.map(|key| key.escape_ascii().to_string())) {
+        target.call(PRIMARY, &format!("DEL {key}"));
+    }
+    assert_eq!(target.keyspace(PRIMARY).total_keys(), 0);
 }
 
 fn fail_over(target: &mut Target) {

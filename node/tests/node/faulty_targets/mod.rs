@@ -16,7 +16,7 @@ use target::Target;
 use tool::{Mode, Tool};
 
 /// Each fault, and a part of the error if no copy can succeed despite it.
-const TABLE: [(Fault, Option<&str>); 11] = [
+const TABLE: [(Fault, Option<&str>); 12] = [
     (Fault::TooSmall, Some("has memory for only")),
     (Fault::Evicts, Some("evicted")),
     (Fault::Full, Some("out of memory")),
@@ -26,6 +26,7 @@ const TABLE: [(Fault, Option<&str>); 11] = [
     (Fault::FailsOver, None),
     (Fault::FailsOverAtTheEnd, None),
     (Fault::FlushedAtTheEnd, None),
+    (Fault::EmptiedAtTheEnd, None),
     (Fault::MovesSlots, None),
     (Fault::MovesKeys, None),
 ];
@@ -38,8 +39,12 @@ fn run_table(mode: Mode) {
             let error = match (mode, fault) {
                 // A standby refuses to open a slot, and a client's flush.
                 (Mode::Standby, Fault::MovesKeys | Fault::FlushedAtTheEnd) => continue,
+                // Clients may use the keys of an archive's restore at once.
+                (Mode::Standby | Mode::RestoreUntil, Fault::EmptiedAtTheEnd) => continue,
                 // These modes have no pass that would copy the keys again.
-                (Mode::ImportFollow, Fault::FlushedAtTheEnd) => Some("Do not switch"),
+                (Mode::ImportFollow, Fault::FlushedAtTheEnd | Fault::EmptiedAtTheEnd) => {
+                    Some("Do not switch")
+                }
                 (Mode::RestoreUntil, Fault::FlushedAtTheEnd) => Some("has flushed"),
                 _ => error,
             };

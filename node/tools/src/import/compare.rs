@@ -13,6 +13,7 @@ use super::entry::{Databases, Entry, idempotent_id_expiry, now_ms, read_payload,
 use super::large_compare::LargeComparison;
 use super::plan::Existing;
 use super::report::{CopyErrors, speed};
+use super::samples::Samples;
 use super::scan::Budget;
 use super::source::Source;
 use super::{Import, PassStats, modules};
@@ -37,18 +38,13 @@ impl Import {
         source.rewind(only_db0).await?;
         let mut stats = PassStats::default();
         for _ in 0..ROUNDS {
-            let before = self.write(async |it| it.flushes().await).await?;
-            let keys = self.count_used_databases(source).await?;
             stats = self.compare(source).await?;
             if !self.confirm().await? {
                 return Ok(None);
             }
             stats.resharded |= !source.rewind(only_db0).await?;
-            let after = self.write(async |it| it.flushes().await).await?;
-            if after.may_have_occurred_since(&before) {
-                // Regular flushes of another database must not fail the last pass.
-                stats.flushed = self.count_used_databases(source).await? < keys;
-            } else if stats.written == 0 && !stats.resharded {
+            stats.has_lost_keys = !self.has_all(&stats.samples).await?;
+            if stats.written == 0 && !stats.resharded && !stats.has_lost_keys {
                 break;
             }
         }
@@ -57,18 +53,13 @@ impl Import {
         Ok(Some(stats))
     }
 
-    /// Returns the number of keys in those databases of the target that receive the source's,
-    /// plus all expired keys, so that only a deletion lowers the result.
-    async fn count_used_databases(&mut self, source: &Source) -> Result<u64, String> {
-        let databases = source.databases().into_iter();
-        let used = Vec::from_iter(databases.flat_map(|(db, _)| self.database_for(db)));
-        let counts = self.target.counts().await?.into_iter();
-        let kept = counts.filter(|it| used.contains(&it.0)).map(|it| it.1);
-        let stats = self.target.info("stats").await?;
-        let expired = stats
-            .iter()
-            .filter_map(|it| it.1.number::<u64>("expired_keys"));
-        Ok(kept.chain(expired).fold(0, u64::saturating_add))
+    /// Returns whether the target still has those `samples` that cannot have expired.
+    async fn has_all(&mut self, samples: &Samples) -> Result<bool, String> {
+        let (commands, times): (Vec<_>, Vec<_>) = samples.queries().unzip();
+        let replies = self.write(async |it| it.query(&commands).await).await?;
+        let soon = now_ms() + TTL_SLACK_MS;
+        let mut found = replies.iter().zip(times);
+        Ok(found.all(|(reply, lasts_until)| *reply != Frame::Integer(-2) || lasts_until <= soon))
     }
 
     /// Returns one error message for each problem that leaves the import incomplete. `last` holds
@@ -89,10 +80,10 @@ impl Import {
                     .into(),
             );
         }
-        if last.flushed {
+        if last.has_lost_keys {
             failures.push(
-                "A client flushed the cluster during the last comparison. Stop that client, then run \
-                 the same command with --replace"
+                "A client flushed the cluster or deleted copied keys during the last comparison. Stop \
+                 that client, then run the same command with --replace"
                     .into(),
             );
         }
@@ -123,8 +114,8 @@ impl Import {
             {
                 large.add(self, piece, budget, &mut stats).await?;
             }
-            let (next, differing) =
-                tokio::join!(read_ahead(source), self.differing(&current.entries, budget));
+            let differing = self.differing(&current.entries, budget, &mut stats.samples);
+            let (next, differing) = tokio::join!(read_ahead(source), differing);
             let differing = differing?;
             equal += (current.entries.len() - differing.len()) as u64;
             self.store(differing, &mut stats).await?;
@@ -151,11 +142,13 @@ impl Import {
         Ok(stats)
     }
 
-    /// Returns the entries that the target lacks or has with another value or TTL.
+    /// Returns the entries that the target lacks or has with another value or TTL. Offers the
+    /// others to `samples`.
     async fn differing(
         &mut self,
         mut entries: &[Entry],
         budget: Budget,
+        samples: &mut Samples,
     ) -> Result<Vec<Entry>, String> {
         // If the target has a `maxmemory` limit, measure its values before requesting them, because
         // large `DUMP` replies could make it evict keys. The sizes in the source are no guide,
@@ -176,9 +169,12 @@ impl Import {
             let pipeline = entries.split_off(..count).unwrap_or_default();
             let asked = now_ms();
             let replies = self.query(pipeline, ttl_then_dump).await?;
-            let pairs = pipeline.iter().zip(replies.chunks(2));
-            let found = pairs.filter(|(entry, reply)| !target_has_entry(entry, reply, asked));
-            differing.extend(found.map(|(entry, _)| entry.clone()));
+            for (entry, reply) in pipeline.iter().zip(replies.chunks(2)) {
+                match target_has_entry(entry, reply, asked) {
+                    true => samples.add(&self.placed(entry)?),
+                    false => differing.push(entry.clone()),
+                }
+            }
         }
         Ok(differing)
     }

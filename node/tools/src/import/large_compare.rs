@@ -57,8 +57,10 @@ impl LargeComparison {
         let is_same = is_read && source.matches(&target, now_ms() + TTL_SLACK_MS);
         match (there, left) {
             (_, None) | (Some(-2), Some(1..TTL_SLACK_MS)) => self.equal += 1,
-            (Some(there), Some(left)) if is_same && (there == -2 || is_same_ttl(there, left)) => {
-                self.equal += 1
+            (Some(-2), _) if is_same => self.equal += 1,
+            (Some(there), Some(left)) if is_same && is_same_ttl(there, left) => {
+                self.equal += 1;
+                stats.samples.add(&placed);
             }
             (Some(-1..), _) if import.existing != Existing::Replace => {
                 stats.taken += 1;

@@ -27,6 +27,7 @@ mod rdb_items;
 mod report;
 pub(crate) mod restore;
 mod room;
+mod samples;
 mod scan;
 mod servers;
 pub(crate) mod snapshot;
@@ -52,6 +53,7 @@ use journal::Journal;
 use names::MergedNames;
 use plan::{Existing, TargetDatabases, plan};
 use report::CopyErrors;
+use samples::Samples;
 use source::{Position, Seed, Source};
 use target::Target;
 
@@ -356,7 +358,7 @@ impl Import {
 }
 
 /// The counters of one copy or comparison pass over the source.
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct PassStats {
     written: u64,
     /// Keys not written because they already exist in the target.
@@ -366,8 +368,9 @@ struct PassStats {
     shadowed: u64,
     /// Whether any keys of the source moved to a different primary during this pass.
     resharded: bool,
-    /// Whether a client has flushed keys of the target during this pass.
-    flushed: bool,
+    /// Whether keys that this pass has found in the target were gone at its end.
+    has_lost_keys: bool,
+    samples: Samples,
 }
 
 struct Import {
