@@ -3,6 +3,7 @@
 
 use core::time::Duration;
 
+use shoal_config::options;
 use shoal_keyspace::Keyspace;
 use shoal_replication::History;
 use shoal_slots::{Instant, ReplOffset, Slot, SlotSet};
@@ -101,6 +102,17 @@ pub(super) fn advance_load(plane: &mut DataPlane) {
         Content::Aof(loader) => {
             replay_chunk(plane, loader, &bytes, budget).map_err(LoadOutcome::Aof)
         }
+        Content::Footer(check) => {
+            check.feed(&bytes);
+            Ok(false)
+        }
+    };
+    let more = match more {
+        Err(failure) if needs_footer_check(plane, &content, &failure) => {
+            let loading = &mut plane.persistence.loading;
+            return loading.check_footer(failure, &mut plane.outbox);
+        }
+        more => more,
     };
     let (saving, outbox) = (&plane.env.settings.saving, &mut plane.outbox);
     let loading = &mut plane.persistence.loading;
@@ -109,6 +121,16 @@ pub(super) fn advance_load(plane: &mut DataPlane) {
     } else {
         budget::check_budget(plane, true);
     }
+}
+
+/// Returns whether `failure` may be damage from which this node would recover by itself. Other nodes
+/// exit in either case, so they need not wait for a second reading.
+fn needs_footer_check(plane: &DataPlane, content: &Content, failure: &LoadOutcome) -> bool {
+    plane.persistence.loading.is_starting()
+        && plane.env.config.read(options::CLUSTER_MANAGED)
+        && plane.env.settings.saving.checksum
+        && !content.may_have_preamble()
+        && failure.rdb_error().is_some_and(|error| !error.is_corrupt())
 }
 
 /// Handles the end of a load, whether it succeeded or failed.
@@ -136,6 +158,7 @@ pub(super) fn file_loaded(plane: &mut DataPlane, file: LoadedFile) {
             plane.persistence.aof.loaded = loader.positions;
             LoadOutcome::Aof(outcome)
         }
+        Ok(Content::Footer(check)) => check.finish(&file.path, &mut plane.outbox),
         Err(end) => end,
     };
     check_maxmemory(plane);

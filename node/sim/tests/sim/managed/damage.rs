@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use shoal_rdb::Crc64;
 use shoal_sim::{HostId, Loss, World};
 use shoal_simworld::Draw;
 
@@ -131,14 +132,21 @@ fn assert_flipped_bit_is_harmless(seed: u64) {
         }),
     }
     let mut files = world.files(host);
-    files.retain(|(path, len)| {
-        *len > 0 && !path.starts_with("nodes.conf") && !path.ends_with(".reserve")
-    });
+    files.retain(|(path, len)| *len > 0 && !path.ends_with(".reserve"));
+    files.push(("nodes.conf".into(), world.nodes_conf(host).unwrap().len()));
     let (path, len) = &files[draw.below(files.len() as u32) as usize];
     let bit = draw.below(*len as u32 * 8) as usize;
     world.edit_file(host, path, |bytes| bytes[bit / 8] ^= 1 << (bit % 8));
-    world.restart_all(stopped);
     let case = format!("seed {seed}, bit {bit} of {path}");
+    // In a file without a checksum, a flip can look like the format of a later release.
+    let may_exit = ["nodes.conf", "nodes.conf.cluster-id"].contains(&path.as_str());
+    for node in stopped {
+        let started = world.restart(*node);
+        assert!(
+            started.is_ok() || may_exit && *node == host,
+            "{case}: {started:?}"
+        );
+    }
     for _ in 0..100 {
         pass(&mut world, Duration::from_millis(200));
         for host in shard.into_iter().filter(|host| world.has_loaded(*host)) {
@@ -155,6 +163,11 @@ fn assert_flipped_bit_is_harmless(seed: u64) {
     for other in shard.into_iter().filter(|other| *other != host) {
         assert_eq!(world.digest_of(other), digest, "{case}");
     }
+    assert!(
+        may_exit || world.is_running(host),
+        "{case}\n{}",
+        world.log()
+    );
 }
 
 /// Returns whether `host` is an empty node that serves no slot.
@@ -179,6 +192,65 @@ fn primary_with_damaged_settings_keeps_its_id_and_its_newer_data() {
     pass(&mut world, Duration::from_secs(10));
     assert!(increment(&mut world) > last, "{}", world.log());
     assert!(id(&world, host) == old && has_file(&world, host, "settings.damaged-1"));
+}
+
+/// Returns a cluster, and a stopped replica whose file that ends with `name` has the counter and a
+/// function. `edit` changes that file.
+fn with_edited_snapshot(name: &str, edit: impl Fn(&mut Vec<u8>)) -> (World, HostId) {
+    let (lines, save) = match name {
+        "dump.rdb" => ("appendonly no\n", "SAVE"),
+        _ => ("", "BGREWRITEAOF"),
+    };
+    let (mut world, [primary, host, _]) = counted(&format!("rdbcompression no\n{lines}"));
+    let library = "#!lua name=one\nredis.register_function('one', function() return 1 end)";
+    world.command(primary, &["FUNCTION", "LOAD", library]);
+    pass(&mut world, Duration::from_secs(1));
+    text(&mut world, host, &[save]);
+    pass(&mut world, Duration::from_secs(1));
+    world.kill(host);
+    world.edit_file(host, &path(&world, host, name), edit);
+    world.restart(host).unwrap();
+    (world, host)
+}
+
+/// Each flip makes a snapshot look as if it needed another option or build. It is given by the bytes
+/// that precede it, and the bit.
+const MISLEADING_FLIPS: [(&[u8], u8); 3] = [
+    // The version.
+    (b"REDIS", 0x01),
+    // The syntax of the function.
+    (b"register_function", 0x01),
+    // The number of the database, which follows the function.
+    (b"end)\xfe", 0x20),
+];
+
+fn flip_after(bytes: &mut [u8], (before, bit): (&[u8], u8)) {
+    let start = bytes.windows(before.len()).position(|part| part == before);
+    bytes[start.unwrap() + before.len()] ^= bit;
+}
+
+#[test]
+fn snapshot_whose_flipped_bit_looks_like_another_format_is_damaged() {
+    for name in [".base.rdb", "dump.rdb"] {
+        for flip in MISLEADING_FLIPS {
+            let (mut world, host) = with_edited_snapshot(name, |bytes| flip_after(bytes, flip));
+            await_rejoined(&mut world, host);
+            assert!(has_file(&world, host, ".damaged-1"), "{name}, {flip:?}");
+        }
+    }
+}
+
+#[test]
+fn snapshot_of_another_format_is_no_damage_unless_its_checksum_is_wrong() {
+    for has_checksum in [true, false] {
+        let (mut world, host) = with_edited_snapshot(".base.rdb", |bytes| {
+            flip_after(bytes, MISLEADING_FLIPS[0]);
+            let (body, footer) = bytes.split_last_chunk_mut().unwrap();
+            *footer = (Crc64::of(body) * u64::from(has_checksum)).to_le_bytes();
+        });
+        pass(&mut world, Duration::from_secs(30));
+        assert!(!world.is_running(host) && !has_file(&world, host, "damaged"));
+    }
 }
 
 #[test]

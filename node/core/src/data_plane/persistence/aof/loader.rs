@@ -220,6 +220,11 @@ impl AofLoader {
         }
     }
 
+    /// Returns whether this is a single-file AOF from before Redis 7.0.
+    pub(crate) const fn is_old(&self) -> bool {
+        self.old
+    }
+
     /// Returns the number of commands and keys processed.
     pub(crate) fn done(&self) -> u64 {
         match &self.stage {

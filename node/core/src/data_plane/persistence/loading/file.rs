@@ -6,11 +6,12 @@ use bytes::Bytes;
 use shoal_slots::{Instant, Now};
 
 use super::chunks::Chunks;
+use super::footer::FooterCheck;
 use super::{LoadError, RdbLoader};
 use crate::data_plane::base::{
     DiskPurpose, DiskResult, LoadStep, LoadedPart, LogLevel, Outbox, PersistenceSettings,
 };
-use crate::data_plane::persistence::aof::{AofLoader, AofOutcome};
+use crate::data_plane::persistence::aof::{AofLoadError, AofLoader, AofOutcome};
 use crate::data_plane::persistence::snapshots::Pace;
 use crate::disk::{DiskDone, DiskError, DiskErrorKind, DiskOperation, FileKey, Lane};
 use crate::messages::Ticket;
@@ -33,6 +34,7 @@ pub(crate) enum LoadFor {
 pub(crate) enum Content {
     Rdb(Box<RdbLoader>),
     Aof(Box<AofLoader>),
+    Footer(Box<FooterCheck>),
 }
 
 impl Content {
@@ -41,7 +43,13 @@ impl Content {
         match self {
             Self::Rdb(loader) => loader.keys(),
             Self::Aof(loader) => loader.done(),
+            Self::Footer(_) => 0,
         }
+    }
+
+    /// Returns whether commands may follow the RDB data, so that the file need not end with a checksum.
+    pub(crate) const fn may_have_preamble(&self) -> bool {
+        matches!(self, Self::Aof(loader) if loader.is_old())
     }
 }
 
@@ -89,6 +97,15 @@ impl LoadOutcome {
                 log(text + error.remedy());
             }
             Self::Done(_) | Self::Aof(_) => {}
+        }
+    }
+
+    /// Returns the reason why an RDB file, or the RDB part of an AOF, cannot be loaded.
+    pub(crate) const fn rdb_error(&self) -> Option<&LoadError> {
+        match self {
+            Self::Damaged(error)
+            | Self::Aof(AofOutcome::Damaged(AofLoadError::Snapshot(error))) => Some(error),
+            _ => None,
         }
     }
 
@@ -322,6 +339,13 @@ impl FileLoad {
         self.content = Some(content);
         self.read_ahead(outbox);
         None
+    }
+
+    /// Reads the file again, to learn whether damage has caused `failure`.
+    pub(super) fn check_footer(self, failure: LoadOutcome, outbox: &mut Outbox) -> Self {
+        self.close(outbox);
+        let content = Content::Footer(Box::new(FooterCheck::new(failure)));
+        Self::open(self.path, self.purpose, content, self.part, outbox)
     }
 
     pub(super) fn close(&self, outbox: &mut Outbox) {

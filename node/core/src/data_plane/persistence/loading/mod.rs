@@ -6,6 +6,7 @@
 
 mod chunks;
 mod file;
+mod footer;
 mod incoming;
 mod prefetch;
 mod probe;
@@ -150,6 +151,13 @@ impl Loading {
             Err(end) => Err(end),
         };
         Some(self.file.take()?.end(content, outbox))
+    }
+
+    /// Postpones the `failure` of a load until the file's checksum is known. Call this instead of
+    /// [`Self::chunk_loaded`].
+    pub(crate) fn check_footer(&mut self, failure: LoadOutcome, outbox: &mut Outbox) {
+        let file = self.file.take();
+        self.file = file.map(|file| Box::new(file.check_footer(failure, outbox)));
     }
 
     /// Handles the result of a disk operation. Returns the file if its load has failed.
