@@ -36,4 +36,6 @@ pub const EVICTED_RECENTLY: &str = "evicted_recently";
 pub const LIMITS_ACTING_MS: &str = "limits_acting_ms";
 pub const MASTER_LINK_DOWN_REASON: &str = "master_link_down_reason";
 pub const MAXMEMORY_EFFECTIVE: &str = "maxmemory_effective";
+pub const RESTART_CHANGES: &str = "restart_changes";
+pub const RESTART_PROBLEM: &str = "restart_problem";
 pub const SHOAL_VERSION: &str = "shoal_version";

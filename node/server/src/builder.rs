@@ -10,6 +10,7 @@ use shoal_keyspace::Extensions;
 use shoal_platform::error_text;
 
 use crate::block_on::block_on;
+use crate::config_file::ConfigFile;
 use crate::context::{Context, Lifetime};
 use crate::log::Log;
 use crate::process::{Launch, Supervisor};
@@ -29,6 +30,8 @@ use crate::{Exit, ProcessControl, Server, StartError, StartErrorKind, node};
 pub struct Builder {
     pub(crate) config: Config,
     pub(crate) config_file: Option<PathBuf>,
+    /// The inputs of the next start, if they are known.
+    pub(crate) watched_file: Option<Arc<ConfigFile>>,
     /// The warnings from reading the configuration, or `None` if the binary was started without
     /// arguments and so uses the default configuration.
     pub(crate) warnings: Option<Vec<String>>,
@@ -50,6 +53,7 @@ impl Builder {
         Self {
             config,
             config_file: None,
+            watched_file: None,
             warnings: Some(Vec::new()),
             ephemeral_ports: false,
             require_listener: true,
@@ -172,6 +176,7 @@ impl Builder {
         config.set_working_dir(&dir.absolute());
         let warnings = config.load(line.file.as_deref(), &line.compose(&text, stdin), &mut dir)?;
         Log::check_file(config, &dir).map_err(|reason| FatalError::Whole { reason })?;
+        builder.watched_file = ConfigFile::of(line, &builder.launch.directory, config);
         builder.warnings = Some(warnings);
         builder.dir = dir;
         Ok(builder)

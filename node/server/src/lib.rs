@@ -21,6 +21,7 @@ mod builder;
 mod bus;
 mod cli;
 mod clients;
+mod config_file;
 mod connection;
 mod container;
 mod context;

@@ -76,3 +76,7 @@ pub(crate) fn is_handshake_error(_: &io::Error) -> bool {
 pub(crate) fn report_certificates(_: &Data) {}
 
 pub(crate) async fn watch_files(_: Rc<Data>) {}
+
+pub(crate) const fn check_certificates(_: &Config, _: &std::path::Path) -> Result<(), String> {
+    Ok(())
+}

@@ -278,6 +278,9 @@ impl Node {
             let manager = ManagerThread::start(&config, (clock, seed()), tls, connector)?;
             data.connect_manager(manager.to_manager, manager.from_manager);
             self.manager = Some(manager.thread);
+            if let Some(file) = self.builder.watched_file.clone() {
+                file.watch(data.clone());
+            }
         }
         data.io.proxy.accept_clients(&data);
         self.addresses.proxy = data.io.proxy.start(&config, &mut ports)?;

@@ -43,6 +43,10 @@ pub(crate) struct Inspection {
     pub(super) overridden: Option<String>,
     /// Whether a user or a password among those has never been in force.
     pub(super) has_ignored_login: bool,
+    /// The reason why the node could not restart or rejoin with its configuration file.
+    pub(super) restart_problem: Option<String>,
+    /// The options that a restart with that file would change.
+    pub(super) restart_changes: Option<String>,
     /// The paths of the files in which the node has set data aside.
     pub(super) set_aside_files: Vec<String>,
     /// The reason why the node cannot write another such file.
@@ -101,6 +105,8 @@ impl Inspection {
         self.data_may_differ = info.get("data_may_differ") == Some("1");
         self.overridden = info.get("settings_overridden").map(printable);
         self.has_ignored_login = info.get("settings_ignored_login") == Some("1");
+        self.restart_problem = info.get("restart_problem").map(printable);
+        self.restart_changes = info.get("restart_changes").map(printable);
         let files = (0..).map_while(|index| info.get(&format!("set_aside_file{index}")));
         self.set_aside_files = files.map(Into::into).collect();
         self.has_damaged_files = info.get("damaged_files").is_some();

@@ -210,6 +210,34 @@ pub(super) fn overridden_settings(cluster: &ClusterView, _: Instant, findings: &
     }
 }
 
+pub(super) fn configuration_files(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    let mut problems: BTreeMap<&str, Vec<NodeId>> = BTreeMap::new();
+    let mut changes = problems.clone();
+    for (id, member) in responsive(cluster) {
+        if let Some(reason) = &member.inspection.restart_problem {
+            problems.entry(reason).or_default().push(id);
+        } else if let Some(options) = &member.inspection.restart_changes {
+            changes.entry(options).or_default().push(id);
+        }
+    }
+    for (reason, nodes) in problems {
+        let title = format!(
+            "A restart of {} would fail: {reason}",
+            names(cluster, &nodes)
+        );
+        let advice = "The node keeps running. Correct its configuration file or its command line \
+                      before it restarts. 'shoal apply FILE' explains an invalid line";
+        findings.push(finding(Level::Error, &nodes, title, advice));
+    }
+    for (options, nodes) in changes {
+        let (subject, options) = (names(cluster, &nodes), options.replace(',', ", "));
+        let title = format!("A restart of {subject} would change {options}");
+        let advice = "The configuration file has other values than the running node. If they are \
+                      right, apply the file or restart the node. Otherwise correct the file";
+        findings.push(finding(Level::Warning, &nodes, title, advice));
+    }
+}
+
 pub(super) fn lagging_settings(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
     let newest = cluster.settings_version();
     let mut report = |subject, effect, lags: &dyn Fn(&Management) -> bool| {

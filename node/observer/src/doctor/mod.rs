@@ -80,6 +80,7 @@ const CLUSTER_RULES: &[Rule] = &[
     management::unlimited_memory,
     management::settings_obstacles,
     management::overridden_settings,
+    management::configuration_files,
     management::lagging_settings,
     management::autopilot,
     management::founders,

@@ -10,7 +10,7 @@ use std::ffi::OsString;
 use std::io;
 use std::net::IpAddr;
 use std::os::unix::ffi::OsStringExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use shoal_config::Config;
@@ -48,12 +48,24 @@ struct State {
     source: Option<IpAddr>,
 }
 
+fn is_needed(config: &Config) -> bool {
+    config.tls_replication() || config.tls_cluster() || config.tls_port() != 0
+}
+
+/// Fails if a node could not load the certificates and keys that `config` needs, which blocks.
+pub(crate) fn check_certificates(config: &Config, dir: &Path) -> Result<(), String> {
+    match is_needed(config) {
+        true => Contexts::load(config, dir).map(drop),
+        false => Ok(()),
+    }
+}
+
 impl Tls {
     /// Loads the certificates and keys if any option needs TLS, which blocks. On error the state is
     /// unchanged.
     pub(crate) fn configure(&self, config: &Config) -> Result<(), String> {
         let (replication, cluster) = (config.tls_replication(), config.tls_cluster());
-        let (contexts, files) = if replication || cluster || config.tls_port() != 0 {
+        let (contexts, files) = if is_needed(config) {
             let working_dir = &context::current().dir;
             let dir = PathBuf::from(OsString::from_vec(working_dir.absolute()));
             // Read the fingerprint first, so that a change during loading causes a reload.

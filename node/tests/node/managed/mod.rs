@@ -16,6 +16,8 @@ mod balancer;
 
 mod back_to_redis;
 
+mod next_start;
+
 mod one_server;
 
 mod rights;

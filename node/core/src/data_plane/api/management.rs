@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use shoal_config::Config;
 use shoal_slots::Now;
 
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, PeerInfo};
 use crate::data_plane::clients::Flags;
+use crate::data_plane::clients::next_start::NextStart;
 use crate::data_plane::services::{update_import_mode, update_slow_path};
 use crate::data_plane::workflows::{one_server, run_call};
 use crate::management::FromManager;
@@ -36,6 +38,19 @@ impl DataPlane {
     #[must_use]
     pub const fn has_damaged_files(&self) -> bool {
         self.outbox.has_damaged_files
+    }
+
+    /// Records the configuration that a restart would read, or the reason why it would fail, for
+    /// `INFO`. The first call must pass the one with which this node has started. Does nothing
+    /// without `cluster-managed`.
+    pub fn handle_config_file(&mut self, file: Result<Config, String>) {
+        let Some(management) = &mut self.clients.management else {
+            return;
+        };
+        match &mut management.settings.next_start {
+            Some(next_start) => next_start.file = file,
+            first => *first = file.ok().map(|file| NextStart::new(file, &self.env.config)),
+        }
     }
 
     /// Handles a message from the manager.

@@ -16,6 +16,7 @@ mod lock_tokens;
 pub(crate) mod management;
 pub(crate) mod memory;
 pub(crate) mod monitor;
+pub(crate) mod next_start;
 pub(crate) mod node_logins;
 mod notifier;
 mod outage;

@@ -9,6 +9,7 @@ use shoal_config::{Config, Update};
 use shoal_settings::document::{EditError, OptionChanges, is_always_shared};
 
 use super::management::NOT_MANAGED;
+use super::next_start::NextStart;
 use super::overrides::Overrides;
 use super::{Blocked, Clients, Flags};
 use crate::data_plane::base::{Call, ClientId, Flow, Followup, Outbox, Outcome};
@@ -30,6 +31,8 @@ pub(crate) struct SharedSettings {
     pub(crate) applying: Option<(Ticket, Vec<String>)>,
     /// Present once the users of the node's files are loaded.
     pub(crate) overrides: Option<Overrides>,
+    /// Present if the driver watches the configuration file.
+    pub(crate) next_start: Option<NextStart>,
     /// Whether the last document had other libraries than this node, and `APPLY-LIBRARIES` has not
     /// followed. A replica gets that request only after its promotion.
     pub(crate) awaits_libraries: bool,

@@ -70,6 +70,9 @@ pub(super) fn server(plane: &DataPlane, mode: Mode) -> Lines {
     if let Some(shared) = management.and_then(|it| it.settings.options.as_ref()) {
         let names = Vec::from_iter(shared.iter().map(|id| id.definition().name));
         lines.extend(lines! { "settings_shared_options": names.join(",") });
+        if let Some(next_start) = management.and_then(|it| it.settings.next_start.as_ref()) {
+            lines.extend(next_start.lines(config, shared));
+        }
     }
     lines
 }

@@ -1,0 +1,57 @@
+//! A node whose configuration file changes while it runs.
+
+use std::fs;
+
+use super::{SECRET, founded};
+use crate::harness::cluster::{Node, wait_long};
+use crate::harness::shoal_command;
+
+/// Waits until the output of `shoal doctor` has `part`, and returns that output.
+fn await_finding(node: &Node, part: &str) -> String {
+    wait_long(part, || {
+        let output = shoal_command(&["doctor", &node.address()])
+            .output()
+            .unwrap();
+        let text = String::from_utf8(output.stdout).unwrap();
+        text.contains(part).then_some(text)
+    })
+}
+
+#[test]
+fn doctor_names_each_node_that_could_not_restart_or_rejoin_with_its_file() {
+    let nodes = founded(3, &[]);
+    let files = Vec::from_iter(nodes.iter().map(|node| node.file("redis.conf")));
+    let originals = Vec::from_iter(files.iter().map(|path| fs::read_to_string(path).unwrap()));
+    let append = |lines: [&str; 3]| {
+        for ((path, original), line) in files.iter().zip(&originals).zip(lines) {
+            fs::write(path, format!("{original}\n{line}\n")).unwrap();
+        }
+    };
+    let restart_of = |index: usize| format!("A restart of {}", nodes[index].address());
+
+    let secret = format!("cluster-auth-secret hidden-{SECRET}");
+    append(["requirepas hidden", &secret, "maxmemory 2mb"]);
+    await_finding(&nodes[0], &format!("{} would fail: line ", restart_of(0)));
+    let cut_off = "would fail: another cluster-auth-secret would cut the node off";
+    await_finding(&nodes[0], &format!("{} {cut_off}", restart_of(1)));
+    let output = await_finding(
+        &nodes[0],
+        &format!("{} would change maxmemory", restart_of(2)),
+    );
+    assert!(!output.contains("hidden"), "{output}");
+
+    append(["dir /", "logfile /no/such/log", "include /no/such/file"]);
+    for part in [
+        "would not find its files",
+        "logfile cannot be written",
+        "/no/such/file",
+    ] {
+        await_finding(&nodes[0], part);
+    }
+
+    append(["# A comment", "", "cluster-seeds 127.0.0.1:1"]);
+    wait_long("no report", || {
+        let has_report = |node: &Node| node.text(&["INFO", "server"]).contains("\nrestart_");
+        !nodes.iter().any(has_report)
+    });
+}
