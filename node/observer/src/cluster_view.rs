@@ -16,6 +16,7 @@ use crate::message::sync::SyncStatus;
 use crate::message::voters::Voters;
 use crate::message::{self, Health, Move, Role};
 use crate::migration::{self, Migration};
+use crate::seed_names::SeedNames;
 use crate::topology::Topology;
 use crate::when::When;
 
@@ -35,6 +36,7 @@ pub(crate) struct ClusterView {
     pub(crate) is_standalone: bool,
     /// The reference node's reply to `CLUSTER VOTERS`.
     pub(crate) voters: Voters,
+    pub(crate) seed_names: SeedNames,
 }
 
 impl ClusterView {
@@ -194,8 +196,11 @@ impl ClusterView {
     /// Returns the value of [`Autopilot::names`].
     pub(crate) fn short_names(&self) -> BTreeMap<String, String> {
         let mut groups = BTreeMap::<&str, Vec<NodeId>>::new();
+        let seed_names = self.seed_names.of_members(&self.lines);
         for line in self.lines.values() {
-            let label = (line.hostname.as_ref()).and_then(|it| it.as_str().split('.').next());
+            let announced = line.hostname.as_ref().map(|name| name.as_str());
+            let hostname = announced.or_else(|| seed_names.get(&line.id).copied());
+            let label = hostname.and_then(|name| name.split('.').next());
             if let Some(label) = label.filter(|it| it.contains(char::is_alphabetic)) {
                 groups.entry(label).or_default().push(line.id);
             }

@@ -20,6 +20,7 @@ pub mod readiness;
 pub mod reply;
 mod request;
 mod schedule;
+mod seed_names;
 mod settings;
 mod sharding;
 mod shell;

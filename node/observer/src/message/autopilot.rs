@@ -27,6 +27,8 @@ pub struct Autopilot {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub draining: Vec<NodeId>,
     /// The first label of each member's hostname, such as a pod name, unless running members share it.
+    /// For a member that announces no hostname, see
+    /// [`Observer::poll_lookup`](crate::Observer::poll_lookup).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub names: BTreeMap<NodeId, String>,
 }

@@ -11,6 +11,7 @@ mod autopilot;
 mod standalone;
 mod sync;
 
+use core::net::IpAddr;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -183,6 +184,23 @@ impl Observer {
             }
         }
         None
+    }
+
+    /// Returns the next host name from `cluster-seeds` to resolve. Pass the result to
+    /// [`Self::handle_lookup`].
+    ///
+    /// A member that announces no hostname gets the name that resolves to its address alone. A
+    /// driver that needs no such names can omit both calls.
+    #[must_use]
+    pub fn poll_lookup(&mut self) -> Option<String> {
+        self.cluster.seed_names.poll_lookup()
+    }
+
+    /// Handles the addresses of a `host` from [`Self::poll_lookup`], which are empty if the lookup
+    /// has failed.
+    pub fn handle_lookup(&mut self, now: Now, host: &str, addresses: Vec<IpAddr>) {
+        self.cluster.seed_names.record(now.instant, host, addresses);
+        self.autopilot.is_stale |= self.autopilot.has_begun();
     }
 
     /// Returns when to call [`Self::poll_request`] and [`Self::poll_message`] again, if no reply
@@ -548,7 +566,7 @@ impl Observer {
                 }
             }
             Query::Migrations => self.record_migrations(now, node, frame),
-            Query::Settings | Query::Users => self.record_settings(node, query, frame),
+            Query::Settings | Query::Users => self.record_settings(now, node, query, frame),
             Query::Libraries => {}
             Query::Slow => self.command_stats.record_commands(node, List::Slow, frame),
             Query::LargeRequests => {
@@ -610,14 +628,24 @@ impl Observer {
         }
     }
 
-    fn record_settings(&mut self, node: NodeId, query: Query, frame: &Frame) {
+    fn record_settings(&mut self, now: Now, node: NodeId, query: Query, frame: &Frame) {
         let Some(member) = self.cluster.members.get_mut(&node) else {
             return;
         };
-        match query {
-            Query::Users => member.settings.record_users(frame),
-            _ => member.settings.record_options(frame),
+        if query == Query::Users {
+            return member.settings.record_users(frame);
         }
+        member.settings.record_options(frame);
+        let ClusterView {
+            lines,
+            members,
+            seed_names,
+            ..
+        } = &mut self.cluster;
+        let nodes = lines
+            .values()
+            .filter_map(|line| Some((line.port, &members.get(&line.id)?.settings)));
+        seed_names.update(now.instant, nodes);
     }
 
     /// Handles the `CLUSTER NODES` reply from a seed address. The node at that address becomes the

@@ -348,3 +348,75 @@ fn shutdown_without_a_failover_is_a_note_whose_advice_keeps_the_other_words() {
     with(&on_two_hosts(), "save failover").expect_none(title);
     with(&SHOAL, "default").expect_none(title);
 }
+
+/// Returns a managed cluster whose nodes have `seeds`, and its only node on the host 10.0.0.2.
+/// `PORT` in `seeds` stands for the port of that node.
+fn with_seeds(seeds: &str) -> (MockCluster, String) {
+    let replies = on_two_hosts();
+    let replica = MockCluster::new(&replies).at("10.0.0.2");
+    let seeds = seeds.replace("PORT", replica.split_once(':').unwrap().1);
+    let (servers, ..) = managed_with(&replies, &[("cluster-seeds", seeds.leak())]);
+    (servers, replica)
+}
+
+impl MockCluster {
+    /// Answers all due lookups with `addresses`, and returns the names that were looked up.
+    fn resolve(&mut self, addresses: &[&str]) -> Vec<String> {
+        let hosts = Vec::from_iter(core::iter::from_fn(|| self.observer.poll_lookup()));
+        for host in &hosts {
+            let addresses = addresses.iter().map(|ip| ip.parse().unwrap()).collect();
+            self.observer.handle_lookup(self.now, host, addresses);
+        }
+        self.run(Duration::from_secs(1));
+        hosts
+    }
+
+    /// Returns the names in the last [`Message::Autopilot`].
+    fn names(&self) -> Vec<String> {
+        let names = self.seen.iter().rev().find_map(|message| match message {
+            Message::Autopilot(autopilot) => Some(autopilot.names.values().cloned().collect()),
+            _ => None,
+        });
+        names.unwrap()
+    }
+}
+
+#[test]
+fn member_without_a_hostname_is_named_after_its_seed_even_while_down() {
+    for seeds in ["db-1.example", "10.0.0.9 db-1.example:PORT"] {
+        let (mut servers, replica) = with_seeds(seeds);
+        assert_eq!(servers.resolve(&["::2", "10.0.0.2"]), ["db-1.example"]);
+        assert_eq!(servers.names(), ["db-1"]);
+        servers.unreachable.push(replica.clone());
+        servers.run(Duration::from_secs(2));
+        assert_eq!(servers.names(), ["db-1"]);
+        let findings = servers.findings().findings;
+        let name = format!("db-1 ({replica})");
+        let is_named = findings.iter().any(|finding| finding.title.contains(&name));
+        assert!(is_named, "{findings:#?}");
+    }
+}
+
+#[test]
+fn seed_for_several_members_or_for_another_port_names_no_member() {
+    for (seeds, addresses) in [
+        ("nodes.example", &["10.0.0.2", "127.0.0.1"][..]),
+        ("db-1.example:1", &["10.0.0.2"]),
+    ] {
+        let (mut servers, _) = with_seeds(seeds);
+        assert_eq!(servers.resolve(addresses).len(), 1);
+        assert!(servers.names().is_empty(), "{seeds}");
+    }
+}
+
+#[test]
+fn seed_name_survives_a_failed_lookup_and_follows_a_new_address() {
+    let (mut servers, _) = with_seeds("db-1.example");
+    servers.resolve(&["10.0.0.2"]);
+    assert!(servers.resolve(&[]).is_empty());
+    for (addresses, names) in [(&[][..], &["db-1"][..]), (&["10.0.0.3"], &[])] {
+        servers.run(Duration::from_secs(120));
+        assert_eq!(servers.resolve(addresses), ["db-1.example"]);
+        assert_eq!(servers.names(), names);
+    }
+}

@@ -125,3 +125,19 @@ fn cluster_clients_work_before_and_after_database_0_is_sharded() {
         assert_ne!(node.text(&["DBSIZE"]), "0");
     }
 }
+
+#[test]
+fn top_names_a_node_after_its_entry_in_cluster_seeds() {
+    let cluster = Recommended::found("");
+    let (seed, named) = (&cluster.nodes[0], &cluster.nodes[1]);
+    let seeds = format!("{} localhost:{}", seed.address(), named.port);
+    seed.ok(&["CONFIG", "SET", "cluster-seeds", &seeds]);
+    let line = wait_long("the name", || {
+        let output = expect_success(run_shoal(&["top", "--json", &seed.address()]));
+        let line = output
+            .lines()
+            .find(|line| line.contains(r#""name":"localhost""#));
+        line.map(str::to_owned)
+    });
+    assert_contains!(line, &format!(r#""node":"{}""#, named.address()));
+}

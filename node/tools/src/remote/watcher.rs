@@ -2,6 +2,7 @@
 //! tokio, over one connection per node.
 
 use std::collections::BTreeMap;
+use std::net::{IpAddr, ToSocketAddrs};
 use std::time::Duration;
 
 use clap::Args;
@@ -18,6 +19,9 @@ use super::{Access, Address, Client, Endpoints, Failure, Login, bypass_proxy, en
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 const DISCOVERY_MAX: Duration = Duration::from_secs(10);
+
+/// The longest wait for the members' names after discovery. Members without one show their address.
+const LOOKUP_WAIT_MAX: Duration = Duration::from_secs(1);
 
 const UNRESPONSIVE: &str = ". The server may be frozen, have a hung disk, or be a proxy that reaches no \
     node. Try another node's own port";
@@ -49,7 +53,11 @@ impl Seeds {
         let nodes = Vec::from_iter(results.iter().flatten().cloned());
         match results.into_iter().find_map(Result::err) {
             Some(why) if nodes.is_empty() => Err(why),
-            _ => Watcher::discover(access, &nodes, DISCOVERY_MAX).await,
+            _ => {
+                let mut watcher = Watcher::discover(access, &nodes, DISCOVERY_MAX).await?;
+                let _ = timeout(LOOKUP_WAIT_MAX, watcher.finish_lookups()).await;
+                Ok(watcher)
+            }
         }
     }
 
@@ -63,6 +71,8 @@ enum ConnectionEvent {
     /// is included because the event may wait in the channel before it is processed.
     Response(Now, Request, Response),
     Closed(String),
+    /// A host name and its addresses, which are empty if the lookup has failed.
+    Resolved(String, Vec<IpAddr>),
 }
 
 /// A cluster monitor, which makes progress only while [`Self::next`] is polled.
@@ -76,6 +86,7 @@ pub(crate) struct Watcher {
     events: UnboundedReceiver<ConnectionEvent>,
     /// The sender for `events`, cloned into each new connection task.
     reporter: UnboundedSender<ConnectionEvent>,
+    running_lookups: usize,
 }
 
 impl Watcher {
@@ -91,6 +102,7 @@ impl Watcher {
             connections: BTreeMap::new(),
             events,
             reporter,
+            running_lookups: 0,
         }
     }
 
@@ -158,7 +170,31 @@ impl Watcher {
         Ok(watcher)
     }
 
+    /// Waits until the names in `cluster-seeds` are resolved.
+    async fn finish_lookups(&mut self) {
+        self.start_lookups();
+        while self.running_lookups > 0
+            && let Some(event) = self.events.recv().await
+        {
+            self.handle_event(event);
+        }
+    }
+
+    fn start_lookups(&mut self) {
+        while let Some(host) = self.observer.poll_lookup() {
+            let reporter = self.reporter.clone();
+            // A blocking task of the runtime would delay the exit while the resolver hangs.
+            let thread = std::thread::Builder::new().spawn(move || {
+                let found = (host.as_str(), 0).to_socket_addrs().into_iter().flatten();
+                let addresses = found.map(|address| address.ip()).collect();
+                let _ = reporter.send(ConnectionEvent::Resolved(host, addresses));
+            });
+            self.running_lookups += usize::from(thread.is_ok());
+        }
+    }
+
     fn send_requests(&mut self) {
+        self.start_lookups();
         let now = self.now();
         while let Some(request) = self.observer.poll_request(now) {
             self.send_request(request);
@@ -168,16 +204,23 @@ impl Watcher {
     /// Handles one connection event, or waits until the observer's next timeout.
     async fn wait(&mut self) {
         let deadline = self.clock.deadline(Some(self.observer.poll_timeout()));
-        let event = tokio::select! {
-            Some(event) = self.events.recv() => event,
-            () = sleep_until(deadline) => return,
-        };
+        tokio::select! {
+            Some(event) = self.events.recv() => self.handle_event(event),
+            () = sleep_until(deadline) => {}
+        }
+    }
+
+    fn handle_event(&mut self, event: ConnectionEvent) {
         match event {
             ConnectionEvent::Response(now, request, response) => {
                 self.observer.handle_response(now, &request, response);
             }
             ConnectionEvent::Closed(address) => {
                 self.observer.handle_closed(self.clock.now(), &address)
+            }
+            ConnectionEvent::Resolved(host, addresses) => {
+                self.running_lookups -= 1;
+                self.observer.handle_lookup(self.now(), &host, addresses);
             }
         }
     }
