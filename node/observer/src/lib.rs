@@ -39,6 +39,7 @@ pub use doctor::unexamined::Unexamined;
 pub use info::{Info, is_monitoring_command};
 pub use message::autopilot::{Autopilot, AutopilotState};
 pub use message::inferred::Inferred;
+pub use message::overview::{Comparison, Overview};
 pub use message::sync::{SyncReplication, SyncState, SyncStatus};
 pub use message::voters::{Voter, VoterHealth, VoterMode, Voters};
 pub use message::{

@@ -1,13 +1,15 @@
 //! The check for shards whose copies differ.
 
 use core::time::Duration;
+use std::collections::BTreeMap;
 
 use shoal_slots::Instant;
 
-use super::{Findings, finding, responsive};
+use super::{Findings, finding, levels, responsive};
 use crate::Info;
 use crate::cluster_view::ClusterView;
 use crate::message::Level;
+use crate::message::overview::Comparison;
 
 /// What a primary reports about the comparisons of its shard's copies.
 #[derive(Clone, Debug)]
@@ -16,6 +18,8 @@ pub(super) struct ComparisonStatus {
     difference: String,
     /// The time since the copies were last found equal.
     age: Option<Duration>,
+    /// The number of copies that were equal then.
+    copies: Option<u64>,
 }
 
 impl ComparisonStatus {
@@ -25,6 +29,7 @@ impl ComparisonStatus {
             age: info
                 .number("comparison_seconds_ago")
                 .map(Duration::from_secs),
+            copies: info.number("comparison_copies"),
         })
     }
 }
@@ -38,6 +43,21 @@ pub(crate) fn ages(cluster: &ClusterView) -> Vec<(String, Option<Duration>)> {
         ))
     });
     ages.collect()
+}
+
+/// Returns the value of [`Overview::comparisons`](crate::Overview::comparisons).
+pub(crate) fn by_primary(cluster: &ClusterView, now: Instant) -> BTreeMap<String, Comparison> {
+    let problems = levels(differences, cluster, now);
+    let comparisons = responsive(cluster).filter_map(|(id, member)| {
+        let status = member.inspection.comparison.as_ref()?;
+        let comparison = Comparison {
+            seconds_ago: status.age.map(|age| age.as_secs()),
+            copies: status.copies,
+            problem: problems.get(id.as_str()).copied(),
+        };
+        Some((id.to_string(), comparison))
+    });
+    comparisons.collect()
 }
 
 pub(super) fn differences(cluster: &ClusterView, _: Instant, findings: &mut Findings) {

@@ -145,6 +145,21 @@ pub(crate) fn run_checks(cluster: &ClusterView, now: Instant) -> Findings {
     findings
 }
 
+/// Returns the value of [`Overview::memory_problems`](crate::Overview::memory_problems).
+pub(crate) fn memory_problems(cluster: &ClusterView, now: Instant) -> BTreeMap<String, Level> {
+    levels(nodes::memory, cluster, now)
+}
+
+/// Runs a check that has at most one finding per node, and returns the levels by node ID.
+fn levels(rule: Rule, cluster: &ClusterView, now: Instant) -> BTreeMap<String, Level> {
+    let mut findings = Findings::new();
+    rule(cluster, now, &mut findings);
+    let levels = findings
+        .into_iter()
+        .flat_map(|Finding { nodes, level, .. }| nodes.into_iter().map(move |id| (id, level)));
+    levels.collect()
+}
+
 /// Replaces each address in a title with a text such as `shoal-1 (10.0.0.7:6379)`. The advice keeps
 /// plain addresses, because its commands must run as they are.
 fn add_host_names(cluster: &ClusterView, findings: &mut Findings) {

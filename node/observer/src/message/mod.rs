@@ -3,6 +3,7 @@
 
 pub(crate) mod autopilot;
 pub(crate) mod inferred;
+pub(crate) mod overview;
 pub(crate) mod sync;
 pub(crate) mod voters;
 
@@ -14,6 +15,7 @@ use shoal_slots::SLOT_COUNT;
 use crate::migration::Migrations;
 use autopilot::Autopilot;
 use inferred::Inferred;
+use overview::Overview;
 use sync::SyncReplication;
 use voters::Voters;
 
@@ -55,6 +57,8 @@ pub enum Message {
     Inferred(Inferred),
     /// The autopilot and the topology lock. Sent only for a managed cluster.
     Autopilot(Autopilot),
+    /// The comparisons of the copies, and verdicts by node. Not sent until it has any content.
+    Overview(Overview),
 }
 
 /// A notice that the nodes are a standalone server and its replicas.
@@ -129,7 +133,7 @@ pub struct Node {
     /// Used memory in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory: Option<u64>,
-    /// `maxmemory`, if there is a limit.
+    /// The limit of `memory` that is in force, from `maxmemory` or `maxmemory-rss`, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory_max: Option<u64>,
     /// The number of keys.

@@ -28,6 +28,7 @@ use crate::heat::Heat;
 use crate::info::Info;
 use crate::management::{Management, refusal_in};
 use crate::member::{Contact, Member, SUSPENDED, SlotView};
+use crate::message::overview::Overview;
 use crate::message::voters::Voters;
 use crate::message::{Cluster, Findings, Message, Nodes, Standalone};
 use crate::migration::{Migration, MigrationLog, Migrations};
@@ -94,6 +95,8 @@ pub struct Observer {
     findings: Findings,
     /// The content of the last `Message::Migrations`.
     migrations: Vec<Migration>,
+    /// The last `Message::Overview`.
+    overview: Option<Overview>,
     sync: SyncFeed,
     autopilot: AutopilotFeed,
     /// Nodes that changed since the last `Message::Nodes`.
@@ -129,6 +132,7 @@ impl Observer {
             summary: None,
             findings: Findings::default(),
             migrations: Vec::new(),
+            overview: None,
             sync: SyncFeed::default(),
             autopilot: AutopilotFeed::default(),
             changed: BTreeSet::new(),
@@ -310,6 +314,7 @@ impl Observer {
         }
         messages.extend(self.sync.message());
         messages.extend(self.autopilot.message());
+        messages.extend(self.overview.clone().map(Message::Overview));
         messages.extend(self.heat.message(at).map(Message::Heat));
         messages
     }
@@ -866,6 +871,25 @@ impl Observer {
         }
     }
 
+    /// Queues a [`Message::Overview`] if its content has changed.
+    fn publish_overview(&mut self, now: Now) {
+        let last = self.overview.clone().unwrap_or_default();
+        let members = self.cluster.members.iter();
+        let refusing = members.filter(|(_, member)| member.refusal().is_some());
+        let mut current = Overview {
+            at: last.at,
+            is_standby: self.standby_node().is_some(),
+            comparisons: doctor::comparison::by_primary(&self.cluster, now.instant),
+            memory_problems: doctor::memory_problems(&self.cluster, now.instant),
+            refusing: refusing.map(|(id, _)| id.to_string()).collect(),
+        };
+        if current != last {
+            current.at = millis(now);
+            self.overview = Some(current.clone());
+            self.messages.push_back(Message::Overview(current));
+        }
+    }
+
     fn collect_messages(&mut self, now: Now) {
         let at = millis(now);
         // The request that completes a node's discovery also contains `CLUSTER EVENTS`.
@@ -919,6 +943,7 @@ impl Observer {
                 self.findings = findings.clone();
                 self.messages.push_back(Message::Findings(findings));
             }
+            self.publish_overview(now);
         }
         if now.instant >= self.next_stats {
             self.next_stats = now.instant + STATS_INTERVAL;

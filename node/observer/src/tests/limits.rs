@@ -152,3 +152,52 @@ fn damaged_files_are_reported() {
     let (mut servers, _) = cluster_with("damaged_files:3\n");
     servers.expect(Level::Warning, "keeps its damaged files");
 }
+
+#[test]
+fn overview_has_the_last_comparison_and_the_levels_of_the_findings() {
+    let overview = |servers: &mut MockCluster| {
+        servers.run(Duration::from_secs(4));
+        let mut state = servers.observer.current_state(servers.now).into_iter();
+        state.find_map(|message| match message {
+            Message::Overview(overview) => Some(overview),
+            _ => None,
+        })
+    };
+    assert_eq!(overview(&mut MockCluster::new(&SHOAL)), None);
+
+    let info = "comparison_difference:none\ncomparison_seconds_ago:7\ncomparison_copies:3\n";
+    let (mut servers, address) = cluster_with(info);
+    let healthy = overview(&mut servers).unwrap();
+    let id = servers.node(&address).id;
+    let comparison = &healthy.comparisons[&id];
+    assert_eq!(
+        (comparison.seconds_ago, comparison.copies),
+        (Some(7), Some(3))
+    );
+    assert_eq!(comparison.problem, None);
+    assert!(healthy.memory_problems.is_empty() && !healthy.is_standby);
+    assert_eq!(overview(&mut servers), Some(healthy));
+
+    servers.change(&address, "comparison_difference", "tie");
+    servers.change(&address, "maxmemory", "1000");
+    servers.change(&address, "used_memory", "950");
+    servers.add_info(&address, "standby:1\n");
+    let troubled = overview(&mut servers).unwrap();
+    assert_eq!(troubled.comparisons[&id].problem, Some(Level::Error));
+    assert_eq!(
+        troubled.memory_problems,
+        [(id.clone(), Level::Warning)].into()
+    );
+    assert!(troubled.is_standby);
+    assert!(servers.seen.contains(&Message::Overview(troubled)));
+
+    let refusal = Frame::error("LOADING This node does not serve clients yet: it waits");
+    servers
+        .overrides
+        .insert((address.clone(), Query::Info), refusal);
+    assert_eq!(overview(&mut servers).unwrap().refusing, [id].into());
+
+    servers.unreachable.push(address);
+    let stopped = overview(&mut servers).unwrap();
+    assert!(stopped.comparisons.is_empty() && stopped.refusing.is_empty());
+}
