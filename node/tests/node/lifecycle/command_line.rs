@@ -67,6 +67,11 @@ fn list_of_nodes_works_while_the_first_is_down() {
     ] {
         assert_contains!(expect_success(run(args)), part);
     }
+    let home = tempfile::tempdir().unwrap();
+    let backup = home.path().join("backup");
+    let backup = backup.to_str().unwrap();
+    expect_success(run(&["backup", &list, backup, "--yes"]));
+    expect_success(run(&["backup", "--verify", backup]));
     let running = format!("{},{}", nodes[0].address(), nodes[1].address());
     assert_eq!(exit_code(&["ping", &running]), Some(0));
     assert_eq!(exit_code(&["ping", &list]), Some(1));

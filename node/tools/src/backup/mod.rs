@@ -32,7 +32,7 @@ use crate::archive::{self, MetricsOptions, Session};
 use crate::console::{Console, ConsoleOptions, PlanStep};
 use crate::remote::sentinels::{Lookup, SentinelOptions};
 use crate::remote::{
-    Access, Address, Client, Deployment, Endpoint, Login, bypass_proxy, may_retry,
+    Access, Address, Client, Deployment, Endpoints, Login, bypass_proxy, may_retry,
 };
 use crate::store::Store;
 use crate::terminal::{interruptible, options, plural};
@@ -61,7 +61,7 @@ const POLL: Duration = Duration::from_millis(50);
 pub(crate) struct Options {
     /// Any member of a cluster, or a standalone server. With --follow, also a Sentinel.
     #[arg(required_unless_present = "inspection")]
-    node: Option<Endpoint>,
+    node: Option<Endpoints>,
     /// The directory to create, or s3://BUCKET/PREFIX. It must not hold a complete backup.
     #[arg(required_unless_present = "inspection")]
     dest: Option<PathBuf>,
@@ -131,7 +131,7 @@ pub(crate) fn main() -> ExitCode {
 }
 
 async fn back_up(options: &Options, console: &Console) -> Result<String, String> {
-    let (Some(node), Some(dest)) = (&options.node, &options.dest) else {
+    let (Some(nodes), Some(dest)) = (&options.node, &options.dest) else {
         let (location, mode) = match &options.verify {
             Some(location) => (location, Mode::Verify),
             None => (
@@ -141,10 +141,12 @@ async fn back_up(options: &Options, console: &Console) -> Result<String, String>
         };
         return inspect::run(&Store::open(location)?, mode, console).await;
     };
-    let access = options.login.prepare(node)?;
+    let access = options.login.prepare(nodes.first())?;
+    let mut source = nodes.first().clone();
+    source.address = nodes.choose(&access).await.clone();
     let lookup = Lookup {
         options: &options.sentinel,
-        source: node,
+        source: &source,
         access: &access,
         prepare: &|it| options.login.prepare(it),
     };
@@ -153,7 +155,7 @@ async fn back_up(options: &Options, console: &Console) -> Result<String, String>
         false if options.sentinel.is_given() => lookup.named().await?,
         false => None,
     };
-    let mut node = node.clone();
+    let mut node = source.clone();
     node.address = match &mut sentinels {
         Some(sentinels) => sentinels.confirmed_primary().await?,
         None => bypass_proxy(&access, &node.address).await?,
