@@ -12,6 +12,8 @@ const [program, scenario, url, ...args] = process.argv.slice(2);
 const waitForText = (page, selector, hasText) =>
   page.locator(selector, { hasText }).first().waitFor();
 const press = (scope, name) => scope.getByRole("button", { name, exact: true }).click();
+const figure = (page, name, hasText, tone = "") =>
+  waitForText(page, `#overview [aria-label=${name}]${tone}`, hasText);
 const chart = (page, name) => page.getByRole("figure", { name, exact: true });
 
 async function runPlan(page, step) {
@@ -30,6 +32,36 @@ async function replay(page, messages) {
   await page.keyboard.press("End");
 }
 
+/** Reloads a live page, which then receives `messages` in place of those from its server. */
+async function feed(page, messages) {
+  const body = messages.map((message) => `data: ${JSON.stringify(message)}\n\n`).join("");
+  await page.unrouteAll();
+  await page.route("**/feed*", (route) => route.fulfill({ contentType: "text/event-stream", body }));
+  await page.reload();
+}
+
+/** Returns the actions in the details of the first node whose row contains `hasText`. */
+async function actionsOf(page, hasText) {
+  await page.locator("article button", { hasText }).first().click();
+  const actions = await page.locator("#node menu button").allInnerTexts();
+  await press(page, "Close");
+  return actions;
+}
+
+/** Asserts that the overview comes first and shows its whole values, in windows of several widths. */
+async function checkOverviewLayout(page) {
+  const isClipped = (values) => values.some((value) => value.scrollWidth > value.clientWidth);
+  for (const width of [1440, 1280, 1024, 830, 390]) {
+    await page.setViewportSize({ width, height: 800 });
+    assert.strictEqual(await page.evaluate("document.documentElement.scrollWidth"), width);
+    assert.ok(!(await page.locator("#overview strong").evaluateAll(isClipped)), `at ${width}`);
+    const overview = await page.locator("#overview").boundingBox();
+    for (const selector of ["#findings", "#shards"]) {
+      assert.ok(overview.y <= (await page.locator(selector).boundingBox()).y, `at ${width}`);
+    }
+  }
+}
+
 /** Returns a message with three shards of 1,000 keys. `down` maps node numbers to their health. */
 function sixNodes(down) {
   const nodes = [0, 1, 2, 3, 4, 5].map((index) => ({
@@ -44,6 +76,103 @@ function sixNodes(down) {
 }
 
 const SCENARIOS = {
+  /**
+   * Needs the recommended setup after a comparison, with nodes named db-0 to db-2. Takes the
+   * primary's name, its memory limit in bytes, and the PIDs of both replicas to kill.
+   */
+  async recommended(page, primary, limit, ...replicas) {
+    await waitForText(page, "#state-text", "Clients are served");
+    await figure(page, "Clients", `ServedBy the primary ${primary}`, ".well");
+    await figure(page, "Copies", /3 of 3 running3 copies found equal .* min ago/, ".well");
+    await figure(page, "Memory", `MiB of ${Math.round(limit / 2 ** 20)} MiB`);
+    await figure(page, "Replication", "AsynchronousA failover can lose recent writes");
+    for (const name of ["db-0", "db-1", "db-2"]) {
+      await waitForText(page, "article .address", name);
+      await chart(page, "Memory").locator(".legend li", { hasText: name }).waitFor();
+    }
+    assert.doesNotMatch(await page.locator("main").innerText(), /slot|Add shard|Add replica|Rebalance/i);
+    await waitForText(page, "#autopilot-hint", "shoal drain");
+    assert.deepStrictEqual(await actionsOf(page, "primary"), ["Fail over…"]);
+    assert.deepStrictEqual(await actionsOf(page, "replica"), ["Promote to primary…"]);
+    await page.getByLabel("Nodes in the charts").selectOption({ label: primary });
+    await chart(page, "Latency").getByText("p99.9").waitFor();
+    await checkOverviewLayout(page);
+
+    for (const pid of replicas) process.kill(Number(pid), "SIGKILL");
+    await waitForText(page, "#state-text", "Clients are not served");
+    await figure(page, "Clients", /Not served.*No majority.*Missing: db-\d/, ".error");
+    await figure(page, "Copies", "1 of 3 running", ".warning");
+    await waitForText(page, "#since", "2 of 3 voters down");
+    assert.match(await page.locator("article .gone .address").allInnerTexts().then(String), /^db-\d,db-\d$/);
+    assert.deepStrictEqual(await actionsOf(page, "replica"), []);
+    await checkOverviewLayout(page);
+  },
+
+  /** Needs any dashboard of a cluster. Its messages are replaced. */
+  async overview(page) {
+    const served = (count) => ({ what: "cluster", at: 0, name: "shop", served: count });
+    const overview = (fields) => ({ what: "overview", comparisons: {}, memory_problems: {}, refusing: [], ...fields });
+    const withMemory = ({ nodes }) => ({
+      what: "nodes",
+      nodes: nodes.map((node, index) =>
+        node.keys ? { ...node, memory: (90 + index) * 2 ** 20, memory_max: 100 * 2 ** 20 } : node),
+    });
+    const healthy = withMemory(sixNodes({}));
+    const equal = (seconds) => ({ seconds_ago: seconds, copies: 2 });
+    const managed = { what: "autopilot", state: "idle", names: { n4: "<i>db</i>" } };
+
+    // A cache is at its limit without a problem. A sharded cluster keeps its slots and actions.
+    const comparisons = { n0: equal(0), n1: equal(600), n2: equal(60) };
+    await feed(page, [served(16384), healthy, managed, overview({ comparisons })]);
+    await figure(page, "Clients", "By 3 primaries", ".well");
+    await figure(page, "Copies", /2 of 2 per shard.*the oldest 10 min ago/, ".well");
+    await figure(page, "Memory", "95% of the limit on 10.0.0.5:6379", ":not([class])");
+    assert.ok(await page.locator("#slots").isVisible());
+    assert.strictEqual(await page.locator("#cluster-actions button:visible").count(), 3);
+    assert.ok((await actionsOf(page, "primary")).includes("Migrate slots…"));
+
+    await feed(page, [
+      served(16384),
+      healthy,
+      managed,
+      { what: "findings", findings: [{ level: "error", title: "<b>full</b>", advice: "" }] },
+      overview({ comparisons: { n0: { ...equal(0), problem: "error" } }, memory_problems: { n4: "error" } }),
+    ]);
+    await figure(page, "Clients", "Served, with errors<b>full</b>", ".warning");
+    await figure(page, "Copies", "has found a difference", ".error");
+    await figure(page, "Memory", "on <i>db</i>", ".error");
+    assert.strictEqual(await page.locator("#overview :is(b, i)").count(), 0);
+    await checkOverviewLayout(page);
+
+    const degraded = withMemory(sixNodes({ 1: "failed" }));
+    await feed(page, [served(10000), degraded, overview({ comparisons: { n0: equal(0) } })]);
+    await figure(page, "Clients", "Partly served", ".error");
+    await figure(page, "Copies", "1 of 2 in shard 2Found equal in 1 of 3 shards", ".warning");
+
+    await feed(page, [served(16384), healthy, overview({ is_standby: true })]);
+    await figure(page, "Clients", "Reads only");
+    await figure(page, "Copies", "No comparison result");
+
+    // Without a reply, the absence of a sync set does not show that replication is asynchronous.
+    await feed(page, [served(0), sixNodes(Array(6).fill("silent"))]);
+    await figure(page, "Copies", "0 of 2 per shard", ".error");
+    await figure(page, "Replication", "Unknown");
+
+    // A node that refuses the dashboard's password still has its copy.
+    const refusing = overview({ refusing: ["n0"] });
+    await feed(page, [served(0), sixNodes({ 0: "silent", 3: "suspected" }), refusing]);
+    await figure(page, "Copies", "1 of 2 in shard 1", ".warning");
+    await waitForText(page, "article .owner", "refuses clients");
+
+    // One shard has failed over, and its autopilot is off.
+    const [primary, , , replica] = healthy.nodes;
+    const replaced = { id: "old", address: "10.0.0.9:6379", role: "primary", health: "failed", answers: false };
+    const nodes = [{ ...primary, slots: [[0, 16383]] }, replica, replaced];
+    await feed(page, [served(16384), { what: "nodes", nodes }, { ...managed, state: "off" }]);
+    await figure(page, "Copies", "2 of 3 running", ".warning");
+    assert.strictEqual(await page.locator("#cluster-actions button:visible").count(), 3);
+  },
+
   /** Needs any replay. Its recording is replaced with the messages of a managed cluster. */
   async autopilot(page) {
     assert.ok(await page.locator("#autopilot").isHidden());
@@ -146,11 +275,13 @@ const SCENARIOS = {
   /** Needs a shard with synchronous replication, and the PID of its only replica to kill. */
   async sync(page, pid) {
     await page.locator(".sync:visible").nth(1).waitFor();
+    await figure(page, "Replication", "SynchronousWrites wait for the replicas");
     await page.locator("article button").first().click();
     await waitForText(page, "#node dd", "on, at least 1 replica");
     await press(page, "Close");
     process.kill(Number(pid), "SIGKILL");
     await waitForText(page, "article.lost", "too few replicas");
+    await figure(page, "Replication", "too few replicas", ".warning");
     await page.getByText("waiting for a member of the sync set").waitFor();
   },
 
@@ -235,6 +366,7 @@ const SCENARIOS = {
   async standalone(page) {
     await waitForText(page, "#state-text", "The primary is available");
     await waitForText(page, "article", "Standalone server");
+    await figure(page, "Memory", "no limit");
     await chart(page, "Memory").locator(".legend li", { hasText: /[KM]iB/ }).waitFor();
     assert.doesNotMatch(await page.locator("body").innerText(), /slot|shard|Manage|Simulate/i);
   },

@@ -6,7 +6,8 @@ use crate::dashboard::{Dashboard, cluster};
 use crate::harness::cluster::{Cluster, Node, run_to_end};
 use crate::harness::javascript::browser_script;
 use crate::harness::local::Local;
-use crate::harness::{Client, Server, free_ports, run, shoal, wait_for};
+use crate::harness::{Client, Server, free_ports, run, run_shoal, shoal, wait_for, wait_for_long};
+use crate::managed::recommended::Recommended;
 
 /// Runs a scenario of `console.cjs` on the page at `url`.
 pub(crate) fn browse(scenario: &str, url: &str, args: &[&str]) {
@@ -47,6 +48,42 @@ fn read_only_page_shows_charts_and_keeps_its_layout_during_a_failover() {
     let dashboard = Dashboard::start(&[&node.address(), "--read-only"]);
     let pid = cluster.nodes[0].client().info("process_id");
     browse("monitoring", &dashboard.url(), &[name, &pid]);
+}
+
+#[test]
+#[ignore = "needs Chromium and Node.js with playwright-core"]
+fn recommended_setup_leads_with_its_overview_while_healthy_and_without_replicas() {
+    let cluster = Recommended::found("");
+    let mut nodes = Vec::from_iter(&cluster.nodes);
+    nodes.sort_by_key(|node| node.is_replica());
+    for (index, node) in nodes.iter().enumerate() {
+        let hostname = format!("db-{index}.localhost");
+        node.ok(&["CONFIG", "SET", "cluster-announce-hostname", &hostname]);
+    }
+    let address = nodes[0].address();
+    wait_for_long("a comparison of all copies", || {
+        run_shoal(&["doctor", "--compare", &address]);
+        nodes[0]
+            .info_field(&["INFO"], "comparison_copies")
+            .as_deref()
+            == Some("3")
+    });
+    let limit = nodes[0].client().info("maxmemory_effective");
+    let [first, second] = [nodes[1], nodes[2]].map(|node| node.client().info("process_id"));
+    let dashboard = Dashboard::start(&[&address]);
+    browse(
+        "recommended",
+        &dashboard.url(),
+        &["db-0", &limit, &first, &second],
+    );
+}
+
+#[test]
+#[ignore = "needs Chromium and Node.js with playwright-core"]
+fn overview_shows_the_verdicts_of_the_health_checks_as_text() {
+    let node = Node::start(shoal(), &[]);
+    let dashboard = Dashboard::start(&[&node.address()]);
+    browse("overview", &dashboard.url(), &[]);
 }
 
 #[test]

@@ -28,6 +28,7 @@ const SCRIPT: &str = concat!(
     include_str!("page/views/autopilot.js"),
     include_str!("page/views/node-panel.js"),
     include_str!("page/views/topology.js"),
+    include_str!("page/views/overview.js"),
     include_str!("page/views/time-chart.js"),
     include_str!("page/views/metrics.js"),
     include_str!("page/views/command-log.js"),

@@ -27,6 +27,8 @@ class Cluster {
   sync = {};
   /** The latest `autopilot` message. Only a managed cluster has one. */
   autopilot = null;
+  /** The latest `overview` message. */
+  overview = { is_standby: false, comparisons: {}, memory_problems: {}, refusing: [] };
   commands = null;
   heat = null;
   /** The acknowledged writes per second in a simulation. */
@@ -79,6 +81,11 @@ class Cluster {
         this.version.nodes += 1;
         this.version.autopilot += 1;
         break;
+      case "overview":
+        this.overview = message;
+        for (const node of this.nodes.values()) this.#annotate(node);
+        this.version.nodes += 1;
+        break;
       case "inferred":
         this.#inferred = message;
         break;
@@ -112,6 +119,11 @@ class Cluster {
   /** Returns the short hostname of a node, or else its address. */
   nameOf(id) {
     return this.nodes.get(id)?.name || id.slice(0, 8);
+  }
+
+  /** Whether this is a managed cluster with one shard, whose slots are of no interest. */
+  get isSingleManagedShard() {
+    return this.autopilot !== null && this.shards.some(({ slots }) => slots === SLOTS);
   }
 
   /** Whether clients get answers from it, as far as is known. */
@@ -151,12 +163,13 @@ class Cluster {
     this.version.nodes += 1;
   }
 
-  /** Sets the properties of a node that come from the latest `voters` and `autopilot` messages. */
+  /** Sets the properties of a node that come from the latest `voters`, `autopilot` and `overview` messages. */
   #annotate(node) {
     const { voters, arbiters } = this.voters;
     const isVoter = voters.some(({ id }) => id === node.id);
     node.name = this.autopilot?.names?.[node.id] ?? node.address;
     node.isDraining = this.autopilot?.draining?.includes(node.id) ?? false;
+    node.isRefusing = this.overview.refusing.includes(node.id);
     return Object.assign(node, { vote: isVoter ? "voter" : undefined, isArbiter: arbiters.includes(node.id) });
   }
 

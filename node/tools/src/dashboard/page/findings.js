@@ -2,7 +2,12 @@
 
 const LEVELS = { error: ["✕", "Error"], warning: ["!", "Warning"], note: ["i", "Note"] };
 
-const servedText = ({ isStandalone }) => (isStandalone ? "The primary is available" : "All slots are served");
+const servedText = ({ isStandalone, isSingleManagedShard }) =>
+  isStandalone ? "The primary is available" : isSingleManagedShard ? "Clients are served" : "All slots are served";
+
+/** Returns the text for an outage, or `undefined` if the number of slots describes it better. */
+const unservedText = ({ isStandalone, isSingleManagedShard }) =>
+  isStandalone ? "The primary is unavailable" : isSingleManagedShard ? "Clients are not served" : undefined;
 
 /** The number of problems whose remedy is expanded until the user chooses otherwise. */
 const REMEDIES_SHOWN = 3;
@@ -59,7 +64,7 @@ class StateView {
     const whole = served === SLOTS;
     mark(byId("state"), "class", !known ? undefined : whole ? "well" : "error");
     say(byId("state").querySelector(".sign"), !known ? "" : whole ? "✓" : "✕");
-    const missing = cluster.isStandalone ? "The primary is unavailable" : `${number.format(SLOTS - served)} of ${number.format(SLOTS)} slots are not served`;
+    const missing = unservedText(cluster) ?? `${number.format(SLOTS - served)} of ${number.format(SLOTS)} slots are not served`;
     if (known) say(byId("state-text"), whole ? servedText(cluster) : missing);
     else if (!connected) say(byId("state-text"), "Disconnected from the dashboard server: showing the last known state");
     const isDown = known && !whole && !cluster.isStandalone;

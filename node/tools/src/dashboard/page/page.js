@@ -17,9 +17,11 @@ class Page {
       [new ActivityView(operations), ["nodes", "migrations", "operation"]],
       [new TopologyView(operations), ["nodes"]],
       [new CommandLogView(), ["commands"]],
-      [new EventsView(seek), ["events"]],
+      [new EventsView(seek), ["events", "autopilot"]],
     ];
     if (seek) this.views.push([new SimulatedWritesView(), ["history"]]);
+    else this.views.push([new OverviewView(), ["nodes", "findings"]]);
+    if (operations) this.views.push([operations, ["nodes"]]);
   }
 
   /** The cluster has changed, or time has passed. */
@@ -62,13 +64,12 @@ function follow(token) {
   const dialog = new Dialog();
   const { name, is_standalone: isStandalone, is_read_only: isReadOnly } = JSON.parse(byId("settings").textContent);
   const page = new Page({ operations: isStandalone || isReadOnly ? undefined : new Operations(dialog) });
-  new MetricsView();
-  if (isStandalone) say(byId("shards-title"), "Nodes");
-  else new Rehearsal(dialog);
+  if (!isStandalone) new Rehearsal(dialog);
   document.body.classList.toggle("standalone", isStandalone);
   show(byId("mode"), isReadOnly);
   // Without a name, a standalone server is displayed under its address.
   const cluster = Object.assign(new Cluster(), { isStandalone, name: name || (isStandalone ? "" : "Cluster") });
+  new MetricsView(cluster);
   const source = new EventSource(`/feed${token ? `?token=${encodeURIComponent(token)}` : ""}`);
   let heard = 0;
   source.addEventListener("message", ({ data }) => {

@@ -25,6 +25,7 @@ class SlotsView {
   update(cluster) {
     this.#cluster = cluster;
     const { heat } = cluster;
+    show(byId("slots"), !cluster.isSingleManagedShard);
     show(byId("slots-by"), Boolean(heat?.keys?.length || heat?.load?.length));
     // Older servers do not tell the load, and all of them need a while for it.
     for (const input of byId("slots-by").querySelectorAll("input")) {

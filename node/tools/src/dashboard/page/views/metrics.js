@@ -47,15 +47,18 @@ class MetricsView {
   }));
   #scope = query("#chart-scope", HTMLSelectElement);
   /** @type {Rows<string>} */
-  #nodeOptions = new Rows(query("#chart-scope optgroup", HTMLElement), String, (address) => ({
-    element: element("option", {}, address),
-    update() {},
-  }));
+  #nodeOptions = new Rows(query("#chart-scope optgroup", HTMLElement), String, (address) => {
+    const option = element("option", { value: address });
+    return { element: option, update: () => say(option, this.#nameAt(address)) };
+  });
+  #cluster;
   /** The number of the latest request. Responses to earlier requests are discarded. */
   #request = 0;
   #timer = 0;
 
-  constructor() {
+  /** @param {Cluster} cluster */
+  constructor(cluster) {
+    this.#cluster = cluster;
     query("#charts .row", HTMLElement).append(...this.#charts.map(({ chart }) => chart.element));
     const controls = query("#chart-controls", HTMLElement);
     controls.addEventListener("change", () => this.#refresh());
@@ -78,15 +81,30 @@ class MetricsView {
     if (data) this.#display(data);
   }
 
+  /**
+   * Returns the name of the node at an address, or else the address.
+   * @param {string} address
+   */
+  #nameAt(address) {
+    const nodes = [...this.#cluster.nodes.values()].filter((node) => node.address === address);
+    // A new node can have the address of a failed one.
+    return (nodes.find(Cluster.answers) ?? nodes[0])?.name ?? address;
+  }
+
   /** @param {ChartData} data */
   #display({ start, step, len, nodes, removed, charts }) {
     const isPerNode = this.#scope.value === "";
     const times = Array.from({ length: len }, (_, index) => start + index * step);
     const hosts = new Set(nodes.map((address) => address.replace(/:\d+$/, "")));
     const ports = new Set(nodes.map((address) => address.replace(/.*:/, "")));
-    /** Omits the host or the port if all nodes share it. @param {string} name */
+    /**
+     * Returns a node's name, or else its address without a host or a port that all nodes share.
+     * @param {string} name
+     */
     const abbreviate = (name) => {
-      if (!isPerNode || nodes.length === 1) return name;
+      if (!isPerNode) return name;
+      const hostname = this.#nameAt(name);
+      if (hostname !== name || nodes.length === 1) return hostname;
       if (hosts.size === 1) return name.replace(/.*:/, ":");
       return ports.size === 1 ? name.replace(/:\d+$/, "") : name;
     };
@@ -98,6 +116,9 @@ class MetricsView {
         color: hasFixedColors ? nodes.indexOf(line.name) : index,
         values: line.values,
       }));
+      if (hasFixedColors) {
+        series.sort((one, other) => one.name.localeCompare(other.name, "en", { numeric: true }));
+      }
       const unit = name === "latency" && isPerNode ? "p99 execution time" : undefined;
       chart.update({ span: [start, start + (len - 1) * step], times, series }, unit);
     }

@@ -16,6 +16,12 @@ class Operations {
     query("#cluster-actions", HTMLElement).append(...buttons);
   }
 
+  /** @param {Cluster} cluster */
+  update(cluster) {
+    show(query("#cluster-actions", HTMLElement), allowsLayoutChanges(cluster));
+    show(query("#autopilot-hint", HTMLElement), !allowsLayoutChanges(cluster));
+  }
+
   /**
    * Returns the actions that apply to a node in its current state.
    * @param {ClusterNode} node
@@ -32,15 +38,19 @@ class Operations {
     const isPrimary = node.role === "primary";
     const canMigrate = isUp && node.slots.length > 0 && targets.length > 0;
     /** @type {[boolean, string, () => void][]} */
-    const items = [
+    const failovers = [
       [isUp && isPrimaryUp, "Promote to primary…", () => this.#failOver(node)],
       [isUp && !isPrimary && !isPrimaryUp, "Force failover…", () => this.#forceFailover(node)],
       [isUp && hasReplica, "Fail over…", () => this.#failOver(node)],
+    ];
+    /** @type {typeof failovers} */
+    const layoutChanges = [
       [canMigrate, "Migrate slots…", () => this.#migrate(node, targets)],
       [isUp && isPrimary && !node.isArbiter, "Add replica…", () => this.#addReplica(node)],
       [true, "Replace…", () => this.#replace(node)],
       [isPrimary, "Remove shard…", () => this.#removeShard(node)],
     ];
+    const items = allowsLayoutChanges(cluster) ? [...failovers, ...layoutChanges] : failovers;
     return items.filter(([applies]) => applies).map(([, name, start]) => ({ name, start }));
   }
 
@@ -103,7 +113,7 @@ class Operations {
   /** @param {ClusterNode} [primary] */
   #addReplica(primary) {
     const address = addressInput();
-    const shard = primary?.address ?? "the shard with the fewest running nodes";
+    const shard = primary?.name ?? "the shard with the fewest running nodes";
     const text = `Join a running, empty node as a replica of ${shard}. This starts a full resync.`;
     this.#form("Add a replica", text, { "New node": address }, () => ({
       do: "add-replica",
@@ -122,14 +132,14 @@ class Operations {
 
   /** @param {ClusterNode} node */
   #failOver(node) {
-    const candidate = node.role === "replica" ? node.address : "The replica with the least lag";
+    const candidate = node.role === "replica" ? node.name : "The replica with the least lag";
     const text = `${candidate} becomes the primary. Writes pause briefly, and none are lost.`;
     this.#form("Manual failover", text, {}, () => ({ do: "hand-over", node: node.id }));
   }
 
   /** @param {ClusterNode} node */
   #forceFailover(node) {
-    const text = `${node.address} becomes the primary without an election. Use this only if the old
+    const text = `${node.name} becomes the primary without an election. Use this only if the old
       primary is stopped and the cluster cannot elect a replacement.`;
     this.#form("Forced failover", text, {}, () => ({ do: "force-failover", node: node.id }), true);
   }
@@ -142,9 +152,9 @@ class Operations {
     const max = node.slots.reduce((sum, [first, last]) => sum + last - first + 1, 0);
     const value = Math.min(max, 100);
     const count = element("input", { type: "number", min: 1, max, value, required: true });
-    const options = targets.map(({ id, address }) => element("option", { value: id }, address));
+    const options = targets.map(({ id, name }) => element("option", { value: id }, name));
     const target = element("select", {}, ...options);
-    const text = `Move some of the ${number.format(max)} slots of ${node.address}, with their keys,
+    const text = `Move some of the ${number.format(max)} slots of ${node.name}, with their keys,
       to another primary without downtime.`;
     const fields = { "Number of slots": count, "Target primary": target };
     this.#form("Migrate slots", text, fields, () => ({
@@ -160,7 +170,7 @@ class Operations {
     const [address, force] = [addressInput(), element("input", { type: "checkbox" })];
     const isLost = node.slots.length > 0 && !Cluster.answers(node);
     const fields = { "New node": address, ...(isLost && { "Force, accepting data loss": force }) };
-    const text = `A running, empty node takes the role of ${node.address}, which leaves the
+    const text = `A running, empty node takes the role of ${node.name}, which leaves the
       cluster.`;
     const read = () => ({
       do: "replace",
@@ -173,10 +183,19 @@ class Operations {
 
   /** @param {ClusterNode} node */
   #removeShard(node) {
-    const text = `The slots of ${node.address} move to the other shards. The primary and its
+    const text = `The slots of ${node.name} move to the other shards. The primary and its
       replicas then leave the cluster.`;
     this.#form("Remove a shard", text, {}, () => ({ do: "remove-shard", node: node.id }), true);
   }
+}
+
+/**
+ * Returns whether the page offers to change the members and the slots. An autopilot that keeps one
+ * shard assigns new nodes by itself, and would revert such changes.
+ * @param {Cluster} cluster
+ */
+function allowsLayoutChanges({ isSingleManagedShard, autopilot }) {
+  return !isSingleManagedShard || autopilot?.state === "off";
 }
 
 function addressInput() {

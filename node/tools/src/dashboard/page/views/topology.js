@@ -54,6 +54,8 @@ class TopologyView {
   /** @param {Cluster} cluster */
   update(cluster) {
     this.#cluster = cluster;
+    const hasOneShard = cluster.isStandalone || cluster.isSingleManagedShard;
+    say(query("#shards-title", HTMLElement), hasOneShard ? "Nodes" : "Shards");
     const isSmall = cluster.nodes.size <= SMALL_CLUSTER_NODES_MAX;
     show(this.#search, !isSmall);
     show(this.#layout, !isSmall);
@@ -79,8 +81,8 @@ class TopologyView {
     const rows = new Rows(list, ({ id }) => id, ({ id }) => this.#nodeRow(id));
     /** @param {Shard} shard */
     const update = (shard) => {
-      const { isStandalone, refuses } = this.#cluster;
-      const count = plural(shard.slots, "slot", "slots");
+      const { isStandalone, isSingleManagedShard, refuses } = this.#cluster;
+      const count = isSingleManagedShard ? "all keys" : plural(shard.slots, "slot", "slots");
       const served = isLost(shard) ? "not served" : refuses ? `${count}, cluster down` : count;
       mark(card, "class", isLost(shard) ? "lost" : undefined);
       card.style.setProperty("--hue", String(hueOf(shard.number)));
@@ -197,7 +199,8 @@ function roleOf(node) {
  * @param {ClusterNode} node
  * @returns {[string, string]}
  */
-function conditionOf({ health, connected, answers, slots, sync, isDraining }) {
+function conditionOf({ health, connected, answers, slots, sync, isDraining, isRefusing }) {
+  if (isRefusing) return ["!", "refuses clients"];
   if (health === "well" && connected === false) return ["!", "link down"];
   if (health === "well" && sync) {
     const problem = SYNC_PROBLEMS[sync.state];

@@ -27,6 +27,8 @@ interface ClusterNode {
   vote?: "voter";
   isArbiter: boolean;
   isDraining: boolean;
+  /** Whether the node is running, but refuses clients. */
+  isRefusing: boolean;
   /** The short hostname, or else the address. */
   name: string;
   sync?: SyncStatus;
@@ -75,6 +77,20 @@ interface Autopilot {
   leader?: string;
   detail?: string;
   lock_holder?: string;
+}
+
+/** `shoal_observer::Comparison`. */
+interface Comparison {
+  seconds_ago?: number;
+  copies?: number;
+  problem?: "error" | "warning";
+}
+
+/** `shoal_observer::Overview`. */
+interface Overview {
+  is_standby: boolean;
+  comparisons: Record<string, Comparison | undefined>;
+  memory_problems: Record<string, "error" | "warning" | undefined>;
 }
 
 /** `shoal_observer::Command`. */
@@ -129,10 +145,15 @@ declare class Cluster {
   migrations: Migration[];
   operation: OperationStatus | null;
   autopilot: Autopilot | null;
+  overview: Overview;
+  findings: { level: "error" | "warning" | "note"; title: string }[];
+  /** The number of slots that are served, or `null` until it is known. */
+  served: number | null;
   commands: CommandLists | null;
   history: { at: number; writes: number }[];
   span: [number, number] | null;
   isStandalone: boolean;
+  readonly isSingleManagedShard: boolean;
   readonly refuses: boolean;
   nameOf(id: string): string;
 }
@@ -156,6 +177,7 @@ declare function say(target: Element, text: string): void;
 declare function mark(target: Element, name: string, value?: string | number | boolean): void;
 declare function show(target: HTMLElement, isVisible: boolean): void;
 
+declare const SLOTS: number;
 declare const number: Intl.NumberFormat;
 declare function short(value: number): string;
 declare function bytes(value: number): string;
