@@ -296,23 +296,29 @@ impl Target {
         &mut self,
         work: impl Future<Output = Result<T>>,
     ) -> Result<T> {
-        let (mut work, io) = (pin!(work), self.io().clone());
+        let mut work = pin!(work);
         loop {
-            while io.is_due(self.ping_at) {
-                for primary in &self.primaries {
-                    primary.connection.send_lines(&["PING"]);
-                }
-                for primary in &mut self.primaries {
-                    primary.connection.success().await?;
-                }
-                self.ping_at = io.now() + PING_INTERVAL;
-            }
+            self.ping_if_due().await?;
             if let Poll::Ready(result) = work.as_mut().poll(&mut Context::from_waker(Waker::noop()))
             {
                 return result;
             }
             suspend().await;
         }
+    }
+
+    /// Pings the primaries if their connections might otherwise count as idle.
+    pub(crate) async fn ping_if_due(&mut self) -> Result<()> {
+        while self.io().is_due(self.ping_at) {
+            for primary in &self.primaries {
+                primary.connection.send_lines(&["PING"]);
+            }
+            for primary in &mut self.primaries {
+                primary.connection.success().await?;
+            }
+            self.ping_at = self.io().now() + PING_INTERVAL;
+        }
+        Ok(())
     }
 
     /// Fails if a primary has changed its role, history or slots, and so may have lost writes, or

@@ -208,7 +208,8 @@ pub(crate) async fn list(
     target.select(0).await
 }
 
-/// Returns those of `slots` that have keys in the selected database, unless one exceeds a page.
+/// Returns those of `slots` that have keys in the selected database, unless one exceeds a page, or
+/// the node refuses to count.
 async fn small_slots(connection: &mut Connection, slots: &SlotSet) -> Result<Option<Vec<Slot>>> {
     let lines = Vec::from_iter(
         slots
@@ -218,9 +219,9 @@ async fn small_slots(connection: &mut Connection, slots: &SlotSet) -> Result<Opt
     connection.send_lines(&Vec::from_iter(lines.iter().map(String::as_str)));
     let (mut occupied, mut are_small) = (Vec::new(), true);
     for slot in slots {
-        let count = connection.success().await?.as_integer();
+        let count = connection.final_reply().await?.as_integer();
         occupied.extend((count > Some(0)).then_some(slot));
-        are_small &= count <= Some(PAGE_LEN);
+        are_small &= count.is_some_and(|count| count <= PAGE_LEN);
     }
     Ok(are_small.then_some(occupied))
 }
