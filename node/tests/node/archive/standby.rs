@@ -111,6 +111,42 @@ fn doctor_reports_the_position_of_a_standby_and_a_missing_follower() {
     assert!(!doctor(&[]).1.contains("standby"));
 }
 
+#[test]
+fn follower_and_promotion_repair_a_planted_difference() {
+    let (source, archive, port) = (start_server(), Archive::in_directory(), free_port());
+    let standby = Server::start(&["--standby", "yes"]);
+    let address = standby.address();
+    let plant = |command: &str| {
+        let mut client = standby.client();
+        client.ok(&words("CLIENT IMPORT-SOURCE ON"));
+        client.ok(&words(command));
+    };
+    dataset::fill(&mut source.client());
+    source.ok(&["SET", "n", "1"]);
+    source.ok(&["JSON.SET", "document", "$", r#"{"a":[1,2.5]}"#]);
+    let mut archiver = archive.record(&source.address(), &[]);
+    archiver.wait_for_position(Timestamp::UNIX_EPOCH);
+    let options = format!("--compare-interval 1s --metrics-port {port}");
+    let mut follower = archive.follow(&address, &words(&options));
+    follower.wait_for_position(Timestamp::UNIX_EPOCH);
+    let doctor = || run_shoal(&["doctor", &address]).1;
+    wait_long("a comparison", || doctor().contains("Its last comparison"));
+    assert_eq!(metric(port, "shoal_standby_differing_slots_total"), 0.0);
+    assert!(metric(port, "shoal_standby_comparison_age_seconds") >= 0.0);
+
+    plant("JSON.SET document $.a[0] 2");
+    wait_long("the repair", || {
+        standby.text(&["JSON.GET", "document"]) == r#"{"a":[1,2.5]}"#
+    });
+    assert!(metric(port, "shoal_standby_differing_slots_total") > 0.0);
+
+    drop(follower);
+    plant("SET n 2");
+    let output = expect_success(archive.restore(&address, &["--promote", "--compare"]));
+    assert_contains!(output, "All keys have been compared with the archive");
+    assert_eq!(standby.text(&["GET", "n"]), "1");
+}
+
 /// Returns the line of ACL rules for `shoal doctor` that starts with `first`.
 fn documented_rules(first: &str) -> &'static str {
     let mut lines = include_str!("../../../docs/monitoring.md").lines();

@@ -70,6 +70,24 @@ pub enum Event {
     /// The result of [`Task::inspect_standby`](crate::Task::inspect_standby).
     #[doc(hidden)]
     Standby(StandbyStatus),
+    /// A comparison has found slots of the standby that differ from the archive. They count as
+    /// incomplete until they are rebuilt, which is the task's next work.
+    #[non_exhaustive]
+    Differing {
+        /// The slots. A standalone server has all.
+        slots: Box<SlotSet>,
+    },
+    /// Every slot of the standby has been compared with the archive since this time. A follower also
+    /// reports the last such time of its predecessors.
+    Compared(UnixMillis),
+    /// A promotion continues without a complete comparison with the archive.
+    #[non_exhaustive]
+    Uncompared {
+        /// The cause.
+        reason: String,
+        /// The last time that a follower has reported as [`Self::Compared`].
+        last: Option<UnixMillis>,
+    },
 }
 
 /// The state of an archiver.

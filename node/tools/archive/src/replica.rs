@@ -2,7 +2,7 @@
 
 use bytes::BytesMut;
 use shoal_keyspace::command::Handler;
-use shoal_keyspace::{Blocking, Ctx, Effects, Extensions, Keyspace, KeyspaceConfig};
+use shoal_keyspace::{Blocking, Ctx, Effects, Extensions, Keyspace, KeyspaceConfig, RangeCursor};
 use shoal_resp::{Args, Decoder, Frame, Limits, ReplyWriter, Version};
 use shoal_slots::UnixMillis;
 
@@ -70,6 +70,11 @@ impl Replica {
                 .dump_key(db as usize, key, BEFORE_EXPIRY)?
                 .payload,
         )
+    }
+
+    /// Returns the digest that the nodes of a shard compare. The keyspace must have one small key.
+    pub(crate) fn digest(&self) -> u64 {
+        self.keyspace.next_range(&mut RangeCursor::default()).1
     }
 
     /// Adds the elements of a piece or a page.

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use axum::Router;
@@ -86,6 +86,15 @@ impl Lag {
             .store(time.map_or(0, |it| it.0), Ordering::Relaxed);
     }
 
+    /// Sets the time from which the age of a follower's last comparison counts.
+    pub(super) fn set_compared(&self, time: Timestamp) {
+        (self.gauges.compared).store(time.as_millisecond(), Ordering::Relaxed);
+    }
+
+    pub(super) fn count_differing(&self, slots: usize) {
+        self.gauges.differing.fetch_add(slots, Ordering::Relaxed);
+    }
+
     /// Records that `time` has been reached, and reports it after the words `subject`.
     pub(super) fn advance(&mut self, console: &Console, subject: &str, time: Timestamp) {
         // The archive's time can be ahead of this clock, which must not hide a stall.
@@ -116,6 +125,10 @@ struct Gauges {
     caught_up: AtomicI64,
     /// The time of the oldest snapshot in use, or 0.
     snapshot: AtomicI64,
+    /// The start of the last complete comparison or else of the follower, or 0 without comparisons.
+    compared: AtomicI64,
+    /// The number of slots that have differed from the archive.
+    differing: AtomicUsize,
 }
 
 impl Gauges {
@@ -134,6 +147,18 @@ impl Gauges {
                 "# HELP {prefix}_snapshot_age_seconds Age of the oldest snapshot in use.\n\
                  # TYPE {prefix}_snapshot_age_seconds gauge\n\
                  {prefix}_snapshot_age_seconds {age}\n"
+            )
+        }));
+        page.extend((self.compared.load(Ordering::Relaxed) > 0).then(|| {
+            let age = seconds_since(&self.compared);
+            let differing = self.differing.load(Ordering::Relaxed);
+            format!(
+                "# HELP {prefix}_comparison_age_seconds Age of the last complete comparison.\n\
+                 # TYPE {prefix}_comparison_age_seconds gauge\n\
+                 {prefix}_comparison_age_seconds {age}\n\
+                 # HELP {prefix}_differing_slots_total Slots that have differed from the archive.\n\
+                 # TYPE {prefix}_differing_slots_total counter\n\
+                 {prefix}_differing_slots_total {differing}\n"
             )
         }));
         page

@@ -16,4 +16,4 @@ pub(crate) mod verify;
 pub(crate) use driver::Driver;
 pub(crate) use lag::MetricsOptions;
 pub(crate) use session::Session;
-pub(crate) use time::{Until, interval, period, timestamp};
+pub(crate) use time::{Until, interval, period, period_or_zero, timestamp};

@@ -4,13 +4,14 @@ use std::cell::Cell;
 use std::pin::pin;
 use std::process::ExitCode;
 
+use jiff::Timestamp;
 use serde_json::json;
 use shoal_archive::{Error, Event, StandbyConfig, Task};
 
 use super::lag::{Lag, MetricsOptions};
 use super::session::{Session, show};
 use super::time::timestamp;
-use crate::console::PlanStep;
+use crate::console::{Console, PlanStep};
 use crate::extensions::extensions;
 use crate::remote::Address;
 use crate::terminal::{interruptible, stop_signal};
@@ -21,9 +22,8 @@ const RELIEVED: u8 = 3;
 
 pub(crate) async fn follow(
     session: &Session<'_>,
-    other_nodes: &[Address],
+    config: StandbyConfig,
     metrics: &MetricsOptions,
-    accepts_loss: bool,
     exit_code: &Cell<Option<ExitCode>>,
 ) -> Result<String, String> {
     let Session {
@@ -37,11 +37,13 @@ pub(crate) async fn follow(
         check_archive(session).await?;
         return Ok(ending);
     }
-    let mut config = config(session, other_nodes, false);
-    config.accepts_loss = accepts_loss;
+    let compares = !config.compare_interval.is_zero();
     let mut driver = session.start(Task::follow, config);
     let mut stopped = pin!(stop_signal()?);
     let mut lag = Lag::start(metrics, "shoal_standby", &driver).await?;
+    if compares {
+        lag.set_compared(Timestamp::now());
+    }
     loop {
         let event = tokio::select! {
             () = &mut stopped => Ok(None),
@@ -52,7 +54,14 @@ pub(crate) async fn follow(
                 lag.note_caught_up();
                 lag.advance(console, "The standby is current", timestamp(time));
             }
-            Ok(Some(event)) => show(console, event),
+            Ok(Some(event)) => {
+                match &event {
+                    Event::Compared(time) => lag.set_compared(timestamp(*time)),
+                    Event::Differing { slots, .. } => lag.count_differing(slots.len()),
+                    _ => {}
+                }
+                show_comparison(console, event);
+            }
             Ok(None) => return Ok("Stopped. To resume, run the same command again".into()),
             Err(error) => {
                 if matches!(error, Error::NotStandby { .. } | Error::Superseded) {
@@ -66,9 +75,9 @@ pub(crate) async fn follow(
 
 pub(crate) async fn promote(
     session: &Session<'_>,
-    other_nodes: &[Address],
-    force: bool,
+    config: StandbyConfig,
 ) -> Result<String, String> {
+    let force = config.force;
     let Session {
         store,
         node,
@@ -81,6 +90,10 @@ pub(crate) async fn promote(
         true => warnings.push("Archived writes that the standby lacks are not applied".into()),
         false => steps.push(PlanStep::new("apply", format!("Apply the rest of {store}"))),
     }
+    if config.must_compare {
+        let text = "Compare all keys with the archive, and rebuild the slots that differ";
+        steps.push(PlanStep::new("compare", text));
+    }
     steps.push(PlanStep::new(
         "promote",
         format!("Open the standby {node} for writes"),
@@ -91,7 +104,7 @@ pub(crate) async fn promote(
         }
         return Ok(ending);
     }
-    let mut driver = session.start(Task::promote, config(session, other_nodes, force));
+    let mut driver = session.start(Task::promote, config);
     let explain = |error| match error {
         Error::Missing(_) | Error::Damaged(_) => {
             format!("{error}. To promote the standby's data as it is, add --force")
@@ -121,12 +134,42 @@ pub(crate) async fn promote(
                     );
                     console.emit(json!({"event": "promoted", "time": time}), &text);
                 }
-                event => show(console, event),
+                event => show_comparison(console, event),
             }
         }
         Ok("The standby is promoted, and accepts writes".into())
     };
     interruptible("Stopped. To finish, run the same command again", work).await
+}
+
+/// Like [`show`], but also shows the events of a comparison with the archive.
+fn show_comparison(console: &Console, event: Event) {
+    match event {
+        Event::Differing { slots, .. } => {
+            let text = format!("These slots differ from the archive, and will be rebuilt: {slots}");
+            let slots = slots.to_string();
+            console.emit(json!({"event": "differing", "slots": slots}), &text);
+        }
+        Event::Compared(time) => {
+            let time = format!("{:.0}", timestamp(time));
+            let text = format!("All keys have been compared with the archive since {time}");
+            console.emit(json!({"event": "compared", "time": time}), &text);
+        }
+        Event::Uncompared { reason, last, .. } => {
+            let last = last.map(|time| format!("{:.0}", timestamp(time)));
+            let history = match &last {
+                Some(time) => format!("The follower's last comparison began at {time}"),
+                None => "No follower has compared them either".into(),
+            };
+            let text = format!(
+                "Not all keys are compared with the archive. {}. {history}",
+                reason.replace(char::is_control, "?")
+            );
+            let event = json!({"event": "uncompared", "reason": reason, "time": last});
+            console.emit(event, &text);
+        }
+        event => show(console, event),
+    }
 }
 
 fn explain(error: Error) -> String {
@@ -148,9 +191,9 @@ async fn check_archive(session: &Session<'_>) -> Result<(), String> {
     Ok(())
 }
 
-fn config(session: &Session<'_>, other_nodes: &[Address], force: bool) -> StandbyConfig {
+pub(crate) fn config(session: &Session<'_>, other_nodes: &[Address]) -> StandbyConfig {
     let mut config = StandbyConfig::new(session.node.clone());
-    (config.extensions, config.force) = (extensions().clone(), force);
+    config.extensions = extensions().clone();
     config.other_nodes = other_nodes.iter().cloned().map(Into::into).collect();
     config
 }

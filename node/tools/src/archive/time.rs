@@ -40,6 +40,14 @@ pub(crate) fn interval(text: &str) -> Result<Duration, &'static str> {
     valid.ok_or("expected a duration from 1s to 30s")
 }
 
+/// Like [`period`], but also accepts `0`.
+pub(crate) fn period_or_zero(text: &str) -> Result<Duration, &'static str> {
+    match text {
+        "0" => Ok(Duration::ZERO),
+        _ => period(text),
+    }
+}
+
 pub(crate) fn timestamp(time: UnixMillis) -> Timestamp {
     Timestamp::from_millisecond(time.0).unwrap_or(Timestamp::MAX)
 }

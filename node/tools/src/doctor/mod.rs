@@ -79,6 +79,7 @@ async fn examine(options: Options) -> Result<ExitCode, String> {
                 let (event, text) = standby::position(&status, now);
                 emit(event, Some(&text));
                 findings.extend(standby::problem(&status, now));
+                findings.extend(standby::difference(&status));
             }
             Err(reason) => {
                 findings.push(standby::unexamined(&reason));

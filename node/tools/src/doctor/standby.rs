@@ -38,18 +38,24 @@ pub(super) fn position(status: &StandbyStatus, now: Timestamp) -> (Value, String
     let time = status.applied.filter(|_| status.incomplete.is_empty());
     let time = time.map(timestamp);
     let lag = time.map(|time| now.duration_since(time).as_secs().max(0));
-    let text = match time.zip(lag) {
+    let mut text = match time.zip(lag) {
         Some((time, lag)) => {
             let age = plural(lag.unsigned_abs(), "second", "seconds");
             format!("This is a standby. Its data is {age} old, as of {time:.0}.")
         }
         None => "This is a standby. Its data is incomplete.".into(),
     };
+    let compared = status.compared.map(timestamp);
+    text += &match compared {
+        Some(time) => format!(" Its last comparison with the archive began at {time:.0}."),
+        None => " It has not been compared with the archive yet.".into(),
+    };
     let event = json!({
         "event": "standby",
         "time": time.map(|time| time.to_string()),
         "lag_seconds": lag,
         "follower": status.has_follower,
+        "compared": compared.map(|time| time.to_string()),
     });
     (event, text)
 }
@@ -90,6 +96,14 @@ pub(super) fn problem(status: &StandbyStatus, now: Timestamp) -> Option<Finding>
     Some(finding(Level::Warning, &title, advice))
 }
 
+/// Returns a note if the last comparison has found a difference, which a rebuild then removes.
+pub(super) fn difference(status: &StandbyStatus) -> Option<Finding> {
+    let title = "The last comparison found keys of the standby that differed from the archive";
+    let advice = "The follower rebuilds their slots, and names them in its output. If this recurs, \
+                  check the memory of the machines, and look for clients that write to the standby";
+    (status.has_differed).then(|| finding(Level::Note, title, advice))
+}
+
 /// Returns the finding for a failure of [`read`].
 pub(super) fn unexamined(reason: &str) -> Finding {
     let title =
@@ -127,6 +141,14 @@ mod tests {
     fn connected_follower_is_stalled_once_the_data_is_over_a_minute_old() {
         assert_eq!(title(60, |_| {}), "");
         assert!(title(61, |_| {}).contains("stalled"));
+    }
+
+    #[test]
+    fn difference_in_the_last_comparison_is_a_note() {
+        let mut status = StandbyStatus::default();
+        assert!(difference(&status).is_none());
+        status.has_differed = true;
+        assert!(difference(&status).is_some_and(|finding| finding.level == Level::Note));
     }
 
     #[test]

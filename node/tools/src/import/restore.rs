@@ -89,6 +89,14 @@ struct ArchiveOptions {
     /// With --promote, take the standby as it is, without reading the archive.
     #[arg(long, requires = "promote", conflicts_with_all = ["until", "follow"])]
     force: bool,
+    /// With --promote, compare all keys with the archive first, however long that takes.
+    #[arg(long, requires = "promote", conflicts_with_all = ["until", "follow", "force"])]
+    compare: bool,
+    /// With --follow, the time between comparisons of all keys with the archive, or 0 for none
+    /// [default: 1d].
+    #[arg(long, value_name = "DURATION", value_parser = archive::period_or_zero)]
+    #[arg(requires = "follow", conflicts_with_all = ["until", "promote"])]
+    compare_interval: Option<Duration>,
     #[command(flatten)]
     metrics: MetricsOptions,
 }
@@ -114,14 +122,18 @@ pub(crate) fn main() -> ExitCode {
                 archive::restore::run(&session()?, &scope).await
             }
             None if mode.follow => {
-                let ArchiveOptions {
-                    metrics,
-                    accept_loss,
-                    ..
-                } = mode;
-                standby::follow(&session()?, others, metrics, *accept_loss, &exit_code).await
+                let session = session()?;
+                let mut config = standby::config(&session, others);
+                config.accepts_loss = mode.accept_loss;
+                config.compare_interval = mode.compare_interval.unwrap_or(config.compare_interval);
+                standby::follow(&session, config, &mode.metrics, &exit_code).await
             }
-            None if mode.promote => standby::promote(&session()?, others, mode.force).await,
+            None if mode.promote => {
+                let session = session()?;
+                let mut config = standby::config(&session, others);
+                (config.force, config.must_compare) = (mode.force, mode.compare);
+                standby::promote(&session, config).await
+            }
             None => restore(&options, console).await,
         }
     });

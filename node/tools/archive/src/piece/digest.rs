@@ -18,6 +18,8 @@ const HORIZON_MS: u64 = 6 * 3600 * 1000;
 #[derive(Clone, Debug)]
 pub struct Digest {
     began: u64,
+    /// Whether the digest is from [`Self::exact`].
+    is_exact: bool,
     /// The checksum and the length of a string.
     text: Option<(Crc64, usize)>,
     list_len: u64,
@@ -32,10 +34,29 @@ impl Digest {
     pub fn new(now: i64) -> Self {
         Self {
             began: now.max(0) as u64,
+            is_exact: false,
             text: None,
             list_len: 0,
             sums: BTreeMap::new(),
         }
+    }
+
+    /// Returns a digest for two copies of one replication stream. It covers the exact expiry times of
+    /// hash fields, and omits the fields that expire up to `horizon`. Of a stream, it also omits the
+    /// counters, the settings and the consumers without pending entries, which can differ in those.
+    pub(crate) fn exact(horizon: i64) -> Self {
+        Self {
+            is_exact: true,
+            ..Self::new(horizon)
+        }
+    }
+
+    /// Returns the digest as one number, or `None` for a missing key.
+    pub(crate) fn finish(&self) -> Option<u64> {
+        let text = self.text.as_ref().map(|(sum, len)| (sum.value(), *len));
+        let mut hasher = DefaultHasher::new();
+        (text, &self.sums).hash(&mut hasher);
+        (text.is_some() || !self.sums.is_empty()).then(|| hasher.finish())
     }
 
     /// Adds the next piece.
@@ -59,7 +80,12 @@ impl Digest {
                 Kind::Hash => {
                     element.data.hash(&mut hasher);
                     let (expiry, _) = element.field();
-                    if (1..self.began + HORIZON_MS).contains(&expiry) {
+                    if self.is_exact {
+                        if (1..=self.began).contains(&expiry) {
+                            continue;
+                        }
+                        expiry.hash(&mut hasher);
+                    } else if (1..self.began + HORIZON_MS).contains(&expiry) {
                         second = expiry.max(self.began) / 1000;
                     }
                 }
@@ -67,6 +93,14 @@ impl Digest {
                     let compared = match element.name {
                         // This form only makes room for entries behind placeholders.
                         b"XSETID" if unpack(element.data).count() == 1 => continue,
+                        b"XSETID" if self.is_exact => 1,
+                        b"XCFGSET" if self.is_exact => continue,
+                        b"XGROUP"
+                            if self.is_exact
+                                && unpack(element.data).next() == Some(b"CREATECONSUMER") =>
+                        {
+                            continue;
+                        }
                         b"XGROUP" => 3,
                         b"XCLAIM" | b"XCFGSET" => 4,
                         b"XNACK" | b"XSETID" => 5,

@@ -40,6 +40,11 @@ pub(crate) struct Evaluator<'a> {
     pub(crate) demand: Demand,
     /// Whether `keys` includes expired ones, which a later write may renew.
     pub(crate) keeps_expired: bool,
+    /// If set, the offset for each slot after which its writes are ignored.
+    pub(crate) ends: Option<Vec<u64>>,
+    /// The least such offset whose slot gets the correct keys. It is that of the snapshot, or of the
+    /// last write that concerns several slots.
+    pub(crate) end_min: u64,
     /// The greatest database number among `keys`.
     pub(crate) db_max: u32,
     /// The keys so far, while the slots are split between two shards.
@@ -69,6 +74,8 @@ impl<'a> Evaluator<'a> {
             seen: None,
             demand: Demand::default(),
             keeps_expired: false,
+            ends: None,
+            end_min: 0,
             is_included: false,
         }
     }
@@ -90,6 +97,7 @@ impl<'a> Evaluator<'a> {
             from = Place::in_snapshot(point, 0);
             usage = self.summarize(point, from).await?;
         }
+        self.end_min = point.snapshot.offset.max(usage.last_wide_write);
         let partitions = self.distribute(point, slots, from, &mut usage).await?;
         let total = partitions.len() as u64;
         for (partition, done) in partitions.into_iter().zip(0..) {
@@ -117,7 +125,11 @@ impl<'a> Evaluator<'a> {
                     writes += 1;
                     let effect = Effect::of(&self.catalog, record.args)?;
                     if let Effect::Keys(_, command) = effect {
-                        usage.spans_slots |= spans_slots(command, record, point.mark.unsharded);
+                        if spans_slots(command, record, point.mark.unsharded) {
+                            (usage.spans_slots, usage.last_wide_write) = (true, record.offset);
+                        }
+                    } else {
+                        usage.last_wide_write = record.offset;
                     }
                     usage.add(writes, record, effect);
                 }
@@ -167,7 +179,9 @@ impl<'a> Evaluator<'a> {
                     }
                 };
                 let slot = slot_of(point.mark.unsharded, record.db, key);
-                if usage.is_cleared_after(slot, writes) {
+                let is_late = (self.ends.as_ref())
+                    .is_some_and(|ends| slots.contains(slot) && record.offset > ends[slot.index()]);
+                if is_late || usage.is_cleared_after(slot, writes) {
                     continue;
                 }
                 let partition = if usage.spans_slots && usage.combined.contains(key) {

@@ -18,6 +18,8 @@ pub(super) struct Usage {
     pub(super) combined: KeyFilter,
     /// Whether a command has combined keys of several slots.
     pub(super) spans_slots: bool,
+    /// The offset of the last write that concerns several slots, such as a flush, or 0.
+    pub(super) last_wide_write: u64,
     /// The greatest database number in an argument.
     pub(super) db_max: u32,
     /// For each slot, the number of the last write that has emptied it. The first write is 1.
@@ -35,6 +37,7 @@ impl Usage {
             written: filter(),
             combined: filter(),
             spans_slots: false,
+            last_wide_write: 0,
             db_max: 0,
             cleared: Vec::new(),
         }

@@ -33,13 +33,15 @@ const INDEX_MARGIN: u64 = 16;
 
 /// The state of a standby, which is valid until the first error or change of its primaries.
 pub(super) struct Follower<'a> {
-    standby: &'a Standby,
+    pub(super) standby: &'a Standby,
     catalog: Catalog,
     watch: Watch,
     short_batches: u32,
-    /// The last values of the markers at the start, including invalid ones and strays.
+    /// The last values of the markers at the start, including invalid ones and strays, and of those
+    /// that a comparison has invalidated since.
     origins: BTreeMap<Slot, Marker>,
-    /// The slots that had no whole state at the start, as after an interrupted rebuild.
+    /// The slots that had no whole state at the start, as after an interrupted rebuild, or that have
+    /// differed from the archive.
     unfinished: SlotSet,
     /// The last index up to which the source has lost no data.
     intact: Option<Rc<Index>>,
@@ -198,6 +200,31 @@ impl<'a> Follower<'a> {
         Ok(())
     }
 
+    /// Returns the slots that have exactly the state of `part`.
+    pub(super) fn slots_at(&self, part: &Part) -> SlotSet {
+        let is_at = |marker: Marker| {
+            marker.track == part.point.track
+                && marker.place.offset == part.point.mark.offset
+                && !marker.place.is_in_snapshot()
+        };
+        let slots = self.slots_of(part);
+        let current = (slots.iter()).filter(|slot| self.progress[slot.index()].is_some_and(is_at));
+        current.collect()
+    }
+
+    /// Records in the standby that `slots` have wrong data, so that the next advance of any follower
+    /// or promotion rebuilds them.
+    pub(super) async fn invalidate(&mut self, slots: &SlotSet) -> Result<()> {
+        marker::invalidate(&mut self.target, &slots.intersection(&self.usable)).await?;
+        for slot in slots {
+            let last = self.progress[slot.index()].take();
+            self.origins.extend(last.map(|marker| (slot, marker)));
+            self.batch.stored.insert(slot, None);
+            self.unfinished.insert(slot);
+        }
+        Ok(())
+    }
+
     /// Fails if the standby may have lost writes. The markers reveal any loss but an eviction, which
     /// needs a node that has been without `standby yes`.
     async fn check_target(&mut self) -> Result<()> {
@@ -233,7 +260,7 @@ impl<'a> Follower<'a> {
     }
 
     /// Returns the slots of the standby that hold the keys of `part`.
-    fn slots_of(&self, part: &Part) -> SlotSet {
+    pub(super) fn slots_of(&self, part: &Part) -> SlotSet {
         match self.target.unsharded {
             Some(_) => part.slots.clone(),
             None => SlotSet::from_iter([FIRST_SLOT]),

@@ -1,6 +1,8 @@
 //! Keeps a standby current, and promotes it.
 
 mod batch;
+mod checksum;
+mod comparison;
 mod error_counts;
 mod fence;
 mod follower;
@@ -14,8 +16,10 @@ mod overwrite;
 mod rebuild;
 mod room;
 mod round_trip;
+mod schedule;
 pub(crate) mod status;
 
+use core::cell::OnceCell;
 use core::cmp::Reverse;
 use core::convert::Infallible;
 use core::time::Duration;
@@ -25,7 +29,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use shoal_keyspace::Extensions;
 use shoal_observer::Info;
-use shoal_slots::{Address, Slot, SlotSet};
+use shoal_slots::{Address, Instant, Slot, SlotSet};
 
 use crate::archive::Archive;
 use crate::connection::text;
@@ -43,6 +47,7 @@ use fence::{Fence, become_writer};
 use follower::Follower;
 pub(crate) use marker::Marker;
 use note::{Decision, Note};
+use schedule::Schedule;
 
 /// The range of the pauses while the archive is broken. Each attempt may read a whole snapshot.
 const REPAIR_PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -72,6 +77,12 @@ pub struct StandbyConfig {
     pub partition_len: usize,
     /// Further nodes of the standby, which are tried if `node` is down at the start. Default: none.
     pub other_nodes: Vec<Address>,
+    /// The time between the starts of a follower's comparisons of the standby with the archive. Zero
+    /// turns them off. Default: one day.
+    pub compare_interval: Duration,
+    /// Whether a promotion without `force` compares all keys however long that takes, and fails if it
+    /// cannot. Default: `false`, with which it may report [`Event::Uncompared`] instead.
+    pub must_compare: bool,
 }
 
 impl StandbyConfig {
@@ -85,6 +96,8 @@ impl StandbyConfig {
             force: false,
             accepts_loss: false,
             other_nodes: Vec::new(),
+            compare_interval: Duration::from_secs(86_400),
+            must_compare: false,
         }
     }
 
@@ -117,9 +130,11 @@ pub(crate) async fn follow(io: Io, config: StandbyConfig) -> Result<()> {
     let mut head = Archive::new(Store::new(&io)).head().await?;
     let mut locator = config.locate(&io, Duration::MAX).await;
     let mut pause = REPAIR_PAUSE_MIN;
+    let mut schedule = Schedule::default();
     let standby = Standby {
         archive: Archive::new(Store::retrying_forever(&io)),
         fence: Fence::new(&io, false),
+        comparison_deadline: OnceCell::new(),
         io,
         config,
     };
@@ -129,7 +144,9 @@ pub(crate) async fn follow(io: Io, config: StandbyConfig) -> Result<()> {
             locator.reset_timeout();
             pause = REPAIR_PAUSE_MIN;
         };
-        let Err(error) = standby.follow(target, &mut head, on_progress).await;
+        let Err(error) = standby
+            .follow(target, &mut head, &mut schedule, on_progress)
+            .await;
         Store::clear_scratch(&standby.io).await?;
         let needs_snapshot = match error {
             Error::Replay(_) => head.tracks.iter().any(|it| it.snapshot.is_broken()),
@@ -152,6 +169,7 @@ pub(crate) async fn promote(io: Io, config: StandbyConfig) -> Result<()> {
     let standby = Standby {
         archive: Archive::new(Store::new(&io)),
         fence: Fence::new(&io, true),
+        comparison_deadline: OnceCell::new(),
         io,
         config,
     };
@@ -174,6 +192,9 @@ struct Standby {
     config: StandbyConfig,
     archive: Archive,
     fence: Fence,
+    /// The end of a promotion's optional comparison. All attempts share it, so that a comparison that
+    /// keeps breaking the connections cannot prevent the promotion.
+    comparison_deadline: OnceCell<Instant>,
 }
 
 impl Standby {
@@ -181,6 +202,7 @@ impl Standby {
         &self,
         mut target: Target,
         head: &mut Rc<Index>,
+        schedule: &mut Schedule,
         mut on_progress: impl FnMut(),
     ) -> Result<Infallible> {
         self.fence.raise(&mut target).await?;
@@ -204,6 +226,7 @@ impl Standby {
             if let Some(time) = follower.reached().filter(|_| fits) {
                 self.io.emit(Event::Applied(time));
             }
+            schedule.step(&mut follower, head).await?;
             *head = self.next_head(head.number).await?;
         }
         Err(Error::Unsuitable(
@@ -331,6 +354,7 @@ impl Standby {
             .ok_or(Error::Gap(head.latest.missing()))?;
         let mut follower = Follower::open(self, target, &head).await?;
         follower.advance(&head, true).await?;
+        schedule::compare_finally(&mut follower, &head).await?;
 
         // Add the keys that had already left the slots that the source was moving key by key.
         let (mut target, restore) = (follower.target, self.config.for_restore());
@@ -473,6 +497,7 @@ async fn delete_own_keys(target: &mut Target, incomplete: &SlotSet) -> Result<Ve
     }
     leftovers::unlink(target, &names).await?;
     Note::DISPLACED.delete(target).await?;
+    Note::COMPARED.delete(target).await?;
     Note::HALTED.delete(target).await.map(|()| newest)
 }
 

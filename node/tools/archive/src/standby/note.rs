@@ -19,6 +19,8 @@ impl Note {
     pub(super) const HALTED: Self = Self(":halted");
     /// The large value whose old version a rebuild has deleted.
     pub(super) const DISPLACED: Self = Self(":displaced");
+    /// A [`Compared`].
+    pub(super) const COMPARED: Self = Self(":compared");
 
     pub(super) fn key(self) -> Vec<u8> {
         [&marker::key(FIRST_SLOT), self.0.as_bytes()].concat()
@@ -61,6 +63,28 @@ impl Note {
             .call(&args)
             .await?;
         Ok((!reply.is_null()).then(|| text(&reply).into()))
+    }
+}
+
+/// The result of the last complete comparison with the archive.
+#[derive(Clone, Copy, Eq, PartialEq)]
+pub(super) struct Compared {
+    pub(super) began: UnixMillis,
+    pub(super) has_differed: bool,
+}
+
+impl Compared {
+    /// Parses the time, a space, and `true` or `false`. Ignores any further words.
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        let mut words = text.split(' ');
+        Some(Self {
+            began: UnixMillis(words.next()?.parse().ok().filter(|time| *time >= 0)?),
+            has_differed: words.next()?.parse().ok()?,
+        })
+    }
+
+    pub(super) fn encode(self) -> String {
+        format!("{} {}", self.began.0, self.has_differed)
     }
 }
 

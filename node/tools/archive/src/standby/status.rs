@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use shoal_slots::{Address, SlotSet, UnixMillis};
 
-use super::note::Note;
+use super::note::{Compared, Note};
 use super::{fence, marker};
 use crate::error::Result;
 use crate::event::Event;
@@ -25,6 +25,10 @@ pub struct StandbyStatus {
     pub is_promoting: bool,
     /// The evidence that the source has lost its data, if that has stopped the follower.
     pub source_loss: Option<String>,
+    /// The start of the last complete comparison with the archive.
+    pub compared: Option<UnixMillis>,
+    /// Whether that comparison has found a difference.
+    pub has_differed: bool,
 }
 
 pub(crate) async fn report(io: Io, node: Address) -> Result<()> {
@@ -35,12 +39,16 @@ pub(crate) async fn report(io: Io, node: Address) -> Result<()> {
     if target.unsharded.is_none() && !incomplete.is_empty() {
         incomplete = SlotSet::full();
     }
+    let compared = Note::COMPARED.read(target).await?;
+    let compared = compared.as_deref().and_then(Compared::parse);
     io.emit(Event::Standby(StandbyStatus {
         applied: marker::applied(&all.markers, target, &usable),
         incomplete: Box::new(incomplete),
         has_follower: fence::has_follower(target).await?,
         is_promoting: Note::PROMOTED.read(target).await?.is_some(),
         source_loss: Note::HALTED.read(target).await?,
+        compared: compared.map(|last| last.began),
+        has_differed: compared.is_some_and(|last| last.has_differed),
     }));
     Ok(())
 }

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "the helpers of tests")]
 
 mod archiver;
+mod comparisons;
 mod conversions;
 mod damage;
 mod failed_writes;

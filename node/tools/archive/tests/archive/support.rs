@@ -283,7 +283,11 @@ impl Rig {
     #[track_caller]
     pub(crate) fn assert_standby_catches_up(&mut self) {
         let time = self.now();
-        self.run_until(|rig| matches!(rig.writers.last().unwrap().events.last(), Some(Event::Applied(it)) if *it > time));
+        self.run_until(|rig| {
+            let mut events = rig.writers.last().unwrap().events.iter();
+            let last = events.rfind(|event| !matches!(event, Event::Compared(_)));
+            matches!(last, Some(Event::Applied(applied)) if *applied > time)
+        });
         assert_eq!(contents(&mut self.target), contents(&mut self.source));
     }
 
