@@ -20,6 +20,7 @@ const COVERED: &[&str] = &[
     "archive: restored keys",
     "archive: standby checked",
     "archive: standby checked after a conversion",
+    "archive: standby compared",
     "archive: standby fails over",
     "archive: standby moves a slot",
     "check: CLIENT KILL",

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use shoal_archive::{Error, Event, MemoryStore, StandbyConfig, Task};
 use shoal_simnet::HostId;
-use shoal_simworld::{Draw, SimError};
+use shoal_simworld::{Draw, SimError, World};
 use shoal_slots::{DatabaseSet, Instant, UnixMillis};
 
 use super::conservation::Conservation;
@@ -16,6 +16,8 @@ use crate::harness::cluster::Cluster;
 /// The time for which a replica misses writes before its takeover, and for which the nodes may
 /// disagree after a change.
 const PAUSE: Duration = Duration::from_millis(700);
+/// A key that only the standby has.
+const PLANTED: &str = "planted";
 
 pub(super) struct Standby {
     pub(super) target: Target,
@@ -36,6 +38,7 @@ impl Standby {
         let mut config = StandbyConfig::new(ArchiveProcess::address(HostId(0)));
         config.extensions = cluster.setup.extensions.clone();
         config.partition_len = draw.pick(&[1 << 14, 1 << 25]);
+        config.compare_interval = Duration::from_millis(draw.pick(&[100, 2000]));
         let setup = &cluster.setup;
         let target = if setup.converts_empty || !setup.convertible.is_empty() {
             // The follower converts only a managed standby with one shard.
@@ -89,7 +92,11 @@ impl Standby {
             self.conservation.excuse();
         }
         self.conservation.check()?;
+        check_differences(&follower.events, 0)?;
         for event in follower.events.drain(..) {
+            if matches!(event, Event::Compared(_)) {
+                cluster.count("archive: standby compared");
+            }
             if !matches!(event, Event::Applied(_)) {
                 cluster.note(HostId(0), format_args!("> follower: {event:?}"));
             }
@@ -163,6 +170,8 @@ impl Standby {
         self.conservation.observe(world);
         self.conservation.excuse();
         self.config.accepts_loss = true;
+        self.config.must_compare = draw.one_in(2);
+        let is_planted = self.config.must_compare && plant(world);
         let mut promotion = spawn(draw, |seed| Task::promote(self.config.clone(), seed));
         let result = self
             .target
@@ -173,6 +182,11 @@ impl Standby {
                 self.conservation.observe(&target.world);
                 self.conservation.check()
             })?;
+        check_differences(&promotion.events, usize::from(is_planted))?;
+        ensure!(
+            !self.target.keys().contains_key(&(0, PLANTED.into())),
+            "the promotion has kept a key that the archive lacks"
+        );
         let (Ok(()), Some(Event::Promoted(Some(time)))) = (&result, promotion.events.pop()) else {
             return Err(SimError::Wrong(format!(
                 "the promotion has failed: {result:?}, after {:?}, with {:?}",
@@ -190,4 +204,31 @@ impl Standby {
             .check(&self.target.world, time..=UnixMillis(i64::MAX), |_| true)
             .map(drop)
     }
+}
+
+/// Adds a key to the standby, and returns whether that may have succeeded.
+fn plant(world: &mut World) -> bool {
+    // A follower refuses a standby that has keys, but no markers.
+    let has_keys =
+        |host: &HostId| (world.data(*host)).is_some_and(|data| data.keyspace().total_keys() > 0);
+    let Some(owner) = world.owner_of(PLANTED.as_bytes()).filter(has_keys) else {
+        return false;
+    };
+    let commands: [&[&str]; 2] = [&["CLIENT", "IMPORT-SOURCE", "ON"], &["SET", PLANTED, "1"]];
+    world.send_commands(owner, &commands);
+    true
+}
+
+/// Fails if comparisons have found more than the `planted` number of differing slots. No fault of the
+/// simulation changes a standby's keys.
+fn check_differences(events: &[Event], planted: usize) -> Result<(), SimError> {
+    let slots = Vec::from_iter(events.iter().flat_map(|event| match event {
+        Event::Differing { slots, .. } => Vec::from_iter(slots.iter()),
+        _ => Vec::new(),
+    }));
+    ensure!(
+        slots.len() <= planted,
+        "a comparison of the standby has raised a false alarm in {slots:?}"
+    );
+    Ok(())
 }
