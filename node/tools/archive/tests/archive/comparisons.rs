@@ -342,6 +342,21 @@ fn promotion_omits_a_slow_comparison_unless_it_is_required() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn promotion_starts_no_comparison_with_a_large_archive() {
+    let mut rig = damaged();
+    for _ in 0..70 {
+        let write = r#"EVAL "redis.call('SET', 'a', ('x'):rep(1000000))" 1 a"#;
+        on(&mut rig.source, FIRST, write);
+        rig.run(50);
+    }
+    rig.checkpoint();
+    let events = promote_with(&mut rig, false).unwrap();
+    let is_omitted = |event: &Event| matches!(event, Event::Uncompared { .. });
+    assert!(events.iter().any(is_omitted), "{events:?}");
+}
+
+#[test]
 fn promotion_that_cannot_compare_fails_only_if_that_is_required() {
     let mut rig = damaged();
     rig.kill_writer();
