@@ -55,7 +55,7 @@ const ELECTION_TIMEOUTS: u32 = 2;
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RestoreRecordError {
-    /// The variable is not hexadecimal.
+    /// The variable is not hexadecimal, or does not match its checksum.
     #[error(transparent)]
     Text(#[from] RecordVarError),
     /// The variable's bytes are invalid.
