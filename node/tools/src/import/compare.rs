@@ -59,7 +59,7 @@ impl Import {
         let replies = self.write(async |it| it.query(&commands).await).await?;
         let soon = now_ms() + TTL_SLACK_MS;
         let mut found = replies.iter().zip(times);
-        Ok(found.all(|(reply, lasts_until)| *reply != Frame::Integer(-2) || lasts_until <= soon))
+        Ok(found.all(|(reply, lasts_until)| reply.as_integer() >= Some(-1) || lasts_until <= soon))
     }
 
     /// Returns one error message for each problem that leaves the import incomplete. `last` holds
