@@ -16,7 +16,8 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Followup, LogLevel, ReloadOptions, rdb_path};
 use crate::data_plane::execution::{replay_chunk, replay_commands};
 use crate::data_plane::persistence::loading::{
-    Accepted, Content, Duplicates, LoadChunk, LoadFor, LoadOutcome, LoadedFile, RdbLoader,
+    Accepted, Content, Duplicates, LoadChunk, LoadError, LoadFor, LoadOutcome, LoadedFile,
+    RdbLoader,
 };
 use crate::data_plane::persistence::lost_data::LoadedCopy;
 use crate::data_plane::persistence::position::ReplPosition;
@@ -130,7 +131,7 @@ fn needs_footer_check(plane: &DataPlane, content: &Content, failure: &LoadOutcom
         && plane.env.config.read(options::CLUSTER_MANAGED)
         && plane.env.settings.saving.checksum
         && !content.may_have_preamble()
-        && failure.rdb_error().is_some_and(|error| !error.is_corrupt())
+        && failure.rdb_error().is_some_and(LoadError::may_be_damage)
 }
 
 /// Handles the end of a load, whether it succeeded or failed.

@@ -236,6 +236,19 @@ impl LoadError {
         }
     }
 
+    /// Returns whether only the file's checksum can show if the data is invalid. A compressed file
+    /// does not end with one.
+    pub(crate) const fn may_be_damage(&self) -> bool {
+        let is_compressed = matches!(
+            self,
+            Self::Damaged(RdbError {
+                kind: RdbErrorKind::Compressed,
+                ..
+            })
+        );
+        !self.is_corrupt() && !is_compressed
+    }
+
     /// Returns whether the data is truncated, rather than invalid.
     pub(crate) const fn is_short(&self) -> bool {
         matches!(
