@@ -2,6 +2,7 @@
 
 use std::io;
 
+use tokio_rustls::rustls::pki_types::pem;
 use tokio_rustls::rustls::{AlertDescription, CertificateError, Error, InconsistentKeys};
 
 use crate::error_text;
@@ -10,6 +11,15 @@ use crate::error_text;
 pub(super) const VERSION_1: &str = "it is an X.509 version 1 certificate, but version 3 is \
     required: sign it again with `openssl x509 -req -extfile FILE ...`, where FILE contains the \
     line basicConstraints=CA:FALSE";
+
+/// Describes an invalid PEM file. Some of the parser's own messages quote a line, which is the whole
+/// private key if the file has lost its line breaks.
+pub(super) fn describe_pem(error: &pem::Error) -> String {
+    match error {
+        pem::Error::NoItemsFound => error.to_string(),
+        _ => "the file is not valid PEM. Check its line breaks, and that it is complete".into(),
+    }
+}
 
 /// Returns the underlying webpki error, if there is one.
 pub(super) fn webpki_error(error: &Error) -> Option<&webpki::Error> {

@@ -20,7 +20,7 @@ pub(super) fn chain(path: &str) -> Result<Vec<CertificateDer<'static>>, String> 
         Ok(chain) if chain.is_empty() => Err(failed("the file has no certificate".into())),
         Ok(chain) if chain.iter().any(is_version_1) => Err(failed(errors::VERSION_1.into())),
         Ok(chain) => Ok(chain),
-        Err(error) => Err(failed(error.to_string())),
+        Err(error) => Err(failed(errors::describe_pem(&error))),
     }
 }
 

@@ -8,6 +8,7 @@ use pkcs8::EncryptedPrivateKeyInfoRef;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 
+use super::errors::describe_pem;
 use crate::error_text;
 
 /// The PEM label of an encrypted PKCS #8 key, the default format since OpenSSL 1.0.
@@ -22,7 +23,7 @@ pub(super) fn load(path: &str, password: Option<&str>) -> Result<PrivateKeyDer<'
     let bytes = std::fs::read(path).map_err(|error| failed(error_text(&error)))?;
     let protected = pem::parse_many(&bytes).unwrap_or_default();
     let Some(protected) = protected.iter().find(|pem| is_protected(pem)) else {
-        return PrivateKeyDer::from_pem_slice(&bytes).map_err(|error| failed(error.to_string()));
+        return PrivateKeyDer::from_pem_slice(&bytes).map_err(|error| failed(describe_pem(&error)));
     };
     let password =
         password.ok_or_else(|| failed("the key is encrypted, but no password is set".into()))?;
@@ -148,5 +149,16 @@ WTQyI0oJWG6Qth/3dFSIilyRSKk/lT+trLBYqr+ADuPNVrYSspeNFKr3yN6R2gYC
                 "{error}"
             );
         }
+    }
+
+    #[test]
+    fn error_does_not_quote_a_key_without_line_breaks() {
+        let mut file = tempfile::NamedTempFile::new().unwrap();
+        let line = "-----BEGIN PRIVATE KEY----- c2VjcmV0 -----END PRIVATE KEY-----";
+        writeln!(file, "{line}").unwrap();
+        let path = file.path().to_str().unwrap();
+        let reason = "the file is not valid PEM. Check its line breaks, and that it is complete";
+        let expected = format!("Failed to load private key: {path}: {reason}");
+        assert_eq!(load(path, None).unwrap_err(), expected);
     }
 }
