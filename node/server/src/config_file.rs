@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rustix::fs::{Access, access};
-use shoal_config::{CommandLine, Config, FatalError};
+use shoal_config::{CommandLine, Config, FatalError, Host, options};
 use shoal_platform::error_text;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -22,6 +22,10 @@ use crate::working_dir::WorkingDir;
 use crate::{features, log};
 
 const INTERVAL: Duration = Duration::from_secs(5);
+/// The wait before a changed file is read again, and then reported.
+const QUIET_PERIOD: Duration = Duration::from_millis(200);
+/// The number of intervals after which unchanged options have their certificates checked again.
+const CERTIFICATE_ROUNDS: u64 = 12;
 
 /// The configuration file and the command line with which the process has started.
 #[derive(Debug)]
@@ -37,10 +41,7 @@ impl ConfigFile {
     /// Returns `None` unless the next start reads the same inputs, which is unknown for a pipe.
     pub(crate) fn of(line: &CommandLine, directory: &Path, first: &Config) -> Option<Arc<Self>> {
         let path = directory.join(OsStr::from_bytes(line.file.as_ref()?));
-        let is_descriptor = path.starts_with("/dev/fd")
-            || path.starts_with("/dev/stdin")
-            || path.starts_with("/proc");
-        (!line.stdin && !is_descriptor && path.is_file()).then(|| {
+        (!line.stdin && !is_pipe(&path)).then(|| {
             Arc::new(Self {
                 line: line.clone(),
                 directory: directory.to_owned(),
@@ -52,17 +53,28 @@ impl ConfigFile {
 
     /// Tells the data plane about the file, now and after each change, until the node stops.
     pub(crate) fn watch(self: Arc<Self>, data: Rc<Data>) {
-        data.plane.lock().handle_config_file(Ok(self.first.clone()));
+        data.plane
+            .lock()
+            .handle_config_file(Some(Ok(self.first.clone())));
         spawn_local(self.report_changes(data));
     }
 
     async fn report_changes(self: Arc<Self>, data: Rc<Data>) {
         let mut last = Ok(self.first.clone());
-        loop {
+        for round in 1_u64.. {
             sleep(INTERVAL).await;
-            let (file, checked) = (self.clone(), last.as_ref().ok().cloned());
-            let Ok(now) = spawn_blocking(move || file.load(checked.as_ref())).await else {
-                return;
+            let checked = last
+                .as_ref()
+                .ok()
+                .filter(|_| round % CERTIFICATE_ROUNDS != 0);
+            let mut now = self.load_in_background(checked.cloned()).await;
+            if now.as_ref() != Some(&last) {
+                // Someone may be replacing the file.
+                sleep(QUIET_PERIOD).await;
+                now = self.load_in_background(None).await;
+            }
+            let Some(now) = now else {
+                return data.plane.lock().handle_config_file(None);
             };
             if now == last {
                 continue;
@@ -73,36 +85,101 @@ impl ConfigFile {
                 ));
             }
             last = now.clone();
-            data.plane.lock().handle_config_file(now);
+            data.plane.lock().handle_config_file(Some(now));
         }
     }
 
-    /// Loads the file as a start would, without changing anything. `checked` is known to be usable.
-    fn load(&self, checked: Option<&Config>) -> Result<Config, String> {
+    /// Returns `None` if the next start's inputs are unknown, or if the node is stopping.
+    async fn load_in_background(
+        self: &Arc<Self>,
+        checked: Option<Config>,
+    ) -> Option<Result<Config, String>> {
+        let file = self.clone();
+        let load = move || {
+            let mut host = Rereader {
+                dir: WorkingDir::Private(Mutex::new(file.directory.clone())),
+                has_met_pipe: false,
+            };
+            let loaded = file.load(&mut host, checked.as_ref());
+            (!host.has_met_pipe).then_some(loaded)
+        };
+        spawn_blocking(load).await.ok()?
+    }
+
+    /// Loads the file as a start would, without changing anything. The certificates of `checked` are
+    /// known to be usable.
+    fn load(&self, host: &mut Rereader, checked: Option<&Config>) -> Result<Config, String> {
         let text = std::fs::read(&self.path)
             .map_err(|error| format!("it cannot be read ({})", error_text(&error)))?;
-        let mut dir = WorkingDir::Private(Mutex::new(self.directory.clone()));
         let mut config = Config::new();
-        config.set_working_dir(&dir.absolute());
+        config.set_working_dir(&host.dir.absolute());
         let loaded = config.load(
             self.line.file.as_deref(),
             &self.line.compose(&text, &[]),
-            &mut dir,
+            host,
         );
         loaded.map_err(describe)?;
+        features::check(&config).map_err(|error| error.reason)?;
+        shoal_manager::check_options(&config)?;
+        let dir = host.dir.base();
+        let audit_log = config
+            .read(options::AUDIT_LOG)
+            .filter(|name| name != "stdout");
+        for (option, name) in [("logfile", config.logfile()), ("audit-log", audit_log)] {
+            name.map_or(Ok(()), |name| check_writable(option, &dir.join(name)))?;
+        }
         if checked != Some(&config) {
-            features::check(&config).map_err(|error| error.reason)?;
-            shoal_manager::check_options(&config)?;
-            check_log_file(&config, &dir.base())?;
-            check_certificates(&config, &dir.base())?;
+            check_certificates(&config, &dir)?;
         }
         Ok(config)
+    }
+}
+
+/// Returns whether reading `path` again could block, or give other bytes than the next start gets.
+fn is_pipe(path: &Path) -> bool {
+    let is_descriptor = ["/dev/fd", "/dev/stdin", "/proc"]
+        .iter()
+        .any(|prefix| path.starts_with(prefix));
+    is_descriptor
+        || path
+            .metadata()
+            .is_ok_and(|file| !file.is_file() && !file.is_dir())
+}
+
+/// Reads included files like a start, but no pipe.
+struct Rereader {
+    dir: WorkingDir,
+    has_met_pipe: bool,
+}
+
+impl Host for Rereader {
+    fn read(&mut self, path: &[u8]) -> Result<Vec<u8>, String> {
+        self.has_met_pipe |= is_pipe(&self.dir.base().join(OsStr::from_bytes(path)));
+        match self.has_met_pipe {
+            true => Err("it is a pipe".into()),
+            false => self.dir.read(path),
+        }
+    }
+
+    fn change_dir(&mut self, path: &[u8]) -> Result<Vec<u8>, String> {
+        self.dir.change_dir(path)
+    }
+
+    fn knows_command(&self, name: &[u8]) -> bool {
+        self.dir.knows_command(name)
+    }
+
+    fn check_user(&self, args: &[Vec<u8>]) -> Result<(), (usize, String)> {
+        self.dir.check_user(args)
     }
 }
 
 /// Omits the text of an invalid line, which may be a misspelled option with a password.
 fn describe(error: FatalError) -> String {
     match error {
+        FatalError::AtLine { text, reason, .. } if text.starts_with("dir ") => {
+            format!("its dir cannot be used ({reason})")
+        }
         FatalError::AtLine { line, .. } => {
             format!("line {line} of that file, or of one that it includes, is invalid")
         }
@@ -112,17 +189,11 @@ fn describe(error: FatalError) -> String {
 }
 
 /// Unlike a start, this does not create the file.
-fn check_log_file(config: &Config, dir: &Path) -> Result<(), String> {
-    let Some(path) = config.logfile().map(|name| dir.join(name)) else {
-        return Ok(());
-    };
-    let existing = match path.exists() {
-        true => &path,
-        false => path.parent().unwrap_or(dir),
-    };
+fn check_writable(option: &str, path: &Path) -> Result<(), String> {
+    let existing = path.parent().filter(|_| !path.exists()).unwrap_or(path);
     access(existing, Access::WRITE_OK).map_err(|error| {
         format!(
-            "the logfile cannot be written ({})",
+            "the {option} cannot be written ({})",
             error_text(&error.into())
         )
     })

@@ -232,8 +232,9 @@ pub(super) fn configuration_files(cluster: &ClusterView, _: Instant, findings: &
     for (options, nodes) in changes {
         let (subject, options) = (names(cluster, &nodes), options.replace(',', ", "));
         let title = format!("A restart of {subject} would change {options}");
-        let advice = "The configuration file has other values than the running node. If they are \
-                      right, apply the file or restart the node. Otherwise correct the file";
+        let advice = "The configuration file has other values than the running node. If the file is \
+                      right, restart the node. Otherwise correct the file, or send the node CONFIG \
+                      REWRITE";
         findings.push(finding(Level::Warning, &nodes, title, advice));
     }
 }

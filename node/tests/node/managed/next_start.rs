@@ -49,7 +49,16 @@ fn doctor_names_each_node_that_could_not_restart_or_rejoin_with_its_file() {
         await_finding(&nodes[0], part);
     }
 
-    append(["# A comment", "", "cluster-seeds 127.0.0.1:1"]);
+    append(["dir /no/such/dir", "audit-log /no/such/audit", ""]);
+    for part in ["its dir cannot be used", "audit-log cannot be written"] {
+        await_finding(&nodes[0], part);
+    }
+
+    append([
+        "# A comment",
+        "include /dev/stdin",
+        "cluster-seeds 127.0.0.1:1",
+    ]);
     wait_long("no report", || {
         let has_report = |node: &Node| node.text(&["INFO", "server"]).contains("\nrestart_");
         !nodes.iter().any(has_report)

@@ -40,16 +40,19 @@ impl DataPlane {
         self.outbox.has_damaged_files
     }
 
-    /// Records the configuration that a restart would read, or the reason why it would fail, for
-    /// `INFO`. The first call must pass the one with which this node has started. Does nothing
-    /// without `cluster-managed`.
-    pub fn handle_config_file(&mut self, file: Result<Config, String>) {
+    /// Records, for `INFO`, the configuration that a restart would read, or the reason why it would
+    /// fail, or `None` if that is unknown. The first call must pass the configuration with which this
+    /// node has started. Does nothing without `cluster-managed`.
+    pub fn handle_config_file(&mut self, file: Option<Result<Config, String>>) {
         let Some(management) = &mut self.clients.management else {
             return;
         };
-        match &mut management.settings.next_start {
-            Some(next_start) => next_start.file = file,
-            first => *first = file.ok().map(|file| NextStart::new(file, &self.env.config)),
+        match (&mut management.settings.next_start, file) {
+            (Some(next_start), Some(file)) => next_start.file = file,
+            (next_start, file) => {
+                let first = file.and_then(Result::ok);
+                *next_start = first.map(|file| NextStart::new(file, &self.env.config));
+            }
         }
     }
 

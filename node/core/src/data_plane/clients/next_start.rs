@@ -70,7 +70,7 @@ impl NextStart {
             Ok(file) => {
                 let changes = self.changes(file, running, shared);
                 let names = Vec::from_iter(changes.iter().map(|id| id.definition().name));
-                match problem(file, running, &changes) {
+                match self.problem(file, running, &changes) {
                     Some(problem) => Some((RESTART_PROBLEM, problem)),
                     None => (!names.is_empty()).then(|| (RESTART_CHANGES, names.join(","))),
                 }
@@ -90,26 +90,30 @@ impl NextStart {
         let own = ids.filter(|id| !shared.contains(id) && !IRRELEVANT.contains(id));
         own.filter(would_change).collect()
     }
-}
 
-/// Returns the reason why a node with `file` would not return to its cluster with its data.
-fn problem(file: &Config, running: &Config, changes: &[Id]) -> Option<String> {
-    let changed = |ids: &[Id]| {
-        let id = ids.iter().find(|id| changes.contains(id))?;
-        Some(id.definition().name)
-    };
-    if let Some(name) = changed(&MEMBERSHIP) {
-        Some(format!("another {name} would cut the node off"))
-    } else if !accepts_secret_of(file, running) || !accepts_secret_of(running, file) {
-        Some("another cluster-auth-secret would cut the node off".into())
-    } else if let Some(name) = changed(&FILES) {
-        Some(format!(
-            "with another {name}, the node would not find its files"
-        ))
-    } else if changed(&[Id::APPENDONLY]).is_some() && running.read(options::APPENDONLY) {
-        Some("without 'appendonly yes', the node would ignore its AOF".into())
-    } else {
-        None
+    /// Returns the reason why a node with `file` would not return to its cluster with its data.
+    fn problem(&self, file: &Config, running: &Config, changes: &[Id]) -> Option<String> {
+        let changed = |ids: &[Id]| {
+            let id = ids.iter().find(|id| changes.contains(id))?;
+            Some(id.definition().name)
+        };
+        if let Some(name) = changed(&MEMBERSHIP) {
+            Some(format!("another {name} would cut the node off"))
+        } else if !accepts_secret_of(file, running) || !accepts_secret_of(running, file) {
+            Some("another cluster-auth-secret would cut the node off".into())
+        } else if let Some(name) = changed(&FILES) {
+            Some(format!(
+                "with another {name}, the node would not find its files"
+            ))
+        } else if changed(&[Id::APPENDONLY]).is_some() && running.read(options::APPENDONLY) {
+            Some("without 'appendonly yes', the node would ignore its AOF".into())
+        } else if changed(&[Id::APPENDONLY]).is_some()
+            && self.first_options.read(options::APPENDONLY)
+        {
+            Some("with 'appendonly yes', the node would load an outdated AOF".into())
+        } else {
+            None
+        }
     }
 }
 
@@ -156,6 +160,14 @@ mod tests {
             report(&default, &lowered, Config::new()),
             "restart_changes:maxclients"
         );
+    }
+
+    #[test]
+    fn other_appendonly_is_a_problem_unless_the_node_has_had_no_aof() {
+        let (on, off) = (with(&[("appendonly", "yes")]), Config::new());
+        assert!(report(&off, &on, off.clone()).ends_with("would ignore its AOF"));
+        assert!(report(&on, &off, on.clone()).ends_with("an outdated AOF"));
+        assert_eq!(report(&off, &off, on), "restart_changes:appendonly");
     }
 
     #[test]
