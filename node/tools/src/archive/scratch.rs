@@ -52,6 +52,10 @@ impl Scratch {
                 if let Some((offset, len)) = self.objects.remove(&name) {
                     release(file, offset, len);
                 }
+                // A hole frees only whole blocks, and a follower runs for months.
+                if self.objects.is_empty() {
+                    *self = Self::default();
+                }
                 Ok(Response::Done)
             }
             Request::List { .. } => Err(io::ErrorKind::Unsupported.into()),
@@ -70,3 +74,25 @@ fn release(file: &File, offset: u64, len: usize) {
 
 #[cfg(not(target_os = "linux"))]
 fn release(_: &File, _: u64, _: usize) {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_starts_anew_once_all_objects_are_deleted() {
+        let mut scratch = Scratch::default();
+        for _ in 0..3 {
+            let (name, data) = (String::from("object"), "data".into());
+            scratch
+                .execute(Request::Put {
+                    name: name.clone(),
+                    data,
+                })
+                .unwrap();
+            let len = scratch.file.as_ref().unwrap().metadata().unwrap().len();
+            assert_eq!(len, 4);
+            scratch.execute(Request::Delete { name }).unwrap();
+        }
+    }
+}
