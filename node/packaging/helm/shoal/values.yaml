@@ -120,6 +120,8 @@ standby:
   enabled: false
   # Whether to follow a source that has restarted without its data, which deletes the standby's copy.
   acceptLoss: false
+  # The time between comparisons with the archive, such as 7d, or "0" for none. Empty means daily.
+  compareInterval: ""
   url: ""
   existingSecret: ""
   existingClaim: ""

@@ -49,6 +49,9 @@ spec:
             {{- if $.Values.metrics.enabled }}
             - --metrics-port=9121
             {{- end }}
+            {{- if $values.compareInterval }}
+            - --compare-interval={{ $values.compareInterval }}
+            {{- end }}
             {{- if $values.acceptLoss }}
             - --accept-loss
             {{- end }}

@@ -359,6 +359,15 @@ fn chart_values_are_all_in_the_manual() {
 
 #[test]
 #[ignore = "needs helm and PyYAML"]
+fn chart_follower_gets_the_interval_of_its_comparisons() {
+    let values = "standby.enabled=true,standby.existingClaim=archive,standby.compareInterval=7d";
+    let release = Release::render(values);
+    let container = &release.object("Deployment")["spec"]["template"]["spec"]["containers"][0];
+    assert_contains!(container["args"].to_string(), "--compare-interval=7d");
+}
+
+#[test]
+#[ignore = "needs helm and PyYAML"]
 fn chart_archiver_gets_the_store_and_each_new_secret_but_no_clients() {
     let render = |secret: &str| {
         let secret = secret.repeat(16);

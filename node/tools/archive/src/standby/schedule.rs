@@ -84,7 +84,8 @@ impl Schedule {
 }
 
 /// Compares a standby that has advanced to `head` for the last time, and rebuilds what differs.
-/// Unless the operator has asked for it, the comparison may neither take long nor fail the promotion.
+/// Unless the operator has asked for it, a comparison that is slow or impossible is omitted. A slot that
+/// is known to differ is never promoted.
 pub(super) async fn compare_finally(follower: &mut Follower<'_>, head: &Index) -> Result<()> {
     let standby = follower.standby;
     let (io, is_required) = (&standby.io, standby.config.must_compare);
