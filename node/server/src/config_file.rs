@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rustix::fs::{Access, access};
+use rustix::io::Errno;
 use shoal_config::{CommandLine, Config, FatalError, Host, options};
 use shoal_platform::error_text;
 use tokio::task::spawn_blocking;
@@ -60,32 +61,31 @@ impl ConfigFile {
     }
 
     async fn report_changes(self: Arc<Self>, data: Rc<Data>) {
-        let mut last = Ok(self.first.clone());
-        for round in 1_u64.. {
+        let mut last = Some(Ok(self.first.clone()));
+        for round in (1..=CERTIFICATE_ROUNDS).cycle() {
             sleep(INTERVAL).await;
-            let checked = last
-                .as_ref()
-                .ok()
-                .filter(|_| round % CERTIFICATE_ROUNDS != 0);
-            let mut now = self.load_in_background(checked.cloned()).await;
-            if now.as_ref() != Some(&last) {
-                // Someone may be replacing the file.
-                sleep(QUIET_PERIOD).await;
-                now = self.load_in_background(None).await;
+            let checked =
+                (last.clone().and_then(Result::ok)).filter(|_| round < CERTIFICATE_ROUNDS);
+            if self.load_in_background(checked).await == last {
+                continue;
             }
-            let Some(now) = now else {
-                return data.plane.lock().handle_config_file(None);
-            };
+            // Someone may be replacing the file.
+            sleep(QUIET_PERIOD).await;
+            let now = self.load_in_background(None).await;
             if now == last {
                 continue;
             }
-            if let Err(reason) = &now {
+            if let Some(Err(reason)) = &now {
                 log::warning(&format!(
                     "This node could not restart with its configuration file: {reason}"
                 ));
             }
-            last = now.clone();
-            data.plane.lock().handle_config_file(Some(now));
+            let mut plane = data.plane.lock();
+            if last.is_none() {
+                plane.handle_config_file(Some(Ok(self.first.clone())));
+            }
+            plane.handle_config_file(now.clone());
+            last = now;
         }
     }
 
@@ -128,7 +128,7 @@ impl ConfigFile {
         for (option, name) in [("logfile", config.logfile()), ("audit-log", audit_log)] {
             name.map_or(Ok(()), |name| check_writable(option, &dir.join(name)))?;
         }
-        if checked != Some(&config) {
+        if checked != Some(&config) && !reads_tls_from_pipe(&config, &dir) {
             check_certificates(&config, &dir)?;
         }
         Ok(config)
@@ -144,6 +144,12 @@ fn is_pipe(path: &Path) -> bool {
         || path
             .metadata()
             .is_ok_and(|file| !file.is_file() && !file.is_dir())
+}
+
+fn reads_tls_from_pipe(config: &Config, dir: &Path) -> bool {
+    let mut files = (options::all().iter())
+        .filter(|option| option.name.starts_with("tls-") && option.name.ends_with("-file"));
+    files.any(|option| is_pipe(&dir.join(OsStr::from_bytes(&config.display(option.id)))))
 }
 
 /// Reads included files like a start, but no pipe.
@@ -191,7 +197,12 @@ fn describe(error: FatalError) -> String {
 /// Unlike a start, this does not create the file.
 fn check_writable(option: &str, path: &Path) -> Result<(), String> {
     let existing = path.parent().filter(|_| !path.exists()).unwrap_or(path);
-    access(existing, Access::WRITE_OK).map_err(|error| {
+    let checked = match path.is_dir() {
+        true => Err(Errno::ISDIR),
+        false if is_pipe(path) => Ok(()),
+        false => access(existing, Access::WRITE_OK),
+    };
+    checked.map_err(|error| {
         format!(
             "the {option} cannot be written ({})",
             error_text(&error.into())

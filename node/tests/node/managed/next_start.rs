@@ -63,4 +63,7 @@ fn doctor_names_each_node_that_could_not_restart_or_rejoin_with_its_file() {
         let has_report = |node: &Node| node.text(&["INFO", "server"]).contains("\nrestart_");
         !nodes.iter().any(has_report)
     });
+
+    append(["", "audit-log /", ""]);
+    await_finding(&nodes[0], "audit-log cannot be written");
 }
