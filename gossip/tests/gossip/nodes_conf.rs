@@ -160,6 +160,14 @@ fn file_without_final_newline_is_rejected_with_cause_and_remedy() {
     }
 }
 
+/// A node takes another checksum for damage, so every release must compute the same one.
+#[test]
+fn checksum_of_the_record_is_the_start_of_its_sha_256() {
+    let line = "vars clusterRecord 01ab recordChecksum f2e97756070035a9\n";
+    let state = shoal_gossip::nodes_conf::parse_record_state(line);
+    assert_eq!(state, Ok(Some(vec![0x01, 0xab])));
+}
+
 #[test]
 fn empty_file_is_rejected() {
     assert_eq!(error_of(""), (1, None, Kind::Empty));

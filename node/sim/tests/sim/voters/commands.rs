@@ -243,7 +243,9 @@ fn damaged_record_prevents_the_start() {
     let mut world = cluster_with_voters(3, 1);
     world.kill(B);
     let text = world.nodes_conf(B).unwrap();
-    for damaged in [&text[..text.len() - 3], &text[..text.len() - 4]] {
+    let record_end = text.find(" recordChecksum").unwrap();
+    for len in [text.len() - 3, record_end - 2, record_end - 3] {
+        let damaged = &text[..len];
         world.replace_disk(B, Some(format!("{damaged}\n")));
         let error: SimError = world.restart(B).unwrap_err();
         assert!(error.to_string().contains("clusterRecord"), "{error}");
