@@ -99,10 +99,11 @@ fn check(name: &str, build: impl FnOnce(&mut Client)) {
     assert_eq!(digest(&target), expected);
 
     let replica = Server::start(&OPTIONS);
-    replica.ok(&["CLUSTER", "MEET", "127.0.0.1", &target.port.to_string()]);
-    replica
-        .client()
-        .wait_for_reply(&["CLUSTER", "REPLICATE", &id], "OK");
+    // A handshake expires on an overloaded machine.
+    wait_up_to(TIMEOUT, "the replica to know its primary", || {
+        replica.ok(&["CLUSTER", "MEET", "127.0.0.1", &target.port.to_string()]);
+        replica.text(&["CLUSTER", "REPLICATE", &id]) == "OK"
+    });
     wait_for_full_resync(&replica);
     check_peak(&replica, 0, &format!("a full resync with {name}"));
     assert_eq!(digest(&replica), expected);

@@ -200,11 +200,19 @@ fn edits_change_the_shards_the_mode_and_the_secret_under_checked_writes() {
             0,
             step,
         );
-        expect(
-            apply(home.path(), &file, &format!("{} --dry-run", seeds[1])),
-            0,
-            "Nothing to do",
-        );
+        // The autopilot may still move replicas, and each then writes a new AOF.
+        let plan = wait_long("the replicas' AOFs", || {
+            let plan = apply(home.path(), &file, &format!("{} --dry-run", seeds[1]));
+            let mut steps = plan
+                .1
+                .lines()
+                .filter(|line| line.starts_with("  "))
+                .peekable();
+            let only_waits =
+                steps.peek().is_some() && steps.all(|step| step.ends_with("has written its AOF"));
+            (!only_waits).then_some(plan)
+        });
+        expect(plan, 0, "Nothing to do");
     };
     let on_all = |args: &str, part: &str| {
         for node in &cluster.nodes {
