@@ -113,7 +113,9 @@ fn doctor_reports_the_position_of_a_standby_and_a_missing_follower() {
 
 #[test]
 fn follower_and_promotion_repair_a_planted_difference() {
-    let (source, archive, port) = (start_server(), Archive::in_directory(), free_port());
+    let source = start_server();
+    let archive = Archive::in_directory();
+    let port = free_port();
     let standby = Server::start(&["--standby", "yes"]);
     let address = standby.address();
     let plant = |command: &str| {
