@@ -14,7 +14,7 @@ use shoal_slots::Epoch;
 use crate::client_info::ClientInfo;
 use crate::cluster::Cluster;
 use crate::nodes::NodeTable;
-use crate::nodes_conf::{LineForm, NodeLine, NodesConfText, Vars, Writer};
+use crate::nodes_conf::{LineForm, NodeLine, NodesConfText, Vars, Writer, checksum};
 use crate::peer::Peer;
 use crate::persist;
 use crate::wire::Dialect;
@@ -74,10 +74,14 @@ impl SavedLines {
         // load memory in parallel, whereas each atomic increment would wait for its own cache miss.
         pages.clone().map(Arc::as_ptr).for_each(prefetch);
         let mut parts = Vec::with_capacity(self.pages.len() + 2);
-        parts.push(lines.of(nodes.me()).to_string().into());
+        let own_line = lines.of(nodes.me()).to_string();
+        let mut vars = crate::databases_api::store(cluster, vars.to_line(cluster.record.state()));
+        if cluster.record.state().is_some() {
+            vars = checksum::append(&own_line, &vars);
+        }
+        parts.push(own_line.into());
         parts.extend(pages.cloned());
-        let vars = vars.to_line(cluster.record.state());
-        parts.push(crate::databases_api::store(cluster, vars).into());
+        parts.push(vars.into());
         NodesConfText::new(parts)
     }
 

@@ -9,6 +9,7 @@
 //! Names in the file need not be UTF-8. Convert between the file's bytes and its text with
 //! [`raw_text`](crate::raw_text).
 
+pub(crate) mod checksum;
 mod client_fields;
 mod error;
 mod line;

@@ -162,10 +162,12 @@ fn file_without_final_newline_is_rejected_with_cause_and_remedy() {
 
 /// A node takes another checksum for damage, so every release must compute the same one.
 #[test]
-fn checksum_of_the_record_is_the_start_of_its_sha_256() {
-    let line = "vars clusterRecord 01ab recordChecksum f2e97756070035a9\n";
-    let state = shoal_gossip::nodes_conf::parse_record_state(line);
-    assert_eq!(state, Ok(Some(vec![0x01, 0xab])));
+fn checksum_is_the_start_of_the_sha_256_of_the_fields() {
+    let file = "a :0@0 myself,master - 0 0 7 connected\n\
+                vars clusterRecord 01ab checksum 1e4bce237f0dbf2e\n";
+    let state = shoal_gossip::nodes_conf::parse_record_state;
+    assert_eq!(state(file), Ok(Some(vec![0x01, 0xab])));
+    assert!(state(&file.replace(" 7 ", " 3 ")).is_err());
 }
 
 #[test]

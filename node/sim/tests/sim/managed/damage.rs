@@ -181,6 +181,21 @@ fn flipped_bit_reaches_no_client_and_no_other_copy_for_all_seeds() {
 }
 
 #[test]
+fn node_whose_epoch_has_changed_in_nodes_conf_rejoins_with_a_new_id() {
+    for before in ["currentEpoch ", "lastVoteEpoch ", "myself,master - 0 0 "] {
+        let (mut world, [host, ..]) = counted("");
+        let old = id(&world, host);
+        world.kill(host);
+        world.edit_file(host, "nodes.conf", |bytes| {
+            flip_after(bytes, (before.as_bytes(), 0x01));
+        });
+        world.restart(host).unwrap();
+        await_rejoined(&mut world, host);
+        assert_ne!(id(&world, host), old, "{before}");
+    }
+}
+
+#[test]
 fn primary_with_damaged_settings_keeps_its_id_and_its_newer_data() {
     let (mut world, [host, one, other]) = counted("");
     world.crash_all(&[one, other], Loss::Nothing);

@@ -243,7 +243,7 @@ fn damaged_record_prevents_the_start() {
     let mut world = cluster_with_voters(3, 1);
     world.kill(B);
     let text = world.nodes_conf(B).unwrap();
-    let record_end = text.find(" recordChecksum").unwrap();
+    let record_end = text.find(" checksum").unwrap();
     for len in [text.len() - 3, record_end - 2, record_end - 3] {
         let damaged = &text[..len];
         world.replace_disk(B, Some(format!("{damaged}\n")));
