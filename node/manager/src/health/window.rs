@@ -99,6 +99,17 @@ impl Window {
         has_fault(&0)
             && (0..PARTS).filter(has_fault).count() >= FAILING_PARTS
             && self.fault_span(now, timing) > timing.part * PAUSE_PARTS
+            && self.is_worth_a_failover(now, timing)
+    }
+
+    /// Returns whether the faults cost clients more than a failover would.
+    ///
+    /// A member reports all of the time that it loses. Less than a fifth of the window is common on an
+    /// overloaded host, and leaves clients most of their rate. The network is only sampled by the
+    /// checks, and a few lost packets slow a busy client much more than they slow those.
+    fn is_worth_a_failover(&self, now: Instant, timing: &Timing) -> bool {
+        self.main_fault(now, timing) == Cause::Unreachable
+            || self.delay(now, timing, FAULTS) >= timing.part
     }
 
     /// Returns the time from the start of the first fault in the window to the end of the last one.

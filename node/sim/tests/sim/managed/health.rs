@@ -110,6 +110,18 @@ fn starved_primary_gives_way_without_losing_a_write() {
 }
 
 #[test]
+fn brief_freezes_cause_a_failover_only_if_they_take_much_of_the_time() {
+    for (period, is_replaced) in [(2000, false), (450, true)] {
+        let (mut world, [primary, ..]) = recommended("");
+        let fault = starve(primary, 350, period);
+        Writer::default().run(&mut world, RECOVERY_MS, fault);
+        let rate = Writer::default().run(&mut world, 20_000, fault);
+        assert!(rate > 75, "{rate}\n{}", world.log());
+        assert_eq!(has_quarantined(&world), is_replaced, "{}", world.log());
+    }
+}
+
+#[test]
 fn primary_with_a_slow_disk_gives_way_without_losing_a_write() {
     let always = "appendfsync always\n";
     for (lines, millis) in [
