@@ -250,6 +250,19 @@ fn slow_replica_leaves_the_sync_set_and_returns_after_its_repair() {
 }
 
 #[test]
+fn quarantined_replica_refuses_a_planned_failover() {
+    let (mut world, [primary, replica, _]) = recommended("");
+    let mut writer = Writer::default();
+    writer.run(&mut world, RECOVERY_MS, starve(replica, 600, 800));
+    world.resume_process(replica).unwrap();
+    let reply = text(&mut world, replica, &["CLUSTER", "FAILOVER"]);
+    assert!(reply.contains("is quarantined"), "{reply}");
+    writer.run(&mut world, RECOVERY_MS, no_fault);
+    assert_eq!(world.owner_of(b"n"), Some(primary));
+    assert_eq!(text(&mut world, replica, &["CLUSTER", "FAILOVER"]), "OK");
+}
+
+#[test]
 fn primary_with_a_flapping_link_is_replaced() {
     for (lines, down) in [
         ("", 2000),
